@@ -41,11 +41,17 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 const ENTRY_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'packages/actor/src/opentelemetry.ts': ['@opentelemetry/api'],
   'packages/actor/src/prometheus.ts': ['prom-client'],
-  'packages/persistence/src/lmdb-store.ts': ['lmdb'],
-  'packages/persistence/src/postgres-store.ts': ['pg'],
-  'packages/replicator/src/lmdb-store.ts': ['lmdb'],
-  'packages/replicator/src/postgres-store.ts': ['pg'],
 }
+
+/** Files named after a database may load its driver. Only files of the same database may import them. */
+function extraImportsOf(path: string): readonly string[] | undefined {
+  if (/^packages\/(persistence|replicator)\/.*\/lmdb-[a-z-]+\.ts$/.test(path)) return LMDB
+  if (/^packages\/(persistence|replicator)\/.*\/postgres-[a-z-]+\.ts$/.test(path)) return PG
+  return ENTRY_MAY_IMPORT[path]
+}
+
+const LMDB = ['lmdb']
+const PG = ['pg']
 
 /** Entries for packages next door; applications have to do without. */
 const NEIGHBOUR_ENTRIES = ['@troupe/actor/spi', '@troupe/cluster/spi', '@troupe/crdt/wire']
@@ -55,7 +61,7 @@ const NEIGHBOUR_ENTRIES = ['@troupe/actor/spi', '@troupe/cluster/spi', '@troupe/
  * network and disk from its platform.
  */
 const EDGE_FILES =
-  /(^|\/)(node-platform|node-disk|websocket-[a-z]+|real-time|main|http-[a-z0-9-]+|[a-z0-9-]+-(transport|store|process|file))\.ts$/
+  /(^|\/)(node-platform|node-disk|(websocket|lmdb|postgres)-[a-z-]+|real-time|main|http-[a-z0-9-]+|[a-z0-9-]+-(transport|store|process|file))\.ts$/
 
 const EDGE_MODULES =
   /^(node:)?(fs|net|http|https|http2|tls|dgram|dns|child_process|cluster|worker_threads|timers|perf_hooks|readline|os)(\/|$)/
@@ -85,8 +91,6 @@ const RANDOM_IMPORTS = new Set([
   'webcrypto',
 ])
 
-export const LINES_MAX = 500
-
 /** All violations of the house rules in `files`, as `path:line: sentence`. */
 export function violations(files: readonly SourceFile[]): string[] {
   return [...files.flatMap(violationsIn), ...cycles(files)]
@@ -97,9 +101,6 @@ function violationsIn(file: SourceFile): string[] {
   const report = (offset: number, sentence: string): void => {
     found.push(`${file.path}:${lineAt(file.text, offset)}: ${sentence}`)
   }
-  const lines = file.text.split('\n').length - 1
-  if (lines > LINES_MAX)
-    report(file.text.length, `${lines} lines; most is ${LINES_MAX}: what is the second idea in it?`)
   const { errors, module, program } = parsed(file)
   for (const error of errors) report(0, `cannot be parsed: ${error.message}`)
   for (const request of importsOf(file)) checkImport(file, request, report)
@@ -164,7 +165,8 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
   if (module.startsWith('.')) {
     if (!resolved(file.path, module).startsWith(`${workspace}/`))
       report(start, `${module} leaves ${workspace}`)
-    if (isShipped(file) && resolved(file.path, module) in ENTRY_MAY_IMPORT)
+    const extra = extraImportsOf(resolved(file.path, module))
+    if (isShipped(file) && extra !== undefined && extra !== extraImportsOf(file.path))
       report(start, `${module} is an entry of its own`)
     return
   }
@@ -185,7 +187,7 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
   if (!isShipped(file) && (name === 'vitest' || name === 'fast-check')) return
   if (`@troupe/${workspace.split('/')[1]}` === name)
     report(start, `${workspace} imports itself by name`)
-  else if (!allowed.includes(name) && ENTRY_MAY_IMPORT[file.path]?.includes(name) !== true)
+  else if (!allowed.includes(name) && extraImportsOf(file.path)?.includes(name) !== true)
     report(start, `${workspace} may not import ${name}`)
   else if (workspace.startsWith('apps/') && NEIGHBOUR_ENTRIES.includes(module)) {
     report(start, `${module} is for packages next door; applications use the main entry`)

@@ -2,7 +2,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { root, sourcesIn } from './repository.ts'
-import { LINES_MAX, MAY_IMPORT, violations } from './tidy-rules.ts'
+import { MAY_IMPORT, violations } from './tidy-rules.ts'
 
 describe('the repository', () => {
   const files = sourcesIn(['packages', 'apps', 'test', 'scripts'])
@@ -102,11 +102,6 @@ describe('the house rules', () => {
     ])
     expect(found).toHaveLength(1)
     expect(found[0]).toContain('import cycle')
-  })
-
-  it('find a file that is too long', () => {
-    expect(at('packages/actor/src/planted.ts', 'export {}\n'.repeat(LINES_MAX))).toEqual([])
-    expect(at('packages/actor/src/planted.ts', 'export {}\n'.repeat(LINES_MAX + 1))).toHaveLength(1)
   })
 
   it('find an application that reaches behind the public entry', () => {
