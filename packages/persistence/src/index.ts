@@ -15,6 +15,8 @@ export { type OnCommand, type PersistentOptions } from './persistent-actor.ts'
 export { defaultPersistenceSettings, type PersistenceSettings } from './settings.ts'
 export { type PersistenceHealth } from './store-health.ts'
 export {
+  type Due,
+  type DueQuery,
   type Encoded,
   type IdQuery,
   type Loaded,

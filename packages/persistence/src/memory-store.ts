@@ -1,4 +1,7 @@
+import { firstIndex, SortedSet } from './sorted-set.ts'
 import {
+  type Due,
+  type DueQuery,
   type Encoded,
   type IdQuery,
   type Loaded,
@@ -44,6 +47,11 @@ class MemoryStore implements PersistenceStore {
   readonly name = 'memory'
   readonly #fault: MemoryStoreOptions['fault']
   readonly #entities = new Map<string, Entity>()
+  /** Ids of stored entities by tag; all of them under `undefined`. */
+  readonly #ids = new Map<string | undefined, SortedSet<string>>()
+  readonly #due = new SortedSet<Due>((a, b) =>
+    a.dueAt === b.dueAt ? a.id < b.id : a.dueAt < b.dueAt,
+  )
 
   constructor({ fault }: MemoryStoreOptions) {
     this.#fault = fault
@@ -63,11 +71,11 @@ class MemoryStore implements PersistenceStore {
   }
 
   events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
-    return this.#call({ type: 'Events', id }, () =>
-      this.#entityOf(id)
-        .events.filter(({ revision }) => revision > after)
-        .slice(0, limit),
-    )
+    return this.#call({ type: 'Events', id }, () => {
+      const { events } = this.#entityOf(id)
+      const start = firstIndex(events, ({ revision }) => revision > after)
+      return events.slice(start, start + limit)
+    })
   }
 
   write(write: Write): Promise<WriteOutcome> {
@@ -82,27 +90,47 @@ class MemoryStore implements PersistenceStore {
       let revision = write.after
       for (const event of write.events) entity.events.push(at(event, ++revision))
       if (write.forgetUpTo > 0) {
-        entity.events = entity.events.filter((event) => event.revision > write.forgetUpTo)
+        entity.events.splice(
+          0,
+          firstIndex(entity.events, (event) => event.revision > write.forgetUpTo),
+        )
       }
-      entity.tags = write.tags
+      this.#index(entity, write)
       return { type: 'Written' }
     })
   }
 
   ids({ tag, after = '', limit }: IdQuery): Promise<readonly string[]> {
-    const found = [...this.#entities]
-      .filter(([id, { state, events }]) => id > after && (state || events.length > 0))
-      .filter(([, { tags }]) => tag === undefined || tags.includes(tag))
-    return Promise.resolve(
-      found
-        .map(([id]) => id)
-        .toSorted()
-        .slice(0, limit),
-    )
+    return Promise.resolve(this.#ids.get(tag)?.after(after, limit) ?? [])
+  }
+
+  due({ until, after = { id: '', dueAt: -Infinity }, limit }: DueQuery): Promise<readonly Due[]> {
+    return Promise.resolve(this.#due.after(after, limit).filter(({ dueAt }) => dueAt <= until))
   }
 
   close(): Promise<void> {
     return Promise.resolve()
+  }
+
+  #index(entity: Entity, { id, tags, dueAt }: Write): void {
+    const listed = entity.state || entity.events.length > 0 ? [undefined, ...tags] : []
+    for (const tag of entity.tags) {
+      if (listed.includes(tag)) continue
+      const ids = this.#ids.get(tag)
+      ids?.delete(id)
+      if (ids?.isEmpty === true) this.#ids.delete(tag)
+    }
+    for (const tag of listed) {
+      if (entity.tags.includes(tag)) continue
+      const ids = this.#ids.get(tag) ?? new SortedSet<string>((a, b) => a < b)
+      this.#ids.set(tag, ids)
+      ids.add(id)
+    }
+    entity.tags = listed
+    if (entity.dueAt === dueAt) return
+    if (entity.dueAt !== undefined) this.#due.delete({ id, dueAt: entity.dueAt })
+    if (dueAt !== undefined) this.#due.add({ id, dueAt })
+    entity.dueAt = dueAt
   }
 
   #entityOf(id: string): Entity {
@@ -129,7 +157,8 @@ interface Entity {
   epoch: number
   state: Stored | undefined
   events: Stored[]
-  tags: readonly string[]
+  tags: readonly (string | undefined)[]
+  dueAt?: number | undefined
 }
 
 function at({ bytes, version }: Encoded, revision: number): Stored {

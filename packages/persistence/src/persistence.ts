@@ -10,7 +10,16 @@ import {
   persistenceSettings,
 } from './settings.ts'
 import { type PersistenceHealth, StoreHealth } from './store-health.ts'
-import type { IdQuery, Loaded, PersistenceStore, Stored, Write, WriteOutcome } from './store.ts'
+import type {
+  Due,
+  DueQuery,
+  IdQuery,
+  Loaded,
+  PersistenceStore,
+  Stored,
+  Write,
+  WriteOutcome,
+} from './store.ts'
 
 /** What persistence is started with. */
 export interface PersistenceOptions extends Partial<PersistenceSettings> {
@@ -112,7 +121,17 @@ export class Persistence {
     return this.#call(() => this.#store.ids(query))
   }
 
-  /** Runs `load` when the actor's turn has come. RECOVERY_FAILED when it throws. @internal */
+  /** Entities whose `dueAt` is at most `until`, earliest first. INVALID_SETTING if the store has no `due`. */
+  async due(query: DueQuery): Promise<readonly Due[]> {
+    const due = this.#store.due?.bind(this.#store)
+    if (due === undefined) throw new PersistenceError('INVALID_SETTING', this.#noDueIndex)
+    return await this.#call(() => due(query))
+  }
+
+  /**
+   * Runs `load`, the whole recovery of one entity, with at most `recoveriesMax` running at once, and records
+   * it in the metrics. RECOVERY_FAILED when it throws.
+   */
   recover<T>(id: string, load: () => Promise<T>): Promise<T> {
     const counts = this.#counts
     return this.#permits.run(async () => {
@@ -133,18 +152,27 @@ export class Persistence {
     })
   }
 
-  /** As of the store. @internal */
+  /** The latest revision and state of an entity. Fences writers whose epoch is lower than `epoch`. */
   load(id: string, epoch: number): Promise<Loaded> {
     return this.#call(() => this.#store.load(id, epoch))
   }
 
-  /** As of the store. @internal */
+  /** Up to `limit` events of an entity that follow revision `after`, oldest first. */
   events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
     return this.#call(() => this.#store.events(id, after, limit))
   }
 
-  /** Writes. WRITE_FAILED when it is not known whether that has worked. @internal */
+  /** Stores one change atomically. WRITE_FAILED when the outcome is unknown: load the entity again. */
   async write(write: Write): Promise<WriteOutcome> {
+    if (write.dueAt !== undefined) {
+      if (this.#store.due === undefined) return { type: 'Refused', reason: this.#noDueIndex }
+      if (!Number.isSafeInteger(write.dueAt)) {
+        return {
+          type: 'Refused',
+          reason: `dueAt must be whole epoch milliseconds, got ${write.dueAt}`,
+        }
+      }
+    }
     const counts = this.#counts
     const startedAt = this.#now()
     let outcome: WriteOutcome
@@ -165,7 +193,7 @@ export class Persistence {
     return outcome
   }
 
-  /** An entity has another owner than the actor at `path`. @internal */
+  /** Reports a `Fenced` outcome of the actor at `path` to the log, the metrics and sharding. The actor must stop. */
   fenced(id: string, path: string, epoch: number, newer: number): void {
     this.#counts.fenced++
     this.#system.log.warn({ id, epoch, newer }, 'stopped: the entity has a newer owner')
@@ -216,6 +244,10 @@ export class Persistence {
   get #where(): string {
     const { name, place } = this.#store
     return place === undefined ? `the store (${name})` : `${place} (${name})`
+  }
+
+  get #noDueIndex(): string {
+    return `${this.#where} has no due() method, so it cannot keep durable timers; implement it, or use a built-in store`
   }
 
   #now(): number {

@@ -40,6 +40,8 @@ export interface Write {
   readonly forgetUpTo: number
   /** Under which words the entity is found from now on. */
   readonly tags: readonly string[]
+  /** When `due` lists the entity, in whole epoch milliseconds. Each write replaces it; undefined clears it. */
+  readonly dueAt?: number | undefined
 }
 
 /** What became of a write. When it is not known, the promise rejects instead. */
@@ -60,6 +62,24 @@ export interface IdQuery {
   /** Those that follow this id, to page through them. */
   readonly after?: string
   /** Most ids in the answer, >= 1. */
+  readonly limit: number
+}
+
+/** An entry of the due-time index. */
+export interface Due {
+  /** The entity. */
+  readonly id: string
+  /** `dueAt` of its latest write. */
+  readonly dueAt: number
+}
+
+/** One page of the due-time index. */
+export interface DueQuery {
+  /** The latest `dueAt` to include, in epoch milliseconds. */
+  readonly until: number
+  /** The last entry of the previous page. */
+  readonly after?: Due | undefined
+  /** Maximum number of entries, >= 1. */
   readonly limit: number
 }
 
@@ -84,6 +104,8 @@ export interface PersistenceStore {
   write(write: Write): Promise<WriteOutcome>
   /** Ids of entities that have a state or events, in an order of the store's own. */
   ids(query: IdQuery): Promise<readonly string[]>
+  /** Entities with `dueAt <= until`, ordered by `dueAt`, then by id. Only durable timers need it. */
+  due?(query: DueQuery): Promise<readonly Due[]>
   /** Nothing is stored afterwards. */
   close(): Promise<void>
 }

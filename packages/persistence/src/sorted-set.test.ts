@@ -1,0 +1,20 @@
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { SortedSet } from './sorted-set.ts'
+
+it('pages like a sorted array while chunks split and empty', () => {
+  const set = new SortedSet<number>((a, b) => a < b)
+  const model = new Set(fc.sample(fc.nat(9_999), { seed: 1, numRuns: 6_000, unbiased: true }))
+  for (const n of [...model, ...model]) set.add(n)
+  for (let n = 2_000; n < 6_000; n++) {
+    set.delete(n)
+    model.delete(n)
+  }
+  const sorted = [...model].toSorted((a, b) => a - b)
+
+  for (let after = -1; after < 10_100; after += 97) {
+    expect(set.after(after, 700)).toEqual(sorted.filter((n) => n > after).slice(0, 700))
+  }
+  for (const n of model) set.delete(n)
+  expect(set.isEmpty).toBe(true)
+})
