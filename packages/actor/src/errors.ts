@@ -8,6 +8,8 @@ export type ActorErrorCode =
   | 'EXTENSION_MISSING'
   | 'EXTENSION_RECURSION'
   | 'HANDLER_TIMED_OUT'
+  | 'INTERNAL_ERROR'
+  | 'INVALID_ARGUMENT'
   | 'INVALID_BEHAVIOR'
   | 'INVALID_MESSAGE'
   | 'INVALID_NAME'
@@ -42,7 +44,21 @@ export class ActorError extends Error {
   }
 }
 
+/** A `RangeError` with the code INVALID_ARGUMENT. */
+export function outOfRange(message: string): RangeError {
+  return Object.assign(new RangeError(message), { code: 'INVALID_ARGUMENT' })
+}
+
+/** A `TypeError` with the code INVALID_ARGUMENT. */
+export function wrongType(message: string): TypeError {
+  return Object.assign(new TypeError(message), { code: 'INVALID_ARGUMENT' })
+}
+
 /** The text of whatever was thrown; JavaScript lets people throw anything. */
 export function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
+  try {
+    return error instanceof Error ? error.message : String(error)
+  } catch {
+    return 'a value that cannot be converted to a string'
+  }
 }

@@ -3,6 +3,7 @@ import { NodeDisk } from './node-disk.ts'
 import { type HostTimer, TimerWheel } from './timers/timer-wheel.ts'
 import type { Clock, Executor, Platform } from './platform.ts'
 import { Xoshiro128 } from './random.ts'
+import { detached } from './detached.ts'
 
 /** What can be chosen of the real world. */
 export interface NodePlatformOptions {
@@ -28,11 +29,13 @@ const nodeClock: Clock = {
 
 // Looked up at call time, so that a test which replaces the host's timers replaces ours.
 const hostTimer: HostTimer = (delayMs, fire) => {
-  const timer = globalThis.setTimeout(fire, delayMs)
+  const timer = detached(() => globalThis.setTimeout(fire, delayMs))
   return () => globalThis.clearTimeout(timer)
 }
 
 const resolved = Promise.resolve()
+
+/** One turn serves many requests, so it runs in the async context of none of them. */
 class NodeExecutor implements Executor {
   /**
    * Only to be kept. V8 forgets the layout of objects of which none is alive at a major collection,
@@ -41,15 +44,15 @@ class NodeExecutor implements Executor {
   readonly specimen: unknown = globalThis.setImmediate(() => {})
 
   soon(turn: () => void): void {
-    void resolved.then(turn)
+    void detached(() => resolved.then(turn))
   }
 
   soonFor(turn: () => unknown): Promise<unknown> {
-    return resolved.then(turn)
+    return detached(() => resolved.then(turn))
   }
 
   afterIo(turn: () => void): void {
-    globalThis.setImmediate(turn)
+    detached(() => globalThis.setImmediate(turn))
   }
 }
 

@@ -22,6 +22,12 @@ export interface Observer {
     carried: unknown,
     handle: () => unknown,
   ): unknown
+  /**
+   * Converts what `told` returned into headers, for a message to another node: `handling` gets them
+   * there as `carried`. A node that forwards the message calls this with those headers. Without this
+   * hook, the value itself is sent if it is a small plain record of strings.
+   */
+  toHeaders?(carried: unknown): Readonly<Record<string, string>> | undefined
   /** An actor was started; its behavior may not have run yet. */
   started?(ref: ActorRef<never>): void
   /** An actor has stopped, after its last signal. */

@@ -7,6 +7,7 @@
 import {
   context,
   type Context,
+  propagation,
   ROOT_CONTEXT,
   type Span,
   SpanKind,
@@ -41,8 +42,8 @@ export interface OpenTelemetryOptions {
  *
  * A span is named after the type of its message and has the attributes `troupe.actor.path` and
  * `troupe.message.type`. It lasts until the handler has returned or its promise is settled. What the
- * handler throws is recorded. Messages of timers belong to no context. Within one process: the
- * context does not travel to other nodes.
+ * handler throws is recorded. Messages of timers belong to no context. The context reaches other
+ * nodes through the global propagator (W3C Trace Context in a default SDK setup).
  */
 export function openTelemetryObserver(options: OpenTelemetryOptions = {}): Observer {
   const { spans = 'None', filter } = options
@@ -54,9 +55,13 @@ export function openTelemetryObserver(options: OpenTelemetryOptions = {}): Obser
       const active = context.active()
       return active === ROOT_CONTEXT ? undefined : active
     },
+    toHeaders(carried) {
+      const headers: Record<string, string> = {}
+      propagation.inject(contextOf(carried), headers)
+      return headers
+    },
     handling(message, recipient, carried, handle) {
-      // Also without a context of its own: the turn runs in that of whoever woke up the dispatcher.
-      const parent = carried === undefined ? ROOT_CONTEXT : (carried as Context)
+      const parent = contextOf(carried)
       if (!isWanted(message, recipient, parent)) return context.with(parent, handle)
       // Asked for each time: the global provider may be set after the system was created.
       const tracer = options.tracer ?? trace.getTracer(TRACER_NAME)
@@ -66,6 +71,13 @@ export function openTelemetryObserver(options: OpenTelemetryOptions = {}): Obser
       return context.with(trace.setSpan(parent, span), () => handledWithin(span, handle))
     },
   }
+}
+
+/** `carried` is a context from this process, or headers from another node. */
+function contextOf(carried: unknown): Context {
+  if (carried === undefined) return ROOT_CONTEXT
+  if (typeof (carried as Partial<Context>).getValue === 'function') return carried as Context
+  return propagation.extract(ROOT_CONTEXT, carried)
 }
 
 /** Ends `span` when the handler is done, and hands on what it did. */

@@ -27,6 +27,13 @@ export interface Clock {
   monotonicMs(): number
   /** Milliseconds since 1970; may jump either way. For stamps that people or other nodes read. */
   wallMs(): number
+  /** Simulated clocks only: the idle time skipped so far, during which no node sent heartbeats. */
+  readonly skippedMs?: number
+}
+
+/** The monotonic time for failure and pause detection: it excludes idle time that a test has skipped. */
+export function livenessMs(clock: Clock): number {
+  return clock.monotonicMs() - (clock.skippedMs ?? 0)
 }
 
 /**
@@ -42,6 +49,11 @@ export interface TimerTask {
   next: TimerTask | null
   /** Where the service keeps the task; -1 while it is not running. */
   slot: number
+  /**
+   * Marks a polling timer that `TestCluster.fastForward` may skip. `'Postpone'`: skipped time does not
+   * count toward its delay. `'FireOnce'`: if overdue, it fires at the end of the skipped time.
+   */
+  readonly whenSkipped?: 'Postpone' | 'FireOnce'
   /** Called by the service, once for each start. `lateMs`: how much later than asked for, if it knows. */
   fire(lateMs?: number): void
 }

@@ -1,5 +1,5 @@
 import type { Behavior } from './behavior.ts'
-import { ActorError } from './errors.ts'
+import { ActorError, outOfRange, wrongType } from './errors.ts'
 import { Special, untold } from './mailbox/special.ts'
 
 /**
@@ -85,7 +85,7 @@ export class CellStash implements StashBuffer<unknown> {
   /** Gives it room for `capacity` messages; what it holds beyond that stays. */
   resize(capacity: number): void {
     if (!Number.isSafeInteger(capacity) || capacity < 1) {
-      throw new RangeError(`a stash's capacity must be a whole number >= 1, got ${capacity}`)
+      throw outOfRange(`a stash's capacity must be a whole number >= 1, got ${capacity}`)
     }
     this.#capacity = capacity
   }
@@ -123,7 +123,7 @@ export class CellStash implements StashBuffer<unknown> {
   unstash<N>(count: number, next: Behavior<N>, wrap?: (message: never) => unknown): Behavior<N> {
     this.#checkTurn('unstash')
     if (!Number.isSafeInteger(count) || count < 0) {
-      throw new RangeError(`unstash takes a whole number of messages >= 0, got ${count}`)
+      throw outOfRange(`unstash takes a whole number of messages >= 0, got ${count}`)
     }
     const oldest = this.#entries.slice(0, count)
     const entries = wrap === undefined ? oldest : oldest.map((entry) => wrapped(entry, wrap))
@@ -180,5 +180,5 @@ function wrapped(entry: unknown, wrap: (message: never) => unknown): unknown {
 
 /** A mailbox has no place for it. */
 function refuseUndefined(message: unknown): void {
-  if (message === undefined) throw new TypeError('undefined is not a message and cannot be stashed')
+  if (message === undefined) throw wrongType('undefined is not a message and cannot be stashed')
 }

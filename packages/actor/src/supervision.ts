@@ -1,5 +1,6 @@
 import { checkBackoff, checkLeast } from './fault-tolerance/backoff.ts'
 import { checkNames } from './unknown-name.ts'
+import { outOfRange } from './errors.ts'
 
 /** What happens to an actor whose handler throws. The default, without any strategy, is to stop. */
 export type SupervisorStrategy = (
@@ -72,7 +73,7 @@ export const SupervisorStrategy: {
   restart: (options = {}) => {
     checkNames(options, RESTART_OPTIONS)
     if (options.withinMs !== undefined && options.limit === undefined) {
-      throw new RangeError('restart: withinMs needs a limit')
+      throw outOfRange('restart: withinMs needs a limit')
     }
     atLeast('limit', options.limit, 0)
     atLeast('withinMs', options.withinMs, 1)

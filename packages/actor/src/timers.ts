@@ -5,6 +5,7 @@ import { Special } from './mailbox/special.ts'
 import type { SystemCore } from './system/system-core.ts'
 import type { SystemTimer } from './timers/system-timer.ts'
 import type { TimerTask } from './platform.ts'
+import { outOfRange } from './errors.ts'
 
 /**
  * The timers of one actor, each under a key. Starting a key again replaces its timer. A cancelled or
@@ -187,6 +188,19 @@ export function takeTimer(cell: ActorCell, timer: ActorTimer): unknown {
   return timer.message
 }
 
+/** The keys of an actor's active timers, by kind. The receive timeout is not among them. */
+export function pendingTimers(cell: ActorCell): { single: string[]; periodic: string[] } {
+  const timers = cell.extras?.timers
+  const entries = timers instanceof ActorTimer ? [[timers.key, timers] as const] : (timers ?? [])
+  const single: string[] = []
+  const periodic: string[] = []
+  for (const [key, timer] of entries) {
+    if (timer instanceof FixedDelayTimer || timer instanceof FixedRateTimer) periodic.push(key)
+    else single.push(key)
+  }
+  return { single, periodic }
+}
+
 /** Cancels all timers of an actor. */
 export function endTimers(cell: ActorCell): void {
   const { extras } = cell
@@ -291,13 +305,12 @@ export class ScheduledMessage<T> implements SystemTimer {
 
 function checkDelay(delayMs: number): void {
   if (!(delayMs >= 0 && delayMs <= DELAY_MAX_MS)) {
-    throw new RangeError(`a timer's delay must be 0 to ${DELAY_MAX_MS} ms, got ${delayMs}`)
+    throw outOfRange(`a timer's delay must be 0 to ${DELAY_MAX_MS} ms, got ${delayMs}`)
   }
 }
 
 function checkInterval(intervalMs: number): void {
-  if (!(intervalMs > 0))
-    throw new RangeError(`a timer's interval must be > 0 ms, got ${intervalMs}`)
+  if (!(intervalMs > 0)) throw outOfRange(`a timer's interval must be > 0 ms, got ${intervalMs}`)
   checkDelay(intervalMs)
 }
 

@@ -1,10 +1,12 @@
+import { outOfRange } from '@troupe/actor/spi'
+
 /** A span of time: milliseconds, or a number with its unit, such as `'150ms'`, `'10s'`, `'5m'`, `'2h'`. */
 export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h'}`
 
 export function durationMs(duration: Duration): number {
   const ms = typeof duration === 'number' ? duration : parsed(duration)
   if (ms >= 0) return ms
-  throw new RangeError(`expected a duration >= 0 like 150, '10s' or '5m', got ${duration}`)
+  throw outOfRange(`expected a duration >= 0 like 150, '10s' or '5m', got ${duration}`)
 }
 
 function parsed(duration: string): number {

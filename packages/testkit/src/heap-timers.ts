@@ -1,4 +1,5 @@
 import type { Clock, TimerService, TimerTask } from '@troupe/actor'
+import { outOfRange } from '@troupe/actor/spi'
 
 /**
  * Timers for clocks that are moved by hand. Exact to the fraction of a millisecond, and in a fixed
@@ -28,7 +29,7 @@ export class HeapTimers implements TimerService {
   }
 
   start(task: TimerTask, delayMs: number): void {
-    if (!(delayMs >= 0)) throw new RangeError(`a timer's delay must be >= 0 ms, got ${delayMs}`)
+    if (!(delayMs >= 0)) throw outOfRange(`a timer's delay must be >= 0 ms, got ${delayMs}`)
     this.cancel(task)
     task.deadlineMs = this.#clock.monotonicMs() + delayMs
     this.#rise(this.#tasks.length, task, ++this.#started)

@@ -5,6 +5,7 @@ import { TestKitError } from './errors.ts'
 import { indented } from './expectation-text.ts'
 import { matches, show } from './matching.ts'
 import { TestProbe } from './test-probe.ts'
+import { wrongType } from '@troupe/actor/spi'
 
 /**
  * What `expect` understands about probes and kits. Those that wait return a promise: `await` them.
@@ -59,7 +60,7 @@ export const actorMatchers: ActorMatcherFunctions = {
   toReceive(received, message, within) {
     const probe = probeOf(received, 'toReceive')
     if (this.isNot === true) {
-      throw new TypeError(
+      throw wrongType(
         'expect(probe).not.toReceive does not say what should come instead: ' +
           'use toReceiveNothing, or take the message out with receiveMessage',
       )
@@ -148,10 +149,10 @@ function list(messages: readonly unknown[]): string {
 
 function probeOf(received: unknown, matcher: string): TestProbe<unknown> {
   if (received instanceof TestProbe) return received as TestProbe<unknown>
-  throw new TypeError(`expect(…).${matcher} is for a TestProbe, got ${show(received)}`)
+  throw wrongType(`expect(…).${matcher} is for a TestProbe, got ${show(received)}`)
 }
 
 function kitOf(received: unknown, matcher: string): ActorTestKit {
   if (received instanceof ActorTestKit) return received
-  throw new TypeError(`expect(…).${matcher} is for an ActorTestKit, got ${show(received)}`)
+  throw wrongType(`expect(…).${matcher} is for an ActorTestKit, got ${show(received)}`)
 }

@@ -37,6 +37,7 @@ import { type Gate, isTold, Special } from '../mailbox/special.ts'
 import type { SystemCore } from '../system/system-core.ts'
 import type { SystemMessage } from '../mailbox/system-message.ts'
 import { become, runTurn } from './turn.ts'
+import { wrongType } from '../errors.ts'
 
 /**
  * One running actor: its mailbox, its behavior, its ref and its context in one object, because a
@@ -164,7 +165,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, Runnable {
       return PromiseRef.ask(this.system, this, first, second as AskOptions)
     }
     if (options === undefined || onReply === undefined || onError === undefined) {
-      throw new TypeError('context.ask needs target, create, options, onReply and onError')
+      throw wrongType('context.ask needs target, create, options, onReply and onError')
     }
     this.pipeToSelf(first.ask(second as Create, options), onReply, onError)
     return undefined

@@ -73,6 +73,8 @@ export class CellExtras {
   wait = 0
   /** The message whose async handler is under way. */
   awaited: unknown = undefined
+  /** Promises given to `pipeToSelf` that have not settled. */
+  pendingPipes = 0
   waitTimer: TimerTask | undefined = undefined
   /** The layer whose restart waits for children or a pause. */
   restarting: SupervisionLayer | undefined = undefined

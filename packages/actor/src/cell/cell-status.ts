@@ -1,3 +1,5 @@
+import { ActorError } from '../errors.ts'
+
 /** Not queued; takes messages. */
 export const IDLE = 0
 /** Queued at the dispatcher, or running. */
@@ -10,5 +12,8 @@ export const DEAD = 4
 
 /** The handler of a cell until its initial behavior runs, and between a failure and the restart. */
 export function NOT_STARTED(): never {
-  throw new Error('broken invariant: an actor without a behavior takes no messages')
+  throw new ActorError(
+    'INTERNAL_ERROR',
+    'broken invariant: an actor without a behavior takes no messages',
+  )
 }

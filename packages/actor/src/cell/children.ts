@@ -2,7 +2,7 @@ import type { SpawnOptions } from '../actor-context.ts'
 import { generatedName } from '../actor-path.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
-import { ActorError } from '../errors.ts'
+import { ActorError, wrongType } from '../errors.ts'
 import type { ActorCell } from './actor-cell.ts'
 import type { Kind } from './behavior-kind.ts'
 import { BoundedQueue } from '../mailbox/bounded-queue.ts'
@@ -74,7 +74,7 @@ function prioritiesBy(
     const message = untold(entry)
     try {
       const priority = priorityOf(message)
-      if (Number.isNaN(Number(priority))) throw new TypeError(`not a number: ${String(priority)}`)
+      if (Number.isNaN(Number(priority))) throw wrongType(`not a number: ${String(priority)}`)
       return priority
     } catch (error) {
       logQuietly(child, 'error', { err: error, messageType: typeOf(message) }, 'priority failed')

@@ -1,5 +1,5 @@
 import type { ReceiveTimeoutOptions } from '../actor-context.ts'
-import { ActorError } from '../errors.ts'
+import { ActorError, outOfRange } from '../errors.ts'
 import { CellStash, type StashBuffer } from '../stash.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { surroundAgain } from './around.ts'
@@ -31,7 +31,7 @@ export function setReceiveTimeout(
   message: unknown,
   { ignoring }: ReceiveTimeoutOptions<never>,
 ): void {
-  if (!(delayMs > 0)) throw new RangeError(`a receive timeout must be > 0 ms, got ${delayMs}`)
+  if (!(delayMs > 0)) throw outOfRange(`a receive timeout must be > 0 ms, got ${delayMs}`)
   const extras = cell.extra()
   extras.silence?.end()
   extras.silence = new Silence(
@@ -59,7 +59,9 @@ export function pipe(
   onValue: (value: unknown) => unknown,
   onError: (error: unknown) => unknown,
 ): void {
+  const extras = cell.extra()
   const tell = (adapt: (value: unknown) => unknown, value: unknown): void => {
+    extras.pendingPipes--
     if (cell.isTerminated) cell.system.deadLetters.drop(value, cell, 'ActorStopped')
     else {
       const carried = cell.dispatcher.tap?.told(cell, value)
@@ -70,6 +72,7 @@ export function pipe(
     (value) => tell(onValue, value),
     (error: unknown) => tell(onError, error),
   )
+  extras.pendingPipes++
 }
 
 export function outsideOfTurn({ path }: ActorCell, call: string): ActorError {

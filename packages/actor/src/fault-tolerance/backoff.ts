@@ -1,3 +1,5 @@
+import { outOfRange } from '../errors.ts'
+
 /** How a pause grows. */
 export interface Backoff {
   readonly minMs: number
@@ -23,5 +25,5 @@ export function checkBackoff({ minMs, maxMs, randomFactor = 0 }: Backoff): void 
 
 /** Throws a RangeError unless `value` is a number >= `least`. */
 export function checkLeast(name: string, value: number, least: number): void {
-  if (!(value >= least)) throw new RangeError(`${name} must be at least ${least}, got ${value}`)
+  if (!(value >= least)) throw outOfRange(`${name} must be at least ${least}, got ${value}`)
 }

@@ -1,6 +1,6 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
-import { ActorError, type ActorErrorCode } from '../errors.ts'
+import { ActorError, type ActorErrorCode, outOfRange } from '../errors.ts'
 import type { TimerTask } from '../platform.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { printAsText } from './inspect.ts'
@@ -62,7 +62,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     { timeoutMs, signal }: AskOptions,
   ): Promise<Reply> {
     if (!(timeoutMs > 0)) {
-      return Promise.reject(new RangeError(`an ask's timeoutMs must be > 0, got ${timeoutMs}`))
+      return Promise.reject(outOfRange(`an ask's timeoutMs must be > 0, got ${timeoutMs}`))
     }
     if (internal(target).isTerminated) return Promise.reject(targetTerminated(target))
     if (system.isTerminated) return Promise.reject(systemTerminated(system, target))
@@ -125,7 +125,18 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   private undelivered(notice: Undelivered): void {
     const { target, question } = this
     if (!this.isOpen) return
-    const { path, reason } = notice
+    const { path, reason, failure } = notice
+    if (failure !== undefined) {
+      const options = failure instanceof Error ? { cause: failure } : undefined
+      this.failAfterIo(withoutStack(failure.code as ActorErrorCode, failure.message, options))
+      return
+    }
+    const lostReply = LOST_REPLIES.get(reason)
+    if (lostReply !== undefined) {
+      const text = `${target.path} handled ${typeOf(question)}, but its reply ${lostReply.text}`
+      this.failAfterIo(withoutStack(lostReply.code, text))
+      return
+    }
     const { localPath, actorPath } = this.whereabouts
     const isAboutTarget = path === target.path || path === localPath || path === actorPath
     // It gets another node soon. Until then, who asks again at once would hear the same at once, for ever.
@@ -137,10 +148,13 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
       ;(this.rare ??= new Rare()).undelivered = notice
       return
     }
-    const error = undeliveredError(target, question, reason, actorPath !== undefined)
+    this.failAfterIo(undeliveredError(target, question, reason, actorPath !== undefined))
+  }
+
+  private failAfterIo(error: ActorError): void {
     const { executor } = this.system.platform
     // Who asks again at once, and again, must not keep out what would make an end to that: it comes from I/O.
-    this.settle(new Promise((_, reject) => executor.afterIo(() => reject(error))))
+    this.settle(rejectionWith(error, new Promise((resolve) => executor.afterIo(resolve))))
   }
 
   /** Fails if `isLost` holds for the node of its target: nobody knows whether that has had the question. */
@@ -148,7 +162,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     const { target, question } = this
     const { node } = this.whereabouts
     if (!this.isOpen || node === undefined || !isLost(node)) return
-    this.settle(Promise.reject(outcomeUnknown(target, question)))
+    this.settle(rejectionWith(outcomeUnknown(target, question)))
   }
 
   private get whereabouts(): Whereabouts {
@@ -160,13 +174,13 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   }
 
   systemEnded(): void {
-    this.settle(Promise.reject(systemTerminated(this.system, this.target)))
+    this.settle(rejectionWith(systemTerminated(this.system, this.target)))
   }
 
   fire(lateMs = 0): void {
     if (!this.isOpen) return
     this.system.asksTimedOut++
-    this.settle(Promise.reject(this.timedOut(lateMs)))
+    this.settle(rejectionWith(this.timedOut(lateMs)))
   }
 
   private timedOut(lateMs: number): ActorError {
@@ -256,6 +270,24 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
 
 printAsText(PromiseRef)
 
+const LOST_REPLIES = new Map<string, { readonly code: ActorErrorCode; readonly text: string }>([
+  [
+    'ReplyTooLarge',
+    {
+      code: 'MESSAGE_TOO_LARGE',
+      text: 'is too large to send; reply with less data or raise messageBytesMax',
+    },
+  ],
+  [
+    'ReplyNotSerializable',
+    { code: 'NOT_SERIALIZABLE', text: "is not serializable; see the replying node's log" },
+  ],
+  [
+    'ReplyRefused',
+    { code: 'INVALID_MESSAGE', text: "failed decoding or schema validation; see this node's log" },
+  ],
+])
+
 /** For asks that leave the process, are watched, can be aborted, or were passed on in vain. */
 class Rare {
   tempName: string | undefined = undefined
@@ -304,7 +336,7 @@ function targetTerminated(target: ActorRef<never>): ActorError {
 
 function systemTerminated(system: SystemCore, target: ActorRef<never>): ActorError {
   const text = `the system ${system.name} has terminated; no reply of ${target.path} can reach it`
-  return withoutStack('SYSTEM_TERMINATED', text)
+  return new ActorError('SYSTEM_TERMINATED', text)
 }
 
 function outcomeUnknown({ path }: ActorRef<never>, question: unknown): ActorError {
@@ -366,11 +398,31 @@ function undeliveredError(
   return withoutStack('NOT_DELIVERED', `${type} was not delivered to ${path} (${reason})`)
 }
 
-/** It would show whoever settles the ask, not who asked, and make the error five times as expensive. */
-function withoutStack(code: ActorErrorCode, text: string): ActorError {
+/** `rejectionWith` adds the stack: here it would show the timer or socket that ended the ask. */
+function withoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions): ActorError {
   const { stackTraceLimit } = Error
   Error.stackTraceLimit = 0
-  const error = new ActorError(code, text)
+  const error = new ActorError(code, text, options)
   Error.stackTraceLimit = stackTraceLimit
   return error
+}
+
+/**
+ * A thenable that rejects the promise resolved with it, once `ready` has resolved, and gives `error` the
+ * stack of the functions that await that promise. Successful asks pay nothing for this.
+ *
+ * V8 builds an async stack trace by following the chain of promises from the running reaction. The
+ * final `then(resolve)` settles nothing: it links that reaction to the caller's promise.
+ */
+function rejectionWith(error: ActorError, ready: Promise<void> = Promise.resolve()): unknown {
+  return {
+    // oxlint-disable-next-line unicorn/no-thenable
+    then(resolve: () => void, reject: (error: unknown) => void): void {
+      const askFailed = (): void => {
+        Error.captureStackTrace(error)
+        reject(error)
+      }
+      void ready.then(askFailed).then(resolve)
+    },
+  }
 }

@@ -1,6 +1,7 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { LocalRef } from './internal-ref.ts'
 import type { SystemMessage } from '../mailbox/system-message.ts'
+import { ActorError } from '../errors.ts'
 
 /**
  * Watches one actor, here or on another node, on behalf of code that is not an actor. Understands
@@ -30,7 +31,9 @@ export class TerminationListener implements LocalRef {
   publish(): void {}
 
   ask<Reply>(_create: (replyTo: ActorRef<Reply>) => unknown, _options: AskOptions): Promise<Reply> {
-    return Promise.reject(new Error('a termination listener answers nothing'))
+    return Promise.reject(
+      new ActorError('INTERNAL_ERROR', 'a termination listener answers nothing'),
+    )
   }
 
   get identity(): unknown {

@@ -10,10 +10,35 @@ export class Undelivered {
   readonly path: string
   /** Why, as for the dead letter that the question became; ActorFailed if it was handled, and became none. */
   readonly reason: string
+  /** If present, the ask fails with this code and message, whichever actor it was sent to. */
+  readonly failure: AskFailure | undefined
 
-  constructor(path: string, reason: string) {
+  constructor(path: string, reason: string, failure?: AskFailure) {
     this.path = path
     this.reason = reason
+    this.failure = failure
+  }
+}
+
+/** Why an ask will get no reply. Any error with a code is one. */
+export interface AskFailure {
+  /** Becomes the `code` of the caller's error. */
+  readonly code: string
+  /** Becomes the `message` of the caller's error. */
+  readonly message: string
+}
+
+/**
+ * Rejects a waiting ask, local or remote, with an `ActorError` that has the code and message of
+ * `failure`. `request` is the ask's reply ref, or a message with that ref as a top-level field. Does
+ * nothing if it is neither, or if the ask has settled.
+ */
+export function failAsk(request: unknown, failure: AskFailure): void {
+  try {
+    const replyTo = isQuestion(request) ? request : addressIn(request)
+    replyTo?.tell(new Undelivered(replyTo.path, failure.code, failure))
+  } catch {
+    // A getter of the message threw: the ask times out instead.
   }
 }
 

@@ -1,3 +1,5 @@
+import { outOfRange } from '../errors.ts'
+
 /**
  * Consistent hashing (Karger et al. 1997): a circle of 32-bit numbers on which every owner has
  * `virtualNodes` points. A hash belongs to the owner of the first point at or after it, so when an
@@ -14,7 +16,7 @@ export class HashRing {
   /** `names`: 1 to 1,048,576 owners. `virtualNodes` >= 1: more of them share more evenly and take 8 bytes each. */
   constructor(names: readonly string[], virtualNodes: number) {
     if (names.length < 1 || names.length > OWNERS_MAX) {
-      throw new RangeError(`a hash ring takes 1 to ${OWNERS_MAX} owners, got ${names.length}`)
+      throw outOfRange(`a hash ring takes 1 to ${OWNERS_MAX} owners, got ${names.length}`)
     }
     const byName = names.map((name, place) => ({ name, place }))
     byName.sort((a, b) => (a.name < b.name ? -1 : a.name > b.name ? 1 : a.place - b.place))

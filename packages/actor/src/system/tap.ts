@@ -1,10 +1,12 @@
 import type { ActorRef } from '../actor-ref.ts'
+import type { ActorSystem } from '../actor-system.ts'
 import { typeOf } from '../dead-letters.ts'
 import type { Observer } from '../observer.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD } from '../cell/cell-status.ts'
 import { Special } from '../mailbox/special.ts'
 import type { SystemCore } from './system-core.ts'
+import { wrongType } from '../errors.ts'
 
 /** Replaces a message by what a round trip through a codec makes of it; throws when it does not survive. */
 export type MessageCheck = (message: unknown) => unknown
@@ -17,6 +19,8 @@ export class Tap {
   readonly #system: SystemCore
   readonly #observer: Observer | undefined
   readonly #check: MessageCheck | undefined
+  /** Set during `withCarried`. */
+  forwarding: { readonly carried: unknown } | undefined = undefined
 
   constructor(system: SystemCore, observer: Observer | undefined, check: MessageCheck | undefined) {
     this.#system = system
@@ -40,11 +44,23 @@ export class Tap {
 
   /** What an observer sends along with a message to `recipient`. */
   told(recipient: ActorRef<never>, message: unknown): unknown {
+    if (this.forwarding !== undefined) return this.forwarding.carried
     try {
       return this.#observer?.told?.(message, recipient)
     } catch (error) {
       // The sender has nothing to do with it, and `tell` never throws.
       this.#report(recipient, error)
+      return undefined
+    }
+  }
+
+  /** The form of `carried` that is sent to another node. */
+  toHeaders(carried: unknown): unknown {
+    if (carried === undefined || this.#observer?.toHeaders === undefined) return carried
+    try {
+      return this.#observer.toHeaders(carried)
+    } catch (error) {
+      this.#report(this.#system, error)
       return undefined
     }
   }
@@ -64,7 +80,7 @@ export class Tap {
     if (recipient.path.startsWith('/system')) return message
     try {
       const checked = this.#check(message)
-      if (checked === undefined) throw new TypeError('the message check left nothing of it')
+      if (checked === undefined) throw wrongType('the message check left nothing of it')
       return checked
     } catch (error) {
       this.#system.log.error(
@@ -87,5 +103,27 @@ export class Tap {
     return this.#observer?.handling === undefined
       ? cell.handler(message, cell)
       : this.#observer.handling(message, cell, carried, () => cell.handler(message, cell))
+  }
+}
+
+/** The sender's observer context (its trace), to be stored with a message that is buffered outside a mailbox. */
+export function captureCarried(
+  system: ActorSystem,
+  recipient: ActorRef<never>,
+  message: unknown,
+): unknown {
+  return (system as SystemCore).tap?.told(recipient, message)
+}
+
+/** Messages sent synchronously by `send` carry `carried` (none if undefined) instead of the current context. */
+export function withCarried<T>(system: ActorSystem, carried: unknown, send: () => T): T {
+  const { tap } = system as SystemCore
+  if (tap === null) return send()
+  const outer = tap.forwarding
+  tap.forwarding = { carried }
+  try {
+    return send()
+  } finally {
+    tap.forwarding = outer
   }
 }

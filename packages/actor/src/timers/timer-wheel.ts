@@ -1,5 +1,6 @@
 import type { Clock, TimerService, TimerTask } from '../platform.ts'
 import { slots } from '../mailbox/ring.ts'
+import { outOfRange } from '../errors.ts'
 
 /** Asks the host for one call after a delay; returns how to take it back. */
 export type HostTimer = (delayMs: number, fire: () => void) => () => void
@@ -61,7 +62,7 @@ export class TimerWheel implements TimerService {
   start(task: TimerTask, delayMs: number): void {
     if (task.slot >= 0) this.cancel(task)
     if (!(delayMs >= STAMPED_LATER_MS && delayMs <= AHEAD_MAX_MS)) {
-      if (!(delayMs >= 0)) throw new RangeError(`a timer's delay must be >= 0 ms, got ${delayMs}`)
+      if (!(delayMs >= 0)) throw outOfRange(`a timer's delay must be >= 0 ms, got ${delayMs}`)
       const now = this.#now()
       this.#place(task, now + delayMs, now)
       return

@@ -18,6 +18,7 @@ import {
   type Kind,
   SystemMessage,
   typeOf,
+  wrongType,
 } from '@troupe/actor/spi'
 import { TestKitError } from '../errors.ts'
 import { show } from '../matching.ts'
@@ -276,7 +277,7 @@ export class RecordingCell extends ActorCell {
   ): Promise<unknown> | undefined {
     if (typeof first === 'function') return super.ask(first, second as AskOptions)
     if (options === undefined || onReply === undefined || onError === undefined) {
-      throw new TypeError('context.ask needs target, create, options, onReply and onError')
+      throw wrongType('context.ask needs target, create, options, onReply and onError')
     }
     this.inTurn('ask')
     this.#ask(first, second as Create, options, onReply, onError)

@@ -1,6 +1,7 @@
 import type { Link, LinkHandlers, Listener, Network, Random } from '@troupe/actor'
 import type { Trace } from './trace.ts'
 import { wayOf, Wire, type WireHost } from './wire.ts'
+import { outOfRange } from '@troupe/actor/spi'
 
 /** How long frames take: at least `minMs`, and on average `meanExtraMs` more (exponentially distributed). */
 export interface Delay {
@@ -182,7 +183,7 @@ export class SimulatedNetwork {
 
   #limit(places: readonly string[], bytesPerSecond: number, text: string): Undo {
     if (!(bytesPerSecond > 0)) {
-      throw new RangeError(`a limit must be > 0 bytes a second, got ${bytesPerSecond}`)
+      throw outOfRange(`a limit must be > 0 bytes a second, got ${bytesPerSecond}`)
     }
     const limits = this.#limits
     const limit = { bytesPerMs: bytesPerSecond / 1_000 }

@@ -1,3 +1,5 @@
+import { outOfRange } from '@troupe/actor/spi'
+
 /**
  * The wall clock of one machine, as a function of the true time: it may drift, jump, and stand still,
  * and it shows whole milliseconds, or only every fifteenth. The monotonic clock does none of that.
@@ -14,7 +16,7 @@ export class WallClock {
   /** `startMs`: what it shows when the world begins. `quantumMs`: it shows multiples of this only. */
   constructor(startMs: number, quantumMs = 1) {
     if (!(quantumMs > 0)) {
-      throw new RangeError(`a clock shows multiples of more than 0 ms, got ${quantumMs}`)
+      throw outOfRange(`a clock shows multiples of more than 0 ms, got ${quantumMs}`)
     }
     this.#shownMs = startMs
     this.#quantumMs = quantumMs

@@ -10,6 +10,7 @@ import {
   RESTART_MS,
 } from './fault-plan.ts'
 import { bookOf } from './story-book.ts'
+import { outOfRange } from '@troupe/actor/spi'
 
 /** What a play needs: a simulation has it, and so has a test cluster. */
 export interface Stage {
@@ -37,7 +38,7 @@ async function play({ nodes, network, clock }: Stage, drawn: FaultPlan): Promise
   for (const node of nodes) node.supervise(RESTART_MS)
   const nodeOf = (name: string): SimulatedNode => {
     const node = nodes.find((each) => each.name === name)
-    if (node === undefined) throw new RangeError(`there is no node ${name}`)
+    if (node === undefined) throw outOfRange(`there is no node ${name}`)
     return node
   }
   const whileRunning = (name: string, hit: (node: SimulatedNode) => () => void): (() => void) => {

@@ -1,3 +1,5 @@
+import { outOfRange } from '@troupe/actor/spi'
+
 export interface Seeds {
   readonly seeds: readonly number[]
   /** Print what happened. */
@@ -37,5 +39,5 @@ function wholeNumber(
   if (text === undefined || text === '') return undefined
   const value = Number(text)
   if (Number.isSafeInteger(value) && value >= 1) return value
-  throw new RangeError(`${name} must be a whole number from 1 on, got ${JSON.stringify(text)}`)
+  throw outOfRange(`${name} must be a whole number from 1 on, got ${JSON.stringify(text)}`)
 }
