@@ -1,0 +1,53 @@
+/**
+ * The first part of `value` that JSON would change or drop, as a sentence that starts with its path from
+ * `name`; undefined if there is none. An undefined property counts as absent, and -0 as 0.
+ */
+export function jsonProblem(value: unknown, name: string): string | undefined {
+  const problem = problemIn(value, 0)
+  return problem === undefined ? undefined : name + problem
+}
+
+/** True for object literals of any realm (`node:vm`, Jest), and for objects without a prototype. */
+export function isPlainJsonObject(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value) as object | null
+  if (prototype === Object.prototype || prototype === null) return true
+  return Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype, 'isPrototypeOf')
+}
+
+/** The path is built on the way back, so that a valid value costs no strings. */
+function problemIn(value: unknown, depth: number): string | undefined {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return undefined
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : lossy(`is ${value}`)
+  if (typeof value !== 'object') return lossy(`is of type ${typeof value}`)
+  if (depth > DEPTH_MAX) return lossy('is nested too deeply, or contains itself')
+  const record = value as Record<string, unknown>
+  if (Array.isArray(value)) {
+    // Of all prototypes of arrays, only Array.prototype is itself an array.
+    if (!Array.isArray(Object.getPrototypeOf(value))) return lossy('is a subclass of Array')
+    for (let i = 0; i < value.length; i++) {
+      const problem = problemIn(value[i], depth + 1)
+      if (problem !== undefined) return `[${i}]${problem}`
+    }
+  } else {
+    if (typeof record['tell'] === 'function') return REF
+    if (!isPlainJsonObject(value)) {
+      return lossy(
+        `is a ${(value.constructor as { name: string } | undefined)?.name || 'class instance'}`,
+      )
+    }
+    for (const key in record) {
+      const property = record[key]
+      const problem = property === undefined ? undefined : problemIn(property, depth + 1)
+      if (problem !== undefined) return `.${key}${problem}`
+    }
+  }
+  return typeof record['toJSON'] === 'function' ? lossy('has a toJSON method') : undefined
+}
+
+function lossy(fact: string): string {
+  return ` ${fact}, which JSON cannot preserve; store plain data, or use a custom codec`
+}
+
+const REF =
+  ' is a ref, and its actor may be gone when the value is loaded; store an entity id, and keep reply refs outside stored data'
+const DEPTH_MAX = 100

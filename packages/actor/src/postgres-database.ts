@@ -1,0 +1,275 @@
+import { reasonOf } from './errors.ts'
+import {
+  functionsOf,
+  MIGRATION_TIMEOUT_MS,
+  type PostgresLayout,
+  postgresMigrationSql,
+  quotedName,
+  type SettingError,
+} from './postgres-schema.ts'
+
+/** The part of `pg.Pool` that a store uses. */
+export interface PostgresPool {
+  /** Checks out a connection. */
+  connect(): Promise<PostgresClient>
+}
+
+interface PostgresClient {
+  query(text: string, values?: unknown[]): Promise<{ rows: unknown[] }>
+  release(destroy?: boolean): void
+  on(event: 'error', listener: () => void): unknown
+  off(event: 'error', listener: () => void): unknown
+}
+
+interface OwnPool extends PostgresPool {
+  on(event: 'error', listener: () => void): unknown
+  end(): Promise<void>
+}
+
+interface Options {
+  readonly url?: string
+  readonly pool?: PostgresPool
+  readonly schema?: string
+  readonly connectionsMax?: number
+}
+
+interface Driver {
+  /** `pg.Pool`: this package does not load the driver. */
+  readonly Pool: new (config: object) => OwnPool
+  readonly applicationName: string
+  readonly Invalid: SettingError
+}
+
+/**
+ * Connections, timeouts and migrations of a store in PostgreSQL. Every call is one statement and leaves no
+ * session state, so it works through PgBouncer in transaction mode and on the application's own pool.
+ */
+export class PostgresDatabase {
+  readonly #options: Options
+  readonly #driver: Driver
+  readonly #schema: string
+  readonly #quoted: string
+  #own: OwnPool | undefined
+  #closing: Promise<void> | undefined
+  /** Host, database and schema, without credentials. */
+  readonly place: string
+  /** The limit of one statement, including the wait for a connection. */
+  timeoutMs = 10_000
+
+  constructor(options: Options, driver: Driver) {
+    const { url, pool, schema = 'troupe', connectionsMax = 10 } = options
+    const { Invalid } = driver
+    this.#quoted = quotedName('schema', schema, Invalid)
+    if (pool !== undefined && (url !== undefined || typeof pool?.connect !== 'function')) {
+      throw new Invalid(
+        'INVALID_SETTING',
+        'pool must be a pg.Pool, and replaces url; set one of them',
+      )
+    }
+    if (!(connectionsMax >= 1)) {
+      throw new Invalid('INVALID_SETTING', `connectionsMax must be >= 1, got ${connectionsMax}`)
+    }
+    const address = pool === undefined ? addressOf(url) : "the application's pool"
+    if (address === undefined) {
+      throw new Invalid(
+        'INVALID_SETTING',
+        'url must be like postgresql://user:password@host:5432/database, without quotes and with special ' +
+          `characters percent-encoded; ${url ? 'it is not shown because it may hold a password' : 'it is missing'}`,
+      )
+    }
+    this.place = `${address}, schema ${schema}`
+    this.#options = { ...options, connectionsMax }
+    this.#driver = driver
+    this.#schema = schema
+  }
+
+  /** Migrates if needed and checks privileges. With current tables it takes no lock and changes nothing. */
+  async open(layout: PostgresLayout): Promise<void> {
+    const { versionTable, migrations } = layout
+    const [found] = await this.query<{ read_only: string; is_marked: boolean }>(INSPECT, [
+      this.#schema,
+      versionTable,
+    ])
+    if (found?.read_only === 'on') {
+      // A new connection may reach the new primary, and a failed statement closes this one.
+      await this.query('do $$ begin raise read_only_sql_transaction; end $$')
+    }
+    const [latest] =
+      found?.is_marked === true
+        ? await this.query<{ max: number | null }>(
+            `select max(version) from SCHEMA.${versionTable}`,
+          )
+        : []
+    const version = Number(latest?.max ?? 0)
+    if (version > migrations.length) {
+      throw new Error(
+        `the schema has version ${version}, newer than version ${migrations.length} of this release; run a newer release`,
+      )
+    }
+    if (version < migrations.length) {
+      const script = postgresMigrationSql(layout, { schema: this.#schema }, this.#driver.Invalid)
+      await this.#send(script, [], MIGRATION_TIMEOUT_MS).catch((error: unknown) => {
+        throw explained(
+          error,
+          `the migration from version ${version} to ${migrations.length} failed: `,
+        )
+      })
+    }
+    const needs = Object.entries(layout.tables).flatMap(([name, all]) =>
+      all.map((privilege) => ({ name, privilege })),
+    )
+    for (const name of functionsOf(migrations)) needs.push({ name, privilege: 'execute' })
+    const [lacks] = await this.query<{ role: string; list: string | null }>(MISSING, [
+      this.#schema,
+      JSON.stringify(needs),
+    ])
+    if (lacks?.list) throw new Error(`role "${lacks.role}" lacks ${lacks.list}; ${GRANT}`)
+  }
+
+  /** Runs one statement. Errors have the SQLSTATE as `code`. Read `bigint` columns with `Number()`. */
+  async query<Row>(
+    text: string,
+    values: unknown[] = [],
+    timeoutMs: number = this.timeoutMs,
+  ): Promise<Row[]> {
+    const sql = text.replaceAll('SCHEMA', () => this.#quoted)
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return (await this.#send(sql, values, timeoutMs)) as Row[]
+      } catch (error) {
+        // A serialization failure or deadlock has rolled the statement back.
+        if (attempt === ATTEMPTS_MAX || !/^40(001|P01)/.test(codeOf(error))) throw explained(error)
+      }
+    }
+  }
+
+  /** Calls a function that `postgresFunction` has defined. */
+  call<Row>(
+    name: string,
+    values: unknown[],
+    lockTimeoutMs: number = this.timeoutMs,
+  ): Promise<Row[]> {
+    const all = [Math.min(Math.ceil(lockTimeoutMs), INT_MAX), ...values]
+    return this.query(`select * from SCHEMA.${name}(${all.map((_, i) => `$${i + 1}`).join()})`, all)
+  }
+
+  /** Closes its own connections. The application's pool stays open. */
+  close(): Promise<void> {
+    return (this.#closing ??= this.#own?.end() ?? Promise.resolve())
+  }
+
+  async #send(sql: string, values: unknown[], timeoutMs: number): Promise<unknown[]> {
+    const connecting = this.#pool().connect()
+    let timer: NodeJS.Timeout | undefined
+    const timeout = new Promise<never>((_, reject) => {
+      const expire = (): void =>
+        reject(
+          new Error(
+            `PostgreSQL did not respond within ${timeoutMs} ms; check the network, its load and its locks`,
+          ),
+        )
+      timer = setTimeout(expire, Math.min(timeoutMs, INT_MAX))
+    })
+    let client: PostgresClient | undefined
+    try {
+      client = await Promise.race([connecting, timeout])
+      // A broken connection rejects its query and also emits an event, which must have a listener.
+      client.on('error', ignore)
+      const { rows } = await Promise.race([client.query(sql, values), timeout])
+      client.off('error', ignore)
+      client.release()
+      return rows
+    } catch (error) {
+      if (client === undefined) void connecting.then((late) => late.release(), ignore)
+      else {
+        // Any other failure may have left it busy, inside a script's transaction, or connected to a standby.
+        const isReusable = values.length > 0 && /^(22|23|40|54|55P03)/.test(codeOf(error))
+        if (isReusable) client.off('error', ignore)
+        client.release(!isReusable)
+      }
+      throw error
+    } finally {
+      clearTimeout(timer)
+    }
+  }
+
+  #pool(): PostgresPool {
+    if (this.#closing !== undefined) throw new Error('the store is closed; create a new one')
+    const { pool, url, connectionsMax } = this.#options
+    if (pool !== undefined) return pool
+    if (this.#own === undefined) {
+      this.#own = new this.#driver.Pool({
+        connectionString: url,
+        max: connectionsMax,
+        application_name: this.#driver.applicationName,
+        connectionTimeoutMillis: Math.min(this.timeoutMs, INT_MAX),
+        keepAlive: true,
+        keepAliveInitialDelayMillis: 10_000,
+      })
+      // An idle connection broke: the next call opens another one.
+      this.#own.on('error', ignore)
+    }
+    return this.#own
+  }
+}
+
+/** Host, port and database; undefined if `url` cannot be split so that the password is surely left out. */
+function addressOf(url: unknown): string | undefined {
+  if (typeof url !== 'string') return undefined
+  // The driver's short form: a socket directory and a database.
+  if (/^\/[^=@:]*$/.test(url)) return url
+  if (!/^([a-z][\w+.-]*:\/\/|socket:)/i.test(url)) return undefined
+  const spelling = [url, url.replace('@/', '@localhost/')].find((each) => URL.canParse(each))
+  if (spelling === undefined) return undefined
+  const { host, pathname, hash, searchParams } = new URL(spelling)
+  const isCut = [pathname, hash, ...searchParams.keys()].some((part) => part.includes('@'))
+  if (isCut || /password=/i.test(host + pathname)) return undefined
+  return (searchParams.get('host') ?? host) + pathname
+}
+
+/** A new error without a cause: those of the driver may hold row values, or the client and its password. */
+function explained(error: unknown, prefix = ''): Error {
+  const code = codeOf(error)
+  const fact =
+    code === '25006'
+      ? 'the database is read-only'
+      : reasonOf(error instanceof AggregateError ? error.errors[0] : error)
+  const action = ACTIONS.find(([pattern]) => pattern.test(code || fact))?.[1]
+  return Object.assign(new Error(prefix + fact + (action === undefined ? '' : `; ${action}`)), {
+    code,
+  })
+}
+
+function codeOf(error: unknown): string {
+  const { code } = (error ?? {}) as { readonly code?: unknown }
+  return typeof code === 'string' ? code : ''
+}
+
+function ignore(): void {}
+
+const GRANT = 'have a privileged role run the script of migrationSql({ role })'
+const ACTIONS: readonly (readonly [RegExp, string])[] = [
+  [/^(28|SASL)/, 'check the user and password in the URL'],
+  [/^3D000/, 'create the database, or correct the URL'],
+  [
+    /^(ECONNREFUSED|ENOTFOUND|ENOENT|EAI_AGAIN|E\w+UNREACH)/,
+    'check the host and port in the URL, and that PostgreSQL is running',
+  ],
+  [/^42501/, GRANT],
+  [/^25006/, 'connect to the primary, or promote this standby'],
+  [/^55P03/, 'look for a long transaction in pg_stat_activity'],
+]
+
+const INSPECT = `
+  select current_setting('transaction_read_only') as read_only,
+    exists (select from pg_tables where schemaname = $1 and tablename = $2) as is_marked`
+
+const MISSING = `
+  select current_user as role, string_agg(upper(privilege) || ' on ' || name, ', ') as list
+  from json_to_recordset($2) as need (name text, privilege text), format('%I.%I', $1::text, name) as target
+  where not case privilege
+    when 'execute' then has_function_privilege(target::regproc::oid, privilege)
+    else has_table_privilege(target, privilege) end`
+
+const ATTEMPTS_MAX = 10
+const INT_MAX = 2 ** 31 - 1
