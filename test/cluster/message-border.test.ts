@@ -41,7 +41,7 @@ const positive = schemaOf((order) =>
 describe('a message whose type has a schema', () => {
   const types: readonly MessageType[] = [
     { type: 'Pay', schema: positive },
-    { type: 'Slow', schema: schemaOf(() => Promise.resolve({ value: 1 })) },
+    { type: 'Slow', schema: schemaOf(() => new Promise(() => {})) },
     {
       type: 'Buggy',
       schema: schemaOf(() => {
@@ -65,7 +65,7 @@ describe('a message whose type has a schema', () => {
     ref.tell({ type: 'Slow' })
     ref.tell({ type: 'Buggy' })
     ref.tell({ type: 'Free', note: 'nobody has registered it' })
-    await cluster.clock.advance('1s')
+    await cluster.clock.advance('2s')
 
     expect(heard).toEqual([
       { type: 'Pay', amount: 5 },
@@ -75,9 +75,35 @@ describe('a message whose type has a schema', () => {
     const lines = logs.withPhrase('message refused').map(({ fields }) => fields)
     expect(lines.map((fields) => [fields['messageType'], fields['detail']])).toEqual([
       ['Pay', 'amount must be above 0; and a number'],
-      ['Slow', 'its validator does not answer at once'],
+      ['Slow', 'its validator failed'],
       ['Buggy', 'its validator failed'],
     ])
+  })
+
+  it('keeps its place in the order when the validator is asynchronous', async () => {
+    let calls = 0
+    const schema = schemaOf(async (order) => {
+      calls++
+      if (order.amount === 0) throw new Error('rejected')
+      return positive['~standard'].validate(order)
+    })
+    await using cluster = await TestCluster.start({
+      nodes: 2,
+      settings: { messageTypes: [{ type: 'Pay', schema }] },
+    })
+    const [a, b] = cluster.nodes
+    const { heard, ref } = listenerOn(b, a)
+    const sent = [1, -1, 2, 0, 3].flatMap((amount) => [
+      { type: 'Pay', amount },
+      { type: 'Free', amount: 9 },
+    ])
+
+    for (const message of sent) ref.tell(message)
+    await cluster.clock.advance('500ms')
+
+    expect(heard).toEqual(sent.filter(({ amount }) => amount > 0))
+    expect(calls).toBe(5)
+    expect(b.cluster.metrics.dropped.get('InvalidMessage')).toBe(2)
   })
 
   it('tells who asked that it is refused, and the log where it is wrong', async () => {

@@ -170,11 +170,10 @@ export const linkMutants: readonly Mutant[] = [
     tests: border,
   },
   {
-    name: 'a validator that answers later counts as one that agrees',
-    file: at('serialization/message-types'),
-    search: `const text = 'its validator does not answer at once'
-    throw new MessageRefused('InvalidMessage', type, text, { refused: message })`,
-    replacement: 'return message',
+    name: 'messages overtake one that waits for an asynchronous validator',
+    file: at('links/validation-queue'),
+    search: 'this.#first === undefined && this.#attempt(',
+    replacement: 'this.#attempt(',
     tests: border,
   },
   {

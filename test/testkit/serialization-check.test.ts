@@ -41,6 +41,10 @@ describe('the check of a message for its way to another node', () => {
       'bytes',
       { bytes: Uint8Array.of(1, 2), floats: Float64Array.of(1.5), buffer: new ArrayBuffer(2) },
     ],
+    ['negative zero', { zero: -0 }],
+    ['a lone surrogate', { s: 'a\uD800' }],
+    ['a Buffer', Buffer.from('a')],
+    ['fields of errors', Object.assign(new AggregateError([new Error('a')], 'no'), { code: 'E' })],
     ['patterns', /a+/gi],
     ['errors', { err: new TypeError('no', { cause: 'because' }) }],
     ['one thing in two places', ((shared) => ({ a: shared, b: shared }))({ n: 1 })],
@@ -62,10 +66,6 @@ describe('the check of a message for its way to another node', () => {
     const entity = new EntityRef(kit.system, 'account', '42', {} as never)
 
     expect(checkSerialization({ counter, entity })).toEqual({ counter, entity })
-  })
-
-  it('takes zero for zero, whose sign does not arrive', () => {
-    expect(checkSerialization({ zero: -0 })).toEqual({ zero: 0 })
   })
 
   it('returns refs as themselves: of actors, of systems, of questions', async () => {
@@ -104,11 +104,6 @@ describe('the check of a message for its way to another node', () => {
       [new Overdrawn('no')],
       ['[0]: an instance of Overdrawn would arrive without its class'],
     ],
-    [
-      'a field of an error',
-      { err: Object.assign(new Error('no'), { code: 'E' }) },
-      ["err.code: 'E' would not arrive"],
-    ],
     ['a circle', circle, ['self: refers to what it is a part of: a circle']],
     [
       'an address',
@@ -120,7 +115,6 @@ describe('the check of a message for its way to another node', () => {
       { later: Promise.resolve() },
       ['later: an instance of Promise would arrive without its class'],
     ],
-    ['half a character', { s: 'a\uD800' }, ["s: 'a\\ud800' would arrive as 'a\uFFFD\uFFFD\uFFFD'"]],
     [
       'an object as a key',
       { m: new Map([[{ a: 1 }, 1]]) },

@@ -7,8 +7,8 @@ import { pathTo, show } from './matching.ts'
 /**
  * Sends `message` through the codec that carries messages between nodes, and returns what another
  * node would get. Throws NOT_SERIALIZABLE when anything of it does not arrive as it was, and names
- * each such field: functions and symbols, instances that lose their class, errors that lose theirs or
- * their fields, and whatever goes round in a circle. `undefined`, NaN, dates, maps, sets, bytes,
+ * each such field: functions and symbols, instances that lose their class, errors that lose theirs,
+ * and whatever goes round in a circle. `undefined`, NaN, dates, maps, sets, bytes,
  * bigints, refs, refs to entities and replicated values arrive.
  */
 export function checkSerialization<M>(message: M): M {
@@ -69,8 +69,7 @@ class Scan {
 
 /** Where what has arrived is not what was sent; both are known to hold nothing but data and refs. */
 function* changes(sent: unknown, arrived: unknown, path: string): Generator<string> {
-  // Zero arrives without its sign, which no sum can tell.
-  if (Object.is(sent, arrived) || (sent === 0 && arrived === 0)) return
+  if (Object.is(sent, arrived)) return
   const isSame =
     typeof sent === 'object' && sent !== null && isRef(sent) && isSameRef(sent, arrived)
   if (isSame) return
@@ -135,6 +134,7 @@ function partsOf(value: object): ReadonlyMap<unknown, unknown> {
   if (value instanceof Set) return new Map([...value].map((each, index) => [index, each]))
   const fields = new Map<unknown, unknown>(Object.entries(value))
   if (value instanceof Error && value.cause !== undefined) fields.set('cause', value.cause)
+  if (value instanceof AggregateError) fields.set('errors', value.errors)
   return fields
 }
 
@@ -172,9 +172,16 @@ const PROTOTYPES: ReadonlySet<unknown> = new Set<unknown>([
   ...[Object, Array, Map, Set, Date, RegExp, ArrayBuffer].map(
     ({ prototype }) => prototype as unknown,
   ),
-  ...[Error, TypeError, RangeError, SyntaxError, ReferenceError, EvalError, URIError].map(
-    ({ prototype }) => prototype as unknown,
-  ),
+  ...[
+    Error,
+    TypeError,
+    RangeError,
+    SyntaxError,
+    ReferenceError,
+    EvalError,
+    URIError,
+    AggregateError,
+  ].map(({ prototype }) => prototype as unknown),
 ])
 
 const PROBLEMS_MAX = 10

@@ -1,5 +1,4 @@
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
-import type { FlatWriter } from '../serialization/flat-messages.ts'
 
 /**
  * Many messages in one frame.
@@ -33,21 +32,6 @@ export class BatchWriter {
     this.#writer.string(target)
     this.#writer.bytes(message)
     this.count++
-  }
-
-  /** Has `flat` write the message where it will stand. False when it cannot: nothing was added. */
-  addFlat(target: string, isOnce: boolean, message: unknown, flat: FlatWriter): boolean {
-    const writer = this.#writer
-    const number = isOnce ? IN_PLACE : this.#numberOf(target)
-    const before = writer.length
-    writer.uint(number)
-    if (isOnce) writer.string(target)
-    if (!flat.writeTo(writer, message)) {
-      writer.reset(before)
-      return false
-    }
-    this.count++
-    return true
   }
 
   #numberOf(target: string): number {

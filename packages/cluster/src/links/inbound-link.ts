@@ -22,6 +22,7 @@ import {
   type StreamName,
 } from './protocol.ts'
 import { writeReceipt } from './receipt.ts'
+import { ValidationQueue } from './validation-queue.ts'
 
 /** What an accepted link needs of its node. */
 export interface InboundHost extends StreamHost {
@@ -54,6 +55,7 @@ export class InboundLink {
   #peer: UniqueAddress | undefined
   #stream: StreamName | undefined
   #reader: BatchReader | undefined
+  #validation: ValidationQueue | undefined
   #opener: FrameOpener | undefined
   /** Messages that the other end knows to have arrived; undefined when it does not want to know. */
   #confirmed: number | undefined
@@ -125,6 +127,7 @@ export class InboundLink {
     if (this.#isClosed) return
     this.#isClosed = true
     this.#host.platform.timers.cancel(this.#timer)
+    this.#validation?.close()
     this.#host.closed(this)
   }
 
@@ -165,9 +168,26 @@ export class InboundLink {
     this.#peer = peer
     this.#stream = stream
     const patience = new LinkPatience()
-    const payload = new PayloadCodec(this.#host.translator(peer))
+    const refs = this.#host.translator(peer)
+    if (refs.messageTypes !== undefined) {
+      this.#validation = new ValidationQueue(
+        this.#host.platform.timers,
+        (reason, messages) => {
+          this.#host.count(reason, messages)
+          this.#host.warn(
+            { from: peer.address, reason, messages },
+            'messages dropped while waiting for an asynchronous validator; use a faster schema',
+          )
+        },
+        (error) => this.#malformed(error),
+      )
+    }
+    const payload = new PayloadCodec(refs, { validator: this.#validation })
     this.#reader = new BatchReader(
-      (target) => this.#host.resolve(peer, target, payload, patience),
+      (target) => {
+        const deliver = this.#host.resolve(peer, target, payload, patience)
+        return this.#validation?.ordered(deliver) ?? deliver
+      },
       (news) => payload.learn(news),
     )
     this.#host.greeted(peer, this)
@@ -181,9 +201,13 @@ export class InboundLink {
       if (opened === undefined) this.refuse(NOT_AUTHENTIC, 'a frame that the peer has not sealed')
       else reader.read(opened)
     } catch (error) {
-      // The numbering of targets may be out of step from here on, so the link is of no further use.
-      this.refuse(MALFORMED, error instanceof Error ? error.message : 'malformed frame')
+      this.#malformed(error)
     }
+  }
+
+  /** The numbering of targets may be out of step from here on, so the link is of no further use. */
+  #malformed(error: unknown): void {
+    this.refuse(MALFORMED, error instanceof Error ? error.message : 'malformed frame')
   }
 }
 

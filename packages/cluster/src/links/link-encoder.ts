@@ -1,9 +1,9 @@
-import { typeOf } from '@troupe/actor/spi'
+import { typeOf, Undelivered } from '@troupe/actor/spi'
 import { type Codec, decode, encode } from '@troupe/crdt/wire'
 import { BatchWriter } from './batch.ts'
-import { FlatWriter } from '../serialization/flat-messages.ts'
+import { MessageTooLarge } from '../serialization/message-writer.ts'
 import { dropPost, type Post, type StreamHost } from './stream-host.ts'
-import { flatRefs, PayloadCodec, type RefTranslator } from '../serialization/payload-codec.ts'
+import { PayloadCodec, type RefTranslator } from '../serialization/payload-codec.ts'
 import { FEATURES, FRAME_BYTES_MAX, type Protocol, ROOM_FOR_NAMES } from './protocol.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
 
@@ -26,43 +26,37 @@ export class MessageEncoder {
 
   /** The bytes are good until the next call; undefined when the message was dropped. */
   tell(ref: RemoteRef, message: unknown): Uint8Array | undefined {
-    let bytes: Uint8Array
     try {
-      bytes = this.payload.pack(message)
+      return this.payload.pack(message, this.#messageBytesMax)
     } catch (error) {
-      this.#host.warn(
-        { recipient: ref.path, messageType: typeOf(message), err: error },
-        'message could not be encoded',
-      )
-      this.#host.drop(message, ref, 'NotSerializable')
+      const fields = { recipient: ref.path, messageType: typeOf(message) }
+      const reason = this.#failed(fields, error, this.#messageBytesMax)
+      this.#host.drop(message, ref, reason)
+      if (ref.isQuestion && !(message instanceof Undelivered)) {
+        const cause = reason === 'MessageTooLarge' ? 'ReplyTooLarge' : 'ReplyNotSerializable'
+        ref.tell(new Undelivered(ref.localPath, cause))
+      }
       return undefined
     }
-    if (bytes.length <= this.#messageBytesMax) return bytes
-    this.#tooLarge(
-      { recipient: ref.path, messageType: typeOf(message) },
-      bytes,
-      this.#messageBytesMax,
-    )
-    this.#host.drop(message, ref, 'MessageTooLarge')
-    return undefined
   }
 
   /** The same for a message of a service. */
   post(post: Post): Uint8Array | undefined {
     const { protocol, message } = post
-    let bytes: Uint8Array
+    const bytesMax = FRAME_BYTES_MAX - this.#host.settings.batchBytes - ROOM_FOR_NAMES
     try {
-      bytes = encode(this.#codecOf(protocol), message)
+      const bytes = encode(this.#codecOf(protocol), message)
+      if (bytes.length > bytesMax) throw new MessageTooLarge(bytes.length, bytesMax)
+      return bytes
     } catch (error) {
-      this.#host.warn({ protocol: protocol.name, err: error }, 'message could not be encoded')
-      dropPost(this.#host, post, message, 'NotSerializable')
+      dropPost(
+        this.#host,
+        post,
+        message,
+        this.#failed({ protocol: protocol.name }, error, bytesMax),
+      )
       return undefined
     }
-    const bytesMax = FRAME_BYTES_MAX - this.#host.settings.batchBytes - ROOM_FOR_NAMES
-    if (bytes.length <= bytesMax) return bytes
-    this.#tooLarge({ protocol: protocol.name }, bytes, bytesMax)
-    dropPost(this.#host, post, message, 'MessageTooLarge')
-    return undefined
   }
 
   /** The message of a service that stands in its bytes. */
@@ -79,8 +73,14 @@ export class MessageEncoder {
     return codec
   }
 
-  #tooLarge(fields: object, bytes: Uint8Array, bytesMax: number): void {
-    this.#host.warn({ ...fields, bytes: bytes.length, bytesMax }, 'message too large for the link')
+  /** Logs the failure and returns the reason for the dead letter. */
+  #failed(fields: object, error: unknown, bytesMax: number): string {
+    if (error instanceof MessageTooLarge) {
+      this.#host.warn({ ...fields, bytes: error.bytes, bytesMax }, 'message too large for the link')
+      return 'MessageTooLarge'
+    }
+    this.#host.warn({ ...fields, err: error }, 'message could not be encoded')
+    return 'NotSerializable'
   }
 }
 
@@ -90,7 +90,6 @@ export class LinkEncoder {
   readonly #messages: MessageEncoder
   readonly #payload: PayloadCodec
   readonly #hasContext: boolean
-  readonly #flat: FlatWriter
   /** How protocols are named in a batch: made once, for a new text has to be read to be looked up. */
   readonly #targets = new Map<Protocol<unknown>, string>()
 
@@ -101,20 +100,15 @@ export class LinkEncoder {
     features: number,
     messageBytesMax: number = host.settings.messageBytesMax,
   ) {
-    this.#flat = new FlatWriter(messageBytesMax, flatRefs(refs))
-    this.#payload = new PayloadCodec(refs, { flat: this.#flat })
+    this.#payload = new PayloadCodec(refs)
     this.#messages = new MessageEncoder(host, this.#payload, messageBytesMax)
     this.#hasContext = (features & FEATURES.MessageContext) !== 0
   }
 
   /** True when the message is in the batch. */
   tell(ref: RemoteRef, message: unknown, context?: Uint8Array): boolean {
-    const isFlat =
-      context === undefined && this.batch.addFlat(ref.target, ref.isTemporary, message, this.#flat)
-    if (isFlat) return true
     const bytes = this.#messages.tell(ref, message)
     if (bytes === undefined) return false
-    this.#payload.teach(this.#flat, message, bytes)
     this.#addRecords()
     this.addTold(ref, bytes, context)
     return true

@@ -1,5 +1,12 @@
 import type { ActorSystem } from '@troupe/actor'
-import { ActorCell, type LocalRef, type SystemCore, tellAsker } from '@troupe/actor/spi'
+import {
+  ActorCell,
+  type LocalRef,
+  PromiseRef,
+  type SystemCore,
+  tellAsker,
+  Undelivered,
+} from '@troupe/actor/spi'
 import { type Codec, decode } from '@troupe/crdt/wire'
 import type { UniqueAddress } from '../node-address.ts'
 import type { Deliver } from '../links/batch.ts'
@@ -7,7 +14,7 @@ import type { LinkCounters } from '../links/link-counters.ts'
 import type { LinkPatience } from '../links/link-patience.ts'
 import { Fence } from './fence.ts'
 import { decodeContext } from '../links/message-context.ts'
-import { MessageRefused } from '../serialization/message-types.ts'
+import { MessageRefused, ValidationPending } from '../serialization/message-types.ts'
 import type { PayloadCodec } from '../serialization/payload-codec.ts'
 import type { Protocol } from '../links/protocol.ts'
 import { DeadRef } from './remote-ref.ts'
@@ -71,14 +78,15 @@ export class Delivery {
     const hash = target.lastIndexOf('#')
     const ref = this.find(target.slice(1, hash), Number(target.slice(hash + 1)))
     return (frame, start, end, context) => {
-      this.#counters.receivedMessage()
       let message: unknown
       try {
         message = payload.unpack(frame, start, end)
       } catch (error) {
         this.#refused(peer, ref.path, error, patience)
+        if (ref instanceof PromiseRef) ref.tell(new Undelivered(ref.path, 'ReplyRefused'))
         return
       }
+      this.#counters.receivedMessage()
       patience.decoded()
       if (this.fence.isClosed) this.#hold(ref, message, context?.slice())
       else this.#tell(ref, message, context)
@@ -121,10 +129,10 @@ export class Delivery {
     let codec: Codec<never> | undefined
     let isWarned = false
     return (frame, start, end) => {
-      this.#counters.receivedMessage()
       // Looked up each time: a service may start later than the link, and start again.
       const service = this.#services.get(name)
       if (service === undefined) {
+        this.#counters.receivedMessage()
         this.#counters.dropped('UnknownProtocol', 1)
         if (!isWarned) {
           this.#log.info({ from: peer.address, protocol: name }, 'protocol not spoken here yet')
@@ -140,6 +148,7 @@ export class Delivery {
         this.#refused(peer, name, error, patience)
         return
       }
+      this.#counters.receivedMessage()
       patience.decoded()
       if (!this.fence.isClosed || PASSES_FENCE.has(name)) this.#serve(service, peer, message)
       else {
@@ -162,6 +171,8 @@ export class Delivery {
   }
 
   #refused(peer: UniqueAddress, target: string, error: unknown, patience: LinkPatience): void {
+    if (error instanceof ValidationPending) throw error
+    this.#counters.receivedMessage()
     if (error instanceof MessageRefused) {
       const { reason, messageType, message, cause, refused } = error
       this.#counters.dropped(reason, 1)

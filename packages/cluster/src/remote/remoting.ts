@@ -272,6 +272,11 @@ export class Remoting implements RefTransport {
       remote: (node, path, uid) => this.remoteRef(node, path, uid),
       system: this.system,
       messageTypes: this.#messageTypes.isEmpty ? undefined : this.#messageTypes,
+      omitted: (field, err) =>
+        this.#log.warn(
+          { field, err },
+          'a field of an error could not be encoded; sending the error without it',
+        ),
     }
   }
 

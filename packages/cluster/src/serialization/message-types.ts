@@ -2,8 +2,8 @@ import { checkNames } from '@troupe/actor/spi'
 import { clusterError, ClusterError } from '../errors.ts'
 
 /**
- * A validator of any library that follows https://standardschema.dev (Zod, Valibot, ArkType, …). Only
- * those that answer at once can be used: a message does not wait at the border.
+ * A validator of any library that follows https://standardschema.dev (Zod, Valibot, ArkType, Yup, …).
+ * An asynchronous one has 1 s, and delays the later messages of the same link.
  */
 export interface StandardSchema {
   /** What the specification asks of a validator. */
@@ -31,10 +31,7 @@ export interface StandardIssue {
 export interface MessageCodec<M> {
   /** The bytes of a message; a copy is sent. */
   encode(message: M): Uint8Array
-  /**
-   * The message that stands in `bytes`, with the same `type`. They may be a piece of a larger `buffer`, from
-   * `byteOffset` on.
-   */
+  /** The message in `bytes`, with the same `type`. The bytes are a private copy. */
   decode(bytes: Uint8Array): M
 }
 
@@ -82,6 +79,14 @@ export class MessageRefused extends Error {
   }
 }
 
+/** Interrupts decoding until an asynchronous validator has finished. Internal: see ValidationQueue. */
+export class ValidationPending extends Error {}
+
+/** Runs schemas for one link. */
+export interface Validator {
+  validate(schema: StandardSchema, message: unknown): StandardResult
+}
+
 /** All that were registered. */
 export class MessageTypes {
   readonly #types = new Map<string, MessageType>()
@@ -116,10 +121,11 @@ export class MessageTypes {
   }
 
   /** The message to hand on for what was unpacked. Throws a MessageRefused. */
-  incoming(unpacked: unknown): unknown {
+  incoming(unpacked: unknown, validator: Validator | undefined): unknown {
     const message = unpacked instanceof CodedMessage ? this.#decoded(unpacked) : unpacked
     const type = this.#typeOf(message)
-    return type?.schema === undefined ? message : validated(type.type, type.schema, message)
+    if (type?.schema === undefined || validator === undefined) return message
+    return validated(type.type, type.schema, message, validator)
   }
 
   #decoded({ type, bytes }: CodedMessage): unknown {
@@ -146,19 +152,19 @@ export class MessageTypes {
   }
 }
 
-function validated(type: string, schema: StandardSchema, message: unknown): unknown {
-  let result: StandardResult | Promise<StandardResult>
+function validated(
+  type: string,
+  schema: StandardSchema,
+  message: unknown,
+  validator: Validator,
+): unknown {
+  let result: StandardResult
   try {
-    result = schema['~standard'].validate(message)
+    result = validator.validate(schema, message)
   } catch (cause) {
+    if (cause instanceof ValidationPending) throw cause
     const options = { cause, refused: message }
     throw new MessageRefused('InvalidMessage', type, 'its validator failed', options)
-  }
-  if (result instanceof Promise) {
-    // What becomes of it is of no interest any more.
-    result.catch(() => {})
-    const text = 'its validator does not answer at once'
-    throw new MessageRefused('InvalidMessage', type, text, { refused: message })
   }
   if (result.issues === undefined && result.value !== undefined) return result.value
   const issues = result.issues?.slice(0, ISSUES_MAX).map(textOf) ?? []

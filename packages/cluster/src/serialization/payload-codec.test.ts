@@ -2,10 +2,9 @@ import { type ActorRef, ActorSystem, Behaviors, type Logger } from '@troupe/acto
 import { internal, type LocalRef } from '@troupe/actor/spi'
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
 import fc from 'fast-check'
-import { Packr, Unpackr } from 'msgpackr'
+import { pack } from 'msgpackr'
 import { afterAll, describe, expect, it } from 'vitest'
-import { FlatWriter } from './flat-messages.ts'
-import { flatRefs, PayloadCodec, type RefTranslator } from './payload-codec.ts'
+import { PayloadCodec, type RefTranslator } from './payload-codec.ts'
 import { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
 
 const silence: Logger = {
@@ -77,8 +76,7 @@ describe('a message', () => {
       isSelfContained: true,
     })
     const keys = fc.string().filter((name) => name !== '__proto__')
-    // Minus zero arrives as zero, and nobody has missed it yet.
-    const numbers = fc.double().map((number) => (number === 0 ? 0 : number))
+    const numbers = fc.double()
     const value = fc.object({
       key: keys,
       values: [
@@ -177,30 +175,19 @@ describe('a message', () => {
     expect([...arrived]).toEqual([1, 2, 3])
   })
 
-  it('has bytes that share a block, whatever way they came', () => {
+  it('has bytes with memory of their own', () => {
     const { cross } = link()
-    const blob = new Uint8Array(100).fill(7)
-    const sizes = new Set<number>()
+    const message = { array: new Uint8Array(100).fill(7), buffer: Buffer.alloc(100, 8) }
 
-    // The first ones of a shape go the general way, later ones the fast one, and nested ones never.
     for (let i = 0; i < 40; i++) {
-      const flat = cross({ type: 'Flat', blob }) as { readonly blob: Uint8Array }
-      const nested = cross({ type: 'Nested', list: [blob] }) as { readonly list: [Uint8Array] }
-      expect([flat.blob, nested.list[0]]).toEqual([blob, blob])
-      sizes.add(flat.blob.buffer.byteLength).add(nested.list[0].buffer.byteLength)
+      const arrived = cross(message) as typeof message
+      expect(arrived).toStrictEqual(message)
+      expect(Object.values(arrived).map(({ buffer }) => buffer.byteLength)).toEqual([100, 100])
     }
-
-    expect([...sizes]).toEqual([8_192])
   })
 
-  it('leaves alone what others in the process read with msgpackr', () => {
-    const bytes = new Uint8Array(100).fill(7)
-    const settings = { moreTypes: true }
-
-    const read = new Unpackr(settings).unpack(new Packr(settings).pack(bytes)) as Uint8Array
-
-    expect(read).toEqual(bytes)
-    expect(read.buffer.byteLength).toBe(100)
+  it("does not change the application's msgpackr", () => {
+    expect(pack(Uint8Array.of(1)).toString('hex')).toBe('c40101')
   })
 
   it.each([
@@ -374,30 +361,11 @@ describe('a ref in a message', () => {
     })
   })
 
-  it('has the same bytes in a flat message as in any other, and arrives as the same ref', () => {
-    const { sender, cross } = link()
-    const flat = new FlatWriter(1_000, flatRefs({ self: A, peer: B } as RefTranslator))
-    const into = new Uint8Array(2_000)
-    const written = (message: object): Uint8Array => into.slice(0, flat.write(message, into, 0))
-    const local = actor('flat')
-    const tell = (replyTo: ActorRef<never>) => ({ type: 'Tell', replyTo })
-    flat.learn(tell(local), sender.pack(tell(local)), [['type', 'replyTo']])
-    let question: ActorRef<never> = local
-    void local.ask((replyTo) => (question = replyTo), { timeoutMs: 1_000 }).catch(() => {})
-    const home = new RemoteRef(transport, B, '/user/home', 2 ** 32 - 1)
+  it('may have the path of an entity with the longest id', () => {
+    const path = `/system/sharding/page/${encodeURIComponent('天'.repeat(256))}`
 
-    for (const ref of [local, question, home]) {
-      const bytes = written(tell(ref))
-      expect(bytes).toEqual(new Uint8Array(sender.pack(tell(ref))))
-      const first = cross(tell(ref))
-      for (let i = 0; i < 20; i++) expect(cross(tell(ref))).toEqual(first)
-    }
-    const third = { address: 'c:1', uid: 'uid-c' }
-    const before = { address: B.address, uid: 'uid-before' }
-    for (const node of [third, before]) {
-      expect(written(tell(new RemoteRef(transport, node, '/user/x', 1))).length).toBe(0)
-    }
-    for (const ref of [system, system.ignoreRef]) expect(written(tell(ref)).length).toBe(0)
+    expect(link().cross(new DeadRef(system, path, 1))).toMatchObject({ node: A, localPath: path })
+    expect(() => link().cross(new DeadRef(system, path + path, 1))).toThrow('too long')
   })
 
   it('to an address that cannot be dialled is not decoded', () => {

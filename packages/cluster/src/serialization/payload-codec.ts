@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/actor'
-import { ActorCell, internal, type InternalRef, type LocalRef, PromiseRef } from '@troupe/actor/spi'
+import { internal, type InternalRef, type LocalRef } from '@troupe/actor/spi'
 import {
   type ByteReader,
   type ByteWriter,
@@ -9,16 +9,22 @@ import {
   list,
   string,
 } from '@troupe/crdt/wire'
-import { Packr, RESET_BUFFER_MODE, Unpackr } from 'msgpackr'
+import { FRAME_BYTES_MAX } from '../links/protocol.ts'
 import { isAddress, type UniqueAddress } from '../node-address.ts'
-import { atWork, type Extension, type Extensions } from './extensions.ts'
-import type { FieldNames, FlatRefs, FlatWriter } from './flat-messages.ts'
-import { FlatReader } from './flat-reader.ts'
-import { messageBytes } from './message-bytes.ts'
-import { CodedMessage, MessageRefused, type MessageTypes } from './message-types.ts'
-import { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
-import { isWellFormed, RECORDS_MAX } from './well-formed.ts'
-import { receiving, wireValues } from './wire-values.ts'
+import type { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
+import {
+  CODED_MESSAGE,
+  RECORD_FIELDS_MAX,
+  RECORDS_MAX,
+  REF,
+  type Tagged,
+  WIRE_VALUE,
+} from './message-format.ts'
+import { MessageReader } from './message-reader.ts'
+import { CodedMessage, MessageRefused, type MessageTypes, type Validator } from './message-types.ts'
+import { type WriteContext, writeMessage } from './message-writer.ts'
+import { RecordTable } from './record-table.ts'
+import { wireValueNamed, wireValueOf } from './wire-values.ts'
 
 /** What a link knows about refs that travel over it. */
 export interface RefTranslator {
@@ -31,10 +37,21 @@ export interface RefTranslator {
   readonly system?: ActorSystem
   /** What is known of types of messages; undefined when it is nothing. */
   readonly messageTypes?: MessageTypes | undefined
+  /** Called for a field of an error that could not be encoded. */
+  readonly omitted?: WriteContext['omitted']
+}
+
+interface PayloadOptions {
+  /** Messages use no shared records, so that any link can carry them. */
+  readonly isSelfContained?: boolean
+  /** Runs the schemas of received messages. Default: they are not run. */
+  readonly validator?: Validator | undefined
+  /** For round trips within a process: collects values of the framework, which come back as themselves. */
+  readonly kept?: object[]
 }
 
 /**
- * Messages of users as bytes: msgpackr with records, so that the names of a message's fields cross a
+ * Messages of users as bytes: MessagePack with records, so that the names of a message's fields cross a
  * link once. One codec per link and direction.
  *
  * New records do not travel inside the message that uses them first but beside it (`takeNewRecords`,
@@ -46,73 +63,38 @@ export interface RefTranslator {
  */
 export class PayloadCodec implements Codec<unknown> {
   readonly #refs: RefTranslator
-  readonly #isSelfContained: boolean
-  readonly #flatWriter: FlatWriter | undefined
-  #packer: Packr | undefined
-  #unpacker: Unpackr | undefined
-  /** Records of messages sent, and how many of them the other end was told. */
-  #sent: readonly FieldNames[] = []
-  #told = 0
-  /** Records of messages received. The unpacker keeps what it makes of them in the lists themselves. */
-  readonly #learnt: string[][] = []
-  readonly #flat: FlatReader
+  readonly #options: PayloadOptions
+  readonly #context: WriteContext
+  readonly #reader = new MessageReader((tag, data) => this.#readTagged(tag, data))
+  /** The first value in the current message that this node has no class for. */
+  #unknown: string | undefined
 
-  /**
-   * `isSelfContained`: what it packs needs no records, and can be read at the end of any link. `flat`: writes
-   * those messages inside messages of the framework that it can.
-   */
-  constructor(
-    refs: RefTranslator,
-    options: { readonly isSelfContained?: boolean; readonly flat?: FlatWriter } = {},
-  ) {
+  constructor(refs: RefTranslator, options: PayloadOptions = {}) {
     this.#refs = refs
-    this.#flatWriter = options.flat
-    this.#flat = new FlatReader(flatRefs(refs))
-    this.#isSelfContained = options.isSelfContained ?? false
-  }
-
-  /** The bytes of a message; they are good until the next call. Throws when it cannot be encoded. */
-  pack(message: unknown): Uint8Array {
-    const packer = (this.#packer ??= newPacker(
-      (records) => void (this.#sent = records),
-      !this.#isSelfContained,
-    ))
-    const { messageTypes } = this.#refs
-    const outgoing = messageTypes === undefined ? message : messageTypes.outgoing(message)
-    translator = this.#refs
-    atWork.extensions = EXTENSIONS
-    try {
-      return packer.pack(outgoing, RESET_BUFFER_MODE)
-    } finally {
-      atWork.extensions = undefined
-      translator = undefined
+    this.#options = options
+    this.#context = {
+      records: new RecordTable(options.isSelfContained !== true),
+      tagged: (value) => this.#tagged(value),
+      omitted: (field, cause) => refs.omitted?.(field, cause),
     }
   }
 
-  /**
-   * To be told after each `pack`: has `flat` write messages like this one by itself, as long as no
-   * registered codec may have to look at them.
-   */
-  teach(flat: FlatWriter, message: unknown, packed: Uint8Array): void {
-    if (this.#refs.messageTypes === undefined) flat.learn(message, packed, this.#sent)
+  /** The bytes of a message, valid until any codec packs the next. Throws as `writeMessage` does. */
+  pack(message: unknown, bytesMax: number = FRAME_BYTES_MAX): Uint8Array {
+    const { messageTypes } = this.#refs
+    const outgoing = messageTypes === undefined ? message : messageTypes.outgoing(message)
+    return writeMessage(outgoing, this.#context, bytesMax)
   }
 
   /** Records the other end has to learn before the messages packed since the last call. */
   takeNewRecords(): Uint8Array | undefined {
-    if (this.#sent.length === this.#told) return undefined
-    const news = encode(recordsCodec, this.#sent.slice(this.#told))
-    this.#told = this.#sent.length
-    return news
+    const records = this.#context.records.takeNew()
+    return records === undefined ? undefined : encode(recordsCodec, records)
   }
 
   /** Throws when `news` makes no sense; the link is of no use afterwards. */
   learn(news: Uint8Array): void {
-    const records = decode(recordsCodec, news)
-    if (this.#learnt.length + records.length > RECORDS_MAX)
-      throw new RangeError('too many records on one link')
-    for (const fields of records) this.#learnt.push([...fields])
-    // The next one will know them.
-    this.#unpacker = undefined
+    this.#reader.learn(decode(recordsCodec, news))
   }
 
   /**
@@ -121,33 +103,18 @@ export class PayloadCodec implements Codec<unknown> {
    */
   unpack(bytes: Uint8Array, start = 0, end: number = bytes.length): unknown {
     const { messageTypes } = this.#refs
-    const flat = this.#flat.read(bytes, start, end, this.#learnt)
-    if (flat !== undefined) return messageTypes === undefined ? flat : messageTypes.incoming(flat)
-    if (!isWellFormed(bytes, start, end, this.#learnt)) throw new TypeError('malformed message')
-    const unpacker = (this.#unpacker ??= newUnpacker(this.#learnt))
-    translator = this.#refs
-    receiving.system = this.#refs.system
-    receiving.unknown = undefined
-    atWork.extensions = EXTENSIONS
-    const length = end - start
-    const isShort = length > 0 && length <= SHORT_BYTES
-    if (isShort) for (let i = 0; i < length; i++) short[i] = bytes[start + i] as number
-    range.start = isShort ? 0 : start
-    range.end = isShort ? length : end
-    let unpacked: unknown
-    try {
-      unpacked = unpacker.unpack(isShort ? short : bytes, range)
-    } finally {
-      atWork.extensions = undefined
-      translator = undefined
-      receiving.system = undefined
-    }
-    if (receiving.unknown !== undefined) {
+    this.#unknown = undefined
+    const unpacked = this.#reader.read(bytes, start, end)
+    if (this.#unknown !== undefined) {
       const options = { refused: unpacked }
-      const text = 'a value of unknown kind'
-      throw new MessageRefused('UnknownMessageType', receiving.unknown, text, options)
+      throw new MessageRefused(
+        'UnknownMessageType',
+        this.#unknown,
+        'a value of unknown kind',
+        options,
+      )
     }
-    if (messageTypes !== undefined) return messageTypes.incoming(unpacked)
+    if (messageTypes !== undefined) return messageTypes.incoming(unpacked, this.#options.validator)
     if (!(unpacked instanceof CodedMessage)) return unpacked
     throw new MessageRefused('UnknownMessageType', unpacked.type, 'no codec on this node')
   }
@@ -155,77 +122,51 @@ export class PayloadCodec implements Codec<unknown> {
   // As a codec, for messages of users inside messages of the framework.
 
   write(writer: ByteWriter, message: unknown): void {
-    const flat = this.#flatWriter
-    if (flat?.writeTo(writer, message) === true) return
-    const packed = this.pack(message)
-    if (flat !== undefined) this.teach(flat, message, packed)
-    writer.bytes(packed)
+    writer.bytes(this.pack(message))
   }
 
   read(reader: ByteReader): unknown {
     return this.unpack(reader.view())
   }
+
+  #tagged(value: object): Tagged | undefined {
+    const ref = internal(value as never)
+    // Also true for a ref that another copy of @troupe/actor has made.
+    if (typeof ref.tellSystem === 'function') return taggedRef(wireRefOf(ref, this.#refs))
+    if (value instanceof CodedMessage) return [CODED_MESSAGE, [value.type, value.bytes]]
+    const kind = wireValueOf(value)
+    if (kind === undefined) return undefined
+    const data = kind.write(value)
+    const { kept } = this.#options
+    return [WIRE_VALUE, [kind.name, kept === undefined ? data : kept.push(value) - 1]]
+  }
+
+  #readTagged(tag: number, wire: readonly unknown[]): unknown {
+    if (tag === REF) return readRef(wire, this.#refs)
+    const [name, data] = wire
+    if (typeof name === 'string' && name.length <= SHORT_PATH_MAX) {
+      if (tag === WIRE_VALUE) return this.#readValue(name, data)
+      if (tag === CODED_MESSAGE && data instanceof Uint8Array) return new CodedMessage(name, data)
+    }
+    throw new TypeError('malformed message')
+  }
+
+  #readValue(name: string, data: unknown): unknown {
+    if (name === LONG_REF) return readRef(data, this.#refs)
+    const { kept } = this.#options
+    if (kept !== undefined) return kept[data as number]
+    const kind = wireValueNamed(name)
+    const { system } = this.#refs
+    if (kind !== undefined && system !== undefined) return kind.read(data, system)
+    // The rest is still decoded, to find the caller that has to be told.
+    this.#unknown ??= name.slice(0, 100)
+    return {}
+  }
 }
 
-/** Objects with more fields are rather dictionaries than records; their names are not worth keeping. */
-const RECORD_FIELDS_MAX = 64
 const recordsCodec = list(list(string({ maxBytes: 65_536 }), { max: RECORD_FIELDS_MAX }), {
   max: RECORDS_MAX,
 })
-
-function newPacker(
-  onNewRecords: (records: readonly FieldNames[]) => void,
-  hasRecords: boolean,
-): Packr {
-  return new Packr({
-    ...SETTINGS,
-    structures: [],
-    shouldShareStructure: (fields) =>
-      hasRecords && fields.length <= RECORD_FIELDS_MAX && fields.every(isWritable),
-    saveStructures: (records) => onNewRecords([...(records as unknown as readonly FieldNames[])]),
-    // Without this a function becomes null on its way, silently.
-    writeFunction: () => {
-      throw new TypeError('a function cannot be sent to another node')
-    },
-  })
-}
-
-function newUnpacker(records: readonly string[][]): Unpackr {
-  return new Unpackr({
-    ...SETTINGS,
-    getStructures: () => {
-      // A record beyond the first 32 is named by two bytes, and msgpackr takes the first of them for a
-      // number when it knows no record of that number: also for those that a message defines for itself.
-      const unknown = Array.from({ length: Math.max(0, 64 - records.length) }, () => [])
-      return [...records, ...unknown]
-    },
-  })
-}
-
-function isWritable(field: string): boolean {
-  return field.length < 10_000 && (field as string & { isWellFormed(): boolean }).isWellFormed()
-}
-
-const SETTINGS = {
-  maxSharedStructures: RECORDS_MAX,
-  maxOwnStructures: 512,
-  moreTypes: true,
-  mapsAsObjects: false,
-  useBigIntExtension: true,
-  copyBuffers: true,
-}
-
-// msgpackr calls extensions without any context, while a process may hold many systems. Packing is
-// synchronous, so the translator of the link at work is put here for its duration.
-let translator: RefTranslator | undefined
-
-// Short messages are read from the beginning of a place of their own: the unpacker takes one that ends
-// far from the beginning for long, and reads the texts in it in a way that pays for long ones only.
-const SHORT_BYTES = 128
-const short = new Uint8Array(SHORT_BYTES)
-
-// Read at once by the unpacker, which wants an object: one for all instead of one for each message.
-const range = { start: 0, end: 0 }
 
 type WireRef =
   | readonly [owner: typeof MINE | typeof YOURS, path: string, uid: number]
@@ -234,35 +175,20 @@ const MINE = 0
 const YOURS = 1
 const THIRD = 2
 
-/** The refs of a link's two ends that flat messages hold; all others go the general way. */
-export function flatRefs(refs: RefTranslator): FlatRefs {
-  return {
-    write: (value) => {
-      const isFrequent =
-        value instanceof PromiseRef || value instanceof ActorCell || value instanceof RemoteRef
-      const wire = isFrequent ? wireRefOf(value, refs) : undefined
-      return wire === undefined || wire[0] === THIRD ? undefined : wire
-    },
-    read: (owner, path, uid) =>
-      owner === MINE ? refs.remote(refs.peer, path, uid) : refs.local(path, uid),
-  }
+/** Release 0.1.0 reads only short paths. It refuses a value of an unknown kind cleanly, and tells the caller. */
+function taggedRef(wire: WireRef): Tagged {
+  const { length } = wire[1]
+  if (length <= SHORT_PATH_MAX) return [REF, wire]
+  if (length <= PATH_MAX) return [WIRE_VALUE, [LONG_REF, wire]]
+  throw new RangeError(
+    `an actor path of ${length} characters is too long to send to another node (limit ${PATH_MAX}); use shorter names`,
+  )
 }
 
-function writeRef(ref: object): WireRef {
-  const wire = wireRefOf(internal(ref as never), translator)
-  const [owner, path] = wire
-  if (owner === MINE && path.length > PATH_MAX) {
-    throw new RangeError(
-      `a path of ${path.length} characters is too long to be told to other nodes`,
-    )
-  }
-  return wire
-}
-
-function wireRefOf(ref: InternalRef, refs: RefTranslator | undefined): WireRef {
+function wireRefOf(ref: InternalRef, refs: RefTranslator): WireRef {
   if (!ref.isLocal) {
     const { node, localPath, uid } = ref as RemoteRef
-    if (refs !== undefined && node.uid === refs.peer.uid) return [YOURS, localPath, uid]
+    if (node.uid === refs.peer.uid) return [YOURS, localPath, uid]
     return [THIRD, localPath, uid, node.address, node.uid]
   }
   const local = ref as LocalRef | DeadRef
@@ -270,8 +196,7 @@ function wireRefOf(ref: InternalRef, refs: RefTranslator | undefined): WireRef {
   return [MINE, local.path, local.uid]
 }
 
-function readRef(wire: unknown): object {
-  if (translator === undefined) throw new Error('a ref outside of a link')
+function readRef(wire: unknown, translator: RefTranslator): object {
   if (!Array.isArray(wire)) throw new TypeError('malformed ref')
   const [owner, path, uid, address, nodeUid] = wire as unknown[]
   if (typeof path !== 'string' || path.length > PATH_MAX || !Number.isSafeInteger(uid)) {
@@ -287,31 +212,7 @@ function readRef(wire: unknown): object {
     : translator.remote({ address, uid: nodeUid }, path, uid as number)
 }
 
-const PATH_MAX = 2_048
-
-const refs: Extension = {
-  // Also of a ref that another copy of @troupe/actor has made.
-  matches: (value) => typeof internal(value as never).tellSystem === 'function',
-  write: writeRef,
-  read: readRef,
-}
-
-const codedMessages: Extension<CodedMessage> = {
-  matches: (value) => value instanceof CodedMessage,
-  write: ({ type, bytes }) => [type, bytes],
-  read: (wire) => {
-    if (!Array.isArray(wire)) throw new TypeError('malformed message')
-    const [type, bytes] = wire as unknown[]
-    if (typeof type !== 'string' || type.length > PATH_MAX || !(bytes instanceof Uint8Array)) {
-      throw new TypeError('malformed message')
-    }
-    return new CodedMessage(type, bytes)
-  },
-}
-
-const EXTENSIONS: Extensions = {
-  refs,
-  codedMessages,
-  values: wireValues,
-  copyBytes: (bytes, start, end) => messageBytes.copy(bytes, start, end),
-}
+const SHORT_PATH_MAX = 2_048
+/** Holds the longest entity id, percent-encoded. */
+const PATH_MAX = 4_096
+const LONG_REF = 'LongRef'

@@ -3,7 +3,6 @@ import { internal, type LocalRef } from '@troupe/actor/spi'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import { PayloadCodec } from './payload-codec.ts'
 import type { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
-import { receiving } from './wire-values.ts'
 
 /**
  * Sends messages through the codec of a link and back, without a link: what comes out is what another
@@ -21,14 +20,17 @@ export function payloadRoundTrip(): (message: unknown, refs: Iterable<ActorRef<n
       throw new TypeError(`${path}#${uid} is not among the refs of the message`)
     return ref
   }
-  const codec = new PayloadCodec({
-    self: HERE,
-    peer: HERE,
-    local: (path, uid) => named(HERE, path, uid) as LocalRef | DeadRef,
-    remote: (node, path, uid) => named(node, path, uid) as RemoteRef,
-  })
+  const kept: object[] = []
+  const codec = new PayloadCodec(
+    {
+      self: HERE,
+      peer: HERE,
+      local: (path, uid) => named(HERE, path, uid) as LocalRef | DeadRef,
+      remote: (node, path, uid) => named(node, path, uid) as RemoteRef,
+    },
+    { kept },
+  )
   return (message, refs) => {
-    receiving.kept = []
     try {
       // The bytes are the codec's until its next call.
       const bytes = new Uint8Array(codec.pack(message))
@@ -39,7 +41,7 @@ export function payloadRoundTrip(): (message: unknown, refs: Iterable<ActorRef<n
       return codec.unpack(bytes)
     } finally {
       known = new Map()
-      receiving.kept = undefined
+      kept.length = 0
     }
   }
 }

@@ -1,7 +1,6 @@
 import type { ActorSystem } from '@troupe/actor'
 import { type Crdt, crdtTypeNamed, crdtTypes, encodeState, mergeState, ORMap } from '@troupe/crdt'
 import { Undelivered } from '@troupe/actor/spi'
-import type { Extension } from './extensions.ts'
 
 /** A class of the framework whose instances travel inside messages of users. */
 export interface WireValue<T extends object> {
@@ -22,10 +21,10 @@ export function registerWireValue<T extends object>(value: WireValue<T>): void {
 
 /** Whether `value` is of a class that travels. */
 export function isWireValue(value: object): boolean {
-  return kindOf(value) !== undefined
+  return wireValueOf(value) !== undefined
 }
 
-function kindOf(value: object): WireValue<object> | undefined {
+export function wireValueOf(value: object): WireValue<object> | undefined {
   // Replicated values say themselves what they are, also those of another copy of @troupe/crdt.
   const { typeName, writeState } = value as Partial<Crdt>
   if (typeof writeState === 'function' && typeof typeName === 'string') {
@@ -35,46 +34,12 @@ function kindOf(value: object): WireValue<object> | undefined {
   return undefined
 }
 
-/** All that were registered, for msgpackr. */
-export const wireValues: Extension = {
-  matches: isWireValue,
-  write: (value) => {
-    const kind = kindOf(value) as WireValue<object>
-    const data = kind.write(value)
-    return receiving.kept === undefined ? [kind.name, data] : [SAME, receiving.kept.push(value) - 1]
-  },
-  read: readValue,
+export function wireValueNamed(name: string): WireValue<object> | undefined {
+  return VALUES.get(name)
 }
-
-/**
- * msgpackr calls extensions without any context, while a process may hold many systems. Unpacking is
- * synchronous, so the receiver is put here for its duration.
- */
-export const receiving: {
-  system: ActorSystem | undefined
-  /** For round trips within a process: values that come back as themselves. */
-  kept: object[] | undefined
-  /** What the first value was called of which this node has no class: the message is refused for it. */
-  unknown: string | undefined
-} = { system: undefined, kept: undefined, unknown: undefined }
 
 const VALUES = new Map<string, WireValue<object>>()
 const REPLICA_ID_BYTES = 12
-const SAME = 'same'
-
-function readValue(wire: unknown): object {
-  if (!Array.isArray(wire) || typeof wire[0] !== 'string') throw new TypeError('malformed value')
-  const [name, data] = wire as [string, unknown]
-  const kept = name === SAME ? receiving.kept?.[data as number] : undefined
-  if (kept !== undefined) return kept
-  const value = VALUES.get(name)
-  if (value === undefined || receiving.system === undefined) {
-    // The rest is read all the same: there stands who has asked.
-    receiving.unknown ??= name.slice(0, 100)
-    return {}
-  }
-  return value.read(data, receiving.system)
-}
 
 for (const type of crdtTypes) {
   registerWireValue<Crdt>({

@@ -1,5 +1,5 @@
 import { randomInt, randomUUID } from 'node:crypto'
-import { BroadcastChannel, markAsUntransferable, threadId } from 'node:worker_threads'
+import { BroadcastChannel, threadId } from 'node:worker_threads'
 import type { Link, LinkHandlers, Listener, Network } from '@troupe/actor'
 import { formatAddress } from '../node-address.ts'
 import type { BusyPoll } from './busy-poll.ts'
@@ -17,11 +17,6 @@ export function threadNetwork(poll?: BusyPoll): Network {
       port === 0 ? listenAnywhere(host, onLink, poll) : listen(host, port, onLink, poll),
     connect: (host, port, handlers) => connect(formatAddress(host, port), handlers, poll),
   }
-}
-
-/** For memory that many in this thread share: nobody can hand it over to another one, and take it from all. */
-export function keepInThread(memory: ArrayBufferLike): void {
-  markAsUntransferable(memory)
 }
 
 /** What is said on the channel of an address. */

@@ -1,0 +1,313 @@
+import {
+  ARRAY_BUFFER,
+  BIGINT,
+  DATA_VIEW,
+  DATE,
+  ERROR,
+  type FieldNames,
+  RECORD,
+  RECORDS_MAX,
+  REGEXP,
+  SET,
+  TYPED_ARRAY,
+  TYPED_ARRAYS,
+  UINT8_ARRAY,
+  UNDEFINED,
+} from './message-format.ts'
+import { readWtf8 } from './wtf8.ts'
+
+/** Decodes a ref or another value of the framework; throws for an unknown tag. */
+type ReadTagged = (tag: number, data: readonly unknown[]) => unknown
+type ReadRecord = (reader: MessageReader) => object
+
+interface SharedRecord {
+  readonly names: FieldNames
+  uses: number
+  compiled: ReadRecord | undefined
+}
+
+/**
+ * Decodes the messages of one link. It never reads beyond a message, allocates in proportion to its size, and
+ * returns values that share no memory with the frame or with each other.
+ */
+export class MessageReader {
+  readonly #readTagged: ReadTagged
+  readonly #shared: SharedRecord[] = []
+  /** Records defined by the current message. */
+  #local: Map<number, FieldNames> | undefined
+  #bytes: Uint8Array = NO_BYTES
+  #asBuffer: Buffer | undefined
+  #at = 0
+  #end = 0
+
+  constructor(readTagged: ReadTagged) {
+    this.#readTagged = readTagged
+  }
+
+  learn(records: readonly FieldNames[]): void {
+    if (this.#shared.length + records.length > RECORDS_MAX)
+      throw new RangeError('too many records on one link')
+    for (const names of records) this.#shared.push({ names, uses: 0, compiled: undefined })
+  }
+
+  /** Throws unless the bytes from `start` to `end` are exactly one value. */
+  read(bytes: Uint8Array, start: number, end: number): unknown {
+    this.#bytes = bytes
+    this.#at = start
+    this.#end = end
+    try {
+      const message = this.next()
+      if (this.#at !== end) throw malformed()
+      return message
+    } finally {
+      this.#bytes = NO_BYTES
+      this.#asBuffer = this.#local = undefined
+    }
+  }
+
+  /** The next value. Public for compiled records. */
+  next(): unknown {
+    const token = this.#byte()
+    if (token < 0x40) return token
+    if (token < 0x80) return this.#record(this.#recordNumber(token))
+    if (token < 0x90) return this.#map(token - 0x80)
+    if (token < 0xa0) return this.#array(token - 0x90)
+    if (token < 0xc0) return this.#string(token - 0xa0)
+    if (token >= 0xe0) return token - 0x100
+    switch (token) {
+      case 0xc0:
+        return null
+      case 0xc2:
+        return false
+      case 0xc3:
+        return true
+      case 0xc4:
+      case 0xc5:
+      case 0xc6:
+        return Buffer.from(this.#copy(this.#uint(1 << (token - 0xc4))).buffer)
+      case 0xc7:
+      case 0xc8:
+      case 0xc9:
+        return this.#extension(this.#uint(1 << (token - 0xc7)))
+      case 0xca:
+        return this.#buffer.readFloatBE(this.#skip(4))
+      case 0xcb:
+        return this.#word().getFloat64(0)
+      case 0xcc:
+      case 0xcd:
+      case 0xce:
+        return this.#uint(1 << (token - 0xcc))
+      case 0xcf:
+        return this.#word().getBigUint64(0)
+      case 0xd0:
+        return (this.#byte() << 24) >> 24
+      case 0xd1:
+        return (this.#uint(2) << 16) >> 16
+      case 0xd2:
+        return this.#uint(4) | 0
+      case 0xd3:
+        return this.#word().getBigInt64(0)
+      case 0xd4:
+      case 0xd5:
+      case 0xd6:
+      case 0xd7:
+      case 0xd8:
+        return this.#extension(1 << (token - 0xd4))
+      case 0xd9:
+      case 0xda:
+      case 0xdb:
+        return this.#string(this.#uint(1 << (token - 0xd9)))
+      case 0xdc:
+      case 0xdd:
+        return this.#array(this.#uint(2 << (token - 0xdc)))
+      case 0xde:
+      case 0xdf:
+        return this.#map(this.#uint(2 << (token - 0xde)))
+      default:
+        throw malformed()
+    }
+  }
+
+  /** Consumes `length` bytes and returns where they start. Every read goes through this check. */
+  #skip(length: number): number {
+    const start = this.#at
+    if (length > this.#end - start) throw malformed()
+    this.#at = start + length
+    return start
+  }
+
+  #byte(): number {
+    return this.#bytes[this.#skip(1)] as number
+  }
+
+  #uint(length: number): number {
+    const start = this.#skip(length)
+    let value = 0
+    for (let i = 0; i < length; i++) value = (value << 8) | (this.#bytes[start + i] as number)
+    return value >>> 0
+  }
+
+  #word(): DataView {
+    word.setUint32(0, this.#uint(4))
+    word.setUint32(4, this.#uint(4))
+    return word
+  }
+
+  get #buffer(): Buffer {
+    const bytes = this.#bytes
+    return (this.#asBuffer ??= Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))
+  }
+
+  #copy(length: number): Uint8Array<ArrayBuffer> {
+    return new Uint8Array(this.#bytes.subarray(this.#skip(length), this.#at))
+  }
+
+  #string(length: number): string {
+    const start = this.#skip(length)
+    const end = start + length
+    if (length > SHORT_STRING) return readWtf8(this.#buffer, start, end)
+    const bytes = this.#bytes
+    let text = ''
+    let at = start
+    let bits = 0
+    for (; at + 4 <= end; at += 4) {
+      const a = bytes[at] as number
+      const b = bytes[at + 1] as number
+      const c = bytes[at + 2] as number
+      const d = bytes[at + 3] as number
+      bits |= a | b | c | d
+      text += String.fromCharCode(a, b, c, d)
+    }
+    for (; at < end; at++) {
+      bits |= bytes[at] as number
+      text += String.fromCharCode(bytes[at] as number)
+    }
+    return bits < 0x80 ? text : readWtf8(this.#buffer, start, end)
+  }
+
+  #array(count: number): unknown[] {
+    const items: unknown[] = []
+    for (let i = 0; i < count; i++) items.push(this.next())
+    return items
+  }
+
+  #map(count: number): Map<unknown, unknown> {
+    const map = new Map<unknown, unknown>()
+    for (let i = 0; i < count; i++) map.set(this.next(), this.next())
+    return map
+  }
+
+  #recordNumber(token: number): number {
+    return token - 0x40 + (token < 0x60 ? 0 : this.#byte() << 5)
+  }
+
+  #record(number: number): object {
+    const shared = this.#shared[number]
+    if (shared === undefined) return this.#fields(this.#local?.get(number))
+    if (shared.compiled !== undefined) return shared.compiled(this)
+    if (++shared.uses === USES_BEFORE_COMPILING) shared.compiled = compile(shared.names)
+    return this.#fields(shared.names)
+  }
+
+  #fields(names: FieldNames | undefined): object {
+    if (names === undefined) throw malformed()
+    const record: Record<string, unknown> = {}
+    for (let i = 0; i < names.length; i++) {
+      const name = names[i] as string
+      if (name === '__proto__') define(record, name, this.next(), true)
+      else record[name] = this.next()
+    }
+    return record
+  }
+
+  #extension(length: number): unknown {
+    const type = this.#byte()
+    if (length === 0) throw malformed()
+    if (type === TYPED_ARRAY) return typedArray(this.#byte(), this.#copy(length - 1))
+    if (type === DATE) return new Date(this.#time(length))
+    if (type === RECORD && length === 2) return this.#fields(this.#definition())
+    const start = this.#skip(length)
+    if (type === UNDEFINED) return undefined
+    if (type === BIGINT) {
+      return BigInt.asIntN(8 * length, BigInt(`0x${this.#buffer.toString('hex', start, this.#at)}`))
+    }
+    const data = length === 1 ? this.next() : undefined
+    if (!Array.isArray(data)) throw malformed()
+    if (type === SET) return new Set(data)
+    if (type === ERROR) return errorOf(data)
+    if (type === REGEXP) return new RegExp(String(data[0]), String(data[1]))
+    return this.#readTagged(type, data)
+  }
+
+  #definition(): FieldNames {
+    const number = this.#recordNumber(this.#byte())
+    const names = this.next()
+    if (number < RECORDS_MAX || !Array.isArray(names)) throw malformed()
+    if (!names.every((name) => typeof name === 'string' && name.length <= 0xffff)) throw malformed()
+    ;(this.#local ??= new Map()).set(number, names)
+    return names as FieldNames
+  }
+
+  /** The three timestamp formats of MessagePack; any other length is an invalid date. */
+  #time(length: number): number {
+    if (length === 4) return this.#uint(4) * 1_000
+    if (length === 12) return this.#uint(4) / 1e6 + Number(this.#word().getBigInt64(0)) * 1_000
+    if (length === 8) {
+      const high = this.#uint(4)
+      return (high >>> 2) / 1e6 + ((high & 3) * 2 ** 32 + this.#uint(4)) * 1_000
+    }
+    this.#skip(length)
+    return Number.NaN
+  }
+}
+
+/** An object literal is three times as fast as assigning fields. Undefined where code generation is disabled. */
+function compile(names: FieldNames): ReadRecord | undefined {
+  // In a literal this name would set the prototype.
+  if (names.includes('__proto__')) return undefined
+  const fields = names.map((name) => `${JSON.stringify(name)}: reader.next()`).join()
+  try {
+    // oxlint-disable-next-line no-new-func, no-implied-eval
+    return new Function('reader', `return { ${fields} }`) as ReadRecord
+  } catch {
+    return undefined
+  }
+}
+
+function typedArray(kind: number, bytes: Uint8Array<ArrayBuffer>): object {
+  if (kind === UINT8_ARRAY) return bytes
+  if (kind === ARRAY_BUFFER) return bytes.buffer
+  const Kind = kind === DATA_VIEW ? DataView : TYPED_ARRAYS[kind]
+  if (Kind === undefined) throw malformed()
+  return new Kind(bytes.buffer)
+}
+
+function errorOf([name, message = '', cause, fields, errors]: readonly unknown[]): Error {
+  const Class = ERRORS.find((each) => each.name === name) ?? Error
+  const text = String(message)
+  const error = name === 'AggregateError' ? new AggregateError([], text) : new Class(text)
+  if (error.name !== name) define(error, 'name', name, false)
+  if (cause !== undefined) define(error, 'cause', cause, false)
+  if (errors !== undefined) define(error, 'errors', errors, false)
+  if (fields instanceof Map) {
+    for (const [key, value] of fields)
+      define(error, String(key), key === 'cause' ? cause : value, true)
+  }
+  return error
+}
+
+/** Unlike an assignment, this never calls a setter such as `__proto__`. */
+function define(target: object, name: string, value: unknown, enumerable: boolean): void {
+  Object.defineProperty(target, name, { value, enumerable, writable: true, configurable: true })
+}
+
+function malformed(): Error {
+  return new TypeError('malformed message')
+}
+
+const ERRORS = [EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError]
+const USES_BEFORE_COMPILING = 16
+/** Up to this length a loop is faster than the native decoder. */
+const SHORT_STRING = 40
+const NO_BYTES: Uint8Array = new Uint8Array()
+const word = new DataView(new ArrayBuffer(8))

@@ -1,0 +1,98 @@
+import { type FieldNames, RECORD_FIELDS_MAX, RECORDS_MAX } from './message-format.ts'
+
+/** A sequence of field names: one node of a trie. */
+export class Shape {
+  /** Its record number on the link; -1 if it is not shared. */
+  shared = -1
+  /** Its record number inside a message; valid while the writer is in `scope`. */
+  local = 0
+  scope = 0
+  readonly name: string
+  readonly length: number
+  /** The child that was used last, which usually saves the lookup. */
+  recent: Shape | undefined = undefined
+  children: Map<string, Shape> | undefined = undefined
+
+  constructor(name: string, length: number) {
+    this.name = name
+    this.length = length
+  }
+}
+
+/** The object shapes that one link has sent, so that field names cross it once. Its memory is bounded. */
+export class RecordTable {
+  readonly #sharedMax: number
+  readonly #shared: FieldNames[] = []
+  #root = new Shape('', 0)
+  /** Approximate bytes that the trie has grown by since it was pruned. */
+  #growth = 0
+  #announced = 0
+  #unannouncedChars = 0
+
+  constructor(canShare: boolean) {
+    this.#sharedMax = canShare ? RECORDS_MAX : 0
+  }
+
+  shapeOf(value: object): Shape {
+    let shape = this.#root
+    for (const name in value) {
+      if (!Object.prototype.hasOwnProperty.call(value, name)) continue
+      const { recent } = shape
+      shape = recent !== undefined && recent.name === name ? recent : this.#child(shape, name)
+      if (shape.length > FIELDS_MAX) {
+        throw new RangeError(`an object has more than ${FIELDS_MAX} fields; use a Map`)
+      }
+    }
+    return shape
+  }
+
+  /** Gives `shape` a number on the link, if it qualifies and there is room. */
+  share(shape: Shape, names: FieldNames): boolean {
+    if (this.#shared.length >= this.#sharedMax || names.length > RECORD_FIELDS_MAX) return false
+    const chars = names.reduce((sum, name) => sum + name.length + 1, 0)
+    if (chars > RECORD_CHARS_MAX || this.#unannouncedChars > UNANNOUNCED_CHARS_MAX) return false
+    if (names.some((name) => /\p{Surrogate}/u.test(name))) return false
+    this.#unannouncedChars += chars
+    shape.shared = this.#shared.push(names) - 1
+    return true
+  }
+
+  /** The records that were shared since the last call. */
+  takeNew(): readonly FieldNames[] | undefined {
+    if (this.#announced === this.#shared.length) return undefined
+    const records = this.#shared.slice(this.#announced)
+    this.#announced = this.#shared.length
+    this.#unannouncedChars = 0
+    return records
+  }
+
+  /** Forgets the shapes that are not shared once they take too much memory. */
+  prune(): void {
+    if (this.#growth < GROWTH_MAX) return
+    this.#root = new Shape('', 0)
+    for (const [number, names] of this.#shared.entries()) {
+      names.reduce((shape, name) => this.#child(shape, name), this.#root).shared = number
+    }
+    this.#growth = 0
+  }
+
+  #child(parent: Shape, name: string): Shape {
+    const { recent } = parent
+    // Most shapes have one child, and need no map.
+    if (recent !== undefined) parent.children ??= new Map([[recent.name, recent]])
+    let child = parent.children?.get(name)
+    if (child === undefined) {
+      child = new Shape(name, parent.length + 1)
+      parent.children?.set(name, child)
+      this.#growth += SHAPE_BYTES + name.length
+    }
+    return (parent.recent = child)
+  }
+}
+
+const FIELDS_MAX = 0xffff
+const RECORD_CHARS_MAX = 4_096
+/** New records travel beside a message, and must fit into the frame's ROOM_FOR_NAMES. */
+const UNANNOUNCED_CHARS_MAX = 65_536
+const SHAPE_BYTES = 100
+const GROWTH_MAX = 1_024 * 1_024
