@@ -1,5 +1,5 @@
 import type { ActorContext, ActorRef, ActorSystem, Extension, Network } from '@troupe/actor'
-import { type ActorCell, MetricSources } from '@troupe/actor/spi'
+import { type ActorCell, livenessMs, MetricSources } from '@troupe/actor/spi'
 import type { ClusterEvent, ClusterState } from './cluster-events.ts'
 import { clusterError } from './errors.ts'
 import { CLUSTER_FIGURES } from './figures.ts'
@@ -66,6 +66,7 @@ export class Cluster {
         host: settings.host,
         port: settings.port,
         advertised: settings.advertisedHost ?? settings.host,
+        advertisedPort: settings.advertisedPort,
       },
       {
         cluster: system.name,
@@ -202,7 +203,7 @@ export class Cluster {
    */
   get isFenced(): boolean {
     if (this.#isShutDown) return true
-    return this.#guard?.isFenced(this.system.platform.clock.monotonicMs()) ?? false
+    return this.#guard?.isFenced(livenessMs(this.system.platform.clock)) ?? false
   }
 
   /**
@@ -266,7 +267,9 @@ export class Cluster {
     this.#fence.open()
     const waiting = this.#whenValidated
     this.#whenValidated = []
-    for (const each of waiting) each()
+    const failed = (err: unknown): void =>
+      this.system.log.error({ err }, 'whenNotFenced callback failed')
+    for (const each of waiting) new Promise((resolve) => resolve(each())).catch(failed)
   }
 
   #shutDown(reason: string): void {

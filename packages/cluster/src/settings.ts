@@ -20,6 +20,8 @@ export interface ClusterSettings extends LinkSettings, SecuritySettings {
   readonly port: number
   /** The host under which the others reach this node, if it differs from `host`. */
   readonly advertisedHost: string | undefined
+  /** The port at which other nodes reach this one, if it differs from `port`, as with `docker run -p`. */
+  readonly advertisedPort?: number | undefined
   /**
    * Addresses (`host:port`) to join through; none: this node alone. The first starts the cluster when
    * the others have none; while some are silent it needs a majority of them.
@@ -89,6 +91,7 @@ export const defaultClusterSettings: ClusterSettings = {
   host: '127.0.0.1',
   port: 0,
   advertisedHost: undefined,
+  advertisedPort: undefined,
   seeds: [],
   secret: undefined,
   tls: undefined,
@@ -133,7 +136,6 @@ export function localClusterSettings(): Partial<ClusterSettings> {
     weaklyUpAfterMs: 3_000,
     stallLimitMs: 3_000,
     reconnectMs: 250,
-    busyPollMs: 0.2,
   }
 }
 
@@ -187,6 +189,13 @@ export function clusterSettings(
       )
     }
     log?.warn({ host: settings.host }, 'cluster links are open to anybody who reaches this host')
+  }
+  const { advertisedPort = 1 } = settings
+  if (!Number.isInteger(advertisedPort) || advertisedPort > 65_535) {
+    throw clusterError(
+      'INVALID_SETTING',
+      `advertisedPort must be an integer from 1 to 65535, got ${JSON.stringify(advertisedPort)}`,
+    )
   }
   const advertised = settings.advertisedHost ?? settings.host
   if (!isAddress(formatAddress(advertised, 1)) || WILDCARDS.includes(advertised)) {

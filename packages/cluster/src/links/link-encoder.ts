@@ -127,15 +127,15 @@ export class LinkEncoder {
     // Also of one that does not go: the next message may use what was learnt from it.
     this.#addRecords()
     if (bytes === undefined) return false
-    this.addPosted(post.protocol, bytes)
+    this.addPosted(post, bytes)
     return true
   }
 
   /** The same for one that is encoded already. */
-  addPosted(protocol: Protocol<unknown>, bytes: Uint8Array): void {
+  addPosted({ protocol, context }: Post, bytes: Uint8Array): void {
     let target = this.#targets.get(protocol)
     if (target === undefined) this.#targets.set(protocol, (target = `p${protocol.name}`))
-    this.batch.add(target, bytes)
+    this.batch.add(target, bytes, this.#hasContext ? context : undefined)
   }
 
   #addRecords(): void {

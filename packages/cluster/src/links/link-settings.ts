@@ -42,8 +42,7 @@ export interface LinkSettings {
   readonly idleStreamMs: number
   /**
    * Where frames come and go in turn, each sooner than this, the process does not sleep until the next one, in
-   * milliseconds. Answers come sooner, and the processor is busy meanwhile. Default 0: it sleeps; with
-   * `localClusterSettings` 0.2.
+   * milliseconds. Answers come sooner, and the processor is busy meanwhile. Default 0: it sleeps.
    */
   readonly busyPollMs: number
   /** A node that has not acknowledged a watch message for this long is given up, in milliseconds. */

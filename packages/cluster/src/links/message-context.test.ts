@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { decodeContext, encodeContext } from './message-context.ts'
+import { decodeContext, encodeContext, encodeHeaders } from './message-context.ts'
 
 const trace = { traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' }
 
@@ -22,6 +22,12 @@ describe('the context of a message', () => {
     ['half a surrogate pair', { traceparent: '\ud800' }],
   ])('stays at home when it is %s', (_, carried) => {
     expect(encodeContext(carried)).toBeUndefined()
+  })
+
+  it('keeps the trace headers when the baggage is too long', () => {
+    const bytes = encodeHeaders({ ...trace, baggage: 'x'.repeat(513) }) ?? new Uint8Array()
+
+    expect({ ...decodeContext(bytes) }).toEqual(trace)
   })
 
   it('never becomes a prototype', () => {

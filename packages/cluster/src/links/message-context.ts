@@ -21,16 +21,38 @@ export function encodeContext(carried: unknown): Uint8Array | undefined {
   }
 }
 
+/**
+ * Encodes the result of an observer's `toHeaders`; a header that is too long is left out alone. Observers of
+ * release 0.1.0 fail on headers, so the bytes start with a marker that makes those nodes ignore them.
+ */
+export function encodeHeaders(headers: unknown): Uint8Array | undefined {
+  if (typeof headers !== 'object' || headers === null) return undefined
+  const fitting = Object.entries(headers).filter(
+    ([, text]) => typeof text === 'string' && Buffer.byteLength(text) <= VALUE_BYTES_MAX,
+  )
+  const bytes = encodeContext(Object.fromEntries(fitting.slice(0, ENTRIES_MAX)))
+  if (bytes === undefined || bytes.length === CONTEXT_BYTES_MAX) return undefined
+  const marked = new Uint8Array(1 + bytes.length)
+  marked[0] = HEADERS
+  marked.set(bytes, 1)
+  return marked
+}
+
 /** The record again; undefined for bytes that make no sense. Never has a prototype. */
 export function decodeContext(bytes: Uint8Array): Readonly<Record<string, string>> | undefined {
   try {
     const record = Object.create(null) as Record<string, string>
-    for (const [name, text] of decode(contextCodec, bytes)) record[name] = text
+    const entries = decode(contextCodec, bytes[0] === HEADERS ? bytes.subarray(1) : bytes)
+    for (const [name, text] of entries) record[name] = text
     return record
   } catch {
     return undefined
   }
 }
 
+const HEADERS = 0x7f
+const VALUE_BYTES_MAX = 512
 const ENTRIES_MAX = 8
-const contextCodec = map(string({ maxBytes: 64 }), string({ maxBytes: 512 }), { max: ENTRIES_MAX })
+const contextCodec = map(string({ maxBytes: 64 }), string({ maxBytes: VALUE_BYTES_MAX }), {
+  max: ENTRIES_MAX,
+})

@@ -79,6 +79,13 @@ export class OutboundStream {
     return this.#queue.count
   }
 
+  get hasRoom(): boolean {
+    const { count, bytes } = this.#queue
+    if (count === 0 && !this.#congested) return true
+    const { linkQueueMax, linkBytesMax } = this.#host.settings
+    return count < linkQueueMax / 2 && bytes + this.#bytesUnderway < linkBytesMax / 2
+  }
+
   /** Why the last attempt to open a link failed; undefined when it did not. */
   get failure(): string | undefined {
     return this.#failure
@@ -328,7 +335,7 @@ export class OutboundStream {
           const refusal = this.#whyNot(each.post, peer)
           if (refusal !== undefined) this.#queue.drop(each, refusal)
           else {
-            encoder.addPosted(each.post.protocol, each.bytes)
+            encoder.addPosted(each.post, each.bytes)
             this.#added(encoder)
           }
         }

@@ -58,6 +58,8 @@ export interface Post {
   readonly message: unknown
   /** The incarnation it is meant for; undefined: whoever is at the address. */
   readonly uid: string | undefined
+  /** Trace context that travels beside the message. */
+  readonly context?: Uint8Array | undefined
   readonly recipient: DeadRef
   readonly postedAt: number
   /** Kept elsewhere until it is acknowledged: not bounded here, and never lost by being dropped here. */

@@ -172,8 +172,12 @@ export class Association {
     return (ref.stream ??= this.#largePaths.has(ref.localPath) ? 'large' : 'ordinary')
   }
 
-  post<T>(protocol: Protocol<T>, message: T, uid: string | undefined): void {
-    this.#stream(protocol.stream).post(this.#postOf(protocol, message, uid))
+  post<T>(protocol: Protocol<T>, message: T, uid: string | undefined, context?: Uint8Array): void {
+    this.#stream(protocol.stream).post(this.#postOf(protocol, message, uid, context))
+  }
+
+  hasRoom(stream: StreamName): boolean {
+    return this.#streams.get(stream)?.hasRoom ?? true
   }
 
   /**
@@ -218,12 +222,18 @@ export class Association {
     return { ...this.#postOf(protocol, message, uid), isReliable: true }
   }
 
-  #postOf<T>(protocol: Protocol<T>, message: T, uid: string | undefined): Post {
+  #postOf<T>(
+    protocol: Protocol<T>,
+    message: T,
+    uid: string | undefined,
+    context?: Uint8Array,
+  ): Post {
     return {
       kind: 'Post',
       protocol: protocol as Protocol<unknown>,
       message,
       uid,
+      context,
       recipient: this.#nobody,
       postedAt: this.#host.platform.clock.monotonicMs(),
       isReliable: false,

@@ -1,6 +1,8 @@
 import type { ActorSystem } from '@troupe/actor'
 import {
   ActorCell,
+  livenessMs,
+  withCarried,
   type LocalRef,
   PromiseRef,
   type SystemCore,
@@ -41,7 +43,7 @@ export class Delivery {
     this.#log = log
     this.fence = new Fence(
       HELD_MAX,
-      () => system.platform.clock.monotonicMs(),
+      () => livenessMs(system.platform.clock),
       (message, cell) => this.#dropStalled(message, cell),
     )
   }
@@ -88,14 +90,15 @@ export class Delivery {
       }
       this.#counters.receivedMessage()
       patience.decoded()
-      if (this.fence.isClosed) this.#hold(ref, message, context?.slice())
-      else this.#tell(ref, message, context)
+      const carried = this.#carried(context)
+      if (this.fence.isClosed) this.#hold(ref, message, carried)
+      else this.#tell(ref, message, carried)
     }
   }
 
-  #hold(ref: LocalRef | DeadRef, message: unknown, context: Uint8Array | undefined): void {
+  #hold(ref: LocalRef | DeadRef, message: unknown, carried: unknown): void {
     this.fence.hold(
-      () => this.#tell(ref, message, context),
+      () => this.#tell(ref, message, carried),
       () => this.#dropStalled(message, ref),
     )
   }
@@ -106,18 +109,20 @@ export class Delivery {
   }
 
   /** In a mailbox the message may still turn out to be one that has to wait behind the fence. */
-  #tell(ref: LocalRef | DeadRef, message: unknown, context: Uint8Array | undefined): void {
-    if (!(ref instanceof ActorCell) || ref.isTerminated || message === undefined) ref.tell(message)
-    else ref.enqueueObserved(this.#carried(ref, message, context), message, this.fence)
+  #tell(ref: LocalRef | DeadRef, message: unknown, carried: unknown): void {
+    if (ref instanceof ActorCell && !ref.isTerminated && message !== undefined) {
+      const { tap } = this.#system as SystemCore
+      ref.enqueueObserved(carried ?? tap?.told(ref, message), message, this.fence)
+    } else if (carried === undefined) ref.tell(message)
+    else withCarried(this.#system, carried, () => ref.tell(message))
   }
 
   /** What the sender's observer gave along, for an observer here that wants it. */
-  #carried(ref: ActorCell, message: unknown, context: Uint8Array | undefined): unknown {
-    const { observer, tap } = this.#system as SystemCore
-    if (tap === null) return undefined
-    const carried =
-      context === undefined || observer?.handling === undefined ? undefined : decodeContext(context)
-    return carried ?? tap.told(ref, message)
+  #carried(context: Uint8Array | undefined): unknown {
+    if (context === undefined) return undefined
+    return (this.#system as SystemCore).observer?.handling === undefined
+      ? undefined
+      : decodeContext(context)
   }
 
   #toService(
@@ -128,7 +133,7 @@ export class Delivery {
   ): Deliver {
     let codec: Codec<never> | undefined
     let isWarned = false
-    return (frame, start, end) => {
+    return (frame, start, end, context) => {
       // Looked up each time: a service may start later than the link, and start again.
       const service = this.#services.get(name)
       if (service === undefined) {
@@ -150,19 +155,27 @@ export class Delivery {
       }
       this.#counters.receivedMessage()
       patience.decoded()
-      if (!this.fence.isClosed || PASSES_FENCE.has(name)) this.#serve(service, peer, message)
+      const carried = this.#carried(context)
+      if (!this.fence.isClosed || PASSES_FENCE.has(name))
+        this.#serve(service, peer, message, carried)
       else {
         this.fence.hold(
-          () => this.#serve(service, peer, message),
+          () => this.#serve(service, peer, message, carried),
           () => this.#counters.dropped(STALLED, 1),
         )
       }
     }
   }
 
-  #serve({ protocol: { name }, handle }: Service, peer: UniqueAddress, message: never): void {
+  #serve(
+    { protocol: { name }, handle }: Service,
+    peer: UniqueAddress,
+    message: never,
+    carried: unknown,
+  ): void {
     try {
-      handle(peer, message)
+      if (carried === undefined) handle(peer, message)
+      else withCarried(this.#system, carried, () => handle(peer, message))
     } catch (error) {
       // One message of one peer must not take the socket's callback down with it.
       this.#counters.dropped('ServiceFailed', 1)

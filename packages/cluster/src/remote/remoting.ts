@@ -1,5 +1,5 @@
 import type { ActorSystem, Link, Listener, Network, TimerTask } from '@troupe/actor'
-import { type LocalRef, type SystemCore, type SystemMessage } from '@troupe/actor/spi'
+import { detached, type LocalRef, type SystemCore, type SystemMessage } from '@troupe/actor/spi'
 import { listenError } from '../errors.ts'
 import { formatAddress, nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import { Association, type AssociationSnapshot } from './association.ts'
@@ -16,11 +16,11 @@ import { LinkCounters, type LinkMetrics } from '../links/link-counters.ts'
 import { type LinkEvent, LinkEvents } from '../links/link-events.ts'
 import { CONFIRM_EVERY_MS, LOOK_EVERY_MS } from '../links/link-pulse.ts'
 import type { LinkSettings } from '../links/link-settings.ts'
-import { encodeContext } from '../links/message-context.ts'
+import { encodeContext, encodeHeaders } from '../links/message-context.ts'
 import { MessageTypes } from '../serialization/message-types.ts'
 import { LEFT, REMOVED } from '../links/outbound-stream.ts'
 import type { RefTranslator } from '../serialization/payload-codec.ts'
-import type { Protocol } from '../links/protocol.ts'
+import type { Protocol, StreamName } from '../links/protocol.ts'
 import { Quarantine } from './quarantine.ts'
 import { DeadRef, type RefTransport, RemoteRef } from './remote-ref.ts'
 import { SparingLog } from './sparing-log.ts'
@@ -61,7 +61,7 @@ export class Remoting implements RefTransport {
   readonly #log: SparingLog
   readonly #quarantine = new Quarantine()
   readonly #lastWords: LastWords
-  readonly #tickTimer: TimerTask = timerTask(() => this.#tick())
+  readonly #tickTimer: TimerTask = { ...timerTask(() => this.#tick()), whenSkipped: 'Postpone' }
   #ticks = 0
   #observer: RemotingObserver | undefined
   #isShutDown = false
@@ -114,20 +114,28 @@ export class Remoting implements RefTransport {
   static async start(
     system: ActorSystem,
     network: Network,
-    bind: { readonly host: string; readonly port: number; readonly advertised: string },
+    bind: {
+      readonly host: string
+      readonly port: number
+      readonly advertised: string
+      readonly advertisedPort?: number | undefined
+    },
     options: RemotingOptions,
   ): Promise<Remoting> {
     let started: Remoting | undefined
     const early: Link[] = []
-    const listener = await network
-      .listen(bind.host, bind.port, (link) => {
+    const listener = await detached(() =>
+      network.listen(bind.host, bind.port, (link) => {
         if (started === undefined) early.push(link)
         else started.#accept(link)
-      })
-      .catch((error: unknown) => {
-        throw listenError(formatAddress(bind.host, bind.port), 'Cluster.start', error)
-      })
-    const self = { address: formatAddress(bind.advertised, listener.port), uid: system.uid }
+      }),
+    ).catch((error: unknown) => {
+      throw listenError(formatAddress(bind.host, bind.port), 'Cluster.start', error)
+    })
+    const self = {
+      address: formatAddress(bind.advertised, bind.advertisedPort ?? listener.port),
+      uid: system.uid,
+    }
     started = new Remoting(system, network, listener, self, options)
     for (const link of early) started.#accept(link)
     return started
@@ -142,7 +150,8 @@ export class Remoting implements RefTransport {
       log: system.log,
       identity,
       settings,
-      connect: (host, port, handlers) => this.#network.connect(host, port, handlers),
+      connect: (host, port, handlers) =>
+        detached(() => this.#network.connect(host, port, handlers)),
       translator: (peer) => this.#translatorFor(peer),
       homeTranslator: this.#homeTranslator(),
       isQuarantined: (node) => this.#quarantine.has(node),
@@ -209,7 +218,7 @@ export class Remoting implements RefTransport {
     const context =
       system.observer?.told === undefined
         ? undefined
-        : encodeContext(system.tap?.told(ref, message))
+        : this.#contextOf(system.tap?.told(ref, message))
     this.#associations.for(ref.node.address).tell(ref, message, context)
   }
 
@@ -220,11 +229,25 @@ export class Remoting implements RefTransport {
     message: T,
   ): void {
     if (!this.#isShutDown && (to.uid === undefined || !this.#mayNotSend(to))) {
-      this.#associations.for(to.address).post(protocol, message, to.uid)
+      const context = this.#contextOf((this.system as SystemCore).tap?.forwarding?.carried)
+      this.#associations.for(to.address).post(protocol, message, to.uid, context)
       return
     }
     const reason = this.#isShutDown ? 'LinkClosed' : 'NodeRemoved'
     dropPost(this.#host, { protocol, recipient: this.#nobodyAt(to.address) }, message, reason)
+  }
+
+  #contextOf(carried: unknown): Uint8Array | undefined {
+    if (carried === undefined) return undefined
+    const { observer, tap } = this.system as SystemCore
+    return observer?.toHeaders === undefined
+      ? encodeContext(carried)
+      : encodeHeaders(tap?.toHeaders(carried))
+  }
+
+  /** Backpressure: false while the stream's queue is half full or more. A bulk sender should pause then. */
+  hasRoom(address: string, stream: StreamName): boolean {
+    return this.#associations.known(address)?.hasRoom(stream) ?? true
   }
 
   /** Has messages of `protocol` handled by `handle`, in the turn in which they arrive. */

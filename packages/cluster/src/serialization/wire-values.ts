@@ -65,13 +65,18 @@ registerWireValue<Crdt>({
 registerWireValue<Undelivered>({
   name: 'Undelivered',
   Class: Undelivered,
-  write: ({ path, reason }) => [path, reason],
+  write: ({ path, reason, failure }) =>
+    failure === undefined ? [path, reason] : [path, reason, failure.message.slice(0, 2_000)],
   read: (data) => {
-    const [path, reason] = Array.isArray(data) ? (data as readonly unknown[]) : []
+    const [path, reason, message] = Array.isArray(data) ? (data as readonly unknown[]) : []
     if (typeof path !== 'string' || typeof reason !== 'string') {
-      throw new TypeError('malformed notice of a question')
+      throw new TypeError('malformed ask failure notice')
     }
-    return new Undelivered(path, reason)
+    return new Undelivered(
+      path,
+      reason,
+      typeof message === 'string' ? { code: reason, message } : undefined,
+    )
   },
 })
 
