@@ -52,8 +52,9 @@ export interface TimerTask {
   /**
    * Marks a polling timer that `TestCluster.fastForward` may skip. `'Postpone'`: skipped time does not
    * count toward its delay. `'FireOnce'`: if overdue, it fires at the end of the skipped time.
+   * `'Forbid'` marks the timeout of work in progress instead: no time is skipped while it runs.
    */
-  readonly whenSkipped?: 'Postpone' | 'FireOnce'
+  readonly whenSkipped?: 'Postpone' | 'FireOnce' | 'Forbid' | undefined
   /** Called by the service, once for each start. `lateMs`: how much later than asked for, if it knows. */
   fire(lateMs?: number): void
 }

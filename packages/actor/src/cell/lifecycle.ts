@@ -146,7 +146,15 @@ function release(cell: ActorCell, extras: CellExtras): void {
 }
 
 function startWaitTimer(cell: ActorCell, delayMs: number, fire: () => void): void {
-  const timer: TimerTask = { deadlineMs: 0, previous: null, next: null, slot: -1, fire }
+  const whenSkipped = cell.extra().held === 'Awaiting' ? 'Forbid' : undefined
+  const timer: TimerTask = {
+    deadlineMs: 0,
+    previous: null,
+    next: null,
+    slot: -1,
+    fire,
+    whenSkipped,
+  }
   cell.extra().waitTimer = timer
   cell.system.platform.timers.start(timer, delayMs)
 }

@@ -169,6 +169,10 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     return this.system.standIns.get(this.target) ?? (this.target as Whereabouts)
   }
 
+  get whenSkipped(): 'Forbid' {
+    return 'Forbid'
+  }
+
   get isQuestion(): true {
     return true
   }

@@ -13,6 +13,7 @@ import { TestKitError } from '../errors.ts'
  */
 export class HostGuard {
   readonly #report: (error: Error) => void
+  #isSuspended = false
 
   constructor(report: (error: Error) => void) {
     this.#report = report
@@ -54,6 +55,16 @@ export class HostGuard {
     }
   }
 
+  /** Allows everything while no simulated code runs: a mock server in this process may use the real clock. */
+  async suspendFor<T>(work: Promise<T>): Promise<T> {
+    this.#isSuspended = true
+    try {
+      return await work
+    } finally {
+      this.#isSuspended = false
+    }
+  }
+
   #guardedDate(real: object): unknown {
     return new Proxy(real as new (...args: unknown[]) => object, {
       construct: (target, args, newTarget) => {
@@ -68,6 +79,7 @@ export class HostGuard {
   }
 
   #check(what: string): void {
+    if (this.#isSuspended) return
     const error = new TestKitError(
       'REAL_WORLD_IN_SIMULATION',
       `${what} was called in a simulated world; time, chance and timers come from system.platform ` +

@@ -53,6 +53,7 @@ export class SimulatedNetwork {
   #delay: Delay = DEFAULT_DELAY
   #bytes = 0
   #frames = 0
+  #faultCount = 0
 
   constructor(world: NetworkHost) {
     this.#world = world
@@ -119,6 +120,7 @@ export class SimulatedNetwork {
   }
 
   #cut(cuts: readonly string[], text: string): Undo {
+    this.#faultCount++
     this.#world.trace.note(text)
     const counted = this.#cuts
     for (const each of cuts) counted.add(each)
@@ -199,6 +201,7 @@ export class SimulatedNetwork {
 
   /** Notes a fault that begins; the first call of the result, or `heal()`, ends it. */
   #undoing(text: string, end: () => void): Undo {
+    this.#faultCount++
     this.#world.trace.note(text)
     const undo = (): void => {
       if (!this.#open.delete(undo)) return
@@ -213,6 +216,7 @@ export class SimulatedNetwork {
   /** Breaks every link between two nodes, or all links; what was under way on them is lost. */
   breakLinks(a?: NodeName, b?: NodeName): void {
     const names = [a, b].flatMap((each) => (each === undefined ? [] : [nameOf(each)]))
+    this.#faultCount++
     this.#world.trace.note(`break links ${names.join(' – ')}`)
     for (const wire of this.#wires) {
       if (names.every((name) => wire.touches(name))) wire.break('connection reset')
@@ -253,6 +257,17 @@ export class SimulatedNetwork {
     return this.#cuts.has(wayOf(nameOf(from), nameOf(to)))
   }
 
+  /** Grows with each fault other than a delay. @internal */
+  get faultCount(): number {
+    return this.#faultCount
+  }
+
+  /** True when no fault other than a delay can affect traffic between `nodes`. @internal */
+  connects(nodes: readonly NodeName[]): boolean {
+    if (this.#open.size > 0 || this.#paused.size > 0) return false
+    return nodes.every((from) => nodes.every((to) => !this.isCut(from, to)))
+  }
+
   /** What the processes of one node see; `isUp` tells whether the process still runs. */
   portOf(node: string, isUp: () => boolean): Network {
     return {
@@ -284,6 +299,7 @@ export class SimulatedNetwork {
 
   /** The process of `node` stands still, or goes on: what arrives there waits meanwhile. */
   nodePaused(node: string, isPaused: boolean): void {
+    this.#faultCount++
     if (isPaused) this.#paused.add(node)
     else if (this.#paused.delete(node)) for (const wire of this.#wires) wire.resume()
   }

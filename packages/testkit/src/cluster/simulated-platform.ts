@@ -18,6 +18,8 @@ export interface PlatformHost {
   readonly drawsTurns: boolean
   /** Virtual milliseconds since the world began. */
   readonly now: number
+  readonly skippedMs: number
+  readonly isRunning: boolean
   startTimer(task: TimerTask, delayMs: number, owner: SimulatedPlatform): void
   cancelTimer(task: TimerTask): void
   timersOf(owner: SimulatedPlatform): readonly TimerTask[]
@@ -68,6 +70,9 @@ export class SimulatedPlatform implements Platform {
     this.clock = {
       monotonicMs: () => this.#now(),
       wallMs: () => machine.wall.at(this.#now()),
+      get skippedMs() {
+        return host.skippedMs
+      },
     }
     const enqueue = (turn: () => void): void => {
       if (!this.#hasEnded) host.enqueue(() => this.#run(turn))
@@ -78,6 +83,12 @@ export class SimulatedPlatform implements Platform {
       afterIo: enqueue,
       ...(host.drawsTurns ? { choose: (waiting: number) => turns.below(waiting) } : {}),
     }
+    const soonFor = (turn: () => unknown): Promise<unknown> =>
+      new Promise((resolve) => enqueue(() => resolve(turn())))
+    // An ask made while the world is not running must start its timer, or `AwaitedAsks` cannot report it.
+    Object.defineProperty(this.executor, 'soonFor', {
+      get: () => (host.isRunning ? soonFor : undefined),
+    })
     this.timers = {
       start: (task, delayMs) => {
         if (!this.#hasEnded) host.startTimer(task, delayMs, this)

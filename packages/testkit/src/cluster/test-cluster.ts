@@ -5,6 +5,7 @@ import { FailedActors } from '../failed-actors.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import { addressOf, SimulatedNode, type SimulatedNodeOptions } from './simulated-node.ts'
 import { World } from './world.ts'
+import { FastForward } from './fast-forward.ts'
 
 /** How many nodes, and what runs on them. */
 export interface TestClusterOptions extends SimulatedNodeOptions {
@@ -56,6 +57,7 @@ export class TestCluster implements AsyncDisposable {
   readonly #starts: ((node: SimulatedNode) => unknown)[] = []
   readonly #startWithinMs: number
   readonly #failed = new FailedActors()
+  readonly #fastForward: FastForward
 
   /** Nodes that were not started yet; `TestCluster.start` makes a cluster of them. */
   constructor(options: TestClusterOptions = {}) {
@@ -72,6 +74,7 @@ export class TestCluster implements AsyncDisposable {
     this.nodes = names.map(
       (name) => new SimulatedNode(world, name, seeds, { ...options, start }),
     ) as unknown as Nodes
+    this.#fastForward = new FastForward(world, this.nodes)
     this.clock = {
       get now() {
         return world.now
@@ -125,6 +128,18 @@ export class TestCluster implements AsyncDisposable {
   run<T>(promise: Promise<T>): Promise<T> {
     this.#failed.explain(promise)
     return this.world.complete(promise)
+  }
+
+  /**
+   * Advances time like `clock.advance`, but skips heartbeats and gossip while the cluster is idle, so
+   * days pass quickly. Timers of actors and entities fire on time, and all clocks advance by `duration`.
+   *
+   * Nothing is skipped while an ask or async handler is pending, during a fault, or for a minute after
+   * a fault or membership change. Passivation and key expiry can happen later than with `advance`.
+   */
+  fastForward(duration: Duration): Promise<void> {
+    const ms = durationMs(duration)
+    return this.world.complete(Promise.resolve().then(() => this.#fastForward.advance(ms)))
   }
 
   /** Chance for the test itself: independent of all draws of the nodes, the same for the same seed. */

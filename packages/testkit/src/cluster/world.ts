@@ -13,6 +13,7 @@ import {
   SimulatedPlatform,
 } from './simulated-platform.ts'
 import { Trace } from './trace.ts'
+import { HttpRequests } from './http-requests.ts'
 
 /**
  * A small world in which whole clusters live: one virtual clock, one list of what happens next, one
@@ -39,7 +40,9 @@ export class World implements PlatformHost {
   readonly #owners = new Map<TimerTask, SimulatedPlatform>()
   readonly #guard: HostGuard
   readonly #asks: AwaitedAsks
+  readonly #requests = new HttpRequests()
   #now = 0
+  #skippedMs = 0
   #turns: (() => void)[] = []
   #steps = 0
   /** How often a test has waited since time moved last. */
@@ -85,6 +88,16 @@ export class World implements PlatformHost {
     return this.#steps
   }
 
+  /** The part of `now` that was skipped as idle. */
+  get skippedMs(): number {
+    return this.#skippedMs
+  }
+
+  /** True while a caller is waiting for the world, and so running it. */
+  get isRunning(): boolean {
+    return this.#driver !== undefined
+  }
+
   // ---- waiting ----
 
   /**
@@ -102,10 +115,9 @@ export class World implements PlatformHost {
       else if (!(await this.#driveUntil(() => isSettled, until))) {
         throw new TestKitError(
           'NEVER_SETTLES',
-          until === Infinity
-            ? 'nothing can happen any more, and somebody still waits'
-            : `somebody still waits after ${until} virtual ms; what a node was asked before it crashed is ` +
-                'never answered: wrap it in node.whileRunning(…)',
+          this.#timers.size === 0
+            ? `the test is waiting, but no timer or message is pending. ${CRASHED_ASK}`
+            : `the simulation reached virtualTimeMax (${until} ms) before it finished; raise that option if it needs more time. ${CRASHED_ASK}`,
         )
       }
     }
@@ -134,6 +146,29 @@ export class World implements PlatformHost {
   /** Resolves when nothing can happen any more without time passing. */
   settle(): Promise<void> {
     return this.sleep(0)
+  }
+
+  /**
+   * Moves the clock to `until`, or to the first timer that `ruleOf` does not allow to skip. Fires
+   * nothing, and returns the time skipped.
+   *
+   * @internal
+   */
+  skip(until: number, ruleOf: (task: TimerTask) => TimerTask['whenSkipped']): number {
+    if (this.#turns.length > 0 || this.#requests.hasPending) return 0
+    const postponed: TimerTask[] = []
+    let to = until
+    for (const task of this.#timers.running()) {
+      const rule = ruleOf(task)
+      if (rule === 'Postpone') postponed.push(task)
+      else if (rule !== 'FireOnce') to = Math.min(to, task.deadlineMs)
+    }
+    const from = this.#now
+    if (to <= from) return 0
+    this.#moveTo(to)
+    this.#skippedMs += to - from
+    for (const task of postponed) this.#timers.start(task, Math.max(0, task.deadlineMs - from))
+    return to - from
   }
 
   // ---- what happens ----
@@ -186,6 +221,7 @@ export class World implements PlatformHost {
     let stopped: () => void = () => {}
     this.#driver = new Promise<void>((resolve) => (stopped = resolve))
     const release = this.#guard.enter()
+    const restoreFetch = this.#requests.intercept()
     try {
       return await this.#drive(isDone, until)
     } catch (error) {
@@ -193,6 +229,7 @@ export class World implements PlatformHost {
       this.#failure ??= { error }
       throw error
     } finally {
+      restoreFetch()
       release()
       this.#driver = undefined
       stopped()
@@ -245,6 +282,11 @@ export class World implements PlatformHost {
         for (const turn of this.drawsTurns ? this.#shuffled(turns) : turns) turn()
       }
       await settled()
+      while (this.#turns.length === 0 && this.#requests.hasPending) {
+        const resume = await this.#guard.suspendFor(this.#requests.next())
+        resume()
+        await settled()
+      }
       if (this.#failure !== undefined) throw this.#failure.error
     } while (this.#turns.length > 0)
   }
@@ -261,4 +303,6 @@ function nobodyRunsIt(): TestKitError {
   )
 }
 
+const CRASHED_ASK =
+  'An ask made on a node that then crashed never settles: wrap it in node.whileRunning(…)'
 const SLEEPS_MAX = 200_000

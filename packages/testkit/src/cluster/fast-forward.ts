@@ -1,0 +1,100 @@
+import type { TimerTask } from '@troupe/actor'
+import { ActorTimer } from '@troupe/actor/spi'
+import type { SimulatedNode } from './simulated-node.ts'
+import type { World } from './world.ts'
+
+/** Advances a cluster's time, and decides which parts of it are idle and can be skipped. */
+export class FastForward {
+  readonly #world: World
+  readonly #nodes: readonly SimulatedNode[]
+  /** The processes and fault count of the cluster when it was last seen, if it was healthy. */
+  #healthy: string | undefined
+  #healthySince = 0
+
+  constructor(world: World, nodes: readonly SimulatedNode[]) {
+    this.#world = world
+    this.#nodes = nodes
+  }
+
+  async advance(ms: number): Promise<void> {
+    const world = this.#world
+    const end = world.now + ms
+    const run = (forMs: number): Promise<void> =>
+      world.sleep(Math.max(0, Math.min(forMs, end - world.now)))
+    await run(Math.min(ms * SHARE_RUN, LEAD_IN_MS_MAX))
+    while (world.now < end) {
+      if (this.#isStable() && !this.#hasPendingWork()) {
+        const skippedMs = world.skip(end, whenSkipped)
+        await run(Math.min(skippedMs * SHARE_RUN, LEAD_IN_MS_MAX))
+      } else await run(STEP_MS)
+    }
+  }
+
+  #isStable(): boolean {
+    const { now, network } = this.#world
+    const running = this.#nodes.filter(({ isRunning }) => isRunning)
+    const isHealthy =
+      network.connects(running) && running.every((node) => seesExactly(node, running))
+    const processes = running.map(({ name, incarnation }) => `${name}#${incarnation}`)
+    const healthy = isHealthy ? `${processes.join()} ${network.faultCount}` : undefined
+    if (healthy !== this.#healthy) this.#healthySince = now
+    this.#healthy = healthy
+    if (!isHealthy) return false
+    // Shards and singletons of a removed node move only after the removal margin.
+    const margins = running.map(({ cluster }) => 2 * cluster.settings.stableAfterMs)
+    return now - this.#healthySince >= Math.max(RECOVERY_MS, ...margins)
+  }
+
+  /** An ask or async handler may be waiting for a retry; skipping would run into its timeout. */
+  #hasPendingWork(): boolean {
+    return this.#nodes.some(
+      (node) =>
+        node.isRunning &&
+        node.system.platform.timers.running().some((task) => task.whenSkipped === 'Forbid'),
+    )
+  }
+}
+
+function seesExactly(node: SimulatedNode, running: readonly SimulatedNode[]): boolean {
+  if (!node.isStarted || node.cluster.isFenced) return false
+  const { members, unreachable } = node.cluster.state
+  const runs = (uid: string): boolean =>
+    running.some((each) => each.isStarted && each.cluster.self.uid === uid)
+  return (
+    unreachable.length === 0 &&
+    members.length === running.length &&
+    members.every((member) => member.status === 'Up' && runs(member.node.uid))
+  )
+}
+
+function whenSkipped(task: TimerTask): TimerTask['whenSkipped'] {
+  if (!(task instanceof ActorTimer)) return task.whenSkipped
+  const rule = RUNTIME_TIMERS.get(task.key)
+  return rule !== undefined && RUNTIME_ACTORS.test(task.cell.path) ? rule : undefined
+}
+
+/** Entities and singleton instances are children of these actors, and do not match. */
+const RUNTIME_ACTORS =
+  /^\/system\/(cluster|cluster-receptionist|replicator|(sharding|singleton)-[^/]+)$/
+
+/** Their repeating timers, by key. A timer that is missing here makes skipping slow, never wrong. */
+const RUNTIME_TIMERS = new Map<string, TimerTask['whenSkipped']>([
+  ['gossip', 'Postpone'],
+  ['heartbeat', 'Postpone'],
+  ['join', 'Postpone'],
+  ['leader', 'Postpone'],
+  ['probe', 'Postpone'],
+  ['complete', 'Postpone'],
+  ['rebalance', 'Postpone'],
+  ['retry', 'Postpone'],
+  ['tick', 'Postpone'],
+  ['housekeeping', 'FireOnce'],
+  ['idle', 'FireOnce'],
+  ['sweep', 'FireOnce'],
+])
+
+/** Before and after each skip this share of the time runs normally, so that gossip makes progress. */
+const SHARE_RUN = 1 / 2_000
+const LEAD_IN_MS_MAX = 30_000
+const RECOVERY_MS = 60_000
+const STEP_MS = 50

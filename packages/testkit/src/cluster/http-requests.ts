@@ -1,0 +1,60 @@
+import { TestKitError } from '../errors.ts'
+import { isDoneWithin } from '../real-time.ts'
+
+const hostFetch = globalThis.fetch
+
+/**
+ * The `fetch` calls of simulated code. Virtual time stops until each response is complete, and callers
+ * resume in call order, so a run does not depend on the speed of the server.
+ */
+export class HttpRequests {
+  readonly #pending: Promise<() => void>[] = []
+  #isIntercepting = false
+
+  get hasPending(): boolean {
+    return this.#pending.length > 0
+  }
+
+  /** Intercepts the global `fetch` until the result is called. A test's own stub is left in place. */
+  intercept(): () => void {
+    if (globalThis.fetch !== hostFetch) return () => {}
+    globalThis.fetch = this.#fetch
+    this.#isIntercepting = true
+    return () => {
+      this.#isIntercepting = false
+      if (globalThis.fetch === this.#fetch) globalThis.fetch = hostFetch
+    }
+  }
+
+  readonly #fetch: typeof hostFetch = (...args) => {
+    if (!this.#isIntercepting) return hostFetch(...args)
+    return new Promise((resolve, reject) => {
+      this.#pending.push(
+        buffered(hostFetch(...args)).then(
+          (response) => () => resolve(response),
+          (error: unknown) => () => reject(error),
+        ),
+      )
+    })
+  }
+
+  /** Waits in real time for the oldest request; returns the function that resumes its caller. */
+  async next(): Promise<() => void> {
+    const oldest = this.#pending.shift() as Promise<() => void>
+    if (await isDoneWithin(oldest, TIMEOUT_MS)) return oldest
+    throw new TestKitError(
+      'REAL_WORLD_IN_SIMULATION',
+      `fetch() got no complete response within ${TIMEOUT_MS} ms of real time. The cluster is suspended ` +
+        'during a request, so the server must not stream endlessly or wait for the cluster; stub fetch instead',
+    )
+  }
+}
+
+/** Reading a clone buffers the body. If that fails, the caller gets the error when it reads the body. */
+async function buffered(request: Promise<Response>): Promise<Response> {
+  const response = await request
+  await Promise.allSettled([response.clone().arrayBuffer()])
+  return response
+}
+
+const TIMEOUT_MS = 30_000
