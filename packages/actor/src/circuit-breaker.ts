@@ -1,5 +1,5 @@
 import type { ActorSystem } from './actor-system.ts'
-import { ActorError } from './errors.ts'
+import { ActorError, onRejection } from './errors.ts'
 import { type EventKind, eventKind } from './event-stream.ts'
 import { BreakerMachine, type BreakerLimits } from './fault-tolerance/breaker-machine.ts'
 import type { TimerTask } from './platform.ts'
@@ -207,7 +207,7 @@ export class CircuitBreaker {
   /** A judge that throws has not cleared the error of being a failure. */
   #judge(error: unknown): boolean {
     try {
-      return this.#isFailure(error)
+      return onRejection(this.#isFailure(error), () => {})
     } catch {
       return true
     }

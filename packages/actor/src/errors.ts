@@ -62,3 +62,12 @@ export function reasonOf(error: unknown): string {
     return 'a value that cannot be converted to a string'
   }
 }
+
+/**
+ * For the result of a user callback that should be synchronous. If the callback is async after all, its
+ * rejection goes to `report` instead of ending the process as an unhandled rejection.
+ */
+export function onRejection<T>(result: T, report: (error: unknown) => void): T {
+  if (result instanceof Promise) result.catch(report)
+  return result
+}

@@ -3,6 +3,7 @@ import { internal, type InternalRef } from './refs/internal-ref.ts'
 import { SystemMessage } from './mailbox/system-message.ts'
 import { TerminationListener } from './refs/termination-listener.ts'
 import type { Logger } from './logger.ts'
+import { onRejection } from './errors.ts'
 
 declare const madeByEventKind: unique symbol
 
@@ -103,16 +104,18 @@ export class EventStream {
   }
 
   #offer(kind: AnyKind, { ref, filter }: Subscription, event: unknown): boolean {
-    try {
-      if (filter !== undefined && !filter(event)) return false
-      if (ref.tellUnchecked === undefined) ref.tell(event)
-      else ref.tellUnchecked(event)
-      return true
-    } catch (error) {
+    const report = (error: unknown): void =>
       this.#log?.error(
         { kind: kind.name, subscriber: ref.path, err: error },
         'subscriber could not be told of an event',
       )
+    try {
+      if (filter !== undefined && !onRejection(filter(event), report)) return false
+      if (ref.tellUnchecked === undefined) ref.tell(event)
+      else ref.tellUnchecked(event)
+      return true
+    } catch (error) {
+      report(error)
       return false
     }
   }

@@ -5,6 +5,7 @@ import type { SystemCore } from './system/system-core.ts'
 import type { SystemTimer } from './timers/system-timer.ts'
 import { checkNames } from './unknown-name.ts'
 import type { TimerTask } from './platform.ts'
+import { onRejection } from './errors.ts'
 
 /** How often something is tried, and how long the pauses between are. */
 export interface RetryOptions {
@@ -42,7 +43,7 @@ export async function retry<T>(
   signal?.throwIfAborted()
   return repeat(attempts, work, async (error, attempt) => {
     signal?.throwIfAborted()
-    if (!shouldRetry(error)) return false
+    if (!onRejection(shouldRetry(error), () => {})) return false
     const delayMs = backoffMs(options, attempt - 1, system.platform.random.next())
     await pause(core, delayMs, signal)
     signal?.throwIfAborted()

@@ -294,7 +294,11 @@ export class ScheduledMessage<T> implements SystemTimer {
   }
 
   fire(): void {
-    this.#target.tell(this.#message)
+    try {
+      this.#target.tell(this.#message)
+    } catch (err) {
+      this.system.log.error({ err }, 'scheduled message not sent: tell of its target threw')
+    }
   }
 
   systemEnded(): void {

@@ -1,5 +1,6 @@
 import type { Random } from '@troupe/actor'
 import { Xoshiro128 } from '@troupe/actor/spi'
+import { ActorError } from '@troupe/actor'
 
 /**
  * Chance that repeats: the same seed gives the same numbers, bytes and ids.
@@ -68,7 +69,7 @@ function mixed(word: number): number {
 }
 
 function noBytes(): never {
-  throw new Error('broken invariant: bytes are drawn as numbers below 256')
+  throw new ActorError('INTERNAL_ERROR', 'broken invariant: bytes are drawn as numbers below 256')
 }
 
 const utf8 = new TextEncoder()

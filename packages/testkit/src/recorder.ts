@@ -1,4 +1,5 @@
 import type { ActorRef, AskOptions } from '@troupe/actor'
+import { ActorError } from '@troupe/actor'
 
 /** Subscribes to an event stream in place of an actor, so that events are there as soon as they are published. */
 export class Recorder<in out E> implements ActorRef<E> {
@@ -22,7 +23,9 @@ export class Recorder<in out E> implements ActorRef<E> {
   }
 
   ask<Reply>(_create: (replyTo: ActorRef<Reply>) => E, _options: AskOptions): Promise<Reply> {
-    return Promise.reject(new Error(`${this.path} records events and answers nothing`))
+    return Promise.reject(
+      new ActorError('INTERNAL_ERROR', `${this.path} records events and answers nothing`),
+    )
   }
 
   equals(other: ActorRef<never>): boolean {

@@ -167,6 +167,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, Runnable {
     if (options === undefined || onReply === undefined || onError === undefined) {
       throw wrongType('context.ask needs target, create, options, onReply and onError')
     }
+    this.inTurn('ask')
     this.pipeToSelf(first.ask(second as Create, options), onReply, onError)
     return undefined
   }
@@ -338,6 +339,9 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, Runnable {
 
   scheduleOnce<T>(delayMs: number, target: ActorRef<T>, message: T): void {
     this.inTurn('scheduleOnce')
+    if (typeof (target as Partial<ActorRef<T>> | undefined)?.tell !== 'function') {
+      throw wrongType('the target of context.scheduleOnce must be an actor ref')
+    }
     const { system } = this
     system.platform.timers.start(new ScheduledMessage(system, target, message), delayMs)
   }

@@ -104,6 +104,14 @@ const TAGS: Readonly<Record<Kind['tag'], true>> = {
 export function kindOf(behavior: unknown): Kind {
   if (typeof behavior === 'object' && behavior !== null && 'tag' in behavior)
     return behavior as Kind
+  if (behavior instanceof Promise) {
+    // The error below reports the mistake; an unhandled rejection would also end the process.
+    behavior.catch(() => {})
+    throw new ActorError(
+      'INVALID_BEHAVIOR',
+      'expected a behavior, got a promise; setup and signal handlers must be synchronous. Use context.pipeToSelf for async work',
+    )
+  }
   throw new ActorError(
     'INVALID_BEHAVIOR',
     `expected a behavior, got ${describe(behavior)}; a handler returns Behaviors.same to stay as it is`,

@@ -2,7 +2,7 @@ import type { SpawnOptions } from '../actor-context.ts'
 import { generatedName } from '../actor-path.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
-import { ActorError, wrongType } from '../errors.ts'
+import { ActorError, wrongType, onRejection } from '../errors.ts'
 import type { ActorCell } from './actor-cell.ts'
 import type { Kind } from './behavior-kind.ts'
 import { BoundedQueue } from '../mailbox/bounded-queue.ts'
@@ -73,7 +73,7 @@ function prioritiesBy(
     if (entry instanceof Special && entry.type !== 'Observed') return 0
     const message = untold(entry)
     try {
-      const priority = priorityOf(message)
+      const priority = onRejection(priorityOf(message), () => {})
       if (Number.isNaN(Number(priority))) throw wrongType(`not a number: ${String(priority)}`)
       return priority
     } catch (error) {

@@ -1,7 +1,7 @@
 import { ActorFailedEvents } from '../actor-failed.ts'
 import { Behaviors } from '../behavior.ts'
 import { typeOf } from '../dead-letters.ts'
-import { ActorError } from '../errors.ts'
+import { ActorError, onRejection } from '../errors.ts'
 import type { TimerTask } from '../platform.ts'
 import { endTimers } from '../timers.ts'
 import type { ActorCell } from './actor-cell.ts'
@@ -249,10 +249,15 @@ function report(cell: ActorCell, cause: unknown, message: unknown, decision: Dec
 }
 
 function matches(layer: Layer | undefined, error: unknown): boolean {
-  return (
-    layer?.type === 'Supervision' &&
-    (layer.errorClass === undefined || error instanceof layer.errorClass)
-  )
+  try {
+    return (
+      layer?.type === 'Supervision' &&
+      (layer.errorClass === undefined || error instanceof layer.errorClass)
+    )
+  } catch {
+    // `instanceof` throws for a value that is not a class; the next layer decides.
+    return false
+  }
 }
 
 /** A message adapter threw. Who handles the signal goes on; otherwise it is a failure like any other. */
@@ -378,10 +383,12 @@ function signalQuietly(
 
 /** Runs the last code of a behavior: its failure is logged and changes nothing. */
 function quietly(cell: ActorCell, signal: string, run: () => void): void {
+  const failed = (err: unknown): void =>
+    logQuietly(cell, 'error', { err, signal }, 'signal handler failed')
   try {
-    run()
+    onRejection(run(), failed)
   } catch (error) {
-    logQuietly(cell, 'error', { err: error, signal }, 'signal handler failed')
+    failed(error)
   }
 }
 

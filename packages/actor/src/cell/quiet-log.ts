@@ -1,4 +1,5 @@
 import type { ActorCell } from './actor-cell.ts'
+import { onRejection } from '../errors.ts'
 
 /**
  * Logs with the actor's path, where the runtime is in the middle of something: a logger that throws
@@ -19,9 +20,10 @@ export function logQuietly(
 
 /** Tells an observer, with the same in mind. */
 export function tellQuietly(cell: ActorCell, tell: () => void): void {
+  const report = (err: unknown): void => logQuietly(cell, 'error', { err }, 'observer failed')
   try {
-    tell()
+    onRejection(tell(), report)
   } catch (error) {
-    logQuietly(cell, 'error', { err: error }, 'observer failed')
+    report(error)
   }
 }

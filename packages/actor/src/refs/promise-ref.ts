@@ -69,17 +69,15 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     if (signal?.aborted === true) return Promise.reject(signal.reason)
     const ref = new PromiseRef(system, target, timeoutMs)
     const promise = (system.dispatcher.startFor(ref) ?? ref.promise()) as Promise<Reply>
-    // Before the message is made: whoever makes it may answer already, or abort.
-    if (signal !== undefined) abortBy(signal, ref)
-    let message: M
     try {
-      message = create(ref)
+      // Before the message is made: whoever makes it may answer already, or abort.
+      if (signal !== undefined) abortBy(signal, ref)
+      const message = create(ref)
+      ref.question = message
+      target.tell(message)
     } catch (error) {
-      ref.settle(Promise.reject(error))
-      return promise
+      if (ref.isOpen) ref.settle(Promise.reject(error))
     }
-    ref.question = message
-    target.tell(message)
     return promise
   }
 

@@ -28,6 +28,8 @@ import { type MessageCheck, Tap } from './tap.ts'
 import { TappedCell } from '../cell/tapped-cell.ts'
 import { TerminationListener } from '../refs/termination-listener.ts'
 import { TimerWheel } from '../timers/timer-wheel.ts'
+import { guardedLogger } from '../guarded-logger.ts'
+import { reasonOf } from '../errors.ts'
 
 /** What a system has counted since it started. */
 export interface SystemMetrics {
@@ -102,12 +104,14 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly #systemGuardian: ActorCell
   readonly #extensions: Extensions = new Extensions(this)
   readonly #published = new Map<string, LocalRef>()
+  #hasLoggerFailed = false
   #uids = 0
   #tempNames = 0
   #rootStopped: () => void = () => {}
 
   constructor(guardian: Kind, name: string, parts: Parts) {
-    const { platform, logger, settings, observer, messageCheck } = parts
+    const { platform, settings, observer, messageCheck } = parts
+    const logger = guardedLogger(parts.logger, (error) => this.#loggerFailed(error))
     this.name = name
     this.observer = observer
     this.uid = platform.random.id()
@@ -151,6 +155,13 @@ export class SystemCore implements ActorSystem<unknown> {
     this.coordinatedShutdown.addTask('actor-system-terminate', 'stop all actors', () =>
       this.#stopAll(),
     )
+  }
+
+  #loggerFailed(error: unknown): void {
+    if (this.#hasLoggerFailed) return
+    this.#hasLoggerFailed = true
+    const text = `the logger of ${this.name} threw, so log lines are being lost: ${reasonOf(error)}`
+    globalThis.process.emitWarning(text, { code: 'TROUPE_LOGGER_FAILED' })
   }
 
   #rootBehavior(): Behavior<unknown> {

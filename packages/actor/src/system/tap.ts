@@ -6,7 +6,7 @@ import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD } from '../cell/cell-status.ts'
 import { Special } from '../mailbox/special.ts'
 import type { SystemCore } from './system-core.ts'
-import { wrongType } from '../errors.ts'
+import { wrongType, onRejection } from '../errors.ts'
 
 /** Replaces a message by what a round trip through a codec makes of it; throws when it does not survive. */
 export type MessageCheck = (message: unknown) => unknown
@@ -46,7 +46,9 @@ export class Tap {
   told(recipient: ActorRef<never>, message: unknown): unknown {
     if (this.forwarding !== undefined) return this.forwarding.carried
     try {
-      return this.#observer?.told?.(message, recipient)
+      return onRejection(this.#observer?.told?.(message, recipient), (error) =>
+        this.#report(recipient, error),
+      )
     } catch (error) {
       // The sender has nothing to do with it, and `tell` never throws.
       this.#report(recipient, error)

@@ -12,6 +12,7 @@ import {
 import { seedsOf } from './seeds.ts'
 import { kindOfFailure, shrink, type Shrunk } from './shrink.ts'
 import type { Story } from './story-book.ts'
+import { TestKitError } from '../errors.ts'
 
 /** How often a simulation is played, and what happens when it fails. */
 export interface PlayOptions {
@@ -131,7 +132,8 @@ export function simulationFailure(
   const { seed, error: cause, traceHash, events, nodes, operations } = again
   const what = cause instanceof Error ? cause.message : String(cause)
   const isSame = traceHash === first.traceHash
-  const error = new Error(
+  const error = new TestKitError(
+    'EXPECTATION_FAILED',
     [
       `seed ${seed} fails: ${what}`,
       `replay: ${replayCommand(name, { TROUPE_SEED: `${seed}`, TROUPE_TRACE: '1' })}`,
@@ -152,7 +154,8 @@ export function simulationFailure(
 }
 
 function differentFailure(name: string, seed: number, first: string, second: string): Error {
-  return new Error(
+  return new TestKitError(
+    'EXPECTATION_FAILED',
     `seed ${seed} is NOT DETERMINISTIC: trace ${first}, then ${second}; something depends on more than the seed\n` +
       `replay: ${replayCommand(name, { TROUPE_SEED: `${seed}`, TROUPE_TWICE: '1' })}`,
   )
