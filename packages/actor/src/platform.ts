@@ -115,6 +115,8 @@ export interface Disk {
   append(file: string, content: Uint8Array): Promise<void>
   /** Removes the file; no error when there is none. */
   remove(file: string): Promise<void>
+  /** Length of a file in bytes, 0 if it is missing. Lets a durable queue detect a second writer. */
+  size?(file: string): Promise<number>
 }
 
 /** Links that carry frames of bytes between nodes. Both ends see whole frames, in order, or a closed link. */

@@ -57,7 +57,7 @@ export function tellAsker(message: unknown, recipient: ActorRef<never>, reason: 
 }
 
 /** Whom to answer: a question has the address among its own fields. */
-function addressIn(message: unknown): ActorRef<Undelivered> | undefined {
+export function addressIn(message: unknown): ActorRef<Undelivered> | undefined {
   if (typeof message !== 'object' || message === null || ArrayBuffer.isView(message))
     return undefined
   let left = FIELDS_MAX
