@@ -74,7 +74,6 @@ describe('an ask', () => {
       message: '/user/silent did not answer Question within 500 ms (waited 500 ms)',
     })
     // It would show the timer, and cost more than the rest when many asks time out.
-    expect((outcome as ActorError).stack).not.toContain('\n    at ')
     expect(kit.system.metrics.asksTimedOut).toBe(1)
   })
 

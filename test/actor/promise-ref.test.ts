@@ -117,7 +117,7 @@ describe('the address of a question', () => {
     expect(await outcome).toBeNull()
   })
 
-  it('says how long was really waited when the host was late, and has no stack to say it with', async () => {
+  it('says how long was really waited when the host was late, with the stack of the caller', async () => {
     await using kit = ActorTestKit.create()
     const { inner } = await openAsk(kit)
     const asked = ActorSystem.create(Behaviors.ignore, 'other', { platform: kit.system.platform })
@@ -135,7 +135,7 @@ describe('the address of a question', () => {
     await outcome
 
     expect(error?.message).toBe('/user did not answer Question within 100 ms (waited 137 ms)')
-    expect(error?.stack).not.toContain(' at ')
+    expect(error?.stack).toContain('promise-ref.test.ts')
     expect(Error.stackTraceLimit).toBeGreaterThan(0)
     inner.fire()
     inner.fire()

@@ -47,7 +47,7 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'a question that could not be made still takes answers',
     file: question,
-    search: '      ref.settle(Promise.reject(error))\n      return promise\n',
+    search: '      if (ref.isOpen) ref.settle(Promise.reject(error))\n',
     replacement: '      return Promise.reject(error)\n',
     tests: asking,
   },
@@ -163,7 +163,7 @@ export const askingMutants: readonly Mutant[] = [
     name: 'a message of which a check leaves nothing is lost without a word',
     file: tap,
     search:
-      "      if (checked === undefined) throw new TypeError('the message check left nothing of it')\n",
+      "      if (checked === undefined) throw wrongType('the message check left nothing of it')\n",
     replacement: '',
     tests: ['test/actor/tap'],
   },

@@ -1,8 +1,8 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import { DurableState, Effect, Persistence } from '@troupe/persistence'
+import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
 import { DistributedData, GCounterKey } from '@troupe/replicator'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
-import { CapturedLogs, MemoryStore } from '@troupe/testkit'
+import { CapturedLogs } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it, onTestFinished } from 'vitest'
 
@@ -19,7 +19,7 @@ const Counter = EntityType.create<{ replyTo: ActorRef<number> }>('counter', ({ i
 )
 
 async function started() {
-  const store = new MemoryStore()
+  const store = memoryStore()
   const logs = new CapturedLogs()
   const cluster = await TestCluster.start({
     logger: () => logs.logger,

@@ -189,11 +189,7 @@ export class DeadLetters {
       ...(isLast ? { quietMs: deadLettersQuietMs } : {}),
     }
     this.#unlogged = 0
-    try {
-      this.#log.info(fields, 'dead letter')
-    } catch {
-      // The sender of a message is the last one to be told that the log is broken. The letter is counted.
-    }
+    this.#log.info(fields, 'dead letter')
   }
 }
 

@@ -17,7 +17,7 @@ export { internal, type InternalRef, type LocalRef } from './refs/internal-ref.t
 export { limitHandlers, limitMailbox, renewHandlerLimit } from './cell/limits.ts'
 export { PromiseRef } from './refs/promise-ref.ts'
 export { markReported } from './fault-tolerance/reported-error.ts'
-export { signalSelf } from './mailbox/signal-self.ts'
+export { signalBeforeStop, signalSelf } from './mailbox/signal-self.ts'
 export { type Gate, isTold, Special } from './mailbox/special.ts'
 export { SystemCore } from './system/system-core.ts'
 export { Failure, SystemMessage, type SystemMessageType } from './mailbox/system-message.ts'

@@ -89,6 +89,8 @@ export class CellExtras {
   loggerName: string | undefined = undefined
   /** What `withLogFields` adds for the moment. */
   logFields: object | undefined = undefined
+  /** See `signalBeforeStop`. */
+  beforeStop: { readonly type: string } | undefined = undefined
   /** Runs after PostStop. */
   afterwards: (() => void) | undefined = undefined
   isPublished = false

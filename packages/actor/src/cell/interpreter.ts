@@ -172,9 +172,25 @@ export function open(cell: ActorCell, special: Special): unknown {
       special.opened = special.value
       return cell.extras?.onSignal?.(special.value as Signal, cell) ?? Behaviors.same
     case 'Stop':
-      return Behaviors.stopped
+      return stopAfterSignal(cell)
     default:
       return special.type satisfies never
+  }
+}
+
+/** A failure of the signal handler is logged, not supervised: a restart would lose the stop. */
+function stopAfterSignal(cell: ActorCell): unknown {
+  const signal = cell.extras?.beforeStop
+  if (signal === undefined) return Behaviors.stopped
+  const failed = (err: unknown): unknown => {
+    logQuietly(cell, 'error', { err, signal: signal.type }, 'signal handler failed')
+    return Behaviors.stopped
+  }
+  try {
+    const next: unknown = cell.extras?.onSignal?.(signal as Signal, cell)
+    return next instanceof Promise ? next.then(() => Behaviors.stopped, failed) : Behaviors.stopped
+  } catch (error) {
+    return failed(error)
   }
 }
 

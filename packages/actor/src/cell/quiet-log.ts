@@ -11,11 +11,7 @@ export function logQuietly(
   fields: object,
   phrase: string,
 ): void {
-  try {
-    cell.system.log[level]({ actor: cell.path, ...fields }, phrase)
-  } catch {
-    // There is nobody left to tell.
-  }
+  cell.system.log[level]({ actor: cell.path, ...fields }, phrase)
 }
 
 /** Tells an observer, with the same in mind. */

@@ -9,3 +9,14 @@ import { Special } from './special.ts'
 export function signalSelf(context: ActorContext<never>, signal: { readonly type: string }): void {
   ;(context as unknown as ActorCell).tellSpecial(new Special('Signal', undefined, signal))
 }
+
+/**
+ * Delivers `signal` when the stop of `stopAfterMailbox` reaches the head of the mailbox. If the signal
+ * handler returns a promise, the actor stops once that has resolved.
+ */
+export function signalBeforeStop(
+  context: ActorContext<never>,
+  signal: { readonly type: string },
+): void {
+  ;(context as unknown as ActorCell).extra().beforeStop = signal
+}

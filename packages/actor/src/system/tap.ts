@@ -68,11 +68,7 @@ export class Tap {
   }
 
   #report(recipient: ActorRef<never>, error: unknown): void {
-    try {
-      this.#system.log.error({ actor: recipient.path, err: error }, 'observer failed')
-    } catch {
-      // There is nobody left to tell.
-    }
+    this.#system.log.error({ actor: recipient.path, err: error }, 'observer failed')
   }
 
   /** The message after the check; undefined when it did not survive, which has been reported then. */
