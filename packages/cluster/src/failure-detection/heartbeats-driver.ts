@@ -4,6 +4,7 @@ import type { Remoting } from '../remote/remoting.ts'
 import type { ClusterSettings } from '../settings.ts'
 import { type Gossip, membersOf, unreachableOf } from '../membership/gossip.ts'
 import { Heartbeats } from './heartbeats.ts'
+import { isVoting } from '../membership/member.ts'
 import { heartbeatProtocol } from '../membership/messages.ts'
 
 /** What heartbeats need of the actor they live in. */
@@ -47,6 +48,12 @@ export class HeartbeatsDriver {
   /** Nobody whom this node watches, and who counts as reachable, is silent at present, or has been for longer. */
   hasHeardAll(silenceMaxMs: number): boolean {
     return this.#heartbeats.hasHeardAll(this.#host.now(), silenceMaxMs)
+  }
+
+  /** When this node last had contact with the cluster; see `Heartbeats.heardAt`. */
+  heardAt(gossip: Gossip): number {
+    const voters = membersOf(gossip).list.filter(isVoting)
+    return this.#heartbeats.heardAt(voters.map(({ node }) => node))
   }
 
   /** There are other members than before, or others are unreachable. */

@@ -66,7 +66,7 @@ export class Heartbeats {
       // A history is that of one incarnation, and begins when the node is met.
       if (this.#watched.has(key)) continue
       const detector = new FailureDetector(this.#settings, now)
-      const watched = { node: nodeOfKey(key), detector }
+      const watched = { node: nodeOfKey(key), detector, heardAt: now }
       this.#watched.set(key, watched)
     }
     this.#calmUntil = -Infinity
@@ -109,7 +109,22 @@ export class Heartbeats {
   answered(by: UniqueAddress, now: number): void {
     const watched = this.#byUid.get(by.uid)
     // Only the very incarnation counts.
-    if (watched?.node.address === by.address) watched.detector.heartbeat(now)
+    if (watched?.node.address !== by.address) return
+    watched.detector.heartbeat(now)
+    watched.heardAt = now
+  }
+
+  /**
+   * The time since which a majority of `voters` has replied, or all monitored voters if those are fewer.
+   * Own pauses are not deducted. Infinity if no voter is monitored.
+   */
+  heardAt(voters: readonly UniqueAddress[]): number {
+    const times = voters.flatMap((node) => {
+      const key = nodeKey(node)
+      return key === this.#self.key ? Infinity : (this.#watched.get(key)?.heardAt ?? [])
+    })
+    times.sort((a, b) => b - a)
+    return times[Math.floor(voters.length / 2)] ?? times.at(-1) ?? Infinity
   }
 
   /**
@@ -145,6 +160,7 @@ export class Heartbeats {
 interface Watched {
   readonly node: UniqueAddress
   readonly detector: FailureDetector
+  heardAt: number
 }
 
 /**

@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks'
 import type { ActorContext, ActorRef, DeadLetters } from '@troupe/actor'
 import { type Gatekeeper, internal } from '@troupe/actor/spi'
 
@@ -34,13 +35,19 @@ export class HeldMessages<M> {
         const { self } = context
         const { identity } = internal(self)
         this.#held.set(identity, { message, actor: self })
-        return new Promise((resolve) =>
-          permission.whenNotFenced(() => {
+        return new Promise((resolve, reject) => {
+          const resume = (): void => {
             if (internal(self).isTerminated) return
             this.#held.delete(identity)
-            resolve(receive(message))
-          }),
-        )
+            // This runs in the membership actor's turn, which a failing handler must not stop.
+            try {
+              resolve(receive(message))
+            } catch (error) {
+              reject(error as Error)
+            }
+          }
+          permission.whenNotFenced(AsyncResource.bind(resume))
+        })
       },
     }
   }

@@ -1,4 +1,5 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
+import { livenessMs } from '@troupe/actor/spi'
 import { type ClusterEvent, type ClusterState, eventsBetween, stateOf } from '../cluster-events.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
@@ -15,6 +16,7 @@ import { JoiningDriver } from './joining-driver.ts'
 import type { MemberStatus } from './member.ts'
 import { Membership } from './membership.ts'
 import { membershipProtocol, type MembershipMessage } from './messages.ts'
+import { ShortPauses } from './short-pauses.ts'
 import { StallDriver } from './stall-driver.ts'
 import { StallGuard } from './stall-guard.ts'
 import { type InitialState, Subscribers } from './subscribers.ts'
@@ -107,10 +109,15 @@ class MembershipDriver {
     this.#remoting = remoting
     this.#settings = settings
     this.#hooks = hooks
-    this.#guard = new StallGuard(self, settings.stallLimitMs, this.#now())
+    const shortPauses = new ShortPauses(settings.stallLimitMs, settings.heartbeatIntervalMs, () =>
+      this.#heartbeats.heardAt(this.#membership.gossip),
+    )
+    const { strategy, role } = downingRules(settings.downing, settings.stableAfterMs)
+    this.#guard = new StallGuard(self, settings.stallLimitMs, this.#now(), shortPauses)
     this.#stall = new StallDriver(remoting, this.#guard, {
       log: context.log,
       now: () => this.#now(),
+      majorityDecides: strategy === 'KeepMajority' && role === undefined,
       membership: () => this.#membership,
       validated: () => hooks.onValidated(),
     })
@@ -369,7 +376,7 @@ class MembershipDriver {
   }
 
   #now(): number {
-    return this.#context.system.platform.clock.monotonicMs()
+    return livenessMs(this.#context.system.platform.clock)
   }
 
   #wallMs(): number {

@@ -87,6 +87,7 @@ it('who has ended its own part does not tell others that they are no members', (
   }
   const driver = new StallDriver(remoting as never, new StallGuard(b, LIMIT_MS, 0), {
     log: {} as never,
+    majorityDecides: true,
     now: () => 0,
     membership: () => town.at(b),
     validated: () => {},

@@ -1,22 +1,25 @@
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import { type Gossip, membersOf } from './gossip.ts'
 import { isVoting } from './member.ts'
+import type { ShortPauses } from './short-pauses.ts'
 
 /**
- * Keeps a node that stood still from doing harm when it goes on.
+ * Decides whether this node is fenced: whether it must hold back messages from other nodes, and all work
+ * of its entities and singletons.
  *
- * A process that was stopped, swapped out or busy with its heap for long may have been removed
- * meanwhile, and others do its work. It does not notice: for itself no time has passed. So whoever is
- * about to do something for others asks `isFenced` first. When the monotonic clock has moved by more
- * than `limitMs` since the last turn, the answer is yes, until more than half of the voting members
- * (itself included) say that they still count it among them: no majority can have removed it then. While
- * it is the only one of them there is nobody to ask, and nobody who could have removed it.
+ * A paused process may have been removed and replaced without noticing. It is fenced after one pause
+ * longer than `limitMs`, or after shorter ones without contact (`ShortPauses`), until more than half of the
+ * voting members, itself included, confirm that it is still a member. The only voter is never fenced.
  *
- * Pure. Membership itself is never fenced, or nobody could find out.
+ * Pure. Membership messages pass the fence, since they are what lifts it.
  */
 export class StallGuard {
   readonly #self: UniqueAddress
   readonly #limitMs: number
+  readonly #shortPauses: ShortPauses | undefined
+  /** Peers that have asked for confirmation since this node was fenced: they were paused too. */
+  readonly #askedBy = new Set<string>()
+  #ticksFenced = 0
   #lastTurnAt: number
   #round = 0
   #confirmedBy: Set<string> | undefined
@@ -24,8 +27,9 @@ export class StallGuard {
   #stalls = 0
 
   /** `limitMs`: more than the time between two ticks, less than it takes to be removed. */
-  constructor(self: UniqueAddress, limitMs: number, now: number) {
+  constructor(self: UniqueAddress, limitMs: number, now: number, shortPauses?: ShortPauses) {
     this.#self = self
+    this.#shortPauses = shortPauses
     this.#limitMs = limitMs
     this.#lastTurnAt = now
   }
@@ -51,13 +55,40 @@ export class StallGuard {
   isFenced(now: number): boolean {
     const stoodStillMs = now - this.#lastTurnAt
     this.#lastTurnAt = now
-    if (stoodStillMs > this.#limitMs && !this.#isAlone) {
+    const isOutOfContact = this.#shortPauses?.isOutOfContact(now) === true
+    if ((stoodStillMs > this.#limitMs || isOutOfContact) && !this.#isAlone) {
+      this.#shortPauses?.reset()
+      this.#askedBy.clear()
+      this.#ticksFenced = 0
       this.#stalls++
       // Answers to earlier questions were given before this standstill.
       this.#round++
       this.#confirmedBy = new Set()
     }
     return this.#confirmedBy !== undefined
+  }
+
+  /** Records a heartbeat tick. Returns for how many ticks the node has been fenced, 0 if it is not. */
+  tick(now: number): number {
+    const isFenced = this.isFenced(now)
+    this.#shortPauses?.ticked(now)
+    return isFenced ? ++this.#ticksFenced : 0
+  }
+
+  /**
+   * Whether this node, while fenced itself, may confirm the membership of `peer`. Nodes that were paused
+   * together would otherwise wait for each other permanently.
+   *
+   * Its view is stale only if a voter that kept running has downed it. That is ruled out once every voter
+   * has been heard from. With `majorityDecides`, a minority cannot down a majority, so silent voters only
+   * get a short time to report a manual downing.
+   */
+  mayConfirm(peer: UniqueAddress, gossip: Gossip, majorityDecides: boolean): boolean {
+    this.#askedBy.add(nodeKey(peer))
+    const silent = this.questions({ gossip }).to.filter((node) => !this.#askedBy.has(nodeKey(node)))
+    if (silent.length === 0) return true
+    const voters = membersOf(gossip).list.filter(isVoting).length
+    return majorityDecides && this.#ticksFenced > OBJECTION_TICKS && 2 * silent.length < voters
   }
 
   /** Whom to ask, under which number; nobody while there is no doubt. */
@@ -95,3 +126,6 @@ export class StallGuard {
     return true
   }
 }
+
+/** Heartbeat ticks for which a silent voter is awaited. */
+const OBJECTION_TICKS = 2
