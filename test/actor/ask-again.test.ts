@@ -67,7 +67,7 @@ actorTest('a router that knows nobody yet is asked again, not all at once', asyn
   expect(await patient).toBe(1)
   expect(await hasty).toMatchObject({
     code: 'NO_ROUTEES',
-    message: expect.stringMatching(/^asked 2 times: .* has no routees now/),
+    message: expect.stringMatching(/^asked 2 times: .* has no routees/),
   })
 })
 

@@ -302,7 +302,7 @@ describe('an ask', () => {
 
     await expect(ask(kit.spawn(failing(false), 'printer'))).rejects.toMatchObject({
       code: 'TARGET_TERMINATED',
-      message: '/user/printer failed at Question, and has stopped; its log says why',
+      message: "/user/printer failed at Question, and has stopped; see its node's log",
     })
     expect(await ask(kit.spawn(failing(true)))).toBe(-1)
     expect(kit.clock.timers.size).toBe(0)
@@ -359,7 +359,7 @@ describe('an ask', () => {
     expect(await outcome).toMatchObject({
       code: 'ASK_TIMED_OUT',
       message: expect.stringMatching(
-        /; it was passed on to \/user\/full, and lost there \(MailboxFull\)$/,
+        /; it was forwarded to \/user\/full, and lost there \(MailboxFull\)$/,
       ),
     })
   })

@@ -144,7 +144,11 @@ describe('an async handler', () => {
     f.gate.fail(new Error('too late'))
     await f.probe.expectNoMessage()
     expect(f.kit.system.metrics.failures).toBe(1)
-    expect(f.kit.logs.withPhrase('async handler failed after nobody waited for it')).toHaveLength(1)
+    expect(
+      f.kit.logs.withPhrase(
+        'async handler failed after its timeout or after the actor stopped or restarted',
+      ),
+    ).toHaveLength(1)
   })
 
   it('is reported when it fails after its time was up, also with a timeout of its own', async () => {
@@ -164,7 +168,9 @@ describe('an async handler', () => {
 
     expect(
       kit.logs
-        .withPhrase('async handler failed after nobody waited for it')
+        .withPhrase(
+          'async handler failed after its timeout or after the actor stopped or restarted',
+        )
         .map(({ fields }) => (fields['err'] as { code: string }).code),
     ).toEqual(['ASK_TIMED_OUT'])
   })

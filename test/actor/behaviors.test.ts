@@ -232,7 +232,7 @@ describe('a behavior', () => {
     await probe.expectTerminated(ref)
     expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
       code: 'INVALID_BEHAVIOR',
-      message: expect.stringContaining('a handler returns Behaviors.same to stay as it is'),
+      message: expect.stringContaining('return Behaviors.same to keep the current behavior'),
     })
   })
 

@@ -251,7 +251,7 @@ describe('a half open circuit breaker', () => {
     let finish: (value: string) => void = () => {}
 
     const trial = f.outcomeOf(() => new Promise<string>((resolve) => (finish = resolve)))
-    await expect(f.breaker.call(ok)).rejects.toThrow('a call is being tried')
+    await expect(f.breaker.call(ok)).rejects.toThrow('a trial call is in progress')
     finish('ok')
 
     expect(await trial).toBe('ok')

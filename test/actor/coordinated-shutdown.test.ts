@@ -179,7 +179,11 @@ describe('the tasks of a shutdown', () => {
     await kit.shutdown()
 
     expect(ran).toEqual(['cluster-leave'])
-    expect(kit.logs.withPhrase('shutdown task came too late').map(({ fields }) => fields)).toEqual([
+    expect(
+      kit.logs
+        .withPhrase('shutdown task added after its phase started; it will not run')
+        .map(({ fields }) => fields),
+    ).toEqual([
       { phase: 'service-unbind', task: 'in service-unbind' },
       { phase: 'service-stop', task: 'in service-stop' },
     ])

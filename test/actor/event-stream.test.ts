@@ -79,7 +79,7 @@ describe('the event stream', () => {
     await good.expectMessage('opened')
     await bad.expectNoMessage()
     expect(
-      kit.logs.withPhrase('subscriber could not be told of an event')[0]?.fields,
+      kit.logs.withPhrase('event not delivered: the subscriber or its filter threw')[0]?.fields,
     ).toMatchObject({ kind: 'door', subscriber: bad.ref.path, err: { message: 'bad filter' } })
   })
 

@@ -66,7 +66,8 @@ describe('an extension', () => {
     expect(() => kit.system.extension(egg)).toThrow(
       expect.objectContaining({
         code: 'EXTENSION_RECURSION',
-        message: 'the extension egg asked for itself while it was being made',
+        message:
+          'the extension egg depends on itself; remove the circular reference from its create function',
       }),
     )
   })

@@ -66,7 +66,7 @@ it.each(BOTH)('a callback that %s is logged', async (_, broken) => {
         'actor failed',
         'signal handler failed',
         'priority failed',
-        'subscriber could not be told of an event',
+        'event not delivered: the subscriber or its filter threw',
         'scheduled message not sent: tell of its target threw',
       ]),
     )

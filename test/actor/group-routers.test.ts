@@ -143,7 +143,7 @@ describe('a group router', () => {
 
     await expect(asked).rejects.toMatchObject({
       code: 'NO_ROUTEES',
-      message: '/user/group has no routees now that could take Ping',
+      message: '/user/group has no routees, so Ping was dropped; retry once one has registered',
     })
     expect(kit.clock.timers.size).toBe(0)
   })

@@ -75,7 +75,9 @@ describe('the metrics of a system', () => {
 
     const text = await registry.metrics()
 
-    expect(text).toContain('# HELP my_dead_letters_total Messages that reached nobody, by reason.')
+    expect(text).toContain(
+      '# HELP my_dead_letters_total Undelivered messages (dead letters), by reason.',
+    )
     expect(text).toContain('# TYPE my_dead_letters_total counter')
     expect(text).toContain('# TYPE my_actors gauge')
     const names = registry.getMetricsAsArray().map(({ name, help }) => [name, help])

@@ -162,8 +162,7 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'a message of which a check leaves nothing is lost without a word',
     file: tap,
-    search:
-      "      if (checked === undefined) throw wrongType('the message check left nothing of it')\n",
+    search: "      if (checked === undefined) throw wrongType('messageCheck returned undefined')\n",
     replacement: '',
     tests: ['test/actor/tap'],
   },

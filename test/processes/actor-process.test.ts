@@ -83,7 +83,7 @@ describe('a process with an actor system', () => {
 
     const lines = output.trim().split('\n')
     expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject([
-      { signal: 'SIGTERM', msg: 'told to end; shutting down' },
+      { signal: 'SIGTERM', msg: 'signal received; shutting down' },
       { signal: 'SIGTERM', tookMs: expect.any(Number), msg: 'shut down' },
     ])
   })
@@ -105,10 +105,10 @@ describe('a process with an actor system', () => {
       .split('\n')
       .map((line) => (JSON.parse(line) as { msg: string }).msg)
     // Whether the program hears of it before or after the last line is up to the moment.
-    expect(phrases.slice(phrases.indexOf('told to end; shutting down')).toSorted()).toEqual([
+    expect(phrases.slice(phrases.indexOf('signal received; shutting down')).toSorted()).toEqual([
       'shut down',
-      'the program waited for what the shutdown has ended',
-      'told to end; shutting down',
+      'ignored an uncaught error: shutdown interrupted a pending operation',
+      'signal received; shutting down',
     ])
   })
 
@@ -131,7 +131,7 @@ describe('a process with an actor system', () => {
     `)
 
     expect(output).toContain('NodeLeftCluster')
-    expect(output).toContain('the program waited for what the shutdown has ended')
+    expect(output).toContain('ignored an uncaught error: shutdown interrupted a pending operation')
     expect(output).toContain('"msg":"shut down"')
   })
 

@@ -134,7 +134,11 @@ describe('an HTTP server that closes with its system', () => {
     await system.terminate()
 
     expect((await closed)[0]).toBe(1001)
-    expect(logs.withPhrase('requests were cut off: not answered in time')).toEqual([])
+    expect(
+      logs.withPhrase(
+        'HTTP requests still open at the shutdown timeout; closing their connections',
+      ),
+    ).toEqual([])
   })
 
   it('cuts off a WebSocket whose client does not answer, and leaves other upgrades to others', async () => {
@@ -151,9 +155,11 @@ describe('an HTTP server that closes with its system', () => {
     await system.terminate()
 
     await ended
-    expect(logs.withPhrase('requests were cut off: not answered in time')).toMatchObject([
-      { fields: { requests: 0, upgraded: 1 } },
-    ])
+    expect(
+      logs.withPhrase(
+        'HTTP requests still open at the shutdown timeout; closing their connections',
+      ),
+    ).toMatchObject([{ fields: { requests: 0, upgraded: 1 } }])
   })
 
   it('cuts off what is not answered in time, and says so', async () => {
@@ -164,8 +170,10 @@ describe('an HTTP server that closes with its system', () => {
 
     await expect(received).rejects.toMatchObject({ code: 'ECONNRESET' })
     await terminated
-    expect(logs.withPhrase('requests were cut off: not answered in time')).toMatchObject([
-      { fields: { requests: 1 } },
-    ])
+    expect(
+      logs.withPhrase(
+        'HTTP requests still open at the shutdown timeout; closing their connections',
+      ),
+    ).toMatchObject([{ fields: { requests: 1 } }])
   })
 })

@@ -212,7 +212,7 @@ describe('a test that expects an effect', () => {
       "/user/test expected the effect { type: 'Watched' }, but came { type: 'TimerCancelled', key: 'k' }",
     )
     expect(failureOf(() => kit.expectEffectType('Watched'))).toBe(
-      "/user/test expected the effect { type: 'Watched' }, but it had no effect that was not looked at",
+      "/user/test expected the effect { type: 'Watched' }, but no unchecked effect is left",
     )
   })
 

@@ -114,7 +114,7 @@ describe('the children of a behavior that is run by itself', () => {
     other.signal({ type: 'ChildFailed', ref, cause: 'disk full' })
     expect(failed).toEqual(['ChildFailed: disk full'])
     expect(failureOf(() => other.signal({ type: 'Terminated', ref }))).toBe(
-      'expected /user/test to watch /user/test/account, but it does not, so it would never hear of its end',
+      'expected /user/test to watch /user/test/account, but it does not, so it would get no Terminated signal',
     )
   })
 

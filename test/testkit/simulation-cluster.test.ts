@@ -108,7 +108,7 @@ describe('a test cluster', () => {
     const [a, b] = cluster.nodes
     await cluster.run(greeters.ask(a, b))
 
-    const lost = expect(cluster.run(greeters.ask(a, b))).rejects.toThrow(/gone or out of reach/)
+    const lost = expect(cluster.run(greeters.ask(a, b))).rejects.toThrow(/down or unreachable/)
     await cluster.clock.settle()
     cluster.network.breakLinks(a, b)
     await lost
@@ -329,7 +329,7 @@ describe('the real world', () => {
     a.system.systemActorOf(looksAtTheClock, 'clockwatcher').tell('Look')
 
     await expect(cluster.clock.advance('1s')).rejects.toThrow(
-      'Date.now() was called in a simulated world',
+      'Date.now() was called in a simulation',
     )
   })
 

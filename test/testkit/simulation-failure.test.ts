@@ -243,10 +243,10 @@ describe('the story of a simulation that fails', () => {
 
   it.each([
     ['not json', 'cannot be read as JSON'],
-    ['{"version":1}', 'is no replay of a simulation'],
+    ['{"version":1}', 'is not a simulation replay file'],
     [
       '{"version":1,"simulation":"x","seed":1,"failure":"","story":{"plans":[{"durationMs":1,"faults":[{"type":"Flood","atMs":0}]}],"workloads":{}}}',
-      'is no replay of a simulation',
+      'is not a simulation replay file',
     ],
   ])('is not read from a file with %j', (content, sentence) => {
     const file = join(folder, 'bad.json')

@@ -137,7 +137,7 @@ describe('a probe', () => {
     await using f = fixture()
 
     expect(await failureOf(f.probe.expectMessage())).toBe(
-      '/system/probe-1 expected a message, but none came within 20 ms while the clock stood still\nnothing came before',
+      '/system/probe-1 expected a message, but none came within 20 ms while the clock was stopped\nnothing came before',
     )
   })
 
@@ -271,7 +271,7 @@ describe('a probe that fishes', () => {
 
     expect(text).toBe(
       [
-        "/system/probe-1 expected a message to end the fishing, but came { type: 'Number', value: 2 }: more than one",
+        "/system/probe-1 expected a message that completes fishForMessage, but came { type: 'Number', value: 2 }: more than one",
         'before it came, oldest first:',
         "  { type: 'Number', value: 1 }",
       ].join('\n'),

@@ -248,7 +248,9 @@ export class CircuitBreaker {
   #circuitOpen(): ActorError {
     const { remainingMs } = this
     const until =
-      remainingMs > 0 ? `calls pass again in ${Math.ceil(remainingMs)} ms` : 'a call is being tried'
+      remainingMs > 0
+        ? `calls pass again in ${Math.ceil(remainingMs)} ms`
+        : 'a trial call is in progress'
     return new ActorError(
       'CIRCUIT_OPEN',
       `the circuit ${this.name} is open after ${this.#machine.failures} failures in a row; ${until}`,

@@ -113,7 +113,10 @@ export class CoordinatedShutdown {
    */
   addTask(phase: ShutdownPhase, name: string, work: ShutdownTask): () => boolean {
     if (SHUTDOWN_PHASES.indexOf(phase) <= this.#at) {
-      this.#log.warn({ phase, task: name }, 'shutdown task came too late')
+      this.#log.warn(
+        { phase, task: name },
+        'shutdown task added after its phase started; it will not run',
+      )
       return () => false
     }
     const task: Task = { name, work }

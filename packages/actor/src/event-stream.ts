@@ -107,7 +107,7 @@ export class EventStream {
     const report = (error: unknown): void =>
       this.#log?.error(
         { kind: kind.name, subscriber: ref.path, err: error },
-        'subscriber could not be told of an event',
+        'event not delivered: the subscriber or its filter threw',
       )
     try {
       if (filter !== undefined && !onRejection(filter(event), report)) return false

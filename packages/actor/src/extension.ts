@@ -25,7 +25,7 @@ export class Extensions {
     if (known === BEING_MADE) {
       throw new ActorError(
         'EXTENSION_RECURSION',
-        `the extension ${name} asked for itself while it was being made`,
+        `the extension ${name} depends on itself; remove the circular reference from its create function`,
       )
     }
     if (this.#instances.has(name)) return known as T

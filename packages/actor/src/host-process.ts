@@ -24,7 +24,7 @@ export function terminateOnSignals(system: ActorSystem): () => void {
     const now = clock.monotonicMs()
     if (firstAt === undefined) {
       firstAt = now
-      system.log.info({ signal }, 'told to end; shutting down')
+      system.log.info({ signal }, 'signal received; shutting down')
       process.on('uncaughtException', uncaught)
       void system.whenTerminated.then(() =>
         system.log.info({ signal, tookMs: Math.round(clock.monotonicMs() - now) }, 'shut down'),
@@ -37,7 +37,7 @@ export function terminateOnSignals(system: ActorSystem): () => void {
     if (ENDED_BY_SHUTDOWN.has(error.code)) {
       system.log.info(
         { reason: error.message },
-        'the program waited for what the shutdown has ended',
+        'ignored an uncaught error: shutdown interrupted a pending operation',
       )
       return
     }
@@ -95,6 +95,6 @@ const ENDED_BY_SHUTDOWN: ReadonlySet<unknown> = new Set([
 ])
 const IMPATIENT_AFTER_MS = 1_000
 const LINGER_MS = 5_000
-const LINGERS = 'the system has ended and its process has not: close what keeps it open'
+const LINGERS = 'actor system terminated but the process is still running; close the open handles'
 /** What shells expect of a process that Ctrl-C has ended. */
 const INTERRUPTED = 130

@@ -118,7 +118,10 @@ export function closeWithSystem(
   coordinatedShutdown.addTask('service-requests-done', 'answer requests', async ({ timeoutMs }) => {
     const cutOff = startTimer(system, timeoutMs * PATIENCE, () => {
       const fields = { requests: open.size, upgraded: upgraded.size }
-      system.log.warn(fields, 'requests were cut off: not answered in time')
+      system.log.warn(
+        fields,
+        'HTTP requests still open at the shutdown timeout; closing their connections',
+      )
       server.closeAllConnections()
       for (const socket of upgraded.keys()) socket.destroy()
     })

@@ -161,28 +161,28 @@ const OF_SYSTEM: readonly Figure<ActorSystem>[] = [
   ],
   [
     'unhandled_messages_total',
-    'Messages whose receivers did not know what to do with them.',
+    'Messages that the receiving actor did not handle.',
     ({ metrics }) => metrics.unhandled,
   ],
   [
     'actors',
-    'Actors that are there now.',
+    'Actors currently running.',
     ({ metrics }) => metrics.actorsStarted - metrics.actorsStopped,
   ],
   [
     'mailbox_high_water',
-    'The most messages that ever waited for one actor when its turn came.',
+    'Largest mailbox size seen at the start of a turn.',
     ({ metrics }) => metrics.mailboxHighWater,
   ],
   [
     'dead_letters_total',
-    'Messages that reached nobody, by reason.',
+    'Undelivered messages (dead letters), by reason.',
     ({ deadLetters }) => deadLetters.counts,
     'reason',
   ],
   [
     'suppressed_dead_letters_total',
-    'Messages that reached nobody and whose loss is nothing to report, by reason.',
+    'Dead letters that are expected and not logged, by reason.',
     ({ deadLetters }) => deadLetters.suppressed,
     'reason',
   ],
@@ -196,7 +196,7 @@ const OF_CIRCUIT_BREAKER: readonly Figure<CircuitBreaker>[] = [
   ],
   [
     'circuit_breaker_calls_total',
-    'Calls through the circuit breaker, by what became of them.',
+    'Calls through the circuit breaker, by outcome.',
     ({ metrics }) => [
       ['succeeded', metrics.succeeded],
       ['failed', metrics.failed],

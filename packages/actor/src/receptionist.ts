@@ -27,7 +27,7 @@ export const ServiceKey: {
 } = {
   create: <M>(name: string) => {
     if (name !== '') return { name } as ServiceKey<M>
-    throw new ActorError('INVALID_NAME', 'a service key needs a name, got an empty text')
+    throw new ActorError('INVALID_NAME', 'a service key needs a name, got an empty string')
   },
 }
 

@@ -104,7 +104,7 @@ export class ActorTestKit implements AsyncDisposable {
     if (this.#clock !== undefined) return this.#clock
     throw new TestKitError(
       'NOT_OF_THIS_KIT',
-      'this kit was created with a platform of its own, whose time passes by itself; leave `platform` out to move it by hand',
+      'this kit was created with a custom platform and has no manual clock; omit `platform` to control time',
     )
   }
 

@@ -49,7 +49,7 @@ export class ManualClock implements Clock {
       if (this.#failure !== undefined) return
       this.#turns++
       if (++this.#turnsSinceRest > TURNS_MAX) {
-        this.#failure = neverSettles(`actors took ${TURNS_MAX} turns without coming to rest`)
+        this.#failure = neverSettles(`actors took ${TURNS_MAX} turns without becoming idle`)
         return
       }
       Promise.resolve()
@@ -64,7 +64,7 @@ export class ManualClock implements Clock {
   monotonicMs(): number {
     // Dispatchers look at the clock every few turns, so actors that keep each other busy for ever end here.
     if (++this.#readings > READINGS_MAX) {
-      throw neverSettles(`the clock was read ${READINGS_MAX} times without coming to rest`)
+      throw neverSettles(`the clock was read ${READINGS_MAX} times without becoming idle`)
     }
     return this.#nowMs
   }
@@ -191,7 +191,7 @@ export function manualPlatform(options: ManualPlatformOptions = {}): ManualPlatf
 function neverSettles(what: string): TestKitError {
   return new TestKitError(
     'NEVER_SETTLES',
-    `${what}: something keeps itself busy for ever while time stands still, ` +
+    `${what}: probably an infinite loop while the clock is stopped, ` +
       'such as two actors that answer each other or a timer without a delay that starts itself again',
   )
 }

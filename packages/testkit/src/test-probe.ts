@@ -202,10 +202,10 @@ export class TestProbe<in out M> {
     const limit = this.#limit(within)
     const caught: M[] = []
     for (;;) {
-      const message = await this.#next('a message to end the fishing', limit())
+      const message = await this.#next('a message that completes fishForMessage', limit())
       const outcome = look(message)
       if (typeof outcome === 'object') {
-        throw this.#unexpected('a message to end the fishing', message, [], outcome.fail)
+        throw this.#unexpected('a message that completes fishForMessage', message, [], outcome.fail)
       }
       if (outcome !== 'Ignore') caught.push(message)
       if (outcome === 'Complete') return caught
@@ -305,7 +305,7 @@ export class TestProbe<in out M> {
     const limitMs = this.#limitMs(within, this.#waitMs)
     if (!(await this.#isThereWithin(() => this.#waiting.length > 0, within))) {
       const passedMs = this.#nowMs - startedAt
-      const still = `${this.#waitMs} ms while the clock stood still`
+      const still = `${this.#waitMs} ms while the clock was stopped`
       const manually = passedMs > 0 ? `${passedMs} ms of manual time` : still
       const waited = this.#clock === undefined ? `${limitMs} ms` : manually
       throw this.#failure(wanted, `none came within ${waited}`)

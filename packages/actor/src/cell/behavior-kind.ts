@@ -114,11 +114,11 @@ export function kindOf(behavior: unknown): Kind {
   }
   throw new ActorError(
     'INVALID_BEHAVIOR',
-    `expected a behavior, got ${describe(behavior)}; a handler returns Behaviors.same to stay as it is`,
+    `expected a behavior, got ${describe(behavior)}; return Behaviors.same to keep the current behavior`,
   )
 }
 
 function describe(value: unknown): string {
   if (value === null || value === undefined) return String(value)
-  return typeof value === 'object' ? 'an object that Behaviors did not make' : typeof value
+  return typeof value === 'object' ? 'an object not created by Behaviors' : typeof value
 }

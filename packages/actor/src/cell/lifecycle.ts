@@ -116,7 +116,12 @@ function handlerTimedOut(cell: ActorCell, timeoutMs: number): ActorError {
 /** The handler's time was up, or the actor has stopped or restarted: nobody waits, but somebody may want to know. */
 function reportLateFailure(cell: ActorCell, error: unknown): void {
   if (error instanceof ActorError && error.code === 'HANDLER_TIMED_OUT') return
-  logQuietly(cell, 'warn', { err: error }, 'async handler failed after nobody waited for it')
+  logQuietly(
+    cell,
+    'warn',
+    { err: error },
+    'async handler failed after its timeout or after the actor stopped or restarted',
+  )
 }
 
 function beginHold(cell: ActorCell, why: 'Awaiting' | 'Restarting' | 'Stopping'): number {

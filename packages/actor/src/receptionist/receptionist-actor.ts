@@ -109,7 +109,7 @@ class Driver {
       deadLetters.drop(message, this.#context.self, 'ServiceNotLocal')
       this.#context.log.warn(
         { service: service.path, key: key.name },
-        'service of another node not registered: it has to register there',
+        'remote actor not registered as a service; register it on its own node',
       )
       return
     }

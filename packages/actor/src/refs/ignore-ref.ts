@@ -35,7 +35,7 @@ export class IgnoreRef implements LocalRef {
 
   ask<Reply>(_create: (replyTo: ActorRef<Reply>) => unknown, _options: AskOptions): Promise<Reply> {
     return Promise.reject(
-      new ActorError('ASK_TIMED_OUT', 'ignoreRef answers nobody; ask an actor instead'),
+      new ActorError('ASK_TIMED_OUT', 'ignoreRef never replies; ask an actor instead'),
     )
   }
 

@@ -118,7 +118,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
 
   /**
    * The question has not reached somebody. That ends the ask only if it was the one who was asked: others
-   * it was passed on to may be several, and one of them may answer.
+   * it was forwarded to may be several, and one of them may answer.
    */
   private undelivered(notice: Undelivered): void {
     const { target, question } = this
@@ -192,7 +192,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
       `${target.path} did not answer ${typeOf(this.question)} within ${timeoutMs} ms ` +
       `(waited ${timeoutMs + lateMs} ms)` +
       (internal(target).isTerminated ? '; it has stopped meanwhile' : '') +
-      (notice ? `; it was passed on to ${notice.path}, and lost there (${notice.reason})` : '')
+      (notice ? `; it was forwarded to ${notice.path}, and lost there (${notice.reason})` : '')
     return withoutStack('ASK_TIMED_OUT', text)
   }
 
@@ -344,7 +344,7 @@ function systemTerminated(system: SystemCore, target: ActorRef<never>): ActorErr
 function outcomeUnknown({ path }: ActorRef<never>, question: unknown): ActorError {
   return withoutStack(
     'OUTCOME_UNKNOWN',
-    `the node of ${path} is gone or out of reach; it may have handled ${typeOf(question)}, or not`,
+    `the node of ${path} is down or unreachable; it may or may not have handled ${typeOf(question)}. Retry only if the request is idempotent`,
   )
 }
 
@@ -363,19 +363,22 @@ function undeliveredError(
     case 'MailboxFull':
       return withoutStack(
         'MAILBOX_FULL',
-        `the mailbox of ${path} is full, and did not take ${type}`,
+        `the mailbox of ${path} is full, so ${type} was dropped; slow the senders or raise mailboxCapacity`,
       )
     case 'NoRoutees':
-      return withoutStack('NO_ROUTEES', `${path} has no routees now that could take ${type}`)
+      return withoutStack(
+        'NO_ROUTEES',
+        `${path} has no routees, so ${type} was dropped; retry once one has registered`,
+      )
     case 'InvalidMessage':
       return withoutStack(
         'INVALID_MESSAGE',
-        `the node of ${path} has refused ${type} by the schema that it has for it; its log says why`,
+        `${type} sent to ${path} failed schema validation; see the receiving node's log`,
       )
     case 'NotSerializable':
       return withoutStack(
         'NOT_SERIALIZABLE',
-        `${type} cannot be sent to ${path}, which is on another node; the log of this one says why`,
+        `${type} is not serializable and was not sent to ${path}; see the sending node's log`,
       )
     case 'MessageTooLarge':
       return withoutStack(
@@ -385,7 +388,7 @@ function undeliveredError(
     case 'ActorFailed':
       return withoutStack(
         'TARGET_TERMINATED',
-        `${path} failed at ${type}, and has stopped; its log says why`,
+        `${path} failed at ${type}, and has stopped; see its node's log`,
       )
     case 'ActorStopped':
     case 'NoSuchActor':

@@ -78,7 +78,7 @@ export class Tap {
     if (recipient.path.startsWith('/system')) return message
     try {
       const checked = this.#check(message)
-      if (checked === undefined) throw wrongType('the message check left nothing of it')
+      if (checked === undefined) throw wrongType('messageCheck returned undefined')
       return checked
     } catch (error) {
       this.#system.log.error(

@@ -97,7 +97,7 @@ export class BehaviorTestKit<in out M> {
       if (count >= RUN_MAX) {
         throw new TestKitError(
           'NEVER_SETTLES',
-          `${this.ref.path} handled ${RUN_MAX} messages of its own: it keeps itself busy for ever`,
+          `${this.ref.path} handled ${RUN_MAX} messages of its own: probably an infinite loop`,
         )
       }
       this.runOne()
@@ -151,14 +151,14 @@ export class BehaviorTestKit<in out M> {
     if (cell.extras?.watching?.has(gone.identity) !== true) {
       throw new TestKitError(
         'EXPECTATION_FAILED',
-        `expected ${cell.path} to watch ${ref.path}, but it does not, so it would never hear of its end`,
+        `expected ${cell.path} to watch ${ref.path}, but it does not, so it would get no Terminated signal`,
       )
     }
     const isChild = gone instanceof RecordingCell && gone.parent === cell
     if (failure !== undefined && !isChild) {
       throw new TestKitError(
         'NOT_OF_THIS_KIT',
-        `${ref.path} is no child of ${cell.path}: of others only their end is heard, not why`,
+        `${ref.path} is no child of ${cell.path}: only a parent receives the cause of a failure`,
       )
     }
     const type = isChild ? 'ChildTerminated' : 'DeathNotice'

@@ -148,7 +148,7 @@ class NotingTimers extends HeapTimers implements TimerService {
 function neverSettles(what: string): TestKitError {
   return new TestKitError(
     'NEVER_SETTLES',
-    `${what} in one call of the kit: something keeps itself busy for ever`,
+    `${what} in one call of the kit: probably an infinite loop`,
   )
 }
 

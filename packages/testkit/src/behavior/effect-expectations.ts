@@ -17,7 +17,7 @@ export function expectEffect<M, T extends EffectType>(
   if (effect === undefined) {
     throw new TestKitError(
       'EXPECTATION_FAILED',
-      `${who} expected ${wanted}, but it had no effect that was not looked at`,
+      `${who} expected ${wanted}, but no unchecked effect is left`,
     )
   }
   const seen = pick(effect, expected)

@@ -13,8 +13,8 @@ it('leaves the clock to a real actor system from before, and lets nobody make on
   try {
     expect(await now).toBeGreaterThan(0)
     expect(reports).toEqual([])
-    expect(() => performance.now()).toThrow('performance.now() was called in a simulated world')
-    expect(() => nodePlatform()).toThrow('was called in a simulated world')
+    expect(() => performance.now()).toThrow('performance.now() was called in a simulation')
+    expect(() => nodePlatform()).toThrow('was called in a simulation')
   } finally {
     leave()
   }

@@ -82,7 +82,7 @@ export class HostGuard {
     if (this.#isSuspended) return
     const error = new TestKitError(
       'REAL_WORLD_IN_SIMULATION',
-      `${what} was called in a simulated world; time, chance and timers come from system.platform ` +
+      `${what} was called in a simulation, which makes it nondeterministic; take time, randomness and timers from system.platform ` +
         '(or from `clock` and `random` of the simulation)',
     )
     if (isOurs(error.stack ?? '')) return

@@ -106,7 +106,9 @@ export class SimulatedNode implements Machine {
     const { onEnd } = this.#running()
     return new Promise((resolve, reject) => {
       const ended = (): void =>
-        reject(new TestKitError('NODE_IS_DOWN', `node ${this.name} ended before it had an answer`))
+        reject(
+          new TestKitError('NODE_IS_DOWN', `node ${this.name} stopped before the reply arrived`),
+        )
       onEnd.add(ended)
       void promise.then(resolve, reject).then(() => onEnd.delete(ended))
     })
@@ -121,7 +123,7 @@ export class SimulatedNode implements Machine {
   #start(): Promise<void> {
     return new Promise((resolve, reject) => {
       const crashed = (): void =>
-        reject(new TestKitError('NODE_IS_DOWN', `node ${this.name} ended while it started`))
+        reject(new TestKitError('NODE_IS_DOWN', `node ${this.name} stopped during startup`))
       this.#launch(crashed).then(resolve, reject)
     })
   }

@@ -109,7 +109,7 @@ export class SimulatedPlatform implements Platform {
       this.#busy = 0
     }
     if (++this.#busy > BUSY_MAX) {
-      throw neverSettles(`a node has looked at the clock ${BUSY_MAX} times`)
+      throw neverSettles(`a node read the clock ${BUSY_MAX} times`)
     }
     return now
   }
@@ -167,7 +167,7 @@ export class SimulatedPlatform implements Platform {
 export function neverSettles(what: string): TestKitError {
   return new TestKitError(
     'NEVER_SETTLES',
-    `${what} at one virtual moment: something keeps itself busy for ever, such as two actors that ` +
+    `${what} at one virtual moment: probably an infinite loop, such as two actors that ` +
       'answer each other or a timer without a delay that starts itself again',
   )
 }

@@ -38,6 +38,6 @@ describe('the wall clock of a simulated machine', () => {
   })
 
   it('refuses a quantum of nothing', () => {
-    expect(() => new WallClock(0, 0)).toThrow('more than 0 ms')
+    expect(() => new WallClock(0, 0)).toThrow('must be > 0')
   })
 })

@@ -16,7 +16,7 @@ export class WallClock {
   /** `startMs`: what it shows when the world begins. `quantumMs`: it shows multiples of this only. */
   constructor(startMs: number, quantumMs = 1) {
     if (!(quantumMs > 0)) {
-      throw outOfRange(`a clock shows multiples of more than 0 ms, got ${quantumMs}`)
+      throw outOfRange(`wallQuantumMs must be > 0, got ${quantumMs}`)
     }
     this.#shownMs = startMs
     this.#quantumMs = quantumMs

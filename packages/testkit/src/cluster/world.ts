@@ -299,7 +299,7 @@ function timerTask(fire: () => void): TimerTask {
 function nobodyRunsIt(): TestKitError {
   return new TestKitError(
     'NEVER_SETTLES',
-    'a test waits for an answer while nobody runs the cluster: `await cluster.run(ref.ask(…))`',
+    'the test awaits a reply, but the cluster is not running; use `await cluster.run(ref.ask(…))`',
   )
 }
 

@@ -38,7 +38,7 @@ export function readReplay(file: string | URL): Replay {
   if (!isReplay(content)) {
     throw new TestKitError(
       'REPLAY_FILE_INVALID',
-      `${String(file)} is no replay of a simulation (version ${VERSION})`,
+      `${String(file)} is not a simulation replay file (version ${VERSION})`,
     )
   }
   return content

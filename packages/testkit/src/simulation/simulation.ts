@@ -175,7 +175,7 @@ function remainsIn(
   return [
     faults.length + operations.length === 0
       ? 'it needs no fault and no operation to fail'
-      : `it still fails with ${left} (played again ${shrunk.runs} times; ${known}):`,
+      : `it still fails with ${left} (rerun ${shrunk.runs} times; ${known}):`,
     ...faults.map((fault) => `  ${JSON.stringify(fault)}`),
     ...operations,
     ...(file === undefined
