@@ -19,7 +19,7 @@ import {
   localClusterSettings,
   type UniqueAddress,
 } from '@troupe/cluster'
-import { BusyPoll, webSocketNetwork } from '@troupe/cluster/spi'
+import { webSocketNetwork } from '@troupe/cluster/spi'
 import { WebSocket } from 'ws'
 import { silence } from './harness/bench-system.ts'
 import { asking, type Progress, type Spend, spendOf } from './remote-messages.ts'
@@ -79,8 +79,7 @@ export class RemotePair {
     const local = localClusterSettings()
     const real = nodePlatform()
     const isTapped = !inThread && settings.tls === undefined
-    const poll = new BusyPoll(local.busyPollMs ?? 0, real)
-    const network = this.taps.over(webSocketNetwork(undefined, poll))
+    const network = this.taps.over(webSocketNetwork())
     const platform = isTapped ? { ...real, network } : real
     const system = ActorSystem.create(Behaviors.empty, 'bench', { logger: silence, platform })
     this.#system = system

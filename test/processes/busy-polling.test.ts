@@ -5,8 +5,8 @@ import { startCluster } from './real-nodes.ts'
 afterEach(() => vi.restoreAllMocks())
 
 it.each([
-  { name: 'nodes of one machine stay awake for quick answers', settings: {}, isAwake: true },
-  { name: 'but not with busyPollMs 0', settings: { busyPollMs: 0 }, isAwake: false },
+  { name: 'busy polling is on with busyPollMs', settings: { busyPollMs: 0.2 }, isAwake: true },
+  { name: 'busy polling is off by default', settings: {}, isAwake: false },
 ])('$name', async ({ settings, isAwake }) => {
   const arrived = vi.spyOn(BusyPoll.prototype, 'arrived')
 

@@ -94,6 +94,11 @@ export class DistributedData {
     return system.extension(extension)
   }
 
+  /** @internal Whether the key of this name is stored on disk. */
+  isDurable(name: string): boolean {
+    return this.#replicator.isDurable(name)
+  }
+
   // ---- reading ----
 
   /**

@@ -310,6 +310,10 @@ export class Replicator {
     this.#housekeeping.tick(standing)
   }
 
+  isDurable(name: string): boolean {
+    return this.#durable?.isDurable(name) ?? false
+  }
+
   /** See `DistributedData`. */
   retire(replica: string): void {
     this.#housekeeping.replicaRemoved(replica, true)
