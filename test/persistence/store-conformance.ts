@@ -184,6 +184,64 @@ export function aPersistenceStore(name: string, open: () => PersistenceStore): v
       ])
     })
 
+    it('lists due entities by time and id, page by page, as of their latest write', async () => {
+      const late = 1_798_000_000_001
+      const times = { b: 20, a: 20, c: 0, d: late, e: -5, moved: 1, cleared: 2 }
+      await Promise.all(
+        Object.entries(times).map(([id, dueAt]) => store.write(write(id, 0, '', { dueAt }))),
+      )
+      await store.write(write('moved', 1, '', { dueAt: 100 }))
+      await store.write(write('cleared', 1, ''))
+      await store.write(write('a', 7, 'conflict', { dueAt: 3 }))
+      await store.load('b', 2)
+      const due = async (until: number, limit: number, after?: { dueAt: number; id: string }) =>
+        (await store.due?.({ until, limit, after }))?.map(({ id, dueAt }) => `${id} ${dueAt}`)
+
+      expect(await due(20, 9)).toEqual(['e -5', 'c 0', 'a 20', 'b 20'])
+      expect(await due(20, 3)).toEqual(['e -5', 'c 0', 'a 20'])
+      expect(await due(late - 0.5, 9, { dueAt: 20, id: 'a' })).toEqual(['b 20', 'moved 100'])
+      expect(await due(Infinity, 9, { dueAt: 50, id: '' })).toEqual(['moved 100', `d ${late}`])
+    })
+
+    it('forgets events of the same write, and stores an empty state', async () => {
+      const events = ['one', 'two', 'three'].map((text) => encoded(text))
+      await store.write(write('brief', 0, '', { events, forgetUpTo: 2 }))
+
+      expect(await eventsOf('brief')).toEqual([[3, 'three v1']])
+      expect(await stateOf('brief')).toEqual([3, ' v1'])
+    })
+
+    it('gives each of concurrent writes its own outcome', async () => {
+      await store.load('mixed-fenced', 2)
+      const outcomes = await Promise.all([
+        store.write(write('mixed-z', 0, 'z')),
+        store.write(write('mixed-fenced', 0, '')),
+        store.write(write('mixed-conflict', 4, '')),
+        store.write(write('mixed-bad', 0, '', { tags: ['\0'.repeat(3_000)] })),
+        store.write(write('mixed-a', 0, 'a')),
+      ])
+
+      const bad = store.name === 'memory' ? 'Written' : 'Refused'
+      expect(outcomes.map(({ type }) => type)).toEqual([
+        'Written',
+        'Fenced',
+        'Conflict',
+        bad,
+        'Written',
+      ])
+      expect([await stateOf('mixed-a'), await stateOf('mixed-z')]).toEqual([
+        [1, 'a v1'],
+        [1, 'z v1'],
+      ])
+    })
+
+    it('finds nothing for search words that it cannot hold', async () => {
+      for (const odd of ['', 'a\0', '\uD800', '€'.repeat(5_000)]) {
+        expect(await store.ids({ tag: odd, limit: 9 })).toEqual([])
+        expect(await store.ids({ tag: 'none', after: odd, limit: 9 })).toEqual([])
+      }
+    })
+
     it('is never torn: a thousand writes at once are all there', async () => {
       const ids = Array.from({ length: 1_000 }, (_, i) => `many-${i}`)
       const outcomes = await Promise.all(ids.map((id) => store.write(write(id, 0, id))))

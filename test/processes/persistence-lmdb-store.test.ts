@@ -15,11 +15,11 @@ aPersistenceStore('a store of states in an LMDB file', () =>
   lmdbStore({ path: join(folder, 'states.mdb') }),
 )
 
-it('that cannot be opened says so', () => {
+it('that cannot be opened says so', async () => {
   const path = join(folder, 'a-folder')
   mkdirSync(path)
 
-  expect(() => lmdbStore({ path }).open()).toThrow()
+  await expect(lmdbStore({ path }).open()).rejects.toThrow(`cannot open ${path}: it is a directory`)
 })
 
 it('needs a path: without one LMDB would keep everything in a file that it removes', () => {

@@ -122,7 +122,7 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
     ).toBe('db:5432/shop, schema troupe')
   })
 
-  it('refuses the name of a schema that is more than a name', () => {
-    expect(() => postgresStore({ url, schema: 'a; drop table b' })).toThrow('schema must be')
+  it('refuses a schema name that PostgreSQL would truncate', () => {
+    expect(() => postgresStore({ url, schema: 'a'.repeat(64) })).toThrow('schema must be')
   })
 })

@@ -7,6 +7,7 @@ export type PersistenceErrorCode =
   | 'PERSISTENCE_STARTED'
   | 'RECOVERY_FAILED'
   | 'REVISION_CONFLICT'
+  | 'STORE_NOT_OPENED'
   | 'WRITE_FAILED'
 
 /** A failure of persistence. `code` is stable; the text says what was expected and what to do. */

@@ -4,15 +4,23 @@
  *
  * @module
  */
-import { checkNames } from '@troupe/actor/spi'
-import { type Database, open, type RootDatabase } from 'lmdb'
+import { randomUUID } from 'node:crypto'
+import { resolve } from 'node:path'
+import { reasonOf } from '@troupe/actor'
+import { checkLmdbFile, checkNames, detached } from '@troupe/actor/spi'
+import { open, type RootDatabase } from 'lmdb'
+import { Batcher } from './batcher.ts'
 import { PersistenceError } from './errors.ts'
+import { MODE, openTables, type Tables } from './lmdb-tables.ts'
+import { type Claim, LmdbWriter, unpack } from './lmdb-writer.ts'
+import { defaultPersistenceSettings } from './settings.ts'
 import {
-  type Encoded,
+  bytesIn,
+  type Due,
+  type DueQuery,
   type IdQuery,
   type Loaded,
   type PersistenceStore,
-  revisionAfter,
   type Stored,
   type Write,
   type WriteOutcome,
@@ -30,9 +38,8 @@ export interface LmdbStoreOptions {
 /**
  * Keeps everything in one file. What is confirmed survives a crash of the process and of the machine.
  *
- * Changes that come in the same turn are written together. While the disk takes them the process does
- * nothing else, a few milliseconds on a usual one; a write that takes longer is followed by as long a
- * pause, so that the disk never has more than half of the process's time.
+ * Concurrent writes share one commit, which runs in a worker thread. A damaged file, or one of a newer
+ * format, is refused (STORE_NOT_OPENED) and left unchanged.
  */
 export function lmdbStore(options: LmdbStoreOptions): PersistenceStore {
   return new LmdbStore(options)
@@ -40,12 +47,21 @@ export function lmdbStore(options: LmdbStoreOptions): PersistenceStore {
 
 class LmdbStore implements PersistenceStore {
   readonly name = 'lmdb'
+  readonly place: string
   readonly #path: string
+  readonly #writer: LmdbWriter
+  readonly #commits = new Batcher<Write | Claim, WriteOutcome>({
+    run: (items) => this.#writer.commit(items),
+    batchesMax: 8,
+    soon: (flush) => detached(() => setImmediate(flush)),
+    now: () => performance.now(),
+    timeoutMs: () => this.#timeoutMs,
+  })
   #gate: RootDatabase | undefined
   #tables: Tables | undefined
-  /** What the next transaction does. */
-  #waiting: Waiting[] = []
-  #restUntil = 0
+  #closing: Promise<void> | undefined
+  #timeoutMs = defaultPersistenceSettings.callTimeoutMs
+  identity: string | undefined
 
   constructor(options: LmdbStoreOptions) {
     checkNames(options, { path: true }, PersistenceError)
@@ -57,154 +73,131 @@ class LmdbStore implements PersistenceStore {
         `path must name a file, got ${JSON.stringify(path)}`,
       )
     }
-    this.#path = path
-  }
-
-  get place(): string {
-    return this.#path
-  }
-
-  open(): Promise<void> {
-    this.#gate = open({ path: `${this.#path}-gate`, ...MODE })
-    this.#alone(() => {
-      const root = open({ path: this.#path, ...MODE })
-      this.#tables = {
-        root,
-        heads: root.openDB({ name: 'heads' }),
-        states: root.openDB({ name: 'states', encoding: 'binary' }),
-        events: root.openDB({ name: 'events', encoding: 'binary' }),
-        tags: root.openDB({ name: 'tags' }),
-      }
-    })
-    return Promise.resolve()
-  }
-
-  load(id: string, epoch: number): Promise<Loaded> {
-    return settled(() => {
-      const { heads } = this.#opened()
-      // Another process may have written since this one has looked last.
-      heads.resetReadTxn()
-      if ((heads.get(id)?.epoch ?? 0) === epoch) return this.#load(id, epoch)
-      return this.#inTransaction(() => this.#load(id, epoch))
-    })
-  }
-
-  events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
-    return settled(() => {
-      const { events } = this.#opened()
-      events.resetReadTxn()
-      const range = events.getRange({ start: [id, after + 1], end: [id, Infinity], limit })
-      return [...range].map(({ value }) => unpack(value))
-    })
-  }
-
-  write(write: Write): Promise<WriteOutcome> {
-    const isTooLong = write.tags.some((tag) => tag.length + write.id.length > KEY_LENGTH_MAX)
-    if (isTooLong) {
-      const reason = `a tag and the id must not have more than ${KEY_LENGTH_MAX} characters together`
-      return Promise.resolve({ type: 'Refused', reason })
-    }
-    return this.#inTransaction(() => this.#write(write))
-  }
-
-  ids({ tag, after, limit }: IdQuery): Promise<readonly string[]> {
-    return settled(() => {
-      const { heads, tags } = this.#opened()
-      const ids: string[] = []
-      if (tag === undefined) {
-        for (const { key, value } of heads.getRange({ start: after ?? '', exclusiveStart: true })) {
-          if (ids.length === limit) break
-          if (value.isKept === true) ids.push(key)
-        }
-        return ids
-      }
-      const start: [string, string] = [tag, after ?? '']
-      for (const [itsTag, id] of tags.getKeys({ start, exclusiveStart: true })) {
-        if (ids.length === limit || itsTag !== tag) break
-        ids.push(id)
-      }
-      return ids
-    })
-  }
-
-  async close(): Promise<void> {
-    if (this.#waiting.length > 0) this.#commit()
-    await this.#tables?.root.close()
-    this.#tables = undefined
-    await this.#gate?.close()
-    this.#gate = undefined
+    this.place = path
+    this.#path = resolve(path)
+    this.#writer = new LmdbWriter(this.#path)
   }
 
   /**
-   * Runs `act` while no other process opens the file or writes to it. LMDB lets writers take turns, but
-   * not those who open a file: they take it back to the transaction that was the last one when they
-   * began to open it (seen with `lmdb` 3.5.9), and what others have committed since is lost. So
-   * everybody goes through the lock of a second file, in which nothing is ever written.
+   * LMDB serializes writers, but not a process that opens the file: that resets it to the commit that was
+   * the latest when the opening began (seen with `lmdb` 3.5.9), and later commits are lost. So opening and
+   * committing both take the write lock of a second, empty file: the gate.
    */
-  #alone<T>(act: () => T): T {
-    if (this.#gate === undefined) throw notOpen()
-    return this.#gate.transactionSync(act)
-  }
-
-  #load(id: string, epoch: number): Loaded {
-    const { heads, states } = this.#opened()
-    const head = heads.get(id) ?? NEW
-    if (epoch < head.epoch) return { type: 'Fenced', epoch: head.epoch }
-    if (epoch > head.epoch) void heads.put(id, { ...head, epoch })
-    const state = states.get(id)
-    return { type: 'Loaded', revision: head.revision, state: state && unpack(state) }
-  }
-
-  #write(write: Write): WriteOutcome {
-    const { heads, states, events } = this.#opened()
-    const { id, epoch, after, forgetUpTo, state } = write
-    const head = heads.get(id) ?? NEW
-    if (epoch < head.epoch) return { type: 'Fenced', epoch: head.epoch }
-    if (after !== head.revision) return { type: 'Conflict', revision: head.revision }
-    const revision = revisionAfter(write)
-    let at = after
-    for (const event of write.events) void events.put([id, ++at], pack(event, at))
-    if (state === null) void states.remove(id)
-    else if (state !== undefined) void states.put(id, pack(state, revision))
-    if (forgetUpTo > 0) {
-      const forgotten = [...events.getKeys({ start: [id, 0], end: [id, forgetUpTo + 1] })]
-      for (const key of forgotten) void events.remove(key)
-    }
-    this.#tag(id, head.tags, write.tags)
-    void heads.put(id, { revision, epoch, tags: write.tags, isKept: state !== null })
-    return { type: 'Written' }
-  }
-
-  #tag(id: string, before: readonly string[], now: readonly string[]): void {
-    const { tags } = this.#opened()
-    for (const tag of before) if (!now.includes(tag)) void tags.remove([tag, id])
-    for (const tag of now) if (!before.includes(tag)) void tags.put([tag, id], true)
-  }
-
-  /** Runs `act` in the next transaction, together with whatever else comes until then. */
-  #inTransaction<T>(act: () => T): Promise<T> {
-    return new Promise((resolve, reject) => {
-      this.#waiting.push({ act, resolve: resolve as (value: unknown) => void, reject })
-      if (this.#waiting.length > 1) return
-      const restMs = this.#restUntil - performance.now()
-      if (restMs > 0) setTimeout(() => this.#commit(), restMs)
-      else setImmediate(() => this.#commit())
-    })
-  }
-
-  #commit(): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    const startedAt = performance.now()
+  async open(settings?: { readonly callTimeoutMs: number }): Promise<void> {
+    this.#timeoutMs = settings?.callTimeoutMs ?? this.#timeoutMs
+    if (this.#closing !== undefined) await this.#closing
+    if (this.#tables !== undefined) return
+    let gate: RootDatabase | undefined
+    let root: RootDatabase | undefined
     try {
-      const { root } = this.#opened()
-      const values = this.#alone(() => root.transactionSync(() => waiting.map(({ act }) => act())))
-      for (const [i, { resolve }] of waiting.entries()) resolve(values[i])
-    } catch (error) {
-      for (const { reject } of waiting) reject(error)
+      checkLmdbFile(`${this.#path}-gate`)
+      gate = open({ path: `${this.#path}-gate`, ...MODE })
+      this.#tables = gate.transactionSync(() => {
+        checkLmdbFile(this.#path)
+        root = open({ path: this.#path, ...MODE })
+        this.identity = migrate(root).identity
+        return openTables(root)
+      })
+      this.#gate = gate
+      this.#closing = undefined
+    } catch (cause) {
+      await root?.close()
+      await gate?.close()
+      const file = gate === undefined ? `the lock file ${this.place}-gate` : this.place
+      throw new PersistenceError('STORE_NOT_OPENED', `cannot open ${file}: ${reasonOf(cause)}`, {
+        cause,
+      })
     }
-    const endedAt = performance.now()
-    this.#restUntil = endedAt + (endedAt - startedAt)
+  }
+
+  async load(id: string, epoch: number): Promise<Loaded> {
+    checkKey(id)
+    let head = this.#latest().heads.get(id)
+    if (epoch > (head?.epoch ?? 0)) {
+      await this.#commits.add({ id, epoch }, 0)
+      head = this.#latest().heads.get(id)
+    }
+    if (head !== undefined && epoch < head.epoch) return { type: 'Fenced', epoch: head.epoch }
+    const state = this.#opened().states.get(id)
+    return { type: 'Loaded', revision: head?.revision ?? 0, state: state && unpack(state) }
+  }
+
+  async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
+    checkKey(id)
+    const range = this.#latest().events.getRange({
+      start: [id, after + 1],
+      end: [id, Infinity],
+      limit,
+    })
+    return Array.from(range, ({ value }) => unpack(value))
+  }
+
+  write(write: Write): Promise<WriteOutcome> {
+    if (this.#tables === undefined) return Promise.reject(notOpen())
+    // A key that LMDB rejects would fail the whole transaction.
+    const room = KEY_LENGTH_MAX - write.id.length
+    if (
+      write.id === '' ||
+      room < 0 ||
+      write.tags.some((tag) => typeof tag === 'object' || tag.length > room)
+    ) {
+      const reason = `a tag and the id must be strings of 1 to ${KEY_LENGTH_MAX} characters together`
+      return Promise.resolve({ type: 'Refused', reason })
+    }
+    return this.#commits.add(write, bytesIn(write))
+  }
+
+  async ids({ tag, after = '', limit }: IdQuery): Promise<readonly string[]> {
+    const { heads, tags } = this.#latest()
+    const ids: string[] = []
+    // No stored key is longer, so that cutting `after` skips none.
+    const room = KEY_LENGTH_MAX - (tag?.length ?? 0)
+    if (room <= 0) return ids
+    const from = after.slice(0, room)
+    if (tag === undefined) {
+      for (const { key, value } of heads.getRange({ start: from, exclusiveStart: true })) {
+        if (ids.length === limit) break
+        if (value.isKept === true) ids.push(key)
+      }
+      return ids
+    }
+    for (const [itsTag, id] of tags.getKeys({ start: [tag, from], exclusiveStart: true })) {
+      if (ids.length === limit || itsTag !== tag) break
+      ids.push(id)
+    }
+    return ids
+  }
+
+  async due({ until, after, limit }: DueQuery): Promise<readonly Due[]> {
+    const range = after
+      ? { start: [after.dueAt, after.id.slice(0, KEY_LENGTH_MAX)], exclusiveStart: true }
+      : {}
+    const page: Due[] = []
+    for (const [dueAt, id] of this.#latest().due.getKeys(range)) {
+      if (page.length === limit || dueAt > until) break
+      page.push({ id, dueAt })
+    }
+    return page
+  }
+
+  close(): Promise<void> {
+    return (this.#closing ??= this.#close())
+  }
+
+  async #close(): Promise<void> {
+    const tables = this.#tables
+    this.#tables = undefined
+    await this.#commits.drain()
+    await this.#writer.close()
+    await tables?.root.close()
+    await this.#gate?.close()
+  }
+
+  /** The tables as of the latest commit of any thread or process. */
+  #latest(): Tables {
+    const tables = this.#opened()
+    tables.root.resetReadTxn()
+    return tables
   }
 
   #opened(): Tables {
@@ -213,65 +206,43 @@ class LmdbStore implements PersistenceStore {
   }
 }
 
-function notOpen(): Error {
-  return new Error('the LMDB file is not open; the system that used it has ended')
+interface Format {
+  readonly version: number
+  readonly identity: string
 }
 
-interface Tables {
-  readonly root: RootDatabase
-  /** What is known of each entity. */
-  readonly heads: Database<Head, string>
-  readonly states: Database<Uint8Array, string>
-  readonly events: Database<Uint8Array, [id: string, revision: number]>
-  readonly tags: Database<true, [tag: string, id: string]>
-}
-
-interface Head {
-  readonly revision: number
-  readonly epoch: number
-  readonly tags: readonly string[]
-  /** Whether there is a state, or events. */
-  readonly isKept?: boolean
-}
-
-interface Waiting {
-  readonly act: () => unknown
-  readonly resolve: (value: unknown) => void
-  readonly reject: (error: unknown) => void
-}
-
-/** The version and the revision stand in front of the bytes. */
-function pack({ bytes, version }: Encoded, revision: number): Uint8Array {
-  const packed = new Uint8Array(HEADER_BYTES + bytes.length)
-  const view = new DataView(packed.buffer)
-  view.setUint32(0, version)
-  view.setFloat64(4, revision)
-  packed.set(bytes, HEADER_BYTES)
-  return packed
-}
-
-function unpack(packed: Uint8Array): Stored {
-  const view = new DataView(packed.buffer, packed.byteOffset)
-  return {
-    version: view.getUint32(0),
-    revision: view.getFloat64(4),
-    bytes: packed.slice(HEADER_BYTES),
+/** Version 1 has no mark. Version 2 adds the mark and the due-time tables, which version 1 ignores. */
+function migrate(root: RootDatabase): Format {
+  if (root.doesExist(0))
+    throw new Error('it holds durable keys; give persistence a file of its own')
+  const meta = root.openDB<Format, string>({ name: 'meta', encoding: 'json' })
+  const found = meta.get('format')
+  if (found === undefined) {
+    const format = { version: VERSION, identity: randomUUID() }
+    meta.putSync('format', format)
+    return format
   }
+  if (found.version === VERSION) return found
+  throw new Error(
+    `it has format version ${found.version}, newer than version ${VERSION} of this release, and was left unchanged; run a newer release`,
+  )
 }
 
-/** What throws becomes a rejection. */
-async function settled<T>(act: () => T | Promise<T>): Promise<T> {
-  return await act()
+function checkKey(id: string): void {
+  if (id.length >= 1 && id.length <= KEY_LENGTH_MAX) return
+  throw new PersistenceError(
+    'INVALID_ID',
+    `an id in LMDB has 1 to ${KEY_LENGTH_MAX} characters, got ${id.length}`,
+  )
 }
 
-const MODE = {
-  noSubdir: true,
-  // A commit is on disk when it returns. The other way LMDB makes promises that nobody gets to see,
-  // and that end the process when the disk is full.
-  overlappingSync: false,
-  eventTurnBatching: false,
-} as const
-const NEW: Head = { revision: 0, epoch: 0, tags: [] }
-const HEADER_BYTES = 12
+function notOpen(): PersistenceError {
+  return new PersistenceError(
+    'STORE_NOT_OPENED',
+    'the LMDB file is not open; use the store only while its system is running',
+  )
+}
+
+const VERSION = 2
 /** Keys of LMDB have at most 1,978 bytes, and a character up to three. */
 const KEY_LENGTH_MAX = 650

@@ -10,6 +10,7 @@ import {
   persistenceSettings,
 } from './settings.ts'
 import { type PersistenceHealth, StoreHealth } from './store-health.ts'
+import { StoreSharing } from './store-sharing.ts'
 import type {
   Due,
   DueQuery,
@@ -40,6 +41,7 @@ export class Persistence {
   readonly #permits: Permits
   readonly #health: StoreHealth
   readonly #counts = newCounts()
+  readonly #sharing: StoreSharing
   #opening: Promise<void> | undefined
   #isOpen = false
   #notReturned = 0
@@ -56,18 +58,25 @@ export class Persistence {
     const { callTimeoutMs, failuresMax, restMs, recoveriesMax } = this.settings
     this.#system = system
     this.#store = store
+    this.#sharing = new StoreSharing(system, store, callTimeoutMs)
     this.#permits = new Permits(recoveriesMax)
     this.#breaker = new CircuitBreaker(system, `persistence-${store.name}`, {
       maxFailures: failuresMax,
       callTimeoutMs,
       resetTimeoutMs: restMs,
+      isFailure: (error) => !isBadQuery(error),
     })
     this.#health = new StoreHealth({
       system,
       store: store.name,
       place: store.place,
       breaker: this.#breaker,
-      look: () => this.ids({ after: LAST_ID, limit: 1 }),
+      look: () =>
+        this.ids({ after: LAST_ID, limit: 1 }).catch((error: unknown) => {
+          // A database that is not in UTF-8 rejects that id.
+          if (!isBadQuery(error)) throw error
+          return this.ids({ limit: 1 })
+        }),
       everyMs: restMs,
     })
     this.#health.watch()
@@ -117,15 +126,30 @@ export class Persistence {
   }
 
   /** Ids of entities that are stored, by tag, page by page: what a job needs that visits all of them. */
-  ids(query: IdQuery): Promise<readonly string[]> {
-    return this.#call(() => this.#store.ids(query))
+  async ids(query: IdQuery): Promise<readonly string[]> {
+    const checked: IdQuery = {
+      ...textIn(query, 'tag'),
+      ...textIn(query, 'after'),
+      limit: limitOf(query.limit),
+    }
+    return await this.#call(() => this.#store.ids(checked))
   }
 
   /** Entities whose `dueAt` is at most `until`, earliest first. INVALID_SETTING if the store has no `due`. */
   async due(query: DueQuery): Promise<readonly Due[]> {
     const due = this.#store.due?.bind(this.#store)
     if (due === undefined) throw new PersistenceError('INVALID_SETTING', this.#noDueIndex)
-    return await this.#call(() => due(query))
+    const { until, after } = query
+    if (typeof until !== 'number' || Number.isNaN(until))
+      throw badQuery('until must be epoch milliseconds')
+    if (
+      after !== undefined &&
+      !(Number.isSafeInteger(after.dueAt) && typeof after.id === 'string')
+    ) {
+      throw badQuery('after must be an entry of the previous page')
+    }
+    const limit = limitOf(query.limit)
+    return await this.#call(() => due({ ...query, limit }))
   }
 
   /**
@@ -153,13 +177,18 @@ export class Persistence {
   }
 
   /** The latest revision and state of an entity. Fences writers whose epoch is lower than `epoch`. */
-  load(id: string, epoch: number): Promise<Loaded> {
-    return this.#call(() => this.#store.load(id, epoch))
+  async load(id: string, epoch: number): Promise<Loaded> {
+    const loaded = await this.#call(() => this.#store.load(id, epoch))
+    // Only entities with an epoch move between nodes.
+    if (epoch > 0 && this.#store.identity !== undefined) await this.#sharing.check(id)
+    return loaded
   }
 
   /** Up to `limit` events of an entity that follow revision `after`, oldest first. */
-  events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
-    return this.#call(() => this.#store.events(id, after, limit))
+  async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
+    if (!Number.isSafeInteger(after)) throw badQuery('after must be a revision')
+    const page = limitOf(limit)
+    return await this.#call(() => this.#store.events(id, after, page))
   }
 
   /** Stores one change atomically. WRITE_FAILED when the outcome is unknown: load the entity again. */
@@ -221,14 +250,14 @@ export class Persistence {
       this.#health.succeeded()
       return result
     } catch (error) {
-      this.#health.failed(error)
+      if (!isBadQuery(error)) this.#health.failed(error)
       throw error
     }
   }
 
   /** A store that could not be opened is tried again by the next call. */
   #opened(): Promise<void> {
-    this.#opening ??= this.#store.open().then(
+    this.#opening ??= this.#store.open({ callTimeoutMs: this.settings.callTimeoutMs }).then(
       () => {
         this.#isOpen = true
       },
@@ -255,7 +284,31 @@ export class Persistence {
   }
 }
 
-/** Nothing comes after it, so that it costs no store anything to say so. */
+/** The caller's mistake, which says nothing about the health of the store. */
+function isBadQuery(error: unknown): boolean {
+  return error instanceof PersistenceError && error.code === 'INVALID_ID'
+}
+
+function badQuery(rule: string): PersistenceError {
+  return new PersistenceError('INVALID_SETTING', `invalid query: ${rule}`)
+}
+
+/** Queries often come from a request, so their types are checked. */
+function limitOf(limit: unknown): number {
+  const count = Number(limit ?? Infinity)
+  if (!(count >= 0)) throw badQuery(`limit must be a number >= 0, got ${count}`)
+  return Math.min(Math.floor(count), 2 ** 31 - 1)
+}
+
+function textIn(query: IdQuery, name: 'tag' | 'after'): Partial<IdQuery> {
+  const text: unknown = query[name] ?? undefined
+  if (text === undefined) return {}
+  if (typeof text === 'string' || (name === 'tag' && typeof text === 'number'))
+    return { [name]: text }
+  throw badQuery(`${name} must be a string, got ${typeof text}`)
+}
+
+/** No id follows it, so that the query is cheap in every store. */
 const LAST_ID = '\u{10FFFF}'
 
 const extension: Extension<Persistence> = {

@@ -4,14 +4,26 @@
  *
  * @module
  */
-import { checkNames } from '@troupe/actor/spi'
-import pg from 'pg'
-import { PersistenceError } from './errors.ts'
+import { reasonOf } from '@troupe/actor'
 import {
+  checkNames,
+  detached,
+  PostgresDatabase,
+  postgresMigrationSql,
+  type PostgresPool,
+} from '@troupe/actor/spi'
+import pg from 'pg'
+import { Batcher } from './batcher.ts'
+import { PersistenceError } from './errors.ts'
+import { LAYOUT } from './postgres-tables.ts'
+import {
+  bytesIn,
+  type Due,
+  type DueQuery,
+  type Encoded,
   type IdQuery,
   type Loaded,
   type PersistenceStore,
-  revisionAfter,
   type Stored,
   type Write,
   type WriteOutcome,
@@ -21,237 +33,273 @@ import {
 export interface PostgresStoreOptions {
   /** `postgresql://user:password@host:5432/database`, with `?sslmode=verify-full` and the like. */
   readonly url: string
-  /** Most connections of this node. Each writes one change at a time. Default 10. */
+  /** Maximum number of connections of this node. Default 10. */
   readonly connectionsMax?: number
-  /** The schema of its tables, which is made when it is missing. Lower-case letters, digits and `_`. Default `troupe`. */
+  /** The schema of its tables, created if it is missing. Any legal name, case-sensitive. Default `troupe`. */
   readonly schema?: string
 }
 
-/** Keeps everything in three tables of a PostgreSQL database, and brings them up to date when it is opened. */
-export function postgresStore(options: PostgresStoreOptions): PersistenceStore {
+type Options = PostgresStoreOptions | { readonly pool: PostgresPool; readonly schema?: string }
+
+/**
+ * Keeps entities in PostgreSQL, directly or through PgBouncer, and migrates its tables when it is opened.
+ * Concurrent writes share one statement, each with its own outcome. Instead of `url` it takes the
+ * application's `pg.Pool` as `pool`, which it never closes.
+ */
+export function postgresStore(options: Options): PersistenceStore {
   return new PostgresStore(options)
+}
+
+/**
+ * The SQL script that creates or migrates the tables of `postgresStore`, for a privileged role to run. It is
+ * one transaction, and idempotent. With `role` it also grants that role the privileges that the store needs.
+ */
+export function migrationSql(
+  options: { readonly schema?: string; readonly role?: string } = {},
+): string {
+  checkNames(options, { schema: true, role: true }, PersistenceError)
+  return postgresMigrationSql(LAYOUT, options, PersistenceError)
 }
 
 class PostgresStore implements PersistenceStore {
   readonly name = 'postgres'
-  readonly #pool: pg.Pool
-  readonly #schema: string
   readonly place: string
+  readonly #database: PostgresDatabase
+  readonly #loads = this.#batcher(LOADS)
+  readonly #writes = this.#batcher(WRITES)
+  identity: string | undefined
 
-  constructor(options: PostgresStoreOptions) {
-    checkNames(options, { url: true, connectionsMax: true, schema: true }, PersistenceError)
-    const { url, connectionsMax = 10, schema = 'troupe' } = options
-    this.place = placeOf(url, schema)
-    if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) {
-      throw new PersistenceError(
-        'INVALID_SETTING',
-        `schema must be lower-case letters, digits and _, got ${JSON.stringify(schema)}`,
-      )
-    }
-    this.#schema = schema
-    this.#pool = new pg.Pool({
-      connectionString: url,
-      max: connectionsMax,
-      application_name: 'troupe-persistence',
-      connectionTimeoutMillis: CALL_TIMEOUT_MS,
-      // A connection that hangs must not be lost to the pool for ever.
-      query_timeout: CALL_TIMEOUT_MS,
-      statement_timeout: CALL_TIMEOUT_MS,
+  constructor(options: Options) {
+    checkNames(options, OPTIONS, PersistenceError)
+    this.#database = new PostgresDatabase(options, {
+      Pool: pg.Pool,
+      applicationName: 'troupe-persistence',
+      Invalid: PersistenceError,
     })
-    // Of a connection that nobody uses just now; whoever needs one next is told whether there is any.
-    this.#pool.on('error', () => {})
-    // One that breaks while `open` has it tells its query, and everybody: unheard, that ends the process.
-    this.#pool.on('connect', (client) => client.on('error', () => {}))
+    this.place = this.#database.place
   }
 
-  async open(): Promise<void> {
-    const client = await this.#pool.connect()
+  async open(settings?: { readonly callTimeoutMs: number }): Promise<void> {
+    const database = this.#database
+    database.timeoutMs = settings?.callTimeoutMs ?? database.timeoutMs
     try {
-      await client.query('begin')
-      // Nodes that start together take turns.
-      await client.query('select pg_advisory_xact_lock(hashtext($1))', [`troupe ${this.#schema}`])
-      await client.query(`create schema if not exists ${this.#schema}`)
-      await client.query(
-        `create table if not exists ${this.#schema}.migrations (version int primary key)`,
+      await database.open(LAYOUT)
+      const [row] = await database.query<{ id: string }>(
+        'select store_id::text as id from SCHEMA.migrations where version = 3',
       )
-      const { rows } = await client.query<{ version: number }>(
-        `select coalesce(max(version), 0) as version from ${this.#schema}.migrations`,
+      this.identity = row?.id
+    } catch (cause) {
+      throw new PersistenceError(
+        'STORE_NOT_OPENED',
+        `cannot open PostgreSQL at ${this.place}: ${reasonOf(cause)}`,
+        { cause },
       )
-      const done = rows[0]?.version ?? 0
-      for (const [i, migration] of MIGRATIONS.slice(done).entries()) {
-        await client.query(this.#in(migration))
-        await client.query(`insert into ${this.#schema}.migrations values ($1)`, [done + i + 1])
-      }
-      await client.query('commit')
-      client.release()
-    } catch (error) {
-      client.release(true)
-      throw error
     }
   }
 
-  async load(id: string, epoch: number): Promise<Loaded> {
-    let [row] = await this.#query<EntityRow>('load', LOAD, [id])
-    if ((row?.epoch ?? 0) < epoch) [row] = await this.#query<EntityRow>('claim', CLAIM, [id, epoch])
-    if (row === undefined) return { type: 'Loaded', revision: 0, state: undefined }
-    if (row.epoch > epoch) return { type: 'Fenced', epoch: row.epoch }
-    const { revision, state: bytes, version, state_revision: stateRevision } = row
-    const state = bytes === null ? undefined : { bytes, version, revision: stateRevision }
-    return { type: 'Loaded', revision, state }
+  load(id: string, epoch: number): Promise<Loaded> {
+    return this.#loads.add({ id, epoch }, 0)
   }
 
-  events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
-    return this.#query<Stored>('events', EVENTS, [id, after, limit])
+  async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
+    const rows = await this.#read<Encoded & { revision: string }>('read_events', [id, after, limit])
+    return rows.map(({ revision, version, bytes }) => ({
+      revision: Number(revision),
+      version,
+      bytes,
+    }))
   }
 
-  async write(write: Write): Promise<WriteOutcome> {
-    const { id, epoch, after, state, events, forgetUpTo, tags } = write
-    const values = [
-      id,
-      after,
-      revisionAfter(write),
-      epoch,
-      tags,
-      state === undefined,
-      state?.bytes,
-      state?.version,
-      events.map(({ bytes }) => Buffer.from(bytes)),
-      events.map(({ version }) => version),
-      forgetUpTo,
-    ]
-    try {
-      if ((await this.#query('write', WRITE, values)).length > 0) return { type: 'Written' }
-    } catch (error) {
-      if (isAboutValues(error)) return { type: 'Refused', reason: error.message }
-      throw error
-    }
-    const [row] = await this.#query<EntityRow>('load', LOAD, [id])
-    return row !== undefined && row.epoch > epoch
-      ? { type: 'Fenced', epoch: row.epoch }
-      : { type: 'Conflict', revision: row?.revision ?? 0 }
+  write(write: Write): Promise<WriteOutcome> {
+    const bytes = bytesIn(write)
+    if (bytes <= WRITE_BYTES_MAX) return this.#writes.add(write, bytes)
+    const reason = `the change has ${bytes} bytes, and at most ${WRITE_BYTES_MAX} can be read back; split the entity`
+    return Promise.resolve({ type: 'Refused', reason })
   }
 
   async ids({ tag, after = '', limit }: IdQuery): Promise<readonly string[]> {
-    const rows = await this.#query<{ id: string }>('ids', IDS, [tag ?? null, after, limit])
-    return rows.map(({ id }) => id)
+    const values = [tag === undefined ? null : Buffer.from(`${tag}`), beforeNul(after), limit]
+    return (await this.#read<{ id: string }>('read_ids', values)).map(({ id }) => id)
+  }
+
+  async due({ until, after, limit }: DueQuery): Promise<readonly Due[]> {
+    const values = [
+      whole(until),
+      whole(after?.dueAt ?? -Infinity),
+      beforeNul(after?.id ?? ''),
+      limit,
+    ]
+    const rows = await this.#read<{ id: string; due_at: string }>('read_due', values)
+    return rows.map((row) => ({ id: row.id, dueAt: Number(row.due_at) }))
   }
 
   async close(): Promise<void> {
-    if (!this.#pool.ended) await this.#pool.end()
+    await Promise.all([this.#loads.drain(), this.#writes.drain()])
+    await this.#database.close()
   }
 
-  async #query<Row extends pg.QueryResultRow>(
-    name: string,
-    text: string,
-    values: unknown[],
-  ): Promise<Row[]> {
-    // With a name it is parsed and planned once for each connection.
-    const query = { name: `troupe-${name}`, text: this.#in(text), values }
-    return (await this.#pool.query<Row>(query)).rows
+  #read<Found>(name: string, values: unknown[]): Promise<Found[]> {
+    return this.#database.call<Found>(name, values).catch((error: unknown) => {
+      throw isAboutValues(error) ? invalidQuery(error) : error
+    })
   }
 
-  #in(text: string): string {
-    return text.replaceAll('SCHEMA', this.#schema)
+  #batcher<Item, Result>(operation: Operation<Item, Result>): Batcher<Item, Result> {
+    return new Batcher({
+      run: (items) => this.#run(operation, items, 'Brief'),
+      batchesMax: 4,
+      soon: (flush) => detached(() => setImmediate(flush)),
+      now: () => performance.now(),
+      timeoutMs: () => this.#database.timeoutMs,
+    })
+  }
+
+  /**
+   * A batch waits briefly for locks. Then it is repeated without the locked entities, which wait alone. One
+   * that fails on a value is halved until that value is alone. The server has rolled back in both cases.
+   */
+  async #run<Item, Result>(
+    operation: Operation<Item, Result>,
+    items: readonly Item[],
+    locks: 'Brief' | 'Skip' | 'Wait',
+  ): Promise<(Result | Promise<Result>)[]> {
+    const apart = (part: readonly Item[], mode: typeof locks): Promise<Result>[] => {
+      const results = this.#run(operation, part, mode)
+      return part.map(async (_, i) => (await results)[i] as Result)
+    }
+    let rows: Row[]
+    try {
+      const values = [locks === 'Skip', ...operation.values(items)]
+      rows = await this.#database.call(
+        operation.name,
+        values,
+        locks === 'Brief' ? BRIEF_MS : undefined,
+      )
+    } catch (error) {
+      if (locks === 'Brief' && codeOf(error) === LOCK_TIMEOUT)
+        return this.#run(operation, items, 'Skip')
+      if (!isAboutValues(error)) throw error
+      if (items.length === 1) return [operation.refused(error)]
+      const half = items.length >> 1
+      return [...apart(items.slice(0, half), locks), ...apart(items.slice(half), locks)]
+    }
+    const byPlace = new Map(rows.map((row) => [row.place, row]))
+    return items.map((item, place) => {
+      const row = byPlace.get(place)
+      return row?.is_locked === true
+        ? (apart([item], 'Wait')[0] as Promise<Result>)
+        : operation.result(item, row)
+    })
   }
 }
 
-/** Classes 22 (data exception) and 54 (program limit exceeded): the same write will fail again and again. */
-function isAboutValues(error: unknown): error is pg.DatabaseError {
-  return error instanceof pg.DatabaseError && /^(22|54)/.test(error.code ?? '')
+/** A database function that takes a batch. */
+interface Operation<Item, Result> {
+  readonly name: string
+  values(items: readonly Item[]): unknown[]
+  result(item: Item, row: Row | undefined): Result
+  refused(error: unknown): Result
 }
 
-interface EntityRow {
-  readonly revision: number
-  readonly epoch: number
+/** Revisions and epochs arrive as `bigint` text: the server may round floats. Writes return the first four. */
+interface Row {
+  readonly place: number
+  readonly is_locked: boolean
+  readonly revision: string
+  readonly epoch: string
   readonly state: Uint8Array | null
   readonly version: number
-  readonly state_revision: number
+  readonly state_revision: string
 }
 
-/** What has been done to the tables, in order. What was released is not changed any more. */
-const MIGRATIONS = [
-  `create table SCHEMA.entities (
-     id text collate "C" primary key,
-     revision bigint not null,
-     epoch bigint not null,
-     is_kept boolean not null,
-     tags text[] not null,
-     state bytea,
-     version int,
-     state_revision bigint
-   );
-   create index entities_by_tag on SCHEMA.entities using gin (tags);
-   create table SCHEMA.events (
-     id text collate "C" not null,
-     revision bigint not null,
-     version int not null,
-     bytes bytea not null,
-     primary key (id, revision)
-   )`,
-  // The default comes second: it is not for rows that are there, whose time nobody knows.
-  `alter table SCHEMA.entities add column written_at timestamptz;
-   alter table SCHEMA.events add column written_at timestamptz;
-   alter table SCHEMA.events alter column written_at set default now()`,
-]
+const LOADS: Operation<Pick<Write, 'id' | 'epoch'>, Loaded> = {
+  name: 'load_entities',
+  values: (loads) => [JSON.stringify(loads.map(({ id, epoch }, place) => ({ place, id, epoch })))],
+  result({ epoch }, row) {
+    if (row === undefined) return { type: 'Loaded', revision: 0, state: undefined }
+    if (Number(row.epoch) > epoch) return { type: 'Fenced', epoch: Number(row.epoch) }
+    const { state: bytes, version } = row
+    const state =
+      bytes === null ? undefined : { bytes, version, revision: Number(row.state_revision) }
+    return { type: 'Loaded', revision: Number(row.revision), state }
+  },
+  refused(error) {
+    throw invalidQuery(error)
+  },
+}
 
-// Revisions and epochs are below 2^53, which a float holds exactly and the driver reads as a number.
-const COLUMNS =
-  'revision::float8, epoch::float8, state, version, state_revision::float8 as state_revision'
-
-const LOAD = `select ${COLUMNS} from SCHEMA.entities where id = $1`
-
-const CLAIM = `
-  insert into SCHEMA.entities as entity (id, revision, epoch, is_kept, tags)
-  values ($1, 0, $2, false, '{}')
-  on conflict (id) do update set epoch = greatest(entity.epoch, excluded.epoch)
-  returning ${COLUMNS}`
-
-const EVENTS = `
-  select revision::float8, version, bytes from SCHEMA.events
-  where id = $1 and revision > $2 order by revision limit $3`
-
-/** One statement, so that all of it happens or nothing, in one journey. */
-const WRITE = `
-  with written as (
-    insert into SCHEMA.entities as entity
-      (id, revision, epoch, is_kept, tags, state, version, state_revision, written_at)
-    select
-      $1, $3::bigint, $4::bigint, $6 or $7::bytea is not null, $5, $7::bytea, $8::int, $3::bigint, now()
-    where $2::bigint = 0 or exists (select from SCHEMA.entities where id = $1)
-    on conflict (id) do update set
-      revision = excluded.revision, epoch = excluded.epoch, is_kept = excluded.is_kept,
-      tags = excluded.tags, written_at = excluded.written_at,
-      state = case when $6 then entity.state else excluded.state end,
-      version = case when $6 then entity.version else excluded.version end,
-      state_revision = case when $6 then entity.state_revision else excluded.state_revision end
-    where entity.revision = $2::bigint and entity.epoch <= $4::bigint
-    returning 1
-  ), happened as (
-    insert into SCHEMA.events (id, revision, version, bytes)
-    select $1, $2::bigint + event.place, event.version, event.bytes
-    from unnest($9::bytea[], $10::int[]) with ordinality as event (bytes, version, place)
-    where exists (select from written)
-  ), forgotten as (
-    delete from SCHEMA.events
-    where id = $1 and revision <= $11::bigint and exists (select from written)
-  )
-  select 1 from written`
-
-const IDS = `
-  select id from SCHEMA.entities
-  where is_kept and ($1::text is null or tags @> array[$1::text]) and id > $2
-  order by id limit $3`
-
-const CALL_TIMEOUT_MS = 10_000
-
-/** Which schema of which database, without user and password. INVALID_SETTING when there is no `url`. */
-function placeOf(url: string, schema: string): string {
-  // Without one the driver would take whatever database the machine has.
-  if (typeof url !== 'string' || url === '') {
-    throw new PersistenceError(
-      'INVALID_SETTING',
-      `url must be like postgresql://user:password@host:5432/database, got ${JSON.stringify(url)}`,
+const WRITES: Operation<Write, WriteOutcome> = {
+  name: 'write_entities',
+  values(writes) {
+    // One binary parameter: an array of bytea would travel as hexadecimal text.
+    const data = Buffer.allocUnsafe(writes.reduce((sum, write) => sum + bytesIn(write), 0))
+    let end = 0
+    const pack = ({ bytes, version }: Encoded): number[] => {
+      data.set(bytes, end)
+      end += bytes.length
+      return [end - bytes.length + 1, bytes.length, version]
+    }
+    const rows = writes.map(
+      ({ id, epoch, after, state, events, forgetUpTo, tags, dueAt }, place) => ({
+        place,
+        id,
+        epoch,
+        base: after,
+        due: dueAt,
+        forget: forgetUpTo || undefined,
+        tags: tags.length > 0 ? tags.map(wellFormed) : undefined,
+        deletes: state === null || undefined,
+        state: state ? pack(state) : undefined,
+        events: events.length > 0 ? events.flatMap(pack) : undefined,
+      }),
     )
-  }
-  return `${url.replace(/^\w+:\/\/(.*@)?/, '').replace(/\?.*/, '')}, schema ${schema}`
+    return [JSON.stringify(rows), data]
+  },
+  result({ epoch }, row) {
+    if (row === undefined) return { type: 'Written' }
+    return Number(row.epoch) > epoch
+      ? { type: 'Fenced', epoch: Number(row.epoch) }
+      : { type: 'Conflict', revision: Number(row.revision) }
+  },
+  refused: (error) => ({
+    type: 'Refused',
+    reason: `PostgreSQL rejected the change: ${reasonOf(error)}; check its id, tags and size`,
+  }),
 }
+
+/** Data exception, constraint violation, program limit: the same values would fail again. */
+function isAboutValues(error: unknown): boolean {
+  return /^(22|23|54)/.test(codeOf(error))
+}
+
+function codeOf(error: unknown): string {
+  return (error as { readonly code?: string }).code ?? ''
+}
+
+function invalidQuery(cause: unknown): PersistenceError {
+  return new PersistenceError(
+    'INVALID_ID',
+    `PostgreSQL rejected the id or query: ${reasonOf(cause)}; correct it`,
+    { cause },
+  )
+}
+
+/** Replaces lone surrogates, as encoding a searched tag in UTF-8 does. */
+function wellFormed(tag: unknown): string {
+  return String(tag).replaceAll(/\p{Cs}/gu, '\uFFFD')
+}
+
+/** No stored id holds a NUL, so the same ids follow this prefix. */
+function beforeNul(id: string): string {
+  return id.split('\0', 1)[0] as string
+}
+
+function whole(ms: number): number {
+  return Math.max(-(2 ** 53), Math.min(Math.floor(ms), 2 ** 53))
+}
+
+const OPTIONS = { url: true, pool: true, connectionsMax: true, schema: true } as const
+const LOCK_TIMEOUT = '55P03'
+const BRIEF_MS = 250
+/** A value is read as hexadecimal text, and V8 limits a string to 512 MiB. */
+const WRITE_BYTES_MAX = 250 * 1_024 * 1_024

@@ -69,6 +69,7 @@ export class StoreHealth {
       previous: null,
       next: null,
       slot: -1,
+      whenSkipped: 'FireOnce',
       fire: () =>
         void this.#look().then(() => {
           if (!isOver) timers.start(timer, everyMs)

@@ -94,8 +94,13 @@ export interface PersistenceStore {
   readonly place?: string
   /** What kind it is, for logs. */
   readonly name: string
-  /** Opens it, and brings its tables up to date. Called once, before anything else. */
-  open(): Promise<void>
+  /**
+   * Once it is open: a token stored with the data, equal on all nodes that share it. Lets a cluster detect
+   * nodes with separate stores. Default: no check.
+   */
+  readonly identity?: string | undefined
+  /** Opens it, and brings its tables up to date. Called before anything else, until it succeeds. */
+  open(settings?: { readonly callTimeoutMs: number }): Promise<void>
   /** The newest state of an entity. From now on writers with an epoch lower than `epoch` are refused. */
   load(id: string, epoch: number): Promise<Loaded>
   /** Events of an entity after that revision, oldest first, at most `limit`. */
@@ -113,4 +118,9 @@ export interface PersistenceStore {
 /** The revision of an entity after `write`. */
 export function revisionAfter({ after, events }: Write): number {
   return after + Math.max(events.length, 1)
+}
+
+/** The size of the state and the events of `write`. */
+export function bytesIn({ state, events }: Pick<Write, 'state' | 'events'>): number {
+  return events.reduce((sum, { bytes }) => sum + bytes.length, state?.bytes.length ?? 0)
 }

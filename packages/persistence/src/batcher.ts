@@ -1,0 +1,111 @@
+export interface BatcherOptions<Item, Result> {
+  /** Returns one result for each item, in order. A result that is a promise does not hold up the next batch. */
+  readonly run: (items: readonly Item[]) => Promise<readonly (Result | Promise<Result>)[]>
+  /** Maximum number of batches in flight. */
+  readonly batchesMax: number
+  /** Calls back at the end of this turn of the event loop. */
+  readonly soon: (flush: () => void) => void
+  readonly now: () => number
+  /** An item that has waited this long is not sent: its caller has timed out. */
+  readonly timeoutMs: () => number
+}
+
+/** Group commit: items that arrive in one turn, or while the store is busy, go in one batch. Uses no timer. */
+export class Batcher<Item, Result> {
+  readonly #options: BatcherOptions<Item, Result>
+  readonly #waiting: Batch<Item, Result>[] = []
+  readonly #running = new Set<Promise<void>>()
+  #isScheduled = false
+
+  constructor(options: BatcherOptions<Item, Result>) {
+    this.#options = options
+  }
+
+  add(item: Item, bytes: number): Promise<Result> {
+    const { now, timeoutMs } = this.#options
+    let batch = this.#waiting.at(-1)
+    if (
+      batch === undefined ||
+      batch.calls.length === ITEMS_MAX ||
+      batch.bytes + bytes > BYTES_MAX
+    ) {
+      batch = { calls: [], bytes: 0 }
+      this.#waiting.push(batch)
+    }
+    batch.bytes += bytes
+    this.#schedule()
+    return new Promise((resolve, reject) => {
+      batch.calls.push({ item, expiresAt: now() + timeoutMs(), resolve, reject })
+    })
+  }
+
+  /** Resolves when no batch is waiting or in flight. */
+  async drain(): Promise<void> {
+    for (this.#flush(); this.#running.size > 0; this.#flush()) await Promise.all(this.#running)
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    this.#options.soon(() => {
+      this.#isScheduled = false
+      this.#flush()
+    })
+  }
+
+  #flush(): void {
+    this.#expire()
+    for (const { calls } of this.#waiting.splice(
+      0,
+      this.#options.batchesMax - this.#running.size,
+    )) {
+      const running = this.#run(calls).then(() => {
+        this.#running.delete(running)
+        if (this.#waiting.length > 0) this.#schedule()
+      })
+      this.#running.add(running)
+    }
+  }
+
+  /** Bounds the queue while the store stalls. */
+  #expire(): void {
+    const now = this.#options.now()
+    for (let batch = this.#waiting[0]; batch !== undefined; batch = this.#waiting[0]) {
+      while ((batch.calls[0]?.expiresAt ?? Infinity) <= now) {
+        batch.calls
+          .shift()
+          ?.reject(
+            new Error(
+              'the store was busy for longer than callTimeoutMs, so the call was not sent; check its load',
+            ),
+          )
+      }
+      if (batch.calls.length > 0) return
+      this.#waiting.shift()
+    }
+  }
+
+  async #run(calls: readonly Call<Item, Result>[]): Promise<void> {
+    try {
+      const results = await this.#options.run(calls.map(({ item }) => item))
+      calls.forEach(({ resolve }, i) => resolve(results[i] as Result))
+    } catch (error) {
+      for (const { reject } of calls) reject(error)
+    }
+  }
+}
+
+interface Batch<Item, Result> {
+  readonly calls: Call<Item, Result>[]
+  bytes: number
+}
+
+interface Call<Item, Result> {
+  readonly item: Item
+  readonly expiresAt: number
+  readonly resolve: (result: Result | Promise<Result>) => void
+  readonly reject: (error: unknown) => void
+}
+
+const ITEMS_MAX = 256
+const BYTES_MAX = 4 * 1_024 * 1_024
