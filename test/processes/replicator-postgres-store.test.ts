@@ -54,9 +54,11 @@ describe.skipIf(server === undefined)('durable keys in PostgreSQL', () => {
 })
 
 it('what it is given is checked', () => {
-  expect(() => postgresStore({ url: '', node: 'a' })).toThrow('url must be a text, got ""')
-  expect(() => postgresStore({ url: 'x', node: '' })).toThrow('node must be a text, got ""')
-  expect(() => postgresStore({ url: 'x', node: 'a', schema: 'a; drop table b' })).toThrow(
+  expect(() => postgresStore({ url: '', node: 'a' })).toThrow('url must be like postgresql://')
+  expect(() => postgresStore({ url: 'x', node: '' })).toThrow(
+    'node must be a non-empty string, got ""',
+  )
+  expect(() => postgresStore({ url: 'x', node: 'a', schema: 'pg_catalog' })).toThrow(
     'schema must be',
   )
 })

@@ -1,11 +1,11 @@
-import { checkNames } from '@troupe/actor/spi'
+import { checkLmdbFile, checkNames } from '@troupe/actor/spi'
 import { open, type RootDatabase } from 'lmdb'
 import type { DurableStore } from './durable/durable-store.ts'
 import { ReplicatorError } from './errors.ts'
 
 /** Where and how `lmdbStore` keeps its records. */
 export interface LmdbStoreOptions {
-  /** The file; its folder is made when it is missing. LMDB puts a lock file beside it. One node, one file. */
+  /** The file; its folder is made when it is missing. Lock files lie beside it. A second node on one file is refused. */
   readonly path: string
   /**
    * Whether a write waits until the disk has it, and not only the operating system. Without it a crash
@@ -25,6 +25,7 @@ export function lmdbStore(options: LmdbStoreOptions): DurableStore {
 class LmdbStore implements DurableStore {
   readonly #options: LmdbStoreOptions
   #database: RootDatabase<Uint8Array, number> | undefined
+  #unlock: (() => Promise<void>) | undefined
 
   constructor(options: LmdbStoreOptions) {
     checkNames(options, { path: true, fsync: true }, ReplicatorError)
@@ -41,14 +42,21 @@ class LmdbStore implements DurableStore {
 
   async load(): Promise<ReadonlyMap<number, Uint8Array>> {
     try {
+      this.#unlock ??= await lock(`${this.#options.path}-owner`)
       return this.#read()
     } catch (cause) {
-      throw new Error(`${this.#options.path} cannot be read: ${String(cause)}`, { cause })
+      await this.close()
+      throw new ReplicatorError(
+        'STORE_NOT_LOADED',
+        `${this.#options.path} cannot be read: ${String(cause)}`,
+        { cause },
+      )
     }
   }
 
   #read(): ReadonlyMap<number, Uint8Array> {
     const { path } = this.#options
+    if (this.#database === undefined) checkLmdbFile(path)
     this.#database ??= open<Uint8Array, number>({
       path,
       noSubdir: true,
@@ -79,12 +87,43 @@ class LmdbStore implements DurableStore {
   }
 
   async close(): Promise<void> {
-    await this.#database?.close()
+    const database = this.#database
+    const unlock = this.#unlock
+    this.#database = this.#unlock = undefined
+    await database?.close()
+    await unlock?.()
   }
 
   #opened(): RootDatabase<Uint8Array, number> {
     if (this.#database !== undefined) return this.#database
-    throw new Error('broken invariant: a store is loaded before it is written to')
+    throw new Error(`${this.#options.path} is not open; call load() before write()`)
+  }
+}
+
+/**
+ * Takes an exclusive lock that ends with the process, however that ends: the owner is the only reader of an
+ * empty LMDB file, and LMDB tracks live readers with locks of the operating system. Returns its release.
+ */
+async function lock(path: string): Promise<() => Promise<void>> {
+  checkLmdbFile(path)
+  const file = open({ path, noSubdir: true, overlappingSync: false })
+  let reader: { done(): void } | undefined
+  const unlock = (): Promise<void> => {
+    reader?.done()
+    return file.close()
+  }
+  try {
+    reader = file.useReadTransaction()
+    file.readerCheck()
+    // One line for each active reader: process, thread, transaction.
+    const readers = file.readerList().match(/^\s*\d+ \w+ \d+$/gm) ?? []
+    if (readers.length <= 1) return unlock
+    throw new Error(
+      'another node is using it, and they would overwrite each other; give each node its own file',
+    )
+  } catch (error) {
+    await unlock()
+    throw error
   }
 }
 

@@ -1,4 +1,12 @@
-import { checkNames } from '@troupe/actor/spi'
+import { reasonOf } from '@troupe/actor'
+import {
+  checkNames,
+  PostgresDatabase,
+  postgresFunction,
+  type PostgresLayout,
+  postgresMigrationSql,
+  type PostgresPool,
+} from '@troupe/actor/spi'
 import pg from 'pg'
 import type { DurableStore } from './durable/durable-store.ts'
 import { ReplicatorError } from './errors.ts'
@@ -12,9 +20,13 @@ export interface PostgresStoreOptions {
    * the machine. Each running node needs another one.
    */
   readonly node: string
-  /** The schema of its tables, which is made when it is missing. Lower-case letters, digits and `_`. Default `troupe`. */
+  /** The schema of its tables, created if it is missing. Any legal name, case-sensitive. Default `troupe`. */
   readonly schema?: string
 }
+
+type Options =
+  | PostgresStoreOptions
+  | (Omit<PostgresStoreOptions, 'url'> & { readonly pool: PostgresPool })
 
 /**
  * Durable keys in PostgreSQL (13 or later), for nodes without a disk of their own. Needs the package `pg` (8.11 or
@@ -22,44 +34,45 @@ export interface PostgresStoreOptions {
  *
  * Nodes share a database and no records: each keeps all durable keys, as it would on its disk. Of two processes
  * with the same `node` the one that started last may write, and the other's writes fail.
+ * Instead of `url` it takes the application's `pg.Pool` as `pool`, which it never closes.
  */
-export function postgresStore(options: PostgresStoreOptions): DurableStore {
+export function postgresStore(options: Options): DurableStore {
   return new PostgresStore(options)
 }
 
+/**
+ * The SQL script that creates or migrates the tables of `postgresStore`, for a privileged role to run. It is
+ * one transaction, and idempotent. With `role` it also grants that role the privileges that the store needs.
+ */
+export function migrationSql(
+  options: { readonly schema?: string; readonly role?: string } = {},
+): string {
+  checkNames(options, { schema: true, role: true }, ReplicatorError)
+  return postgresMigrationSql(LAYOUT, options, ReplicatorError)
+}
+
 class PostgresStore implements DurableStore {
-  readonly #pool: pg.Pool
+  readonly #database: PostgresDatabase
   readonly #node: string
-  readonly #schema: string
   /** Which opening of the records this is; the database knows the latest. */
   #opening = 0
+  /** Numbers the writes, so that one that timed out and arrives late cannot undo a later one. */
+  #writes = 0
 
-  constructor(options: PostgresStoreOptions) {
-    checkNames(options, { url: true, node: true, schema: true }, ReplicatorError)
-    const { url, node, schema = 'troupe' } = options
-    // Without a url the driver would take whatever database the machine has.
-    for (const [name, text] of Object.entries({ url, node })) {
-      if (typeof text === 'string' && text !== '') continue
-      const got = JSON.stringify(text)
-      throw new ReplicatorError('INVALID_SETTING', `${name} must be a text, got ${got}`)
-    }
-    if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) {
+  constructor(options: Options) {
+    checkNames(options, OPTIONS, ReplicatorError)
+    const { node } = options
+    if (typeof node !== 'string' || node === '') {
       throw new ReplicatorError(
         'INVALID_SETTING',
-        `schema must be lower-case letters, digits and _, got ${JSON.stringify(schema)}`,
+        `node must be a non-empty string, got ${JSON.stringify(node)}`,
       )
     }
     this.#node = node
-    this.#schema = schema
-    this.#pool = new pg.Pool({
-      connectionString: url,
-      max: 1,
-      application_name: 'troupe-replicator',
-      connectionTimeoutMillis: CALL_TIMEOUT_MS,
-      query_timeout: CALL_TIMEOUT_MS,
-    })
-    // A connection that breaks while nobody uses it: the next call makes another one, or says why it cannot.
-    this.#pool.on('error', () => {})
+    this.#database = new PostgresDatabase(
+      { ...options, connectionsMax: 1 },
+      { Pool: pg.Pool, applicationName: 'troupe-replicator', Invalid: ReplicatorError },
+    )
   }
 
   async load(): Promise<ReadonlyMap<number, Uint8Array>> {
@@ -67,16 +80,27 @@ class PostgresStore implements DurableStore {
       return await this.#read()
     } catch (cause) {
       const whose = `the records of node ${JSON.stringify(this.#node)} in PostgreSQL`
-      throw new Error(`${whose} cannot be read: ${String(cause)}`, { cause })
+      throw new ReplicatorError(
+        'STORE_NOT_LOADED',
+        `${whose} cannot be read from ${this.#database.place}: ${reasonOf(cause)}`,
+        { cause },
+      )
     }
   }
 
   async #read(): Promise<ReadonlyMap<number, Uint8Array>> {
-    await this.#pool.query(this.#in(TABLES))
-    const [opened] = await this.#query<{ opening: number }>(OPEN, [this.#node])
-    this.#opening = opened?.opening ?? 0
-    const records = await this.#query<{ id: number; bytes: Uint8Array }>(RECORDS, [this.#node])
-    return new Map(records.map(({ id, bytes }) => [id, bytes]))
+    const database = this.#database
+    await database.open(LAYOUT)
+    const [latest] = await database.query<{ opening: string }>(OPENING, [this.#node])
+    const opening = Number(latest?.opening ?? 0) + 1
+    if ((await database.query(OPEN, [this.#node, opening])).length === 0) throw this.#taken()
+    this.#opening = opening
+    const records = await database.query<{ id: string; bytes: Uint8Array }>(
+      RECORDS,
+      [this.#node],
+      LOAD_TIMEOUT_MS,
+    )
+    return new Map(records.map(({ id, bytes }) => [Number(id), bytes]))
   }
 
   async write(changes: ReadonlyMap<number, Uint8Array | undefined>): Promise<void> {
@@ -90,59 +114,67 @@ class PostgresStore implements DurableStore {
         records.push(Buffer.from(record.buffer, record.byteOffset, record.byteLength))
       }
     }
-    const values = [this.#node, this.#opening, removed, ids, records]
-    if ((await this.#query(WRITE, values)).length > 0) return
-    throw new Error(
-      `another process has opened the records of node ${JSON.stringify(this.#node)} since: each needs a name of its own`,
+    const values = [this.#node, this.#opening, ++this.#writes, removed, ids, records]
+    if ((await this.#database.call('write_replica', values)).length === 0) throw this.#taken()
+  }
+
+  close(): Promise<void> {
+    return this.#database.close()
+  }
+
+  #taken(): Error {
+    return new Error(
+      `another process has opened the records of node ${JSON.stringify(this.#node)}, so this one cannot write; give each process its own node name`,
     )
-  }
-
-  async close(): Promise<void> {
-    if (!this.#pool.ended) await this.#pool.end()
-  }
-
-  async #query<Row extends pg.QueryResultRow>(text: string, values: unknown[]): Promise<Row[]> {
-    return (await this.#pool.query<Row>(this.#in(text), values)).rows
-  }
-
-  #in(text: string): string {
-    return text.replaceAll('SCHEMA', this.#schema)
   }
 }
 
-/** One transaction, and nodes that start together take turns. */
-const TABLES = `
-  select pg_advisory_xact_lock(hashtext('troupe SCHEMA'));
-  create schema if not exists SCHEMA;
-  create table if not exists SCHEMA.replicas (node text primary key, opening bigint not null);
-  create table if not exists SCHEMA.replica_records (
-    node text not null,
-    id bigint not null,
-    bytes bytea not null,
-    primary key (node, id)
-  )`
+/** Returns a row if it has written: not after a later opening, and not after a later write. */
+const WRITE = postgresFunction(
+  'write_replica',
+  'writer text, its_opening bigint, write_number bigint, removed bigint[], ids bigint[], records bytea[]',
+  'is_written boolean',
+  `update SCHEMA.replicas set last_write = write_number
+        where node = writer and opening = its_opening and last_write < write_number;
+      if not found then
+        return;
+      end if;
+      delete from SCHEMA.replica_records where node = writer and id = any(removed);
+      insert into SCHEMA.replica_records (node, id, bytes)
+        select writer, r.id, r.bytes from unnest(ids, records) as r (id, bytes)
+        on conflict (node, id) do update set bytes = excluded.bytes;
+      return query select true`,
+)
 
-// Numbers are below 2^53, which a float holds exactly and the driver reads as a number.
+const LAYOUT: PostgresLayout = {
+  versionTable: 'replica_migrations',
+  tables: {
+    replicas: ['select', 'insert', 'update'],
+    replica_records: ['select', 'insert', 'update', 'delete'],
+  },
+  migrations: [
+    // Version 1 was released without a version table.
+    `create table if not exists SCHEMA.replicas (node text primary key, opening bigint not null);
+    create table if not exists SCHEMA.replica_records (
+      node text not null,
+      id bigint not null,
+      bytes bytea not null,
+      primary key (node, id)
+    )`,
+    `alter table SCHEMA.replicas add column last_write bigint not null default 0;
+    ${WRITE}`,
+  ],
+}
+
+const OPENING = 'select opening from SCHEMA.replicas where node = $1'
+
+/** Conditional, so that an opening that arrives late does not fence the one that replaced it. */
 const OPEN = `
-  insert into SCHEMA.replicas as replica (node, opening) values ($1, 1)
-  on conflict (node) do update set opening = replica.opening + 1
-  returning opening::float8`
+  insert into SCHEMA.replicas as replica (node, opening) values ($1, $2)
+  on conflict (node) do update set opening = $2, last_write = 0 where replica.opening < $2
+  returning 1`
 
-const RECORDS = 'select id::float8, bytes from SCHEMA.replica_records where node = $1'
+const RECORDS = 'select id, bytes from SCHEMA.replica_records where node = $1'
 
-/** One statement, so that all of it happens or nothing; and nothing once somebody else has opened the records. */
-const WRITE = `
-  with mine as (
-    select 1 from SCHEMA.replicas where node = $1 and opening = $2 for share
-  ), removed as (
-    delete from SCHEMA.replica_records
-    where node = $1 and id = any($3::bigint[]) and exists (select from mine)
-  ), written as (
-    insert into SCHEMA.replica_records (node, id, bytes)
-    select $1, record.id, record.bytes from unnest($4::bigint[], $5::bytea[]) as record (id, bytes)
-    where exists (select from mine)
-    on conflict (node, id) do update set bytes = excluded.bytes
-  )
-  select 1 from mine`
-
-const CALL_TIMEOUT_MS = 10_000
+const OPTIONS = { url: true, pool: true, node: true, schema: true } as const
+const LOAD_TIMEOUT_MS = 60_000

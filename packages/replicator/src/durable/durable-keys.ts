@@ -45,6 +45,11 @@ export class DurableKeys {
   #aliveAt = 0
   #waiting: Waiting[] = []
   #lastId = HEADER_ID
+  /**
+   * A failed write may have been stored. The next one reuses its record numbers, so it has to cover the same
+   * keys, and remove the records that it does not overwrite.
+   */
+  #inDoubt: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
   #hasHeader = false
   #isWriting = false
   #isTimerRunning = false
@@ -207,6 +212,7 @@ export class DurableKeys {
     const { replica } = this.#host
     if (!this.#hasHeader) changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt }))
     for (const id of this.#obsolete) changes.set(id, undefined)
+    for (let id = this.#inDoubt?.lastId ?? 0; id > this.#lastId; id--) changes.set(id, undefined)
     for (const { written, replaced } of pages) {
       for (const id of replaced) changes.set(id, undefined)
       for (const [id, record] of written) changes.set(id, record)
@@ -232,7 +238,7 @@ export class DurableKeys {
     let id = this.#lastId
     let bytes = 0
     for (const entry of this.#dirty.values()) {
-      if (bytes >= BATCH_BYTES) break
+      if (bytes >= BATCH_BYTES && this.#inDoubt?.entries.has(entry) !== true) break
       const page = this.#pageOf(entry, id)
       if (page === undefined) continue
       pages.push(page)
@@ -288,6 +294,7 @@ export class DurableKeys {
   #written(pages: readonly Page[]): void {
     this.#settled()
     this.trouble = undefined
+    this.#inDoubt = undefined
     this.#hasHeader = true
     for (const { entry, isWhole, upTo, written, replaced, bytes } of pages) {
       const kept = this.#keptOf(entry.name)
@@ -321,6 +328,8 @@ export class DurableKeys {
     this.#refused(error)
     for (const { entry, isWhole } of pages) if (isWhole) this.#keptOf(entry.name).isOutdated = true
     const tried = new Set(pages.map(({ entry }) => entry))
+    const lastId = pages.reduce((id, { written }) => id + written.length, this.#lastId)
+    this.#inDoubt = { entries: tried, lastId: Math.max(lastId, this.#inDoubt?.lastId ?? 0) }
     this.#giveUp((entry) => tried.has(entry))
     this.#isResting = true
     // One that writes behind may be due much later.

@@ -78,7 +78,7 @@ export class Recovery {
       records.delete(HEADER_ID)
       const written = header && decodeHeader(header)
       if (written === undefined && (header !== undefined || records.size > 0)) {
-        throw new Error('it was written by another version, or by something else')
+        throw new Error('it was written by another version or another program')
       }
       this.#aliveAt = written?.aliveAt ?? Infinity
       this.#isOld = this.#awayMs > this.#usableMs
@@ -98,8 +98,8 @@ export class Recovery {
       this.#hasFailed = true
       throw new ReplicatorError(
         'STORE_NOT_LOADED',
-        `durable keys could not be loaded, and the store was left as it is: ${reasonOf(cause)}; mend it, ` +
-          'or, if other members are up, end this node, remove its store and start it again',
+        `durable keys could not be loaded, and the store was left unchanged: ${reasonOf(cause)}. Fix the cause; ` +
+          'if the store is damaged and other members are up, stop this node, remove its store and restart it',
         { cause },
       )
     }
