@@ -35,7 +35,7 @@ export interface Member {
    * first, while it waits for `minMembers`.
    */
   readonly upNumber: number
-  /** Down because another process runs at its address now: this one has certainly ended. */
+  /** Down and certainly ended: another process runs at its address, or it was downed with `hasStopped`. */
   readonly isReplaced: boolean
 }
 

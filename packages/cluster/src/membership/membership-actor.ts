@@ -1,7 +1,7 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import { livenessMs } from '@troupe/actor/spi'
 import { type ClusterEvent, type ClusterState, eventsBetween, stateOf } from '../cluster-events.ts'
-import { nodeKey, type UniqueAddress } from '../node-address.ts'
+import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
 import { type ClusterSettings, joinConfigOf } from '../settings.ts'
 import { DowningDriver } from '../downing/driver.ts'
@@ -10,12 +10,14 @@ import { downingRules } from '../downing/settings.ts'
 import type { MembershipEffect } from './effects.ts'
 import { logEvent } from './event-log.ts'
 import { quarantineRemoved } from './farewells.ts'
-import { emptyGossip, type Gossip, membersOf } from './gossip.ts'
+import { emptyGossip, type Gossip, membersOf, unreachableOf } from './gossip.ts'
+import { survivorsOf } from './gossip-targets.ts'
 import { HeartbeatsDriver } from '../failure-detection/heartbeats-driver.ts'
 import { JoiningDriver } from './joining-driver.ts'
 import type { MemberStatus } from './member.ts'
 import { Membership } from './membership.ts'
 import { membershipProtocol, type MembershipMessage } from './messages.ts'
+import { memberAt } from './requests.ts'
 import { ShortPauses } from './short-pauses.ts'
 import { StallDriver } from './stall-driver.ts'
 import { StallGuard } from './stall-guard.ts'
@@ -30,6 +32,8 @@ export type MembershipCommand =
   | { readonly type: 'Unsubscribe'; readonly subscriber: ActorRef<ClusterEvent> }
   | { readonly type: 'Leave'; readonly address: string }
   | { readonly type: 'Down'; readonly address: string; readonly uid?: string }
+  /** Down a member whose process has certainly ended. */
+  | { readonly type: 'DownStopped'; readonly address: string }
   | { readonly type: 'PrepareForShutdown' }
   /** Everything that leaving means on this node has been done. */
   | { readonly type: 'ExitingDone'; readonly replyTo: ActorRef<'Done'> }
@@ -41,6 +45,7 @@ type Message =
   | { readonly type: 'ToldRemoved'; readonly by: UniqueAddress }
   | { readonly type: 'AppVersionKnown'; readonly appVersion: string }
   | { readonly type: 'AppVersionFailed'; readonly err: unknown }
+  | { readonly type: 'MarkStopped' }
   | { readonly type: 'JoinTick' }
   | { readonly type: 'SeedTick' }
   | { readonly type: 'GossipTick' }
@@ -97,6 +102,8 @@ class MembershipDriver {
   readonly #random: () => number
   /** The next round of gossip comes sooner than usual already. */
   #isHasty = false
+  /** Downed with `hasStopped` and not yet marked so. Removing them now would impose the removal margin. */
+  readonly #toMarkStopped: UniqueAddress[] = []
 
   constructor(
     context: ActorContext<Message>,
@@ -209,6 +216,7 @@ class MembershipDriver {
         this.#gossipLater()
         return
       case 'LeaderTick':
+        if (this.#toMarkStopped.length > 0) return
         this.#perform(this.#membership.leaderTick(this.#wallMs()))
         this.#downing.tick()
         return
@@ -224,6 +232,14 @@ class MembershipDriver {
         return
       case 'Down':
         this.#perform(this.#membership.down(message.address, message.uid))
+        return
+      case 'DownStopped':
+        this.#downStopped(message.address)
+        return
+      case 'MarkStopped':
+        for (const node of this.#toMarkStopped.splice(0))
+          this.#perform(this.#membership.stopped(node))
+        this.#perform(this.#membership.leadIfConverged(this.#wallMs()))
         return
       case 'ToldRemoved':
         this.#perform(this.#membership.toldRemoved(message.by))
@@ -244,6 +260,26 @@ class MembershipDriver {
       default:
         return message satisfies never
     }
+  }
+
+  /**
+   * Two steps. Replicators keep the quorum seat of a replaced member for its successor, unless they have
+   * first seen it plainly Down. Without that, the survivor of two nodes would have no majority.
+   */
+  #downStopped(address: string): void {
+    const { self } = this.#remoting
+    const { gossip } = this.#membership
+    const node = memberAt(gossip, address)?.node
+    if (node === undefined) return
+    // Another leader could remove an unreachable member between the two steps.
+    if (unreachableOf(gossip, self).has(nodeKey(node)) && survivorsOf(gossip, self).length > 0) {
+      this.#perform(this.#membership.stopped(node))
+      return
+    }
+    this.#perform(this.#membership.downAll([node]))
+    if (sameNode(node, self)) return
+    this.#toMarkStopped.push(node)
+    this.#context.timers.startSingleTimer('stopped', { type: 'MarkStopped' }, MARK_STOPPED_MS)
   }
 
   subscriberStopped(subscriber: ActorRef<never>): void {
@@ -388,3 +424,4 @@ class MembershipDriver {
 const HASTE = 3
 /** How often seeds that are no members are asked whether they are in another cluster. */
 const SEED_WATCH_MS = 30_000
+const MARK_STOPPED_MS = 50

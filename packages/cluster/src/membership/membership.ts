@@ -27,7 +27,7 @@ import { canAnybodyLead, Leadership, mayLead } from './leadership.ts'
 import type { LeaderRules } from './leader-steps.ts'
 import { isNotUpYet, type Member } from './member.ts'
 import type { MembershipMessage } from './messages.ts'
-import { type Downed, downing, exited, leaving, preparing } from './requests.ts'
+import { type Downed, downing, exited, leaving, preparing, stopped } from './requests.ts'
 
 /** What one node's part in the membership goes by. */
 export interface MembershipRules extends Applicant, LeaderRules {
@@ -247,6 +247,11 @@ export class Membership {
   /** Downs several incarnations in one step: who learns of the end of one learns of that of all. */
   downAll(nodes: readonly UniqueAddress[]): readonly MembershipEffect[] {
     return this.#downed(downing(this.#gossip, this.#self, nodes))
+  }
+
+  /** The process of `node` has certainly ended. */
+  stopped(node: UniqueAddress): readonly MembershipEffect[] {
+    return this.#downed({ view: stopped(this.#gossip, this.#self, node), victims: [] })
   }
 
   #downed({ view, victims }: Downed): readonly MembershipEffect[] {

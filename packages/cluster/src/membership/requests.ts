@@ -61,6 +61,16 @@ export function exited(gossip: Gossip, self: UniqueAddress, from: UniqueAddress)
   return changed(gossip, self, { members: withMember(gossip, exiting) })
 }
 
-function memberAt(gossip: Gossip, address: string): Member | undefined {
+/** The process of `node` has certainly ended: it is Down, and removed without a timeout or a margin. */
+export function stopped(gossip: Gossip, self: UniqueAddress, node: UniqueAddress): Gossip {
+  const member = gossip.members.get(nodeKey(node))
+  if (member === undefined || member.isReplaced) return gossip
+  return changed(gossip, self, {
+    members: withMember(gossip, { ...withStatus(member, 'Down'), isReplaced: true }),
+    reachability: gossip.reachability.terminated(nodeKey(self), nodeKey(node)),
+  })
+}
+
+export function memberAt(gossip: Gossip, address: string): Member | undefined {
   return [...membersOf(gossip).atAddress(address)].sort(compareAge)[0]
 }
