@@ -134,6 +134,11 @@ export interface Crdt {
    * that `changedSince` names them all. Infinity, as at first: nobody is going to ask.
    */
   nameRemovalsSince?(since: number): void
+  /**
+   * Releases the elements that were removed before the previous call; replicas that lag get those removals as
+   * ranges. Returns whether any are left for the next call.
+   */
+  compactRemovals?(): boolean
   /** Names of the entries that changed after number `since`: keys, elements or replica ids. */
   changedSince(since: number): Iterable<unknown>
   /** Whether this has everything `other`, of the same type, has: what a threshold read waits for. */

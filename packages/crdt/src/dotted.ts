@@ -57,6 +57,10 @@ export abstract class Dotted implements Crdt {
     this.store.renewRemovals()
   }
 
+  compactRemovals(): boolean {
+    return this.store.compactRemovals()
+  }
+
   nameRemovalsSince(since: number): void {
     this.store.nameRemovalsSince(since)
   }

@@ -200,3 +200,35 @@ it.each([ORSet, GSet, MVRegister])('%o takes no text that others could not read'
 })
 
 const GAPS = 30_000
+
+describe('compacting removals', () => {
+  function afterRemoval() {
+    const [a, b] = [set('a'), set('b')]
+    for (const element of ['x', 'y', 'z']) a.add(element)
+    merge(b, a)
+    const since = a.changes
+    a.remove('x')
+    return { a, b, since }
+  }
+
+  it('releases an element at the second call, and a lagging replica still converges', () => {
+    const { a, b, since } = afterRemoval()
+    a.compactRemovals()
+    a.remove('y')
+
+    expect([a.compactRemovals(), ...a.changedSince(since)]).toEqual([true, 'y'])
+    expect([a.compactRemovals(), ...a.changedSince(since)]).toEqual([false])
+    b.merge(new ByteReader(deltaOf(a, since)[0]))
+    expect([...b.values()]).toEqual(['z'])
+    expect(b.digest).toEqual(a.digest)
+  })
+
+  it('keeps what a subscriber has not been told', () => {
+    const { a, since } = afterRemoval()
+    a.nameRemovalsSince(since)
+    a.compactRemovals()
+    a.compactRemovals()
+
+    expect([...a.changedSince(since)]).toEqual(['x'])
+  })
+})

@@ -1,7 +1,7 @@
 import type { TimerService } from '@troupe/actor'
 import type { Member, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
-import type { LWWRegister, Replica } from '@troupe/crdt'
+import type { Crdt, LWWRegister, Replica } from '@troupe/crdt'
 import { Counters } from './counters.ts'
 import { CatchUp } from './exchange/catch-up.ts'
 import { writeAll } from './quorum/consistency.ts'
@@ -78,6 +78,8 @@ export class Replicator {
   readonly #writes: PendingWrites
   readonly #reads: PendingReads
   readonly #repair: Repair
+  /** Values that may still hold removed elements. */
+  readonly #uncompacted = new Set<Crdt>()
   readonly #durable: DurableKeys | undefined
   readonly #recovery: Recovery | undefined
   readonly #housekeeping: Housekeeping
@@ -95,6 +97,7 @@ export class Replicator {
     this.members = new MemberView(host.self, settings.areNeighbours)
     this.table = new ReplicaTable(host.replica, settings, (entry, since) => {
       this.#durable?.changed(entry)
+      if (entry.value?.compactRemovals !== undefined) this.#uncompacted.add(entry.value)
       this.#housekeeping.changed(entry)
       if (this.subscriptions.changed(entry, since)) this.#soon()
     })
@@ -308,6 +311,9 @@ export class Replicator {
   /** Forgets what all have to forget together. */
   housekeepingTick(standing: Standing): void {
     this.#housekeeping.tick(standing)
+    for (const value of this.#uncompacted) {
+      if (value.compactRemovals?.() !== true) this.#uncompacted.delete(value)
+    }
   }
 
   isDurable(name: string): boolean {

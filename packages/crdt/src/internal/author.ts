@@ -31,11 +31,11 @@ export class Author {
   died(dot: Dot): void {
     const dots = this.#dots
     if (dots.at(-1) === dot) dots.pop()
-    else if (++this.#dead > DEAD_MIN && this.#dead * 2 >= dots.length) this.#sweep()
+    else if (++this.#dead > DEAD_MIN && this.#dead * 2 >= dots.length) this.sweep()
   }
 
   /** In place: a new list for each time would be the greater part of the work. */
-  #sweep(): void {
+  sweep(): void {
     const dots = this.#dots
     let live = 0
     for (const dot of dots) if (dot.isLive) dots[live++] = dot

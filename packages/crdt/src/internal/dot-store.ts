@@ -64,8 +64,10 @@ export class DotStore {
     return true
   }, nameOf)
   /** The latest removals, in a ring: what peers may not have heard of. */
-  readonly #removals: Dot[] = []
+  #removals: Dot[] = []
   #nextRemoval = 0
+  /** The change number at the last compaction. */
+  #compactedAt = 0
   /** Somebody is going to ask for all removals after this change, also those that the ring has no room for. */
   #namedSince = Infinity
   #named: Dot[] = []
@@ -125,6 +127,21 @@ export class DotStore {
     const isOver = ({ change }: Dot): boolean => since === Infinity || change <= before
     for (const dot of this.#named) if (isOver(dot)) this.#tellInBulk(dot)
     this.#named = this.#named.filter((dot) => !isOver(dot))
+  }
+
+  /** See `Crdt.compactRemovals`. */
+  compactRemovals(): boolean {
+    const oldestFirst = [...this.#removals.splice(this.#nextRemoval), ...this.#removals]
+    this.#removals = []
+    for (const removal of oldestFirst) {
+      if (removal.change > this.#compactedAt) this.#removals.push(removal)
+      else this.#evict(removal)
+    }
+    this.#nextRemoval = this.#removals.length % REMOVALS_MAX
+    this.#compactedAt = this.changes
+    if (this.#removals.length > 0) return true
+    for (const author of new Set(oldestFirst.map((removal) => removal.author))) author.sweep()
+    return false
   }
 
   /** Adds something in the name of this replica. */
@@ -288,13 +305,15 @@ export class DotStore {
   /** Remembers a removal for peers, in place of the oldest one when there are many. */
   #logRemoval(dot: Dot): void {
     const oldest = this.#removals[this.#nextRemoval]
-    if (oldest !== undefined) {
-      if (oldest.change > this.#namedSince) this.#named.push(oldest)
-      else this.#tellInBulk(oldest)
-    }
+    if (oldest !== undefined) this.#evict(oldest)
     this.#removals[this.#nextRemoval] = dot
     this.#nextRemoval = (this.#nextRemoval + 1) % REMOVALS_MAX
     this.#index.touch(dot)
+  }
+
+  #evict(removal: Dot): void {
+    if (removal.change > this.#namedSince) this.#named.push(removal)
+    else this.#tellInBulk(removal)
   }
 
   /** The removal is no longer told by itself. */

@@ -5,7 +5,7 @@ import { FLOAT, INTEGER, OBJECT_LIKE, STRING } from './value-kinds.ts'
 
 /**
  * Writes `data` as a record like the one at `place`, if it has just the same names in the same order and no
- * object among its values. False: it has not, and nothing was written.
+ * object among its values, and its strings end before `end`. False: it has not, and nothing was written.
  *
  * Data of users comes down to many small records of numbers and short texts. One loop with hardly a call in it
  * writes them in place; what is rare goes the general way.
@@ -15,6 +15,7 @@ export function writeFlatRecord(
   data: object,
   names: ObjectNames,
   place: number,
+  end: number,
 ): boolean {
   const { own } = names
   const count = own.length
@@ -23,10 +24,12 @@ export function writeFlatRecord(
   // engine has to note each of them for its garbage collector.
   const values: unknown[] = [NONE, NONE, NONE, NONE, NONE, NONE, NONE, NONE]
   let found = 0
+  let room = end - writer.length
   for (const name in data) {
     if (name !== own[found]) return false
     const item = (data as Record<string, unknown>)[name]
     if (item === undefined || (typeof item === 'object' && item !== null)) return false
+    if (typeof item === 'string' && (room -= item.length) < 0) return false
     values[found++] = item
   }
   if (found !== count) return false

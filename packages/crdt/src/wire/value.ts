@@ -43,11 +43,12 @@ export function value(bounds: ValueBounds): Codec<unknown> {
   const { bytesMax } = bounds
   return {
     write: (writer, data) => {
-      const start = writer.length
-      writeValue(writer, data, 0, [])
-      const length = writer.length - start
-      if (length > bytesMax) {
-        throw notEncodable(`expected data of at most ${bytesMax} bytes, got ${length}`)
+      try {
+        writeValue(writer, data, 0, [], writer.length + bytesMax)
+      } catch (error) {
+        throw error === TOO_LARGE
+          ? notEncodable(`expected data of at most ${bytesMax} bytes`)
+          : error
       }
     },
     read: (reader) => {
@@ -73,49 +74,71 @@ export function fitsInto(data: unknown, bytes: number): boolean {
   return bytesAtMost(data, 0, bytes) <= bytes
 }
 
-function writeValue(writer: ByteWriter, data: unknown, depth: number, before: ObjectNames[]): void {
-  if (typeof data === 'object' && data !== null) writeObject(writer, data, depth, before)
+/** Stops as soon as the writer's length passes `end`. */
+function writeValue(
+  writer: ByteWriter,
+  data: unknown,
+  depth: number,
+  before: ObjectNames[],
+  end: number,
+): void {
+  if (typeof data === 'object' && data !== null) writeObject(writer, data, depth, before, end)
+  else if (typeof data === 'string' && writer.length + data.length > end) throw TOO_LARGE
   else writeScalar(writer, data)
+  if (writer.length > end) throw TOO_LARGE
 }
 
-function writeObject(writer: ByteWriter, data: object, depth: number, before: ObjectNames[]): void {
+function writeObject(
+  writer: ByteWriter,
+  data: object,
+  depth: number,
+  before: ObjectNames[],
+  end: number,
+): void {
   if (depth >= DEPTH_MAX) throw tooDeep()
   if (Array.isArray(data)) {
     writer.byte(ARRAY)
     writer.uint(data.length)
-    for (const item of data as readonly unknown[]) writeValue(writer, item, depth + 1, before)
+    for (const item of data as readonly unknown[]) writeValue(writer, item, depth + 1, before, end)
   } else if (isPlain(data)) {
-    writeRecord(writer, data, depth, before)
-  } else if (data instanceof Uint8Array) {
+    writeRecord(writer, data, depth, before, end)
+  } else if (isBuiltIn(data, Uint8Array)) {
+    if (writer.length + data.length > end) throw TOO_LARGE
     writer.byte(BYTES)
     writer.bytes(data)
-  } else if (data instanceof Date) {
+  } else if (isBuiltIn(data, Date)) {
     const wallMs = data.getTime()
     if (Number.isNaN(wallMs)) throw notEncodable('an invalid Date')
     writer.byte(DATE)
     writer.float(wallMs)
-  } else if (data instanceof Map) {
-    writeSorted(writer, MAP, data.size, data, depth, before)
-  } else if (data instanceof Set) {
-    writeSorted(writer, SET, data.size, data, depth, before)
+  } else if (isBuiltIn(data, Map)) {
+    writeSorted(writer, MAP, data.size, data, depth, before, end)
+  } else if (isBuiltIn(data, Set)) {
+    writeSorted(writer, SET, data.size, data, depth, before, end)
   } else throw notPlain(data)
 }
 
-function writeRecord(writer: ByteWriter, data: object, depth: number, before: ObjectNames[]): void {
+function writeRecord(
+  writer: ByteWriter,
+  data: object,
+  depth: number,
+  before: ObjectNames[],
+  end: number,
+): void {
   // Most objects are like the one whose names came last.
   for (let place = before.length - 1; place >= 0; place--) {
     const names = before[place] as ObjectNames
-    if (writeFlatRecord(writer, data, names, place)) return
+    if (writeFlatRecord(writer, data, names, place, end)) return
     const values = names.valuesOf(data)
     if (values === undefined) continue
     writer.byteAndSmallUint(OBJECT_LIKE, place)
-    writeProperties(writer, names, values, depth, before)
+    writeProperties(writer, names, values, depth, before, end)
     return
   }
   const values: readonly unknown[] = Object.values(data)
   if (values.includes(undefined)) {
     const defined = Object.entries(data).filter(([, item]) => item !== undefined)
-    writeRecord(writer, Object.fromEntries(defined), depth, before)
+    writeRecord(writer, Object.fromEntries(defined), depth, before, end)
     return
   }
   const names = namesOf(data)
@@ -126,7 +149,7 @@ function writeRecord(writer: ByteWriter, data: object, depth: number, before: Ob
     if (before.length < KINDS_MAX) before.push(names)
     names.write(writer)
   }
-  writeProperties(writer, names, values, depth, before)
+  writeProperties(writer, names, values, depth, before, end)
 }
 
 function writeProperties(
@@ -135,10 +158,11 @@ function writeProperties(
   values: readonly unknown[],
   depth: number,
   before: ObjectNames[],
+  end: number,
 ): void {
   const { places } = names.written
   for (let index = 0; index < places.length; index++) {
-    writeValue(writer, values[places[index] as number], depth + 1, before)
+    writeValue(writer, values[places[index] as number], depth + 1, before, end)
   }
 }
 
@@ -150,15 +174,18 @@ function writeSorted(
   entries: Iterable<unknown>,
   depth: number,
   before: ObjectNames[],
+  end: number,
 ): void {
   writer.byte(kind)
   writer.uint(size)
   const written: { readonly key: Uint8Array; readonly item: unknown }[] = []
   const scratch = new ByteWriter()
+  let room = end - writer.length
   for (const entry of entries) {
     const [key, item] = kind === MAP ? (entry as [unknown, unknown]) : [entry, undefined]
     scratch.reset()
-    writeValue(scratch, key, depth + 1, [])
+    writeValue(scratch, key, depth + 1, [], room)
+    room -= scratch.length
     written.push({ key: scratch.finish(), item })
   }
   written.sort((a, b) => compareBytes(a.key, b.key))
@@ -168,7 +195,7 @@ function writeSorted(
       throw notEncodable('a Map or Set with two equal keys')
     }
     writer.raw(key)
-    if (kind === MAP) writeValue(writer, item, depth + 1, before)
+    if (kind === MAP) writeValue(writer, item, depth + 1, before, end)
   }
 }
 
@@ -325,7 +352,12 @@ function objectBytesAtMost(data: object, depth: number, enough: number): number 
   else {
     // Rare enough to be simply tried.
     const writer = new ByteWriter()
-    writeObject(writer, data, depth, [])
+    try {
+      writeObject(writer, data, depth, [], enough)
+    } catch (error) {
+      if (error === TOO_LARGE) return Infinity
+      throw error
+    }
     most += writer.length
   }
   return most
@@ -338,7 +370,19 @@ function lookAtName(name: string, place: number): void {
 
 function isPlain(data: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(data)
-  return prototype === Object.prototype || prototype === null
+  if (prototype === Object.prototype || prototype === null) return true
+  // The Object.prototype of another realm, such as a `node:vm` context or Jest's sandbox.
+  return (
+    Object.getPrototypeOf(prototype) === null && Object.hasOwn(prototype as object, 'isPrototypeOf')
+  )
+}
+
+/** `instanceof` that also holds for objects from another realm. */
+function isBuiltIn<T extends object>(data: object, Class: new () => T): data is T {
+  if (data instanceof Class) return true
+  return (
+    !(data instanceof Object) && Object.prototype.toString.call(data) === `[object ${Class.name}]`
+  )
 }
 
 /** Orders bytes by the first that differs, shorter ones first. */
@@ -358,6 +402,8 @@ function tooDeep(): Error {
 // Names that can be written, by their places in the objects that were looked at last: most are like one before.
 const namesLookedAt: string[] = []
 const NAMES_LOOKED_AT = 32
+/** Never leaves this file. */
+const TOO_LARGE = new RangeError('too large')
 const DEPTH_MAX = 32
 const DATE_MAX = 8.64e15
 /** Kind and length of anything, or the whole of a number. */
