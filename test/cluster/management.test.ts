@@ -1,5 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import type { Server } from 'node:http'
+import { get, type Server } from 'node:http'
 import { type ActorRef, ActorSystem, Behaviors } from '@troupe/actor'
 import {
   Cluster,
@@ -179,5 +179,47 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
         code: 'INSECURE_BIND',
       },
     )
+  })
+})
+
+describe('HTTP at the management endpoint', () => {
+  it('answers whatever a report or the metrics callback returns', async () => {
+    const circular: unknown[] = []
+    circular.push(circular)
+    const reports = { 'a b': () => [12n, new Set([1])], none: () => {}, circular: () => circular }
+    await using node = await managed({ reports, metrics: () => 5 as never })
+
+    expect((await node.request('/reports/a%20b')).body).toEqual(['12', [1]])
+    expect((await node.request('/reports/none')).body).toBeNull()
+    expect((await node.request('/reports/circular')).status).toBe(500)
+    expect((await node.request('/metrics')).status).toBe(500)
+    expect((await node.request('/reports/%')).status).toBe(400)
+  })
+
+  it('supports HEAD and lists the allowed methods', async () => {
+    await using node = await managed()
+    const url = `http://${node.address}/ready`
+
+    expect((await fetch(url, { method: 'HEAD' })).status).toBe(200)
+    expect((await fetch(url, { method: 'POST' })).headers.get('allow')).toBe('GET, HEAD')
+  })
+
+  it.each([
+    [{ host: 'LOCALHOST:1' }, false, 200],
+    [{ host: '[::1]:1' }, false, 200],
+    [{ host: 'page.example' }, false, 403],
+    [{ origin: 'http://page.example' }, false, 403],
+    [{ host: 'node.example' }, true, 200],
+    [{ host: 'page.example', origin: 'http://page.example' }, true, 403],
+  ])('answers the headers %j (isExposed: %s) with %i', async (headers, isExposed, status) => {
+    await using node = await managed({ isExposed })
+
+    const seen = await new Promise((resolve) =>
+      get(`http://${node.address}/alive`, { headers }, (response) =>
+        resolve(response.resume().statusCode),
+      ),
+    )
+
+    expect(seen).toBe(status)
   })
 })

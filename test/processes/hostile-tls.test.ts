@@ -131,15 +131,41 @@ describe('a node with a certificate that strangers knock at', () => {
     )
   })
 
+  it('refuses a DNS name that is not in the certificate, on both sides of a link', async () => {
+    const tls = authority.issue(['node-7.example'])
+    await using other = await startNode({
+      seeds: [`127.0.0.1:${port}`],
+      tls,
+      advertisedHost: 'localhost',
+    })
+
+    await until(() => refusals().length > 0, 20_000)
+
+    expect(refusals()[0]).toContain('not for the host of localhost')
+    expect((await dial(other, LOCAL, 'localhost')).failure).toContain('not for localhost')
+  })
+
+  it('names an expired certificate on both sides', async () => {
+    const { failure } = await dial(node, authority.issue(['127.0.0.1'], { from: 2_001, to: 2_002 }))
+    await until(() => refusals().length > 0, 20_000)
+
+    expect(failure).toContain('(tls.cert) expired on')
+    expect(refusals()).toEqual(["the peer's certificate was rejected: CERT_HAS_EXPIRED"])
+  })
+
   function refusals(): readonly unknown[] {
     return node.logs.withPhrase('link refused').map(({ fields }) => fields['reason'])
   }
 })
 
-function dial(to: RealNode, tls: Certified): Promise<{ readonly failure: string | undefined }> {
+function dial(
+  to: RealNode,
+  tls: Certified,
+  host = '127.0.0.1',
+): Promise<{ readonly failure: string | undefined }> {
   const port = Number(to.cluster.self.address.split(':')[1])
   return new Promise((resolve) => {
-    const link: Link = webSocketNetwork(tls).connect('127.0.0.1', port, {
+    const link: Link = webSocketNetwork(tls).connect(host, port, {
       onOpen: () => {
         resolve({ failure: undefined })
         link.close(1000, 'over')

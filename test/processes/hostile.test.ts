@@ -126,6 +126,11 @@ describe('a link is closed', () => {
       1009,
     ],
     ['99 MiB that are promised', () => [frame(empty, { length: 99n * 2n ** 20n })], 1009],
+    [
+      'the start of a large frame',
+      () => [frame(Buffer.alloc(20_000), { length: 2n ** 21n })],
+      1009,
+    ],
     ['more than a handshake holds', () => [frame(Buffer.alloc(1_025))], 1009],
     [
       'pieces that hold more together',

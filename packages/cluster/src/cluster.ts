@@ -16,7 +16,8 @@ import type { Fence } from './remote/fence.ts'
 import { Remoting } from './remote/remoting.ts'
 import { BusyPoll } from './transport/busy-poll.ts'
 import { threadNetwork } from './transport/thread-transport.ts'
-import { webSocketNetwork } from './transport/websocket-network.ts'
+import { certificateProblem } from './transport/websocket-certificates.ts'
+import { type OnRefused, webSocketNetwork } from './transport/websocket-network.ts'
 import { clusterReceptionistActor } from './services/cluster-receptionist-actor.ts'
 import { secretsOf, withoutSecrets } from './security-settings.ts'
 import { type ClusterSettings, clusterSettings } from './settings.ts'
@@ -59,9 +60,15 @@ export class Cluster {
   ): Promise<Cluster> {
     const settings = clusterSettings(overrides, system.log)
     refuseSecond(system)
-    const remoting = await Remoting.start(
+    const reason = settings.tls && certificateProblem(settings.tls)
+    if (reason !== undefined)
+      system.log.warn(
+        { reason },
+        'unusable TLS certificate; other nodes will refuse links with this one',
+      )
+    const remoting: Remoting = await Remoting.start(
       system,
-      networkOf(system, settings),
+      networkOf(system, settings, (remote, why) => remoting.linkRefused(remote, why)),
       {
         host: settings.host,
         port: settings.port,
@@ -354,7 +361,11 @@ const clusterExtension: Extension<Cluster> = {
 }
 
 /** TLS is a matter of our own sockets: another network would carry the links without it. */
-function networkOf(system: ActorSystem, { tls, transport, busyPollMs }: ClusterSettings): Network {
+function networkOf(
+  system: ActorSystem,
+  { tls, transport, busyPollMs }: ClusterSettings,
+  onRefused: OnRefused,
+): Network {
   const { network } = system.platform
   if (tls !== undefined && (network !== undefined || transport === 'local')) {
     const other = network === undefined ? "transport 'local'" : 'a network of the platform'
@@ -362,7 +373,7 @@ function networkOf(system: ActorSystem, { tls, transport, busyPollMs }: ClusterS
   }
   if (network !== undefined) return network
   const poll = busyPollMs === 0 ? undefined : new BusyPoll(busyPollMs, system.platform)
-  return transport === 'local' ? threadNetwork(poll) : webSocketNetwork(tls, poll)
+  return transport === 'local' ? threadNetwork(poll) : webSocketNetwork(tls, poll, onRefused)
 }
 
 function refuseSecond(system: ActorSystem): void {

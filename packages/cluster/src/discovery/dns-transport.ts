@@ -1,6 +1,9 @@
 import { Resolver } from 'node:dns/promises'
+import { readFile } from 'node:fs/promises'
+import { clusterError } from '../errors.ts'
 import { formatAddress } from '../node-address.ts'
 import type { Discovery } from './discovery.ts'
+import { searchList } from './search-list.ts'
 
 /** What is asked of name servers; by default those of this machine. */
 export interface NameServers {
@@ -18,6 +21,11 @@ export interface DnsDiscoveryOptions {
   readonly name: string
   /** Where all nodes listen. Absent: SRV records of `name` say it, with a name for each node. */
   readonly port?: number
+  /**
+   * The IP version of the addresses that nodes advertise. Default: 4, or 6 if the name has no A records. Only
+   * one is used, because a dual-stack node would otherwise count as two seeds.
+   */
+  readonly family?: 4 | 6
   /** Default: those of this machine, 3 s each. */
   readonly servers?: NameServers
 }
@@ -25,22 +33,44 @@ export interface DnsDiscoveryOptions {
 /**
  * Finds nodes by DNS. They have to advertise what is found here: with `port` their IP addresses
  * (`advertisedHost`), without it the names in the SRV records. A name that does not exist means
- * that nobody is there yet.
+ * that no node is running yet. The machine's search domains apply unless the name ends with a dot.
  */
 export function dnsDiscovery(options: DnsDiscoveryOptions): Discovery {
-  const { name, port, servers = new Resolver({ timeout: 3_000, tries: 1 }) } = options
+  const { name, port, family, servers = new Resolver({ timeout: 3_000, tries: 1 }) } = options
+  if (family !== undefined && family !== 4 && family !== 6) {
+    throw clusterError('INVALID_SETTING', `family must be 4 or 6, got ${JSON.stringify(family)}`)
+  }
+  const resolve = async (fullName: string): Promise<readonly string[]> => {
+    if (port === undefined) {
+      const services = await orNone(servers.resolveSrv(fullName))
+      return services.map((each) => formatAddress(each.name, each.port))
+    }
+    let hosts = family === 6 ? [] : await orNone(servers.resolve4(fullName))
+    if (hosts.length === 0 && family !== 4) hosts = await orNone(servers.resolve6(fullName))
+    return hosts.map((host) => formatAddress(host, port))
+  }
   return {
     subject: `the DNS name ${name}${port === undefined ? ' (SRV)' : ''}`,
     lookup: async () => {
-      if (port === undefined) {
-        const services = await orNone(servers.resolveSrv(name))
-        return services.map((each) => formatAddress(each.name, each.port))
+      // The machine's file says nothing about other name servers, and Windows has none.
+      const file =
+        options.servers === undefined
+          ? await readFile('/etc/resolv.conf', 'utf8').catch(() => '')
+          : ''
+      let failure: unknown
+      for (const fullName of searchList(name, file, process.env)) {
+        try {
+          const found = await resolve(fullName)
+          if (found.length > 0) return found
+        } catch (error) {
+          // A server often fails for a domain that is not its own.
+          const { code } = error as NodeJS.ErrnoException
+          if (code !== 'ESERVFAIL' && code !== 'EREFUSED') throw error
+          failure ??= error
+        }
       }
-      const hosts = await Promise.all([
-        orNone(servers.resolve4(name)),
-        orNone(servers.resolve6(name)),
-      ])
-      return hosts.flat().map((host) => formatAddress(host, port))
+      if (failure !== undefined) throw failure
+      return []
     },
   }
 }

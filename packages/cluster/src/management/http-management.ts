@@ -1,5 +1,5 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, isIP } from 'node:net'
 import { checkNames } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import { clusterError, ClusterError, listenError } from '../errors.ts'
@@ -16,15 +16,15 @@ export interface ManagementOptions {
   readonly host?: string
   /** Default 7626; 0: any free one. */
   readonly port?: number
-  /** Allows `host` beyond loopback. Default false. */
+  /** Allows `host` beyond loopback, and requests for any host name. Default false. */
   readonly isExposed?: boolean
   /** Allows requests that change something: leave and down. Default false. */
   readonly isWritable?: boolean
   /** More that must hold for `/ready`, by name. Each has a second. */
   readonly readyChecks?: Readonly<Record<string, HealthCheck>>
-  /** More to be read as JSON, by name: `GET /reports/{name}`. Maps become objects. Each has a second. */
+  /** More to be read as JSON, by name: `GET /reports/{name}`. Maps become objects, Sets arrays, bigints strings. Each has a second. */
   readonly reports?: Readonly<Record<string, () => unknown>>
-  /** What `GET /metrics` says to Prometheus: `() => registry.metrics()` of prom-client. Default: nothing. */
+  /** What `GET /metrics` says to Prometheus: `() => registry.metrics()` of prom-client. It has 10 s. Default: nothing. */
   readonly metrics?: () => string | Promise<string>
 }
 
@@ -53,11 +53,14 @@ export async function startManagement(
       `${formatAddress(host, port)} can be reached from other machines; set isExposed: true to accept that`,
     )
   }
+  // Node.js enforces the timeouts only at the checking interval, which is 30 s by default.
   const server = createServer(
-    (request, response) => void answer(cluster, options, request, response),
+    { requestTimeout: REQUEST_MS, headersTimeout: REQUEST_MS, connectionsCheckingInterval: 1_000 },
+    (request, response) =>
+      void answer(cluster, options, request, response).catch(() => response.destroy()),
   )
-  // Slow and idle clients do not keep it from ending, nor sockets open.
-  server.requestTimeout = server.headersTimeout = REQUEST_MS
+  // Also ends a client that never reads its response.
+  server.timeout = METRICS_MS + REQUEST_MS
   server.maxConnections = CONNECTIONS_MAX
   await listening(server, host, port)
   server.on('error', (err) => {
@@ -89,32 +92,83 @@ async function answer(
   request.resume()
   const [path = '', query = ''] = (request.url ?? '').split('?')
   try {
-    if (path === '/metrics' && request.method === 'GET' && options.metrics !== undefined) {
-      const text = await options.metrics()
-      response.writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' })
-      response.end(text)
-      return
-    }
-    const [status, body] = await route(cluster, options, request.method ?? '', path, query)
-    response.writeHead(status, { 'content-type': 'application/json', 'cache-control': 'no-store' })
-    response.end(`${JSON.stringify(body, mapsAsObjects)}\n`)
+    const refusal = browserRefusal(request, options)
+    send(response, refusal ?? (await route(cluster, options, request.method ?? '', path, query)))
   } catch (err) {
+    send(response, [500, { error: "internal error; see the node's log" }])
     cluster.system.log.error({ err, path }, 'a request to the management endpoint has failed')
-    response.writeHead(500).end()
   }
 }
 
-type Answer = readonly [status: number, body: unknown]
+/** The body is sent as JSON unless the headers name a content type. */
+type Answer = readonly [status: number, body: unknown, headers?: Readonly<Record<string, string>>]
+
+/** Encodes the body first, so that a failure can still be answered with 500. */
+function send(response: ServerResponse, [status, body, headers = {}]: Answer): void {
+  const bytes = Buffer.from(
+    'content-type' in headers ? (body as string) : `${JSON.stringify(body, asJson) ?? 'null'}\n`,
+  )
+  response.writeHead(status, {
+    'content-type': 'application/json',
+    'content-length': bytes.length,
+    'cache-control': 'no-store',
+    'x-content-type-options': 'nosniff',
+    ...headers,
+  })
+  response.end(bytes)
+}
+
+/** Refuses requests from web pages, including those that reach the endpoint through DNS rebinding. */
+function browserRefusal(
+  { headers }: IncomingMessage,
+  { isExposed }: ManagementOptions,
+): Answer | undefined {
+  const { host = 'localhost', origin } = headers
+  const name = host
+    .toLowerCase()
+    .replace(/:\d*$/, '')
+    .replace(/^\[(.*)\]$/, '$1')
+  const canBeRebound = name !== 'localhost' && isIP(name) === 0
+  if (origin !== undefined && (canBeRebound || origin !== `http://${host}`)) {
+    return [403, { error: 'requests from web pages are refused; send no Origin header' }]
+  }
+  if (!canBeRebound || isExposed === true) return undefined
+  return [
+    403,
+    {
+      error:
+        'the Host header must be localhost or an IP address; set isExposed to allow other names',
+    },
+  ]
+}
 
 async function route(
   cluster: Cluster,
   options: ManagementOptions,
   method: string,
-  path: string,
+  encodedPath: string,
   query: string,
 ): Promise<Answer> {
+  let path: string
+  try {
+    path = decodeURIComponent(encodedPath)
+  } catch {
+    return [400, { error: 'invalid percent-encoding in the path' }]
+  }
+  const allowed = path.startsWith('/cluster/members/') ? ['PUT'] : ['GET', 'HEAD']
+  if (!allowed.includes(method)) {
+    return [
+      405,
+      { error: `method not allowed; use ${allowed.join(' or ')}` },
+      { allow: allowed.join(', ') },
+    ]
+  }
   if (method === 'PUT') return change(cluster, options, path, query)
-  if (method !== 'GET') return [405, { error: 'GET, or PUT for what changes something' }]
+  if (path === '/metrics' && options.metrics !== undefined) {
+    const text = await within(cluster, METRICS_MS)(options.metrics())
+    if (text === 'late') return TIMED_OUT
+    return [200, text, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' }]
+  }
   switch (path) {
     case '/alive':
       return healthAnswer(await health({ member: () => !cluster.isShutDown }, within(cluster)))
@@ -144,11 +198,13 @@ async function report(cluster: Cluster, options: ManagementOptions, path: string
     const all = ['/alive', '/ready', '/cluster/members', ...names].join(', ')
     return [404, { error: `there are ${all}` }]
   }
-  const said = await within(cluster)(read())
-  return said === 'late' ? [503, { error: 'no answer in time' }] : [200, said]
+  const result = await within(cluster)(Promise.resolve(read()).then((body): Answer => [200, body]))
+  return result === 'late' ? TIMED_OUT : result
 }
 
-function mapsAsObjects(_key: string, value: unknown): unknown {
+function asJson(_key: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return String(value)
+  if (value instanceof Set) return [...value]
   return value instanceof Map ? Object.fromEntries(value as Map<string, unknown>) : value
 }
 
@@ -172,13 +228,13 @@ function healthAnswer({ isHealthy, failed }: Health): Answer {
 }
 
 /** Leaves no timer behind: probes come all the time, and a process ends with its last one. */
-function within({ system }: Cluster): InTime {
+function within({ system }: Cluster, timeoutMs: number = CHECK_MS): InTime {
   const { timers } = system.platform
   return async (answer) => {
     let resolve: (late: 'late') => void = () => {}
     const late = new Promise<'late'>((settle) => (resolve = settle))
     const timer = timerTask(() => resolve('late'))
-    timers.start(timer, CHECK_MS)
+    timers.start(timer, timeoutMs)
     try {
       return await Promise.race([answer, late])
     } finally {
@@ -187,6 +243,8 @@ function within({ system }: Cluster): InTime {
   }
 }
 
+const TIMED_OUT: Answer = [503, { error: 'no answer in time' }]
+const METRICS_MS = 10_000
 const CHECK_MS = 1_000
 const REQUEST_MS = 5_000
 const CONNECTIONS_MAX = 100

@@ -181,10 +181,7 @@ export class Remoting implements RefTransport {
         this.#inbound.greeted(link)
         this.#associations.for(peer.address).met(peer)
       },
-      refused: (remote, reason) => {
-        counters.refused()
-        log.warn({ remote, reason }, 'link refused')
-      },
+      refused: (remote, reason) => this.linkRefused(remote, reason),
       closed: (link) => {
         this.#inbound.closed(link)
         const { peer } = link
@@ -257,6 +254,12 @@ export class Remoting implements RefTransport {
 
   remoteRef(node: UniqueAddress, path: string, uid: number): RemoteRef {
     return new RemoteRef(this, node, path, uid)
+  }
+
+  /** Counts and logs a connection that was turned away. */
+  linkRefused(remote: string, reason: string): void {
+    this.#counters.refused()
+    this.#log.warn({ remote, reason }, 'link refused')
   }
 
   /** Counts a message that its service did not accept. */

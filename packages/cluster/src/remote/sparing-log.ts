@@ -40,7 +40,12 @@ export class SparingLog {
     const { unwritten } = written
     written.unwritten = 0
     const shown = capped(fields)
-    this.#log[level](unwritten === 0 ? shown : { ...shown, unwritten }, phrase)
+    try {
+      this.#log[level](unwritten === 0 ? shown : { ...shown, unwritten }, phrase)
+    } catch {
+      // The callers are socket callbacks, where a failing logger would end the process.
+      written.unwritten = unwritten + 1
+    }
   }
 }
 

@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto'
-import type { ConnectionOptions, SecureContextOptions } from 'node:tls'
+import { isIP } from 'node:net'
+import type { ConnectionOptions, SecureContextOptions, TLSSocket } from 'node:tls'
 import type { TlsSettings } from '../security-settings.ts'
 
 /** What holds at both ends: no older TLS, and nobody whom `ca` has not signed. */
@@ -21,8 +22,40 @@ export function certifiedAs(host: string, tls: TlsSettings): ConnectionOptions {
 
 /** Only names and addresses that stand there in full: a wildcard would let nodes take each other's place. */
 export function isFor(certificate: X509Certificate, host: string): boolean {
+  // To OpenSSL a leading dot means any subdomain.
+  if (host.startsWith('.')) return false
   const options = { subject: 'never', wildcards: false } as const
-  return (
-    certificate.checkHost(host, options) !== undefined || certificate.checkIP(host) !== undefined
-  )
+  if (certificate.checkHost(host, options) !== undefined) return true
+  // checkIP throws for anything but an IP address.
+  return isIP(host) !== 0 && certificate.checkIP(host) !== undefined
 }
+
+/** Why other nodes will reject this node's certificate, as far as it shows that itself. */
+export function certificateProblem({ cert }: TlsSettings): string | undefined {
+  const { validFrom, validTo, keyUsage } = new X509Certificate(cert)
+  const subject = "this node's certificate (tls.cert)"
+  if (Date.parse(validTo) <= Date.now()) return `${subject} expired on ${validTo}; renew it`
+  if (Date.parse(validFrom) > Date.now())
+    return `${subject} is not valid before ${validFrom}; check the clock`
+  if (keyUsage === undefined || USAGES.every((usage) => keyUsage.includes(usage))) return undefined
+  return `${subject} needs both extended key usages, serverAuth and clientAuth; reissue it`
+}
+
+/** A server that rejects a client certificate only closes the connection, so the likely cause is added. */
+export function tlsFailure(reason: string, tls: TlsSettings): string {
+  if (!/hang up|ECONNRESET|EPIPE|alert/.test(reason)) return reason
+  const hint =
+    "the other node may have rejected this node's certificate; see 'link refused' in its log"
+  return `${reason}: ${certificateProblem(tls) ?? hint}`
+}
+
+/** Why a client failed the TLS handshake; undefined if it only disconnected, as a TCP health check does. */
+export function tlsRefusal(error: Error, { authorizationError }: TLSSocket): string | undefined {
+  if (authorizationError)
+    return `the peer's certificate was rejected: ${String(authorizationError)}`
+  const { code } = error as NodeJS.ErrnoException
+  return code?.startsWith('ERR_SSL_') === true ? `TLS handshake failed: ${code}` : undefined
+}
+
+/** The object identifiers of serverAuth and clientAuth. */
+const USAGES = ['1.3.6.1.5.5.7.3.1', '1.3.6.1.5.5.7.3.2']

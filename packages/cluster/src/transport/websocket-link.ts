@@ -9,11 +9,10 @@ import { isFor } from './websocket-certificates.ts'
 export class WebSocketLink implements Link {
   readonly remote: string
   readonly #poll: BusyPoll | undefined
-  readonly #written = (): void => this.#handlers?.onDrain()
+  readonly #written = (): void => this.#guarded(() => this.#handlers?.onDrain())
   #webSocket: WebSocket | undefined
   #handlers: LinkHandlers | undefined
   #isClosed = false
-  #giveUp: () => void = () => {}
 
   constructor(remote: string, poll: BusyPoll | undefined) {
     this.remote = remote
@@ -24,34 +23,37 @@ export class WebSocketLink implements Link {
     this.#handlers = handlers
   }
 
-  /** There is no WebSocket yet, but something under way to it; `giveUp` ends that when the link is closed. */
-  whileDialling(giveUp: () => void): void {
-    this.#giveUp = giveUp
-  }
-
-  /** There will be no WebSocket. */
-  failed(reason: string): void {
-    if (this.#webSocket === undefined) this.#ended(reason)
-  }
-
-  /** From now on frames travel over `webSocket`, as soon as it is open. */
-  use(webSocket: WebSocket): void {
+  /** Frames travel over `webSocket` as soon as it is open. `explain` words a failure to open it. */
+  use(webSocket: WebSocket, explain: (error: Error) => string = reasonOf): void {
     this.#webSocket = webSocket
     let failure: string | undefined
-    webSocket.on('error', (error) => (failure = error.message))
+    let hasOpened = false
+    const opened = (): void => {
+      hasOpened = true
+      this.#guarded(() => this.#handlers?.onOpen())
+    }
+    webSocket.on('error', (error) => (failure = hasOpened ? reasonOf(error) : explain(error)))
     webSocket.on('message', (frame, isBinary) => {
       if (!isBinary) this.close(1003, 'binary frames only')
       else if (!this.#isClosed) {
         this.#poll?.arrived()
-        this.#handlers?.onFrame(frame as Buffer)
+        this.#guarded(() => this.#handlers?.onFrame(frame as Buffer))
       }
     })
     webSocket.on('close', (code, reason) =>
       this.#ended(failure ?? (reason.toString('utf8') || `closed with code ${code}`)),
     )
-    if (this.#isClosed) webSocket.terminate()
-    else if (webSocket.readyState === WebSocket.OPEN) this.#handlers?.onOpen()
-    else webSocket.on('open', () => this.#handlers?.onOpen())
+    if (webSocket.readyState === WebSocket.OPEN) opened()
+    else webSocket.on('open', opened)
+  }
+
+  /** An exception in a socket callback would end the process. It closes this link instead, which logs the reason. */
+  #guarded(callback: () => void): void {
+    try {
+      callback()
+    } catch (error) {
+      this.close(1011, `internal error: ${reasonOf(error)}`)
+    }
   }
 
   #ended(reason: string): void {
@@ -75,8 +77,7 @@ export class WebSocketLink implements Link {
   close(code: number, reason: string): void {
     if (this.#isClosed) return
     this.#ended(reason)
-    if (this.#webSocket === undefined) this.#giveUp()
-    else this.#webSocket.close(code, firstBytes(reason, REASON_BYTES_MAX))
+    this.#webSocket?.close(code, firstBytes(reason, REASON_BYTES_MAX))
   }
 }
 
@@ -96,6 +97,12 @@ export class TlsLink extends WebSocketLink implements AttestedLink {
   isAttestedAs(host: string): boolean {
     return this.#certificate !== undefined && isFor(this.#certificate, host)
   }
+}
+
+/** A host with several addresses fails with an AggregateError, whose own message is empty. */
+export function reasonOf(error: unknown): string {
+  if (error instanceof AggregateError) return error.errors.map(reasonOf).join('; ')
+  return String((error as Partial<Error> | undefined)?.message ?? error)
 }
 
 /** As much of a text as fits. A reason may repeat what a stranger has said, in any script. */

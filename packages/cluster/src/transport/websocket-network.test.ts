@@ -9,9 +9,6 @@ afterEach(async () => {
   for (const close of closing.splice(0)) await close()
 })
 
-const REVERSED =
-  'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: PTTH/1.0\r\n\r\n'
-
 /** Says back whatever it hears. */
 async function echo(): Promise<Listener> {
   const listener = await network.listen('127.0.0.1', 0, (link) =>
@@ -71,43 +68,42 @@ function ask(port: number, text: string): Promise<string> {
 }
 
 describe('A link over WebSockets', () => {
-  it('does not mask what the dialler says, for it is the server', async () => {
-    const { port } = await echo()
-    const way = await between(port, /nothing/)
-
-    expect(await ask(way.port, 'what is said')).toBe('what is said')
-    expect(way.said()).toContain('what is said')
-  })
-
   it('opens as a plain WebSocket where nothing else is let through, with masks', async () => {
     const { port } = await echo()
     const way = await between(port, /Upgrade: PTTH/i)
 
     expect(await ask(way.port, 'what is said')).toBe('what is said')
-    expect(way.said()).not.toContain('what is said')
+    expect(way.said()).not.toMatch(/what is said|PTTH/)
   })
 
-  it.each([
-    ['closes', undefined],
-    ['asks for something else', 'GET /index.html HTTP/1.1\r\nHost: x\r\n\r\n'],
-    ['asks for another upgrade', 'GET / HTTP/1.1\r\nConnection: Upgrade\r\nUpgrade: x\r\n\r\n'],
-    ['speaks no HTTP', 'hello\r\n\r\n'],
-  ])('ends with a reason when who was dialled %s after the roles are reversed', async (_, says) => {
-    const port = await somebody((socket) =>
-      socket.once('data', () => {
-        socket.write(REVERSED)
-        if (says === undefined) socket.end()
-        else socket.write(says)
-      }),
+  it.each(['', 'hello\r\n\r\n', 'HTTP/1.1 502 Bad Gateway\r\n\r\n'])(
+    'closes with a reason when the server replies %j',
+    async (reply) => {
+      const port = await somebody((socket) => socket.once('data', () => socket.end(reply)))
+
+      expect(await ask(port, 'never heard')).toMatch(/hang up|Parse Error|502/)
+    },
+  )
+
+  it('closes with a reason when the address is no valid URL', async () => {
+    expect(
+      await new Promise((onClose) => network.connect(':::', 1, { ...deaf, onClose })),
+    ).toContain('Invalid URL')
+  })
+
+  it('closes when its handler throws', async () => {
+    const onFrame = () => {
+      throw new Error('bug')
+    }
+    const listener = await network.listen('127.0.0.1', 0, (link) =>
+      link.attach({ ...deaf, onFrame }),
     )
+    closing.push(() => listener.close())
 
-    expect(await ask(port, 'never heard')).toBe('closed instead of asking for a WebSocket')
+    expect(await ask(listener.port, 'hello')).toBe('internal error: bug')
   })
 
-  it.each([
-    ['before an answer', ''],
-    ['after the roles are reversed', REVERSED],
-  ])('can be given up %s', async (_, says) => {
+  it('can be closed while it waits for the upgrade', async () => {
     const reasons: string[] = []
     let isHeard = (): void => {}
     const heard = new Promise<void>((resolve) => (isHeard = resolve))
@@ -115,7 +111,7 @@ describe('A link over WebSockets', () => {
     const closed = new Promise<void>((resolve) => (isClosed = resolve))
     const port = await somebody((socket) => {
       socket.on('close', isClosed)
-      socket.once('data', () => socket.write(says, () => isHeard()))
+      socket.once('data', () => isHeard())
     })
     const link = network.connect('127.0.0.1', port, {
       ...deaf,

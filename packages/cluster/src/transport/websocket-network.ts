@@ -2,20 +2,20 @@ import { createServer, type Server } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import type { Link, Listener, Network } from '@troupe/actor'
+import type { Link, LinkHandlers, Listener, Network } from '@troupe/actor'
 import { WebSocket } from 'ws'
-import { FRAME_BYTES_MAX, HANDSHAKE_FRAME_BYTES_MAX, HANDSHAKE_FRAMES } from '../links/protocol.ts'
+import { HANDSHAKE_FRAME_BYTES_MAX, HANDSHAKE_FRAMES } from '../links/protocol.ts'
 import { formatAddress } from '../node-address.ts'
 import type { TlsSettings } from '../security-settings.ts'
 import { WaitingRoom } from '../security/waiting-room.ts'
 import type { BusyPoll } from './busy-poll.ts'
-import { certified } from './websocket-certificates.ts'
-import { WebSocketDialler } from './websocket-dialler.ts'
-import { TlsLink, WebSocketLink } from './websocket-link.ts'
+import { certified, certifiedAs, tlsFailure, tlsRefusal } from './websocket-certificates.ts'
+import { reasonOf, TlsLink, WebSocketLink } from './websocket-link.ts'
 import {
   answerPlainly,
   isRefused,
   requestBack,
+  requestWebSocket,
   REVERSE_HTTP,
   webSocketServer,
 } from './websocket-upgrade.ts'
@@ -27,24 +27,56 @@ import {
  * always send an Origin, get 403. Times are short, because who has not said what it wants within
  * seconds is not a node. With `tls`, each end shows the other a certificate before anything else.
  */
-export function webSocketNetwork(tls?: TlsSettings, poll?: BusyPoll): Network {
-  const dialler = new WebSocketDialler(tls, poll)
+export function webSocketNetwork(
+  tls?: TlsSettings,
+  poll?: BusyPoll,
+  onRefused?: OnRefused,
+): Network {
   return {
-    listen: (host, port, onLink) => listen(host, port, onLink, tls, poll),
-    connect: (host, port, handlers) => dialler.connect(host, port, handlers),
+    listen: (host, port, onLink) => listen(host, port, onLink, tls, poll, onRefused),
+    connect: (host, port, handlers) => dial(host, port, handlers, tls, poll),
   }
 }
 
-function listen(
+/** Called for a connection that is refused before it becomes a link, such as for its certificate. */
+export type OnRefused = (remote: string, reason: string) => void
+
+/** Has no timeout of its own: the caller closes a link that takes too long. */
+function dial(
+  host: string,
+  port: number,
+  handlers: LinkHandlers,
+  tls: TlsSettings | undefined,
+  poll: BusyPoll | undefined,
+): Link {
+  const address = formatAddress(host, port)
+  const link = new WebSocketLink(address, poll)
+  link.attach(handlers)
+  try {
+    if (tls === undefined) link.use(requestWebSocket(`ws://${address}`, {}))
+    else {
+      // `ws` hands these on to `tls.connect`, whose types it does not know.
+      const webSocket = requestWebSocket(`wss://${address}`, certifiedAs(host, tls) as object)
+      link.use(webSocket, (error) => tlsFailure(reasonOf(error), tls))
+    }
+  } catch (error) {
+    // An address may be no valid URL. The caller gets the link before it is told of the failure.
+    queueMicrotask(() => link.close(1011, reasonOf(error)))
+  }
+  return link
+}
+
+async function listen(
   host: string,
   port: number,
   onLink: (link: Link) => void,
   tls: TlsSettings | undefined,
   poll: BusyPoll | undefined,
+  onRefused: OnRefused | undefined,
 ): Promise<Listener> {
   const server = serverFor(tls)
   const strangers = watchStrangers(server)
-  const sockets = webSocketServer(HANDSHAKE_FRAME_BYTES_MAX)
+  const sockets = webSocketServer()
   const accepted = new Set<WebSocket>()
   const accept = (webSocket: WebSocket, socket: Socket): void => {
     const link = acceptedLink(socket, poll)
@@ -52,7 +84,7 @@ function listen(
       strangers.leave(connectionOf(socket))
       link.use(webSocket)
       onLink(link)
-      liftLimitAfterHandshake(webSocket)
+      limitHandshake(link, webSocket, socket)
     }
     accepted.add(webSocket)
     webSocket.on('close', () => accepted.delete(webSocket))
@@ -62,12 +94,22 @@ function listen(
   }
   server.on('upgrade', (request, socket, head) => {
     socket.on('error', () => socket.destroy())
-    if (isRefused(request, socket)) return
-    if (request.headers.upgrade === REVERSE_HTTP) {
-      accept(requestBack(request.socket, HANDSHAKE_FRAME_BYTES_MAX), request.socket)
-    } else {
-      sockets.handleUpgrade(request, socket, head, (webSocket) => accept(webSocket, request.socket))
+    try {
+      if (isRefused(request, socket)) return
+      if (request.headers.upgrade === REVERSE_HTTP)
+        accept(requestBack(request.socket), request.socket)
+      else
+        sockets.handleUpgrade(request, socket, head, (webSocket) =>
+          accept(webSocket, request.socket),
+        )
+    } catch (error) {
+      onRefused?.(connectionOf(request.socket), reasonOf(error))
+      socket.destroy()
     }
+  })
+  server.on('tlsClientError', (error: Error, socket: TLSSocket) => {
+    const reason = tlsRefusal(error, socket)
+    if (reason !== undefined) onRefused?.(connectionOf(socket), reason)
   })
   return new Promise((resolve, reject) => {
     server.once('error', reject)
@@ -138,19 +180,34 @@ function acceptedLink(socket: Socket, poll: BusyPoll | undefined): WebSocketLink
 }
 
 /**
- * A stranger can make us hold a handshake's worth of bytes, not a frame's worth. The limit is lifted
- * when the last frame of the handshake has been looked at and the link is still open. `ws` knows one
- * limit per socket and has no setter for it; a test over real sockets notices should its inside change.
+ * Keeps an unauthenticated peer from making the node buffer a full-size frame. `ws` has one fixed limit per
+ * socket, so bytes are counted here until the link has survived the last frame of the handshake.
  */
-function liftLimitAfterHandshake(webSocket: WebSocket): void {
+function limitHandshake(link: Link, webSocket: WebSocket, socket: Socket): void {
   let frames = 0
-  const count = (): void => {
-    if (++frames < HANDSHAKE_FRAMES || webSocket.readyState !== WebSocket.OPEN) return
-    webSocket.off('message', count)
-    const inside = webSocket as unknown as { readonly _receiver?: { _maxPayload: number } }
-    if (inside._receiver !== undefined) inside._receiver._maxPayload = FRAME_BYTES_MAX
+  let bytes = 0
+  let isAuthenticated = false
+  const refuse = (): void => link.close(1009, 'handshake too large')
+  const beforeFrame = (frame: Buffer): void => {
+    if (frame.length > HANDSHAKE_FRAME_BYTES_MAX) refuse()
   }
-  webSocket.on('message', count)
+  const afterFrame = (): void => {
+    if (++frames < HANDSHAKE_FRAMES || webSocket.readyState !== WebSocket.OPEN) return
+    isAuthenticated = true
+    webSocket.off('message', beforeFrame).off('message', afterFrame)
+    socket.off('data', afterChunk)
+  }
+  // Runs after `ws` has emitted the frames in the chunk, which may end the handshake.
+  const afterChunk = (chunk: Buffer): void => {
+    bytes += chunk.length
+    if (isAuthenticated || bytes <= HANDSHAKE_BYTES_MAX) return
+    refuse()
+    // A reset could discard the close frame. The close timeout destroys the socket.
+    webSocket.pause()
+    socket.end()
+  }
+  webSocket.prependListener('message', beforeFrame).on('message', afterFrame)
+  socket.on('data', afterChunk)
 }
 
 function closeServer(server: Server, accepted: ReadonlySet<WebSocket>): Promise<void> {
@@ -161,6 +218,7 @@ function closeServer(server: Server, accepted: ReadonlySet<WebSocket>): Promise<
   })
 }
 
+const HANDSHAKE_BYTES_MAX = 16 * HANDSHAKE_FRAME_BYTES_MAX
 const CONNECTIONS_MAX = 4_096
 /** Connections that have no link yet. */
 const STRANGERS = { total: 1_024, perAddress: 128 }

@@ -2,6 +2,7 @@ import type { IncomingMessage, RequestListener } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type ClientOptions, WebSocket, WebSocketServer } from 'ws'
+import { FRAME_BYTES_MAX } from '../links/protocol.ts'
 
 // From an HTTP request to a WebSocket.
 
@@ -9,49 +10,49 @@ import { type ClientOptions, WebSocket, WebSocketServer } from 'ws'
  * Reverse HTTP (draft-lentczner-rhttp-00): after this upgrade requests travel from the one who was dialled
  * to the one who has dialled.
  *
- * The client of a WebSocket has to mask all it sends, its server must not (RFC 6455, 5.1). On a link the
- * one who has dialled speaks, so it had better be the server. That saves a copy of all bytes at the one
- * end, and a pass over them at both.
+ * Nodes of release 0.1.0 dial with it, so it is still accepted. This node never asks for it.
  */
 export const REVERSE_HTTP = 'PTTH/1.0'
 
-export const PATH = '/troupe'
+const PATH = '/troupe'
 
-/** Asks for a WebSocket at `origin`; frames of more than `maxPayload` bytes end it. */
-export function requestWebSocket(
-  origin: string,
-  maxPayload: number,
-  options: ClientOptions,
-): WebSocket {
+/** Asks for a WebSocket at `origin`. */
+export function requestWebSocket(origin: string, options: ClientOptions): WebSocket {
   return new WebSocket(origin + PATH, SUBPROTOCOL, {
     ...options,
-    ...settingsFor(maxPayload),
+    ...socketOptions(),
   })
 }
 
 /** Grants a request for reverse HTTP, and asks for a WebSocket the other way. */
-export function requestBack(socket: Socket, maxPayload: number): WebSocket {
+export function requestBack(socket: Socket): WebSocket {
   const granted = ['HTTP/1.1 101 Switching Protocols', 'Connection: Upgrade']
   socket.write([...granted, `Upgrade: ${REVERSE_HTTP}`, '\r\n'].join('\r\n'))
   // `ws` hands the signal on to the request, whose types it does not know. Its own timeout would
   // only end silence.
   const inTime: object = { signal: AbortSignal.timeout(REQUEST_BACK_TIMEOUT_MS) }
   const options = { ...inTime, createConnection: () => socket }
-  return requestWebSocket('ws://dialler', maxPayload, options)
+  return requestWebSocket('ws://dialler', options)
 }
 
-export function webSocketServer(maxPayload: number): WebSocketServer {
+export function webSocketServer(): WebSocketServer {
   return new WebSocketServer({
     noServer: true,
     clientTracking: false,
-    ...settingsFor(maxPayload),
+    ...socketOptions(),
     handleProtocols: (offered) => (offered.has(SUBPROTOCOL) ? SUBPROTOCOL : false),
   })
 }
 
 /** What both ends of a WebSocket are told. */
-function settingsFor(maxPayload: number) {
-  return { perMessageDeflate: false, skipUTF8Validation: true, maxPayload, ...LIMITS }
+function socketOptions() {
+  return {
+    perMessageDeflate: false,
+    skipUTF8Validation: true,
+    maxPayload: FRAME_BYTES_MAX,
+    allowSynchronousEvents: true,
+    ...LIMITS,
+  }
 }
 
 /** The answer to who does not ask for an upgrade. */
