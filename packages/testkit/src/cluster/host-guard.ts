@@ -1,4 +1,5 @@
 import { TestKitError } from '../errors.ts'
+import { builtins, type VirtualGlobals, VirtualTimeout } from './virtual-process.ts'
 
 /**
  * Keeps simulated code from learning anything of the real world.
@@ -13,9 +14,12 @@ import { TestKitError } from '../errors.ts'
  */
 export class HostGuard {
   readonly #report: (error: Error) => void
+  readonly #virtual: VirtualGlobals | undefined
   #isSuspended = false
 
-  constructor(report: (error: Error) => void) {
+  /** With `virtual`, simulated code gets its replacements instead of an error. */
+  constructor(report: (error: Error) => void, virtual?: VirtualGlobals) {
+    this.#virtual = virtual
     this.#report = report
   }
 
@@ -36,17 +40,27 @@ export class HostGuard {
         else Object.defineProperty(owner, key, before)
       })
     }
+    const intercept = (owner: object, key: string, name: string): void => {
+      const real = Reflect.get(owner, key) as unknown
+      if (typeof real !== 'function') return
+      replace(owner, key, (...args: unknown[]): unknown =>
+        Reflect.apply(this.#check(`${name}()`)?.functions[name] ?? real, owner, args),
+      )
+    }
     replace(globalThis.Math, GUARDED, true)
     for (const [name, keys] of FORBIDDEN) {
       const owner = name === '' ? globalThis : (Reflect.get(globalThis, name) as object | undefined)
       if (owner === undefined) continue
-      for (const key of keys) {
-        const real = Reflect.get(owner, key) as unknown
-        if (typeof real !== 'function') continue
-        replace(owner, key, (...args: unknown[]): unknown => {
-          this.#check(name === '' ? `${key}()` : `${name}.${key}()`)
-          return Reflect.apply(real, owner, args)
-        })
+      for (const key of keys) intercept(owner, key, name === '' ? key : `${name}.${key}`)
+    }
+    if (this.#virtual !== undefined) {
+      intercept(builtins, 'randomUUID', 'crypto.randomUUID')
+      intercept(builtins, 'sleep', 'sleep')
+      for (const key of ['clearTimeout', 'clearInterval', 'clearImmediate']) {
+        const real = Reflect.get(globalThis, key) as (timer: unknown) => void
+        replace(globalThis, key, (timer: unknown) =>
+          timer instanceof VirtualTimeout ? void timer.close() : real(timer),
+        )
       }
     }
     replace(globalThis, 'Date', this.#guardedDate(Reflect.get(globalThis, 'Date') as object))
@@ -68,24 +82,31 @@ export class HostGuard {
   #guardedDate(real: object): unknown {
     return new Proxy(real as new (...args: unknown[]) => object, {
       construct: (target, args, newTarget) => {
-        if (args.length === 0) this.#check('new Date()')
-        return Reflect.construct(target, args, newTarget) as object
+        const virtual = args.length === 0 ? this.#check('new Date()') : undefined
+        return Reflect.construct(
+          target,
+          virtual === undefined ? args : [virtual.wallMs()],
+          newTarget,
+        ) as object
       },
       apply: (target, self, args) => {
-        this.#check('Date()')
+        const virtual = this.#check('Date()')
+        if (virtual !== undefined) return (new target(virtual.wallMs()) as Date).toString()
         return Reflect.apply(target as unknown as (...each: unknown[]) => unknown, self, args)
       },
     })
   }
 
-  #check(what: string): void {
-    if (this.#isSuspended) return
+  /** Returns the replacements if the call is to use them, undefined if it is to be real; or throws. */
+  #check(what: string): VirtualGlobals | undefined {
+    if (this.#isSuspended) return undefined
     const error = new TestKitError(
       'REAL_WORLD_IN_SIMULATION',
       `${what} was called in a simulation, which makes it nondeterministic; take time, randomness and timers from system.platform ` +
         '(or from `clock` and `random` of the simulation)',
     )
-    if (isOurs(error.stack ?? '')) return
+    if (isOurs(error.stack ?? '')) return undefined
+    if (this.#virtual !== undefined) return this.#virtual
     this.#report(error)
     throw error
   }
@@ -94,7 +115,7 @@ export class HostGuard {
 /** Whether the caller belongs to the host, to the test runner, or to a system that runs for real. */
 function isOurs(stack: string): boolean {
   const frames = stack.split('\n').filter((line) => /^\s+at /.test(line))
-  const caller = frames.find((line) => !line.includes(OWN_FILE))
+  const caller = frames.find((line) => !OWN_FILES.test(line))
   if (caller === undefined || HOSTS.test(caller)) return true
   return REAL_PLATFORM.test(caller) && !MAKES_PLATFORM.test(stack)
 }
@@ -107,8 +128,8 @@ const FORBIDDEN: readonly (readonly [owner: string, keys: readonly string[]])[] 
   ['crypto', ['getRandomValues', 'randomUUID']],
 ]
 const GUARDED = Symbol.for('troupe.testkit.guarded')
-const OWN_FILE = 'host-guard'
-const HOSTS = /\bnode:|[\\/]node_modules[\\/](?:@?vitest|@vitest[\\/][^\\/]+)[\\/]/
+const OWN_FILES = /host-guard|virtual-process/
+const HOSTS = /\bnode:|[\\/]node_modules[\\/](?:@?vitest|@jest|jest-(?!mock)[^\\/]+)[\\/]/
 const REAL_PLATFORM = /[\\/]node-platform\.[jt]s\b/
 /** A system that is made for real in the midst of a world is a mistake. */
 const MAKES_PLATFORM = /\bat nodePlatform \(/

@@ -8,7 +8,7 @@ import { type DiskTrouble, SimulatedDisk } from './simulated-disk.ts'
 import type { Undo } from './simulated-network.ts'
 import type { Machine, SimulatedPlatform } from './simulated-platform.ts'
 import { traceLogger } from './trace-logger.ts'
-import { WallClock } from './wall-clock.ts'
+import { WALL_START_MS, WallClock } from './wall-clock.ts'
 import type { World } from './world.ts'
 
 /** What runs on simulated nodes. */
@@ -297,5 +297,3 @@ export function addressOf(name: string): string {
 
 const SYSTEM_NAME = 'test'
 const PORT = 2551
-/** 2026-01-01, so that stamps look like stamps. */
-const WALL_START_MS = 1_767_225_600_000

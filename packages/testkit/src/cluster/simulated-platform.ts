@@ -26,6 +26,7 @@ export interface PlatformHost {
   /** Ends all timers of a process. */
   cancelTimersOf(owner: SimulatedPlatform): void
   enqueue(turn: () => void): void
+  runOn(owner: SimulatedPlatform, work: () => void): void
   /** Has `happen` happen in `delayMs`. */
   after(delayMs: number, happen: () => void): void
   portOf(node: string, isUp: () => boolean): Network
@@ -118,7 +119,7 @@ export class SimulatedPlatform implements Platform {
     if (this.#hasEnded) return
     if (this.#missed !== undefined) this.#missed.turns.push(turn)
     else if (this.#turnMs > 0) this.#runLate(turn)
-    else turn()
+    else this.#host.runOn(this, turn)
   }
 
   /** Turns follow each other, and each takes its time. */
@@ -127,7 +128,7 @@ export class SimulatedPlatform implements Platform {
     this.#freeAt = Math.max(now, this.#freeAt) + this.#turnMs
     this.#host.after(this.#freeAt - now, () => {
       if (this.#hasEnded) return
-      if (this.#missed === undefined) turn()
+      if (this.#missed === undefined) this.#host.runOn(this, turn)
       else this.#missed.turns.push(turn)
     })
   }
@@ -135,7 +136,7 @@ export class SimulatedPlatform implements Platform {
   /** A timer of this process is due. */
   due(task: TimerTask): void {
     this.#now()
-    if (this.#missed === undefined) task.fire()
+    if (this.#missed === undefined) this.#host.runOn(this, () => task.fire())
     else this.#missed.timers.push(task)
   }
 

@@ -25,6 +25,12 @@ export interface TestClusterOptions extends SimulatedNodeOptions {
   readonly startWithin?: Duration
   /** Keep every line of the trace, not only its hash. */
   readonly isTraced?: boolean
+  /**
+   * While the cluster runs, `Date`, `performance.now`, `Math.random`, `randomUUID`, `getRandomValues`,
+   * the global timers and `setTimeout` of `node:timers/promises` follow virtual time and the seed.
+   * Default false: the globals among them throw REAL_WORLD_IN_SIMULATION.
+   */
+  readonly virtualGlobals?: boolean
 }
 
 /** Virtual time, for the code of a test. */
@@ -65,6 +71,7 @@ export class TestCluster implements AsyncDisposable {
     const world = new World(options.seed ?? 1, {
       isTraced: options.isTraced ?? false,
       drawsTurns: options.drawsTurns ?? false,
+      virtualGlobals: options.virtualGlobals ?? false,
     })
     const seeds = names.slice(0, SEEDS_MAX).map(addressOf)
     this.world = world

@@ -53,3 +53,6 @@ export class WallClock {
     this.#sinceMs = nowMs
   }
 }
+
+/** 2026-01-01T00:00:00Z, the wall time at which every simulation starts. */
+export const WALL_START_MS = 1_767_225_600_000

@@ -14,6 +14,8 @@ import {
 } from './simulated-platform.ts'
 import { Trace } from './trace.ts'
 import { HttpRequests } from './http-requests.ts'
+import { VirtualGlobals } from './virtual-process.ts'
+import { WALL_START_MS } from './wall-clock.ts'
 
 /**
  * A small world in which whole clusters live: one virtual clock, one list of what happens next, one
@@ -38,6 +40,7 @@ export class World implements PlatformHost {
   readonly #timers: HeapTimers
   /** Whose timers they are; those of the world itself have no owner. */
   readonly #owners = new Map<TimerTask, SimulatedPlatform>()
+  readonly #globals: VirtualGlobals | undefined
   readonly #guard: HostGuard
   readonly #asks: AwaitedAsks
   readonly #requests = new HttpRequests()
@@ -57,6 +60,7 @@ export class World implements PlatformHost {
     options: {
       readonly isTraced?: boolean
       readonly drawsTurns?: boolean
+      readonly virtualGlobals?: boolean
       /** How long an ask may wait that nobody runs the world for, in milliseconds of real time. Default 3000. */
       readonly waitMs?: number
     } = {},
@@ -69,7 +73,15 @@ export class World implements PlatformHost {
     this.#timers = new HeapTimers(clock, (task) => this.#asks.started(task))
     this.trace = new Trace(clock, options.isTraced ?? false)
     this.network = new SimulatedNetwork(this)
-    this.#guard = new HostGuard((error) => (this.#failure ??= { error }))
+    const time = {
+      clock: { ...clock, wallMs: () => Math.floor(WALL_START_MS + this.#now) },
+      timers: this.#timers,
+    }
+    this.#globals =
+      options.virtualGlobals === true
+        ? new VirtualGlobals(time, this.random.fork('globals'))
+        : undefined
+    this.#guard = new HostGuard((error) => (this.#failure ??= { error }), this.#globals)
     this.#asks = new AwaitedAsks({
       timers: this.#timers,
       moves: () => this.#steps,
@@ -208,6 +220,12 @@ export class World implements PlatformHost {
   /** For platforms. @internal */
   portOf(node: string, isUp: () => boolean): Network {
     return this.network.portOf(node, isUp)
+  }
+
+  /** Runs a turn or timer of `owner`. @internal */
+  runOn(owner: SimulatedPlatform, work: () => void): void {
+    if (this.#globals === undefined) work()
+    else this.#globals.runOn(owner, work)
   }
 
   /** What one process sees of the world, from its start to its end. */

@@ -9,5 +9,6 @@ export {
 } from './run-simulation.ts'
 export { readReplay, type Replay, writeReplay } from './replay-file.ts'
 export { type Shrunk, shrink } from './shrink.ts'
-export { type PlayOptions, type Remains, simulation, simulationFailure } from './simulation.ts'
+export type { PlayOptions, Remains } from './check-simulation.ts'
+export { simulation, simulationFailure } from './simulation.ts'
 export type { Story } from './story-book.ts'

@@ -1,0 +1,148 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import nodeCrypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
+import timersPromises from 'node:timers/promises'
+import type { Platform, Random, TimerService, TimerTask } from '@troupe/actor'
+
+type Time = Pick<Platform, 'clock' | 'timers'>
+type Callback = (...args: unknown[]) => void
+
+/** The node whose code is running, also after an `await`. */
+const currentNode = new AsyncLocalStorage<Time>()
+
+/**
+ * Deterministic replacements for the process's clocks, timers and random numbers. Code on a node gets
+ * that node's clock, and timers that pause and crash with it; other code gets those of the world.
+ */
+export class VirtualGlobals {
+  /** By the name under which `HostGuard` intercepts the original. */
+  readonly functions: Readonly<Record<string, (...args: never[]) => unknown>>
+  readonly #world: Time
+
+  constructor(world: Time, random: Random) {
+    this.#world = world
+    const timer = (
+      callback: Callback,
+      ms: number,
+      args: unknown[],
+      repeats = false,
+    ): VirtualTimeout => new VirtualTimeout(this.#time.timers, () => callback(...args), ms, repeats)
+    this.functions = {
+      'Date.now': () => this.wallMs(),
+      'performance.now': () => this.#time.clock.monotonicMs(),
+      'Math.random': () => random.next(),
+      'crypto.randomUUID': () => uuidOf(random),
+      'crypto.getRandomValues': (array: ArrayBufferView) => {
+        new Uint8Array(array.buffer, array.byteOffset, array.byteLength).set(
+          random.bytes(array.byteLength),
+        )
+        return array
+      },
+      setTimeout: (callback: Callback, ms: unknown, ...args: unknown[]) =>
+        timer(callback, delayOf(ms), args),
+      setInterval: (callback: Callback, ms: unknown, ...args: unknown[]) =>
+        timer(callback, delayOf(ms), args, true),
+      setImmediate: (callback: Callback, ...args: unknown[]) => timer(callback, 0, args),
+      sleep: (ms: unknown, value: unknown, { signal }: { signal?: AbortSignal } = {}) =>
+        new Promise((resolve) => {
+          // Given an aborted signal, the real function rejects at once with Node's AbortError.
+          const end = (): void => {
+            timeout.close()
+            signal?.removeEventListener('abort', end)
+            resolve(signal?.aborted === true ? realSleep(0, value, { signal }) : value)
+          }
+          const timeout = timer(end, delayOf(ms), [])
+          if (signal?.aborted === true) end()
+          else signal?.addEventListener('abort', end)
+        }),
+    }
+    redirectBuiltins()
+  }
+
+  get #time(): Time {
+    return currentNode.getStore() ?? this.#world
+  }
+
+  wallMs(): number {
+    return this.#time.clock.wallMs()
+  }
+
+  /** Runs `work`, and the promises it creates, as code of `node`. */
+  runOn<T>(node: Time, work: () => T): T {
+    return currentNode.run(node, work)
+  }
+}
+
+/** What the virtual `setTimeout`, `setInterval` and `setImmediate` return. */
+export class VirtualTimeout {
+  readonly #timers: TimerService
+  readonly #task: TimerTask
+  readonly #delayMs: number
+  #hasRef = true
+
+  constructor(timers: TimerService, callback: () => void, delayMs: number, repeats: boolean) {
+    const fire = AsyncLocalStorage.bind(() => {
+      if (repeats) this.refresh()
+      callback()
+    })
+    this.#timers = timers
+    this.#delayMs = delayMs
+    this.#task = { deadlineMs: 0, previous: null, next: null, slot: -1, fire }
+    this.refresh()
+  }
+
+  refresh(): this {
+    this.#timers.start(this.#task, this.#delayMs)
+    return this
+  }
+
+  close(): this {
+    this.#timers.cancel(this.#task)
+    return this
+  }
+
+  ref(): this {
+    this.#hasRef = true
+    return this
+  }
+
+  unref(): this {
+    this.#hasRef = false
+    return this
+  }
+
+  hasRef(): boolean {
+    return this.#hasRef
+  }
+}
+
+const realSleep = timersPromises.setTimeout
+
+/** What `node:crypto` and `node:timers/promises` call once redirected; `HostGuard` intercepts these. */
+export const builtins: { randomUUID: typeof nodeCrypto.randomUUID; sleep: typeof realSleep } = {
+  randomUUID: nodeCrypto.randomUUID,
+  sleep: realSleep,
+}
+
+let areRedirected = false
+
+/** Done once and not undone: updating the bindings of ES modules is too slow for each run of a world. */
+function redirectBuiltins(): void {
+  if (areRedirected) return
+  areRedirected = true
+  nodeCrypto.randomUUID = (options) => builtins.randomUUID(options)
+  timersPromises.setTimeout = (ms, value, options) => builtins.sleep(ms, value, options)
+  syncBuiltinESMExports()
+}
+
+/** As in Node.js, a delay out of range is 1 ms. */
+function delayOf(ms: unknown): number {
+  const delay = Number(ms)
+  return delay >= 1 && delay < 2 ** 31 ? Math.trunc(delay) : 1
+}
+
+function uuidOf(random: Random): string {
+  return 'xxxxxxxx-xxxx-4xxx-yxxx-xxxxxxxxxxxx'.replaceAll(/[xy]/g, (digit) =>
+    (digit === 'x' ? random.below(16) : 8 + random.below(4)).toString(16),
+  )
+}
