@@ -172,6 +172,8 @@ export function open(cell: ActorCell, special: Special): unknown {
       special.opened = special.value
       return cell.extras?.onSignal?.(special.value as Signal, cell) ?? Behaviors.same
     case 'Stop':
+      if ((special.subject as Gate | undefined)?.keeps(special, cell) === true)
+        return Behaviors.same
       return stopAfterSignal(cell)
     default:
       return special.type satisfies never

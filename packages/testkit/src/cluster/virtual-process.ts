@@ -116,7 +116,7 @@ export class VirtualTimeout {
   }
 }
 
-const realSleep = timersPromises.setTimeout
+const realSleep: typeof timersPromises.setTimeout = timersPromises.setTimeout
 
 /** What `node:crypto` and `node:timers/promises` call once redirected; `HostGuard` intercepts these. */
 export const builtins: { randomUUID: typeof nodeCrypto.randomUUID; sleep: typeof realSleep } = {
