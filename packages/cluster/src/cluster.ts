@@ -143,7 +143,7 @@ export class Cluster {
       const why = this.system.coordinatedShutdown.reason ?? 'it was removed'
       throw clusterError(
         'CLUSTER_SHUT_DOWN',
-        `${this.self.address} will not be a member of the cluster, for it goes down: ${why}`,
+        `${this.self.address} cannot become a cluster member because it is shutting down: ${why}`,
       )
     }
     if (!isReached) throw clusterError('JOIN_TIMED_OUT', this.#whyNotUp(timeoutMs))
@@ -163,7 +163,9 @@ export class Cluster {
     return (
       `${this.self.address} is ${this.#status ?? 'not a member'} after ${timeoutMs} ms; are the seeds ` +
       `(${seeds.join(', ') || 'none'}) running and reachable?` +
-      (seeds.length > 1 ? ' The first of them starts a cluster once most of them run.' : '') +
+      (seeds.length > 1
+        ? ' The first seed forms the cluster once a majority of the seeds is running.'
+        : '') +
       (failures.length > 0 ? ` ${failures.join('; ')}` : '')
     )
   }
@@ -189,9 +191,12 @@ export class Cluster {
     this.#tell({ type: 'Leave', address })
   }
 
-  /** Declares a node dead. If it is alive, it learns of it and stops. */
-  down(address: string): void {
-    this.#tell({ type: 'Down', address })
+  /**
+   * Declares a node dead. If it is alive, it learns of it and stops. Pass `hasStopped` only if its process has
+   * certainly ended: its shards and singletons then fail over at once, without the removal margin.
+   */
+  down(address: string, { hasStopped = false }: { readonly hasStopped?: boolean } = {}): void {
+    this.#tell({ type: hasStopped ? 'DownStopped' : 'Down', address })
   }
 
   /**
@@ -296,7 +301,7 @@ export class Cluster {
     if (await this.#reached(hasLeft, leaveTimeoutMs)) return
     this.system.log.warn(
       { leaveTimeoutMs },
-      'the cluster did not let this node go in time; it goes anyway',
+      'graceful leave timed out; shutting down anyway. Check for unreachable members or raise leaveTimeoutMs',
     )
   }
 
@@ -355,7 +360,7 @@ const clusterExtension: Extension<Cluster> = {
   create: (system) => {
     throw clusterError(
       'CLUSTER_NOT_STARTED',
-      `${system.name} is in no cluster yet; call Cluster.start(system, settings) first`,
+      `${system.name} has not started clustering; call Cluster.start(system, settings) first`,
     )
   },
 }
