@@ -30,7 +30,7 @@ describe('a link whose other end answers no more although its socket stands', ()
         event.type === 'LinkClosed' && event.node.address === b.address ? [event] : [],
       )
       expect(closed.map(({ stream }) => stream).sort()).toEqual(['control', 'ordinary'])
-      expect(closed.every(({ reason }) => reason.startsWith('nothing confirmed'))).toBe(true)
+      expect(closed.every(({ reason }) => reason.startsWith('no acknowledgement'))).toBe(true)
       expect(cluster.isFormed()).toBe(true)
     },
   )

@@ -232,7 +232,7 @@ describe('values of the framework inside a message', () => {
     expect(state.note[2].toJSON()).toEqual({ ada: ['apple'] })
     const copy = state.note[1].get('prices') as LWWMap<string, number>
     expect(copy.get('apple')).toBe(3)
-    expect(() => copy.put('apple', 4)).toThrow(/a copy: merge it/)
+    expect(() => copy.put('apple', 4)).toThrow(/a copy without a clock/)
   })
 
   it('take nothing from each other when somebody writes to copies all the same', async () => {

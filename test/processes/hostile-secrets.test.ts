@@ -90,7 +90,7 @@ describe('frames between nodes with a secret', () => {
     changes = 1
 
     await until(() => refusals(a).length > 0, 10_000)
-    expect(refusals(a)).toEqual(['a frame that the peer has not sealed'])
+    expect(refusals(a)).toEqual(['frame authentication (HMAC) failed'])
     await until(() => upMembers(b).length === 2, 10_000)
     expect(a.cluster.metrics.dropped.get('Undecodable')).toBeUndefined()
   })
@@ -163,7 +163,9 @@ describe('a node without protection', () => {
       })
 
       expect(
-        node.logs.withPhrase('cluster links are open to anybody who reaches this host'),
+        node.logs.withPhrase(
+          'cluster port is unauthenticated; any peer that reaches it can join. Set secret or tls',
+        ),
       ).toHaveLength(1)
     }
   })

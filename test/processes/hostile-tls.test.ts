@@ -42,7 +42,7 @@ describe('a cluster with certificates', () => {
 
     const shown = JSON.stringify([node.cluster.settings, node.logs.records, String(failure)])
 
-    expect(String(failure)).toContain('tls.cert must be a text in PEM')
+    expect(String(failure)).toContain('tls.cert must be a PEM-encoded string')
     expect(shown).not.toContain('BEGIN PRIVATE')
     expect(shown).not.toContain(SECRET)
     expect(shown).not.toContain('another of sixteen')
@@ -183,8 +183,12 @@ describe('settings of TLS', () => {
   it.each<readonly [string, Partial<ClusterSettings>, string]>([
     ['a key of another certificate', { tls: { ...LOCAL, key: other.key } }, 'not the key of'],
     ['a certificate without names', { tls: { ...LOCAL, cert: LOCAL.ca } }, 'not the key of'],
-    ['an authority that is none', { tls: { ...LOCAL, ca: '' } }, 'tls.ca must be a text in PEM'],
-    ['a key in no format', { tls: { ...LOCAL, key: 'x' } }, 'tls.key must be a text in PEM'],
+    [
+      'an authority that is none',
+      { tls: { ...LOCAL, ca: '' } },
+      'tls.ca must be a PEM-encoded string',
+    ],
+    ['a key in no format', { tls: { ...LOCAL, key: 'x' } }, 'tls.key must be a PEM-encoded string'],
   ])('refuse %s', async (_, settings, message) => {
     await expect(startNode(settings)).rejects.toMatchObject({
       code: 'INVALID_SETTING',

@@ -365,7 +365,7 @@ describe('starting a node', () => {
     await expect(node.cluster.whenUp({ timeoutMs: 1_000 })).rejects.toMatchObject({
       code: 'JOIN_TIMED_OUT',
       message: expect.stringContaining(
-        `${written}: this is ${address}, not ${written}; seeds have to name it so`,
+        `${written}: this is ${address}, not ${written}; seeds must use the advertised address`,
       ) as string,
     })
   })

@@ -38,7 +38,7 @@ describe('a counter that never goes below 0, on several nodes', () => {
 
     expect(await unanswered).toBe(false)
     await expect(decrementOnDemand(dataOf(b), Seats, -1, { timeoutMs: 1_000 })).rejects.toThrow(
-      'counts in integers',
+      'must be an integer',
     )
   })
 

@@ -6,11 +6,11 @@ import { replicatedCluster } from './fixture.ts'
 
 const DAY_MS = 86_400_000
 const TOMBSTONES_DIFFER =
-  'another node has another tombstoneMs, so what was removed may come back: give all nodes the same'
+  'tombstoneMs differs between nodes; removed entries may reappear. Use the same value on all nodes'
 const EXPIRY_DIFFERS =
-  'another node has another expireAfterMs, so keys may stay for longer than they should: give all nodes the same'
+  'expireAfterMs differs between nodes; keys may expire late. Use the same value on all nodes'
 const NEIGHBOURS_DIFFER =
-  'two nodes do not agree on whether they are neighbours, so changes may take seconds: give all nodes the same areNeighbours, which says the same for (a, b) and (b, a)'
+  'areNeighbours differs between two nodes; replication may take seconds. Use the same symmetric function on all nodes'
 
 it('a node that remembers removals for another time than the others is named in the logs of all', async () => {
   const logs = new CapturedLogs()

@@ -7,7 +7,7 @@ const Prices = LWWMapKey.create<string, number>('prices')
 const TEN_MINUTES_MS = 600_000
 const TWO_MINUTES_MS = 120_000
 const CLOCK_BEHIND =
-  'the clock of this node is more than a minute behind what most others have written, which it refuses: set it right'
+  'clock skew: this node is more than a minute behind most others and rejects their writes. Correct its clock'
 
 describe('a node that starts again with its clock ten minutes behind', () => {
   it('is not complete and says why, until the clock is set right', async () => {
@@ -68,7 +68,7 @@ it('a node whose clock is ahead hears that the others refuse what it writes, and
   await cluster.clock.advance('20s')
 
   expect(isHealthy()).toEqual([false, true, true])
-  expect(dataOf(a).health.reason).toMatch(/clock of this node is.* ahead .* start this node again/)
+  expect(dataOf(a).health.reason).toMatch(/clock skew: this node is.* ahead .* restart it/)
   expect(logs.withPhrase(dataOf(a).health.reason ?? '')).not.toHaveLength(0)
 
   // By now it is a minute later everywhere, and what was written is no longer far ahead.

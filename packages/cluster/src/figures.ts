@@ -5,7 +5,7 @@ import type { Cluster } from './cluster.ts'
 export const CLUSTER_FIGURES: readonly Figure<Cluster>[] = [
   [
     'cluster_members',
-    'Members in the eyes of this node, by status.',
+    'Cluster members as seen by this node, by status.',
     ({ state }) => {
       const counts = new Map<string, number>()
       for (const { status } of state.members) counts.set(status, (counts.get(status) ?? 0) + 1)
@@ -15,7 +15,7 @@ export const CLUSTER_FIGURES: readonly Figure<Cluster>[] = [
   ],
   [
     'cluster_unreachable_members',
-    'Members that somebody gets no answers from.',
+    'Members that at least one node reports as unreachable.',
     ({ state }) => state.unreachable.length,
   ],
   [
@@ -25,22 +25,22 @@ export const CLUSTER_FIGURES: readonly Figure<Cluster>[] = [
   ],
   [
     'cluster_messages_received_total',
-    'Messages that came from other nodes.',
+    'Messages received from other nodes.',
     ({ metrics }) => metrics.messagesReceived,
   ],
   [
     'cluster_sent_bytes_total',
-    'Bytes of the frames that were sent to other nodes.',
+    'Frame bytes sent to other nodes.',
     ({ metrics }) => metrics.bytesSent,
   ],
   [
     'cluster_received_bytes_total',
-    'Bytes of the frames that came from other nodes.',
+    'Frame bytes received from other nodes.',
     ({ metrics }) => metrics.bytesReceived,
   ],
   [
     'cluster_links_refused_total',
-    'Links that were turned away.',
+    'Inbound connections refused for a failed handshake or a protocol violation.',
     ({ metrics }) => metrics.linksRefused,
   ],
   [
@@ -51,7 +51,7 @@ export const CLUSTER_FIGURES: readonly Figure<Cluster>[] = [
   ],
   [
     'cluster_messages_queued',
-    'Messages that wait for a link to open or to take more.',
+    'Messages queued because a link is connecting or under backpressure.',
     ({ metrics }) => metrics.queued,
   ],
 ]

@@ -38,7 +38,7 @@ export function secretsOf({ secret }: Pick<SecuritySettings, 'secret'>): readonl
 export function checkSecurity({ secret, tls }: SecuritySettings): void {
   const texts = secretTexts(secret)
   if (Array.isArray(secret) && texts.length !== 2) {
-    throw clusterError('INVALID_SETTING', 'secret must be one text, or two while it is changed')
+    throw clusterError('INVALID_SETTING', 'secret must be a string, or two strings during rotation')
   }
   for (const text of texts) {
     if (typeof text === 'string' && text.length >= SECRET_LENGTH_MIN) continue
@@ -70,7 +70,7 @@ function parsed<T>(name: string, parse: () => T): T {
   try {
     return parse()
   } catch {
-    throw clusterError('INVALID_SETTING', `tls.${name} must be a text in PEM`)
+    throw clusterError('INVALID_SETTING', `tls.${name} must be a PEM-encoded string`)
   }
 }
 

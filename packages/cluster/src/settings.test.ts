@@ -73,6 +73,8 @@ describe('settings', () => {
     clusterSettings(open, log as unknown as Logger)
     clusterSettings(locked, log as unknown as Logger)
 
-    expect(phrases).toEqual(['cluster links are open to anybody who reaches this host'])
+    expect(phrases).toEqual([
+      'cluster port is unauthenticated; any peer that reaches it can join. Set secret or tls',
+    ])
   })
 })

@@ -184,11 +184,14 @@ export function clusterSettings(
     if (!settings.insecure) {
       throw clusterError(
         'INSECURE_BIND',
-        `${formatAddress(settings.host, settings.port)} can be reached from other machines, and anybody who reaches it ` +
-          `could join the cluster; set \`secret\` to a text all nodes share, or \`tls\` to certificates, or \`insecure: true\` to accept that`,
+        `${formatAddress(settings.host, settings.port)} can be reached from other machines, and any unauthenticated peer ` +
+          `could join the cluster; set \`secret\` to a string all nodes share, or \`tls\` to certificates, or \`insecure: true\` to accept that`,
       )
     }
-    log?.warn({ host: settings.host }, 'cluster links are open to anybody who reaches this host')
+    log?.warn(
+      { host: settings.host },
+      'cluster port is unauthenticated; any peer that reaches it can join. Set secret or tls',
+    )
   }
   const { advertisedPort = 1 } = settings
   if (!Number.isInteger(advertisedPort) || advertisedPort > 65_535) {
@@ -212,7 +215,7 @@ function checkMembership(settings: ClusterSettings): void {
   for (const [name, count] of Object.entries({ '': minMembers, ...minMembersByRole })) {
     if (Number.isSafeInteger(count) && count >= 1) continue
     const what = name === '' ? 'minMembers' : `minMembersByRole.${name}`
-    throw clusterError('INVALID_SETTING', `${what} must be a whole number from 1 on, got ${count}`)
+    throw clusterError('INVALID_SETTING', `${what} must be an integer >= 1, got ${count}`)
   }
   for (const word of [...roles, ...(typeof appVersion === 'string' ? [appVersion] : [])]) {
     const length = new TextEncoder().encode(word).length

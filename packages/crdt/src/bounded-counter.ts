@@ -146,7 +146,7 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     const names = new ReplicaNamesReader()
     const cells: Cell[] = []
     for (let kind = reader.byte(); kind !== END; kind = reader.byte()) {
-      if (kind > ASKED) throw malformed(`no kind of cell has the number ${kind}`)
+      if (kind > ASKED) throw malformed(`unknown cell kind ${kind}`)
       const replica = names.read(reader)
       const other = hasOther(kind) ? names.read(reader) : ''
       if (other === replica) throw malformed('a replica that gives to itself')
@@ -273,7 +273,7 @@ function hasOther(kind: number): boolean {
 function notAnAmount(amount: number): CrdtError {
   return new CrdtError(
     'INVALID_INCREMENT',
-    `a counter counts in integers of at least 0, and a replica to 2^53 - 1, got ${amount}`,
+    `a counter amount must be an integer >= 0 that keeps the replica's total within 2^53 - 1, got ${amount}`,
   )
 }
 

@@ -109,7 +109,7 @@ export abstract class Dotted implements Crdt {
     if (this.#place?.isOpen === false) {
       throw new CrdtError(
         'PART_OUTSIDE_UPDATE',
-        'a value in a map is changed by the function given to the update of the map, while it runs',
+        'a CRDT nested in a map can only be changed inside the callback of map.update()',
       )
     }
   }
@@ -184,7 +184,7 @@ export class Place implements Replica {
   }
 
   stamp(): never {
-    throw new TypeError('parts of maps have no clock')
+    throw new TypeError('a CRDT nested in a map cannot create timestamps')
   }
 
   observe(): boolean {

@@ -93,7 +93,7 @@ export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E
   merge(reader: ByteReader): boolean {
     const elements: E[] = []
     for (let kind = reader.byte(); kind !== END; kind = reader.byte()) {
-      if (kind !== ELEMENT) throw malformed(`no kind of entry has the number ${kind}`)
+      if (kind !== ELEMENT) throw malformed(`unknown entry kind ${kind}`)
       elements.push(valueCodec.read(reader) as E)
     }
     const before = this.changes

@@ -36,7 +36,10 @@ export class HybridClock implements Replica {
 
   constructor(id: string, options: HybridClockOptions) {
     if (id.length === 0 || new TextEncoder().encode(id).length > REPLICA_ID_BYTES_MAX) {
-      throw new CrdtError('INVALID_REPLICA_ID', `a replica id has 1 to 64 bytes, got ${id.length}`)
+      throw new CrdtError(
+        'INVALID_REPLICA_ID',
+        `a replica id must have 1 to 64 bytes, got ${id.length}`,
+      )
     }
     this.id = id
     this.#now = options.wallMs
@@ -88,7 +91,7 @@ export class HybridClock implements Replica {
     if (wallMs >= 0 && wallMs <= WALL_MS_MAX) return wallMs
     throw new CrdtError(
       'INVALID_CLOCK',
-      `the wall clock says ${wallMs}; expected milliseconds since 1970`,
+      `the wall clock returned ${wallMs}; expected milliseconds since 1970`,
     )
   }
 }

@@ -49,7 +49,7 @@ export class IVar<V> implements Crdt, ReadonlyIVar<V> {
     if (other === undefined) return value
     throw new CrdtError(
       'IVAR_CONFLICT',
-      `a variable was set to ${this.#values.size} different values; values has them`,
+      `the IVar was concurrently set to ${this.#values.size} different values; read them from .values`,
     )
   }
 
@@ -73,7 +73,7 @@ export class IVar<V> implements Crdt, ReadonlyIVar<V> {
     if (!this.#values.has(value) && this.#values.size > 0) {
       throw new CrdtError(
         'IVAR_ALREADY_SET',
-        'a variable that is set cannot be set to another value',
+        'the IVar is already set to a different value; it can be set only once',
       )
     }
     this.#values.add(value)

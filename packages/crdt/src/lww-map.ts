@@ -180,8 +180,7 @@ export class LWWMap<K extends string, V>
     const entries: Entry<K, V>[] = []
     let latest: Entry<K, V> | undefined
     for (let kind = reader.byte(); kind !== END; kind = reader.byte()) {
-      if (kind !== PUT && kind !== REMOVAL)
-        throw malformed(`no kind of entry has the number ${kind}`)
+      if (kind !== PUT && kind !== REMOVAL) throw malformed(`unknown entry kind ${kind}`)
       const stamp = stamps.read(reader)
       const key = readMapKey(reader) as K
       const start = reader.position

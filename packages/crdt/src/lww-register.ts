@@ -91,7 +91,7 @@ export class LWWRegister<V> implements Crdt, ReadonlyLWWRegister<V> {
   merge(reader: ByteReader): boolean {
     const kind = reader.byte()
     if (kind === NOTHING) return false
-    if (kind !== SET) throw malformed(`no kind of content has the number ${kind}`)
+    if (kind !== SET) throw malformed(`unknown content kind ${kind}`)
     const stamp = new StampReader().read(reader)
     const value = valueCodec.read(reader) as V
     const isWinner =

@@ -77,7 +77,7 @@ export class MaxRegister implements Crdt, ReadonlyMaxRegister {
   merge(reader: ByteReader): boolean {
     const kind = reader.byte()
     if (kind === NOTHING) return false
-    if (kind !== SET) throw malformed(`no kind of content has the number ${kind}`)
+    if (kind !== SET) throw malformed(`unknown content kind ${kind}`)
     const value = reader.float()
     if (!Number.isFinite(value) || Object.is(value, -0)) throw malformed(`${value} is no maximum`)
     return this.#raise(value)

@@ -111,7 +111,7 @@ export class ResettableCounter extends Dotted implements ReadonlyResettableCount
     if (!(size >= 0 && Number.isSafeInteger(size) && Number.isSafeInteger(count))) {
       throw new CrdtError(
         'INVALID_INCREMENT',
-        `a counter counts in integers of at least 0, and a replica to 2^53 - 1, got ${size}`,
+        `a counter amount must be an integer >= 0 that keeps the replica's total within 2^53 - 1, got ${size}`,
       )
     }
     if (size === 0) return

@@ -5,7 +5,7 @@ export class Counters {
   bytesReceived = 0
   repairRounds = 0
   repairs = 0
-  /** Changes and calls that were turned away, by reason. */
+  /** Rejected changes and calls, by reason. */
   readonly refused: Map<string, number> = new Map()
 
   /** Returns how often that was. */

@@ -83,7 +83,7 @@ export class DistributedData {
       if (!(cause instanceof ActorError && cause.code === 'NAME_TAKEN')) throw cause
       throw new ReplicatorError(
         'REPLICATOR_STARTED',
-        `replicated data of ${system.name} is started already, perhaps by a first get(); start it before`,
+        `replicated data of ${system.name} is already started; call DistributedData.start() once, before any DistributedData.get()`,
         { cause },
       )
     }
@@ -258,7 +258,7 @@ export class DistributedData {
       () =>
         new ReplicatorError(
           'NOT_NEEDED',
-          `nobody on this node has asked for ${key.name} within ${options.timeoutMs} ms`,
+          `no reader on this node requested ${key.name} within ${options.timeoutMs} ms`,
         ),
     )
   }
@@ -349,7 +349,7 @@ export class DistributedData {
             'NOT_COMPLETE',
             members.isClockBehind
               ? CLOCK_BEHIND
-              : `still without the state of ${members.awaited.join(', ') || 'any member: this node has not joined'} after ${timeoutMs} ms`,
+              : `initial sync incomplete: waiting for the state of ${members.awaited.join(', ') || 'any member: this node has not joined'} after ${timeoutMs} ms`,
           ),
       ),
     )

@@ -6,7 +6,7 @@ import type { ReplicatorMetrics } from './metrics.ts'
 export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorHealth>[] = [
   [
     'replicator_healthy',
-    'Whether the store of durable keys can be used; always 1 without any.',
+    '1 if healthy; 0 while durable keys are not loaded, their store is failing, or this node has clock skew.',
     ({ isHealthy }) => (isHealthy ? 1 : 0),
   ],
   ['replicator_keys', 'Keys that are not deleted.', ({ keys }) => keys],
@@ -15,33 +15,33 @@ export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorH
   ['replicator_updates_total', 'Updates that were made on this node.', ({ updates }) => updates],
   [
     'replicator_sent_bytes_total',
-    'Bytes of state that were sent to others.',
+    'Bytes of CRDT state sent to other nodes.',
     ({ bytesSent }) => bytesSent,
   ],
   [
     'replicator_received_bytes_total',
-    'Bytes of state that came from others.',
+    'Bytes of CRDT state received from other nodes.',
     ({ bytesReceived }) => bytesReceived,
   ],
   [
     'replicator_repairs_total',
-    'Keys that were sent to others because digests differed.',
+    'Keys sent to other nodes by anti-entropy.',
     ({ repairs }) => repairs,
   ],
   [
     'replicator_refused_total',
-    'Changes and calls that were turned away, by reason.',
+    'Rejected changes and calls, by reason.',
     ({ refused }) => refused,
     'reason',
   ],
   [
     'replicator_store_failures_total',
-    'Writes that the store of durable keys refused.',
+    'Failed writes to the durable store.',
     ({ storeFailures }) => storeFailures,
   ],
   [
     'replicator_convergence_seconds',
-    'How long the last probe took until every member had it; only with probeIntervalMs.',
+    'Time until the last probe write reached every member; only with probeIntervalMs.',
     ({ convergenceMs }) => (convergenceMs === undefined ? undefined : convergenceMs / 1_000),
   ],
   [
@@ -52,7 +52,7 @@ export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorH
   ],
   [
     'replicator_peer_behind_seconds',
-    'How long the oldest change has waited that another node has not acknowledged.',
+    'Age of the oldest change that another node has not acknowledged.',
     ({ peers }) => peers.map(({ address, oldestMs }) => [address, oldestMs / 1_000]),
     'peer',
   ],

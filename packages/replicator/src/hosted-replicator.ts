@@ -111,7 +111,7 @@ export class HostedReplicator {
         attempt = this.replicator.load()
       }
     }
-    if (this.#notLoaded !== undefined) log.info({}, 'durable keys are loaded after all')
+    if (this.#notLoaded !== undefined) log.info({}, 'durable keys loaded after an earlier failure')
     this.#notLoaded = undefined
     this.loading = undefined
     join()
@@ -157,11 +157,15 @@ export class HostedReplicator {
       () => replicator.isDrained || replicator.members.others.length === 0,
       { timeoutMs: DRAIN_MS },
       () =>
-        new ReplicatorError('NOT_COMPLETE', 'some nodes have not acknowledged the last changes'),
+        new ReplicatorError(
+          'NOT_COMPLETE',
+          'shutting down before all nodes acknowledged the last updates; updates that reached no other node may be lost',
+        ),
     )
   }
 }
 
 const FLUSH = { type: 'Flush' } as const
-const NOT_LOADED = 'no replicated data on this node before its durable keys can be loaded'
+const NOT_LOADED =
+  'durable keys failed to load; replicated data is unavailable on this node until a retry succeeds. Check the store'
 const DRAIN_MS = 2_000

@@ -204,7 +204,7 @@ export function keyOf<T extends Crdt, View>(name: string, type: CrdtType<T>): Ke
   if (name.length >= 1 && name.length <= KEY_LENGTH_MAX) return { name, type }
   throw new ReplicatorError(
     'INVALID_KEY',
-    `a key's name has 1 to ${KEY_LENGTH_MAX} characters, got ${name.length}`,
+    `a key's name must have 1 to ${KEY_LENGTH_MAX} characters, got ${name.length}`,
   )
 }
 

@@ -237,14 +237,14 @@ export class LocalAccess {
 function asyncUpdate(name: string): ReplicatorError {
   return new ReplicatorError(
     'ASYNC_UPDATE',
-    `the function of an update of ${name} returned a promise, and nobody hears of what it changes later; await what it needs before the update`,
+    `the update callback for ${name} must be synchronous: it returned a promise, and later changes are not replicated. Await before calling update()`,
   )
 }
 
 function tooManyKeys(name: string, size: number): ReplicatorError {
   return new ReplicatorError(
     'TOO_MANY_KEYS',
-    `${name} would be one key more than keysMax allows (${size}); put it into a map of an existing key, or raise the setting`,
+    `${name} would exceed keysMax (${size}); put it into a map of an existing key, or raise the setting`,
   )
 }
 

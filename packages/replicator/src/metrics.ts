@@ -22,9 +22,9 @@ export interface ReplicatorMetrics {
   readonly digestRounds: number
   /** Keys sent to others because digests differed. */
   readonly repairs: number
-  /** Changes and calls that were turned away, by reason. */
+  /** Rejected changes and calls, by reason. */
   readonly refused: ReadonlyMap<string, number>
-  /** Writes that the store of durable keys refused. */
+  /** Failed writes to the durable store. */
   readonly storeFailures: number
   /**
    * How long the last probe took until every member had it, in milliseconds, or the age of one that is

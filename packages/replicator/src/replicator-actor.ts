@@ -206,7 +206,7 @@ class ReplicatorDriver {
     else if (!isComplete && members.awaited.length > 0) {
       this.#context.log.warn(
         { awaited: members.awaited },
-        'still without the replicated data of some members',
+        'initial sync with some members is incomplete; local reads may miss data. Check that they are reachable and have started DistributedData',
       )
     }
   }

@@ -28,28 +28,31 @@ export function reportsTo(log: Logger, self: string): Reports {
     },
     cameBack: ({ awayMs, isTakenBack, keys, lost }) => {
       const fields = { awayMs, keys, lost: lost.length, names: lost.slice(0, NAMES_MAX) }
-      if (isTakenBack) log.info(fields, 'durable keys taken back after a long absence')
-      else log.warn(fields, 'durable keys replaced by those of the others after a long absence')
+      if (isTakenBack) log.info(fields, 'durable keys restored after a long downtime')
+      else
+        log.warn(
+          fields,
+          'stale durable keys replaced by the state of the cluster after a long downtime',
+        )
     },
     functionFailed: (error, count) => {
-      if (isWorthALine(count))
-        log.error({ err: error, count }, 'function on replicated data failed')
+      if (isWorthALine(count)) log.error({ err: error, count }, 'replicated data callback failed')
     },
   }
 }
 
 export const CLOCK_BEHIND =
-  'the clock of this node is more than a minute behind what most others have written, which it refuses: set it right'
+  'clock skew: this node is more than a minute behind most others and rejects their writes. Correct its clock'
 
 export const CLOCK_AHEAD =
-  'the clock of this node is, or was, more than a minute ahead of those of most others, which refuse what it writes: set it right, then start this node again'
+  'clock skew: this node is, or was, more than a minute ahead of most others, which reject its writes. Correct its clock, then restart it'
 
 const SETTINGS_DIFFER = {
   tombstoneMs:
-    'another node has another tombstoneMs, so what was removed may come back: give all nodes the same',
+    'tombstoneMs differs between nodes; removed entries may reappear. Use the same value on all nodes',
   expireAfterMs:
-    'another node has another expireAfterMs, so keys may stay for longer than they should: give all nodes the same',
+    'expireAfterMs differs between nodes; keys may expire late. Use the same value on all nodes',
   areNeighbours:
-    'two nodes do not agree on whether they are neighbours, so changes may take seconds: give all nodes the same areNeighbours, which says the same for (a, b) and (b, a)',
+    'areNeighbours differs between two nodes; replication may take seconds. Use the same symmetric function on all nodes',
 } as const
 const NAMES_MAX = 20

@@ -42,7 +42,7 @@ export async function bootstrapSeeds(
     const addresses = await inTime(system, discovery, lookupTimeoutMs)
     if (typeof addresses === 'string') {
       failure = addresses
-      system.log.warn({ failure, subject }, 'the other nodes could not be looked up')
+      system.log.warn({ failure, subject }, 'seed discovery failed; retrying')
     } else {
       failure = ''
       const seeds = contacts.found(addresses, clock.monotonicMs())

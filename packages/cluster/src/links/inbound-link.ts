@@ -70,7 +70,7 @@ export class InboundLink {
       previous: null,
       next: null,
       slot: -1,
-      fire: () => this.refuse(NOT_GREETED_IN_TIME, 'no handshake in time'),
+      fire: () => this.refuse(NOT_GREETED_IN_TIME, 'handshake timed out'),
     }
     host.platform.timers.start(this.#timer, host.settings.helloTimeoutMs)
     link.attach({
@@ -198,7 +198,7 @@ export class InboundLink {
     try {
       if (frame.length > FRAME_BYTES_MAX) throw new RangeError(`a frame of ${frame.length} bytes`)
       const opened = this.#opener === undefined ? frame : this.#opener.open(frame)
-      if (opened === undefined) this.refuse(NOT_AUTHENTIC, 'a frame that the peer has not sealed')
+      if (opened === undefined) this.refuse(NOT_AUTHENTIC, 'frame authentication (HMAC) failed')
       else reader.read(opened)
     } catch (error) {
       this.#malformed(error)

@@ -94,7 +94,7 @@ export function checkLinkSettings(settings: LinkSettings): void {
   if (largeMessageBytesMax > largest) {
     throw clusterError(
       'INVALID_SETTING',
-      `largeMessageBytesMax must be at most ${largest}: frames have a bound; got ${largeMessageBytesMax}`,
+      `largeMessageBytesMax must be at most ${largest} to fit into a frame; got ${largeMessageBytesMax}`,
     )
   }
   if (settings.linkBufferBytesMax > linkBytesMax) {

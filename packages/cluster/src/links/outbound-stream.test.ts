@@ -165,7 +165,7 @@ describe('a link that fails', () => {
 
     advance(5_000)
 
-    expect(links[0]?.closedWith).toBe('no answer in time')
+    expect(links[0]?.closedWith).toBe('timed out')
     advance(1_000)
     expect(links).toHaveLength(2)
   })

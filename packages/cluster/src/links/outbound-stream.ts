@@ -269,7 +269,7 @@ export class OutboundStream {
 
   #timeIsUp(): void {
     const state = this.#state
-    if (state.at === 'Dialling') this.#giveUp(state, 4001, 'no answer in time')
+    if (state.at === 'Dialling') this.#giveUp(state, 4001, 'timed out')
     else if (state.at === 'Pausing') {
       this.#state = { at: 'Idle' }
       this.#queue.dropExpired(this.#host.platform.clock.monotonicMs())
@@ -282,7 +282,7 @@ export class OutboundStream {
     const state = this.#state
     if (state.at !== 'Open' || state.pulse?.isAlive() !== false) return
     const { linkSilenceMs } = this.#host.settings
-    this.#giveUp(state, 4001, `nothing confirmed for ${linkSilenceMs} ms`)
+    this.#giveUp(state, 4001, `no acknowledgement for ${linkSilenceMs} ms`)
   }
 
   /** `peer` runs at the address now: a link to the one before it leads nowhere, whatever its socket says. */

@@ -19,7 +19,7 @@ describe('health', () => {
     }
     expect(await health(checks, inTime)).toEqual({
       isHealthy: false,
-      failed: ['ill', 'broken: Error: no disk', 'slow: no answer in time'],
+      failed: ['ill', 'broken: Error: no disk', 'slow: timed out'],
     })
     expect(await health({ well: () => true }, inTime)).toEqual({ isHealthy: true, failed: [] })
   })

@@ -28,7 +28,7 @@ export async function health(
       try {
         const result = await inTime(check())
         if (result === true) return undefined
-        return result === 'late' ? `${name}: no answer in time` : name
+        return result === 'late' ? `${name}: timed out` : name
       } catch (error) {
         return `${name}: ${String(error)}`
       }

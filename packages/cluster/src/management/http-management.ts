@@ -64,7 +64,7 @@ export async function startManagement(
   server.maxConnections = CONNECTIONS_MAX
   await listening(server, host, port)
   server.on('error', (err) => {
-    cluster.system.log.warn({ err }, 'the management endpoint could not take a connection')
+    cluster.system.log.warn({ err }, 'management endpoint failed to accept a connection')
   })
   const close = (): Promise<void> =>
     new Promise((resolve) => {
@@ -96,7 +96,7 @@ async function answer(
     send(response, refusal ?? (await route(cluster, options, request.method ?? '', path, query)))
   } catch (err) {
     send(response, [500, { error: "internal error; see the node's log" }])
-    cluster.system.log.error({ err, path }, 'a request to the management endpoint has failed')
+    cluster.system.log.error({ err, path }, 'management request failed; responded with 500')
   }
 }
 
@@ -196,7 +196,7 @@ async function report(cluster: Cluster, options: ManagementOptions, path: string
     const names = [...reports.keys()].map((name) => `/reports/${name}`)
     if (options.metrics !== undefined) names.unshift('/metrics')
     const all = ['/alive', '/ready', '/cluster/members', ...names].join(', ')
-    return [404, { error: `there are ${all}` }]
+    return [404, { error: `not found; available paths: ${all}` }]
   }
   const result = await within(cluster)(Promise.resolve(read()).then((body): Answer => [200, body]))
   return result === 'late' ? TIMED_OUT : result
@@ -217,7 +217,10 @@ function change(cluster: Cluster, options: ManagementOptions, path: string, quer
   if (operation !== 'leave' && operation !== 'down') {
     return [400, { error: 'operation=leave or operation=down' }]
   }
-  cluster.system.log.warn({ address, operation }, 'asked for through the management endpoint')
+  cluster.system.log.warn(
+    { address, operation },
+    'membership change requested through the management endpoint',
+  )
   if (operation === 'leave') cluster.leave(address)
   else cluster.down(address)
   return [202, { address, operation }]
@@ -243,7 +246,7 @@ function within({ system }: Cluster, timeoutMs: number = CHECK_MS): InTime {
   }
 }
 
-const TIMED_OUT: Answer = [503, { error: 'no answer in time' }]
+const TIMED_OUT: Answer = [503, { error: 'timed out' }]
 const METRICS_MS = 10_000
 const CHECK_MS = 1_000
 const REQUEST_MS = 5_000

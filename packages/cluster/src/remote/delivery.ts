@@ -140,7 +140,10 @@ export class Delivery {
         this.#counters.receivedMessage()
         this.#counters.dropped('UnknownProtocol', 1)
         if (!isWarned) {
-          this.#log.info({ from: peer.address, protocol: name }, 'protocol not spoken here yet')
+          this.#log.info(
+            { from: peer.address, protocol: name },
+            'message dropped: its service has not started on this node',
+          )
         }
         isWarned = true
         return

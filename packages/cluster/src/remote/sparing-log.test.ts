@@ -38,7 +38,10 @@ it('does not keep quiet about one thing because of another', () => {
 it('cuts texts that others have made long', () => {
   const { lines, log } = sparingLog()
 
-  log.info({ protocol: 'x'.repeat(8_000), from: 'b:1', bytes: 7 }, 'protocol not spoken here yet')
+  log.info(
+    { protocol: 'x'.repeat(8_000), from: 'b:1', bytes: 7 },
+    'message dropped: its service has not started on this node',
+  )
 
   expect(lines).toEqual([{ protocol: `${'x'.repeat(256)}…`, from: 'b:1', bytes: 7 }])
 })

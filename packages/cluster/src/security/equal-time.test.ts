@@ -75,7 +75,7 @@ describe('a proof', () => {
       result: {
         type: 'Refused',
         code: 4004,
-        reason: 'the cluster secret of the dialling node is another one',
+        reason: 'authentication failed: the connecting node has a different cluster secret',
       },
       done: ALL_STEPS,
     })

@@ -71,7 +71,7 @@ describe('a handshake', () => {
 
   it.each([
     [{ acceptor: { cluster: 'shop' } }, 4003, 'another cluster than bank'],
-    [{ to: 'c:1' }, 4005, 'this is b:1, not c:1; seeds have to name it so'],
+    [{ to: 'c:1' }, 4005, 'this is b:1, not c:1; seeds must use the advertised address'],
     [{ dialler: { self: B } }, 4005, 'does not link to itself'],
     [{ dialler: { self: { ...B, uid: 'twin' } } }, 4005, 'the address of this node'],
   ])('is refused when names do not fit', (meeting, code, reason) => {

@@ -129,10 +129,13 @@ export class DiallerHandshake {
     const transcript = transcriptOf(this.#hello, unproven(message))
     const proven = provenSecret(secrets, 'acceptor', transcript, message.proof)
     if (proven === undefined) {
-      return refuse(NOT_AUTHENTIC, 'the other node does not know the same cluster secret')
+      return refuse(
+        NOT_AUTHENTIC,
+        'authentication failed: the other node has a different cluster secret',
+      )
     }
     if (message.from.address !== this.#to) {
-      return refuse(WRONG_ADDRESS, `the node at ${this.#to} says that it is another one`)
+      return refuse(WRONG_ADDRESS, `the node at ${this.#to} advertises a different address`)
     }
     const features = commonFeatures(message.features, this.#identity.features)
     if (isUnsealed(this.#identity, features)) return refuse(NOT_AUTHENTIC, UNSEALED)
@@ -191,14 +194,17 @@ export class AcceptorHandshake {
     if (message.to !== self.address) {
       return refuse(
         WRONG_ADDRESS,
-        `this is ${self.address}, not ${message.to}; seeds have to name it so`,
+        `this is ${self.address}, not ${message.to}; seeds must use the advertised address`,
       )
     }
     if (sameNode(message.from, self)) {
       return refuse(WRONG_ADDRESS, 'a node does not link to itself')
     }
     if (message.from.address === self.address) {
-      return refuse(WRONG_ADDRESS, `${self.address} is the address of this node, and of no other`)
+      return refuse(
+        WRONG_ADDRESS,
+        `${self.address} is already the address of this node; each node needs its own`,
+      )
     }
     const features = commonFeatures(message.features, this.#identity.features)
     if (isUnsealed(this.#identity, features)) return refuse(NOT_AUTHENTIC, UNSEALED)
@@ -224,7 +230,10 @@ export class AcceptorHandshake {
     const { transcript, from, stream, features } = greeting
     const proven = provenSecret(this.#identity.secrets, 'dialler', transcript, message.proof)
     if (proven === undefined) {
-      return refuse(NOT_AUTHENTIC, 'the cluster secret of the dialling node is another one')
+      return refuse(
+        NOT_AUTHENTIC,
+        'authentication failed: the connecting node has a different cluster secret',
+      )
     }
     const frameKey = keyFor(proven.secret, features, transcript)
     return { type: 'Accepted', peer: from, stream, features, frameKey }
@@ -266,7 +275,8 @@ function refuse(code: number, reason: string): HandshakeResult {
 const PROTOCOL_VERSION = 1
 const MAGIC = 'troupe'
 const NO_PROOF = new Uint8Array(0)
-const UNSEALED = 'one of both nodes does not seal its frames; see tolerateUnsealedFrames'
+const UNSEALED =
+  'only one of the two nodes authenticates its frames (HMAC); see tolerateUnsealedFrames'
 
 /** Close codes; the numbers are part of the protocol. */
 export const NOT_GREETED_IN_TIME = 4001

@@ -140,7 +140,11 @@ export class MessageTypes {
       throw new MessageRefused('Undecodable', type, `the codec of ${type} failed`, { cause })
     }
     if (this.#typeOf(message)?.type !== type) {
-      throw new MessageRefused('Undecodable', type, `the codec of ${type} made something else`)
+      throw new MessageRefused(
+        'Undecodable',
+        type,
+        `the codec of ${type} decoded a message of a different type`,
+      )
     }
     return message
   }

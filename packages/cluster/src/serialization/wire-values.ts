@@ -94,5 +94,7 @@ function copyOf(typeName: string, state: unknown, system: ActorSystem): Crdt {
 }
 
 function noStamp(): never {
-  throw new TypeError('a value that came in a message is a copy: merge it into one of your own')
+  throw new TypeError(
+    'a CRDT received in a message is a copy without a clock; merge it into a local replica and update that',
+  )
 }

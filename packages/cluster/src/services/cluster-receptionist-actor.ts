@@ -137,7 +137,7 @@ class Driver {
     if (name.length > NAME_LENGTH_MAX || refs.length > INSTANCES_MAX) {
       this.#context.log.warn(
         { name: name.slice(0, NAME_LENGTH_MAX), instances: refs.length, INSTANCES_MAX },
-        'too long a name or too many instances of a service: other nodes do not hear of all',
+        'service name too long or too many instances; some registrations are not visible to other nodes',
       )
       if (name.length > NAME_LENGTH_MAX) return []
     }

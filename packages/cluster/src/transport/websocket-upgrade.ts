@@ -80,8 +80,9 @@ function refusalOf({
   url,
   headers,
 }: IncomingMessage): readonly [status: string, text: string] | undefined {
-  if (url !== PATH) return ['404 Not Found', `cluster links live at ${PATH}`]
-  if (headers.origin !== undefined) return ['403 Forbidden', 'browsers are not nodes']
+  if (url !== PATH) return ['404 Not Found', `the cluster endpoint is ${PATH}`]
+  if (headers.origin !== undefined)
+    return ['403 Forbidden', 'requests with an Origin header are refused']
   if (headers.upgrade === REVERSE_HTTP) return undefined
   if (headers['sec-websocket-version'] !== '13') {
     return ['400 Bad Request', 'version 13 of WebSocket expected']

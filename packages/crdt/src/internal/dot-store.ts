@@ -228,7 +228,8 @@ export class DotStore {
   merge(reader: ByteReader): boolean {
     const { additions, removals } = readDots(reader)
     for (const { path, value } of additions) {
-      if (!this.#reader.accepts(path, value)) throw malformed('an addition that makes no sense')
+      if (!this.#reader.accepts(path, value))
+        throw malformed('an addition that is invalid for this CRDT')
     }
     const before = this.changes
     const learnt = new Map<Author, Set<number>>()

@@ -108,7 +108,7 @@ export function readDots(reader: ByteReader): DotDelta {
       const path: string[] = []
       for (let keys = reader.uint(PATH_MAX); keys > 0; keys--) path.push(readMapKey(reader))
       additions.push({ replica, number, path, value: valueCodec.read(reader) })
-    } else throw malformed(`no kind of change has the number ${kind}`)
+    } else throw malformed(`unknown change kind ${kind}`)
   }
   return { additions, removals }
 }

@@ -15,7 +15,7 @@ export function checkMapKey(key: unknown): void {
   }
   throw new CrdtError(
     'INVALID_MAP_KEY',
-    `a key is a well-formed text of 1 to ${KEY_LENGTH_MAX} characters, got ${
+    `a key must be a well-formed string of 1 to ${KEY_LENGTH_MAX} characters, got ${
       typeof key === 'string' ? `one of ${key.length}` : typeof key
     }`,
   )

@@ -55,7 +55,7 @@ export class Slots extends Indexed<Slot> {
     if (!(up >= 0 && down >= 0 && Number.isSafeInteger(sumUp) && Number.isSafeInteger(sumDown))) {
       throw new CrdtError(
         'INVALID_INCREMENT',
-        `a counter counts in integers of at least 0, and a replica to 2^53 - 1, got ${up + down}`,
+        `a counter amount must be an integer >= 0 that keeps the replica's total within 2^53 - 1, got ${up + down}`,
       )
     }
     if (up + down === 0) return
@@ -91,7 +91,7 @@ export class Slots extends Indexed<Slot> {
         const into = this.#readCounts(reader)
         if (into.up < transfer.up || into.down < transfer.down) throw malformed('more was taken')
         transfers.push({ transfer, into })
-      } else throw malformed(`no kind of entry has the number ${kind}`)
+      } else throw malformed(`unknown entry kind ${kind}`)
     }
     const before = this.changes
     for (const { transfer, into } of transfers) {

@@ -63,7 +63,7 @@ export class StampReader {
   read(reader: ByteReader): Stamp {
     const replica = this.#names.read(reader)
     const wallMs = this.#wallMs + reader.int()
-    if (wallMs < 0 || wallMs > WALL_MS_MAX) throw malformed('the time of a stamp is out of range')
+    if (wallMs < 0 || wallMs > WALL_MS_MAX) throw malformed('a timestamp is out of range')
     this.#wallMs = wallMs
     // In the order in which clocks make them: engines then take both for the same kind of object.
     return { wallMs, counter: reader.uint(COUNTER_MAX), replica }

@@ -81,7 +81,7 @@ export class ByteReader {
     try {
       return decoder.decode(this.#bytes.subarray(start, start + length))
     } catch {
-      throw malformed('a text is not UTF-8')
+      throw malformed('a string is not valid UTF-8')
     }
   }
 
@@ -160,7 +160,7 @@ export class ByteReader {
   }
 }
 
-const cutOff = () => malformed('the bytes end too early')
+const cutOff = () => malformed('unexpected end of data')
 
 // A leading byte order mark is part of the text, and what is not UTF-8 is refused.
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })

@@ -78,7 +78,8 @@ export class ByteWriter {
       if (this.#length + 1 + length > this.#buffer.length) this.#grow(1 + length)
       if (this.#shortAscii(value, this.#length, length)) return
     }
-    if (!isWellFormed(value)) throw notEncodable('a text with half a surrogate pair')
+    if (!isWellFormed(value))
+      throw notEncodable('a string with a lone surrogate; use toWellFormed()')
     const room = UINT_BYTES_MAX + 3 * length
     if (this.#length + room > this.#buffer.length) this.#grow(room)
     // The length in bytes is known only afterwards; leave as much room as it takes if all is ASCII.

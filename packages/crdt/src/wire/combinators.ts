@@ -45,7 +45,7 @@ export function string(bounds: { readonly maxBytes: number }): Codec<string> {
       if (writer.length - before <= maxBytes) return
       const length = utf8Length(value)
       if (length > maxBytes) {
-        throw notEncodable(`expected a text of at most ${maxBytes} bytes, got ${length}`)
+        throw notEncodable(`expected a string of at most ${maxBytes} bytes, got ${length}`)
       }
     },
     read: (reader) => reader.string(maxBytes),

@@ -18,7 +18,7 @@ export class ObjectNames {
   constructor(own: readonly string[]) {
     let bytesMax = 0
     for (const name of own) {
-      if (!isWellFormed(name)) throw notEncodable('a name with half a surrogate pair')
+      if (!isWellFormed(name)) throw notEncodable('a property name with a lone surrogate')
       bytesMax += LENGTH_BYTES_MAX + 3 * name.length
     }
     this.own = own

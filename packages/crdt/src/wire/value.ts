@@ -218,7 +218,7 @@ function readValue(reader: ByteReader, depth: number, before: NamesBefore): unkn
     case FLOAT: {
       const data = reader.float()
       if (Number.isNaN(data) || (Number.isSafeInteger(data) && !Object.is(data, -0))) {
-        throw malformed('a number in another spelling than its own')
+        throw malformed('a number in a non-canonical encoding')
       }
       return data
     }
@@ -246,14 +246,14 @@ function readValue(reader: ByteReader, depth: number, before: NamesBefore): unkn
 function readBigint(reader: ByteReader, isNegative: boolean): bigint {
   const digits = reader.string(BIGINT_DIGITS_MAX)
   if (!/^(?:0|[1-9a-f][0-9a-f]*)$/.test(digits) || (isNegative && digits === '0')) {
-    throw malformed('a bigint in another spelling than its own')
+    throw malformed('a bigint in a non-canonical encoding')
   }
   const magnitude = BigInt(`0x${digits}`)
   return isNegative ? -magnitude : magnitude
 }
 
 function readNested(reader: ByteReader, kind: number, depth: number, before: NamesBefore): unknown {
-  if (kind < ARRAY || kind > OBJECT_LIKE) throw malformed(`no kind of data has the number ${kind}`)
+  if (kind < ARRAY || kind > OBJECT_LIKE) throw malformed(`unknown value kind ${kind}`)
   if (depth >= DEPTH_MAX) throw malformed(`data nested deeper than ${DEPTH_MAX}`)
   if (kind === OBJECT_LIKE) {
     const names = before.at(reader.uint())
@@ -318,7 +318,8 @@ function readSorted(
 /** Most bytes the data can take, not counted on beyond `enough`. Throws where writing would. */
 function bytesAtMost(data: unknown, depth: number, enough: number): number {
   if (typeof data === 'string') {
-    if (!isWellFormed(data)) throw notEncodable('a text with half a surrogate pair')
+    if (!isWellFormed(data))
+      throw notEncodable('a string with a lone surrogate; use toWellFormed()')
     return OVERHEAD + 3 * data.length
   }
   if (typeof data === 'number' || typeof data === 'boolean' || data === null) return OVERHEAD
@@ -364,7 +365,7 @@ function objectBytesAtMost(data: object, depth: number, enough: number): number 
 }
 
 function lookAtName(name: string, place: number): void {
-  if (!isWellFormed(name)) throw notEncodable('a name with half a surrogate pair')
+  if (!isWellFormed(name)) throw notEncodable('a property name with a lone surrogate')
   if (place < NAMES_LOOKED_AT) namesLookedAt[place] = name
 }
 
@@ -396,7 +397,9 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
 }
 
 function tooDeep(): Error {
-  return notEncodable(`expected data nested at most ${DEPTH_MAX} deep; does it contain itself?`)
+  return notEncodable(
+    `expected data nested at most ${DEPTH_MAX} deep; check for a circular reference`,
+  )
 }
 
 // Names that can be written, by their places in the objects that were looked at last: most are like one before.

@@ -371,7 +371,7 @@ export class Dissemination {
 
 /** Entries are smaller than that. Removals from a set are told all together, to who has missed many of them. */
 function tooLarge(bytes: number): string {
-  return `its removals take ${bytes} bytes, and others take no more than ${MESSAGE_BYTES_LIMIT}; divide it among several keys`
+  return `its removals take ${bytes} bytes, more than the message limit of ${MESSAGE_BYTES_LIMIT}; divide it among several keys`
 }
 
 /** All others will hear of the changes after `from`; of those before, only if they had to already. */
