@@ -11,7 +11,7 @@ const WEEK = 168 * HOUR
 
 const Counter = EntityType.create<{ replyTo: ActorRef<number> }>('counter', ({ id, epoch }) =>
   DurableState.behavior<{ replyTo: ActorRef<number> }, number>({
-    id,
+    id: `counter|${id}`,
     epoch,
     empty: 0,
     onCommand: (count, { replyTo }) => Effect.persist(count + 1, (now) => replyTo.tell(now)),

@@ -90,6 +90,7 @@ const RUNTIME_TIMERS = new Map<string, TimerTask['whenSkipped']>([
   ['tick', 'Postpone'],
   ['housekeeping', 'FireOnce'],
   ['idle', 'FireOnce'],
+  ['start remembered', 'FireOnce'],
   ['sweep', 'FireOnce'],
 ])
 

@@ -142,7 +142,8 @@ export class TestCluster implements AsyncDisposable {
    * days pass quickly. Timers of actors and entities fire on time, and all clocks advance by `duration`.
    *
    * Nothing is skipped while an ask or async handler is pending, during a fault, or for a minute after
-   * a fault or membership change. Passivation and key expiry can happen later than with `advance`.
+   * a fault or membership change. Passivation, key expiry and the restart of a remembered entity
+   * can happen later than with `advance`.
    */
   fastForward(duration: Duration): Promise<void> {
     const ms = durationMs(duration)
