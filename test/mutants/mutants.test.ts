@@ -12,25 +12,31 @@ describe('the list of planted bugs', () => {
     expect(new Set(names).size).toBe(names.length)
   })
 
-  it.each(mutants)('still finds its place in the code: $name', ({ file, search, replacement }) => {
-    expect(existsSync(join(root, file)), file).toBe(true)
-    const text = readFileSync(join(root, file), 'utf8')
-    expect(text.split(search).length - 1, `${file} has ${JSON.stringify(search)} so often`).toBe(1)
-    expect(replacement).not.toBe(search)
+  it('matches exactly one place in the code for each mutant', () => {
+    for (const { file, search, replacement } of mutants) {
+      expect.soft(existsSync(join(root, file)), file).toBe(true)
+      const text = readFileSync(join(root, file), 'utf8')
+      expect
+        .soft(text.split(search).length - 1, `${file} has ${JSON.stringify(search)} so often`)
+        .toBe(1)
+      expect.soft(replacement).not.toBe(search)
+    }
   })
 
-  it.each(mutants.filter(({ report }) => report !== undefined))(
-    'has a test that names the report: $report',
-    ({ report = '', tests }) => {
+  it('has a test that names the bug report of each mutant that cites one', () => {
+    const files = sourcesIn(['packages', 'test']).filter(({ path }) => path.endsWith('.test.ts'))
+    for (const { report, tests } of mutants) {
+      if (report === undefined) continue
       const number = report.split(' ').at(-1) ?? ''
-      const texts = sourcesIn(['packages', 'test'])
-        .filter(
-          ({ path }) => path.endsWith('.test.ts') && tests.some((each) => path.includes(each)),
+      const own = files.filter(({ path }) => tests.some((each) => path.includes(each)))
+      expect
+        .soft(
+          own.some(({ text }) => text.includes(number)),
+          report,
         )
-        .map(({ text }) => text)
-      expect(texts.some((text) => text.includes(number))).toBe(true)
-    },
-  )
+        .toBe(true)
+    }
+  })
 
   it('names tests that are there', () => {
     const paths = sourcesIn(['packages', 'test']).map(({ path }) => path)

@@ -18,16 +18,18 @@ describe('docs/guarantees.md', () => {
     expect(new Set(ids).size).toBe(ids.length)
   })
 
-  it.each(rows)('$id names tests that exist', ({ tests }) => {
-    const named = [...tests.matchAll(/`([^`]+\.test\.ts)`((?: ?"[^"]+",?)*)/g)]
-    expect(named.length).toBeGreaterThan(0)
+  it('names tests that exist', () => {
+    for (const { tests } of rows) {
+      const named = [...tests.matchAll(/`([^`]+\.test\.ts)`((?: ?"[^"]+",?)*)/g)]
+      expect.soft(named.length).toBeGreaterThan(0)
 
-    for (const [, file = '', names = ''] of named) {
-      const path = join(root, file)
-      expect(existsSync(path), file).toBe(true)
-      const text = readFileSync(path, 'utf8')
-      for (const [, name = ''] of names.matchAll(/"([^"]+)"/g)) {
-        expect(text.includes(name), `${file} has a test named like "${name}"`).toBe(true)
+      for (const [, file = '', names = ''] of named) {
+        const path = join(root, file)
+        expect.soft(existsSync(path), file).toBe(true)
+        const text = readFileSync(path, 'utf8')
+        for (const [, name = ''] of names.matchAll(/"([^"]+)"/g)) {
+          expect.soft(text.includes(name), `${file} has a test named like "${name}"`).toBe(true)
+        }
       }
     }
   })

@@ -9,15 +9,17 @@ const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8'
 const pages = ['README.md', 'CONTRIBUTING.md', ...docs]
 
 describe('the pages', () => {
-  it.each(pages)('of %s lead somewhere with each link', (page) => {
-    const dead = linksOf(page).filter((target) => {
-      const [path = '', anchor] = target.split('#')
-      const file = path === '' ? page : relative(root, join(root, dirname(page), path))
-      if (!existsSync(join(root, file))) return true
-      return anchor !== undefined && !anchorsOf(file).includes(anchor)
-    })
+  it('have no broken links', () => {
+    for (const page of pages) {
+      const dead = linksOf(page).filter((target) => {
+        const [path = '', anchor] = target.split('#')
+        const file = path === '' ? page : relative(root, join(root, dirname(page), path))
+        if (!existsSync(join(root, file))) return true
+        return anchor !== undefined && !anchorsOf(file).includes(anchor)
+      })
 
-    expect(dead).toEqual([])
+      expect.soft(dead, page).toEqual([])
+    }
   })
 
   it('in docs are all found from docs/README.md', () => {

@@ -34,24 +34,28 @@ describe.each([
     expect(rows.length).toBeGreaterThan(scenarios)
   })
 
-  it.each(rows)('is about what can be searched for in tests: $scenario', ({ scenario, tests }) => {
-    const texts = [...tests.matchAll(/`([^`]+\.test\.ts)`/g)].map(([, test = '']) =>
-      readFileSync(join(root, test), 'utf8'),
-    )
-    const isNamed = (word: string): boolean =>
-      texts.some((text) => new RegExp(String.raw`${word}\b`).test(text))
-    expect(referencesIn(file, scenario).filter((each) => !isNamed(each))).toEqual([])
+  it('cites only reports that its tests name', () => {
+    for (const { scenario, tests } of rows) {
+      const texts = [...tests.matchAll(/`([^`]+\.test\.ts)`/g)].map(([, test = '']) =>
+        readFileSync(join(root, test), 'utf8'),
+      )
+      const isNamed = (word: string): boolean =>
+        texts.some((text) => new RegExp(String.raw`${word}\b`).test(text))
+      expect.soft(referencesIn(file, scenario).filter((each) => !isNamed(each))).toEqual([])
+    }
   })
 
-  it.each(rows)('names tests that exist: $scenario', ({ tests }) => {
-    const named = [...tests.matchAll(/`([^`]+\.test\.ts)`((?: ?"[^"]+",?)*)/g)]
-    expect(named.length).toBeGreaterThan(0)
+  it('names tests that exist', () => {
+    for (const { tests } of rows) {
+      const named = [...tests.matchAll(/`([^`]+\.test\.ts)`((?: ?"[^"]+",?)*)/g)]
+      expect.soft(named.length).toBeGreaterThan(0)
 
-    for (const [, test = '', names = ''] of named) {
-      expect(existsSync(join(root, test)), test).toBe(true)
-      const text = readFileSync(join(root, test), 'utf8')
-      for (const [, name = ''] of names.matchAll(/"([^"]+)"/g)) {
-        expect(text.includes(name), `${test} has a test named like "${name}"`).toBe(true)
+      for (const [, test = '', names = ''] of named) {
+        expect.soft(existsSync(join(root, test)), test).toBe(true)
+        const text = readFileSync(join(root, test), 'utf8')
+        for (const [, name = ''] of names.matchAll(/"([^"]+)"/g)) {
+          expect.soft(text.includes(name), `${test} has a test named like "${name}"`).toBe(true)
+        }
       }
     }
   })
