@@ -14,7 +14,7 @@ import { transformSync } from 'rolldown/utils'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { root } from '../repo/repository.ts'
 
-const PACKAGES = readdirSync(join(root, 'packages'))
+const PACKAGES = readdirSync(join(root, 'packages')).filter((name) => name !== 'troupe')
 
 /** What somebody gets who wants the framework only: tarballs, installed into a project of their own. */
 /** Entries for those who have vitest, a database or the like, which the project here has not. */

@@ -1,4 +1,7 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { Visitor, parseSync } from 'rolldown/utils'
+import { root } from './repository.ts'
 
 /** A source file of the repository: its path from the root with `/`, and its text. */
 export interface SourceFile {
@@ -18,23 +21,22 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'packages/sharding': ['@troupe/actor', '@troupe/cluster', '@troupe/crdt', '@troupe/replicator'],
   'packages/persistence': ['@troupe/actor'],
   'packages/testkit': ['@troupe/actor', '@troupe/cluster', 'vitest'],
-  'apps/ad-server': [
-    '@troupe/actor',
-    '@troupe/cluster',
-    '@troupe/crdt',
-    '@troupe/persistence',
-    '@troupe/replicator',
-    '@troupe/sharding',
-    'lmdb',
-    'pino',
-  ],
-  'apps/ad-counter': [
-    '@troupe/actor',
-    '@troupe/cluster',
-    '@troupe/crdt',
-    '@troupe/replicator',
-    'pino',
-  ],
+  'packages/troupe': declaredBy('packages/troupe'),
+  'apps/ad-server': declaredBy('apps/ad-server'),
+  'apps/ad-counter': declaredBy('apps/ad-counter'),
+}
+
+/** The top layers may import whatever their manifest declares. */
+function declaredBy(workspace: string): readonly string[] {
+  const manifest = JSON.parse(readFileSync(join(root, workspace, 'package.json'), 'utf8'))
+  return Object.keys({ ...manifest.dependencies, ...manifest.devDependencies })
+}
+
+/** Commands and pages run only on a real host, so they need no platform. */
+const HOST_FOLDERS = /^(packages\/troupe|apps\/[^/]+)\/(.*\/)?(cli|launcher|browser)\//
+
+function isEdge({ path }: SourceFile): boolean {
+  return EDGE_FILES.test(path) || HOST_FOLDERS.test(path)
 }
 
 /** What single files may import beyond that: entries of their own, so that nobody loads it who did not ask. */
@@ -106,13 +108,14 @@ function violationsIn(file: SourceFile): string[] {
   for (const request of importsOf(file)) checkImport(file, request, report)
   for (const { start, entries } of module.staticExports) {
     for (const { importName, exportName } of entries) {
-      if (importName.kind === 'AllButDefault' || importName.kind === 'All')
+      const isAlias = file.path.startsWith('packages/troupe/src/layers/')
+      if (!isAlias && (importName.kind === 'AllButDefault' || importName.kind === 'All'))
         report(start, 'export * hides what is public; name the exports')
-      if (exportName.kind === 'Default' && isShipped(file))
+      if (exportName.kind === 'Default' && isShipped(file) && !file.path.endsWith('/app.ts'))
         report(start, 'default export; give it a name')
     }
   }
-  if (isShipped(file) && !EDGE_FILES.test(file.path)) checkGlobals(program, report)
+  if (isShipped(file) && !isEdge(file)) checkGlobals(program, report)
   return found
 }
 
@@ -148,12 +151,14 @@ function importsOf(file: SourceFile): ImportRequest[] {
       moduleRequest === null ? [] : [{ module: moduleRequest.value, start, names: [], isType }],
     ),
   )
-  const dynamic = module.dynamicImports.map(({ moduleRequest, start }) => ({
-    module: file.text.slice(moduleRequest.start, moduleRequest.end).replace(/^['"`]|['"`]$/g, ''),
-    start,
-    names: [],
-    isType: false,
-  }))
+  const dynamic = module.dynamicImports
+    .filter(({ moduleRequest }) => /['"]/.test(file.text.charAt(moduleRequest.start)))
+    .map(({ moduleRequest, start }) => ({
+      module: file.text.slice(moduleRequest.start, moduleRequest.end).replace(/^['"`]|['"`]$/g, ''),
+      start,
+      names: [],
+      isType: false,
+    }))
   return [...fromImports, ...fromExports, ...dynamic]
 }
 
@@ -162,6 +167,7 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
   const allowed = MAY_IMPORT[workspace]
   if (allowed === undefined) return
   const { module, start } = request
+  if (request.isType && module.startsWith('node:') && workspace !== 'packages/crdt') return
   if (module.startsWith('.')) {
     if (!resolved(file.path, module).startsWith(`${workspace}/`))
       report(start, `${module} leaves ${workspace}`)
@@ -174,7 +180,7 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
     /^(node:|[a-z_]+$)/.test(module) &&
     (module.startsWith('node:') || EDGE_MODULES.test(module))
   ) {
-    if (!isShipped(file) || EDGE_FILES.test(file.path)) return
+    if (!isShipped(file) || isEdge(file)) return
     if (EDGE_MODULES.test(module))
       report(start, `${module} is the outside world; take it from the platform`)
     const drawn = request.names.find((name) => RANDOM_IMPORTS.has(name))

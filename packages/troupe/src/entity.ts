@@ -1,0 +1,230 @@
+import type { Logger } from '@troupe/actor'
+import { checkNames } from '@troupe/actor/spi'
+import type { StandardSchema } from '@troupe/cluster'
+import type { DistributedData } from '@troupe/replicator'
+import { type Duration, durationMs } from './duration.ts'
+import { STATE_BYTES_MAX } from './entity/record.ts'
+import { TroupeError } from './errors.ts'
+import { encode } from './values.ts'
+
+/** The first parameter of every method and reminder. Valid until that function has finished. */
+export interface Self<State, Reminder extends string = string, Deps = unknown> {
+  /** A private copy of the state. Change or replace it; a throw discards the changes. */
+  state: State
+  /** The id of this entity. */
+  readonly id: string
+  /** The same on every retry of this call. Use it as the idempotency key of outside effects. */
+  readonly callId: string
+  /** Logs with the entity's type and id. */
+  readonly log: Logger
+  /** This node's replicated data. Updates are not part of the transaction. */
+  readonly data: DistributedData
+  /** This node's dependencies, from `defineApp`. */
+  readonly deps: Deps
+  /** Milliseconds since 1970. */
+  now(): number
+  /** A random UUID. */
+  uuid(): string
+  /** Schedules a reminder after a delay or at a date. Replaces one with the same name and key. */
+  remind(name: Reminder, when: Duration | Date, options?: ReminderOptions): void
+  /** Cancels a reminder, if it is scheduled. */
+  cancelReminder(name: Reminder, options?: Pick<ReminderOptions, 'key'>): void
+  /** Calls another entity. That call is its own transaction: a later throw here does not undo it. */
+  call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
+  /** Stores a call with the state. It is applied once after the commit, in order for each target. */
+  send<Methods>(type: Entity<Methods>, id: string): Sender<Methods>
+  /** Removes the state and all reminders. Pending sends are still delivered. */
+  delete(): void
+}
+
+/** Options of `self.remind`. */
+export interface ReminderOptions {
+  /** Repeats at this interval until cancelled. Missed runs are merged into one. */
+  readonly every?: Duration
+  /** Distinguishes reminders with the same name, and is passed to the handler. Default `''`. */
+  readonly key?: string
+}
+
+/** Options of a call. */
+export interface CallOptions {
+  /** Calls to one entity with the same key change its state at most once within 24 hours. */
+  readonly idempotencyKey?: string | undefined
+  /** How long the call is retried. Default 60 s. */
+  readonly timeout?: Duration | undefined
+  /** Stops waiting and retrying. The call may still be applied. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The methods of one entity as a caller sees them. */
+export type Handle<Methods> = {
+  readonly [K in keyof Methods]: Methods[K] extends (self: never, ...args: infer A) => infer R
+    ? (...args: A) => Promise<Awaited<R>>
+    : never
+}
+
+/** The methods of one entity as `self.send` offers them. */
+export type Sender<Methods> = {
+  readonly [K in keyof Methods]: Methods[K] extends (self: never, ...args: infer A) => void
+    ? (...args: A) => void
+    : never
+}
+
+/** The definition of an entity type. */
+export interface EntityOptions<State, Methods, Reminder extends string, Deps> {
+  /** The initial state. Each entity gets its own copy. */
+  readonly state: State
+  /** Each call is a transaction. An entity runs one method at a time. */
+  readonly methods: Methods & MethodTable<NoInfer<State>, NoInfer<Reminder>, NoInfer<Deps>>
+  /** Handlers for `self.remind`. One that throws is retried with backoff. */
+  readonly reminders?: {
+    readonly [K in Reminder]: (
+      self: Self<NoInfer<State>, NoInfer<Reminder>, NoInfer<Deps>>,
+      key: string,
+      // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
+    ) => any
+  }
+  /** The tags under which `list({ tag })` finds an entity. */
+  readonly tags?: (state: NoInfer<State>) => readonly string[]
+  /** By method: a Standard Schema for the argument list, or an array with one for each argument. */
+  readonly schemas?: {
+    readonly [K in keyof NoInfer<Methods>]?: StandardSchema | readonly StandardSchema[]
+  }
+  /** The version of the state's shape. State of a later version is refused. Default 1. */
+  readonly version?: number
+  /** Converts stored state of an earlier version. Required when `version` is above 1. */
+  // oxlint-disable-next-line typescript/no-explicit-any -- only the application knows the old shape
+  readonly migrate?: (state: any, fromVersion: number) => NoInfer<State>
+  /** Declares the type of `self.deps`: `deps: {} as { mailer: Mailer }`. The value is ignored. */
+  readonly deps?: Deps
+  /** Calls that may wait for one entity. Further calls fail with MAILBOX_FULL. Default 10,000. */
+  readonly mailboxCapacity?: number
+  /** How long an async method or reminder may run. Default 30 s. */
+  readonly methodTimeout?: Duration
+}
+
+/**
+ * Gives `self` its type. The compiler does not resolve a return type to compare it with `any`, which
+ * lets it infer entities that call each other.
+ */
+export interface MethodTable<State, Reminder extends string, Deps> {
+  // oxlint-disable-next-line typescript/no-explicit-any
+  readonly [name: string]: (self: Self<State, Reminder, Deps>, ...args: any[]) => any
+}
+
+/** An entity type, made by `entity`. */
+export interface Entity<Methods = unknown, Deps = unknown> {
+  /** Identifies the type in the store and in URLs. */
+  readonly name: string
+  /** Carries the types. Undefined at run time. */
+  readonly '~types'?: readonly [Methods, Deps]
+}
+
+/** Defines a type of durable entities with typed methods. Pass it to `defineApp`. */
+export function entity<State, Methods, Reminder extends string = never, Deps = unknown>(
+  name: string,
+  options: EntityOptions<State, Methods, Reminder, Deps>,
+): Entity<Methods, Deps> {
+  return new Definition(name, options as unknown as AnyOptions)
+}
+
+type AnyOptions = EntityOptions<unknown, Record<string, unknown>, string, unknown>
+export type Handler = (self: Self<unknown>, ...args: unknown[]) => unknown
+
+/** A checked definition. Lookups use maps, so inherited names such as `constructor` find nothing. */
+export class Definition implements Entity<never, never> {
+  readonly name: string
+  /** Encoded. */
+  readonly initialState: string
+  readonly methods: ReadonlyMap<string, Handler>
+  readonly reminders: ReadonlyMap<string, Handler>
+  readonly schemas: ReadonlyMap<string, StandardSchema | readonly StandardSchema[] | undefined>
+  readonly tags: AnyOptions['tags']
+  readonly version: number
+  readonly migrate: AnyOptions['migrate']
+  readonly mailboxCapacity: number
+  readonly methodTimeoutMs: number
+
+  constructor(name: string, options: AnyOptions) {
+    checkName(name, 'an entity type')
+    this.name = name
+    this.#require(typeof options?.methods === 'object', 'pass { state, methods }')
+    checkNames(options, OPTIONS, TroupeError)
+    this.initialState = encode(options.state, `${name}: state`, STATE_BYTES_MAX)
+    this.methods = this.#handlers(options.methods)
+    this.reminders = this.#handlers(options.reminders ?? {})
+    this.schemas = new Map(Object.entries(options.schemas ?? {}))
+    this.tags = options.tags
+    this.version = options.version ?? 1
+    this.migrate = options.migrate
+    this.mailboxCapacity = options.mailboxCapacity ?? 10_000
+    this.methodTimeoutMs = durationMs(options.methodTimeout ?? '30s', 'methodTimeout', 1)
+    for (const key of ['version', 'mailboxCapacity'] as const) {
+      const isValid = Number.isInteger(this[key]) && this[key] >= 1 && this[key] < 2 ** 31
+      this.#require(isValid, `${key} must be a positive 32-bit integer, got ${this[key]}`)
+    }
+    this.#require(
+      this.version === 1 || typeof this.migrate === 'function',
+      `version ${this.version} needs migrate(state, fromVersion)`,
+    )
+    for (const [method, schemas] of this.schemas) {
+      this.#require(this.methods.has(method), `schemas.${method} does not name a method`)
+      const isValid = [schemas].flat().every((schema) => schema?.['~standard'] !== undefined)
+      this.#require(isValid, `schemas.${method} must be a Standard Schema or an array of them`)
+    }
+  }
+
+  /** Throws UNKNOWN_METHOD. */
+  method(name: string): Handler {
+    const method = this.methods.get(name)
+    if (method !== undefined) return method
+    throw new TroupeError(
+      'UNKNOWN_METHOD',
+      `${this.name} has no method ${JSON.stringify(name)}; it has: ${[...this.methods.keys()].join(', ')}`,
+    )
+  }
+
+  /** Throws UNKNOWN_REMINDER. */
+  reminder(name: string): Handler {
+    const reminder = this.reminders.get(name)
+    if (reminder !== undefined) return reminder
+    throw new TroupeError(
+      'UNKNOWN_REMINDER',
+      `${this.name} has no reminder ${JSON.stringify(name)}; add a handler under reminders`,
+    )
+  }
+
+  #handlers(table: object): ReadonlyMap<string, Handler> {
+    const handlers = new Map<string, Handler>()
+    for (const [name, handler] of Object.entries(table)) {
+      this.#require(typeof handler === 'function', `${name} must be a function`)
+      this.#require(name !== 'then' && name !== 'toJSON', `the name ${name} is reserved; rename it`)
+      handlers.set(name, (handler as Handler).bind(table))
+    }
+    return handlers
+  }
+
+  #require(holds: boolean, problem: string): void {
+    if (!holds) throw new TroupeError('INVALID_DEFINITION', `entity ${this.name}: ${problem}`)
+  }
+}
+
+export function checkName(name: string, owner: string): void {
+  if (typeof name === 'string' && /^[a-z][\w-]{0,63}$/i.test(name)) return
+  throw new TroupeError(
+    'INVALID_DEFINITION',
+    `the name of ${owner} must start with a letter and have up to 64 letters, digits, - and _; got ${JSON.stringify(name)}`,
+  )
+}
+
+const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
+  state: true,
+  methods: true,
+  reminders: true,
+  tags: true,
+  schemas: true,
+  version: true,
+  migrate: true,
+  deps: true,
+  mailboxCapacity: true,
+  methodTimeout: true,
+}

@@ -1,0 +1,15 @@
+import type { Persistence } from '@troupe/persistence'
+import type { NodeContext } from '../app.ts'
+import type { Caller } from '../node/caller.ts'
+import type { AppMetrics } from '../node/metrics.ts'
+import type { Timers } from '../node/timers.ts'
+
+/** What the entities of one node share. */
+export interface Environment extends NodeContext {
+  readonly persistence: Persistence
+  readonly hasDueIndex: boolean
+  readonly deps: unknown
+  readonly caller: Caller
+  readonly timers: Timers
+  readonly metrics: AppMetrics
+}

@@ -1,0 +1,77 @@
+import { VALUE_BYTES_MAX } from '../values.ts'
+import type { StoredEntity } from './stored-entity.ts'
+
+/** A view of one entity, for tests and operators. */
+export interface Inspection {
+  /** The name of the node that runs it. */
+  readonly node: string
+  /** False before the first change and after `delete`. */
+  readonly isStored: boolean
+  /** Left out when it is larger than 768 KiB. */
+  readonly state?: unknown
+  /** The encoded size of the state. */
+  readonly stateBytes: number
+  /** The first 50 reminders, earliest first. */
+  readonly reminders: readonly PendingWork[]
+  /** All scheduled reminders. */
+  readonly reminderCount: number
+  /** The first 50 undelivered sends, failing ones first. */
+  readonly outbox: readonly PendingWork[]
+  /** All undelivered sends. */
+  readonly outboxCount: number
+}
+
+/** A scheduled reminder or an undelivered send. */
+export interface PendingWork {
+  /** The reminder, or the method of the send. */
+  readonly name: string
+  /** The key of the reminder, or `TYPE/ID` of the send's target. */
+  readonly key: string
+  /** The next attempt, in milliseconds since 1970. 0 for a send that has not failed. */
+  readonly dueAt: number
+  /** The interval of a repeating reminder. */
+  readonly everyMs?: number | undefined
+  /** Failed attempts so far. */
+  readonly failures?: number | undefined
+  /** Why the last attempt failed. */
+  readonly lastError?: string | undefined
+}
+
+/** An encoded `Inspection` that fits into one reply. */
+export function inspect(entity: StoredEntity): string {
+  const { environment, definition } = entity.owner
+  const state = entity.state ?? definition.initialState
+  const stateBytes = Buffer.byteLength(state)
+  const { sends } = entity.outbox
+  return JSON.stringify({
+    node: environment.name,
+    isStored: entity.state !== undefined,
+    state: stateBytes <= 0.75 * VALUE_BYTES_MAX ? JSON.parse(state) : undefined,
+    stateBytes,
+    reminders: [...entity.reminders.values()]
+      .sort((a, b) => a.dueAt - b.dueAt)
+      .slice(0, SHOWN)
+      .map(({ name, key, dueAt, everyMs, failures, lastError }) => ({
+        name,
+        key,
+        dueAt,
+        everyMs,
+        failures,
+        lastError,
+      })),
+    reminderCount: entity.reminders.size,
+    outbox: sends
+      .sort((a, b) => (b.failures ?? 0) - (a.failures ?? 0))
+      .slice(0, SHOWN)
+      .map(({ method, type, id, dueAt, failures, lastError }) => ({
+        name: method,
+        key: `${type}/${id}`,
+        dueAt,
+        failures,
+        lastError,
+      })),
+    outboxCount: sends.length,
+  } satisfies Inspection)
+}
+
+const SHOWN = 50

@@ -1,0 +1,52 @@
+/** Every failure that the application layer reports. */
+export type TroupeErrorCode =
+  | 'CALL_CYCLE'
+  | 'CALL_ENDED'
+  | 'CALL_EXPIRED'
+  | 'CALL_TIMED_OUT'
+  | 'IDEMPOTENCY_KEY_REUSED'
+  | 'INVALID_ARGUMENTS'
+  | 'INVALID_DEFINITION'
+  | 'INVALID_ENTITY_ID'
+  | 'INVALID_SETTING'
+  | 'INVALID_VALUE'
+  | 'MAILBOX_FULL'
+  | 'METHOD_TIMED_OUT'
+  | 'NODE_STOPPED'
+  | 'OUTBOX_FULL'
+  | 'START_FAILED'
+  | 'STATE_REFUSED'
+  | 'STATE_TOO_NEW'
+  | 'STATE_UNREADABLE'
+  | 'TOO_MANY_CALL_IDS'
+  | 'UNKNOWN_ENTITY'
+  | 'UNKNOWN_METHOD'
+  | 'UNKNOWN_REMINDER'
+  | 'VALUE_TOO_LARGE'
+
+/** A failure reported by Troupe, as opposed to one thrown by a method. */
+export class TroupeError extends Error {
+  override readonly name = 'TroupeError'
+  /** Stable across releases. */
+  readonly code: TroupeErrorCode
+
+  constructor(code: TroupeErrorCode, message: string, options?: { readonly cause?: unknown }) {
+    super(message, options)
+    this.code = code
+  }
+}
+
+/** An expected failure of a method. Code, message and details reach the caller, also over HTTP. */
+export class UserError extends Error {
+  override readonly name: string = 'UserError'
+  /** Chosen by the application. */
+  readonly code: string
+  /** Any value that a method could return. */
+  readonly details: unknown
+
+  constructor(code: string, message: string = code, details?: unknown) {
+    super(message)
+    this.code = code
+    this.details = details
+  }
+}

@@ -1,0 +1,49 @@
+/** The objects through which callers reach entities, for any transport. Runs in browsers too. */
+import type { EntityClient, ListQuery } from './app.ts'
+import type { CallOptions } from './entity.ts'
+
+export const CALL_TIMEOUT_MS = 60_000
+
+/** What a client needs: a node, a test cluster or an HTTP gateway. */
+export interface Transport {
+  call(
+    type: string,
+    id: string,
+    method: string,
+    args: readonly unknown[],
+    options?: CallOptions,
+  ): Promise<unknown>
+  /** One page of ids. A page shorter than `limit` is the last. */
+  ids(type: string, query: ListQuery, limit: number): Promise<readonly string[]>
+}
+
+/** An object that has every property, except those that `await` and `JSON.stringify` look for. */
+export function byName<T>(get: (name: string) => unknown): T {
+  return new Proxy(
+    {},
+    {
+      get: (_, name) =>
+        typeof name === 'symbol' || name === 'then' || name === 'toJSON' ? undefined : get(name),
+    },
+  ) as T
+}
+
+export function entityClient(transport: Transport, type: string): EntityClient<unknown> {
+  const handle = (id: string, options?: CallOptions): object =>
+    byName(
+      (method) =>
+        (...args: unknown[]) =>
+          transport.call(type, id, method, args, options),
+    )
+  async function* list(query: ListQuery = {}): AsyncIterable<string> {
+    for (let { after } = query; ;) {
+      const page = await transport.ids(type, { ...query, after }, PAGE)
+      yield* page
+      if (page.length < PAGE) return
+      after = page.at(-1)
+    }
+  }
+  return Object.assign(handle, { list })
+}
+
+const PAGE = 1_000

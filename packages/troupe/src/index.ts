@@ -1,0 +1,27 @@
+export {
+  type App,
+  type AppNode,
+  type Client,
+  defineApp,
+  type Entities,
+  type EntityClient,
+  type HttpListener,
+  type ListQuery,
+  type NodeContext,
+  type RequiredDeps,
+  type ShardedType,
+} from './app.ts'
+export type { Duration } from './duration.ts'
+export {
+  type CallOptions,
+  type Entity,
+  entity,
+  type EntityOptions,
+  type Handle,
+  type MethodTable,
+  type ReminderOptions,
+  type Self,
+  type Sender,
+} from './entity.ts'
+export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'
+export { start, type StartOptions } from './start.ts'

@@ -1,0 +1,237 @@
+import { ActorError, type ActorRef, type ActorSystem, reasonOf } from '@troupe/actor'
+import { checkNames, detached } from '@troupe/actor/spi'
+import type { EntityRef, Shards } from '@troupe/sharding'
+import { durationMs } from '../duration.ts'
+import type { CallOptions, Definition } from '../entity.ts'
+import {
+  type Call,
+  type CallKey,
+  type Command,
+  digest,
+  KEY_RETENTION_MS,
+  type Reply,
+  type Request,
+  toError,
+} from '../entity/protocol.ts'
+import { qualified, type Send } from '../entity/record.ts'
+import { TroupeError } from '../errors.ts'
+import { CALL_TIMEOUT_MS } from '../handles.ts'
+import { decode, encode } from '../values.ts'
+import type { AppMetrics } from './metrics.ts'
+import type { Timers } from './timers.ts'
+
+export interface StartedType {
+  readonly definition: Definition
+  readonly shards: Shards<Command>
+}
+
+interface OpenCall {
+  readonly sequence: number
+  readonly ref: EntityRef<Command>
+  attempts: number
+  /** Undefined during a pause between attempts. */
+  message: Call | undefined
+  resendAt: number
+}
+
+/** The calling side of a node: gives each call an id and retries it until its deadline. */
+export class Caller {
+  /** By type name, and by the key in `entities` where that differs. */
+  readonly types: Map<string, StartedType> = new Map()
+  readonly #uid: string
+  readonly #timers: Timers
+  readonly #metrics: AppMetrics
+  /** The open calls to each entity, oldest first. */
+  readonly #open = new Map<string, OpenCall[]>()
+  #isResending = false
+  #sequence = 0
+
+  constructor(system: ActorSystem, timers: Timers, metrics: AppMetrics) {
+    this.#uid = system.uid
+    this.#timers = timers
+    this.#metrics = metrics
+  }
+
+  /** Throws UNKNOWN_ENTITY. */
+  type(name: string): StartedType {
+    const type = this.types.get(name)
+    if (type !== undefined) return type
+    throw new TroupeError(
+      'UNKNOWN_ENTITY',
+      `defineApp lists no entity() type ${JSON.stringify(name)}; it has: ${[...this.types.keys()].join(', ') || 'none'}`,
+    )
+  }
+
+  /** Throws UNKNOWN_ENTITY or INVALID_ENTITY_ID. */
+  ref(type: string, id: string): EntityRef<Command> {
+    const { shards } = this.type(type)
+    try {
+      return shards.entityRef(id)
+    } catch (cause) {
+      throw new TroupeError('INVALID_ENTITY_ID', reasonOf(cause), { cause })
+    }
+  }
+
+  /** Checks a call and copies its arguments. */
+  prepare(
+    type: string,
+    id: string,
+    method: string,
+    values: readonly unknown[],
+    options?: CallOptions,
+  ): Request {
+    const { definition } = this.type(type)
+    definition.method(method)
+    this.ref(type, id)
+    const args = encode(values, 'arguments')
+    if (options !== undefined) checkNames(options, OPTIONS, TroupeError)
+    const timeoutMs = durationMs(options?.timeout ?? CALL_TIMEOUT_MS, 'timeout', 1)
+    const name = options?.idempotencyKey
+    const key = name === undefined ? undefined : this.#key(name, method + args)
+    return { type: definition.name, id, method, args, timeoutMs, signal: options?.signal, key }
+  }
+
+  /** Resolves with the method's result once that is durable. */
+  async send(request: Request): Promise<unknown> {
+    const { type, id, method, args, timeoutMs, signal, key, chain } = request
+    const ref = this.ref(type, id)
+    const timers = this.#timers
+    const metrics = this.#metrics.methods.get(type)?.get(method)
+    const target = qualified(type, id)
+    const sequence = ++this.#sequence
+    const startedAt = timers.elapsed()
+    const deadline = timers.now() + timeoutMs
+    const call: OpenCall = {
+      sequence,
+      ref,
+      attempts: 0,
+      message: undefined,
+      resendAt: startedAt + RESEND_MS,
+    }
+    const open = this.#open.get(target) ?? []
+    if (open.push(call) === 1) this.#open.set(target, open)
+    if (!this.#isResending) void detached(() => this.#resend())
+    const create = (replyTo: ActorRef<Reply>): Call =>
+      (call.message = {
+        type: 'Call',
+        method,
+        args,
+        caller: this.#uid,
+        sequence,
+        floor: (open[0] as OpenCall).sequence,
+        isRetry: call.attempts++ > 0,
+        deadline,
+        key,
+        chain,
+        replyTo,
+      })
+    let reason: string | undefined
+    try {
+      for (let leftMs = timeoutMs; leftMs > 0;) {
+        let reply: Reply | undefined
+        try {
+          reply = await ref.ask(create, { timeoutMs: leftMs, signal })
+        } catch (error) {
+          signal?.throwIfAborted()
+          this.#checkRetryable(error, request, call.attempts > 1)
+          if (error.code !== 'ASK_TIMED_OUT') reason = error.message
+        }
+        if (reply?.type === 'Result') return decode(reply.value)
+        if (reply?.type === 'Failure') throw toError(reply)
+        reason = reply?.reason ?? reason
+        call.message = undefined
+        leftMs = startedAt + timeoutMs - timers.elapsed()
+        await timers.sleep(
+          Math.max(Math.min(10 * 2 ** call.attempts, PAUSE_MS_MAX, leftMs), 0),
+          signal,
+        )
+        leftMs = Math.floor(startedAt + timeoutMs - timers.elapsed())
+        call.resendAt = timers.elapsed() + RESEND_MS
+      }
+      throw new TroupeError(
+        'CALL_TIMED_OUT',
+        `${label(request)} did not finish within ${timeoutMs} ms and may or may not be applied: ${reason ?? 'the entity did not reply'}`,
+      )
+    } catch (error) {
+      if (metrics) metrics.errors++
+      throw error
+    } finally {
+      metrics?.finished(timers.elapsed() - startedAt)
+      if (metrics && call.attempts > 1) metrics.retries += call.attempts - 1
+      if (open.length === 1) this.#open.delete(target)
+      else if (open[0] === call) open.shift()
+      else open.splice(open.indexOf(call), 1)
+    }
+  }
+
+  /**
+   * Repeats calls that have had no reply, since not every loss is reported. A repeat has the same reply
+   * address, so a call that is only waiting in a long queue keeps its place.
+   */
+  async #resend(): Promise<void> {
+    this.#isResending = true
+    while (this.#open.size > 0 && !this.#timers.isStopped) {
+      await this.#timers.sleep(500)
+      const now = this.#timers.elapsed()
+      for (const call of [...this.#open.values()].flat()) {
+        if (call.message === undefined || call.resendAt > now) continue
+        call.resendAt = now + RESEND_MS * Math.min(call.attempts++, 3)
+        call.ref.tell({ ...call.message, isRetry: true })
+      }
+    }
+    this.#isResending = false
+  }
+
+  /** Tells targets to forget these sends. If that message is lost, the target keeps their receipts. */
+  release(sends: readonly Send[]): void {
+    const targets = new Map<string, { send: Send; keys: string[] }>()
+    for (const send of sends) {
+      const name = qualified(send.type, send.id)
+      const target = targets.get(name) ?? { send, keys: [] }
+      target.keys.push(send.callId)
+      targets.set(name, target)
+    }
+    for (const { send, keys } of targets.values()) {
+      this.ref(send.type, send.id).tell({ type: 'Release', keys })
+    }
+  }
+
+  #checkRetryable(cause: unknown, request: Request, isRetry: boolean): asserts cause is ActorError {
+    if (!(cause instanceof ActorError)) throw cause
+    if (cause.code === 'SYSTEM_TERMINATED' || this.#timers.isStopped) {
+      const message = `this node has stopped, and ${label(request)} may or may not be applied; call through another node`
+      throw new TroupeError('NODE_STOPPED', message, { cause })
+    }
+    // After an attempt with an unknown outcome, "not applied" would be a false promise.
+    if (cause.code === 'MAILBOX_FULL' && !isRetry) {
+      const message = `too many calls are waiting for the entity, so ${label(request)} was not applied; retry later, or raise mailboxCapacity`
+      throw new TroupeError('MAILBOX_FULL', message, { cause })
+    }
+    if (cause.code === 'MESSAGE_TOO_LARGE') {
+      throw new TroupeError('VALUE_TOO_LARGE', cause.message, { cause })
+    }
+  }
+
+  #key(name: string, content: string): CallKey {
+    if (typeof name !== 'string' || name.length < 1 || name.length > 255) {
+      throw new TroupeError(
+        'INVALID_SETTING',
+        'idempotencyKey must be a string of 1 to 255 characters',
+      )
+    }
+    const until = this.#timers.now() + KEY_RETENTION_MS
+    return { id: `key:${JSON.stringify(name)}`, until, fingerprint: digest(content) }
+  }
+}
+
+function label({ type, id, method }: Request): string {
+  return `${type}(${JSON.stringify(id)}).${method}()`
+}
+
+const OPTIONS: Readonly<Record<keyof CallOptions, true>> = {
+  idempotencyKey: true,
+  timeout: true,
+  signal: true,
+}
+const RESEND_MS = 3_000
+const PAUSE_MS_MAX = 500

@@ -1,0 +1,99 @@
+import type { ActorSystem } from '@troupe/actor'
+import { type Figure, MetricSources } from '@troupe/actor/spi'
+
+/** Upper bounds of the latency buckets. */
+export const LATENCY_BUCKETS_MS: readonly number[] = [
+  0.1,
+  0.25,
+  0.5,
+  1,
+  2.5,
+  5,
+  10,
+  25,
+  50,
+  100,
+  250,
+  500,
+  1_000,
+  2_500,
+  10_000,
+  60_000,
+  Infinity,
+]
+
+/** The calls that this node has made to one method, from request to reply, retries included. */
+export class MethodMetrics {
+  calls = 0
+  errors = 0
+  retries = 0
+  totalMs = 0
+  /** Calls in each of `LATENCY_BUCKETS_MS`; not cumulative. */
+  readonly buckets: number[] = LATENCY_BUCKETS_MS.map(() => 0)
+
+  finished(ms: number): void {
+    this.calls++
+    this.totalMs += ms
+    let i = 0
+    while (ms > (LATENCY_BUCKETS_MS[i] as number)) i++
+    this.buckets[i] = (this.buckets[i] as number) + 1
+  }
+}
+
+/** What the application layer of one node has counted since it started. */
+export class AppMetrics {
+  readonly #sources: MetricSources
+  /** By entity type, then by method. */
+  readonly methods: Map<string, ReadonlyMap<string, MethodMetrics>> = new Map()
+  reminders = 0
+  reminderFailures = 0
+  sendFailures = 0
+  wakeFailures = 0
+
+  constructor(system: ActorSystem) {
+    this.#sources = MetricSources.get(system)
+    this.#sources.add<AppMetrics>({ counts: () => this, figures: NODE_FIGURES })
+  }
+
+  addType(type: string, names: Iterable<string>): void {
+    const methods = new Map(Array.from(names, (name) => [name, new MethodMetrics()]))
+    this.methods.set(type, methods)
+    for (const [method, counts] of methods) {
+      this.#sources.add({ counts: () => counts, figures: METHOD_FIGURES, labels: { type, method } })
+    }
+  }
+}
+
+const METHOD_FIGURES: readonly Figure<MethodMetrics>[] = [
+  ['app_calls_total', 'Finished calls that this node made.', (m) => m.calls],
+  [
+    'app_call_errors_total',
+    'Calls that failed, including those with a UserError.',
+    (m) => m.errors,
+  ],
+  ['app_call_retries_total', 'Attempts after the first attempt of a call.', (m) => m.retries],
+  [
+    'app_call_seconds_total',
+    'Time from request to reply, summed over all calls.',
+    (m) => m.totalMs / 1e3,
+  ],
+]
+
+const NODE_FIGURES: readonly Figure<AppMetrics>[] = [
+  ['app_reminders_total', 'Reminder runs that succeeded.', (m) => m.reminders],
+  [
+    'app_reminder_failures_total',
+    'Reminder runs that failed and will be retried.',
+    (m) => m.reminderFailures,
+  ],
+  [
+    'app_send_failures_total',
+    'Outbox deliveries that failed and will be retried.',
+    (m) => m.sendFailures,
+  ],
+  [
+    'app_wake_failures_total',
+    'Failed attempts to wake an entity with a due reminder or send.',
+    (m) => m.wakeFailures,
+  ],
+]

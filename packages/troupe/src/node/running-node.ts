@@ -1,0 +1,203 @@
+import { type ActorSystem, askAgain } from '@troupe/actor'
+import { checkNames } from '@troupe/actor/spi'
+import type { Cluster, ClusterSettings } from '@troupe/cluster'
+import { Persistence, type PersistenceStore } from '@troupe/persistence'
+import { DistributedData, type DurableStore } from '@troupe/replicator'
+import {
+  ClusterSharding,
+  type EntityType,
+  type ShardingSettings,
+  type Shards,
+} from '@troupe/sharding'
+import type { App, AppNode, Client, Entities, ListQuery, NodeContext, ShardedType } from '../app.ts'
+import { type CallOptions, Definition } from '../entity.ts'
+import { entityType } from '../entity/entity-actor.ts'
+import type { Environment } from '../entity/environment.ts'
+import type { Inspection } from '../entity/inspection.ts'
+import { type Command, type Reply, SKEW_MS, toError } from '../entity/protocol.ts'
+import { qualified } from '../entity/record.ts'
+import { isTag } from '../entity/stored-entity.ts'
+import { TroupeError } from '../errors.ts'
+import { entityClient, type Transport } from '../handles.ts'
+import { decode, VALUE_BYTES_MAX } from '../values.ts'
+import { Caller } from './caller.ts'
+import { AppMetrics } from './metrics.ts'
+import { Scheduler } from './scheduler.ts'
+import { Timers } from './timers.ts'
+
+/** Link limits under which the largest call fits into one message. */
+export const LINK_SETTINGS: Partial<ClusterSettings> = {
+  messageBytesMax: VALUE_BYTES_MAX + 128 * 1024,
+  linkBytesMax: 16 * VALUE_BYTES_MAX,
+}
+
+export interface NodeOptions {
+  readonly name: string
+  readonly store: PersistenceStore
+  /** Required if `durableKeysOf(app)` has any. */
+  readonly keyStore: DurableStore | undefined
+  /** Used in place of the app's factories. */
+  readonly deps?: object | undefined
+  readonly sharding?: Partial<ShardingSettings> | undefined
+}
+
+/** An app on one cluster member, real or simulated. */
+export class RunningNode implements AppNode, Environment, Transport {
+  readonly app: App
+  readonly name: string
+  readonly system: ActorSystem
+  readonly cluster: Cluster
+  readonly data: DistributedData
+  readonly persistence: Persistence
+  readonly hasDueIndex: boolean
+  readonly timers: Timers
+  readonly metrics: AppMetrics
+  readonly caller: Caller
+  readonly deps: Record<string, unknown> = {}
+  readonly client: Client<Entities> = {}
+  /** Every entity type, by its key in `entities`. */
+  readonly shards: Map<string, Shards<never>> = new Map()
+
+  /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
+  static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
+    const node = new RunningNode(app, cluster, options)
+    await node.#createDeps(options.deps ?? {})
+    node.#startEntities(options.sharding)
+    if (node.caller.types.size > 0) void new Scheduler(node).run()
+    await app.setup?.(node)
+    return node
+  }
+
+  private constructor(app: App, cluster: Cluster, { name, store, keyStore }: NodeOptions) {
+    const { system } = cluster
+    const keys = durableKeysOf(app)
+    this.app = app
+    this.name = name
+    this.system = system
+    this.cluster = cluster
+    this.persistence = Persistence.start(system, { store, recoveriesMax: 500 })
+    this.data = DistributedData.start(
+      system,
+      keyStore && keys.length > 0 ? { durable: { keys, store: keyStore } } : {},
+    )
+    this.hasDueIndex = store.due !== undefined
+    this.timers = new Timers(system)
+    this.metrics = new AppMetrics(system)
+    this.caller = new Caller(system, this.timers, this.metrics)
+  }
+
+  /** Whether calls through this node are served. */
+  get isReady(): boolean {
+    const status = this.cluster.selfMember?.status
+    return (
+      (status === 'Up' || status === 'WeaklyUp') &&
+      this.system.coordinatedShutdown.reason === undefined &&
+      this.persistence.isReady &&
+      [...this.shards.values()].every(({ isReady }) => isReady)
+    )
+  }
+
+  /** `callId` is for clients outside the cluster, which may repeat a call through another node within its timeout. */
+  call(
+    type: string,
+    id: string,
+    method: string,
+    args: readonly unknown[],
+    options?: CallOptions,
+    callId?: string,
+  ): Promise<unknown> {
+    try {
+      const request = this.caller.prepare(type, id, method, args, options)
+      if (callId === undefined || request.key !== undefined) return this.caller.send(request)
+      const until = this.timers.now() + request.timeoutMs + 2 * SKEW_MS
+      return this.caller.send({ ...request, key: { id: `client:${callId}`, until } })
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  async ids(type: string, query: ListQuery, limit: number): Promise<readonly string[]> {
+    checkNames(query, { tag: true, after: true }, TroupeError)
+    const { name } = this.caller.type(type).definition
+    const { tag, after = '' } = query
+    if (tag !== undefined && !isTag(tag)) {
+      throw new TroupeError(
+        'INVALID_SETTING',
+        'tag must be a string of up to 200 characters without control characters',
+      )
+    }
+    if (after !== '') this.caller.ref(type, after)
+    const ids = await this.persistence.ids({
+      tag: tag === undefined ? name : qualified(name, tag),
+      ...(after !== '' && { after: qualified(name, after) }),
+      limit,
+    })
+    return ids.map((id) => id.slice(name.length + 1))
+  }
+
+  async inspect(type: string, id: string): Promise<Inspection> {
+    const reply = await askAgain<Command, Reply>(
+      this.caller.ref(type, id),
+      (replyTo) => ({ type: 'Inspect', replyTo }),
+      { attempts: 30, timeoutMs: 2_000 },
+    )
+    if (reply.type === 'Result') return decode(reply.value) as Inspection
+    throw reply.type === 'Retry'
+      ? new TroupeError('STATE_UNREADABLE', reply.reason)
+      : toError(reply)
+  }
+
+  stop(): Promise<void> {
+    return this.system.terminate()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop()
+  }
+
+  async #createDeps(replaced: object): Promise<void> {
+    const factories = (this.app.deps ?? {}) as Record<string, (node: NodeContext) => unknown>
+    checkNames(replaced, factories, TroupeError)
+    Object.assign(this.deps, replaced)
+    for (const [name, create] of Object.entries(factories)) {
+      if (Object.hasOwn(replaced, name)) continue
+      const dep = (await create(this)) as Partial<AsyncDisposable & Disposable> | undefined
+      this.deps[name] = dep
+      this.system.coordinatedShutdown.addTask('before-actor-system-terminate', name, async () => {
+        await (dep?.[Symbol.asyncDispose] ?? dep?.[Symbol.dispose])?.call(dep)
+      })
+    }
+  }
+
+  #startEntities(settings: Partial<ShardingSettings> | undefined): void {
+    const sharding = ClusterSharding.get(this.system)
+    const client = this.client as Record<string, unknown>
+    for (const [key, entry] of Object.entries(this.app.entities)) {
+      if (entry instanceof Definition) {
+        const shards = sharding.start(entityType(this, entry), {
+          settings: { ...settings, mailboxCapacity: entry.mailboxCapacity },
+        })
+        for (const name of [key, entry.name])
+          this.caller.types.set(name, { definition: entry, shards })
+        this.metrics.addType(entry.name, entry.methods.keys())
+        this.shards.set(key, shards)
+        client[key] = entityClient(this, entry.name)
+      } else {
+        const { type, ...options }: ShardedType<never> =
+          'type' in entry ? entry : { type: entry as EntityType<never> }
+        const shards = sharding.start(type, {
+          ...options,
+          settings: { ...settings, ...options.settings },
+        })
+        this.shards.set(key, shards)
+        client[key] = (id: string) => shards.entityRef(id)
+      }
+    }
+  }
+}
+
+/** The app's own, and those that remembered entities need to survive a restart. */
+export function durableKeysOf({ durableKeys = [], entities }: App): readonly string[] {
+  const remembers = Object.values(entities).some((each) => 'type' in each && each.rememberEntities)
+  return remembers ? [...new Set([...durableKeys, 'shard-*'])] : durableKeys
+}

@@ -1,0 +1,82 @@
+import type { ActorSystem, Platform, TimerTask } from '@troupe/actor'
+
+/** Clocks and timers for code outside of actors. No timer outlives the system. */
+export class Timers {
+  readonly #platform: Platform
+  /** Each with what to do if the system terminates first. */
+  readonly #running = new Map<TimerTask, (() => void) | undefined>()
+  #isStopped = false
+
+  constructor(system: ActorSystem) {
+    this.#platform = system.platform
+    void system.whenTerminated.then(() => {
+      this.#isStopped = true
+      for (const [task, onStop] of this.#running) {
+        this.#platform.timers.cancel(task)
+        onStop?.()
+      }
+    })
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  /** The wall clock, in whole milliseconds. */
+  now(): number {
+    return Math.floor(this.#platform.clock.wallMs())
+  }
+
+  /** The monotonic clock. */
+  elapsed(): number {
+    return this.#platform.clock.monotonicMs()
+  }
+
+  /** Returns the function that cancels the timer. */
+  after(
+    delayMs: number,
+    callback: () => void,
+    onStop?: () => void,
+    whenSkipped?: TimerTask['whenSkipped'],
+  ): () => void {
+    const fire = (): void => {
+      this.#running.delete(task)
+      callback()
+    }
+    const task: TimerTask = {
+      deadlineMs: 0,
+      previous: null,
+      next: null,
+      slot: -1,
+      whenSkipped,
+      fire,
+    }
+    if (!this.#isStopped) {
+      this.#running.set(task, onStop)
+      this.#platform.timers.start(task, delayMs)
+    }
+    return () => {
+      this.#running.delete(task)
+      this.#platform.timers.cancel(task)
+    }
+  }
+
+  /** The pause of a polling loop, which a test that skips idle time may lengthen. */
+  idle(delayMs: number): Promise<void> {
+    return new Promise((resolve) => void this.after(delayMs, resolve, resolve, 'FireOnce'))
+  }
+
+  /** Resolves early when the system terminates or `signal` aborts. */
+  sleep(delayMs: number, signal?: AbortSignal): Promise<void> {
+    if (this.#isStopped || signal?.aborted) return Promise.resolve()
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        cancel()
+        signal?.removeEventListener('abort', wake)
+        resolve()
+      }
+      const cancel = this.after(delayMs, wake, wake)
+      signal?.addEventListener('abort', wake)
+    })
+  }
+}

@@ -1,0 +1,229 @@
+import type { EntityRef } from '@troupe/sharding'
+import type { App } from '../app.ts'
+import { durationMs } from '../duration.ts'
+import { Definition } from '../entity.ts'
+import { TroupeError } from '../errors.ts'
+import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../handles.ts'
+import type { RunningNode } from '../node/running-node.ts'
+import type { TestStore } from './test-store.ts'
+import type { TestApp, TestNode } from './types.ts'
+
+/** A test cluster, on virtual or on real time. */
+export interface Backend {
+  readonly machines: readonly Machine[]
+  readonly store: TestStore
+  /** The wall clock. */
+  now(): number
+  sleep(ms: number): Promise<void>
+  /** Like `sleep`, but fast for long durations. */
+  skip(ms: number): Promise<void>
+  run<T>(promise: Promise<T>): Promise<T>
+  partition(groups: readonly (readonly string[])[]): void
+  heal(): void
+  stop(): Promise<void>
+}
+
+/** The place of one node across its restarts. */
+export interface Machine {
+  readonly name: string
+  /** Undefined while it is down or starting. */
+  readonly node: RunningNode | undefined
+  /** Rejects when the node goes down first. */
+  whileRunning<T>(promise: Promise<T>): Promise<T>
+  start(): Promise<void>
+  crash(): void
+  leave(): Promise<void>
+}
+
+/** What a test sees of a backend. */
+export function harness(app: App, backend: Backend): TestApp {
+  const { machines, store } = backend
+  const any = new Router(backend, machines, true)
+  const nodeOf = (machine: Machine): TestNode => ({
+    name: machine.name,
+    client: clientOf(app, new Router(backend, [machine], false)),
+    get isRunning() {
+      return machine.node !== undefined
+    },
+    get system() {
+      return running(machine).system
+    },
+    get cluster() {
+      return running(machine).cluster
+    },
+    get data() {
+      return running(machine).data
+    },
+    get deps() {
+      return running(machine).deps
+    },
+    crash: () => machine.crash(),
+    leave: () => machine.leave(),
+    async restart() {
+      machine.crash()
+      await machine.start()
+      // It cannot join while it is partitioned or too few nodes run. That is for the test to decide.
+      await waitFor(backend, () => machine.node?.isReady === true, 10_000)
+    },
+  })
+  return {
+    client: clientOf(app, any),
+    nodes: machines.map(nodeOf) as unknown as TestApp['nodes'],
+    network: {
+      partition(...groups) {
+        const all = machines.map(({ name }) => name)
+        const names = groups.map((group) =>
+          group.map((each) => (typeof each === 'string' ? each : each?.name)),
+        )
+        for (const name of names.flat()) {
+          if (!all.includes(name))
+            throw new TroupeError(
+              'INVALID_SETTING',
+              `there is no node ${name}; the nodes are ${all.join(', ')}`,
+            )
+        }
+        if (names.length === 1) names.push(all.filter((name) => !names[0]?.includes(name)))
+        backend.partition(names)
+      },
+      heal: () => backend.heal(),
+    },
+    store: {
+      fail: (share = 1) => void (store.failingShare = share),
+      heal: () => void (store.failingShare = 0),
+    },
+    clock: {
+      now: () => backend.now(),
+      async advance(duration) {
+        await backend.skip(durationMs(duration, 'the duration of clock.advance'))
+        const until = backend.now()
+        await waitFor(backend, () => !store.hasDue(until), 2_000)
+      },
+    },
+    inspect: (type, id) => any.on((node) => node.inspect(type, id)),
+    run: (promise) => backend.run(promise),
+    async restart() {
+      for (const machine of machines) machine.crash()
+      await startAll(backend)
+    },
+    stop: () => backend.stop(),
+    [Symbol.asyncDispose]: () => backend.stop(),
+  }
+}
+
+export async function startAll(backend: Backend): Promise<void> {
+  await Promise.all(backend.machines.map((machine) => machine.start()))
+  await whenAllReady(backend)
+}
+
+export async function whenAllReady(backend: Backend): Promise<void> {
+  const late = (): Machine[] => backend.machines.filter(({ node }) => !node?.isReady)
+  if (await waitFor(backend, () => late().length === 0, 300_000)) return
+  const names = late()
+    .map(({ name }) => name)
+    .join(', ')
+  throw new TroupeError(
+    'START_FAILED',
+    `not ready after 5 minutes: node ${names}; heal the network and the store, or pass a logger to see the cause`,
+  )
+}
+
+/** Sends the calls of a test to one of some nodes. */
+class Router implements Transport {
+  readonly #backend: Backend
+  readonly #machines: readonly Machine[]
+  readonly #failsOver: boolean
+
+  constructor(backend: Backend, machines: readonly Machine[], failsOver: boolean) {
+    this.#backend = backend
+    this.#machines = machines
+    this.#failsOver = failsOver
+  }
+
+  /** The node that sees most of the cluster, as a load balancer would choose it. */
+  get machine(): Machine {
+    const reach = ({ node }: Machine): number => {
+      if (!node?.isReady) return node === undefined ? -1 : 0
+      return node.cluster.state.members.length - node.cluster.state.unreachable.length
+    }
+    return this.#machines.reduce((best, each) => (reach(each) > reach(best) ? each : best))
+  }
+
+  readonly call: Transport['call'] = async (type, id, method, args, options) => {
+    const backend = this.#backend
+    if (!this.#failsOver) return await this.on((node) => node.call(type, id, method, args, options))
+    const deadline = backend.now() + durationMs(options?.timeout ?? CALL_TIMEOUT_MS, 'timeout', 1)
+    let callId: string | undefined
+    for (;;) {
+      try {
+        return await this.on((node) => {
+          callId ??= node.system.platform.random.id()
+          const timeout = Math.max(deadline - backend.now(), 1)
+          return node.call(type, id, method, args, { ...options, timeout }, callId)
+        })
+      } catch (error) {
+        const isStopped = error instanceof TroupeError && error.code === 'NODE_STOPPED'
+        if (!isStopped || backend.now() >= deadline) throw error
+        await backend.sleep(100)
+        options?.signal?.throwIfAborted()
+      }
+    }
+  }
+
+  readonly ids: Transport['ids'] = (type, query, limit) =>
+    this.on((node) => node.ids(type, query, limit))
+
+  async on<T>(work: (node: RunningNode) => Promise<T>): Promise<T> {
+    const { machine } = this
+    const node = running(machine)
+    try {
+      return await this.#backend.run(machine.whileRunning(work(node)))
+    } catch (error) {
+      if (machine.node !== node) throw nodeStopped(machine)
+      // Running the cluster has broken the chain of awaits that leads back to the test.
+      if (error instanceof Error && !error.name.startsWith('TestKit'))
+        Error.captureStackTrace(error)
+      throw error
+    }
+  }
+}
+
+function clientOf(app: App, router: Router): object {
+  const behaviorClient =
+    (key: string) =>
+    (id: string): Pick<EntityRef<never>, 'tell' | 'ask'> => {
+      const ref = (node: RunningNode): EntityRef<never> =>
+        node.shards.get(key)?.entityRef(id) as EntityRef<never>
+      return {
+        tell: (message) => ref(running(router.machine)).tell(message),
+        ask: (create, options) => router.on((node) => ref(node).ask(create, options)),
+      }
+    }
+  return Object.fromEntries(
+    Object.entries(app.entities).map(([key, entry]) => [
+      key,
+      entry instanceof Definition ? entityClient(router, key) : behaviorClient(key),
+    ]),
+  )
+}
+
+function waitFor(backend: Backend, condition: () => boolean, timeoutMs: number): Promise<boolean> {
+  const poll = async (): Promise<boolean> => {
+    for (let waited = 0; !condition();) {
+      if (waited >= timeoutMs) return false
+      const pauseMs = Math.max(10, waited / 20)
+      await backend.sleep(pauseMs)
+      waited += pauseMs
+    }
+    return true
+  }
+  return backend.run(Promise.resolve().then(poll))
+}
+
+function running(machine: Machine): RunningNode {
+  if (machine.node === undefined) throw nodeStopped(machine)
+  return machine.node
+}
+
+export function nodeStopped({ name }: Machine): TroupeError {
+  return new TroupeError('NODE_STOPPED', `node ${name} is down; restart it, or use another node`)
+}

@@ -1,0 +1,158 @@
+/**
+ * Runs an app on a cluster inside a test, under any test runner.
+ *
+ * @module
+ */
+import { checkNames } from '@troupe/actor/spi'
+import { memoryStore, type PersistenceStore } from '@troupe/persistence'
+import { TestCluster } from '@troupe/testkit/cluster'
+import {
+  checkSimulation,
+  faults,
+  type PlayOptions,
+  type Simulation,
+} from '@troupe/testkit/simulator'
+import { type App, checkApp } from '../app.ts'
+import { type Duration, durationMs } from '../duration.ts'
+import { TroupeError } from '../errors.ts'
+import { openStore } from '../node/open-store.ts'
+import { type Backend, harness, startAll, whenAllReady } from './harness.ts'
+import { RealBackend } from './real-time.ts'
+import type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions } from './types.ts'
+import { clusterOptions, virtualBackend } from './virtual-backend.ts'
+
+export type { Inspection, PendingWork } from '../entity/inspection.ts'
+export type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions, TestNode } from './types.ts'
+
+/** Starts `app` on three nodes, on virtual time unless `real` is set. Resolves when it serves calls. */
+export async function testApp<E, Deps>(
+  app: App<E, Deps>,
+  options: TestAppOptions<NoInfer<Deps>> = {},
+): Promise<TestApp<E, Deps>> {
+  const definition = checked(app, options, { seed: true, real: true, store: true })
+  const { real = false, store = memoryStore() } = options
+  if (typeof store === 'string' && !real) {
+    throw new TroupeError('INVALID_SETTING', 'a folder or database as store needs { real: true }')
+  }
+  const opened = await openStore(store)
+  const backend = real
+    ? new RealBackend(definition, opened, options)
+    : await virtualBackend(
+        definition,
+        await clusterOn(store as PersistenceStore, options),
+        opened,
+        options,
+      )
+  try {
+    if (real) await backend.store.readDueTimes()
+    await startAll(backend)
+  } catch (error) {
+    await backend.stop()
+    throw error
+  }
+  return harness(definition, backend) as TestApp<E, Deps>
+}
+
+/** A second test app on one store continues the clock of the first, and must not repeat its call ids. */
+async function clusterOn(store: PersistenceStore, options: TestAppOptions): Promise<TestCluster> {
+  const { seed = 1 } = options
+  const previous = previousClusters.get(store)
+  const cluster = new TestCluster({
+    ...clusterOptions(options),
+    seed: previous?.random(`next ${seed}`).below(2 ** 31) ?? seed,
+  })
+  previousClusters.set(store, cluster)
+  if (previous !== undefined) await cluster.clock.advance(previous.clock.now)
+  return cluster
+}
+
+const previousClusters = new WeakMap<PersistenceStore, TestCluster>()
+
+/** Options of `simulateApp`. */
+export interface SimulateAppOptions<Deps = unknown>
+  extends Omit<TestAppOptions<Deps>, 'seed' | 'real' | 'store'>, PlayOptions {
+  /** Names the simulation in failure reports and replay files. Default: the app's name. */
+  readonly name?: string
+  /** The virtual time after which a run fails as stuck. Default 1 hour. */
+  readonly virtualTimeMax?: Duration
+}
+
+/**
+ * Runs `scenario` once for each seed, on a new cluster and store. A failing run is shrunk to the faults
+ * and operations that matter. The rejection names its seed and a replay file.
+ */
+export async function simulateApp<E, Deps>(
+  app: App<E, Deps>,
+  options: SimulateAppOptions<NoInfer<Deps>>,
+  scenario: (app: SimulatedApp<E, Deps>) => Promise<void>,
+): Promise<void> {
+  const definition = checked(app, options, {
+    name: true,
+    seeds: true,
+    replays: true,
+    shrinkRunsMax: true,
+    virtualTimeMax: true,
+  })
+  const { name = app.name, seeds = 20, replays = [], shrinkRunsMax = 60 } = options
+  const virtualTimeMax = durationMs(options.virtualTimeMax ?? '1h', 'virtualTimeMax')
+  await checkSimulation(
+    name,
+    { ...clusterOptions(options), seeds, replays, shrinkRunsMax, virtualTimeMax },
+    async (simulation) => {
+      const backend = await virtualBackend(definition, simulation.cluster, memoryStore(), options)
+      await whenAllReady(backend)
+      let rounds = 0
+      await scenario({
+        ...(harness(definition, backend) as TestApp<E, Deps>),
+        seed: simulation.seed,
+        random: simulation.random('scenario'),
+        workload: simulation.workload,
+        faults: (which = {}) => injectFaults(simulation, backend, which, ++rounds),
+      })
+    },
+  )
+}
+
+async function injectFaults(
+  simulation: Simulation,
+  backend: Backend,
+  options: AppFaultOptions,
+  round: number,
+): Promise<void> {
+  const { clock, cluster, nodes } = simulation
+  const { store = true, ...others } = options
+  const random = simulation.random(`faults ${round}`)
+  const plan = faults.plan(random, { ...others, nodes })
+  const slotMs = plan.durationMs / 3
+  const outages = Array.from({ length: store ? 3 : 0 }, (_, slot) => ({
+    atMs: Math.floor((slot + random.next() / 2) * slotMs),
+    forMs: Math.floor((random.next() / 2) * slotMs),
+    share: [0.1, 0.3, 1][random.below(3)] as number,
+  }))
+  await Promise.all([
+    faults.play(simulation, plan),
+    ...simulation.workload(`store faults ${round}`, outages).map(async ({ atMs, forMs, share }) => {
+      await clock.advance(atMs)
+      backend.store.failingShare = share
+      await clock.advance(forMs)
+      backend.store.failingShare = 0
+    }),
+  ])
+  await clock.until(() => cluster.isFormed(), '5m', 'a cluster of all nodes')
+  await whenAllReady(backend)
+}
+
+function checked(app: unknown, options: TestAppOptions, names: object): App {
+  checkApp(app)
+  checkNames(
+    options,
+    { nodes: true, deps: true, logger: true, cluster: true, sharding: true, ...names },
+    TroupeError,
+  )
+  const { nodes = 3 } = options
+  if (Number.isInteger(nodes) && nodes >= 1 && nodes <= 26) return app
+  throw new TroupeError(
+    'INVALID_SETTING',
+    `nodes must be a whole number from 1 to 26, got ${nodes}`,
+  )
+}

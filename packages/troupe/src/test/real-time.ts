@@ -1,0 +1,195 @@
+/** A test cluster in this process, on real time and loopback sockets. */
+import { ActorSystem, Behaviors, type Logger, nodePlatform } from '@troupe/actor'
+import { Cluster, localClusterSettings } from '@troupe/cluster'
+import type { PersistenceStore } from '@troupe/persistence'
+import { MemoryStore } from '@troupe/testkit'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { App } from '../app.ts'
+import { TroupeError } from '../errors.ts'
+import { CuttableNetwork } from '../node/cuttable-network.ts'
+import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
+import { type Backend, type Machine, nodeStopped } from './harness.ts'
+import { TestStore } from './test-store.ts'
+import type { TestAppOptions } from './types.ts'
+
+export class RealBackend implements Backend {
+  readonly app: App
+  readonly options: TestAppOptions
+  readonly machines: readonly RealMachine[]
+  readonly store: TestStore
+  /** Nodes start in turn, so that each finds the addresses of the others. */
+  starting: Promise<unknown> = Promise.resolve()
+  isStopped = false
+  #offsetMs = 0
+  #partitions: (readonly (readonly string[])[])[] = []
+
+  constructor(app: App, opened: PersistenceStore, options: TestAppOptions) {
+    this.app = app
+    this.options = options
+    this.store = new TestStore(opened, nodePlatform().random)
+    this.machines = Array.from(
+      { length: options.nodes ?? 3 },
+      (_, i) => new RealMachine(String.fromCharCode(97 + i), this),
+    )
+  }
+
+  now(): number {
+    return Date.now() + this.#offsetMs
+  }
+
+  async sleep(ms: number): Promise<void> {
+    if (this.isStopped) throw new TroupeError('NODE_STOPPED', 'the test app has been stopped')
+    await sleep(ms)
+  }
+
+  async skip(ms: number): Promise<void> {
+    await sleep(Math.min(ms, 1_000))
+    this.#offsetMs += Math.max(ms - 1_000, 0)
+  }
+
+  run<T>(promise: Promise<T>): Promise<T> {
+    return promise
+  }
+
+  partition(groups: readonly (readonly string[])[]): void {
+    this.#partitions.push(groups)
+    for (const machine of this.machines) machine.applyPartitions()
+  }
+
+  heal(): void {
+    this.#partitions = []
+  }
+
+  isCut(from: string, port: number): boolean {
+    const to = this.machines.find((machine) => machine.port === port)?.name ?? ''
+    return this.#partitions.some((groups) => {
+      const [a, b] = [from, to].map((name) => groups.find((group) => group.includes(name)))
+      return a !== undefined && b !== undefined && a !== b
+    })
+  }
+
+  async stop(): Promise<void> {
+    this.isStopped = true
+    await this.starting
+    for (const machine of this.machines) machine.crash()
+    await Promise.all(this.machines.map(({ ended }) => ended))
+    await this.store.close()
+  }
+}
+
+class RealMachine implements Machine {
+  readonly name: string
+  node: RunningNode | undefined
+  port = 0
+  /** Resolves when the last incarnation has released its sockets and timers. */
+  ended: Promise<void> = Promise.resolve()
+  readonly #backend: RealBackend
+  readonly #keyStore = new MemoryStore()
+  readonly #onDown = new Set<() => void>()
+  #incarnation: { readonly network: CuttableNetwork; hasCrashed: boolean } | undefined
+
+  constructor(name: string, backend: RealBackend) {
+    this.name = name
+    this.#backend = backend
+  }
+
+  whileRunning<T>(promise: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const down = (): void => reject(nodeStopped(this))
+      this.#onDown.add(down)
+      void promise.then(resolve, reject).then(() => this.#onDown.delete(down))
+    })
+  }
+
+  start(): Promise<void> {
+    const started = this.#backend.starting.then(() => this.#launch())
+    this.#backend.starting = started.catch(() => {})
+    return started
+  }
+
+  /** Cuts the node off from the network and the store, then stops it without a hand-over. */
+  crash(): void {
+    const { node } = this
+    if (node === undefined || this.#incarnation === undefined) return
+    this.#incarnation.hasCrashed = true
+    this.applyPartitions()
+    this.#down()
+    void node.system.coordinatedShutdown.run('crashed by the test', 'cluster-shutdown')
+    // As under `troupe dev`, the others need not wait for their failure detectors.
+    for (const other of this.#backend.machines) {
+      other.node?.cluster.down(node.cluster.self.address, { hasStopped: true })
+    }
+  }
+
+  async leave(): Promise<void> {
+    await this.node?.stop()
+    await this.ended
+  }
+
+  applyPartitions(): void {
+    const incarnation = this.#incarnation
+    incarnation?.network.cut(
+      (port) => incarnation.hasCrashed || this.#backend.isCut(this.name, port),
+    )
+  }
+
+  async #launch(): Promise<void> {
+    const backend = this.#backend
+    const { name } = this
+    const { logger = SILENT, cluster: settings, deps, sharding } = backend.options
+    await this.ended
+    if (backend.isStopped) return
+    const incarnation = (this.#incarnation = { network: new CuttableNetwork(), hasCrashed: false })
+    this.applyPartitions()
+    const clock = { monotonicMs: () => performance.now(), wallMs: () => backend.now() }
+    const system = ActorSystem.create(Behaviors.empty, backend.app.name, {
+      platform: { ...nodePlatform(), clock, network: incarnation.network },
+      logger: logger.child({ node: name }),
+    })
+    this.ended = system.whenTerminated.then(() => {
+      const wasDowned = this.node !== undefined && system.coordinatedShutdown.isFailure
+      this.#down()
+      if (wasDowned)
+        this.start().catch((err: unknown) => logger.error({ err }, 'node restart failed'))
+    })
+    try {
+      const seeds = backend.machines.flatMap(({ node }) => node?.cluster.self.address ?? [])
+      const cluster = await Cluster.start(system, {
+        ...localClusterSettings(),
+        ...LINK_SETTINGS,
+        ...settings,
+        seeds,
+      })
+      this.port = Number(cluster.self.address.split(':').at(-1))
+      const store = backend.store.viewOf(async () => {
+        if (incarnation.hasCrashed) throw nodeStopped(this)
+      })
+      this.node = await RunningNode.start(backend.app, cluster, {
+        name,
+        store,
+        keyStore: this.#keyStore,
+        deps,
+        sharding,
+      })
+    } catch (error) {
+      await system.terminate('start failed')
+      throw error
+    }
+  }
+
+  #down(): void {
+    this.node = undefined
+    for (const down of this.#onDown) down()
+    this.#onDown.clear()
+  }
+}
+
+const ignore = (): void => {}
+const SILENT: Logger = {
+  trace: ignore,
+  debug: ignore,
+  info: ignore,
+  warn: ignore,
+  error: ignore,
+  child: () => SILENT,
+}

@@ -1,0 +1,102 @@
+import type { Logger, Random } from '@troupe/actor'
+import type { ClusterSettings } from '@troupe/cluster'
+import type { PersistenceStore } from '@troupe/persistence'
+import type { ShardingSettings } from '@troupe/sharding'
+import type { FaultOptions } from '@troupe/testkit/simulator'
+import type { Client, NodeContext } from '../app.ts'
+import type { Duration } from '../duration.ts'
+import type { Inspection } from '../entity/inspection.ts'
+
+/** Options of `testApp`. */
+export interface TestAppOptions<Deps = unknown> {
+  /** How many nodes, named `a`, `b`, `c` and so on. Default 3. */
+  readonly nodes?: number
+  /** On virtual time, the same seed gives the same run. Default 1. */
+  readonly seed?: number
+  /** Uses real time and sockets, so that methods can do I/O. Default false. */
+  readonly real?: boolean
+  /** Dependencies to use in place of the app's factories. All nodes share them. */
+  readonly deps?: Partial<Deps>
+  /** A store object, or with `real` also a folder or PostgreSQL URL. Default: a new store in memory. */
+  readonly store?: string | PersistenceStore
+  /** Receives the logs of all nodes. Default: none. */
+  readonly logger?: Logger
+  /** Cluster settings for all nodes. */
+  readonly cluster?: Partial<ClusterSettings>
+  /** Sharding settings for all entity types. */
+  readonly sharding?: Partial<ShardingSettings>
+}
+
+/** One node of a test cluster. `system`, `cluster`, `data` and `deps` throw while it is down. */
+export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
+  /** False after `crash` and `leave`. A node that its cluster downs is restarted automatically. */
+  readonly isRunning: boolean
+  /** Calls through this node only. Calls fail with NODE_STOPPED when it goes down. */
+  readonly client: Client<E>
+  /** This node's dependencies. */
+  readonly deps: Deps
+  /** Stops the node at once, without telling the others. */
+  crash(): void
+  /** Crashes the node if it runs, and starts it again. */
+  restart(): Promise<void>
+  /** Stops the node gracefully. */
+  leave(): Promise<void>
+}
+
+/** An app on a test cluster. */
+export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
+  /** Calls through any running node, and moves to another when that one goes down. */
+  readonly client: Client<E>
+  /** All nodes, including those that are down. */
+  readonly nodes: readonly TestNode<E, Deps>[] & Readonly<Record<0 | 1 | 2, TestNode<E, Deps>>>
+  /** Network faults. */
+  readonly network: {
+    /** Cuts the links between groups of nodes or node names. A single group is cut from the rest. */
+    partition(...groups: readonly (readonly (string | TestNode)[])[]): void
+    /** Ends all partitions. */
+    heal(): void
+  }
+  /** Store faults. */
+  readonly store: {
+    /** Fails this share of store calls (default 1). Half of the failing writes are stored nonetheless. */
+    fail(share?: number): void
+    /** Ends the failures. */
+    heal(): void
+  }
+  /** The time that entities see. */
+  readonly clock: {
+    /** Milliseconds since 1970. */
+    now(): number
+    /**
+     * Advances time and runs the reminders that fall due. With `real` it waits for up to a second, and
+     * moves only `self.now()` and reminders by the rest.
+     */
+    advance(duration: Duration): Promise<void>
+  }
+  /** The node, state, reminders and outbox of an entity. */
+  inspect(type: keyof E & string, id: string): Promise<Inspection>
+  /** Runs virtual time until `promise` settles. Needed for promises of `system` and `data`. */
+  run<T>(promise: Promise<T>): Promise<T>
+  /** Crashes all nodes, starts them again, and waits until they serve calls. */
+  restart(): Promise<void>
+  /** Stops all nodes. */
+  stop(): Promise<void>
+}
+
+/** An app in one seed of `simulateApp`. */
+export interface SimulatedApp<E = unknown, Deps = unknown> extends TestApp<E, Deps> {
+  /** The seed of this run. */
+  readonly seed: number
+  /** Seeded randomness for the test. */
+  readonly random: Random
+  /** The operations to run: all of them, or fewer while a failure is being shrunk. */
+  workload<T>(name: string, operations: readonly T[]): readonly T[]
+  /** Injects random node, network and store faults. Resolves when the cluster has recovered. */
+  faults(options?: AppFaultOptions): Promise<void>
+}
+
+/** Which faults `SimulatedApp.faults` injects. */
+export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCoreOnly'> {
+  /** Whether the store fails too. Default true. */
+  readonly store?: boolean
+}

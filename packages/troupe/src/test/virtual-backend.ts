@@ -1,0 +1,73 @@
+import type { PersistenceStore } from '@troupe/persistence'
+import { MemoryStore } from '@troupe/testkit'
+import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
+import type { App } from '../app.ts'
+import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
+import { POLL_MS } from '../node/scheduler.ts'
+import { Timers } from '../node/timers.ts'
+import type { Backend, Machine } from './harness.ts'
+import { TestStore } from './test-store.ts'
+import type { TestAppOptions } from './types.ts'
+
+export function clusterOptions({ nodes = 3, cluster, logger }: TestAppOptions): TestClusterOptions {
+  return {
+    nodes,
+    virtualGlobals: true,
+    settings: { ...LINK_SETTINGS, ...cluster },
+    ...(logger && { logger: ({ name }) => logger.child({ node: name }) }),
+  }
+}
+
+/** Runs `app` on every node of `cluster`, now and after each restart. */
+export async function virtualBackend(
+  app: App,
+  cluster: TestCluster,
+  opened: PersistenceStore,
+  { deps, sharding }: TestAppOptions,
+): Promise<Backend> {
+  const { world, network } = cluster
+  const random = cluster.random('store')
+  const store = new TestStore(opened, random)
+  const origin = cluster.nodes[0].wall.at(world.now) - world.now
+  const now = (): number => Math.floor(origin + world.now)
+  // These timers do nothing. They keep fastForward from skipping past work that is due.
+  store.onDue = function hold(id, dueAt): void {
+    world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {
+      if (store.dueTimes.get(id) === dueAt) hold(id, dueAt)
+    })
+  }
+  await store.readDueTimes()
+  const started = new WeakMap<object, RunningNode>()
+  await cluster.onStart(async (node) => {
+    const { system, name, disk } = node
+    const timers = new Timers(system)
+    const view = store.viewOf(() => timers.sleep(store.failingShare > 0 ? random.below(50) : 0.5))
+    const options = { name, deps, sharding, store: view, keyStore: new MemoryStore(disk) }
+    node.supervise()
+    started.set(system, await RunningNode.start(app, node.cluster, options))
+  })
+  const machineOf = (node: SimulatedNode): Machine => ({
+    name: node.name,
+    get node() {
+      return node.isRunning ? started.get(node.system) : undefined
+    },
+    whileRunning: (promise) => node.whileRunning(promise),
+    start: () => node.start(),
+    crash: () => node.crash(),
+    leave: () => node.stop(),
+  })
+  return {
+    machines: cluster.nodes.map(machineOf),
+    store,
+    now,
+    sleep: (ms) => cluster.clock.advance(ms),
+    skip: (ms) => (ms <= 60_000 ? cluster.clock.advance(ms) : cluster.fastForward(ms)),
+    run: (promise) => cluster.run(promise),
+    partition: (groups) => void network.partition(...groups),
+    heal: () => network.heal(),
+    async stop() {
+      cluster.stop()
+      await store.close()
+    },
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * The one encoding of arguments, results and state: in the cluster, in the store and over HTTP.
+ * JSON stays as it is. Other values become `{ "$type": "Date", "value": … }`. Runs in browsers too.
+ */
+import { TroupeError } from './errors.ts'
+
+/** Limit for the arguments of a call, and for its result. */
+export const VALUE_BYTES_MAX: number = 1024 * 1024
+
+/** Throws INVALID_VALUE with the path from `name`, or VALUE_TOO_LARGE as soon as the limit is passed. */
+export function encode(value: unknown, name: string, bytesMax: number = VALUE_BYTES_MAX): string {
+  const walk: Walk = { path: [name], bytesMax, bytes: 0 }
+  const text = JSON.stringify(toJson(value, walk))
+  if (text.length * 3 > bytesMax && new TextEncoder().encode(text).length > bytesMax) {
+    throw tooLarge(walk)
+  }
+  return text
+}
+
+/** A fresh copy of the encoded value. Throws SyntaxError for bad JSON, INVALID_VALUE for a bad tag. */
+export function decode(text: string): unknown {
+  const json: unknown = JSON.parse(text)
+  return text.includes('"$type"') ? fromJson(json, 0) : json
+}
+
+interface Walk {
+  readonly path: (string | number)[]
+  readonly bytesMax: number
+  /** A lower bound of the encoded size so far. */
+  bytes: number
+}
+
+function toJson(value: unknown, walk: Walk): unknown {
+  count(walk, typeof value === 'string' ? value.length + 2 : 1)
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return value
+  if (typeof value === 'number') {
+    if (Object.is(value, -0)) return tagged('number', '-0')
+    return Number.isFinite(value) ? value : tagged('number', String(value))
+  }
+  if (value === undefined) return { $type: 'undefined' }
+  if (typeof value === 'bigint') return tagged('bigint', String(value))
+  if (typeof value !== 'object') throw unsupported(walk, `is a ${typeof value}`)
+  if (walk.path.length > DEPTH_MAX) {
+    throw unsupported(walk, `is circular or nested more than ${DEPTH_MAX} levels deep`)
+  }
+  if (Array.isArray(value)) return itemsToJson(value, walk)
+  // Compares by shape and name, because `instanceof` fails for values of another realm (Jest).
+  const prototype = Object.getPrototypeOf(value) as object | null
+  const kind = prototype === null ? 'Object' : prototype.constructor?.name
+  if (kind === 'Object' && (prototype === null || Object.getPrototypeOf(prototype) === null)) {
+    return objectToJson(value as Record<string, unknown>, walk)
+  }
+  if (kind === 'Date') return tagged(kind, (value as Date).toJSON())
+  if (kind === 'Map' || kind === 'Set')
+    return tagged(kind, itemsToJson(value as Set<unknown>, walk))
+  if (kind === 'Uint8Array' || kind === 'Buffer' || kind === 'ArrayBuffer') {
+    count(walk, (value as ArrayBuffer).byteLength)
+    return tagged(kind, toBase64(new Uint8Array(value as ArrayBuffer)))
+  }
+  throw unsupported(walk, `is an instance of ${kind || 'a class'}`)
+}
+
+function itemsToJson(items: Iterable<unknown>, walk: Walk): unknown[] {
+  const json: unknown[] = []
+  for (const item of items) {
+    walk.path.push(json.length)
+    json.push(toJson(item, walk))
+    walk.path.pop()
+  }
+  return json
+}
+
+function objectToJson(object: Record<string, unknown>, walk: Walk): unknown {
+  let json = object
+  for (const key of Object.keys(object)) {
+    count(walk, key.length)
+    walk.path.push(key)
+    const value = object[key]
+    const converted = toJson(value, walk)
+    walk.path.pop()
+    if (converted === value) continue
+    // The spread makes every key an own property, so assigning `__proto__` is safe.
+    if (json === object) json = { ...object }
+    json[key] = converted
+  }
+  return Object.hasOwn(object, '$type') ? tagged('Object', Object.entries(json)) : json
+}
+
+function fromJson(json: unknown, depth: number): unknown {
+  if (typeof json !== 'object' || json === null) return json
+  // An escaped object takes three levels of JSON.
+  if (depth > 3 * DEPTH_MAX)
+    throw new TroupeError('INVALID_VALUE', 'the value is nested too deeply')
+  const object = json as Record<string, unknown>
+  for (const key of Object.keys(object)) object[key] = fromJson(object[key], depth + 1)
+  const { $type, value } = object
+  const revive = REVIVERS.get($type)
+  if (revive === undefined) return object
+  try {
+    return revive(value as never)
+  } catch (cause) {
+    const message = `an object with "$type": ${JSON.stringify($type)} has an invalid "value"`
+    throw new TroupeError('INVALID_VALUE', message, { cause })
+  }
+}
+
+const REVIVERS = new Map<unknown, (value: never) => unknown>([
+  ['undefined', () => undefined],
+  ['number', Number],
+  ['bigint', BigInt],
+  // toISOString throws for a string that is no date.
+  ['Date', (text: string | null) => new Date(text === null ? NaN : new Date(text).toISOString())],
+  ['Map', (entries: [unknown, unknown][]) => new Map(entries.values())],
+  ['Set', (items: unknown[]) => new Set(items.values())],
+  ['Object', Object.fromEntries],
+  ['Uint8Array', fromBase64],
+  ['ArrayBuffer', (text: string) => fromBase64(text).buffer],
+  [
+    'Buffer',
+    (text: string) => globalThis.Buffer?.from(fromBase64(text).buffer) ?? fromBase64(text),
+  ],
+])
+
+function toBase64(bytes: Uint8Array): string {
+  let binary = ''
+  for (let i = 0; i < bytes.length; i += 8192) {
+    binary += Reflect.apply(String.fromCharCode, null, bytes.subarray(i, i + 8192)) as string
+  }
+  return btoa(binary)
+}
+
+function fromBase64(text: string): Uint8Array {
+  const binary = atob(text)
+  const bytes = new Uint8Array(binary.length)
+  for (let i = 0; i < bytes.length; i++) bytes[i] = binary.charCodeAt(i)
+  return bytes
+}
+
+function tagged($type: string, value: unknown): unknown {
+  return { $type, value }
+}
+
+function count(walk: Walk, bytes: number): void {
+  walk.bytes += bytes
+  if (walk.bytes > walk.bytesMax) throw tooLarge(walk)
+}
+
+function tooLarge({ path, bytesMax }: Walk): TroupeError {
+  return new TroupeError(
+    'VALUE_TOO_LARGE',
+    `${path[0]} exceeds the limit of ${bytesMax} bytes; split it, or store it elsewhere and keep a reference`,
+  )
+}
+
+function unsupported({ path }: Walk, problem: string): TroupeError {
+  const steps = path.slice(1, 12).map((key) => (typeof key === 'number' ? `[${key}]` : `.${key}`))
+  return new TroupeError(
+    'INVALID_VALUE',
+    `${path[0]}${steps.join('')} ${problem}; use JSON values, undefined, Date, bigint, Map, Set or Uint8Array`,
+  )
+}
+
+const DEPTH_MAX = 100

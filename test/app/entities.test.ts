@@ -1,0 +1,469 @@
+import { defineApp, entity, UserError } from 'troupe'
+import { type ActorRef, Behaviors } from 'troupe/actor'
+import { memoryStore, type PersistenceStore, type Write } from 'troupe/persistence'
+import { EntityType } from 'troupe/sharding'
+import { testApp } from 'troupe/test'
+import { describe, expect, it } from 'vitest'
+import { z } from 'zod'
+
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
+const code = (expected: string) => ({ code: expected })
+
+const box = entity('box', {
+  state: { count: 0, items: [] as unknown[], isBroken: false },
+  tags: ({ count }) => [count % 2 === 0 ? 'even' : 'odd'],
+  schemas: {
+    addChecked: [z.coerce.number().positive()],
+    addLater: z.tuple([z.number().refine(async (n) => n < 10, 'too much')]),
+  },
+  methods: {
+    add: (self, n: number) => (self.state.count += n),
+    addChecked: (self, n: number) => (self.state.count += n),
+    addLater: (self, n: number) => (self.state.count += n),
+    get: (self) => self.state,
+    push(self, item: unknown) {
+      if (self.state.isBroken) throw new UserError('BROKEN')
+      self.state.items.push(item)
+    },
+    setBroken: (self, isBroken: boolean) => void (self.state.isBroken = isBroken),
+    fail(self, how: 'user' | 'bug' | 'state' | 'result') {
+      self.state.count++
+      self.remind('tick', '1s')
+      self.send(box, 'witness').add(1)
+      if (how === 'user') throw new UserError('NO', 'not today', { until: new Date(5) })
+      if (how === 'bug') throw new RangeError('out of range')
+      if (how === 'state') self.state.items.push(/x/)
+      return how === 'result' ? 'x'.repeat(2 ** 20) : ''
+    },
+    async slow(self, ms: number) {
+      self.state.count++
+      await sleep(ms)
+      return self.state.count
+    },
+    async relay(self, [next, ...rest]: string[]): Promise<number> {
+      self.state.count++
+      await sleep(100)
+      return next === undefined ? 0 : (await self.call(box, next).relay(rest)) + 1
+    },
+    forward(self, to: string, items: number[]) {
+      for (const item of items) self.send(box, to).push(item)
+    },
+    once: (self, key: string) => self.remind('tick', '30m', { key }),
+    repeat: (self) => self.remind('tick', '1h', { every: '1h' }),
+    cancel: (self, key: string) => self.cancelReminder('tick', { key }),
+    remove: (self) => self.delete(),
+    surroundings: (self) => [
+      self.now(),
+      Date.now(),
+      Math.random(),
+      crypto.randomUUID(),
+      self.uuid(),
+    ],
+  },
+  reminders: {
+    tick(self, key) {
+      if (self.state.isBroken) throw new Error('broken')
+      self.state.count++
+      if (key) self.state.items.push(key)
+    },
+  },
+})
+const app = defineApp({ name: 'boxes', entities: { box } })
+
+/** A store with only the methods of the first release, which records its writes. */
+function ownStore(before: (write: Write) => unknown = () => {}) {
+  const inner = memoryStore()
+  const writes: Write[] = []
+  const store: PersistenceStore = {
+    name: 'own',
+    open: () => inner.open(),
+    load: (id, epoch) => inner.load(id, epoch),
+    events: (id, after, limit) => inner.events(id, after, limit),
+    ids: (query) => inner.ids(query),
+    close: () => inner.close(),
+    async write(write) {
+      writes.push(write)
+      await before(write)
+      return inner.write(write)
+    },
+  }
+  return { store, writes }
+}
+
+async function all(ids: AsyncIterable<string>) {
+  const found = []
+  for await (const id of ids) found.push(id)
+  return found
+}
+
+describe('a call', () => {
+  it.each([
+    [
+      'user',
+      { name: 'UserError', code: 'NO', message: 'not today', details: { until: new Date(5) } },
+    ],
+    ['bug', { name: 'RangeError', message: 'out of range' }],
+    ['state', { code: 'INVALID_VALUE', message: expect.stringContaining('state.items[0]') }],
+    ['result', code('VALUE_TOO_LARGE')],
+  ] as const)('that fails (%s) changes nothing and fails no other call', async (how, error) => {
+    await using t = await testApp(app)
+    for (const { client } of t.nodes) {
+      const [, failed] = await Promise.allSettled([
+        client.box('a').add(1),
+        client.box('a').fail(how),
+        client.box('a').add(1),
+      ])
+      expect(failed).toMatchObject({ reason: error })
+    }
+    await t.clock.advance('5s')
+    expect(await t.client.box('a').get()).toMatchObject({ count: 6, items: [] })
+    expect(await all(t.client.box.list())).toEqual(['a'])
+  })
+
+  it("fails with the caller's stack", async () => {
+    await using t = await testApp(app)
+    async function checkout() {
+      await t.client.box('a').fail('bug')
+    }
+    await expect(checkout()).rejects.toMatchObject({ stack: expect.stringContaining('checkout') })
+  })
+
+  it('carries copies of rich values through every node and a restart', async () => {
+    await using t = await testApp(app)
+    const make = () => ({
+      at: new Date(1),
+      map: new Map([[1n, new Set([undefined])]]),
+      text: 'x'.repeat(900_000),
+    })
+    for (const { client, name } of t.nodes) {
+      const item = make()
+      const pushed = client.box(name).push(item)
+      item.map.clear()
+      await pushed
+      ;(await client.box(name).get()).items.pop()
+    }
+    await t.restart()
+    for (const { client } of t.nodes) expect((await client.box('a').get()).items).toEqual([make()])
+  })
+
+  it('writes nothing when it changes nothing, and concurrent calls share writes', async () => {
+    const { store, writes } = ownStore()
+    await using t = await testApp(app, { store })
+    await t.client.box('a').add(0)
+    await t.client.box('a').cancel('none')
+    expect(writes).toEqual([])
+    const counts = await Promise.all(Array.from({ length: 3_000 }, () => t.client.box('a').add(1)))
+    expect(counts).toEqual(counts.map((_, i) => i + 1))
+    expect(writes.length).toBeLessThan(30)
+  })
+
+  it('does not reveal state before it is durable', async () => {
+    const { store } = ownStore(async ({ id }) => {
+      if (id === 'box|a') await sleep(500).then(() => Promise.reject(new Error('disk on fire')))
+    })
+    await using t = await testApp(app, { store })
+    const a = t.client.box('a', { timeout: '3s' })
+    const outcomes = await Promise.allSettled([
+      a.add(1),
+      a.get(),
+      a.forward('b', [1]),
+      a.relay(['b']),
+    ])
+    const reason = { code: 'CALL_TIMED_OUT', message: expect.stringContaining('disk on fire') }
+    expect(outcomes).toMatchObject(outcomes.map(() => ({ reason })))
+    expect(await all(t.client.box.list())).toEqual([])
+  })
+
+  it('is validated by its schema', async () => {
+    await using t = await testApp(app)
+    const a = t.client.box('a')
+    await expect(a.addChecked(-1)).rejects.toMatchObject(code('INVALID_ARGUMENTS'))
+    await expect(a.addLater(10)).rejects.toThrow('box.addLater: arguments.0: too much')
+    expect([await a.addChecked('2' as never), await a.addLater(3)]).toEqual([2, 5])
+  })
+
+  it('is refused with an unknown method, a bad id or a misspelled option', async () => {
+    await using t = await testApp(app)
+    for (const name of ['missing', 'constructor', '__proto__', 'toString']) {
+      await expect(t.client.box('a')[name as 'get']()).rejects.toMatchObject(code('UNKNOWN_METHOD'))
+    }
+    await expect(t.client.box('').get()).rejects.toMatchObject(code('INVALID_ENTITY_ID'))
+    await expect(t.client.box('a', { timeoutMs: 1 } as never).get()).rejects.toThrow('timeoutMs')
+  })
+
+  it('may be slower than one attempt, but not than methodTimeout', async () => {
+    await using t = await testApp(app)
+    const a = t.nodes[0].client.box('a')
+    expect(await a.slow(12_000)).toBe(1)
+    await expect(a.slow(40_000)).rejects.toMatchObject(code('METHOD_TIMED_OUT'))
+    await t.clock.advance('20s')
+    expect(await a.add(0)).toBe(1)
+  })
+
+  it('stops waiting when its signal aborts', async () => {
+    await using t = await testApp(app)
+    const abort = new AbortController()
+    const call = t.client.box('a', { signal: abort.signal }).slow(10_000)
+    abort.abort(new Error('gone'))
+    await expect(call).rejects.toThrow('gone')
+  })
+
+  it('fails at once when the mailbox is full', async () => {
+    const small = entity('small', {
+      state: 0,
+      mailboxCapacity: 2,
+      methods: { work: (self) => sleep(500).then(() => ++self.state) },
+    })
+    await using t = await testApp(defineApp({ name: 'small', entities: { small } }))
+    let applied = await t.client.small('a').work()
+    for (const { client } of t.nodes) {
+      const outcomes = await Promise.allSettled(
+        Array.from({ length: 6 }, () => client.small('a').work()),
+      )
+      expect(outcomes.at(-1)).toMatchObject({ reason: code('MAILBOX_FULL') })
+      applied += outcomes.filter(({ status }) => status === 'fulfilled').length
+    }
+    expect((await t.inspect('small', 'a')).state).toBe(applied)
+  })
+})
+
+describe('an idempotency key', () => {
+  it('holds across nodes, restarts and deletion for 24 hours', async () => {
+    await using t = await testApp(app)
+    const options = { idempotencyKey: 'k' }
+    for (const { client } of t.nodes) expect(await client.box('a', options).add(5)).toBe(5)
+    await expect(t.client.box('a', options).add(6)).rejects.toMatchObject(
+      code('IDEMPOTENCY_KEY_REUSED'),
+    )
+    await t.client.box('a').remove()
+    await t.restart()
+    await t.clock.advance('23h')
+    expect([await t.client.box('a').add(1), await t.client.box('a', options).add(5)]).toEqual([
+      1, 5,
+    ])
+    await t.clock.advance('2h')
+    expect(await t.client.box('a', options).add(5)).toBe(6)
+  })
+
+  it('does not make later writes larger, nor keep expired call ids in the store', async () => {
+    const { store, writes } = ownStore()
+    await using t = await testApp(app, { store, nodes: 1 })
+    const keyed = (i: number) => t.client.box('a', { idempotencyKey: `${i}` }).add(1)
+    for (let i = 0; i < 100; i++) await keyed(i)
+    for (let round = 0; round < 15; round++) {
+      for (let i = 0; i < 100; i++) await t.client.box('a').add(1)
+      await t.clock.advance('3m')
+    }
+    const sizes = writes.map(({ state, events }) =>
+      events.reduce((sum, { bytes }) => sum + bytes.length, state!.bytes.length),
+    )
+    expect(Math.max(...sizes)).toBeLessThan(4_500)
+    expect((await store.events('box|a', 0, 9_999)).length).toBeLessThan(700)
+    await t.restart()
+    for (let i = 0; i < 100; i++) expect(await keyed(i)).toBe(i + 1)
+  })
+})
+
+describe('calls between entities', () => {
+  it('fail at once in a cycle, and print the chain', async () => {
+    await using t = await testApp(app)
+    await expect(t.client.box('a').relay(['b', 'a'])).rejects.toMatchObject({
+      code: 'CALL_CYCLE',
+      message: expect.stringContaining('box/a -> box/b -> box/a'),
+    })
+  })
+
+  it('are applied once when the calling method runs twice', async () => {
+    let failures = 1
+    const { store } = ownStore(
+      ({ id }) => id === 'box|a' && failures-- > 0 && Promise.reject(new Error('lost')),
+    )
+    await using t = await testApp(app, { store })
+    expect(await t.client.box('a').relay(['b', 'c'])).toBe(2)
+    for (const id of 'abc') expect(await t.client.box(id).add(0)).toBe(1)
+  })
+
+  it('recover when two separate chains wait for each other', async () => {
+    await using t = await testApp(app)
+    expect(
+      await Promise.all([t.client.box('a').relay(['b']), t.client.box('b').relay(['a'])]),
+    ).toEqual([1, 1])
+    for (const id of 'ab') expect(await t.client.box(id).add(0)).toBe(2)
+  })
+
+  it('keep a failing send visible and in order, without blocking other targets', async () => {
+    await using t = await testApp(app)
+    await t.client.box('b').setBroken(true)
+    await t.client.box('a').forward('b', [1, 2, 3])
+    await t.client.box('a').forward('c', [4])
+    await t.client.box('a').remove()
+    await t.clock.advance('1h')
+    expect((await t.inspect('box', 'a')).outbox).toMatchObject([
+      { key: 'box/b', lastError: 'BROKEN' },
+      {},
+      {},
+    ])
+    expect((await t.client.box('c').get()).items).toEqual([4])
+    await t.restart()
+    await t.client.box('b').setBroken(false)
+    await t.clock.advance('6m')
+    expect((await t.client.box('b').get()).items).toEqual([1, 2, 3])
+  })
+
+  it('are refused when the outbox is full', async () => {
+    await using t = await testApp(app)
+    await expect(t.client.box('a').forward('b', Array(10_001).fill(0))).rejects.toMatchObject(
+      code('OUTBOX_FULL'),
+    )
+  })
+})
+
+describe('a reminder', () => {
+  it.each([
+    ['with', () => memoryStore()],
+    ['without', () => ownStore().store],
+  ])('fires after a full restart, on a store %s a due-time index', async (_, store) => {
+    await using t = await testApp(app, { store: store() })
+    await t.client.box('a').once('kept')
+    await t.client.box('a').once('cancelled')
+    await t.client.box('a').cancel('cancelled')
+    await t.restart()
+    await t.clock.advance('29m')
+    expect(await all(t.client.box.list({ tag: 'odd' }))).toEqual([])
+    await t.clock.advance('1m')
+    expect(await all(t.client.box.list({ tag: 'odd' }))).toEqual(['a'])
+    expect((await t.client.box('a').get()).items).toEqual(['kept'])
+  })
+
+  it('repeats until its entity is deleted, which then leaves nothing in the store', async () => {
+    const store = memoryStore()
+    await using t = await testApp(app, { store })
+    await t.client.box('a').repeat()
+    await t.clock.advance('2d')
+    expect((await t.inspect('box', 'a')).state).toMatchObject({ count: 48 })
+    await t.client.box('a').remove()
+    await t.clock.advance('2h')
+    expect(await store.ids({ limit: 9 })).toEqual([])
+  })
+
+  it('is retried with backoff', async () => {
+    await using t = await testApp(app)
+    await t.client.box('a').setBroken(true)
+    await t.client.box('a').once('x')
+    await t.clock.advance('31m')
+    expect((await t.inspect('box', 'a')).reminders).toMatchObject([
+      { failures: 6, lastError: 'broken' },
+    ])
+    await t.client.box('a').setBroken(false)
+    await t.clock.advance('1m')
+    expect(await t.inspect('box', 'a')).toMatchObject({ state: { count: 1 }, reminders: [] })
+  })
+})
+
+describe('an app', () => {
+  it('lists more ids than one page', async () => {
+    await using t = await testApp(app)
+    await Promise.all(Array.from({ length: 1_200 }, (_, i) => t.client.box(`${i}`).add(i + 1)))
+    expect(new Set(await all(t.client.box.list())).size).toBe(1_200)
+    expect(await all(t.client.box.list({ tag: 'odd' }))).toHaveLength(600)
+  })
+
+  it('migrates earlier state and refuses later state', async () => {
+    const store = memoryStore()
+    const next = defineApp({
+      name: 'boxes',
+      entities: {
+        box: entity('box', {
+          state: { total: 0n },
+          version: 2,
+          migrate: (old) => ({ total: BigInt(old.count) }),
+          methods: { add: (self) => ++self.state.total },
+        }),
+      },
+    })
+    const results = []
+    for (const release of [app, next, app, next]) {
+      await using t = await testApp(release as typeof app, { store })
+      results.push(
+        await t.client
+          .box('a')
+          .add(1)
+          .catch((error) => error.code),
+      )
+    }
+    expect(results).toEqual([1, 2n, 'STATE_TOO_NEW', 3n])
+  })
+
+  it('creates dependencies on each node unless the test replaces them, and disposes them', async () => {
+    const events: string[] = []
+    const user = entity('user', {
+      state: {},
+      deps: {} as { db: { name: string } },
+      methods: { db: (self) => self.deps.db.name },
+    })
+    const withDeps = defineApp({
+      name: 'deps',
+      entities: { user },
+      deps: {
+        db: async ({ name }) => ({ name, [Symbol.dispose]: () => events.push(`close ${name}`) }),
+      },
+      setup: (node) => events.push(node.deps.db.name),
+    })
+    await using real = await testApp(withDeps)
+    await real.nodes[1].leave()
+    expect(events).toEqual(['a', 'b', 'c', 'close b'])
+    await using fake = await testApp(withDeps, {
+      deps: { db: { name: 'fake', [Symbol.dispose]: () => 0 } },
+    })
+    expect(await fake.client.user('1').db()).toBe('fake')
+  })
+
+  it('hosts behavior-based entity types', async () => {
+    const echo = EntityType.create('echo', ({ id }) =>
+      Behaviors.receive<{ replyTo: ActorRef<string> }>(({ replyTo }) => {
+        replyTo.tell(id)
+        return Behaviors.same
+      }),
+    )
+    await using t = await testApp(
+      defineApp({ name: 'plain', entities: { echo: { type: echo, rememberEntities: true } } }),
+    )
+    expect(
+      await t.client.echo('x').ask<string>((replyTo) => ({ replyTo }), { timeoutMs: 5_000 }),
+    ).toBe('x')
+  })
+
+  it('gives methods the virtual clock and the seed', async () => {
+    const run = async (seed: number) => {
+      await using t = await testApp(app, { seed })
+      await t.clock.advance('7d')
+      return await t.client.box('a').surroundings()
+    }
+    const first = await run(1)
+    expect(first[0]).toBe(first[1])
+    expect(await run(1)).toEqual(first)
+    for (const value of (await run(2)).slice(2)) expect(first).not.toContain(value)
+  })
+
+  it.each([0, 1, 2] as const)(
+    'serves calls when node %i crashes, leaves or is partitioned',
+    async (i) => {
+      await using t = await testApp(app)
+      const round = async (expected: number) => {
+        const ids = Array.from({ length: 12 }, (_, id) => `${id}`)
+        expect(await Promise.all(ids.map((id) => t.client.box(id).add(1)))).toEqual(
+          ids.map(() => expected),
+        )
+      }
+      await round(1)
+      t.network.partition([t.nodes[i]])
+      await round(2)
+      t.network.heal()
+      await t.clock.advance('1m')
+      t.nodes[i].crash()
+      await round(3)
+      await t.nodes[i].restart()
+      await Promise.all([t.nodes[i].leave(), round(4)])
+    },
+  )
+})

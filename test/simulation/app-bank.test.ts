@@ -1,0 +1,21 @@
+import { expect, it, vi } from 'vitest'
+import { ReceiptLog } from '../../packages/troupe/src/entity/receipt-log.ts'
+import { Sessions } from '../../packages/troupe/src/entity/sessions.ts'
+import { simulateBank } from './app-bank.ts'
+
+it('conserves money, applies no call twice and loses no reminder under faults', async () => {
+  const { confirmed, refused, unknown } = await simulateBank({ seeds: 20 })
+  expect(confirmed).toBeGreaterThan(refused + unknown)
+})
+
+it.each([
+  ['calling nodes', Sessions],
+  ['sends and outside clients', ReceiptLog],
+])('applies a call twice without the call ids of %s', async (_, { prototype }) => {
+  const find = vi.spyOn(prototype, 'find').mockReturnValue(undefined)
+  try {
+    await expect(simulateBank({ seeds: 50, shrinkRunsMax: 0 })).rejects.toThrow('applied twice')
+  } finally {
+    find.mockRestore()
+  }
+})
