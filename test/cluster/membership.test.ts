@@ -73,7 +73,7 @@ describe('joining', () => {
     expect(await failure).toMatchObject({
       code: 'JOIN_TIMED_OUT',
       message: expect.stringMatching(
-        /b:2551 is not a member after 5000 ms.* The first of them starts a cluster.*a:2551: .*refused/,
+        /b:2551 is not a member after 5000 ms.* The first seed forms the cluster.*a:2551: .*refused/,
       ) as string,
     })
   })
@@ -107,7 +107,7 @@ describe('joining', () => {
 
     expect(await refused).toMatchObject({
       code: 'CLUSTER_SHUT_DOWN',
-      message: expect.stringContaining('goes down: stopped by the test') as string,
+      message: expect.stringContaining('shutting down: stopped by the test') as string,
     })
   })
 })

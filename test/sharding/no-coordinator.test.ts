@@ -59,14 +59,15 @@ describe('a region without a coordinator says why', { timeout: 30_000 }, () => {
     expect(complaints.phrases).toEqual(['no member has the role that coordinates the entity type'])
   })
 
-  it('when the oldest node has not started the entity type', async () => {
+  it('when no node with the role has started the entity type', async () => {
     const complaints = new Complaints()
     const type = EntityType.create('desk', () => Behaviors.empty)
     await using cluster = new TestCluster({
       nodes: 2,
+      settings: ({ name }) => ({ roles: name === 'a' ? ['host'] : [] }),
       logger: complaints.logger,
       start: ({ name, system }) => {
-        if (name === 'b') ClusterSharding.get(system).start(type)
+        if (name === 'b') ClusterSharding.get(system).start(type, { role: 'host' })
       },
     })
     await cluster.form()

@@ -70,7 +70,8 @@ describe('passivation', { timeout: 30_000 }, () => {
     expect(sharded.on('a').state.keptMessages).toBe(10)
     expect(sharded.node('a').system.deadLetters.counts.get('ShardBufferFull')).toBe(5)
 
-    await sharded.cluster.clock.advance('10s')
+    // The handler that hangs is ended by its own timeout.
+    await sharded.cluster.clock.advance(sharded.node('a').system.settings.handlerTimeoutMs + 1_000)
 
     expect(sharded.books.of('42', 'a')).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
   })
@@ -126,7 +127,8 @@ describe('an entity with a stop message', { timeout: 30_000 }, () => {
     await sharded.cluster.clock.advance('1s')
     for (let n = 1; n <= 5; n++) ref.tell({ type: 'Note', from: 'a', n })
 
-    await sharded.cluster.clock.advance('20s')
+    const shards = sharded.on('a')
+    await sharded.cluster.run(shards.stopShards(shards.state.shards, { timeoutMs: 20_000 }))
 
     expect(sharded.books.of('42', 'a')).toEqual([1, 2, 3])
     expect(sharded.log.liveOf('42')).toEqual([])

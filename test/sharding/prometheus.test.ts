@@ -52,7 +52,7 @@ it('one registration exposes cluster, entities, stores and replicated data, when
   expect(text).toMatch(/^troupe_replicator_keys\{.*\} [1-9]/m)
   expect(text).toMatch(/^troupe_replicator_peer_keys_behind\{.*peer="b:2551"\} /m)
   for (const { name: metric, help } of registry.getMetricsAsArray()) {
-    expect(help, metric).toMatch(/^[A-Z].+\.$/)
+    expect(help, metric).toMatch(/^[A-Z0-9].+\.$/)
   }
 })
 

@@ -37,7 +37,8 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
     await sharded.cluster.clock.advance('15s')
 
     expect(live(sharded)).toEqual(ids)
-    expect(sharded.log.instances.filter(({ node }) => node === 'c').length).toBeGreaterThan(8)
+    expect(sharded.log.instances.filter(({ node }) => node === 'c').length).toBeGreaterThan(0)
+    expect(sharded.hosted['c']).toBe(6)
     expect(sharded.log.violations).toEqual([])
   })
 

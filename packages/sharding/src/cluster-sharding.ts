@@ -154,6 +154,7 @@ export class ClusterSharding {
             role,
             coordinatorRole,
             allocation,
+            isUnanswered: () => region.isUnanswered,
             hostsAll: rememberEntities,
             options: common,
             started: (ofCoordinator) => void (waiting = ofCoordinator),

@@ -33,6 +33,10 @@ export class CoordinatorTalk {
     return this.#contact.isRegistered
   }
 
+  get isUnanswered(): boolean {
+    return !this.#contact.isRegistered && !this.#contact.isBeginning
+  }
+
   get wasRegistered(): boolean {
     return this.#contact.wasRegistered
   }

@@ -1,5 +1,6 @@
 import type { ActorRef } from '@troupe/actor'
 import { internal } from '@troupe/actor/spi'
+import type { GracefulStop } from './graceful-stop.ts'
 import type { Envelope } from './messages.ts'
 import type { PassivationStrategy } from './passivation/passivation-strategy.ts'
 import { Slot } from './passivation/recency-list.ts'
@@ -15,15 +16,7 @@ export interface Entity {
   /** Its place among those that run, where their number is limited; until it has to end. */
   slot: Slot | undefined
   /** There once it was told to end: what comes now waits for its successor. */
-  ending: Ending | undefined
-}
-
-export interface Ending {
-  /** When it is stopped hard if it still runs. */
-  readonly until: number
-  /** It has asked for it. */
-  readonly isWish: boolean
-  isStopped: boolean
+  ending: GracefulStop | undefined
 }
 
 /**
@@ -118,10 +111,10 @@ export class Entities {
     if (entity.slot !== undefined) this.#limit?.use(entity.slot)
   }
 
-  /** The entity was told to end, because it wished to or not, and is stopped hard at `until`. */
-  ends(entity: Entity, until: number, isWish: boolean): void {
+  /** The entity was told to stop. */
+  ends(entity: Entity, ending: GracefulStop): void {
     this.#leaveSlot(entity)
-    entity.ending = { until, isWish, isStopped: false }
+    entity.ending = ending
     this.#ending.add(entity)
   }
 
@@ -168,11 +161,9 @@ export class Entities {
     entity.slot = undefined
   }
 
-  /** Those that should have ended by now and were not stopped hard yet. */
-  overdue(now: number): readonly Entity[] {
-    return [...this.#ending].filter(
-      ({ ending }) => ending !== undefined && !ending.isStopped && now >= ending.until,
-    )
+  /** Entities that were told to stop and still run. */
+  get ending(): ReadonlySet<Entity> {
+    return this.#ending
   }
 
   /**

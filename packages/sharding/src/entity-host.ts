@@ -1,9 +1,20 @@
 import { type ActorContext, type ActorRef, Behaviors, type SpawnOptions } from '@troupe/actor'
 import { HeldMessages, type Permission } from '@troupe/cluster/spi'
 import type { DistributedData } from '@troupe/replicator'
-import { gated, internal, nameFor, stopAfterMailbox, tellLast } from '@troupe/actor/spi'
+import {
+  type ActorCell,
+  gated,
+  type Gatekeeper,
+  internal,
+  isBusy,
+  nameFor,
+  pendingTimers,
+  withCarried,
+} from '@troupe/actor/spi'
+import { AskTracker, type Blocker } from './ask-tracker.ts'
 import { Entities, type Entity } from './entities.ts'
 import type { EntityType } from './entity-type.ts'
+import { GracefulStop } from './graceful-stop.ts'
 import type { Envelope } from './messages.ts'
 import { passivationBy } from './passivation/passivation-order.ts'
 import { Remembering, type ToRemembering } from './remembering/remembering.ts'
@@ -56,6 +67,12 @@ export class EntityHost<M> {
   readonly #endTimeoutMs: number
   readonly #spawnOptions: SpawnOptions<M> | undefined
   readonly #held: HeldMessages<M>
+  readonly #gatekeeper: Gatekeeper<M>
+  readonly #tracker: AskTracker
+  /** Entities that a handoff waits for, by the identity of their actor. */
+  readonly #blockers = new Map<unknown, Blocker>()
+  #leaveDeadline = Infinity
+  #timersLost = 0
   /** For types whose entities come back by themselves. */
   readonly #remembering: Remembering | undefined
 
@@ -84,6 +101,28 @@ export class EntityHost<M> {
       })
     }
     this.#held = new HeldMessages(permission, context.system.deadLetters)
+    const fence = this.#held.gatekeeper
+    const tracker = AskTracker.get(context.system)
+    this.#tracker = tracker
+    this.#gatekeeper = {
+      letsPass: (entity) => !tracker.isOn && !permission.isFencedFor(entity),
+      keep: (message, entity, receive) =>
+        fence.letsPass(entity)
+          ? this.#track(entity.self, () => receive(message))
+          : fence.keep(message, entity, receive),
+    }
+  }
+
+  #track<T>(ref: ActorRef<never>, handler: () => T): T {
+    const cell = cellOf(ref)
+    const blocker = this.#blockers.get(cell)
+    if (blocker === undefined) return this.#tracker.run(undefined, handler)
+    this.#tracker.need(this, true)
+    if (cell.extras?.pendingPipes === 0) {
+      blocker.isTracked = true
+      blocker.askedAt = undefined
+    }
+    return this.#tracker.run(() => void (blocker.askedAt = this.#now()), handler)
   }
 
   get size(): number {
@@ -143,13 +182,16 @@ export class EntityHost<M> {
     }
     const entity = running ?? this.#start(entityId, shard, epoch)
     // It has stopped by itself, and we have not been told yet.
-    if (entity.ending === undefined && this.#hasStopped(entity))
-      this.#entities.ends(entity, Infinity, false)
+    if (this.#hasStopped(entity)) this.#end(entity)
     if (entity.ending !== undefined) {
       this.#entities.wait(envelope)
       return
     }
-    this.tell(entity, envelope.message)
+    this.#handOn(entity, envelope)
+  }
+
+  #handOn(entity: Entity, { message, carried }: Envelope): void {
+    withCarried(this.#context.system, carried, () => this.tell(entity, message))
   }
 
   #hasStopped(entity: Entity): boolean {
@@ -168,7 +210,7 @@ export class EntityHost<M> {
         passivate: () => region.tell({ type: 'Passivate', entityId, ref: context.self }),
       }),
     )
-    const patient = gated(behavior, this.#held.gatekeeper)
+    const patient = gated(behavior, this.#gatekeeper)
     const name = nameFor(entityId)
     const ref = this.#context.spawn(patient, name, this.#spawnOptions) as ActorRef<unknown>
     this.#context.watch(ref)
@@ -189,10 +231,14 @@ export class EntityHost<M> {
     if (entity?.ref.equals(command.ref) === true) this.#end(entity, true)
   }
 
-  /** Ends entities that got no message between the last `checks` calls; remembered ones stay. */
+  /** Ends entities that got no message between the last `checks` calls, unless they are remembered or have work. */
   endIdle(checks: number): void {
     if (this.#remembering !== undefined) return
-    for (const entity of this.#entities.idleFor(checks)) this.#end(entity)
+    for (const entity of this.#entities.idleFor(checks)) {
+      const cell = cellOf(entity.ref)
+      const hasWork = isBusy(cell) || (cell.extras?.stash?.size ?? 0) > 0
+      if (!hasWork && pendingTimers(cell).single.length === 0) this.#end(entity)
+    }
   }
 
   /** The shard lives here from now on: its remembered entities start. */
@@ -207,21 +253,79 @@ export class EntityHost<M> {
     for (const entity of this.#entities.ofShard(shard)) {
       this.#end(entity)
       if (isHard) this.#stop(entity)
+      else this.#blocks(entity, true)
+    }
+  }
+
+  #blocks({ ref }: Entity, isOriginal: boolean): void {
+    const isTracked = !isOriginal && this.#tracker.isOn
+    this.#blockers.set(cellOf(ref), { isOriginal, isTracked, askedAt: undefined })
+  }
+
+  /** The entities that a stopping shard waits for, by id. */
+  blockersOf(shard: ShardId): ReadonlyMap<string, Blocker> {
+    const blockers = new Map<string, Blocker>()
+    for (const { id, ref } of this.#entities.ofShard(shard)) {
+      const blocker = this.#blockers.get(cellOf(ref))
+      if (blocker !== undefined) blockers.set(id, blocker)
+    }
+    return blockers
+  }
+
+  /** Serves messages in a stopping shard, each entity's with one temporary incarnation. */
+  serveWhileStopping(envelopes: readonly Envelope[], shard: ShardId, epoch: number): void {
+    if (envelopes.length > 0) this.#tracker.need(this, true)
+    for (const envelope of envelopes) this.#entities.wait(envelope)
+    for (const id of new Set(envelopes.map(({ entityId }) => entityId))) {
+      if (this.#entities.get(id) !== undefined) continue
+      if (this.#remembering?.claim(id, shard, epoch) === false) continue
+      const [first, ...others] = this.#entities.takeWaiting(id)
+      if (first !== undefined) this.finish([first, ...others], epoch)
     }
   }
 
   /** The shard has ended. Returns what still waits for entities to start. */
   closeShard(shard: ShardId): readonly Envelope[] {
     this.#remembering?.close(shard)
+    if (this.#blockers.size === 0) this.#tracker.need(this, false)
     return this.#entities.takeAllWaiting(shard)
   }
 
-  /** Stops entities that should have ended by now. */
+  get hasEnding(): boolean {
+    return this.#entities.ending.size > 0
+  }
+
+  /** The node is leaving: stopping entities must finish their work by `deadline`. */
+  leaveBy(deadline: number): void {
+    this.#leaveDeadline = deadline
+  }
+
+  /** Advances graceful stops, and stops entities by force whose time is up. */
   stopOverdue(): void {
-    for (const entity of this.#entities.overdue(this.#now())) {
-      this.#context.log.warn({ entity: entity.id }, 'entity did not end in time and is stopped')
+    const now = this.#now()
+    for (const entity of this.#entities.ending) {
+      const { ending } = entity
+      if (ending === undefined || ending.isStopped || this.#hasStopped(entity)) continue
+      const isStuck = ending.poll(now) >= this.#endTimeoutMs
+      if (!isStuck && now < this.#leaveDeadline) continue
+      this.#context.log.warn(
+        { entity: entity.id, setting: isStuck ? 'handOffTimeoutMs' : 'leaveTimeoutMs' },
+        'entity did not stop in time and is stopped by force; its queued messages become dead letters. Raise the named sharding setting if it needs longer',
+      )
       this.#stop(entity)
     }
+  }
+
+  /** Logs the 1st, 2nd, 4th, 8th, … loss. Remembered entities restart and can start their timers again. */
+  readonly #reportTimers = (cell: ActorCell): void => {
+    const timers = pendingTimers(cell).single
+    if (timers.length === 0 || this.#remembering !== undefined) return
+    const count = ++this.#timersLost
+    if ((count & (count - 1)) !== 0) return
+    this.#context.log.warn(
+      { entityType: this.#type.name, entity: cell.name, timers: timers.slice(0, 10), count },
+      'entity stopped with pending timers, which will not fire; timers do not survive a rebalance, a shutdown or entitiesMax. Store deadlines that must not be lost',
+    )
   }
 
   /** Stops all entities, whatever they are doing, and returns what waited for their successors. */
@@ -236,16 +340,16 @@ export class EntityHost<M> {
 
   #end(entity: Entity, isWish = false): void {
     if (entity.ending !== undefined) return
-    this.#entities.ends(entity, this.#now() + this.#endTimeoutMs, isWish)
-    const { stopMessage } = this.#type
-    if (this.#hasStopped(entity)) return
-    if (stopMessage === undefined) stopAfterMailbox(entity.ref)
-    else tellLast(entity.ref, stopMessage)
+    const report = isWish ? ignore : this.#reportTimers
+    const ending = new GracefulStop(entity.ref, this.#now(), isWish, report)
+    this.#entities.ends(entity, ending)
+    if (!this.#hasStopped(entity)) ending.begin(this.#type)
   }
 
   #stop({ ref, ending }: Entity): void {
     if (ending === undefined || ending.isStopped) return
     ending.isStopped = true
+    if (this.#type.stopMessage === undefined) this.#reportTimers(cellOf(ref))
     this.#context.stop(ref)
   }
 
@@ -256,13 +360,15 @@ export class EntityHost<M> {
   finish(waiting: readonly [Envelope, ...Envelope[]], epoch: number): void {
     const [{ entityId, shard }] = waiting
     const last = this.#start(entityId, shard, epoch)
-    for (const { message } of waiting) this.tell(last, message)
+    for (const envelope of waiting) this.#handOn(last, envelope)
     this.#end(last)
+    this.#blocks(last, false)
   }
 
   /** The actor `ref` has ended. Returns whose it was, and what waits for the next one. */
   ended(ref: ActorRef<never>): Ended | undefined {
     this.#held.ended(ref)
+    this.#blockers.delete(cellOf(ref))
     const entity = this.#entities.ended(ref)
     if (entity === undefined) return undefined
     const { id, shard, ending } = entity
@@ -275,9 +381,16 @@ export class EntityHost<M> {
   /** The region has ended, and all entities before it. */
   stopped(): void {
     this.#held.allEnded()
+    this.#tracker.need(this, false)
   }
 
   #now(): number {
     return this.#context.system.platform.clock.monotonicMs()
   }
 }
+
+function cellOf(ref: ActorRef<never>): ActorCell {
+  return internal(ref).identity as ActorCell
+}
+
+function ignore(): void {}

@@ -1,6 +1,7 @@
 import type { ActorRef, ActorSystem, Askable, AskOptions } from '@troupe/actor'
 import { nameFor, PromiseRef, type SystemCore } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
+import { noteAsk } from './ask-tracker.ts'
 import type { Entity } from './entities.ts'
 import { checkEntityId } from './shard-id.ts'
 import { StartEntity } from './start-entity.ts'
@@ -83,6 +84,7 @@ export class EntityRef<in M> implements Askable<M> {
 
   /** As `ActorRef.ask`. While the entity's shard has no home the question waits, and may time out. */
   ask<Reply = never>(create: (replyTo: ActorRef<Reply>) => M, options: AskOptions): Promise<Reply> {
+    noteAsk()
     // An ask needs no more of its target than to tell it and to name it.
     const target = this as unknown as ActorRef<M>
     return PromiseRef.ask(this.#system as SystemCore, target, create, options)

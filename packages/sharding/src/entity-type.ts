@@ -34,6 +34,12 @@ export interface EntityType<in M> {
   readonly stopMessage: unknown
   /** Which of so many shards an entity belongs to; the same on all nodes. */
   readonly shardOf: (entityId: string, shards: number) => ShardId
+  /**
+   * Its entities are daemon workers: their work never ends, and their keeper starts them after a full restart.
+   *
+   * @internal
+   */
+  readonly isDaemon?: boolean
 }
 
 /** What a type of entities may do otherwise. */

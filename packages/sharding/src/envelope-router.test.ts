@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { AskTracker } from './ask-tracker.ts'
 import type { Entity } from './entities.ts'
 import { EnvelopeRouter, type Recipients, type Route } from './envelope-router.ts'
 import type { Envelope, RegionEffect, RegionTraffic } from './messages.ts'
@@ -53,10 +54,22 @@ function fixture(bufferMax = 10): {
   const links = {
     toPeer: (node: typeof a, traffic: RegionTraffic) => void sent.push([node.uid, traffic]),
     drop: ({ message }: Envelope, reason: string) => void dropped.push([message, reason]),
+    hasBacklog: () => false,
+    backlogSize: 0,
+    dropBacklog: () => {},
+    unroutable: () => expect.unreachable(),
     misplaced: () => expect.unreachable(),
   }
   const router = new EnvelopeRouter(
-    { region, links, shards: SHARDS, shardOf, bufferMax },
+    {
+      region,
+      links,
+      shards: SHARDS,
+      shardOf,
+      bufferMax,
+      tracker: new AskTracker(),
+      capture: () => undefined,
+    },
     (route) => mailbox.push(route),
   )
   const entities = new Entities()

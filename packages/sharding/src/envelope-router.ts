@@ -1,10 +1,11 @@
 import type { UniqueAddress } from '@troupe/cluster'
+import type { AskTracker } from './ask-tracker.ts'
 import type { Entity } from './entities.ts'
 import type { EntityHost } from './entity-host.ts'
 import type { ShardingLinks } from './links.ts'
 import type { Envelope, RegionEffect, RegionTraffic } from './messages.ts'
 import type { Region } from './region.ts'
-import type { ShardId } from './shard-id.ts'
+import { type ShardId, tryShardOf } from './shard-id.ts'
 
 /** A message for an entity that cannot be handed on directly, and which node it came from if another one. */
 export interface Route {
@@ -21,7 +22,13 @@ export type Recipients = Pick<
 
 export interface RouterParts {
   readonly region: Region
-  readonly links: Pick<ShardingLinks, 'toPeer' | 'drop' | 'misplaced'>
+  readonly links: Pick<
+    ShardingLinks,
+    'toPeer' | 'drop' | 'misplaced' | 'unroutable' | 'hasBacklog' | 'backlogSize' | 'dropBacklog'
+  >
+  /** The trace of the code that is sending `message`. */
+  readonly capture: (entityId: string, message: unknown) => unknown
+  readonly tracker: AskTracker
   readonly shards: number
   readonly shardOf: (entityId: string, shards: number) => ShardId
   readonly bufferMax: number
@@ -59,9 +66,10 @@ export class EnvelopeRouter {
     return this.#closedBecause !== undefined
   }
 
-  /** Messages that wait for a home, or for the end of an entity's predecessor. */
+  /** Messages that wait for an owner, for room on a link, or for the end of an entity's predecessor. */
   get keptMessages(): number {
-    return this.#parts.region.keptCount + (this.#entities?.waitingCount ?? 0)
+    const { region, links } = this.#parts
+    return region.keptCount + links.backlogSize + (this.#entities?.waitingCount ?? 0)
   }
 
   /** From an entity ref of this node; see `EntityRoutes`. */
@@ -69,11 +77,21 @@ export class EnvelopeRouter {
     const entity = this.#deliveredTo(entityId, message, last)
     if (entity !== undefined) return entity
     const { region, links, shards } = this.#parts
-    const shard = this.#parts.shardOf(entityId, shards)
+    let shard: ShardId
+    try {
+      shard = this.#parts.shardOf(entityId, shards)
+    } catch (error) {
+      links.unroutable(entityId, message, error)
+      return undefined
+    }
+    const carried = this.#parts.capture(entityId, message)
     const where = this.#isNext(shard) ? region.destination(shard) : 'Keep'
-    if (where === 'Here' || where === 'Keep') {
-      this.#enqueue({ shard, entityId, message }, undefined)
-    } else links.toPeer(where, { type: 'Envelope', shard, entityId, message })
+    if (where === 'Here' || where === 'Keep' || links.hasBacklog(where)) {
+      this.#enqueue(
+        { shard, entityId, message, carried, ask: this.#parts.tracker.originOf(message) },
+        undefined,
+      )
+    } else links.toPeer(where, { type: 'Envelope', shard, entityId, message, carried })
     return undefined
   }
 
@@ -84,8 +102,12 @@ export class EnvelopeRouter {
   ): void {
     if (this.#deliveredTo(entityId, message, undefined) !== undefined) return
     const { links, shards } = this.#parts
-    if (this.#parts.shardOf(entityId, shards) !== shard) links.misplaced(from, entityId)
-    this.#enqueue({ shard, entityId, message }, from)
+    if (tryShardOf(this.#parts, entityId, shards) !== shard) links.misplaced(from, entityId)
+    const carried = this.#parts.capture(entityId, message)
+    this.#enqueue(
+      { shard, entityId, message, carried, ask: this.#parts.tracker.originOf(message) },
+      from,
+    )
   }
 
   /**
@@ -141,7 +163,7 @@ export class EnvelopeRouter {
       else this.deliver(envelope)
       return []
     }
-    if (where !== 'Keep' && from === undefined) {
+    if (where !== 'Keep' && from === undefined && !(links.hasBacklog(where) && this.#isFull)) {
       return [{ type: 'Forward', to: where, envelope }]
     }
     // One node sent it here because it believes the shard is here. Sending it on by what we believe
@@ -163,6 +185,7 @@ export class EnvelopeRouter {
   close(reason: string): void {
     if (this.#closedBecause !== undefined) return
     this.#closedBecause = reason
+    this.#parts.links.dropBacklog(reason)
     const waiting = this.#entities?.stopAll() ?? []
     for (const envelope of [...waiting, ...this.#parts.region.takeAllKept()]) {
       this.#parts.links.drop(envelope, reason)

@@ -1,4 +1,4 @@
-import type { ClusterState, Member, UniqueAddress } from '@troupe/cluster'
+import type { Cluster, ClusterState, Member, UniqueAddress } from '@troupe/cluster'
 import { byAge, isVoting, nodeKey, sameNode } from '@troupe/cluster/spi'
 import type { HostsView } from './coordinator/regions.ts'
 import type { ShardHome } from './messages.ts'
@@ -79,4 +79,10 @@ export function hostsView(state: ClusterState, role: string | undefined): HostsV
     reachable: new Map([...versions].filter(([key]) => !isOut.has(key))),
     isSettled: isOut.size === 0 && isOneVersion && members.every(({ status }) => status === 'Up'),
   }
+}
+
+/** More nodes are expected: a member is still joining, or there are fewer members than seeds. */
+export function isForming({ state: { members }, settings }: Cluster): boolean {
+  const seeds = Array.isArray(settings.seeds) ? settings.seeds.length : 0
+  return members.length < seeds || members.some(({ status }) => status === 'Joining')
 }

@@ -1,7 +1,14 @@
+import { failAsk, type SystemCore, withCarried } from '@troupe/actor/spi'
 import type { Cluster, UniqueAddress } from '@troupe/cluster'
-import { DeadRef, type Protocol } from '@troupe/cluster/spi'
+import { DeadRef, PacedSender, type Protocol } from '@troupe/cluster/spi'
 import { entityPath } from './entity-ref.ts'
-import type { CoordinatorMessage, Envelope, RegionMessage, RegionTraffic } from './messages.ts'
+import type {
+  CoordinatorMessage,
+  Envelope,
+  HandOffMessage,
+  RegionMessage,
+  RegionTraffic,
+} from './messages.ts'
 import type { ShardingProtocols } from './protocol.ts'
 
 type Handler<T> = (from: UniqueAddress, message: T) => void
@@ -16,7 +23,11 @@ export class ShardingLinks {
   readonly #protocols: ShardingProtocols
   /** Messages for entities that were not delivered, by reason. */
   readonly dropped: Map<string, number> = new Map()
+  /** Flushed messages that wait for room on a link, by the peer's uid. */
+  readonly #backlogs = new Map<string, PacedSender<RegionTraffic>>()
+  #flushed: (() => void) | undefined
   #misplaced = 0
+  #unroutable = 0
   #coordinator: Handler<RegionMessage> | undefined
   #region: Handler<CoordinatorMessage> | undefined
 
@@ -44,6 +55,19 @@ export class ShardingLinks {
     this.#cluster.remoting.register(this.#protocols.envelopes, handle)
   }
 
+  onHandOff(handle: Handler<HandOffMessage>): void {
+    this.#cluster.remoting.register(this.#protocols.handOff, handle)
+  }
+
+  /** `handle` is called whenever the backlog for a peer has been sent. */
+  onFlushed(handle: () => void): void {
+    this.#flushed = handle
+  }
+
+  aboutHandOff(node: UniqueAddress, message: HandOffMessage): void {
+    this.#cluster.remoting.post(node, this.#protocols.handOff, message)
+  }
+
   toCoordinator(node: UniqueAddress, message: RegionMessage): void {
     this.#post(node, this.#protocols.toCoordinator, message, this.#coordinator)
   }
@@ -62,9 +86,63 @@ export class ShardingLinks {
     else this.#cluster.remoting.post(node, protocol, message)
   }
 
-  /** To the region of another node, in order with everything else that is sent this way. */
+  /** Sends to the region of another node at once. It would overtake a backlog: check `hasBacklog` first. */
   toPeer(node: UniqueAddress, traffic: RegionTraffic): void {
-    this.#cluster.remoting.post(node, this.#protocols.envelopes, traffic)
+    const { remoting, system } = this.#cluster
+    const { envelopes } = this.#protocols
+    if (traffic.type !== 'Envelope' || (system as SystemCore).tap === null) {
+      remoting.post(node, envelopes, traffic)
+    } else withCarried(system, traffic.carried, () => remoting.post(node, envelopes, traffic))
+  }
+
+  /** Sends to the region of another node in order, waiting for room on the link. */
+  flushToPeer(node: UniqueAddress, traffic: RegionTraffic): void {
+    const { remoting, system } = this.#cluster
+    const backlog =
+      this.#backlogs.get(node.uid) ??
+      new PacedSender<RegionTraffic>(system, {
+        hasRoom: () => remoting.hasRoom(node.address, this.#protocols.envelopes.stream),
+        send: (each) => this.toPeer(node, each),
+        drained: () => {
+          this.#backlogs.delete(node.uid)
+          this.#flushed?.()
+        },
+      })
+    backlog.send(traffic)
+    if (backlog.size > 0) this.#backlogs.set(node.uid, backlog)
+  }
+
+  hasBacklog({ uid }: UniqueAddress): boolean {
+    return this.#backlogs.size > 0 && this.#backlogs.has(uid)
+  }
+
+  get backlogSize(): number {
+    let size = 0
+    for (const backlog of this.#backlogs.values()) size += backlog.size
+    return size
+  }
+
+  /** Drops what waits for the link to `node`, or for any link. */
+  dropBacklog(reason: string, node?: UniqueAddress): void {
+    for (const [uid, backlog] of this.#backlogs) {
+      if (node !== undefined && node.uid !== uid) continue
+      this.#backlogs.delete(uid)
+      for (const each of backlog.takeAll()) if (each.type === 'Envelope') this.drop(each, reason)
+    }
+  }
+
+  /** Drops a message because `shardBy` threw for its entity. The 1st, 2nd, 4th, 8th, … time is logged. */
+  unroutable(entityId: string, message: unknown, err: unknown): void {
+    const path = entityPath(this.#typeName, entityId)
+    const cause = err instanceof Error ? `: ${err.message}` : ''
+    failAsk(message, { code: 'INVALID_ENTITY_ID', message: `shardBy failed for ${path}${cause}` })
+    this.drop({ entityId, message }, 'ShardByFailed')
+    const count = ++this.#unroutable
+    if ((count & (count - 1)) !== 0) return
+    this.#cluster.system.log.error(
+      { entityType: this.#typeName, entity: entityId, err, count },
+      'shardBy failed; the message is dropped. Make it return a string for every entity id',
+    )
   }
 
   /**
@@ -82,7 +160,7 @@ export class ShardingLinks {
   }
 
   /** Reports a message for an entity that is not delivered. */
-  drop({ entityId, message }: Envelope, reason: string): void {
+  drop({ entityId, message }: Pick<Envelope, 'entityId' | 'message'>, reason: string): void {
     const { system } = this.#cluster
     const recipient = new DeadRef(system, entityPath(this.#typeName, entityId))
     this.dropped.set(reason, (this.dropped.get(reason) ?? 0) + 1)

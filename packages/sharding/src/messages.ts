@@ -1,4 +1,6 @@
 import type { UniqueAddress } from '@troupe/cluster'
+import type { AskOrigin } from './ask-tracker.ts'
+import type { Admission } from './hand-off-asks.ts'
 import type { ShardId } from './shard-id.ts'
 
 /** Where a shard lives. The epoch rises with every move: an owner with a lower one is an old owner. */
@@ -12,7 +14,23 @@ export interface Envelope {
   readonly shard: ShardId
   readonly entityId: string
   readonly message: unknown
+  /** The sender's trace. Not part of the encoded envelope. */
+  readonly carried?: unknown
+  /** Set if the message is an ask. Not encoded either. */
+  readonly ask?: AskOrigin | undefined
 }
+
+/** Between a region that buffers asks for a moving shard and the shard's old owner: see `HandOffAsks`. */
+export type HandOffMessage =
+  | { readonly type: 'AsksBuffered'; readonly shard: ShardId; readonly epoch: number }
+  /** Send the asks that `admits` selects, then `Drained`. */
+  | {
+      readonly type: 'SendAsks'
+      readonly shard: ShardId
+      readonly epoch: number
+      readonly admission: Admission
+      readonly busy: readonly string[]
+    }
 
 /** What a region says of itself. */
 export interface Registration {
@@ -120,6 +138,7 @@ export type RegionEffect =
   | { readonly type: 'TellDrained'; readonly shard: ShardId; readonly home: ShardHome }
   /** To the region of another node, which sent us messages of a shard that lives elsewhere. */
   | { readonly type: 'TellNotHere'; readonly to: UniqueAddress; readonly shard: ShardId }
+  | { readonly type: 'TellAsksBuffered'; readonly shard: ShardId; readonly home: ShardHome }
   | { readonly type: 'Deliver'; readonly envelope: Envelope }
   | { readonly type: 'Forward'; readonly to: UniqueAddress; readonly envelope: Envelope }
   /**

@@ -12,7 +12,13 @@ import {
 } from '@troupe/crdt/wire'
 import { entityPath } from './entity-ref.ts'
 import { OPTION_LENGTH_MAX } from './common-options.ts'
-import type { CoordinatorMessage, RegionMessage, RegionTraffic, ShardHome } from './messages.ts'
+import type {
+  CoordinatorMessage,
+  HandOffMessage,
+  RegionMessage,
+  RegionTraffic,
+  ShardHome,
+} from './messages.ts'
 import { SHARDS_MAX } from './settings.ts'
 import { ENTITY_ID_MAX } from './shard-id.ts'
 import type { StatsMessage } from './stats.ts'
@@ -49,6 +55,8 @@ export interface ShardingProtocols {
   readonly toRegion: Protocol<CoordinatorMessage>
   /** Region to region, in order with each other. */
   readonly envelopes: Protocol<RegionTraffic>
+  /** Region to region. A node that lacks this protocol ignores it and is never waited for. */
+  readonly handOff: Protocol<HandOffMessage>
 }
 
 export function shardingProtocols(typeName: string, shards: number): ShardingProtocols {
@@ -65,6 +73,23 @@ export function shardingProtocols(typeName: string, shards: number): ShardingPro
       name: `sharding-region-${typeName}`,
       stream: 'control',
       codec: () => coordinatorMessageCodec(shard),
+      expiresAfterMs: 5_000,
+      isRepeated: true,
+    },
+    handOff: {
+      name: `shard-asks-${typeName}`,
+      stream: 'control',
+      codec: () =>
+        union<HandOffMessage>({
+          AsksBuffered: record({ type: literal('AsksBuffered'), shard, epoch: uint() }),
+          SendAsks: record({
+            type: literal('SendAsks'),
+            shard,
+            epoch: uint(),
+            admission: record({ other: boolean(), external: boolean() }),
+            busy: list(string({ maxBytes: ENTITY_ID_MAX * 4 }), { max: BUSY_IDS_MAX }),
+          }),
+        }),
       expiresAfterMs: 5_000,
       isRepeated: true,
     },
@@ -151,3 +176,5 @@ function coordinatorMessageCodec(shard: Codec<number>): Codec<CoordinatorMessage
 
 /** Some ten kilobytes: nothing that a heartbeat has to wait for. */
 export const HOMES_PER_MESSAGE = 200
+/** Keeps `SendAsks` small. Asks for further busy entities wait at the old owner instead. */
+export const BUSY_IDS_MAX = 100

@@ -8,12 +8,15 @@ import {
 import { type EpochRefused, EpochRefusedEvents } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
 import { Isolation } from '@troupe/cluster/spi'
+import { AskTracker } from './ask-tracker.ts'
 import { termOf } from './coordinator/stored-homes.ts'
 import type { CoordinatorTalk } from './coordinator-talk.ts'
 import { EntityHost } from './entity-host.ts'
 import type { EnvelopeRouter } from './envelope-router.ts'
+import { admits, HandOffAsks } from './hand-off-asks.ts'
 import { HandOver } from './hand-over.ts'
-import type { CoordinatorMessage, RegionEffect } from './messages.ts'
+import type { CoordinatorMessage, Envelope, RegionEffect } from './messages.ts'
+import { BUSY_IDS_MAX } from './protocol.ts'
 import type { RegionActorMessage as Message } from './region-command.ts'
 import type { RegionParts } from './region-parts.ts'
 import type { Region } from './region.ts'
@@ -44,10 +47,12 @@ export function regionActor<M>(parts: RegionActorParts<M>): Behavior<Message> {
     return Behaviors.receive(
       (message) => {
         driver.handle(message)
+        driver.pollWhileStopping()
         return Behaviors.same
       },
       (signal) => {
         driver.signal(signal)
+        driver.pollWhileStopping()
         return Behaviors.same
       },
     )
@@ -66,6 +71,10 @@ class RegionDriver<M> {
   readonly #stopper: ShardStopper
   readonly #isolation: Isolation
   readonly #handOver: HandOver
+  readonly #asks: HandOffAsks
+  #isPollDue = false
+  /** Retry ticks for which asks are still tracked for the handoff of another node. */
+  #trackingTicks = 0
 
   constructor(context: ActorContext<Message>, parts: RegionActorParts<M>) {
     const { cluster, region, router, coordinator, settings, leases, type } = parts
@@ -76,6 +85,7 @@ class RegionDriver<M> {
     this.#router = router
     this.#coordinator = coordinator
     this.#entities = new EntityHost({ ...parts, context, permission: cluster })
+    this.#asks = new HandOffAsks(settings.handOffTimeoutMs)
     this.#isolation = new Isolation(context, cluster)
     this.#stopper = new ShardStopper(context, (each) => coordinator.tell(each), settings.retryMs)
     this.#handOver = new HandOver({
@@ -110,6 +120,8 @@ class RegionDriver<M> {
     links.onCoordinatorMessage((from, message) =>
       self.tell({ type: 'FromCoordinator', from, message }),
     )
+    links.onHandOff((from, message) => self.tell({ ...message, from }))
+    links.onFlushed(() => self.tell({ type: 'Flushed' }))
     const loading = memory?.loading
     if (loading !== undefined) {
       this.#region.memoryLoaded(false)
@@ -132,9 +144,27 @@ class RegionDriver<M> {
     switch (message.type) {
       case 'Route':
         this.#perform(this.#router.routed(message))
+        if (message.envelope.ask === 'Awaited') this.#serve(message.envelope.shard, isAwaited)
         return
       case 'Drained':
         this.#perform(this.#region.drained(message.by, message.shard, message.epoch))
+        if (!this.#asks.arrived(message.shard, message.by)) return
+        this.#serve(message.shard, (_, from) => from?.uid === message.by.uid)
+        this.#stoppedAfterAll(message.shard)
+        return
+      case 'AsksBuffered':
+        this.#requestAsks(message.from, message.shard, message.epoch)
+        return
+      case 'SendAsks':
+        this.#sendAsks(message)
+        return
+      case 'StoppingTick':
+        this.#isPollDue = false
+        this.#entities.stopOverdue()
+        for (const shard of this.#asks.shards) this.#serveLocalAsks(shard)
+        return
+      case 'Flushed':
+        this.#handOver.goOn()
         return
       case 'NotHere':
         this.#region.notHere(message.node, message.shard)
@@ -180,9 +210,13 @@ class RegionDriver<M> {
       case 'StopShardsTick':
         this.#stopper.tick()
         return
-      case 'HandOverAll':
+      case 'HandOverAll': {
+        const deadline = this.#now() + this.#parts.settings.leaveTimeoutMs * WORK_SHARE
+        this.#entities.leaveBy(deadline)
+        this.#asks.leaveBy(deadline)
         this.#handOver.begin(message.replyTo)
         return
+      }
       case 'HandOverTimeout':
         this.#handOver.end()
         return
@@ -216,11 +250,69 @@ class RegionDriver<M> {
     const isExpected = system.coordinatedShutdown.reason !== undefined
     this.#close(isExpected ? NODE_LEFT : REGION_STOPPED)
     this.#entities.stopped()
+    this.#trackFor(0)
     this.#leases?.releaseAll()
     if (isExpected) return
     // Without its region the node is of no use, but its shards would stay here as long as it is a member.
     system.log.error({ entityType: this.#parts.type.name }, 'shard region failed; the node leaves')
     void system.terminate('a shard region failed')
+  }
+
+  // ---- asks for shards that are being handed off ----
+
+  pollWhileStopping(): void {
+    if (this.#isPollDue || !this.#entities.hasEnding || this.#router.isClosed) return
+    this.#isPollDue = true
+    this.#context.timers.startSingleTimer('stopping', { type: 'StoppingTick' }, STOPPING_POLL_MS)
+  }
+
+  #serveLocalAsks(shard: ShardId): void {
+    const blockers = this.#entities.blockersOf(shard)
+    const admission = this.#asks.admission(shard, blockers.values(), true, this.#now())
+    if (admission.other) this.#serve(shard, admits(admission, blockers))
+  }
+
+  #serve(shard: ShardId, isSelected: Parameters<Region['release']>[1]): void {
+    const epoch = this.#region.epochOf(shard)
+    if (epoch === undefined || !this.#asks.has(shard)) return
+    this.#entities.serveWhileStopping(this.#region.release(shard, isSelected), shard, epoch)
+  }
+
+  #requestAsks(peer: UniqueAddress, shard: ShardId, epoch: number): void {
+    const blockers = this.#entities.blockersOf(shard)
+    if (!this.#asks.has(shard) || this.#region.epochOf(shard) !== epoch || blockers.size === 0)
+      return
+    const now = this.#now()
+    const admission = this.#asks.admission(shard, blockers.values(), false, now)
+    const busy = admission.other ? [...blockers.keys()].slice(0, BUSY_IDS_MAX) : []
+    this.#asks.requested(shard, peer, now)
+    this.#parts.links.aboutHandOff(peer, { type: 'SendAsks', shard, epoch, admission, busy })
+  }
+
+  #sendAsks({
+    from,
+    shard,
+    epoch,
+    admission,
+    busy,
+  }: Message & { readonly type: 'SendAsks' }): void {
+    if (!this.#region.isMoving(shard, epoch)) return
+    const { links } = this.#parts
+    if (admission.other) this.#trackFor(TRACKING_TICKS)
+    const isSelected = admits(admission, new Set(busy))
+    for (const envelope of this.#region.release(shard, isSelected)) {
+      links.flushToPeer(from, { type: 'Envelope', ...envelope })
+    }
+    links.flushToPeer(from, { type: 'Drained', shard, epoch })
+  }
+
+  #trackFor(ticks: number): void {
+    this.#trackingTicks = ticks
+    AskTracker.get(this.#context.system).need(this, ticks > 0)
+  }
+
+  #now(): number {
+    return this.#context.system.platform.clock.monotonicMs()
   }
 
   // ---- effects of the region machine ----
@@ -233,7 +325,7 @@ class RegionDriver<M> {
           this.#coordinator.tell(effect.message)
           break
         case 'TellDrained':
-          links.toPeer(effect.home.node, {
+          links.flushToPeer(effect.home.node, {
             type: 'Drained',
             shard: effect.shard,
             epoch: effect.home.epoch,
@@ -242,15 +334,19 @@ class RegionDriver<M> {
         case 'TellNotHere':
           links.toPeer(effect.to, { type: 'NotHere', shard: effect.shard })
           break
+        case 'TellAsksBuffered': {
+          const { node, epoch } = effect.home
+          links.aboutHandOff(node, { type: 'AsksBuffered', shard: effect.shard, epoch })
+          break
+        }
         case 'Deliver':
           this.#router.deliver(effect.envelope)
           break
         case 'Forward':
-          links.toPeer(effect.to, { type: 'Envelope', ...effect.envelope })
+          links.flushToPeer(effect.to, { type: 'Envelope', ...effect.envelope })
           break
         case 'StopEntities':
-          this.#entities.endShard(effect.shard, effect.isHard)
-          this.#shardStoppedIfEmpty(effect.shard)
+          this.#stopEntities(effect.shard, effect.isHard)
           break
         case 'AcquireLease':
           this.#leases?.acquire(effect.shard)
@@ -264,6 +360,15 @@ class RegionDriver<M> {
     }
   }
 
+  #stopEntities(shard: ShardId, isHard: boolean): void {
+    // Outside a handoff another node may own the shard already, so nothing more is served here.
+    const isHandOff = !isHard && this.#region.isMoving(shard, this.#region.epochOf(shard))
+    if (isHandOff) this.#asks.begin(shard, this.#now())
+    else this.#asks.end(shard)
+    this.#entities.endShard(shard, isHard)
+    this.#shardStoppedIfEmpty(shard)
+  }
+
   /** A shard whose entities have ended may still have waited for what had to be stored. */
   #stoppedAfterAll(shard: ShardId): void {
     const isWaiting = this.#region.isStopping(shard) && !this.#router.isClosed
@@ -271,7 +376,8 @@ class RegionDriver<M> {
   }
 
   #shardStoppedIfEmpty(shard: ShardId): void {
-    if (this.#entities.hasShard(shard)) return
+    if (this.#entities.hasShard(shard) || this.#asks.awaitsPeers(shard, this.#now())) return
+    this.#asks.end(shard)
     this.#region.keepInFront(shard, this.#entities.closeShard(shard))
     this.#perform(this.#region.shardStopped(shard))
     this.#handOver.goOn()
@@ -347,7 +453,7 @@ class RegionDriver<M> {
   }
 
   #retry(): void {
-    this.#entities.stopOverdue()
+    if (this.#trackingTicks > 0) this.#trackFor(this.#trackingTicks - 1)
     if (this.#router.isClosed) return
     for (const shard of this.#region.hostedShards) this.#stoppedAfterAll(shard)
     for (const shard of this.#leases?.tick() ?? []) this.#perform(this.#region.leaseLost(shard))
@@ -368,7 +474,10 @@ class RegionDriver<M> {
       return
     }
     if (this.#router.isClosed) return
-    if (event.type === 'MemberRemoved') this.#region.nodeRemoved(event.member.node)
+    if (event.type === 'MemberRemoved') {
+      this.#region.nodeRemoved(event.member.node)
+      this.#parts.links.dropBacklog('NodeRemoved', event.member.node)
+    }
     this.#coordinator.membersChanged()
     const { mustPause } = this.#isolation
     this.#isolation.membersChanged()
@@ -385,6 +494,14 @@ class RegionDriver<M> {
   }
 }
 
+function isAwaited({ ask }: Envelope): boolean {
+  return ask === 'Awaited'
+}
+
+const TRACKING_TICKS = 5
+const STOPPING_POLL_MS = 20
+/** The share of `leaveTimeoutMs` that entities get. The rest is for forwarding buffered messages. */
+const WORK_SHARE = 0.9
 /** An entity is idle after this many checks without a message; more checks, more exact. */
 const IDLE_CHECKS = 4
 

@@ -5,7 +5,7 @@ import type { Isolated } from '@troupe/cluster/spi'
 import type { HostCommand } from './entity-host.ts'
 import type { Route } from './envelope-router.ts'
 import type { HandOverTimeout } from './hand-over.ts'
-import type { CoordinatorMessage } from './messages.ts'
+import type { CoordinatorMessage, HandOffMessage } from './messages.ts'
 import type { ShardId } from './shard-id.ts'
 import type { LeaseAnswered } from './shard-leases.ts'
 import type { StopShardsCommand, StopShardsTick } from './shard-stopper.ts'
@@ -38,6 +38,11 @@ export type RegionActorMessage =
   | { readonly type: 'MemoryLoaded' }
   | { readonly type: 'RetryTick' }
   | { readonly type: 'IdleTick' }
+  /** Frequent, but only while entities or shards are stopping. */
+  | { readonly type: 'StoppingTick' }
+  /** The backlog for a peer has been sent. */
+  | { readonly type: 'Flushed' }
+  | (HandOffMessage & { readonly from: UniqueAddress })
   | Isolated
   | LeaseAnswered
   | EpochRefused

@@ -47,6 +47,8 @@ function said(effects: readonly RegionEffect[]): readonly string[] {
       }
       case 'TellDrained':
         return `TellDrained ${effect.shard} to ${effect.home.node.uid}`
+      case 'TellAsksBuffered':
+        return `asks for ${effect.shard} to ${effect.home.node.uid}`
       case 'TellNotHere':
         return `TellNotHere ${effect.shard} to ${effect.to.uid}`
       case 'Deliver':

@@ -52,6 +52,8 @@ export class Region {
   readonly #kept = new Map<ShardId, Kept[]>()
   /** Shards whose node is gone, which the coordinator may not have heard of yet. */
   readonly #orphans = new Set<ShardId>()
+  /** The old owners of shards that are being handed off. */
+  readonly #moving = new Map<ShardId, ShardHome>()
   #keptCount = 0
   #keptTotal = 0
   #isLeaving = false
@@ -127,7 +129,39 @@ export class Region {
     kept.push({ envelope, from })
     this.#keptCount++
     this.#keptTotal++
-    return isFirst ? [ask(shard)] : []
+    const effects = isFirst ? [ask(shard)] : []
+    return envelope.ask === 'Awaited' ? [...effects, ...this.#reportAsks(shard)] : effects
+  }
+
+  #reportAsks(shard: ShardId): readonly RegionEffect[] {
+    const home = this.#moving.get(shard)
+    if (home === undefined || sameNode(home.node, this.#settings.self)) return []
+    return [{ type: 'TellAsksBuffered', shard, home }]
+  }
+
+  /** The coordinator is moving the shard away from its owner of `epoch`. */
+  isMoving(shard: ShardId, epoch: number | undefined): boolean {
+    return epoch !== undefined && this.#moving.get(shard)?.epoch === epoch
+  }
+
+  /** Takes the selected messages out of the buffer, with all earlier ones for the same entities. */
+  release(
+    shard: ShardId,
+    isSelected: (envelope: Envelope, from: UniqueAddress | undefined) => boolean,
+  ): readonly Envelope[] {
+    const kept = this.#kept.get(shard) ?? []
+    const last = new Map<string, number>()
+    kept.forEach(({ envelope, from }, i) => {
+      if (isSelected(envelope, from)) last.set(envelope.entityId, i)
+    })
+    if (last.size === 0) return []
+    const goes = ({ envelope }: Kept, i: number): boolean =>
+      i <= (last.get(envelope.entityId) ?? -1)
+    const rest = kept.filter((each, i) => !goes(each, i))
+    if (rest.length > 0) this.#kept.set(shard, rest)
+    else this.#kept.delete(shard)
+    this.#keptCount -= kept.length - rest.length
+    return kept.filter(goes).map(({ envelope }) => envelope)
   }
 
   /** Keeps messages that were here before all others: what waited for an entity's next start. */
@@ -140,6 +174,7 @@ export class Region {
 
   #takeKept(shard: ShardId): readonly Kept[] {
     const kept = this.#kept.get(shard) ?? []
+    this.#moving.delete(shard)
     this.#kept.delete(shard)
     this.#keptCount -= kept.length
     return kept
@@ -248,6 +283,7 @@ export class Region {
 
   #beginHandOff(shard: ShardId, home: ShardHome): readonly RegionEffect[] {
     if ((this.#homes.get(shard)?.epoch ?? 0) <= home.epoch) this.#homes.delete(shard)
+    if (!this.#homes.has(shard)) this.#moving.set(shard, home)
     const { self } = this.#settings
     if (sameNode(home.node, self)) return this.drained(self, shard, home.epoch)
     return [{ type: 'TellDrained', shard, home }]
@@ -299,6 +335,8 @@ export class Region {
 
   /** A node is gone: its shards have no home until the coordinator finds one. */
   nodeRemoved(node: UniqueAddress): void {
+    for (const [shard, home] of this.#moving)
+      if (sameNode(home.node, node)) this.#moving.delete(shard)
     for (const [shard, home] of this.#homes) {
       if (!sameNode(home.node, node)) continue
       this.#homes.delete(shard)
@@ -346,7 +384,11 @@ export class Region {
 
   /** Asks again for every shard that messages wait for. */
   retry(): readonly RegionEffect[] {
-    return [...this.#kept.keys()].filter((shard) => !this.#hosted.has(shard)).map(ask)
+    return [...this.#kept].flatMap(([shard, kept]) => {
+      if (this.#hosted.has(shard)) return []
+      const hasAsks = kept.some(({ envelope }) => envelope.ask !== undefined)
+      return [ask(shard), ...(hasAsks ? this.#reportAsks(shard) : [])]
+    })
   }
 }
 

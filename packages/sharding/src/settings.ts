@@ -8,7 +8,10 @@ export interface ShardingSettings {
   readonly shards: number
   /** In a new cluster no shard gets a home before so many nodes that host the type are Up and registered. */
   readonly hostsMin: number
-  /** An entity without messages for this long is stopped, in milliseconds. 0: never. */
+  /**
+   * An entity that got no message for this long is passivated, in milliseconds, unless it is busy or has
+   * stashed messages or a pending single timer. 0: never.
+   */
   readonly passivateAfterMs: number
   /** Most entities of the type that run on a node; when another one starts, one of them is passivated. 0: any number. */
   readonly entitiesMax: number
@@ -34,9 +37,8 @@ export interface ShardingSettings {
   /** The same as a share of all shards, above 0 to 1; the smaller of both counts, and one may always move. */
   readonly movesShareMax: number
   /**
-   * How long each step of a move may take, in milliseconds: until all nodes hold back their messages,
-   * then until the shard's entities have ended. Afterwards it goes on without nodes that are late, and
-   * entities that are late are stopped hard. The same holds for an entity that is told to end alone.
+   * In milliseconds: how long a handoff waits for all nodes to start buffering, and how long an entity may
+   * take to stop once it has worked off its mailbox. After that it is stopped by force.
    */
   readonly handOffTimeoutMs: number
   /**

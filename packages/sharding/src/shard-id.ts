@@ -10,6 +10,19 @@ export function shardOf(entityId: string, shards: number): ShardId {
   return ((hash ^ (hash >>> 15)) >>> 0) % shards
 }
 
+/** The shard of an entity, or undefined if the application's `shardBy` throws for its id. */
+export function tryShardOf(
+  type: { readonly shardOf: typeof shardOf },
+  entityId: string,
+  shards: number,
+): ShardId | undefined {
+  try {
+    return type.shardOf(entityId, shards)
+  } catch {
+    return undefined
+  }
+}
+
 /** FNV-1a, 32 bit. */
 export function hashOf(text: string): number {
   let hash = 0x811c9dc5

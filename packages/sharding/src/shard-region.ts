@@ -1,15 +1,18 @@
 import type { ActorRef } from '@troupe/actor'
+import type { SystemCore } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
+import { DeadRef } from '@troupe/cluster/spi'
+import { AskTracker } from './ask-tracker.ts'
 import { CoordinatorTalk } from './coordinator-talk.ts'
 import type { Entity } from './entities.ts'
 import type { EntityHost } from './entity-host.ts'
-import { type EntityRoutes, regionName } from './entity-ref.ts'
+import { entityPath, type EntityRoutes, regionName } from './entity-ref.ts'
 import { EnvelopeRouter } from './envelope-router.ts'
 import { regionActor } from './region-actor.ts'
 import type { RegionActorMessage, RegionCommand } from './region-command.ts'
 import type { RegionParts } from './region-parts.ts'
 import { Region } from './region.ts'
-import type { ShardId } from './shard-id.ts'
+import { type ShardId, tryShardOf } from './shard-id.ts'
 import type { ShardRegionState } from './shard-region-state.ts'
 
 /**
@@ -29,10 +32,21 @@ export class ShardRegion<M> implements EntityRoutes {
     const { shards, bufferMax } = settings
     const { shardOf } = type
     const needsLeases = leases !== undefined
+    const system = cluster.system as SystemCore
+    const capture = (entityId: string, message: unknown): unknown =>
+      system.tap?.told(new DeadRef(system, entityPath(type.name, entityId)), message)
     this.#parts = parts
     this.#region = new Region({ self: cluster.self, shards, isHosting, needsLeases })
     this.#router = new EnvelopeRouter(
-      { region: this.#region, links, shards, bufferMax, shardOf },
+      {
+        region: this.#region,
+        links,
+        shards,
+        bufferMax,
+        shardOf,
+        capture,
+        tracker: AskTracker.get(system),
+      },
       (route) => this.#actor?.tell(route),
     )
     this.#coordinator = new CoordinatorTalk({
@@ -73,6 +87,11 @@ export class ShardRegion<M> implements EntityRoutes {
     return this.#coordinator.trouble
   }
 
+  /** The presumed coordinator has not replied at all. */
+  get isUnanswered(): boolean {
+    return this.#coordinator.isUnanswered
+  }
+
   /** Knows the way to all entities, and hosts its share. */
   get isReady(): boolean {
     return this.#coordinator.wasRegistered && !this.#router.isClosed && !this.#region.isPaused
@@ -97,7 +116,8 @@ export class ShardRegion<M> implements EntityRoutes {
 
   nodeOf(entityId: string): UniqueAddress | undefined {
     const { type, settings } = this.#parts
-    const where = this.#region.destination(type.shardOf(entityId, settings.shards))
+    const shard = tryShardOf(type, entityId, settings.shards)
+    const where = shard === undefined ? undefined : this.#region.destination(shard)
     return typeof where === 'string' ? undefined : where
   }
 }

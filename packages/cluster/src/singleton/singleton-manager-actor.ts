@@ -214,7 +214,9 @@ class Driver<M> {
   #start(epoch: number): void {
     const { log } = this.#context
     log.info({ epoch, singleton: this.#singleton.name }, 'singleton started')
-    const behavior = gated(this.#singleton.behavior({ epoch }), this.#held.gatekeeper)
+    // Inside the instance, so that a factory that throws does not stop the manager.
+    const instance = Behaviors.setup<M>(() => this.#singleton.behavior({ epoch }))
+    const behavior = gated(instance, this.#held.gatekeeper)
     const ref = this.#context.spawn(behavior, `instance-${epoch}`)
     this.#context.watch(ref)
     this.#instance = { ref, epoch }

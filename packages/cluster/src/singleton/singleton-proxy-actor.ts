@@ -1,9 +1,10 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import type { SystemCore } from '@troupe/actor/spi'
+import { captureCarried, type SystemCore, withCarried } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
 import type { LocationMessage, SingletonMessage } from './messages.ts'
+import { PacedSender } from './paced-sender.ts'
 import type { SingletonLocation } from './singleton-location.ts'
 
 /** What a proxy needs to know. */
@@ -28,6 +29,12 @@ export class ProxyNews {
 class MembersChanged {}
 
 class Tick {}
+
+interface Buffered<M> {
+  readonly message: M
+  /** The sender's trace. */
+  readonly carried: unknown
+}
 
 /** Stands for a singleton on this node: passes on what it gets, and keeps it while nobody takes it. */
 export function singletonProxyActor<M>(
@@ -63,7 +70,9 @@ class Proxy<M> {
   readonly #singleton: ProxiedSingleton
   readonly #location: SingletonLocation
   #instance: ActorRef<M> | undefined
-  #waiting: M[] = []
+  #waiting: Buffered<M>[] = []
+  /** Sends the buffer to the current instance. */
+  #flush: PacedSender<Buffered<M>> | undefined
   /** For how many seconds messages have waited while the same member, or none, was to run the singleton. */
   #ticksInVain = 0
 
@@ -75,13 +84,19 @@ class Proxy<M> {
   }
 
   pass(message: M): void {
-    if (this.#instance !== undefined) {
-      this.#instance.tell(message)
+    const flush = this.#flush
+    if (flush?.size === 0) {
+      this.#instance?.tell(message)
       return
     }
-    this.#waiting.push(message)
-    if (this.#waiting.length <= this.#singleton.bufferSize) return
-    this.#drop(this.#waiting.shift() as M, 'SingletonBufferFull')
+    const { system, self } = this.#context
+    const { bufferSize } = this.#singleton
+    const buffered = { message, carried: captureCarried(system, self, message) }
+    if (flush === undefined) {
+      if (this.#waiting.push(buffered) <= bufferSize) return
+      this.#drop(this.#waiting.shift()?.message as M, 'SingletonBufferFull')
+    } else if (flush.size < bufferSize) flush.send(buffered)
+    else this.#drop(message, 'SingletonBufferFull')
   }
 
   heard(from: UniqueAddress, message: LocationMessage): void {
@@ -98,9 +113,13 @@ class Proxy<M> {
       ;(system as SystemCore).standIns.set(self, whereabouts)
       this.#context.watch(ref)
       this.#context.log.debug({ node: from.address, epoch: message.epoch }, 'singleton found')
-      const waiting = this.#waiting
-      this.#waiting = []
-      for (const each of waiting) ref.tell(each)
+      const { remoting } = this.#cluster
+      this.#flush = new PacedSender(system, {
+        hasRoom: () =>
+          remoting.hasRoom(from.address, 'ordinary') && remoting.hasRoom(from.address, 'large'),
+        send: (each) => withCarried(system, each.carried, () => ref.tell(each.message)),
+      })
+      for (const each of this.#waiting.splice(0)) this.#flush.send(each)
     }
   }
 
@@ -165,11 +184,12 @@ class Proxy<M> {
   instanceEnded(ref: ActorRef<never>): void {
     if (this.#instance?.equals(ref) !== true) return
     this.#location.gone(this.#location.found?.epoch ?? 0)
-    this.#instance = undefined
+    this.#bufferAgain()
   }
 
   stopped(): void {
-    for (const message of this.#waiting) this.#drop(message, 'SingletonUnavailable')
+    this.#bufferAgain()
+    for (const { message } of this.#waiting) this.#drop(message, 'SingletonUnavailable')
   }
 
   #forgetUnlessFound(): void {
@@ -178,6 +198,12 @@ class Proxy<M> {
 
   #forget(): void {
     if (this.#instance !== undefined) this.#context.unwatch(this.#instance)
+    this.#bufferAgain()
+  }
+
+  #bufferAgain(): void {
+    if (this.#flush !== undefined) this.#waiting = this.#flush.takeAll()
+    this.#flush = undefined
     this.#instance = undefined
   }
 

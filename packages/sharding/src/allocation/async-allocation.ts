@@ -1,5 +1,6 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import type { ShardId } from '../shard-id.ts'
+import { ALLOCATION_FAILED } from './guarded-allocation.ts'
 import { leastLoaded } from './least-shards.ts'
 import type {
   AllocationContext,
@@ -80,7 +81,7 @@ class Answers implements ShardAllocation {
       isOpen = false
       timers.cancel(timer)
       if (error !== undefined) {
-        system.log.warn({ entityType: typeName, what, err: error }, 'shard allocation failed')
+        system.log.warn({ entityType: typeName, what, err: error }, ALLOCATION_FAILED)
       }
       answered(answer)
     }

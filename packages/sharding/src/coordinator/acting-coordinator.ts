@@ -2,13 +2,14 @@ import type { ActorContext } from '@troupe/actor'
 import type { Cluster, UniqueAddress } from '@troupe/cluster'
 import { configDifferences, describeDifferences } from '@troupe/cluster/spi'
 import type { DistributedData } from '@troupe/replicator'
+import { guardedAllocation } from '../allocation/guarded-allocation.ts'
 import type { AllocationStrategy, ShardAllocation } from '../allocation/shard-allocation.ts'
 import { Coordinator } from './coordinator.ts'
-import { hostsView, isMember } from '../hosting-members.ts'
+import { hostsView, isForming, isMember, oldestHost } from '../hosting-members.ts'
 import type { ShardingLinks } from '../links.ts'
 import type { CoordinatorEffect, RegionMessage, RegisterMessage } from '../messages.ts'
 import type { RemovedNodes } from './removed-nodes.ts'
-import { movesAtOnce, type ShardingSettings } from '../settings.ts'
+import { defaultShardingSettings, movesAtOnce, type ShardingSettings } from '../settings.ts'
 import type { ShardId } from '../shard-id.ts'
 import type { HomesToStore, StoredHomes } from './stored-homes.ts'
 import type { StoringDriver } from './storing-driver.ts'
@@ -28,6 +29,8 @@ export interface CoordinatorParts {
   readonly options: ReadonlyMap<string, string>
   /** Every shard gets a home, also without messages. */
   readonly hostsAll: boolean
+  /** Whether this node's region has had no reply from the node it takes for the coordinator. */
+  readonly isUnanswered: () => boolean
   /** Is given what tells which shards wait how long, in milliseconds, until their removed node has stopped. */
   readonly started: (waiting: () => ReadonlyMap<ShardId, number>) => void
 }
@@ -60,17 +63,24 @@ export class ActingCoordinator {
     this.#context = context
     this.#parts = parts
     this.#storing = storing
-    const opensAt = this.#now() + settings.retryMs * OPEN_AFTER_RETRIES
+    // A new type that the oldest node has not started: its region was awaited already, and will not register.
+    const oldest = oldestHost(parts.cluster.state, parts.coordinatorRole)
+    const isAdded = homes.size === 0 && oldest?.uid !== parts.cluster.self.uid
+    const opensAt = this.#now() + settings.retryMs * (isAdded ? 0.5 : OPEN_AFTER_RETRIES)
     const rules = { ...settings, movesMax: movesAtOnce(settings) }
     const allocation = this.#allocation()
-    this.#coordinator = new Coordinator(homes, rules, { term, opensAt, allocation, hostsAll })
+    // A longer rebalanceMs than the default asks for few moves, so it is not overridden.
+    const isEager = homes.size === 0 && settings.rebalanceMs <= defaultShardingSettings.rebalanceMs
+    const coldStartUntil = isEager ? this.#now() + COLD_START_MS : -Infinity
+    const start = { term, opensAt, allocation, hostsAll, coldStartUntil }
+    this.#coordinator = new Coordinator(homes, rules, start)
     context.log.info({ entityType: typeName, term, homes: homes.size }, 'coordinating shards')
   }
 
   #allocation(): ShardAllocation {
     const { allocation, typeName, cluster, settings } = this.#parts
     const { self } = this.#context
-    return allocation({
+    return guardedAllocation(allocation, {
       system: cluster.system,
       typeName,
       shards: settings.shards,
@@ -156,7 +166,8 @@ export class ActingCoordinator {
 
   hostsChanged(): void {
     const { cluster, role } = this.#parts
-    this.#perform(this.#coordinator.hostsChanged(hostsView(cluster.state, role), this.#now()))
+    const view = { ...hostsView(cluster.state, role), isForming: isForming(cluster) }
+    this.#perform(this.#coordinator.hostsChanged(view, this.#now()))
   }
 
   tick(): void {
@@ -209,3 +220,5 @@ export class ActingCoordinator {
 
 /** How long a new coordinator waits for regions that do not register, in retries. */
 const OPEN_AFTER_RETRIES = 3
+/** How long after the first coordinator began a joining node counts as part of the cold start. */
+const COLD_START_MS = 30_000

@@ -63,6 +63,7 @@ class CoordinatorDriver {
   /** There while it is our turn. */
   #acting: ActingCoordinator | undefined
   #isOver = false
+  #unansweredTicks = 0
 
   constructor(context: ActorContext<Message>, parts: CoordinatorParts) {
     const { data, typeName, settings, cluster } = parts
@@ -285,11 +286,40 @@ class CoordinatorDriver {
 
   #tick(): void {
     this.#acting?.tick()
+    if (this.#acting === undefined) this.#volunteer()
+    else this.#announce(this.#acting)
     this.#removedNodes.tick(this.#now())
     this.#resignation.goOn()
+  }
+
+  /**
+   * The oldest node may not have started this type, as in a rolling deploy that adds it. Other nodes then
+   * claim the coordinator's role, older ones first. `Succession` lets at most one of them succeed.
+   */
+  #volunteer(): void {
+    const { cluster, coordinatorRole, isUnanswered } = this.#parts
+    const { state, self } = cluster
+    const isVacant = isUnanswered() && state.unreachable.length === 0 && !this.#resignation.isWanted
+    const candidates = isVacant ? reachableByAge(state, coordinatorRole) : []
+    const rank = candidates.findIndex(({ uid }) => uid === self.uid)
+    this.#unansweredTicks = rank < 0 ? 0 : this.#unansweredTicks + 1
+    if (rank < 0 || this.#unansweredTicks < VOLUNTEER_TICKS + Math.log2(rank + 1)) return
+    this.#turn.perform(this.#succession.membersChanged(true))
+  }
+
+  /** Regions look for the coordinator on the oldest node, which cannot redirect them without the type. */
+  #announce(acting: ActingCoordinator): void {
+    const { cluster, coordinatorRole } = this.#parts
+    const oldest = oldestHost(cluster.state, coordinatorRole)
+    if (oldest === undefined || acting.knows(oldest)) return
+    for (const { node } of cluster.state.members)
+      if (!acting.knows(node)) this.#sayWhoCoordinates(node)
   }
 
   #now(): number {
     return this.#context.system.platform.clock.monotonicMs()
   }
 }
+
+/** Retries for which the oldest node is awaited. */
+const VOLUNTEER_TICKS = 2

@@ -32,6 +32,8 @@ export interface CoordinatorStart {
   readonly allocation: ShardAllocation
   /** Every shard gets a home, also without messages: its entities start by themselves. */
   readonly hostsAll: boolean
+  /** A host that registers before this time gets its share of the shards without waiting for `rebalanceMs`. */
+  readonly coldStartUntil?: number
 }
 
 /**
@@ -62,7 +64,10 @@ export class Coordinator {
   readonly #lost = new LostShards()
   /** Shards without a home that somebody has messages for. */
   readonly #wanted = new Set<ShardId>()
+  readonly #isNewCluster: boolean
   #isOpen = false
+  /** Rebalance rounds that may still follow each other without a pause. */
+  #eagerRounds = 0
 
   /** `stored`: what predecessors have stored. */
   constructor(
@@ -72,6 +77,7 @@ export class Coordinator {
   ) {
     this.#settings = settings
     this.#start = start
+    this.#isNewCluster = stored.size === 0
     this.#moves = new Moves(settings.handOffTimeoutMs)
     this.#homes = new ShardHomes(stored, start.term)
     // A cluster that has run before may go on with fewer nodes than it began with, or with none but leaving ones.
@@ -112,7 +118,11 @@ export class Coordinator {
     const { shards } = this.#settings
     if (region.shards !== shards) return [send(node, { type: 'Refused', shards })]
     const isKnown = this.#regions.has(node)
+    const hostsBefore = this.#regions.hostCount
     this.#regions.add(node, region)
+    if (this.#regions.hostCount > hostsBefore && now < (this.#start.coldStartUntil ?? -Infinity)) {
+      this.#eagerRounds = Math.ceil(shards / this.#settings.movesMax)
+    }
     const effects: CoordinatorEffect[] = [
       send(node, { type: 'RegisterAck', term: this.#start.term }),
       ...(isKnown ? [] : this.#tellHomes(node)),
@@ -240,6 +250,7 @@ export class Coordinator {
       send(home.node, { type: 'HostShard', shard, epoch: home.epoch }),
       ...others.map((node) => send(node, { type: 'Home', shard, home })),
       ...this.#moveFromLeaving(now),
+      ...this.#spread(now),
     ]
   }
 
@@ -252,13 +263,20 @@ export class Coordinator {
     const effects: CoordinatorEffect[] = []
     // Shards that nobody asks for get a home when somebody does.
     for (const shard of this.#wanted) effects.push(...this.#allocate(shard))
-    if (this.#start.hostsAll) effects.push(...this.#allocateAll())
+    // The first node of a new cluster would otherwise take every shard.
+    const isEarly = this.#isNewCluster && this.#regions.isForming && now < this.#start.opensAt
+    if (this.#start.hostsAll && !isEarly) effects.push(...this.#allocateAll())
     // A successor that has not seen their node go would wait for it again.
     for (const shard of ended) {
       if (this.#homes.isTaken(shard)) continue
       effects.push(...this.#homes.store(shard, { home: undefined, isRunning: false }))
     }
-    return [...effects, ...this.#moves.tick(now), ...this.#moveFromLeaving(now)]
+    return [
+      ...effects,
+      ...this.#moves.tick(now),
+      ...this.#moveFromLeaving(now),
+      ...this.#spread(now),
+    ]
   }
 
   /** Homes for all shards without one; a few at a time, as each has to weigh all others. */
@@ -280,14 +298,25 @@ export class Coordinator {
 
   /** Starts moves that even out the load. Not while anything else is under way. */
   rebalance(now: number): readonly CoordinatorEffect[] {
-    const isCalm = this.#regions.isSettled && !this.isMoving && this.#lost.size === 0
-    if (!this.#isOpen || !isCalm) return []
+    if (!this.#isOpen || !this.#isCalm) return []
     const effects: CoordinatorEffect[] = []
     const shards = this.#start.allocation.rebalance(this.#choice())
     for (const shard of shards.slice(0, this.#settings.movesMax)) {
       const home = this.homes.get(shard)
       if (home !== undefined) effects.push(...this.#move(shard, home, now))
     }
+    return effects
+  }
+
+  get #isCalm(): boolean {
+    return this.#regions.isSettled && !this.isMoving && this.#lost.size === 0
+  }
+
+  /** During a cold start, begins the next rebalance round as soon as the previous one is complete. */
+  #spread(now: number): readonly CoordinatorEffect[] {
+    if (this.#eagerRounds === 0 || !this.#isCalm || this.#regions.leaving.length > 0) return []
+    const effects = this.homes.size === 0 ? [] : this.rebalance(now)
+    this.#eagerRounds = effects.length === 0 ? 0 : this.#eagerRounds - 1
     return effects
   }
 

@@ -12,6 +12,8 @@ export interface HostsView {
   readonly reachable: ReadonlyMap<string, string>
   /** Nobody joins, leaves, is unreachable or runs another version: a good time to even out the load. */
   readonly isSettled: boolean
+  /** More nodes are expected soon. */
+  readonly isForming?: boolean
 }
 
 interface Region {
@@ -30,6 +32,10 @@ export class Regions {
     return [...this.#regions.values()].map(({ node }) => node)
   }
 
+  get hostCount(): number {
+    return [...this.#regions.values()].filter(({ isHosting }) => isHosting).length
+  }
+
   get leaving(): readonly UniqueAddress[] {
     return [...this.#regions.values()].filter(({ isLeaving }) => isLeaving).map(({ node }) => node)
   }
@@ -42,6 +48,11 @@ export class Regions {
   /** Everybody who may host has registered. */
   get isComplete(): boolean {
     return [...this.#hosts.up].every((key) => this.#regions.has(key))
+  }
+
+  /** More regions are expected to register soon. */
+  get isForming(): boolean {
+    return this.#hosts.isForming === true || !this.isComplete
   }
 
   has(node: UniqueAddress): boolean {

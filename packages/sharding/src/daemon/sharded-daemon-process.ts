@@ -107,6 +107,7 @@ function workerType<M>(
 ): EntityType<M | Order> {
   return {
     name: `daemon-${name}`,
+    isDaemon: true,
     stopMessage,
     shardOf: (id, shards) => workerOf(id).index % shards,
     behavior: (entity) => {

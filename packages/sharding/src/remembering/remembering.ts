@@ -1,7 +1,7 @@
 import type { ActorContext } from '@troupe/actor'
 import { type DistributedData, readMajority, writeMajority } from '@troupe/replicator'
 import type { EntityType } from '../entity-type.ts'
-import type { ShardId } from '../shard-id.ts'
+import { type ShardId, tryShardOf } from '../shard-id.ts'
 import type { ShardingSettings } from '../settings.ts'
 import { type MemoryKey, MemoryKeys } from './memory-keys.ts'
 import { type MemoryChanges, ShardMemory } from './shard-memory.ts'
@@ -38,7 +38,7 @@ export interface ToRemembering {
 }
 
 export interface RememberingParts {
-  readonly type: Pick<EntityType<never>, 'name' | 'shardOf'>
+  readonly type: Pick<EntityType<never>, 'name' | 'shardOf' | 'isDaemon'>
   readonly data: DistributedData
   readonly context: ActorContext<ToRemembering>
   readonly settings: ShardingSettings
@@ -96,6 +96,12 @@ export class Remembering {
     this.#parts = parts
     this.#host = host
     this.#keys = new MemoryKeys(type.name, settings.shards)
+    if (type.isDaemon !== true && !data.isDurable(this.#keys.of(0).name)) {
+      context.log.warn(
+        { entityType: type.name },
+        "remembered entities are stored only in memory and will not restart after a full cluster restart. Add 'shard-*' to the durable keys of DistributedData on every node",
+      )
+    }
     this.#starts = new StartQueue(settings.restartAfterMs)
     this.#unsubscribe = data.subscribePrefix(this.#keys.prefix, ({ name, changed }) => {
       const shard = this.#keys.shardOf(name)
@@ -155,7 +161,10 @@ export class Remembering {
   claim(id: string, shard: ShardId, epoch: number): boolean {
     if (this.#starts.remove(id)) return true
     this.open(shard, epoch)
-    this.#open.get(shard)?.memory.remember(id)
+    const open = this.#open.get(shard)
+    open?.memory.remember(id)
+    // A stopping shard that still serves asks has to wait for this write too.
+    if (open?.leavesBy !== undefined) this.leave(shard)
     this.#write(shard)
     return false
   }
@@ -225,6 +234,7 @@ export class Remembering {
   /** The set named `name` has changed, perhaps by others: late news from the shard's last home, or from a disk. */
   #putRight(name: string, id: string): void {
     const shard = this.#keys.shardOf(name) ?? this.#shardOf(id)
+    if (shard === undefined) return
     const memory = this.#open.get(shard)?.memory
     if (memory?.isLoaded !== true || memory.isChanging(id)) return
     const isStored = this.#parts.data.read(this.#keys.named(name))?.has(id) === true
@@ -339,9 +349,9 @@ export class Remembering {
     context.log.warn({ entityType: type.name, failures, reason, err: cause }, phrase)
   }
 
-  #shardOf(id: string): ShardId {
+  #shardOf(id: string): ShardId | undefined {
     const { type, settings } = this.#parts
-    return type.shardOf(id, settings.shards)
+    return tryShardOf(type, id, settings.shards)
   }
 
   #now(): number {

@@ -1,0 +1,116 @@
+import type { UniqueAddress } from '@troupe/cluster'
+import type { Blocker } from './ask-tracker.ts'
+import type { Envelope } from './messages.ts'
+import type { ShardId } from './shard-id.ts'
+
+/** Which buffered asks a stopping shard serves besides the awaited ones: see `AskOrigin`. */
+export interface Admission {
+  readonly other: boolean
+  readonly external: boolean
+}
+
+/** Selects messages to serve. Entities that are still `busy` get no work that can wait for the new owner. */
+export function admits(
+  { other, external }: Admission,
+  busy: Pick<ReadonlySet<string>, 'has'>,
+): (envelope: Envelope) => boolean {
+  return ({ ask, entityId }) =>
+    ask === 'Awaited' ||
+    (ask !== undefined && (ask === 'Other' ? other : external) && !busy.has(entityId))
+}
+
+interface Stopping {
+  readonly since: number
+  /** One uid for each `SendAsks` whose `Drained` marker has not arrived. */
+  readonly peers: string[]
+  requestedAt: number
+}
+
+/**
+ * Keeps a handoff from deadlocking entities that await each other.
+ *
+ * A shard moves once its entities have finished their work, and its messages are buffered until then. An
+ * entity that awaits a buffered ask would never finish, so the old owner serves such asks with a temporary
+ * incarnation of the target. Serving every ask would keep a loaded shard from ever stopping. Asks of unknown
+ * origin are therefore served only while a blocking entity may be awaiting one that `AskTracker` cannot see.
+ *
+ * Pure. Times are monotonic milliseconds.
+ */
+export class HandOffAsks {
+  readonly #timeoutMs: number
+  readonly #stopping = new Map<ShardId, Stopping>()
+  #leaveDeadline = Infinity
+
+  constructor(handOffTimeoutMs: number) {
+    this.#timeoutMs = handOffTimeoutMs
+  }
+
+  get shards(): readonly ShardId[] {
+    return [...this.#stopping.keys()]
+  }
+
+  has(shard: ShardId): boolean {
+    return this.#stopping.has(shard)
+  }
+
+  begin(shard: ShardId, now: number): void {
+    this.#stopping.set(shard, { since: now, peers: [], requestedAt: now })
+  }
+
+  /** The node is leaving: entities that still run at `deadline` are stopped by force. */
+  leaveBy(deadline: number): void {
+    this.#leaveDeadline = deadline
+  }
+
+  end(shard: ShardId): void {
+    this.#stopping.delete(shard)
+  }
+
+  /** What to serve of the buffer of this node (`isLocal`) or of another. */
+  admission(shard: ShardId, blockers: Iterable<Blocker>, isLocal: boolean, now: number): Admission {
+    const ageMs = now - (this.#stopping.get(shard)?.since ?? now)
+    // A new request that might not finish here is safer in the buffer of the other node.
+    const hasTime = isLocal || now + this.#timeoutMs <= this.#leaveDeadline
+    let other = false
+    for (const { isOriginal, isTracked, askedAt = now } of blockers) {
+      // Its ask may have come back to this shard through an entity, actor or service that is not stopping.
+      const stalledMs = ageMs < STALLED_TIMEOUTS * this.#timeoutMs ? now - askedAt : 0
+      const external =
+        (isOriginal && ageMs >= REMOTE_AFTER_MS) ||
+        (!isTracked && ageMs >= (isLocal ? SETTLE_MS : REMOTE_AFTER_MS)) ||
+        stalledMs >= EXTERNAL_AFTER_MS
+      if (external) return { other: true, external: hasTime }
+      other ||= stalledMs >= SETTLE_MS
+    }
+    return { other, external: false }
+  }
+
+  /** `peer` was told to send its asks. The shard must stay until they arrive, or later ones overtake them. */
+  requested(shard: ShardId, peer: UniqueAddress, now: number): void {
+    const stopping = this.#stopping.get(shard)
+    if (stopping === undefined) return
+    stopping.peers.push(peer.uid)
+    stopping.requestedAt = now
+  }
+
+  /** Returns whether asks were expected from `peer`. */
+  arrived(shard: ShardId, peer: UniqueAddress): boolean {
+    const peers = this.#stopping.get(shard)?.peers ?? []
+    const index = peers.indexOf(peer.uid)
+    if (index >= 0) peers.splice(index, 1)
+    return index >= 0
+  }
+
+  awaitsPeers(shard: ShardId, now: number): boolean {
+    const stopping = this.#stopping.get(shard)
+    if (stopping === undefined) return false
+    return stopping.peers.length > 0 && now - stopping.requestedAt < this.#timeoutMs
+  }
+}
+
+/** Most handoffs and most asks are complete by then. */
+const SETTLE_MS = 100
+const REMOTE_AFTER_MS = 1_500
+const EXTERNAL_AFTER_MS = 3_000
+/** After this many handoff timeouts a stalled ask is left to time out, so that the handoff ends. */
+const STALLED_TIMEOUTS = 6

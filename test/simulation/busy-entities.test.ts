@@ -1,0 +1,13 @@
+import { localClusterSettings } from '@troupe/cluster'
+import { simulation } from '@troupe/testkit/simulation'
+import { busyEntities } from './busy-entities.ts'
+
+const WORLD = { nodes: 3, seeds: 3, settings: localClusterSettings() }
+
+simulation('slow entities that ask each other lose no work when shards move', WORLD, (world) =>
+  busyEntities(world, 1),
+)
+
+simulation('slow entities that ask through a third lose no work when shards move', WORLD, (world) =>
+  busyEntities(world, 2),
+)
