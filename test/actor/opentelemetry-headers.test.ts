@@ -1,0 +1,26 @@
+import { context, createContextKey, propagation, ROOT_CONTEXT } from '@opentelemetry/api'
+import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks'
+import { openTelemetryObserver } from '@troupe/actor/opentelemetry'
+import { expect, it, onTestFinished } from 'vitest'
+import { realSystem } from './real-system.ts'
+
+it('carries a context to other nodes through the global propagator, also when forwarded', () => {
+  const key = createContextKey('request')
+  context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable())
+  propagation.setGlobalPropagator({
+    fields: () => ['request'],
+    inject: (from, carrier, setter) => setter.set(carrier, 'request', String(from.getValue(key))),
+    extract: (into, carrier, getter) => into.setValue(key, getter.get(carrier, 'request')),
+  })
+  onTestFinished(() => {
+    propagation.disable()
+    context.disable()
+  })
+  const { system } = realSystem()
+  const observer = openTelemetryObserver()
+  const carried = context.with(ROOT_CONTEXT.setValue(key, 'r1'), () => observer.told?.({}, system))
+  const headers = observer.toHeaders?.(carried)
+  expect(headers).toEqual({ request: 'r1' })
+  expect(observer.toHeaders?.(headers)).toEqual(headers)
+  expect(observer.handling?.({}, system, headers, () => context.active().getValue(key))).toBe('r1')
+})

@@ -1,0 +1,34 @@
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { gunzipSync } from 'node:zlib'
+import { expect, onTestFinished } from 'vitest'
+import { root } from '../repo/repository.ts'
+import { contentAfter, type Format, NEXT_STEP } from './formats.ts'
+
+export const RELEASE = join(root, 'test/compat/fixtures/0.1.0')
+
+/** Unpacks a fixture into a folder that is removed after the test. */
+export function unpack(name: string) {
+  const source = join(RELEASE, name)
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-compat-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  for (const file of readdirSync(source, { recursive: true, encoding: 'utf8' }).filter((each) =>
+    each.endsWith('.gz'),
+  )) {
+    mkdirSync(dirname(join(folder, file)), { recursive: true })
+    writeFileSync(join(folder, file.slice(0, -3)), gunzipSync(readFileSync(join(source, file))))
+  }
+  return { folder, expected: JSON.parse(readFileSync(join(source, 'expected.json'), 'utf8')) }
+}
+
+/** Reads a fixture, writes to it and reopens it: each time the content is what the release had. */
+export async function expectCompatible(
+  format: Format,
+  { expected, ...where }: ReturnType<typeof unpack> & { url?: string },
+) {
+  const place = { ...where, ageMs: Date.now() - expected.recordedAt - 60_000 }
+  expect(await contentAfter(format, place, [])).toEqual(expected.stored)
+  expect(await contentAfter(format, place, [NEXT_STEP])).toEqual(expected.continued)
+  expect(await contentAfter(format, place, [])).toEqual(expected.continued)
+}
