@@ -60,9 +60,11 @@ for (const format of ['persistence', 'durable-keys', 'queue', 'crdts'] as const)
 }
 for (const format of ['persistence', 'durable-keys'] as const) {
   const server = await startPostgres(programs)
-  await record(`${format}-postgres`, format, { folder: newFolder(), url: server.url }).finally(() =>
-    server.stop(),
-  )
+  try {
+    await record(`${format}-postgres`, format, { folder: newFolder(), url: server.url })
+  } finally {
+    await server.stop()
+  }
 }
 
 const { story, error } = await runSimulation(3, {}, withFaults(faults.kinds))

@@ -18,9 +18,11 @@ describe.each(['persistence', 'durable-keys'] as const)('a %s store of release 0
     const fixture = unpack(`${format}-postgres`)
     const client = new Client(server.url)
     await client.connect()
-    await client
-      .query(readFileSync(join(fixture.folder, 'dump.sql'), 'utf8'))
-      .finally(() => client.end())
+    try {
+      await client.query(readFileSync(join(fixture.folder, 'dump.sql'), 'utf8'))
+    } finally {
+      await client.end()
+    }
     await expectCompatible(format, { ...fixture, url: server.url })
   })
 })

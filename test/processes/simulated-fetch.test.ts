@@ -12,7 +12,7 @@ it('stops virtual time during fetch, and resumes callers in call order', async (
       setTimeout(() => response.end(url.slice(1)), Number(url.slice(1)))
     }
   }).listen(0, '127.0.0.1')
-  onTestFinished(() => void server.close().closeAllConnections())
+  onTestFinished(() => server.close().closeAllConnections())
   await once(server, 'listening')
   const { port } = server.address() as AddressInfo
   const original = fetch
