@@ -182,7 +182,7 @@ export const reportMutants: readonly Mutant[] = [
     name: 'silence is measured by the wall clock',
     report: 'orleans #7505',
     file: at('membership/membership-actor'),
-    search: '    return this.#context.system.platform.clock.monotonicMs()\n',
+    search: '    return livenessMs(this.#context.system.platform.clock)\n',
     replacement: '    return this.#context.system.platform.clock.wallMs()\n',
     tests: ['test/simulation/membership-trouble'],
     simulation: 'orleans #7505',

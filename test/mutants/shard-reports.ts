@@ -52,9 +52,9 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'an entity that ignores its stop message holds up its shard for ever',
     report: 'akka #32439',
-    file: at('entities'),
-    search: '!ending.isStopped && now >= ending.until',
-    replacement: '!ending.isStopped && now >= ending.until + 1e9',
+    file: at('entity-host'),
+    search: 'ending.poll(now) >= this.#endTimeoutMs',
+    replacement: 'ending.poll(now) >= this.#endTimeoutMs + 1e9',
     tests: handOff,
   },
   {

@@ -49,7 +49,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'a shard counts as stopped before its entities are',
     file: at('region-actor'),
-    search: '    if (this.#entities.hasShard(shard)) return\n',
+    search: 'this.#entities.hasShard(shard) || ',
     replacement: '',
     tests,
     simulation: oneInstance,
@@ -152,8 +152,8 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'an entity that rests loses what it has not read yet',
     file: at('entity-host'),
-    search: '    if (stopMessage === undefined) stopAfterMailbox(entity.ref)\n',
-    replacement: '    if (stopMessage === undefined) this.#context.stop(entity.ref)\n',
+    search: 'ending.begin(this.#type)',
+    replacement: 'this.#context.stop(entity.ref)',
     tests,
     simulation: nothingLost,
   },
