@@ -31,7 +31,7 @@ function copyOf(
   return { system, started: Cluster.start(system, { ...settings, tolerateUnsealedFrames: true }) }
 }
 
-it('a node with the uid of another one is not let in: it says why, and ends (akka #32161)', async () => {
+it('refused a joining node with a duplicate uid. Restart that process: it says why, and ends (akka #32161)', async () => {
   const logs = new CapturedLogs()
   await using cluster = new TestCluster({ nodes: 3, logger: () => logs.logger })
   const [a, b, c] = cluster.nodes
@@ -45,9 +45,9 @@ it('a node with the uid of another one is not let in: it says why, and ends (akk
   expect(a.cluster.state.members).toHaveLength(2)
   const refusals = [a, b].flatMap((node) => node.cluster.metrics.dropped.get('UidTaken') ?? [])
   expect(refusals).toEqual([1])
-  expect(logs.withPhrase('a node with the uid of another one is not let in')).toMatchObject([
-    { level: 'error', fields: { node: c.address, owner: b.address } },
-  ])
+  expect(
+    logs.withPhrase('refused a joining node with a duplicate uid. Restart that process'),
+  ).toMatchObject([{ level: 'error', fields: { node: c.address, owner: b.address } }])
   await cluster.run(system.whenTerminated)
 })
 

@@ -90,7 +90,7 @@ describe('among members', () => {
 
     expect(lettersOf(a)).toBe('a:Up')
     const phrase =
-      'the settings of this node differ from those of the cluster, which does not let it in'
+      'join refused because settings differ from the cluster; shutting down. Align the listed settings and restart'
     expect(logs.withPhrase(phrase)).toMatchObject([
       { level: 'error', fields: { differences: expect.stringMatching(/Oldest.*Majority/) } },
     ])

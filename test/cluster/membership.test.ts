@@ -85,7 +85,9 @@ describe('joining', () => {
     await b.start()
     await cluster.clock.advance('25s')
 
-    const lines = logs.withPhrase('still in no cluster')
+    const lines = logs.withPhrase(
+      'node has not joined a cluster yet; retrying. Check seeds and connectivity',
+    )
     expect(lines).toHaveLength(2)
     expect(lines[0]).toMatchObject({
       level: 'warn',
@@ -139,14 +141,16 @@ describe('most seeds that start again while they are cut off from a cluster of f
     const { nodes, clock, network, logs } = cluster
     expect(membersOf(nodes[0])).toBe('a:Up b:Up c:Up')
     expect(membersOf(nodes[3])).toBe('d:Up e:Up')
-    expect(logs.withPhrase('starting a new cluster though some seeds do not answer')).toMatchObject(
-      [{ level: 'warn', fields: { silent: ['d:2551', 'e:2551'] } }],
-    )
+    expect(
+      logs.withPhrase(
+        'starting a new cluster although some seeds are not responding. Check that they are not in another cluster',
+      ),
+    ).toMatchObject([{ level: 'warn', fields: { silent: ['d:2551', 'e:2551'] } }])
 
     network.heal()
     await clock.advance('2m')
     const complaints = logs.withPhrase(
-      'seeds are in another cluster than this node: end the nodes of one of the two, so that they join the other',
+      'split brain: some seeds belong to a different cluster. Restart the nodes of one cluster so that they join the other',
     )
     expect(new Set(complaints.map(({ fields }) => String(fields['seeds'])))).toEqual(
       new Set(['d:2551,e:2551', 'a:2551,b:2551,c:2551']),

@@ -361,7 +361,9 @@ describe('what is sent to a singleton while nobody runs it (ClusterSingletonProx
     const logger = () => logs.logger
     await using cluster = await singletons(2, { role: 'wroker', logger })
     const spoken = () =>
-      logs.withPhrase('no member has the role of a singleton; messages for it wait')
+      logs.withPhrase(
+        'no member has the role of a singleton; its messages are buffered. Start a node with that role',
+      )
     await cluster.clock.advance('20s')
     expect(spoken()).toEqual([])
 
@@ -373,7 +375,8 @@ describe('what is sent to a singleton while nobody runs it (ClusterSingletonProx
 
   it('is spoken of in the log when the oldest member has not started it, and not while one takes over', async () => {
     const logs = new CapturedLogs()
-    const phrase = 'no instance of a singleton answers; is it started on all nodes that may run it'
+    const phrase =
+      'singleton not responding; its messages are buffered. Start it on every node that may run it'
     const spoken = () => logs.withPhrase(phrase)
     await using cluster = await TestCluster.start({ nodes: 3, logger: () => logs.logger })
     const [a, b, c] = cluster.nodes

@@ -26,7 +26,7 @@ describe('a decision about a split', () => {
     const { nodes, clock, network } = cluster
     const [a, b, c] = nodes
     const decisions = decisionsOf(a)
-    expect(a.cluster.explainDowning().text).toBe('a:2551 (KeepMajority): everybody is reachable')
+    expect(a.cluster.explainDowning().text).toBe('a:2551 (KeepMajority): all members are reachable')
 
     network.partition([a, b], [c])
     await clock.until(() => a.cluster.state.unreachable.length === 1)
@@ -41,7 +41,7 @@ describe('a decision about a split', () => {
     expect(decisions[0]).toMatchObject({
       verdict: 'Stay',
       rule: 'Majority',
-      reason: 'we stay: 2 of 3 voting members are on this side',
+      reason: 'this side survives: 2 of 3 voting members are on this side',
       nodes: [{ address: 'c:2551' }],
     })
   })

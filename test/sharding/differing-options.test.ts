@@ -6,8 +6,9 @@ import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 
 const MISPLACED =
-  'another node has put an entity into another shard than this one would, so it may run twice: give all nodes the same shardBy and spread'
-const DIFFER = 'a node has started an entity type with other options: give all nodes the same'
+  'another node mapped an entity to a different shard, so it may run twice. Use the same shardBy and spread on all nodes'
+const DIFFER =
+  'a node started an entity type with different options; entities may be misplaced. Use the same options on all nodes'
 
 /** What logs say of three nodes; the type is started on `c` with other options than on `a` and `b`. */
 async function differences(common: StartOptions, onC: StartOptions): Promise<readonly unknown[]> {

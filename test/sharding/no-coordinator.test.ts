@@ -43,7 +43,7 @@ describe('a region without a coordinator says why', { timeout: 30_000 }, () => {
     await clock.advance('60s')
 
     expect(complaints.phrases).toEqual([
-      'the coordinator waits for the replicated data of a majority; entities have no home before that',
+      'shard coordinator cannot read its state from a majority; messages are buffered. Check that most nodes are reachable and have started DistributedData or an entity type',
     ])
     const health = (name: string) => sharded.on(name).health({ timeoutMs: 900 })
     const [onA, onB] = await sharded.cluster.run(Promise.all([health('a'), health('b')]))
@@ -74,7 +74,7 @@ describe('a region without a coordinator says why', { timeout: 30_000 }, () => {
     await cluster.clock.advance('30s')
 
     expect(complaints.phrases).toEqual([
-      'no coordinator answers; is the entity type started on all nodes that may host it',
+      'shard coordinator not responding; messages are buffered. Check that a reachable node with the coordinating role has started the entity type',
     ])
   })
 })

@@ -81,7 +81,8 @@ describe('after a crash', { timeout: 30_000 }, () => {
 
   it('log and statistics say which node it was, which shards wait, and until when', async () => {
     const logs = new CapturedLogs()
-    const phrase = 'shards of a removed node get no home before its entities have certainly ended'
+    const phrase =
+      'shards of a removed node are reallocated after the removal margin; their messages are buffered until then'
     await using sharded = await ShardedCluster.start({ logger: () => logs.logger })
     for (const id of ids) await sharded.where('a', id)
     const { shards } = sharded.on('c').state

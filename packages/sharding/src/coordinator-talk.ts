@@ -107,6 +107,6 @@ export class CoordinatorTalk {
 
 const NO_CANDIDATE = 'no member has the role that coordinates the entity type'
 const NO_MAJORITY =
-  'the coordinator waits for the replicated data of a majority; entities have no home before that'
+  'shard coordinator cannot read its state from a majority; messages are buffered. Check that most nodes are reachable and have started DistributedData or an entity type'
 const NOT_STARTED =
-  'no coordinator answers; is the entity type started on all nodes that may host it'
+  'shard coordinator not responding; messages are buffered. Check that a reachable node with the coordinating role has started the entity type'

@@ -7,12 +7,12 @@ export const SHARDING_FIGURES: readonly Figure<ShardRegionState>[] = [
   ['sharding_shards', 'Shards that this node hosts.', ({ shards }) => shards.length],
   [
     'sharding_registered',
-    'Whether the coordinator has taken the registration of this node: 0 or 1.',
+    'Whether this node is registered with the shard coordinator: 0 or 1.',
     ({ isRegistered }) => (isRegistered ? 1 : 0),
   ],
   [
     'sharding_messages_kept',
-    'Messages that wait for a shard to get a home, or for an entity to end.',
+    'Messages buffered until a shard has an owner, an entity has stopped, or a link has room.',
     ({ keptMessages }) => keptMessages,
   ],
   [

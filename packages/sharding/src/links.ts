@@ -155,7 +155,7 @@ export class ShardingLinks {
     const fields = { entityType: this.#typeName, node: from.address, entity, count }
     this.#cluster.system.log.warn(
       fields,
-      'another node has put an entity into another shard than this one would, so it may run twice: give all nodes the same shardBy and spread',
+      'another node mapped an entity to a different shard, so it may run twice. Use the same shardBy and spread on all nodes',
     )
   }
 

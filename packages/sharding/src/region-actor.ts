@@ -195,7 +195,10 @@ class RegionDriver<M> {
       case 'Isolated':
         this.#isolation.timeIsUp()
         if (!this.#isolation.mustPause) return
-        this.#log.warn({}, 'in the minority for too long; entities end until the others are back')
+        this.#log.warn(
+          {},
+          'node is on the losing side of a network partition; stopping its entities until the partition heals',
+        )
         this.#perform(this.#region.pauseHosting())
         return
       case 'LeaseAnswered':
@@ -396,7 +399,10 @@ class RegionDriver<M> {
         break
       case 'Refused': {
         const fields = { shards: this.#parts.settings.shards, coordinatorShards: heard.shards }
-        this.#log.error(fields, 'all nodes must have the same number of shards')
+        this.#log.error(
+          fields,
+          'shard count differs from the coordinator; this node drops messages for the entity type. Use the same number of shards on all nodes',
+        )
         this.#close(WRONG_SHARDS)
         return
       }
@@ -506,7 +512,7 @@ const WORK_SHARE = 0.9
 const IDLE_CHECKS = 4
 
 const FOREIGN_OWNER =
-  'a store knows a later owner than this cluster has had; it goes on in later epochs'
+  'store holds a newer fencing epoch; restarting shard. If this repeats, check for a second cluster using the store'
 const REGION_STOPPED = 'ShardRegionStopped'
 const NODE_LEFT = 'NodeLeftCluster'
 const WRONG_SHARDS = 'ShardCountDiffers'

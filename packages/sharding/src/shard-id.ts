@@ -41,7 +41,7 @@ export function checkEntityId(entityId: unknown): void {
   if (isText && isEntityId(entityId)) return
   throw new ShardingError(
     'INVALID_ENTITY_ID',
-    `an entity id is a text of 1 to ${ENTITY_ID_MAX} characters, without control characters and half ` +
+    `an entity id must be a string of 1 to ${ENTITY_ID_MAX} characters, without control characters and half ` +
       `surrogate pairs, got ${isText ? JSON.stringify(entityId.slice(0, 80)) : `a value of type ${typeof entityId}`}`,
   )
 }

@@ -67,7 +67,7 @@ export class ShardLeases {
     if (this.#probe === undefined) return
     this.#probe = undefined
     const { context, typeName, reached } = this.#parts
-    context.log.info({ entityType: typeName }, 'whoever keeps the leases answers again')
+    context.log.info({ entityType: typeName }, 'lease store is responding again')
     reached(true)
   }
 
@@ -119,7 +119,7 @@ export class ShardLeases {
     if (refused.length > 0 && !this.#isWaitReported) {
       this.#parts.context.log.warn(
         { entityType: this.#parts.typeName, shards: refused },
-        'shards wait for their leases',
+        'shards are waiting for their leases; their messages are buffered. If this persists, check the lease store',
       )
       this.#isWaitReported = true
     }
@@ -150,7 +150,7 @@ export class ShardLeases {
   #lost(): readonly ShardId[] {
     const lost = this.#shards('Held').filter((shard) => this.#leases.get(shard)?.isHeld !== true)
     if (lost.length > 0) {
-      const phrase = 'the leases of shards are lost; their entities end'
+      const phrase = 'shard leases lost; stopping their entities. Check the lease store'
       this.#parts.context.log.error({ entityType: this.#parts.typeName, shards: lost }, phrase)
     }
     return lost
@@ -167,5 +167,4 @@ export class ShardLeases {
 
 /** How long questions may go unanswered before others get the shards, in milliseconds. */
 const SILENT_MS = 5_000
-const SILENT =
-  'whoever keeps the leases does not answer this node; shards that wait for theirs go to others'
+const SILENT = 'lease store not responding; reallocating shards that are waiting for a lease'

@@ -125,7 +125,7 @@ export class StartedShards<M> implements Shards<M> {
     if (areRemembered) {
       throw new ShardingError(
         'SHARDS_REMEMBERED',
-        `entities of ${typeName} are remembered and would start again at once; have them end with passivate()`,
+        `entities of ${typeName} are remembered and would start again at once; stop them with passivate()`,
       )
     }
     const running = await actor.ask<readonly ShardId[]>(

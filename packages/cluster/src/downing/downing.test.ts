@@ -158,7 +158,7 @@ describe('a decision', () => {
     const report = decided('a', split('ab', 'cde'))
 
     expect(report?.nodes.map(({ address }) => address)).toEqual(['b:1', 'a:1'])
-    expect(report?.reason).toBe('we go: 2 of 5 voting members are on this side')
+    expect(report?.reason).toBe('this side is downed: 2 of 5 voting members are on this side')
     expect(report).toMatchObject({ verdict: 'Go', rule: 'Majority', isSelfDowned: true })
   })
 
@@ -212,7 +212,7 @@ describe('a broken link', () => {
       expect(letters(report.explain(gossip, STABLE_MS).nodes)).toBe('ab')
     }
     expect(decided('c', gossip)?.reason).toBe(
-      'we stay: nobody is cut off, only links between members here are; 2 reach each other only through others',
+      'this side survives: no member is partitioned away; only links within this side are broken; 2 reach each other only through others',
     )
   })
 
@@ -343,7 +343,7 @@ describe('what would be decided', () => {
 
     expect(downing.explain(gossip, 400).text).toBe(
       [
-        'a:1 (KeepMajority): we stay: 3 of 5 voting members are on this side; 2 reach each other only through others',
+        'a:1 (KeepMajority): this side survives: 3 of 5 voting members are on this side; 2 reach each other only through others',
         '  this side (3 votes): a:1 Up, b:1 Up, c:1 Up',
         '  cut off (2 votes): d:1 Up, e:1 Up',
         '  broken links: b:1 Up, c:1 Up',
@@ -362,7 +362,7 @@ describe('what would be decided', () => {
       verdict: 'Nothing',
       rule: 'NothingUnreachable',
       dueInMs: undefined,
-      text: 'a:1 (KeepMajority): everybody is reachable',
+      text: 'a:1 (KeepMajority): all members are reachable',
     })
   })
 

@@ -82,7 +82,7 @@ export class Downing {
   #unstable(): Ruling | undefined {
     if (!this.#isUnstable) return undefined
     const forMs = Math.round(this.#stability.unstableForMs)
-    const reason = `reachability has gone on changing for ${forMs} ms, more than ${this.#unstableAfterMs}`
+    const reason = `reachability has been unstable for ${forMs} ms, more than ${this.#unstableAfterMs}`
     return { verdict: 'DownAll', rule: 'Unstable', reason }
   }
 

@@ -74,14 +74,14 @@ export class DowningDriver {
         this.#acquire(lease)
         return
       case 'Held':
-        this.#perform({ ...report, reason: `${report.reason}; we have it` })
+        this.#perform({ ...report, reason: `${report.reason}; lease acquired` })
         return
       case 'Refused':
         this.#perform({
           ...report,
           verdict: 'Go',
           nodes: nodesIfRefused,
-          reason: 'we go: the lease was refused or could not be had',
+          reason: 'this side is downed: the lease was refused or unavailable',
         })
         return
       default:
@@ -115,12 +115,12 @@ export class DowningDriver {
 
   #acquire(lease: Lease): void {
     const { question } = this.#keeper
-    this.#host.log.info({}, 'asking for the lease of the cluster')
+    this.#host.log.info({}, 'acquiring the downing lease')
     this.#host.answer(
       leaseAnswer(() => lease.acquire()),
       (isOurs) => {
         const isLate = this.#keeper.answered(question, isOurs)
-        this.#host.log.info({ isOurs, isLate }, 'answer about the lease of the cluster')
+        this.#host.log.info({ isOurs, isLate }, 'downing lease request completed')
         if (isLate) this.#release(lease)
         else this.tick()
       },
@@ -136,7 +136,7 @@ export class DowningDriver {
     this.#host.answer(
       leaseAnswer(() => lease.release()),
       (isFree) => {
-        this.#host.log.info({ isFree }, 'gave the lease of the cluster back')
+        this.#host.log.info({ isFree }, 'released the downing lease')
       },
     )
   }

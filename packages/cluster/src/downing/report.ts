@@ -126,7 +126,7 @@ function downedBy(
 
 function reasonOf(ruling: Ruling | undefined, picture: Picture, isManual: boolean): string {
   if (ruling === undefined) {
-    if (!isManual || isWhole(picture)) return 'everybody is reachable'
+    if (!isManual || isWhole(picture)) return 'all members are reachable'
     return 'members are unreachable; with the strategy Manual it is up to you to down them'
   }
   const { indirect } = picture
@@ -156,7 +156,7 @@ function textOf(
   }
   const who =
     decider === undefined
-      ? 'nobody: no member of this side that has heard of it is Up'
+      ? 'none: no Up member on this side has seen the partition'
       : `${decider}${isDecider ? ', this node' : ''}`
   lines.push(`  decided by: ${report.rule === 'Unstable' ? 'every node' : who}`)
   const due = dueInMs === undefined ? 'never' : dueInMs === 0 ? 'now' : `in ${dueInMs} ms`
@@ -180,7 +180,7 @@ function votes(members: readonly Member[], role: string | undefined): number {
 }
 
 const OUTCOMES: Readonly<Record<DowningVerdict, string>> = {
-  Stay: 'we stay',
-  Go: 'we go',
+  Stay: 'this side survives',
+  Go: 'this side is downed',
   DownAll: 'all go',
 }

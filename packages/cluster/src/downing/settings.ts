@@ -100,7 +100,7 @@ function check(rules: DowningRules): void {
     )
   }
   if (strategy === 'LeaseMajority' && rules.lease === undefined) {
-    refuse('downing.lease must say where the lease is with LeaseMajority')
+    refuse('downing.lease is required with LeaseMajority')
   }
   for (const name of ['stableAfterMs', 'leaseTimeoutMs'] as const) {
     if (!(rules[name] > 0)) refuse(`downing.${name} must be > 0, got ${rules[name]}`)

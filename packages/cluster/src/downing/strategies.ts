@@ -56,7 +56,7 @@ export function ruleOn(picture: Picture, rules: DowningRules): Ruling {
     return ruling(
       'Stay',
       'OnlyBrokenLinks',
-      'nobody is cut off, only links between members here are',
+      'no member is partitioned away; only links within this side are broken',
     )
   }
   const count = usual(picture, role)
@@ -137,7 +137,10 @@ function oldest({ here, there }: Count, downIfAlone: boolean): Ruling {
 function lease(count: Count, { leaseMinorityDelayMs }: DowningRules): Ruling {
   const { verdict, reason } = majority(count)
   const leaseDelayMs = verdict === 'Stay' ? 0 : leaseMinorityDelayMs
-  return { ...ruling('Stay', 'Lease', `${reason}; who gets the lease stays`), leaseDelayMs }
+  return {
+    ...ruling('Stay', 'Lease', `${reason}; the side that acquires the lease survives`),
+    leaseDelayMs,
+  }
 }
 
 // ---- counting ----
@@ -210,5 +213,5 @@ function ruling(verdict: DowningVerdict, rule: DowningRule, reason: string): Rul
 }
 
 const CAUTIOUSLY = 'without those that leave here and with those that join there'
-const WITH_DOWNED = 'with those that were downed before everybody had heard of it'
+const WITH_DOWNED = 'counting downed members that not every node knows about'
 const WITHOUT_LEAVING = 'without those that leave'

@@ -73,7 +73,7 @@ export class HeartbeatsDriver {
     if (lateMs > 2 * this.#settings.heartbeatIntervalMs) {
       this.#host.log.warn(
         { lateMs: Math.round(lateMs) },
-        'this process stood still or is overloaded: heartbeats were late',
+        'heartbeats were late: the process was paused or its event loop is blocked. Other nodes may mark it unreachable',
       )
     }
     for (const node of to) {

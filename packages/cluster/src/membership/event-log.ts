@@ -11,10 +11,10 @@ export function logEvent(log: Logger, event: ClusterEvent): void {
       log.info({ member: event.member.node.address }, 'member weakly up')
       return
     case 'MemberPreparingForShutdown':
-      log.info({ member: event.member.node.address }, 'member prepares for the shutdown of all')
+      log.info({ member: event.member.node.address }, 'member preparing for full cluster shutdown')
       return
     case 'MemberReadyForShutdown':
-      log.info({ member: event.member.node.address }, 'member ready for the shutdown of all')
+      log.info({ member: event.member.node.address }, 'member ready for full cluster shutdown')
       return
     case 'MemberDowned':
       log.warn({ member: event.member.node.address }, 'member downed')
@@ -37,7 +37,10 @@ export function logEvent(log: Logger, event: ClusterEvent): void {
       log.debug({ role: event.role, leader: event.leader?.address }, 'leader of a role changed')
       return
     case 'ClusterShuttingDown':
-      log.warn({ reason: event.reason }, 'this node is no member any more and stops')
+      log.warn(
+        { reason: event.reason },
+        'this node is no longer a cluster member; shutting down. Restart it to rejoin',
+      )
       return
     case 'CurrentClusterState':
     // Logged with its reasons where it is made.

@@ -40,7 +40,7 @@ export const gossipCodec: Codec<Gossip> = {
     const members = readMembers(reader)
     const { roster } = members
     const seen = Seen.from(roster, reader.raw((roster.keys.length + 7) >>> 3).slice())
-    if (seen === undefined) throw malformed('seen by somebody who is not there')
+    if (seen === undefined) throw malformed('seen by an unknown member')
     const version = VersionVector.of(readMap(reader, roster, () => reader.uint()))
     const reachability = new Reachability(
       readMap(reader, roster, (): Observations => {

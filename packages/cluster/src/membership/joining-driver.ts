@@ -100,7 +100,7 @@ export class JoiningDriver {
     if (this.#host.status() !== undefined) return
     this.#host.log.error(
       { from: from.address, differences },
-      'the settings of this node differ from those of the cluster, which does not let it in',
+      'join refused because settings differ from the cluster; shutting down. Align the listed settings and restart',
     )
     this.#host.refused(`settings differ from those of the cluster: ${differences}`)
   }
@@ -112,10 +112,10 @@ export class JoiningDriver {
     const { uid } = this.#remoting.self
     this.#host.log.error(
       { from: from.address, uid, owner },
-      'another node has the uid of this one, which the cluster does not let in',
+      'join refused because another node has the same uid; shutting down. Restart this process',
     )
     this.#host.refused(
-      `its uid is that of ${owner}; was this process or machine copied while it ran? Start it anew`,
+      `its uid is that of ${owner}; was this process or machine copied while it ran? Restart it`,
     )
   }
 
@@ -150,15 +150,18 @@ export class JoiningDriver {
     const { address } = this.#remoting.self
     if (silent.length === 0) log.info({ node: address }, 'starting a new cluster')
     else
-      log.warn({ node: address, silent }, 'starting a new cluster though some seeds do not answer')
+      log.warn(
+        { node: address, silent },
+        'starting a new cluster although some seeds are not responding. Check that they are not in another cluster',
+      )
     this.#host.startCluster()
   }
 }
 
-const NOT_IN = 'still in no cluster'
+const NOT_IN = 'node has not joined a cluster yet; retrying. Check seeds and connectivity'
 const WARN_EVERY_MS = 10_000
 const TWO_CLUSTERS =
-  'seeds are in another cluster than this node: end the nodes of one of the two, so that they join the other'
+  'split brain: some seeds belong to a different cluster. Restart the nodes of one cluster so that they join the other'
 
 /** A minority that lost its majority is gone by then: it was noticed, found stable, and downed. */
 function seedPatienceMs(settings: ClusterSettings): number {

@@ -201,7 +201,10 @@ class MembershipDriver {
         this.#beginToJoin(message.appVersion)
         return
       case 'AppVersionFailed':
-        this.#context.log.error({ err: message.err }, 'the version of the application is not known')
+        this.#context.log.error(
+          { err: message.err },
+          'the appVersion promise was rejected; shutting down without joining',
+        )
         this.#hooks.onShutDown('appVersion was rejected')
         return
       case 'JoinTick':
@@ -348,7 +351,10 @@ class MembershipDriver {
   #refused(node: UniqueAddress, owner: string): void {
     this.#remoting.refused('UidTaken')
     const fields = { node: node.address, uid: node.uid, owner }
-    this.#context.log.error(fields, 'a node with the uid of another one is not let in')
+    this.#context.log.error(
+      fields,
+      'refused a joining node with a duplicate uid. Restart that process',
+    )
   }
 
   #changed(before: Gossip, after: Gossip): void {

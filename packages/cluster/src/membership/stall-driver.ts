@@ -72,7 +72,7 @@ export class StallDriver {
     if (!isMember || !this.#guard.settle(gossip)) return
     this.#host.log.warn(
       { stalls: this.#guard.stalls },
-      'this node stood still for long, and is still a member',
+      'process paused longer than stallLimitMs; membership confirmed, resuming',
     )
     this.#host.validated()
   }

@@ -141,7 +141,10 @@ export class ClusterSingleton {
           timeoutMs,
         })
       } catch {
-        log.warn({ singleton: name }, 'nobody took a singleton over in time; this node goes anyway')
+        log.warn(
+          { singleton: name },
+          'singleton handover timed out; this node leaves anyway, and the singleton restarts after its removal',
+        )
       }
     })
   }

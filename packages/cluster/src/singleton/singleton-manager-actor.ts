@@ -135,7 +135,7 @@ class Driver<M> {
     timers.cancel('stop')
     this.#held.allEnded()
     if (this.#isStopping) log.info({ epoch }, 'singleton stopped')
-    else log.warn({ epoch }, 'singleton ended by itself; another one is started soon')
+    else log.warn({ epoch }, 'singleton stopped unexpectedly; restarting it')
     this.#announceGone()
     this.#instance = undefined
     this.#isStopping = false
@@ -202,7 +202,7 @@ class Driver<M> {
         case 'Stuck':
           this.#context.log.error(
             { waitingFor: effect.waitingFor.map(nodeKey), singleton: this.#singleton.name },
-            'the hand-over of a singleton is stuck, and begins anew; it is not started before those named have stopped theirs or are removed',
+            'singleton handover is stuck; retrying. It cannot start until the listed nodes stop their instance or are removed',
           )
           break
         default:
@@ -249,7 +249,10 @@ class Driver<M> {
       else this.#perform(this.#manager.stopped(this.#now()))
       if (!isOurs && !this.#isRefused) {
         const { name } = this.#singleton
-        this.#context.log.warn({ singleton: name }, 'a singleton waits for its lease')
+        this.#context.log.warn(
+          { singleton: name },
+          'singleton is waiting for its lease; its messages are buffered. If this persists, check the lease store',
+        )
       }
       this.#isRefused = !isOurs
     })
@@ -268,7 +271,7 @@ class Driver<M> {
     if (this.#instance === undefined) return
     this.#context.log.warn(
       { singleton: this.#singleton.name },
-      'in the minority for too long; a singleton ends until the others are back',
+      'node is on the losing side of a network partition; stopping its singleton until the partition heals',
     )
     this.#stopNow()
   }

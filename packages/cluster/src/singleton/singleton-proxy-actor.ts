@@ -149,7 +149,7 @@ class Proxy<M> {
       const { role } = this.#singleton
       this.#context.log.warn(
         { role, waiting },
-        'no member has the role of a singleton; messages for it wait',
+        'no member has the role of a singleton; its messages are buffered. Start a node with that role',
       )
     }
     // Who takes over from a node that was removed says nothing for as long as that one may still run it.
@@ -157,7 +157,7 @@ class Proxy<M> {
     if (oldest !== undefined && this.#ticksInVain === Math.ceil(ownerMs / ASK_MS)) {
       this.#context.log.warn(
         { node: oldest.address, waiting },
-        'no instance of a singleton answers; is it started on all nodes that may run it',
+        'singleton not responding; its messages are buffered. Start it on every node that may run it',
       )
     }
   }

@@ -51,7 +51,7 @@ class Answers implements ShardAllocation {
     }
     this.#homes.set(shard, 'Open')
     const question = () => this.#asked.allocate(shard, hosts)
-    this.#ask(question, `home of shard ${shard}`, (home) => {
+    this.#ask(question, `owner of shard ${shard}`, (home) => {
       this.#homes.set(shard, home ?? 'None')
       this.#context.decided()
     })

@@ -129,7 +129,7 @@ export class ActingCoordinator {
     const fields = { entityType: typeName, node: address }
     this.#context.log.warn(
       { ...fields, differences: describeDifferences(different) },
-      'a node has started an entity type with other options: give all nodes the same',
+      'a node started an entity type with different options; entities may be misplaced. Use the same options on all nodes',
     )
   }
 

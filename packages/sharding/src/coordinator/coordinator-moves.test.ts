@@ -50,7 +50,7 @@ describe('a move', () => {
 
     expect(script.do(script.coordinator.tick(1_000)).said).toEqual(['P BeginHandOff 3'])
     expect(script.do(script.coordinator.tick(5_001)).said).toEqual([
-      'log shards move on without waiting for nodes that do not answer',
+      'log shard handoff continues without unresponsive nodes; their in-flight messages may be reordered. Check the listed nodes',
       'A HandOff 3',
     ])
     expect(script.do(script.coordinator.tick(6_000)).said).toEqual(['A HandOff 3'])
@@ -62,7 +62,7 @@ describe('a move', () => {
     void script.said
 
     expect(script.do(script.coordinator.tick(5_001)).said).toEqual([
-      'log shards move on without waiting for nodes that do not answer',
+      'log shard handoff continues without unresponsive nodes; their in-flight messages may be reordered. Check the listed nodes',
       'A HandOff 3',
       'A HandOff 4',
     ])
@@ -165,7 +165,8 @@ describe('a shard whose node was removed', () => {
     expect(effects).toEqual([
       {
         type: 'Log',
-        phrase: 'shards of a removed node get no home before its entities have certainly ended',
+        phrase:
+          'shards of a removed node are reallocated after the removal margin; their messages are buffered until then',
         fields: { node: 'a:1', shards: 2 },
         until: 20_000,
       },

@@ -398,6 +398,7 @@ function send(to: UniqueAddress, message: CoordinatorMessage): CoordinatorEffect
   return { type: 'Send', to, message }
 }
 
-const WAITING = 'shards of a removed node get no home before its entities have certainly ended'
+const WAITING =
+  'shards of a removed node are reallocated after the removal margin; their messages are buffered until then'
 /** Homes found in one turn for shards that nobody has asked for. */
 const BATCH = 200

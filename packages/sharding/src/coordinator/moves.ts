@@ -117,7 +117,8 @@ export class Moves {
   }
 }
 
-const NOT_AWAITED = 'shards move on without waiting for nodes that do not answer'
+const NOT_AWAITED =
+  'shard handoff continues without unresponsive nodes; their in-flight messages may be reordered. Check the listed nodes'
 
 function handOff(shard: ShardId, { node, epoch }: ShardHome): CoordinatorEffect {
   return { type: 'Send', to: node, message: { type: 'HandOff', shard, epoch } }

@@ -95,7 +95,7 @@ export class ShardedDaemonProcess {
     if (reply.type === 'UpdateSuccess') return
     throw new ShardingError(
       'RESCALE_TIMED_OUT',
-      `no majority has confirmed ${count} workers of ${this.#name} within ${timeoutMs} ms; read the count later, or say it again`,
+      `no majority has confirmed ${count} workers of ${this.#name} within ${timeoutMs} ms; it may still take effect. Check count later, or retry`,
     )
   }
 }

@@ -44,7 +44,7 @@ const FIGURES: readonly Figure<DeliveryTally>[] = [
   ],
   [
     'sharding_deliveries_waiting',
-    'Those of them that wait for their entity to confirm others.',
+    'Unconfirmed messages that are buffered until their entity confirms earlier ones.',
     (tally) => tally.sum('waiting'),
   ],
   [
@@ -54,13 +54,13 @@ const FIGURES: readonly Figure<DeliveryTally>[] = [
   ],
   [
     'sharding_deliveries_refused_total',
-    'Messages that were not taken for reliable delivery, by reason.',
+    'Messages rejected by reliable delivery, by reason.',
     ({ refused }) => refused,
     'reason',
   ],
   [
     'sharding_delivery_reminders_total',
-    'How often a message was sent again because its entity was silent.',
+    'Messages resent because their entity did not confirm them in time.',
     ({ reminders }) => reminders,
   ],
 ]

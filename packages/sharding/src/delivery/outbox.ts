@@ -106,7 +106,7 @@ export class Outbox<A> {
 
   /** Goes on with what a durable queue has kept, however much it is. */
   restore({ currentSeqNr, unconfirmed }: Kept<A>, now: number): OutboxEffect<A>[] {
-    assert(this.#last === 0, 'what was kept comes first')
+    assert(this.#last === 0, 'stored messages are restored first')
     this.#last = currentSeqNr
     for (const letter of unconfirmed) this.#add(letter, now)
     return [...this.#streams].flatMap(([id, stream]) => this.#pump(id, stream, now, []))
@@ -117,7 +117,7 @@ export class Outbox<A> {
     { entityId, message }: Addressed<A>,
     now: number,
   ): { readonly seqNr: number; readonly effects: OutboxEffect<A>[] } {
-    assert(this.#size < this.#settings.bufferMax, 'whoever hands over a letter has looked for room')
+    assert(this.#size < this.#settings.bufferMax, 'the caller has checked the buffer limit')
     const letter = { entityId, message, seqNr: ++this.#last }
     const stream = this.#add(letter, now)
     const effects: OutboxEffect<A>[] = []

@@ -243,7 +243,7 @@ class ProducerDriver<A> {
     if (size + (isRoomKept ? 1 : 0) >= bufferMax) {
       this.#refuse(command, 'DeliveryBufferFull', `${bufferMax} messages are not confirmed yet`)
     } else if (!isEntityId(entityId)) {
-      this.#refuse(command, 'InvalidEntityId', 'there can be no entity of that id')
+      this.#refuse(command, 'InvalidEntityId', 'the entity id is invalid')
     } else if (this.#early === undefined) {
       const { seqNr, effects } = this.#outbox.accept(command, this.#now())
       if (replyTo !== undefined) this.#receipts.set(seqNr, replyTo)
@@ -363,6 +363,6 @@ function entryOf<A>({ seqNr, entityId, message }: Letter<A>): Entry<Addressed<A>
 
 function letterOf<A>({ seqNr, payload }: Entry<Addressed<A>>): Letter<A> {
   if (payload.type === 'Whole') return { ...payload.message, seqNr }
-  const message = `message ${seqNr} is there in parts: this is the durable queue of another kind of controller`
+  const message = `message ${seqNr} is chunked: this durable queue belongs to another kind of controller`
   throw new ActorError('QUEUE_DAMAGED', message)
 }
