@@ -51,10 +51,7 @@ describe('a question to an actor of another node', () => {
     const asked = ref.ask((replyTo) => ({ value, replyTo }), { timeoutMs: 60_000 })
     const outcome = asked.catch((error: ActorError) => [error.code, error.message])
 
-    expect(await cluster.run(outcome)).toEqual([
-      code,
-      expect.stringMatching(/be sent to .*b.*silent/),
-    ])
+    expect(await cluster.run(outcome)).toEqual([code, expect.stringMatching(/sent to .*b.*silent/)])
     expect(cluster.clock.now).toBeLessThan(10_000)
   })
 
@@ -109,8 +106,8 @@ describe('a question to an actor of another node', () => {
       else if (fate === 'leaves in order') await b.stop()
       else cluster.network.breakLinks(a, b)
 
-      const text = `the node of troupe://${b.address}/system/silent is gone or out of reach`
-      const end = 'it may have handled object, or not'
+      const text = `the node of troupe://${b.address}/system/silent is down or unreachable`
+      const end = 'it may or may not have handled object. Retry only if the request is idempotent'
       expect(await cluster.run(lost)).toBe(`OUTCOME_UNKNOWN: ${text}; ${end}`)
       if (fate !== 'leaves in order') expect(cluster.clock.now - startedAt).toBeLessThan(100)
       await cluster.clock.advance('5m')

@@ -105,7 +105,7 @@ describe('frames between nodes with a secret', () => {
 
     await taken.cluster.whenUp({ timeoutMs: 10_000 })
     await until(() => refusals(strict).length > 0, 10_000)
-    expect(refusals(strict)[0]).toContain('does not seal its frames')
+    expect(refusals(strict)[0]).toContain('authenticates its frames')
     expect(upMembers(strict)).toHaveLength(1)
   })
 })

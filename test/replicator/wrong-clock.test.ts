@@ -20,7 +20,7 @@ describe('a node that starts again with its clock ten minutes behind', () => {
     const waits = dataOf(c).whenComplete({ timeoutMs: 60_000 })
     await expect(cluster.run(waits)).rejects.toMatchObject({
       code: 'NOT_COMPLETE',
-      message: expect.stringContaining('the clock of this node'),
+      message: expect.stringContaining('clock skew'),
     })
     expect(dataOf(c).read(Prices)).toBeUndefined()
     expect(dataOf(c).isComplete).toBe(false)

@@ -244,10 +244,9 @@ export class OutboundStream {
       if (encoder.batch.count > 0) this.#host.count('LinkClosed', encoder.batch.count)
       this.#countUnconfirmed(state)
       const isKnown = remover !== undefined && remover.uid === this.#removedBy
-      if (!isKnown)
-        safely(() => log.info({ ...fields, unconfirmed: pulse?.unconfirmed }, 'link closed'))
+      if (!isKnown) log.info({ ...fields, unconfirmed: pulse?.unconfirmed }, 'link closed')
       this.#host.lost(peer, this.#name, reason)
-    } else if (isNews) safely(() => log.info(fields, 'link not opened'))
+    } else if (isNews) log.info(fields, 'link not opened')
     // Who has removed us says the same again for as long as this node takes to end.
     const pauses = remover === undefined ? 1 : REMOVED_PAUSES
     platform.timers.start(this.#timer, settings.reconnectMs * pauses)
@@ -404,14 +403,6 @@ function confirmed({ pulse, sealer }: Open, frame: Uint8Array): void {
 /** Whether the peer, and nobody in its name, has said that we were removed. */
 function isRemoved({ sealer }: Open, reason: string): boolean {
   return sealer === undefined ? reason === REMOVED : sealer.isReason(reason, REMOVED)
-}
-
-function safely(log: () => void): void {
-  try {
-    log()
-  } catch {
-    // A failing logger must neither end the process nor keep the link from reconnecting.
-  }
 }
 
 const IDLE = 'idle'

@@ -40,12 +40,7 @@ export class SparingLog {
     const { unwritten } = written
     written.unwritten = 0
     const shown = capped(fields)
-    try {
-      this.#log[level](unwritten === 0 ? shown : { ...shown, unwritten }, phrase)
-    } catch {
-      // The callers are socket callbacks, where a failing logger would end the process.
-      written.unwritten = unwritten + 1
-    }
+    this.#log[level](unwritten === 0 ? shown : { ...shown, unwritten }, phrase)
   }
 }
 

@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm'
 import { inspect } from 'node:util'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
@@ -227,4 +228,29 @@ describe('plain data', () => {
     expect(Object.keys(back).sort()).toEqual(['__proto__', 'constructor'])
     expect(({} as { polluted?: unknown }).polluted).toBeUndefined()
   })
+})
+
+it('encodes objects from another realm like its own', () => {
+  const codec = value({ bytesMax: 100 })
+  const foreign = runInNewContext(
+    '[{ a: 1 }, new Map([[1, new Set()]]), new Date(5), Uint8Array.of(1)]',
+  )
+
+  expect(encode(codec, foreign)).toEqual(encode(codec, structuredClone(foreign)))
+})
+
+it.each([
+  ['an array', (items: object[]) => items],
+  ['a Set', (items: object[]) => new Set(items)],
+  ['a Map', (items: object[]) => new Map(items.entries())],
+])('stops encoding %s at the size limit', (_, collect) => {
+  let reads = 0
+  const items = Array.from({ length: 1_000 }, () => ({
+    get text() {
+      return `${reads++}`.repeat(400)
+    },
+  }))
+
+  expect(() => checkValue(collect(items), { bytesMax: 1_000 })).toThrow('at most 1000 bytes')
+  expect(reads).toBeLessThan(10)
 })
