@@ -303,7 +303,7 @@ export class OutboundStream {
     const isIdle = idleMs >= settings.idleStreamMs
     if (!isIdle || this.isBusy || encoder.batch.bytes > 0) {
       const leftMs = isIdle ? settings.idleStreamMs : settings.idleStreamMs - idleMs
-      platform.timers.start(this.#timer, leftMs)
+      platform.timers.start(this.#timer, Math.max(1, leftMs))
       return
     }
     this.#state = { at: 'Idle' }
