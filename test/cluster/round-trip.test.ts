@@ -145,7 +145,7 @@ async function remoteActor(reply: (message: unknown) => unknown) {
   )
   const ref = b.refFor(a, b.system.systemActorOf(behavior, 'echo'))
   const ask = (message: unknown) =>
-    cluster.run(ref.ask((replyTo) => ({ message, replyTo }), { timeoutMs: 5_000 }))
+    cluster.run(ref.ask<unknown>((replyTo) => ({ message, replyTo }), { timeoutMs: 5_000 }))
   return Object.assign(cluster, { ask })
 }
 

@@ -148,7 +148,9 @@ describe('the news that a node was removed, on links with a secret', () => {
     a.cluster.remoting.quarantine(b.cluster.self, 'for the test')
 
     await b.system.whenTerminated
-    const [ending] = b.logs.withPhrase('this node is no member any more and stops')
+    const [ending] = b.logs.withPhrase(
+      'this node is no longer a cluster member; shutting down. Restart it to rejoin',
+    )
     expect(ending?.fields['reason']).toBe('removed')
   })
 })

@@ -89,8 +89,7 @@ function visible(writes: number): BenchCase {
 }
 
 function onMajority(writes: number): BenchCase {
-  // Whoever waits for each write before the next one has processes that stay awake for as long as one takes.
-  const trio = new Trio({ busyPollMs: 2 })
+  const trio = new Trio()
   const consistency = writeMajority({ timeoutMs: 5_000 })
   let last = 0
   const write = async (): Promise<void> => {

@@ -131,7 +131,7 @@ describe('the writer', () => {
       '[{}, new Map([[1, 2]]), new Set([1]), new Date(5), /a/, Int16Array.of(1)]',
     )
     const own = [
-      new (class extends Map {})([[1, 2]]),
+      new (class extends Map<number, number> {})([[1, 2]]),
       new (class extends Date {})(5),
       new URL('http://a.test/'),
     ]
