@@ -354,12 +354,13 @@ describe('a producer with a durable queue', () => {
     }
   })
 
-  it('stops at once for a message that its codec cannot encode', async () => {
+  it('drops a message that its codec cannot preserve, and delivers the next one', async () => {
     await using f = await life(new MemoryDisk())
 
-    await f.send(1n as unknown as string)
+    await f.send(new Map() as unknown as string)
+    await f.send('next')
 
-    await f.kit.createProbe().expectTerminated(f.controller)
+    expect(await f.consume()).toBe('next')
   })
 
   it('keeps large messages with all their parts', async () => {

@@ -1,4 +1,4 @@
-import { mkdir, open, readFile, rename, rm } from 'node:fs/promises'
+import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Disk } from './platform.ts'
 
@@ -37,8 +37,14 @@ export class NodeDisk implements Disk {
     return this.#afterOthers(async () => {
       const path = join(this.#folder, file)
       await mkdir(dirname(path), { recursive: true })
+      const isNew = (await sizeOf(path)) === 0
       await writeThrough(path, 'a', content)
+      if (isNew) await syncFolder(dirname(path))
     })
+  }
+
+  size(file: string): Promise<number> {
+    return this.#afterOthers(() => sizeOf(join(this.#folder, file)))
   }
 
   remove(file: string): Promise<void> {
@@ -49,6 +55,15 @@ export class NodeDisk implements Disk {
     const result = this.#last.then(work, work)
     this.#last = result.catch(() => undefined)
     return result
+  }
+}
+
+async function sizeOf(path: string): Promise<number> {
+  try {
+    return (await stat(path)).size
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return 0
+    throw error
   }
 }
 

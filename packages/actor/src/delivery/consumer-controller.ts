@@ -4,6 +4,7 @@ import { type Behavior, Behaviors } from '../behavior.ts'
 import { ActorError } from '../errors.ts'
 import type { Signal } from '../signal.ts'
 import { checkNames } from '../unknown-name.ts'
+import { captureCarried, withCarried } from '../system/tap.ts'
 import { Backoff } from './backoff.ts'
 import { type ConsumerEffect, ConsumerWindow } from './consumer-window.ts'
 import { joined, type MessageCodec } from './message-codec.ts'
@@ -55,6 +56,8 @@ type Message<A> =
 class ConsumerDriver<A> {
   readonly #context: ActorContext<Message<A>>
   readonly #options: ConsumerControllerOptions<A>
+  /** The trace in which each buffered message arrived. */
+  readonly #traces = new WeakMap<Sequenced<A>, unknown>()
   readonly #window: ConsumerWindow<A>
   readonly #registering: Backoff
   #consumer: ActorRef<Delivery<A>> | undefined
@@ -126,6 +129,8 @@ class ConsumerDriver<A> {
   }
 
   #received(message: Sequenced<A>): void {
+    const carried = captureCarried(this.#context.system, this.#context.self, message)
+    if (carried !== undefined) this.#traces.set(message, carried)
     const isWanted = this.#wanted?.equals(message.producer) === true
     this.#perform(this.#window.received(message, this.#now(), isWanted))
     if (isWanted && this.#producer?.equals(message.producer) === true) {
@@ -178,7 +183,9 @@ class ConsumerDriver<A> {
       this.#perform(this.#window.confirmed(seqNr, this.#now()))
       return
     }
-    this.#consumer?.tell({ type: 'Delivery', message, producerId, seqNr, confirmTo: self })
+    withCarried(this.#context.system, this.#traces.get(last), () =>
+      this.#consumer?.tell({ type: 'Delivery', message, producerId, seqNr, confirmTo: self }),
+    )
   }
 
   #messageIn(parts: readonly Sequenced<A>[]): A {

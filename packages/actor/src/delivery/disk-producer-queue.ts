@@ -29,6 +29,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   readonly #compactBytes: number
   #state = new QueueState()
   #logBytes = 0
+  #isLoaded = false
   /** A write has failed: what is at the end of the file is not known until the file is written anew. */
   #isTailUnknown = false
   #pending: Batch = emptyBatch()
@@ -54,12 +55,16 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
       this.#state = state
       this.#logBytes = bytes.length
       this.#isTailUnknown = false
+      // Decoded first: a file that is refused must not have been changed.
+      const unconfirmed = state.snapshot().sent.map((entry) => this.#decoded(entry))
       if (tornBytes > 0) await this.#writeAnew()
-      return {
-        currentSeqNr: state.currentSeqNr,
-        unconfirmed: state.snapshot().sent.map((entry) => this.#decoded(entry)),
-      }
+      this.#isLoaded = true
+      return { currentSeqNr: state.currentSeqNr, unconfirmed }
     })
+  }
+
+  check(message: A): void {
+    this.#codec.encode(message)
   }
 
   async storeSent(messages: readonly Entry<A>[]): Promise<void> {
@@ -86,6 +91,13 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   }
 
   async #write({ sent, confirmed }: Batch): Promise<void> {
+    const isSizeKnown = this.#isLoaded && !this.#isTailUnknown
+    if (isSizeKnown && this.#disk.size && (await this.#disk.size(this.#file)) !== this.#logBytes) {
+      throw new ActorError(
+        'QUEUE_FAILED',
+        `${this.#file} was changed by another writer, so this write was refused; give each controller its own file`,
+      )
+    }
     const last = sent.reduce((most, { seqNr }) => Math.max(most, seqNr), 0)
     const record = { isSnapshot: false, currentSeqNr: last, sent, confirmed }
     const bytes = encodeRecord(record)
@@ -111,7 +123,11 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   #encoded({ seqNr, payload }: Entry<A>): StoredEntry {
     if (payload.type === 'Whole') {
       try {
-        return { seqNr, chunk: undefined, bytes: this.#codec.encode(payload.message).slice() }
+        return {
+          seqNr,
+          chunk: undefined,
+          bytes: new Uint8Array(this.#codec.encode(payload.message)),
+        }
       } catch (cause) {
         throw new ActorError(
           'QUEUE_FAILED',
@@ -133,7 +149,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
     } catch (cause) {
       throw new ActorError(
         'QUEUE_DAMAGED',
-        `message ${seqNr} in ${this.#file} cannot be decoded: ${reasonOf(cause)}; is it the right codec?`,
+        `message ${seqNr} in ${this.#file} cannot be decoded: ${reasonOf(cause)}; use the codec that wrote the queue`,
         { cause },
       )
     }

@@ -13,6 +13,8 @@ import type { Entry, Restored } from './producer-window.ts'
 export interface DurableProducerQueue<in out A> {
   /** Everything stored before. Called first, once in each life of the controller. */
   load(): Promise<DurableState<A>>
+  /** Throws if `message` can never be stored. The controller then refuses that message, and keeps running. */
+  check?(message: A): void
   /** Messages with numbers that rise; their parts, when they have some, are stored together. */
   storeSent(messages: readonly Entry<A>[]): Promise<void>
   /** These need not be kept any longer. */
@@ -67,7 +69,7 @@ async function within<T>(
 ): Promise<T> {
   let timer: TimerTask | undefined
   const late = new Promise<never>((_, reject) => {
-    timer = task(() => reject(new Error(`nothing heard for ${timeoutMs} ms`)))
+    timer = task(() => reject(new Error(`no response within ${timeoutMs} ms`)))
     platform.timers.start(timer, timeoutMs)
   })
   try {

@@ -13,8 +13,9 @@ describe('the JSON codec', () => {
   it('refuses what JSON has no text for, and bytes that are no text', () => {
     const codec = jsonCodec<unknown>()
 
-    expect(() => codec.encode(undefined)).toThrow('JSON has no undefined')
-    expect(() => codec.encode(() => 1)).toThrow('JSON has no function')
+    expect(() => codec.encode(undefined)).toThrow('message is of type undefined')
+    expect(() => codec.encode(() => 1)).toThrow('message is of type function')
+    expect(() => codec.encode({ a: [new Map()] })).toThrow('message.a[0] is a Map')
     expect(() => codec.decode(Uint8Array.of(0xff))).toThrow()
   })
 })
@@ -43,7 +44,7 @@ describe('a message', () => {
   })
 
   it('is not harmed by a codec that uses its buffer again', () => {
-    const buffer = Uint8Array.of(1, 2, 3, 4, 5)
+    const buffer = Buffer.of(1, 2, 3, 4, 5)
     const codec = { encode: () => buffer, decode: () => '' }
     const payloads = payloadsOf('x', { bytesMax: 4, codec })
 

@@ -1,3 +1,5 @@
+import { wrongType } from '../errors.ts'
+import { jsonProblem } from '../json-check.ts'
 import type { Payload } from './producer-window.ts'
 
 /** Turns messages into bytes and back. Both throw when they cannot. */
@@ -9,14 +11,15 @@ export interface MessageCodec<in out A> {
 }
 
 /**
- * JSON. For plain data: no refs, no dates, no maps, no bytes; fields that are undefined vanish.
+ * JSON, for plain data. Rejects what JSON would change: refs, dates, maps, bytes, instances, NaN. Fields
+ * that are undefined are left out.
  */
 export function jsonCodec<A>(): MessageCodec<A> {
   return {
     encode: (message) => {
-      const text = JSON.stringify(message) as string | undefined
-      if (text === undefined) throw new TypeError(`JSON has no ${typeof message}`)
-      return new TextEncoder().encode(text)
+      const problem = jsonProblem(message, 'message')
+      if (problem !== undefined) throw wrongType(problem)
+      return new TextEncoder().encode(JSON.stringify(message))
     },
     decode: (bytes) => JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytes)) as A,
   }
@@ -43,7 +46,7 @@ export function payloadsOf<A>(message: A, chunking: Chunking<A> | undefined): Pa
     index,
     isLast: index === count - 1,
     // A copy: the parts outlive each other, and a codec may use its buffer again.
-    bytes: bytes.slice(index * bytesMax, (index + 1) * bytesMax),
+    bytes: new Uint8Array(bytes.subarray(index * bytesMax, (index + 1) * bytesMax)),
   }))
 }
 

@@ -96,7 +96,12 @@ class ProducerDriver<A> {
     this.#producerId = producerId
     this.#settings = settings
     this.#incarnation = context.system.platform.random.id()
-    this.#port = new ProducerPort(context, { producerId, chunking, partsMax: settings.bufferMax })
+    this.#port = new ProducerPort(context, {
+      producerId,
+      chunking,
+      durableQueue,
+      partsMax: settings.bufferMax,
+    })
     if (durableQueue === undefined) this.#window = new ProducerWindow(settings)
     else {
       this.#queue = new QueueClient(context, durableQueue, settings)
@@ -165,7 +170,7 @@ class ProducerDriver<A> {
 
   #accept({ message, replyTo }: Accept<A>): void {
     const window = this.#window
-    const payloads = this.#port.accept(message, window)
+    const payloads = this.#port.accept(message, replyTo, window)
     if (window === undefined || payloads === undefined) return
     // With a durable queue the receipt comes from there.
     const effects = window.accept(payloads, replyTo !== undefined && this.#queue === undefined)
@@ -186,7 +191,9 @@ class ProducerDriver<A> {
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          this.#consumer?.tell(
+          this.#port.send(
+            effect.entry.payload,
+            this.#consumer,
             sequenced(effect, {
               producerId: this.#producerId,
               incarnation: this.#incarnation,
@@ -225,7 +232,7 @@ class ProducerDriver<A> {
     if (unconfirmed.some(({ seqNr }, i) => seqNr !== currentSeqNr - unconfirmed.length + 1 + i)) {
       throw new ActorError(
         'QUEUE_DAMAGED',
-        `the durable queue of ${this.#producerId} has gaps; a queue of work pulling serves no other purpose`,
+        `the durable queue of ${this.#producerId} has gaps, so it was written by a work-pulling controller; give each controller its own queue`,
       )
     }
     this.#window = new ProducerWindow(this.#settings, true, state)

@@ -1,5 +1,9 @@
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
+import { reasonOf } from '../errors.ts'
+import { failAsk } from '../refs/undelivered.ts'
+import { captureCarried, withCarried } from '../system/tap.ts'
+import type { DurableProducerQueue } from './durable-producer-queue.ts'
 import { type Chunking, payloadsOf } from './message-codec.ts'
 import type { MessageWithConfirmation, RequestNext } from './messages.ts'
 import type { Payload } from './producer-window.ts'
@@ -14,6 +18,7 @@ export interface Accept<A> {
 export interface ProducerPortOptions<A> {
   readonly producerId: string
   readonly chunking: Chunking<A> | undefined
+  readonly durableQueue: DurableProducerQueue<A> | undefined
   /** Most parts of one message. */
   readonly partsMax: number
 }
@@ -34,6 +39,8 @@ export class ProducerPort<A> {
   readonly #askNextTo: ActorRef<MessageWithConfirmation<A>>
   /** Who waits for which number, lowest first. */
   readonly #receipts = new Map<number, ActorRef<number>>()
+  /** The trace in which each buffered message was accepted. */
+  readonly #traces = new WeakMap<Payload<A>, unknown>()
   #producer: ActorRef<RequestNext<A>> | undefined
 
   constructor(context: ActorContext<Accept<A>>, options: ProducerPortOptions<A>) {
@@ -78,28 +85,49 @@ export class ProducerPort<A> {
   }
 
   /** The producer's message as it travels; undefined when it was dropped: not asked for, or unfit to travel. */
-  accept(message: A, numbers: Numbers | undefined): readonly Payload<A>[] | undefined {
+  accept(
+    message: A,
+    replyTo: Accept<A>['replyTo'],
+    numbers: Numbers | undefined,
+  ): readonly Payload<A>[] | undefined {
     if (numbers?.isAsked !== true) {
       this.drop(message, 'NotRequested')
       return undefined
     }
-    const payloads = this.#payloadsOf(message)
+    const payloads = this.#payloadsOf(message, replyTo)
     // The producer has used up its turn for nothing: it gets another one.
     if (payloads === undefined) this.requestNext(numbers)
+    const carried = captureCarried(this.#context.system, this.#context.self, message)
+    if (carried !== undefined)
+      for (const payload of payloads ?? []) this.#traces.set(payload, carried)
     return payloads
   }
 
-  #payloadsOf(message: A): readonly Payload<A>[] | undefined {
-    const { chunking, partsMax } = this.#options
+  /** Sends `message` in the trace of `payload`, not in that of the message that opened the window. */
+  send<M>(payload: Payload<A>, to: ActorRef<M> | undefined, message: NoInfer<M>): void {
+    withCarried(this.#context.system, this.#traces.get(payload), () => to?.tell(message))
+  }
+
+  #payloadsOf(message: A, replyTo: Accept<A>['replyTo']): readonly Payload<A>[] | undefined {
+    const { chunking, partsMax, durableQueue } = this.#options
     let payloads: readonly Payload<A>[]
     try {
       payloads = payloadsOf(message, chunking)
+      if (payloads.length === 1) durableQueue?.check?.(message)
     } catch (error) {
+      failAsk(replyTo, {
+        code: 'NOT_ENCODABLE',
+        message: `the message was not sent: ${reasonOf(error)}`,
+      })
       this.#context.log.error({ err: error }, 'message could not be encoded')
       this.drop(message, 'NotEncodable')
       return undefined
     }
     if (payloads.length <= partsMax) return payloads
+    failAsk(replyTo, {
+      code: 'NOT_ENCODABLE',
+      message: `the message needs ${payloads.length} chunks, more than bufferMax (${partsMax}), and was not sent; raise bufferMax or chunking.bytesMax`,
+    })
     this.drop(message, 'MessageTooLarge')
     return undefined
   }

@@ -10,8 +10,8 @@ function entry(seqNr: number, content: number): StoredEntry {
 /** Records as a queue writes them: numbers rise, and what is confirmed was sent. */
 function story(chance: Chance): LogRecord[] {
   const state = new QueueState()
-  return Array.from({ length: 1 + chance.below(12) }, () => {
-    if (chance.isTrue(0.1)) return state.snapshot()
+  return Array.from({ length: 1 + chance.below(12) }, (_record, n) => {
+    if (n > 0 && chance.isTrue(0.1)) return state.snapshot()
     const sent = Array.from({ length: chance.below(3) }, (_, i) =>
       entry(state.currentSeqNr + 1 + i, chance.below(40)),
     )
@@ -59,7 +59,7 @@ describe('the log of a durable queue', () => {
     },
   )
 
-  it('with anything unreadable in front of a good record is refused, and at the end cut off', () => {
+  it('is refused if any byte is damaged, also in the last record', () => {
     const records = [1, 2, 3].map((n) => ({
       isSnapshot: false,
       currentSeqNr: n,
@@ -68,13 +68,31 @@ describe('the log of a durable queue', () => {
     }))
     const encoded = records.map(encodeRecord)
     const log = concat(encoded)
-    const lastAt = log.length - (encoded[2]?.length ?? 0)
 
     for (let at = 0; at < log.length; at++) {
       const damaged = log.slice()
       damaged[at] = (damaged[at] ?? 0) ^ 0xff
-      if (at < lastAt) expect(() => readLog(damaged, 'f'), `byte ${at}`).toThrow('f is damaged')
-      else expect(readLog(damaged, 'f').state.currentSeqNr, `byte ${at}`).toBe(2)
+      expect(() => readLog(damaged, 'f'), `byte ${at}`).toThrow('f is damaged')
+    }
+  })
+
+  const large = (isSnapshot: boolean, n: number) =>
+    encodeRecord({ isSnapshot, currentSeqNr: n, sent: [entry(n, 2_000)], confirmed: [] })
+
+  it('is refused if it is a truncated snapshot, of a newer format, or another kind of file', () => {
+    expect(() => readLog(large(true, 1).subarray(0, 900), 'f')).toThrow('damaged at byte 0')
+    expect(() => readLog(large(false, 1).with(3, 0x32), 'f')).toThrow('f has format TPQ2')
+    expect(() => readLog(Buffer.from('notes'), 'f')).toThrow('damaged at byte 0')
+  })
+
+  it('drops a last record whose sectors a power cut left unwritten', () => {
+    const first = large(true, 1)
+    for (const [from, to] of [[first.length], [first.length, 2_560], [2_560, 3_072], [3_072]]) {
+      const log = concat([first, large(false, 2)]).fill(0, from, to)
+      expect(readLog(log, 'f')).toMatchObject({
+        state: { currentSeqNr: 1 },
+        tornBytes: first.length,
+      })
     }
   })
 

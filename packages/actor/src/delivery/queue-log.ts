@@ -101,8 +101,8 @@ export interface ReadLog {
 }
 
 /**
- * Reads a log from the beginning. Something unreadable at the end is what a crash leaves; in front of
- * a good record it is damage, and throws QUEUE_DAMAGED: to go on would lose messages silently.
+ * Reads a log from the beginning. Anything unreadable that a crash during the last append cannot explain
+ * throws QUEUE_DAMAGED: to continue would lose messages silently.
  */
 export function readLog(bytes: Uint8Array, file: string): ReadLog {
   const state = new QueueState()
@@ -110,6 +110,14 @@ export function readLog(bytes: Uint8Array, file: string): ReadLog {
   while (at < bytes.length) {
     const record = recordAt(bytes, at)
     if (record === undefined) {
+      const mark = String.fromCharCode(...bytes.subarray(at, at + 4))
+      if (/^TPQ[2-9]$/.test(mark)) {
+        throw new ActorError(
+          'QUEUE_DAMAGED',
+          `${file} has format ${mark}, newer than TPQ1 of this release, and was left unchanged; run a newer release`,
+        )
+      }
+      if (!isTornAppend(bytes, at)) throw damaged(file, at)
       for (let later = at + 1; later < bytes.length; later++) {
         if (recordAt(bytes, later) !== undefined) throw damaged(file, at)
       }
@@ -119,6 +127,34 @@ export function readLog(bytes: Uint8Array, file: string): ReadLog {
     at = record.end
   }
   return { state, tornBytes: 0 }
+}
+
+/** A crash leaves the beginning of a record; a power cut may also leave sectors of it as zeros. */
+function isTornAppend(bytes: Uint8Array, start: number): boolean {
+  const tail = bytes.subarray(start)
+  // A file that starts with a snapshot was written by an atomic replace.
+  if (start === 0 && tail[HEAD_BYTES] === 1) return false
+  const sectorEnd = (at: number): number => at - (at % SECTOR_BYTES) + SECTOR_BYTES
+  const isUnwritten = (at: number): boolean => bytes.subarray(at, sectorEnd(at)).every(isZero)
+  if (isUnwritten(start)) return start > 0 || tail.every(isZero)
+  const written = tail.findLastIndex((byte) => byte !== 0) + 1
+  const isMarked = tail
+    .subarray(0, Math.min(4, written))
+    .every((byte, i) => byte === ((MARK >>> (24 - 8 * i)) & 0xff))
+  if (!isMarked || written < HEAD_BYTES) return isMarked
+  const view = new DataView(tail.buffer, tail.byteOffset)
+  const length = HEAD_BYTES + view.getUint32(4)
+  if (length < tail.length) return false
+  // If the checksum fits, the record is complete and its length is damaged.
+  if (length > tail.length) return view.getUint32(8) !== crc32(tail.subarray(HEAD_BYTES))
+  for (let at = sectorEnd(start); at < bytes.length; at += SECTOR_BYTES) {
+    if (isUnwritten(at)) return true
+  }
+  return false
+}
+
+function isZero(byte: number): boolean {
+  return byte === 0
 }
 
 function recordAt(
@@ -159,7 +195,7 @@ function decodeBody(bytes: Uint8Array, view: DataView, start: number): LogRecord
 function damaged(file: string, at: number): ActorError {
   return new ActorError(
     'QUEUE_DAMAGED',
-    `${file} is damaged at byte ${at}, and there are good records behind it; it was not changed`,
+    `${file} is damaged at byte ${at} and was left unchanged; restore it from a backup, or truncate it to ${at} bytes and lose the records after that`,
   )
 }
 
@@ -185,3 +221,4 @@ const ENTRY_HEAD_BYTES = 17
 const WHOLE = 0
 const CHUNK = 1
 const LAST_CHUNK = 2
+const SECTOR_BYTES = 512

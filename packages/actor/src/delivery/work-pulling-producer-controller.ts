@@ -126,7 +126,12 @@ class WorkPullingDriver<A> {
     this.#context = context
     this.#producerId = producerId
     this.#settings = settings
-    this.#port = new ProducerPort(context, { producerId, chunking, partsMax: settings.bufferMax })
+    this.#port = new ProducerPort(context, {
+      producerId,
+      chunking,
+      durableQueue,
+      partsMax: settings.bufferMax,
+    })
     if (durableQueue === undefined) this.#works = new WorkDistribution(settings)
     else {
       this.#queue = new QueueClient(context, durableQueue, settings)
@@ -231,7 +236,7 @@ class WorkPullingDriver<A> {
 
   #accept({ message, replyTo }: Accept<A>): void {
     const works = this.#works
-    const payloads = this.#port.accept(message, works)
+    const payloads = this.#port.accept(message, replyTo, works)
     if (works === undefined || payloads === undefined) return
     const effects = works.accept(payloads)
     if (replyTo !== undefined) this.#port.promise(works.currentSeqNr, replyTo)
@@ -243,7 +248,9 @@ class WorkPullingDriver<A> {
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          this.#workers.get(effect.worker)?.tell(
+          this.#port.send(
+            effect.entry.payload,
+            this.#workers.get(effect.worker),
             sequenced(effect, {
               producerId: this.#producerId,
               incarnation: effect.worker,
