@@ -14,7 +14,7 @@ export function postgresPrograms(): string | undefined {
 }
 
 /** A server of its own in a temporary folder, reached by a socket in there. `stop` removes everything. */
-export async function startPostgres(programs: string) {
+export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off') {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-postgres-'))
   const user = ownerOf(folder)
   const data = join(folder, 'data')
@@ -23,7 +23,7 @@ export async function startPostgres(programs: string) {
     ['-D', data, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-locale', '--no-sync'],
     { ...user, stdio: 'ignore', cwd: folder },
   )
-  const settings = ['-c', 'listen_addresses=', '-c', 'fsync=off', '-k', folder, '-D', data]
+  const settings = ['-c', 'listen_addresses=', '-c', `fsync=${fsync}`, '-k', folder, '-D', data]
   const server = spawn(join(programs, 'postgres'), settings, { ...user, cwd: folder })
   const ended = new Promise<void>((resolve) => server.once('exit', () => resolve()))
   const said: string[] = []

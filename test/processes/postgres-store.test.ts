@@ -37,7 +37,7 @@ const TABLES_OF_VERSION_1 = `
     id text collate "C" not null, revision bigint not null, version int not null, bytes bytea not null,
     primary key (id, revision)
   );
-  insert into old.entities values ('show', 1, 0, true, '{}', '1', 1, 1);
+  insert into old.entities values ('show', 1, 0, true, '{sold,sold}', '1', 1, 1);
   insert into old.events values ('show', 1, 1, '1')`
 
 it('a database that hangs up while its tables are made ends no process', async () => {
@@ -108,6 +108,10 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
 
     expect(await store.load('show', 0)).toMatchObject({ revision: 1, state: { version: 1 } })
     expect((await store.events('show', 0, 9)).map(({ revision }) => revision)).toEqual([1, 2])
+    expect(await store.ids({ tag: 'sold', limit: 9 })).toEqual(['show'])
+    await query(`update old.entities set tags = '{free}'`)
+    expect(await store.ids({ tag: 'sold', limit: 9 })).toEqual([])
+    expect(await store.ids({ tag: 'free', limit: 9 })).toEqual(['show'])
     await store.close()
     const times = `select written_at is not null as "hasTime" from old.events order by revision`
     expect(await query(times)).toEqual([{ hasTime: false }, { hasTime: true }])

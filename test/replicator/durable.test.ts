@@ -43,6 +43,38 @@ describe('a durable key', () => {
     }
   })
 
+  it('leaves no record behind of a write that was stored but reported as failed', async () => {
+    const records = new Map<number, Uint8Array>()
+    let isFailing = true
+    const store = {
+      load: async () => records,
+      close: async () => {},
+      async write(changes: ReadonlyMap<number, Uint8Array | undefined>) {
+        for (const [id, record] of changes) {
+          if (record === undefined) records.delete(id)
+          else records.set(id, record)
+        }
+        if (isFailing) throw new Error('no reply')
+      },
+    }
+    await using cluster = await replicatedCluster({
+      replicator: (node) =>
+        node.name === 'a' ? { durable: { keys: ['shop-*'], store } } : durable(node),
+    })
+    const data = dataOf(cluster.nodes[0])
+    await cluster.run(
+      data.update(Prices, (map) => {
+        for (let i = 0; i < 3_000; i++) map.put(String(i).padEnd(200), i)
+      }),
+    )
+    expect(records.size).toBeGreaterThan(2)
+    isFailing = false
+    await cluster.run(data.delete(Prices))
+
+    // The header and the tombstone.
+    expect([...records.keys()]).toEqual([0, 1])
+  })
+
   it('that was deleted stays deleted', async () => {
     await using cluster = await replicatedCluster({ replicator: (node) => durable(node) })
     const [a] = cluster.nodes

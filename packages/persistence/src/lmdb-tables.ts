@@ -40,6 +40,16 @@ export interface Commit {
 /** An outcome for each change, null for `Written`; or why the transaction failed. */
 export type Committed = readonly (WriteOutcome | null)[] | string
 
+export interface WriterData {
+  /** The file of the `lmdb` module. */
+  readonly lmdb: string
+  readonly path: string
+  readonly mode: typeof MODE
+  /** Flags in shared memory. */
+  readonly isBusy: Int32Array
+  readonly isExiting: Int32Array
+}
+
 export function openTables(root: RootDatabase): Tables {
   return {
     root,
@@ -55,15 +65,30 @@ export function openTables(root: RootDatabase): Tables {
 /** The writer thread: commits all waiting requests in one transaction, until it receives null. */
 export function serveCommits(
   threads: typeof Threads,
-  open: typeof Open,
+  load: (path: string) => { open: typeof Open },
   tablesOf: typeof openTables,
 ): void {
   const port = threads.parentPort as Threads.MessagePort
-  const { path, mode } = threads.workerData as { path: string; mode: typeof MODE }
+  const { lmdb, path, mode, isBusy, isExiting } = threads.workerData as WriterData
+  const leave = (): void => {
+    Atomics.store(isBusy, 0, 0)
+    Atomics.notify(isBusy, 0)
+  }
+  /** False if the process is exiting. Otherwise it does not exit before `leave`. */
+  const enter = (): boolean => {
+    Atomics.store(isBusy, 0, 1)
+    if (Atomics.load(isExiting, 0) === 0) return true
+    leave()
+    return false
+  }
+  process.on('exit', leave)
+  if (!enter()) return
+  const { open } = load(lmdb)
   const gate = open({ path: `${path}-gate`, ...mode })
   const { root, heads, states, events, tags, due, dueTimes } = gate.transactionSync(() =>
     tablesOf(open({ path, ...mode })),
   )
+  leave()
 
   function apply(
     change: Change | Pick<Change, 'id' | 'epoch'>,
@@ -111,6 +136,7 @@ export function serveCommits(
   }
 
   port.on('message', (first: Commit | null) => {
+    if (!enter()) return
     if (first === null)
       return void Promise.all([root.close(), gate.close()]).then(() => port.close())
     const commits = [first]
@@ -127,6 +153,7 @@ export function serveCommits(
     } catch (error) {
       replies = commits.map(() => String(error))
     }
+    leave()
     for (const reply of replies) port.postMessage(reply, [])
   })
 }

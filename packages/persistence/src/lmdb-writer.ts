@@ -7,6 +7,7 @@ import {
   MODE,
   openTables,
   serveCommits,
+  type WriterData,
 } from './lmdb-tables.ts'
 import {
   bytesIn,
@@ -66,11 +67,13 @@ export class LmdbWriter {
     // keep function names insert calls of __name; those that emit CommonJS leave import.meta empty.
     const source = `const __name = (value) => value
       const threads = require('node:worker_threads')
-      ;(${String(serveCommits)})(threads, require(threads.workerData.lmdb).open, ${String(openTables)})`
+      ;(${String(serveCommits)})(threads, require, ${String(openTables)})`
     const lmdb = createRequire(import.meta.url ?? __filename).resolve('lmdb')
-    const workerData = { lmdb, path: this.#path, mode: MODE }
+    const workerData = { lmdb, path: this.#path, mode: MODE, isBusy: flag(), isExiting: flag() }
     const env = { ...process.env, NODE_OPTIONS: '' }
     const worker = new Worker(source, { eval: true, execArgv: [], env, workerData })
+    if (running.size === 0) process.on('exit', finishCommits)
+    running.add(workerData)
     let reason = 'the writer thread stopped'
     worker.on('message', (committed: Committed) => {
       this.#pending.shift()?.(committed)
@@ -78,11 +81,23 @@ export class LmdbWriter {
     })
     worker.on('error', (error) => (reason = String(error)))
     worker.on('exit', () => {
+      running.delete(workerData)
+      if (running.size === 0) process.off('exit', finishCommits)
       this.#worker = undefined
       for (const settle of this.#pending.splice(0)) settle(reason)
     })
     return worker
   }
+}
+
+/** Node terminates workers when the process exits, and `lmdb` deadlocks if that happens in a transaction. */
+function finishCommits(): void {
+  for (const { isExiting } of running) Atomics.store(isExiting, 0, 1)
+  for (const { isBusy } of running) Atomics.wait(isBusy, 0, 1, EXIT_TIMEOUT_MS)
+}
+
+function flag(): Int32Array {
+  return new Int32Array(new SharedArrayBuffer(4))
 }
 
 function commitOf(items: readonly (Write | Claim)[]): Commit {
@@ -120,5 +135,7 @@ export function unpack(packed: Uint8Array): Stored {
   }
 }
 
+const running = new Set<WriterData>()
+const EXIT_TIMEOUT_MS = 60_000
 const HEADER_BYTES = 12
 const WRITTEN: WriteOutcome = { type: 'Written' }
