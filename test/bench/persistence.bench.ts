@@ -11,6 +11,7 @@ import {
   type Write,
 } from '@troupe/persistence'
 import { lmdbStore } from '@troupe/persistence/lmdb'
+import { groupCommitCases } from './group-commit.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
 import { BenchSystem } from './harness/bench-system.ts'
 import { verify } from './harness/measure.ts'
@@ -21,6 +22,7 @@ export const suite: Suite = ({ quick }) => [
   writes('lmdb', quick ? 500 : 20_000, inFile),
   recovery('memory', quick ? 500 : 100_000, () => memoryStore()),
   recovery('lmdb', quick ? 500 : 100_000, inFile),
+  ...groupCommitCases(quick),
 ]
 
 interface Add {

@@ -13,16 +13,15 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'a change is confirmed before it is stored',
     file: actor,
-    search: '    const outcome = await this.#persistence.write(write)\n',
-    replacement:
-      '    effect.afterwards?.(next)\n    const outcome = await this.#persistence.write(write)\n',
+    search: '    let outcome: WriteOutcome\n',
+    replacement: '    effect.afterwards?.(change.next)\n    let outcome: WriteOutcome\n',
     tests: states,
   },
   {
     name: 'after a write of which nothing was heard the actor goes on from what it knew',
     file: actor,
-    search: '    this.#isCertain = false\n    const outcome',
-    replacement: '    const outcome',
+    search: '    this.#isCertain = false\n    let outcome',
+    replacement: '    let outcome',
     tests: states,
   },
   {
@@ -49,8 +48,8 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'an actor is not found by its tags',
     file: actor,
-    search: '(state !== null && tags?.(next)) || []',
-    replacement: '(state === null && tags?.(next)) || []',
+    search: 'tags: tags?.(next) || []',
+    replacement: 'tags: []',
     tests: states,
   },
   {
@@ -91,8 +90,8 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'events of one page are all that is replayed',
     file: at('event-sourced'),
-    search: '    if (page.length < PAGE) return\n',
-    replacement: '    if (page.length <= PAGE) return\n',
+    search: '    if (page.length < PAGE) break\n',
+    replacement: '    if (page.length <= PAGE) break\n',
     tests: events,
   },
   {
@@ -125,32 +124,44 @@ export const persistenceMutants: readonly Mutant[] = [
   },
   {
     name: 'PostgreSQL lets an older owner write',
-    file: at('postgres-store'),
-    search: ' and entity.epoch <= $4::bigint\n',
-    replacement: ' and $4::bigint >= 0\n',
+    file: at('postgres-tables'),
+    search: ' and e.epoch <= w.epoch;',
+    replacement: ';',
     tests: postgres,
   },
   {
     name: 'PostgreSQL makes its tables in all nodes at once',
-    file: at('postgres-store'),
-    search:
-      "      await client.query('select pg_advisory_xact_lock(hashtext($1))', [`troupe ${this.#schema}`])\n",
+    file: 'packages/actor/src/postgres-schema.ts',
+    search: 'pg_advisory_xact_lock',
     replacement: '',
     tests: postgres,
   },
   {
     name: 'LMDB lets an older owner write',
-    file: at('lmdb-store'),
-    search:
-      "    if (epoch < head.epoch) return { type: 'Fenced', epoch: head.epoch }\n    if (after",
-    replacement: '    if (after',
+    file: at('lmdb-tables'),
+    search: "    if (epoch < head.epoch) return { type: 'Fenced', epoch: head.epoch }\n",
+    replacement: '',
     tests: lmdb,
   },
   {
     name: 'processes that open a file take it back to what it was',
-    file: at('lmdb-store'),
-    search: '    return this.#gate.transactionSync(act)\n',
-    replacement: '    return act()\n',
+    file: at('lmdb-tables'),
+    search: 'gate.transactionSync(() => root.transactionSync(applyAll))',
+    replacement: 'root.transactionSync(applyAll)',
     tests: lmdb,
+  },
+  {
+    name: 'a pipelined read returns state that is not durable',
+    file: actor,
+    search: '      if (latest === undefined) return perform()\n',
+    replacement: "      if (latest === undefined || effect.type === 'Reply') return perform()\n",
+    tests: ['test/persistence/pipelining.test'],
+  },
+  {
+    name: 'a late write of durable keys undoes a later one',
+    file: 'packages/replicator/src/postgres-store.ts',
+    search: ' and last_write < write_number',
+    replacement: '',
+    tests: ['test/processes/postgres-operations.test'],
   },
 ]

@@ -95,7 +95,9 @@ describe('durable state', () => {
 
     expect(() => Persistence.get(kit.system)).toThrow(/Persistence.start/)
     Persistence.start(kit.system, { store: memoryStore() })
-    expect(() => Persistence.start(kit.system, { store: memoryStore() })).toThrow(/has its store/)
+    expect(() => Persistence.start(kit.system, { store: memoryStore() })).toThrow(
+      /already has a store/,
+    )
   })
 
   it.each(['', 'x'.repeat(501), 'a\nb'])('refuses the id %j', (id) => {
@@ -104,7 +106,7 @@ describe('durable state', () => {
 
   it('refuses the id of an entity without its type, under which another type would find the state', async () => {
     await using f = persistentKit()
-    const refusal = { phrase: 'actor failed', cause: /put the type in front/ }
+    const refusal = { phrase: 'actor failed', cause: /prefix it with the type/ }
 
     await f.kit.expectLogs(refusal, () => f.kit.spawn(account('4 2', { epoch: 1 }), '4%202'))
     f.askBalance(f.kit.spawn(account('account|4 2', { epoch: 1 }), 'other'))

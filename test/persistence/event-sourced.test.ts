@@ -61,7 +61,7 @@ describe('an event-sourced actor', () => {
 
   it('replays hundreds of events, all of them and in order', async () => {
     await using f = fixture()
-    const items = Array.from({ length: 1_000 }, (_, i) => `${i},`)
+    const items = Array.from({ length: 3_000 }, (_, i) => `${i},`)
     const ref = f.kit.spawn(basket({ snapshotEvery: Infinity }))
     f.put(ref, ...items)
     await f.said.receiveMessage()

@@ -65,7 +65,7 @@ describe('a release that writes an older version', () => {
     expect(() => codec.encode({ customer: 'ann', channel: 'till' })).toThrow(
       expect.objectContaining({
         code: 'NOT_ENCODABLE',
-        message: expect.stringContaining('value.channel would be another one'),
+        message: expect.stringContaining('value.channel would change'),
       }),
     )
   })
@@ -74,7 +74,7 @@ describe('a release that writes an older version', () => {
     const waiting = { seats: ['a1'], replyTo: { tell: () => {} } }
 
     expect(() => jsonCodec().encode(waiting)).toThrow(
-      /^value\.replyTo is a ref.*store the id of an entity/,
+      /^value\.replyTo is a ref.*store an entity id/,
     )
   })
 

@@ -1,3 +1,4 @@
+import { jsonProblem } from '@troupe/actor/spi'
 import { PersistenceError } from './errors.ts'
 import type { Encoded } from './store.ts'
 
@@ -53,10 +54,10 @@ export function jsonCodec<T>(options: JsonCodecOptions<T> = {}): Codec<T> {
   }
   return {
     encode: (value) => {
-      refuseUnfaithful(value, 'value', 0)
+      refuseUnfaithful(value, 'value')
       if (writes === newest) return stored(JSON.stringify(value))
       const older = downcast === undefined ? value : downcast(value)
-      refuseUnfaithful(older, 'the downcast value', 0)
+      refuseUnfaithful(older, 'the downcast value')
       const text = JSON.stringify(older)
       refuseLoss(value, read(text), writes)
       return stored(text)
@@ -65,7 +66,7 @@ export function jsonCodec<T>(options: JsonCodecOptions<T> = {}): Codec<T> {
       if (version > newest) {
         throw new Error(
           `it was written in version ${version} and this release knows ${newest}: run a newer release; ` +
-            'to be able to go back, let a release write the older version first (writes of jsonCodec)',
+            'to allow a rollback, first deploy a release that writes the older version (the writes option of jsonCodec)',
         )
       }
       return read(decoder.decode(bytes), version) as T
@@ -79,8 +80,8 @@ function refuseLoss(value: unknown, readBack: unknown, version: number): void {
   if (path === undefined) return
   throw new PersistenceError(
     'NOT_ENCODABLE',
-    `${path} would be another one when it is read again, for version ${version} is written: let ` +
-      'upcasters keep what is there already, or make such values only when the newest version is written',
+    `${path} would change when it is read back, because version ${version} is written: make the ` +
+      'upcasters keep existing values, or store such values only once the newest version is written',
   )
 }
 
@@ -100,42 +101,10 @@ function isObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null
 }
 
-function refuseUnfaithful(value: unknown, path: string, depth: number): void {
-  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return
-  if (typeof value === 'number' && Number.isFinite(value)) return
-  if (depth > DEPTH_MAX) throw notEncodable(path, 'is nested too deeply, or contains itself')
-  if (Array.isArray(value)) {
-    for (let i = 0; i < value.length; i++) refuseUnfaithful(value[i], `${path}[${i}]`, depth + 1)
-    return
-  }
-  if (typeof value === 'number') throw notEncodable(path, `is ${value}`)
-  if (typeof value !== 'object') throw notEncodable(path, `is of type ${typeof value}`)
-  if ('tell' in value && typeof value.tell === 'function') throw refEncoded(path)
-  const prototype: unknown = Object.getPrototypeOf(value)
-  if (prototype !== Object.prototype && prototype !== null) {
-    throw notEncodable(path, `is a ${value.constructor.name}`)
-  }
-  for (const key in value) {
-    const property = (value as Record<string, unknown>)[key]
-    if (property !== undefined) refuseUnfaithful(property, `${path}.${key}`, depth + 1)
-  }
-}
-
-function notEncodable(path: string, what: string): PersistenceError {
-  return new PersistenceError(
-    'NOT_ENCODABLE',
-    `${path} ${what}, which JSON cannot keep as it is; store plain data, or give a codec of your own`,
-  )
-}
-
-function refEncoded(path: string): PersistenceError {
-  return new PersistenceError(
-    'NOT_ENCODABLE',
-    `${path} is a ref, and whoever it leads to may be gone when the state is loaded; store the id of an ` +
-      'entity, and keep who waits for an answer in a variable beside the state',
-  )
+function refuseUnfaithful(value: unknown, name: string): void {
+  const problem = jsonProblem(value, name)
+  if (problem !== undefined) throw new PersistenceError('NOT_ENCODABLE', problem)
 }
 
 const encoder = new TextEncoder()
-const decoder = new TextDecoder()
-const DEPTH_MAX = 100
+const decoder = new TextDecoder('utf-8', { fatal: true })

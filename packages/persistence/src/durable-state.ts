@@ -1,6 +1,7 @@
 import type { Behavior } from '@troupe/actor'
 import { checkNames } from '@troupe/actor/spi'
 import { type Codec, jsonCodec } from './codec.ts'
+import { copyOfEmpty } from './copy-of-empty.ts'
 import { PersistenceError } from './errors.ts'
 import {
   type OnCommand,
@@ -55,11 +56,15 @@ function recipe<Command, State>(
       if (stateRevision < revision && (await persistence.events(id, stateRevision, 1)).length > 0) {
         throw new Error('it has events, and its state is made of them: start it with EventSourced')
       }
-      return { type: 'Recovered', revision, state: state ? stateCodec.decode(state) : empty }
+      return {
+        type: 'Recovered',
+        revision,
+        state: state ? stateCodec.decode(state) : copyOfEmpty(empty, options.stateCodec),
+      }
     },
     next(_, values) {
       const next = values.at(-1) as State
-      return { next, events: [], state: stateCodec.encode(next), forgetUpTo: 0 }
+      return { next, events: [], state: stateCodec.encode(next) }
     },
   }
 }

@@ -41,7 +41,8 @@ export type Then<Persisted, State> = (state: State) => Effect<Persisted, State> 
 export const Effect: {
   /**
    * Writes the next state, or an event, and then calls `then` with the new state: the place to reply.
-   * Until that is done the actor takes no other command. When the write fails `then` is never called.
+   * Until that is done the actor takes no other command, unless it has `pipelining`.
+   * When the write fails `then` is never called.
    *
    * What is to be written is known where the effect is returned: by `onCommand`, or by a function that says so,
    * `(next: Basket): Effect<Basket, Basket> => Effect.persist(next)`. Elsewhere the compiler asks for `never`,

@@ -1,17 +1,15 @@
 import type { Behavior } from '@troupe/actor'
 import { checkNames } from '@troupe/actor/spi'
 import { type Codec, jsonCodec } from './codec.ts'
+import { copyOfEmpty } from './copy-of-empty.ts'
 import { PersistenceError } from './errors.ts'
-import type { Persistence } from './persistence.ts'
 import {
   type OnCommand,
   PERSISTENT_OPTIONS,
   persistentActor,
   type PersistentOptions,
   type Recipe,
-  type Recovered,
 } from './persistent-actor.ts'
-import type { Stored } from './store.ts'
 
 /** An actor of which everything that happened is written. */
 export interface EventSourcedOptions<
@@ -35,7 +33,7 @@ export interface EventSourcedOptions<
   readonly stateCodec?: Codec<State>
   /**
    * After how many events the state is stored beside them, in the same write: a recovery reads no more
-   * than so many. Default 100. Infinity: never.
+   * than so many. A snapshot that cannot be stored is logged and skipped. Default 100. Infinity: never.
    */
   readonly snapshotEvery?: number
   /** How many events are kept when a snapshot makes them unnecessary. Default Infinity: all of them. */
@@ -79,13 +77,19 @@ function recipe<Command, Event, State>(
       const { revision, state: snapshot } = loaded
       const known = snapshot && stateCodec.decode(snapshot)
       if (snapshot !== undefined && known === undefined && eventsKept !== Infinity) {
-        throw new Error('its snapshot is outdated, and eventsKept has events before it forgotten')
+        throw new Error(
+          'its snapshot is outdated, and eventsKept has deleted earlier events; make stateCodec decode the snapshot',
+        )
       }
-      let state = known === undefined ? empty : known
+      let state = known === undefined ? copyOfEmpty(empty, options.stateCodec) : known
       let readUpTo = known === undefined ? 0 : (snapshot?.revision ?? 0)
-      for await (const event of eventsAfter(persistence, id, readUpTo)) {
-        state = onEvent(state, eventCodec.decode(event))
-        readUpTo = event.revision
+      while (readUpTo < revision) {
+        const page = await persistence.events(id, readUpTo, PAGE)
+        for (const event of page) {
+          state = onEvent(state, eventCodec.decode(event))
+          readUpTo = event.revision
+        }
+        if (page.length < PAGE) break
       }
       if (readUpTo !== revision) {
         // After a deletion that is right. But a late write may also have forgotten events before we read them.
@@ -95,31 +99,17 @@ function recipe<Command, Event, State>(
       }
       return { type: 'Recovered', state, revision }
     },
-    next(current: Recovered<State>, values) {
-      const next = values.reduce((state, event) => onEvent(state, event), current.state)
-      const revision = current.revision + values.length
-      const isDue =
-        Math.floor(revision / snapshotEvery) > Math.floor(current.revision / snapshotEvery)
-      return {
-        next,
-        events: values.map((event) => eventCodec.encode(event)),
-        state: isDue ? stateCodec.encode(next) : undefined,
-        forgetUpTo: isDue ? Math.max(0, revision - eventsKept) : 0,
-      }
+    next(current, values) {
+      // Encoded first: onEvent may put an event into the state, where the next one changes it.
+      const events = values.map((event) => eventCodec.encode(event))
+      const next = values.reduce((state, event) => onEvent(state, event), current)
+      return { next, events, state: undefined }
     },
-  }
-}
-
-async function* eventsAfter(
-  persistence: Persistence,
-  id: string,
-  after: number,
-): AsyncGenerator<Stored> {
-  for (;;) {
-    const page = await persistence.events(id, after, PAGE)
-    yield* page
-    if (page.length < PAGE) return
-    after = page.at(-1)?.revision ?? after
+    snapshot(state, after, revision) {
+      const isDue = Math.floor(revision / snapshotEvery) > Math.floor(after / snapshotEvery)
+      if (!isDue) return undefined
+      return { state: stateCodec.encode(state), forgetUpTo: Math.max(0, revision - eventsKept) }
+    },
   }
 }
 
@@ -131,7 +121,7 @@ function checkCount(name: string, value: number, least: number): void {
   )
 }
 
-const PAGE = 200
+const PAGE = 1_000
 
 const OPTIONS: Readonly<Record<keyof EventSourcedOptions<never, never, never>, true>> = {
   ...PERSISTENT_OPTIONS,

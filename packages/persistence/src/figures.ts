@@ -5,12 +5,12 @@ import type { Persistence } from './persistence.ts'
 export const PERSISTENCE_FIGURES: readonly Figure<Persistence>[] = [
   [
     'persistence_healthy',
-    'Whether the store can be used: 0 before it was first reached, and while it does not answer.',
+    '1 if the store is available; 0 before the first connection, and while it is unreachable or read-only.',
     ({ health }) => (health.isHealthy ? 1 : 0),
   ],
   [
     'persistence_writes_total',
-    'Writes of actors, by what became of them.',
+    'Writes to the store, by outcome.',
     ({ metrics }) => [
       ['written', metrics.writes],
       ['failed', metrics.writeFailures],
@@ -22,12 +22,12 @@ export const PERSISTENCE_FIGURES: readonly Figure<Persistence>[] = [
   ],
   [
     'persistence_write_seconds_total',
-    'How long confirmed writes took, all together.',
+    'Total duration of confirmed writes.',
     ({ metrics }) => metrics.writeLatency.totalMs / 1_000,
   ],
   [
     'persistence_recoveries_total',
-    'States of actors that were loaded, or could not be.',
+    'Recoveries of persistent actors, by outcome.',
     ({ metrics }) => [
       ['loaded', metrics.recoveries],
       ['failed', metrics.recoveryFailures],
@@ -36,12 +36,17 @@ export const PERSISTENCE_FIGURES: readonly Figure<Persistence>[] = [
   ],
   [
     'persistence_recovery_seconds_total',
-    'How long it took to load states, all together, without the waiting for a turn.',
+    'Total duration of recoveries, excluding time in the queue.',
     ({ metrics }) => metrics.recoveryLatency.totalMs / 1_000,
   ],
   [
     'persistence_recoveries_waiting',
-    'Actors that wait for their turn to load their state.',
+    'Actors queued for recovery because recoveriesMax is reached.',
     ({ metrics }) => metrics.recoveriesWaiting,
+  ],
+  [
+    'persistence_snapshots_skipped_total',
+    'Snapshots that could not be stored; their events were stored.',
+    ({ snapshotsSkipped }) => snapshotsSkipped,
   ],
 ]

@@ -145,10 +145,11 @@ class MemoryStore implements PersistenceStore {
   async #call<T>(call: StoreCall, act: () => T): Promise<T> {
     if (this.#fault === undefined) return act()
     const fault = await this.#fault(call)
-    if (fault === 'FailsBefore') throw new Error(`${call.type} of ${call.id} fails, as it should`)
+    if (fault === 'FailsBefore')
+      throw new Error(`${call.type} of ${call.id} failed (injected fault)`)
     const result = act()
     if (fault === undefined) return result
-    throw new Error(`${call.type} of ${call.id} has no answer, as it should`)
+    throw new Error(`${call.type} of ${call.id} got no reply (injected fault)`)
   }
 }
 

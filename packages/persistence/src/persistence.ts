@@ -45,6 +45,7 @@ export class Persistence {
   #opening: Promise<void> | undefined
   #isOpen = false
   #notReturned = 0
+  #snapshotsSkipped = 0
   /** What was given, with defaults filled in. */
   readonly settings: PersistenceSettings
 
@@ -93,7 +94,7 @@ export class Persistence {
     if (isStarted(system)) {
       throw new PersistenceError(
         'PERSISTENCE_STARTED',
-        `${system.name} has its store already; start persistence once, when the system starts`,
+        `${system.name} already has a store; start persistence once, when the system starts`,
       )
     }
     const persistence = new Persistence(system, options)
@@ -211,7 +212,7 @@ export class Persistence {
       counts.writeFailures++
       throw new PersistenceError(
         'WRITE_FAILED',
-        `a write of ${write.id} to ${this.#where} was not confirmed, and may be stored or not`,
+        `a write of ${write.id} to ${this.#where} was not confirmed, and may or may not be stored; retry only if the command is idempotent`,
         { cause },
       )
     }
@@ -234,6 +235,21 @@ export class Persistence {
   refused(id: string, reason: string): void {
     this.#counts.refused++
     this.#system.log.error({ id, reason }, 'change refused: state left as it was')
+  }
+
+  /** A snapshot cannot be stored; its events are. @internal */
+  snapshotSkipped(id: string, reason: string): void {
+    const count = ++this.#snapshotsSkipped
+    if (!Number.isInteger(Math.log2(count))) return
+    this.#system.log.warn(
+      { id, reason, count },
+      'snapshot skipped; recovery replays more events. Set a stateCodec that can store this state',
+    )
+  }
+
+  /** How many snapshots were skipped. @internal */
+  get snapshotsSkipped(): number {
+    return this.#snapshotsSkipped
   }
 
   /** A handler made an effect and did not return it. @internal */

@@ -5,15 +5,23 @@ import {
   type Behavior,
   Behaviors,
   type Next,
+  reasonOf,
   type Signal,
 } from '@troupe/actor'
 import {
+  type AskFailure,
+  captureCarried,
+  failAsk,
   limitHandlers,
   limitMailbox,
   nameFor,
   renewHandlerLimit,
+  signalBeforeStop,
   signalSelf,
+  withCarried,
 } from '@troupe/actor/spi'
+import type { Codec } from './codec.ts'
+import { copyOfEmpty } from './copy-of-empty.ts'
 import {
   type Delete,
   type Effect,
@@ -24,7 +32,8 @@ import {
 } from './effect.ts'
 import { PersistenceError } from './errors.ts'
 import { Persistence } from './persistence.ts'
-import { revisionAfter, type Write } from './store.ts'
+import { type Change, Pipeline } from './pipeline.ts'
+import { revisionAfter, type Write, type WriteOutcome } from './store.ts'
 
 /** What durable state and event sourcing have in common. */
 export interface PersistentOptions<in out Command, in out State> {
@@ -34,7 +43,7 @@ export interface PersistentOptions<in out Command, in out State> {
    * characters, none of them a control character.
    */
   readonly id: string
-  /** The state before anything was written, and after everything was deleted. */
+  /** The state before anything was written, and after everything was deleted. Each use gets a deep copy. */
   readonly empty: State
   /**
    * `entity.epoch` of an entity of `@troupe/sharding`. Once an owner with a higher epoch has loaded the
@@ -57,11 +66,20 @@ export interface PersistentOptions<in out Command, in out State> {
   ) => Behavior<Command>
   /**
    * The change that `command` asked for can never be stored: it cannot be encoded, or is too large. The
-   * state is as it was. A place to reply so; in any case it is counted and logged. Default: nothing.
+   * state is as it was. A place to reply so; in any case it is counted and logged.
+   * Default: an ask fails with NOT_ENCODABLE.
    */
   readonly onRefused?: (state: State, command: Command, reason: string) => void
   /** Most commands that wait while the state is loaded or written; one too many becomes a dead letter (MailboxFull). Default 4,096. */
   readonly commandsMax?: number
+  /**
+   * Handles further commands while a write is in flight, and stores their changes in one write. Default false.
+   *
+   * `onCommand` then sees state that is not durable yet, so it must reply and send only through `Effect.reply`
+   * and the callback of `Effect.persist`. These are held until that state is durable, and their asks fail
+   * together if it is not. A callback cannot return another write.
+   */
+  readonly pipelining?: boolean
 }
 
 /** Their names, for those that take more. */
@@ -74,6 +92,7 @@ export const PERSISTENT_OPTIONS: Readonly<Record<keyof PersistentOptions<never, 
   onSignal: true,
   onRefused: true,
   commandsMax: true,
+  pipelining: true,
 }
 
 /** How one kind of persistence recovers and writes. */
@@ -82,7 +101,14 @@ export interface Recipe<Command, Persisted, State> extends PersistentOptions<Com
   /** Undefined when the entity has a newer owner. */
   recover(persistence: Persistence): Promise<Recovered<State> | Fenced>
   /** What `values` make of `current`, and what has to be written for it. Throws when that cannot be encoded. */
-  next(current: Recovered<State>, values: readonly Persisted[]): Step<State>
+  next(current: State, values: readonly Persisted[]): Omit<Change<State>, 'tags'>
+  /** The snapshot for a write that leads from revision `after` to `revision`, if one is due. */
+  snapshot?(
+    state: State,
+    after: number,
+    revision: number,
+  ): Pick<Write, 'state' | 'forgetUpTo'> | undefined
+  readonly stateCodec?: Codec<State>
 }
 
 /** Handles one command. */
@@ -106,15 +132,10 @@ export interface Fenced {
   readonly epoch: number
 }
 
-/** A change: the state that comes out of it, and its part of the write. */
-export interface Step<out State> extends Pick<Write, 'events' | 'state' | 'forgetUpTo'> {
-  readonly next: State
-}
-
 /**
  * An actor whose state is in a store.
  *
- * While it loads or writes it takes no further command: they wait in its mailbox, in order, where a
+ * While it loads, or writes without `pipelining`, commands wait in its mailbox, in order, where a
  * stop, a passivation or a restart finds them as it does those of any actor. After a write whose
  * outcome is not known the state is loaded again, whatever supervision makes of the failure.
  */
@@ -128,13 +149,11 @@ export function persistentActor<Command, Persisted, State>(
     const actor = new PersistentActor(recipe, context)
     // So that it loads its state though nobody has a command for it.
     signalSelf(context, LOAD_STATE)
+    if (recipe.pipelining === true) signalBeforeStop(context, DRAIN)
     return Behaviors.receive(
       (message) => actor.receive(message),
       // The runtime takes a promise from this one as it does from the handler of messages.
-      (signal: Signal | LoadState) =>
-        (signal.type === 'LoadState'
-          ? actor.receive(signal)
-          : actor.signalled(signal)) as Behavior<Command>,
+      (signal) => actor.signalled(signal) as Behavior<Command>,
     )
   })
 }
@@ -147,26 +166,43 @@ class PersistentActor<Command, Persisted, State> {
   /** Whether `#current` is what the store has; after a write that failed nobody knows. */
   #isCertain = false
   #hasFailedToLoad = false
+  /** A change was not stored, but its handler may have changed the state in place. */
+  #isTainted = false
   #turn: Turn<Command> | undefined
+  readonly #pipeline: Pipeline<State, Held<Command, Persisted, State>> | undefined
+  /** The pipelined write in flight. Never rejects. */
+  #writing: Promise<void> | undefined
+  /** A stop or failure that takes effect once the pipeline has drained. */
+  #ending: (() => Behavior<Command>) | undefined
 
   constructor(recipe: Recipe<Command, Persisted, State>, context: ActorContext<Command>) {
     this.#recipe = recipe
     this.#context = context
     this.#persistence = Persistence.get(context.system)
+    this.#pipeline = recipe.pipelining === true ? new Pipeline() : undefined
   }
 
   receive(message: Command | LoadState): Next<Command> {
     const turn: Turn<Command> = { command: message as Command }
     this.#turn = turn
     if (this.#current === undefined || !this.#isCertain) return this.#recover(turn)
+    if (this.#isTainted) return this.#drain(turn, () => this.#recover(turn))
     return message === LOAD_STATE ? Behaviors.same : this.#run(this.#current, turn)
   }
 
-  signalled(signal: Signal): Behavior<Command> {
-    if (signal.type === 'PostStop' || signal.type === 'PreRestart') this.#turn = undefined
+  signalled(signal: Signal | LoadState | typeof ADVANCE | typeof DRAIN): Next<Command> {
+    if (signal.type === 'LoadState') return this.receive(signal)
+    if (signal.type === 'AdvanceWrites') return this.#advance(this.#ownTurn())
+    if (signal.type === 'DrainWrites') return this.#drain(this.#ownTurn())
+    if (signal.type === 'PostStop' || signal.type === 'PreRestart') {
+      this.#turn = undefined
+      this.#abort([], unconfirmed(this.#recipe.id, 'the actor stopped'))
+    }
     const { onSignal } = this.#recipe
     if (onSignal === undefined || this.#current === undefined) return Behaviors.unhandled
-    return onSignal(this.#current.state, signal, this.#context)
+    const next = onSignal(this.#current.state, signal, this.#context)
+    const mustDrain = next === Behaviors.stopped && this.#pipeline?.latest !== undefined
+    return mustDrain ? this.#drain(this.#ownTurn(), () => next) : next
   }
 
   async #recover(turn: Turn<Command>): Promise<Behavior<Command>> {
@@ -190,11 +226,13 @@ class PersistentActor<Command, Persisted, State> {
       return Behaviors.same
     }
     if (recovered.type === 'Fenced') return this.#fenced(turn, recovered.epoch)
+    const isKnown = this.#isCertain && this.#current?.revision === recovered.revision
     this.#current = recovered
+    this.#isTainted = false
     this.#isCertain = true
     this.#hasFailedToLoad = false
     watchEffects()
-    onRecovered?.(recovered.state, this.#context)
+    if (!isKnown) onRecovered?.(recovered.state, this.#context)
     this.#checkReturned(undefined)
     if (turn.command === LOAD_STATE) return Behaviors.same
     // The command has its own time, not what is left of that for loading.
@@ -203,6 +241,7 @@ class PersistentActor<Command, Persisted, State> {
   }
 
   #run(current: Recovered<State>, turn: Turn<Command>): Next<Command> {
+    if (this.#pipeline !== undefined) return this.#runAhead(this.#pipeline, turn)
     watchEffects()
     const effect = this.#recipe.onCommand(current.state, turn.command, this.#context)
     if (effect instanceof Promise) {
@@ -252,43 +291,63 @@ class PersistentActor<Command, Persisted, State> {
     turn: Turn<Command>,
     effect: Persist<Persisted, State> | Delete<Persisted, State>,
   ): Promise<Behavior<Command>> {
-    const { id, epoch = 0, tags } = this.#recipe
-    let step: Step<State>
+    const { id } = this.#recipe
+    let change: Change<State>
     try {
-      step = this.#stepOf(current, effect)
+      change = this.#changeOf(current.state, effect)
     } catch (error) {
-      if (!(error instanceof PersistenceError && error.code === 'NOT_ENCODABLE')) throw error
-      return this.#refused(current, turn.command, error.message)
-    }
-    const { next, events, state, forgetUpTo } = step
-    const write: Write = {
-      id,
-      epoch,
-      after: current.revision,
-      events,
-      state,
-      forgetUpTo,
-      tags: (state !== null && tags?.(next)) || [],
+      return this.#notEncoded(turn, error)
     }
     this.#isCertain = false
-    const outcome = await this.#persistence.write(write)
+    let outcome: WriteOutcome
+    try {
+      outcome = await this.#store(current.revision, change)
+      if (outcome.type === 'Conflict') throw conflict(id, current.revision, outcome.revision)
+    } catch (error) {
+      failAsk(turn.command, outcomeUnknown(error))
+      throw error
+    }
     if (this.#turn !== turn) return Behaviors.same
     this.#isCertain = outcome.type === 'Written' || outcome.type === 'Refused'
     switch (outcome.type) {
-      case 'Written': {
-        const written = { ...current, state: next, revision: revisionAfter(write) }
-        this.#current = written
-        return this.#follow(written, turn, effect)
-      }
+      case 'Written':
+        return this.#follow(this.#written(change), turn, effect)
       case 'Refused':
-        return this.#refused(current, turn.command, outcome.reason)
+        return this.#refused(turn.command, outcome.reason)
       case 'Fenced':
         return this.#fenced(turn, outcome.epoch)
-      case 'Conflict':
-        throw conflict(id, current.revision, outcome.revision)
       default:
         return outcome satisfies never
     }
+  }
+
+  /** Writes a change, with a snapshot if one is due. A snapshot that fails never blocks the events. */
+  #store(after: number, { next, events, state, tags }: Change<State>): Promise<WriteOutcome> {
+    const { id, epoch = 0 } = this.#recipe
+    const persistence = this.#persistence
+    const write = { id, epoch, after, events, state, forgetUpTo: state === null ? after : 0, tags }
+    let snapshot: Partial<Write> | undefined
+    try {
+      if (!this.#isTainted) snapshot = this.#recipe.snapshot?.(next, after, after + events.length)
+    } catch (error) {
+      persistence.snapshotSkipped(id, reasonOf(error))
+    }
+    if (snapshot === undefined) return persistence.write(write)
+    return persistence.write({ ...write, ...snapshot }).then((outcome) => {
+      if (outcome.type !== 'Refused') return outcome
+      persistence.snapshotSkipped(id, outcome.reason)
+      return persistence.write(write)
+    })
+  }
+
+  #written({ next, events }: Change<State>): Recovered<State> {
+    const revision = revisionAfter({ after: this.#durable.revision, events })
+    return (this.#current = { type: 'Recovered', state: next, revision })
+  }
+
+  /** Only for use after a recovery. */
+  get #durable(): Recovered<State> {
+    return this.#current as Recovered<State>
   }
 
   #follow(
@@ -307,14 +366,175 @@ class PersistentActor<Command, Persisted, State> {
     if (lost !== undefined) this.#persistence.notReturned(this.#recipe.id, lost.type)
   }
 
-  #stepOf(
-    current: Recovered<State>,
+  #changeOf(
+    current: State,
     effect: Persist<Persisted, State> | Delete<Persisted, State>,
-  ): Step<State> {
-    return effect.type === 'Persist'
-      ? this.#recipe.next(current, effect.values)
-      : { next: this.#recipe.empty, events: [], state: null, forgetUpTo: current.revision }
+  ): Change<State> {
+    const { empty, stateCodec, tags } = this.#recipe
+    if (effect.type === 'Delete')
+      return { next: copyOfEmpty(empty, stateCodec), events: [], state: null, tags: [] }
+    const { next, events, state } = this.#recipe.next(current, effect.values)
+    return { next, events, state, tags: tags?.(next) || [] }
   }
+
+  // ---- pipelining ----
+
+  /** Handles a command on the latest state, durable or not. Earlier commands are stored even if it fails. */
+  #runAhead(
+    pipeline: Pipeline<State, Held<Command, Persisted, State>>,
+    turn: Turn<Command>,
+  ): Next<Command> {
+    const state = pipeline.latest === undefined ? this.#durable.state : pipeline.latest.next
+    const failed = (error: unknown): Next<Command> => {
+      this.#isTainted = true
+      return this.#drain(turn, rethrow(error))
+    }
+    let effect: ReturnType<OnCommand<Command, Persisted, State>>
+    try {
+      watchEffects()
+      effect = this.#recipe.onCommand(state, turn.command, this.#context)
+    } catch (error) {
+      return failed(error)
+    }
+    if (effect instanceof Promise) {
+      this.#send()
+      return effect.then((settled) => this.#stage(pipeline, state, turn, settled), failed)
+    }
+    this.#checkReturned(effect)
+    return this.#stage(pipeline, state, turn, effect)
+  }
+
+  #stage(
+    pipeline: Pipeline<State, Held<Command, Persisted, State>>,
+    state: State,
+    turn: Turn<Command>,
+    effect: Effect<Persisted, State>,
+  ): Next<Command> {
+    if (this.#turn !== turn) return Behaviors.same
+    const perform = (): Next<Command> => this.#perform(this.#durable, turn, effect)
+    if ((effect as unknown) === turn.command) return perform()
+    if (!isEffect(effect) || effect.type === 'Delete' || effect.type === 'Stop')
+      return this.#drain(turn, perform)
+    if (effect.type !== 'Persist' && effect.type !== 'Reply') return perform()
+    const { latest } = pipeline
+    const { command } = turn
+    const carried = captureCarried(this.#context.system, this.#context.self, command)
+    if (effect.type === 'Reply' || effect.values.length === 0) {
+      if (latest === undefined) return perform()
+      latest.held.push({ command, effect, state, carried })
+    } else {
+      let change: Change<State>
+      try {
+        change = this.#changeOf(state, effect)
+      } catch (error) {
+        this.#isTainted = true
+        return this.#drain(turn, () => this.#notEncoded(turn, error))
+      }
+      pipeline.add(change, { command, effect, state: change.next, carried })
+      // After a change in place, later commands would alter what this one's callback sees.
+      if (change.next === state && typeof state === 'object') return this.#drain(turn)
+      // Commands that are already in the mailbox join this write.
+      if (latest === undefined) signalSelf(this.#context, ADVANCE)
+    }
+    if (pipeline.isFull) return this.#drain(turn)
+    return pipeline.isSettled ? this.#advance(turn) : Behaviors.same
+  }
+
+  #advance(turn: Turn<Command>): Next<Command> {
+    this.#release()
+    this.#send()
+    return this.#ending === undefined ? Behaviors.same : this.#drain(turn)
+  }
+
+  /** Takes no command until every write has settled; then finishes the turn's command with `finish`. */
+  #drain(turn: Turn<Command>, finish?: () => Next<Command>): Next<Command> {
+    if (this.#turn !== turn) return Behaviors.same
+    this.#release()
+    this.#send()
+    if (this.#pipeline?.latest !== undefined) {
+      return (this.#writing as Promise<void>).then(() => this.#drain(turn, finish))
+    }
+    const ending = this.#ending
+    if (ending === undefined) return finish === undefined ? Behaviors.same : finish()
+    this.#ending = undefined
+    if (finish !== undefined) this.#drop(turn, 'StateNotLoaded')
+    return ending()
+  }
+
+  #send(): void {
+    const group = this.#pipeline?.start()
+    if (group === undefined) return
+    const settle = (outcome: NonNullable<typeof group.outcome>): void => {
+      group.outcome = outcome
+      if (this.#turn !== undefined) signalSelf(this.#context, ADVANCE)
+    }
+    this.#writing = this.#store(this.#durable.revision, group).then(settle, (error: unknown) =>
+      settle({ type: 'Failed', error }),
+    )
+  }
+
+  /** Delivers the results of a settled write, or fails all commands that saw its state. */
+  #release(): void {
+    const group = this.#pipeline?.finish()
+    if (group?.outcome === undefined) return
+    const { outcome, held } = group
+    const { id } = this.#recipe
+    if (outcome.type === 'Written') {
+      this.#written(group)
+      for (const each of held) this.#guarded(each, () => this.#deliver(each))
+    } else if (outcome.type === 'Refused') {
+      for (const each of [...held, ...(this.#pipeline?.abort() ?? [])]) {
+        this.#guarded(each, () => this.#refused(each.command, outcome.reason))
+      }
+      this.#ending ??= () => Behaviors.same
+    } else if (outcome.type === 'Fenced') {
+      this.#abort(held, unconfirmed(id, 'the entity has a newer owner'))
+      this.#ending = () => this.#fenced(this.#ownTurn(), outcome.epoch)
+    } else {
+      const error =
+        outcome.type === 'Failed'
+          ? outcome.error
+          : conflict(id, this.#durable.revision, outcome.revision)
+      this.#abort(held, outcomeUnknown(error))
+      this.#ending = rethrow(error)
+    }
+  }
+
+  #deliver({ command, effect, state }: Held<Command, Persisted, State>): void {
+    watchEffects()
+    const following = effect.type === 'Persist' ? effect.afterwards?.(state) : effect
+    this.#checkReturned(following)
+    if (!isEffect(following)) return
+    if (following.type === 'Persist' || following.type === 'Delete')
+      throw chainedWrite(this.#recipe.id)
+    if (following.type === 'Stop') this.#ending ??= () => Behaviors.stopped
+    else if (following.type === 'Stash') this.#context.stash(STASH_MAX).stash(command)
+    else void this.#perform(this.#durable, this.#turn as Turn<Command>, following)
+  }
+
+  /** Runs a callback in its command's trace. If it throws, the other callbacks still run. */
+  #guarded({ carried }: Held<Command, Persisted, State>, callback: () => unknown): void {
+    try {
+      withCarried(this.#context.system, carried, callback)
+    } catch (error) {
+      this.#ending ??= rethrow(error)
+    }
+  }
+
+  #abort(held: readonly Turn<Command>[], failure: AskFailure): void {
+    this.#isCertain = false
+    for (const each of [...held, ...(this.#pipeline?.abort() ?? [])]) {
+      failAsk(each.command, failure)
+      this.#drop(each, 'WriteNotConfirmed')
+    }
+  }
+
+  /** Starts a turn that has no command. */
+  #ownTurn(): Turn<Command> {
+    return (this.#turn = { command: LOAD_STATE as Command })
+  }
+
+  // ---- commands that have no effect ----
 
   #putBack(command: Command): void {
     if (command === LOAD_STATE) return
@@ -323,9 +543,22 @@ class PersistentActor<Command, Persisted, State> {
     stash.unstashAll(Behaviors.same)
   }
 
-  #refused(current: Recovered<State>, command: Command, reason: string): Behavior<Command> {
-    this.#persistence.refused(this.#recipe.id, reason)
-    this.#recipe.onRefused?.(current.state, command, reason)
+  #notEncoded({ command }: Turn<Command>, error: unknown): Behavior<Command> {
+    this.#isTainted = true
+    if (!(error instanceof PersistenceError && error.code === 'NOT_ENCODABLE')) throw error
+    return this.#refused(command, error.message)
+  }
+
+  #refused(command: Command, reason: string): Behavior<Command> {
+    const { id, onRefused } = this.#recipe
+    this.#isTainted = true
+    this.#persistence.refused(id, reason)
+    if (onRefused !== undefined) onRefused(this.#durable.state, command, reason)
+    else
+      failAsk(command, {
+        code: 'NOT_ENCODABLE',
+        message: `the change of ${id} was not stored: ${reason}`,
+      })
     return Behaviors.same
   }
 
@@ -351,11 +584,35 @@ function noEffect(id: string, returned: unknown): ActorError {
   )
 }
 
+function chainedWrite(id: string): ActorError {
+  return new ActorError(
+    'INVALID_BEHAVIOR',
+    `a persist callback of ${id} returned another write, which with pipelining would undo later commands; use Effect.persistAll, or send the actor a command`,
+  )
+}
+
+function unconfirmed(id: string, cause: string): AskFailure {
+  return outcomeUnknown(
+    `a write of ${id} was not confirmed because ${cause}; retry only if the command is idempotent`,
+  )
+}
+
+/** `askAgain` retries this code, as it does a timeout. */
+function outcomeUnknown(cause: unknown): AskFailure {
+  return { code: 'OUTCOME_UNKNOWN', message: reasonOf(cause) }
+}
+
+function rethrow(error: unknown): () => never {
+  return () => {
+    throw error
+  }
+}
+
 function conflict(id: string, known: number, stored: number): PersistenceError {
   return new PersistenceError(
     'REVISION_CONFLICT',
-    `${id} is at revision ${stored} in the store and ${known} here: somebody else has written; ` +
-      'let one actor have this id, in a cluster an entity of @troupe/sharding with its epoch',
+    `${id} is at revision ${stored} in the store and ${known} here: another writer changed it, so this write was not stored; ` +
+      'use each id in one actor only (in a cluster: an entity of @troupe/sharding, with its epoch)',
   )
 }
 
@@ -377,7 +634,7 @@ function checkIsMoreThanName(
   if (epoch === undefined || !path.endsWith(`/${nameFor(id)}`)) return
   throw new PersistenceError(
     'INVALID_ID',
-    `${JSON.stringify(id)} is what the entity is called within its type, and other types keep their states in the same store; put the type in front, as in ${JSON.stringify(`account|${id}`)}`,
+    `${JSON.stringify(id)} is unique only within its entity type, so entities of other types would share its state; prefix it with the type, as in ${JSON.stringify(`account|${id}`)}`,
   )
 }
 
@@ -386,11 +643,20 @@ interface Turn<Command> {
   readonly command: Command
 }
 
+/** A command whose result waits until `state` is durable. */
+interface Held<Command, Persisted, State> extends Turn<Command> {
+  readonly effect: Effect<Persisted, State>
+  readonly state: State
+  readonly carried: unknown
+}
+
 interface LoadState {
   readonly type: 'LoadState'
 }
 
 const LOAD_STATE: LoadState = { type: 'LoadState' }
+const ADVANCE = { type: 'AdvanceWrites' } as const
+const DRAIN = { type: 'DrainWrites' } as const
 const COMMANDS_MAX = 4_096
 const STASH_MAX = 4_096
 const ID_LENGTH_MAX = 500

@@ -111,7 +111,7 @@ function joined(parts: readonly Encoded[]): Uint8Array {
 function writtenByOthers(id: string): ActorError {
   return new ActorError(
     'QUEUE_FAILED',
-    `${id} was written by somebody else; a durable queue belongs to one controller at a time`,
+    `${id} was changed by another writer, so this write was refused; give each controller its own durable queue`,
   )
 }
 

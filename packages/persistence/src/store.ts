@@ -116,7 +116,7 @@ export interface PersistenceStore {
 }
 
 /** The revision of an entity after `write`. */
-export function revisionAfter({ after, events }: Write): number {
+export function revisionAfter({ after, events }: Pick<Write, 'after' | 'events'>): number {
   return after + Math.max(events.length, 1)
 }
 

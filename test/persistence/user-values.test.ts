@@ -1,0 +1,150 @@
+import { runInNewContext } from 'node:vm'
+import type { ActorRef } from '@troupe/actor'
+import {
+  Effect,
+  EventSourced,
+  type EventSourcedOptions,
+  type IdQuery,
+  jsonCodec,
+  memoryStore,
+  Persistence,
+} from '@troupe/persistence'
+import { TestCluster } from '@troupe/testkit/cluster'
+import { describe, expect, it } from 'vitest'
+import { account, persistentKit } from './account.ts'
+
+type Add = { item: unknown; replyTo: ActorRef<number> }
+type Cart = { items: Set<unknown> }
+
+/** Changes its state in place; JSON cannot store that state. */
+const cart = (id: string, more: Partial<EventSourcedOptions<Add, unknown, Cart>> = {}) =>
+  EventSourced.behavior<Add, unknown, Cart>({
+    id,
+    empty: { items: new Set() },
+    onCommand: (_, { item, replyTo }) => {
+      const reply = ({ items }: Cart) => replyTo.tell(items.size)
+      return item === null ? Effect.delete(reply) : Effect.persist(item, reply)
+    },
+    onEvent: (state, item) => (state.items.add(item), state),
+    ...more,
+  })
+const add = (ref: ActorRef<Add>, item: unknown) =>
+  ref.ask<number>((replyTo) => ({ item, replyTo }), { timeoutMs: 5_000 })
+
+class CartClass {
+  items = new Set<unknown>()
+}
+const stateCodec = {
+  encode: ({ items }: Cart) => jsonCodec().encode([...items]),
+  decode: (stored: { bytes: Uint8Array; version: number }) =>
+    Object.assign(new CartClass(), { items: new Set(jsonCodec<unknown[]>().decode(stored)) }),
+}
+
+describe.each([false, true])('with pipelining %s', (pipelining) => {
+  it.each([{ empty: { items: new Set() } }, { empty: new CartClass(), stateCodec }])(
+    'a change in place never reaches the shared empty state %#',
+    async (options) => {
+      await using f = persistentKit()
+      const ann = f.kit.spawn(cart('ann', { ...options, pipelining }))
+
+      expect(await Promise.all(['a', 'b', null, 'c'].map((item) => add(ann, item)))).toEqual([
+        1, 2, 0, 1,
+      ])
+      expect(await add(f.kit.spawn(cart('bob', options)), 'd')).toBe(1)
+      expect(options.empty.items.size).toBe(0)
+    },
+  )
+
+  it('a refused change fails its ask with the cause, and is undone in memory', async () => {
+    await using f = persistentKit()
+    const write = f.store.write.bind(f.store)
+    f.store.write = async (change) =>
+      change.tags.includes('huge') ? { type: 'Refused', reason: 'too large' } : write(change)
+    let recoveries = 0
+    const ref = f.kit.spawn(
+      cart('ann', {
+        pipelining,
+        tags: ({ items }) => [...items].map(String),
+        onRecovered: () => void recoveries++,
+      }),
+    )
+
+    await expect(add(ref, { at: new Date(0) })).rejects.toMatchObject({
+      code: 'NOT_ENCODABLE',
+      message: expect.stringContaining('value.at is a Date') as string,
+    })
+    await expect(add(ref, 'huge')).rejects.toThrow('too large')
+    expect(await add(ref, runInNewContext('({ list: [{}] })'))).toBe(1)
+    expect(recoveries).toBe(1)
+  })
+
+  it('a failed write fails its ask with the cause', async () => {
+    await using f = persistentKit({
+      fault: ({ type }) => (type === 'Write' ? 'FailsAfter' : undefined),
+    })
+
+    await expect(add(f.kit.spawn(cart('ann', { pipelining })), 'a')).rejects.toThrow(
+      'may or may not be stored',
+    )
+  })
+
+  it.each([{}, { stateCodec }])(
+    'a snapshot that the codec or the store refuses blocks and deletes no event %#',
+    async (options) => {
+      await using f = persistentKit()
+      const write = f.store.write.bind(f.store)
+      f.store.write = async (change) =>
+        change.state ? { type: 'Refused', reason: 'too large' } : write(change)
+      const behavior = cart('ann', { ...options, pipelining, snapshotEvery: 2, eventsKept: 0 })
+      const ref = f.kit.spawn(behavior)
+      for (const item of [1, 2, 3, 4]) expect(await add(ref, item)).toBe(item)
+
+      expect(await add(f.kit.spawn(behavior), 5)).toBe(5)
+      expect(f.persistence.snapshotsSkipped).toBe(2)
+    },
+  )
+})
+
+it('an invalid query is rejected without opening the circuit', async () => {
+  await using f = persistentKit({ failuresMax: 1 })
+  for (const query of [
+    { limit: NaN },
+    { limit: -1 },
+    { limit: 1, tag: ['a'] },
+    { limit: 1, after: {} },
+  ]) {
+    await expect(f.persistence.ids(query as IdQuery)).rejects.toThrow('invalid query')
+  }
+  await expect(f.persistence.due({ until: NaN, limit: 1 })).rejects.toThrow('invalid query')
+
+  f.deposit(f.kit.spawn(account('ann')), 1)
+  await f.replies.expectMessage(1)
+})
+
+it('a store without due() refuses due times instead of dropping them', async () => {
+  await using f = persistentKit()
+  Object.assign(f.store, { due: undefined })
+  const write = { id: 'a', epoch: 0, after: 0, events: [], state: null, forgetUpTo: 0, tags: [] }
+
+  await expect(f.persistence.due({ until: 1, limit: 1 })).rejects.toThrow('has no due() method')
+  expect(await f.persistence.write({ ...write, dueAt: 1 })).toMatchObject({ type: 'Refused' })
+  expect(await f.persistence.write(write)).toEqual({ type: 'Written' })
+})
+
+it('a node refuses to load an entity type that other nodes keep in a different store', async () => {
+  await using cluster = await TestCluster.start({
+    start: ({ name, system }) => {
+      const store = Object.assign(memoryStore(), { identity: name === 'c' ? 'own' : 'shared' })
+      Persistence.start(system, { store })
+    },
+  })
+  const [a, b, c] = cluster.nodes
+  const load = ({ system }: typeof a, id: string) =>
+    cluster.run(Persistence.get(system).load(id, 1))
+  await load(a, 'cart|1')
+  await cluster.clock.advance('5s')
+
+  expect(await load(b, 'cart|2')).toMatchObject({ type: 'Loaded' })
+  await expect(load(c, 'cart|3')).rejects.toThrow('in a different store')
+  expect(await load(c, 'invoice|1')).toMatchObject({ type: 'Loaded' })
+})
