@@ -106,8 +106,8 @@ describe('a process with an actor system', () => {
       .map((line) => (JSON.parse(line) as { msg: string }).msg)
     // Whether the program hears of it before or after the last line is up to the moment.
     expect(phrases.slice(phrases.indexOf('signal received; shutting down')).toSorted()).toEqual([
-      'shut down',
       'ignored an uncaught error: shutdown interrupted a pending operation',
+      'shut down',
       'signal received; shutting down',
     ])
   })
@@ -157,7 +157,7 @@ describe('a process with an actor system', () => {
 
     await expect(failure).rejects.toMatchObject({
       code: 1,
-      stdout: expect.stringMatching(/"open":{[^}]*"Timeout":1.*close what keeps it open/) as string,
+      stdout: expect.stringMatching(/"open":{[^}]*"Timeout":1.*close the open handles/) as string,
     })
   })
 
