@@ -42,7 +42,11 @@ function answersTooEarly(
     })
   }
   disguise(node, {
-    remoting: { post: remoting.post.bind(remoting), register } as unknown as Remoting,
+    remoting: {
+      post: remoting.post.bind(remoting),
+      hasRoom: remoting.hasRoom.bind(remoting),
+      register,
+    } as unknown as Remoting,
   })
 }
 
