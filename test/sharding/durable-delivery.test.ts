@@ -40,6 +40,18 @@ describe('reliable delivery to entities with a durable queue', { timeout: 30_000
     ])
   })
 
+  it('rejects a message that the queue cannot encode and delivers the next one', async () => {
+    await using desks = await OrderDesks.start()
+    const { ref } = desks.shop('a', 'shop', { durableQueue: queueOf(desks) })
+    const message = { n: 1, items: new Map() }
+    ref.tell({ ...order('desk', 1), message })
+    ref.tell(order('desk', 2))
+    await desks.settle()
+
+    expect(desks.of('desk')).toEqual([2])
+    expect(desks.node('a').system.deadLetters.counts.get('NotEncodable')).toBe(1)
+  })
+
   it('tells who wants to know when a message is stored, though its entity is silent', async () => {
     await using desks = await OrderDesks.start()
     const replies: StatusReply<number>[] = []

@@ -239,6 +239,12 @@ class ProducerDriver<A> {
   #deliver(command: Deliver<A>, isRoomKept: boolean): void {
     const { entityId, replyTo } = command
     const { bufferMax } = this.#parts.settings
+    try {
+      this.#parts.durableQueue?.check?.({ entityId, message: command.message })
+    } catch (error) {
+      this.#refuse(command, 'NotEncodable', error instanceof Error ? error.message : String(error))
+      return
+    }
     const size = this.#early?.length ?? this.#outbox.size
     if (size + (isRoomKept ? 1 : 0) >= bufferMax) {
       this.#refuse(command, 'DeliveryBufferFull', `${bufferMax} messages are not confirmed yet`)
