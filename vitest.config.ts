@@ -52,6 +52,7 @@ export default defineConfig({
         test: {
           name: 'processes',
           include: ['test/processes/**/*.test.ts'],
+          globalSetup: ['scripts/lib/build-before-tests.mjs'],
           pool: 'forks',
           maxWorkers: 2,
           testTimeout: 120_000,

@@ -17,6 +17,7 @@ const reading = {
   types: () => node(tools.tsc, '-b'),
   unused: () => node(tools.knip, '--no-progress'),
   lock: () => node(join(root, 'scripts/fix-lock.mjs'), '--check'),
+  manifest: () => node(join(root, 'scripts/pack.mjs'), '--check'),
   docs: () => node(tools.typedoc, '--options', join(root, 'scripts/api-docs')),
 }
 const afterwards = {

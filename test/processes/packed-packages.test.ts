@@ -40,7 +40,6 @@ describe('the packed packages', () => {
   let packed: { readonly name: string; readonly files: readonly { path: string }[] }[] = []
 
   beforeAll(() => {
-    run(process.execPath, ['scripts/turbo.mjs', 'build', '--filter=./packages/*'], root)
     const workspaces = PACKAGES.map((name) => `--workspace=packages/${name}`)
     const output = npm(['pack', ...workspaces, `--pack-destination=${project}`, '--json'], root)
     packed = JSON.parse(output) as typeof packed

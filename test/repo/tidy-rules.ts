@@ -16,7 +16,7 @@ export interface SourceFile {
 export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'packages/crdt': [],
   'packages/actor': ['pino', 'nanoid'],
-  'packages/cluster': ['@troupe/actor', '@troupe/crdt', 'ws', 'msgpackr'],
+  'packages/cluster': ['@troupe/actor', '@troupe/crdt', 'ws'],
   'packages/replicator': ['@troupe/actor', '@troupe/cluster', '@troupe/crdt'],
   'packages/sharding': ['@troupe/actor', '@troupe/cluster', '@troupe/crdt', '@troupe/replicator'],
   'packages/persistence': ['@troupe/actor'],
@@ -165,7 +165,7 @@ function importsOf(file: SourceFile): ImportRequest[] {
 function checkImport(file: SourceFile, request: ImportRequest, report: Report): void {
   const workspace = workspaceOf(file.path)
   const allowed = MAY_IMPORT[workspace]
-  if (allowed === undefined) return
+  if (allowed === undefined || file.path.includes('/template/')) return
   const { module, start } = request
   if (request.isType && module.startsWith('node:') && workspace !== 'packages/crdt') return
   if (module.startsWith('.')) {
@@ -190,7 +190,7 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
     return
   }
   const name = packageOf(module)
-  if (!isShipped(file) && (name === 'vitest' || name === 'fast-check')) return
+  if (!isShipped(file) && ['vitest', 'fast-check', 'msgpackr'].includes(name)) return
   if (`@troupe/${workspace.split('/')[1]}` === name)
     report(start, `${workspace} imports itself by name`)
   else if (!allowed.includes(name) && extraImportsOf(file.path)?.includes(name) !== true)

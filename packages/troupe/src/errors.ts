@@ -1,10 +1,13 @@
 /** Every failure that the application layer reports. */
 export type TroupeErrorCode =
+  | 'BAD_REQUEST'
   | 'CALL_CYCLE'
   | 'CALL_ENDED'
   | 'CALL_EXPIRED'
   | 'CALL_TIMED_OUT'
+  | 'FORBIDDEN'
   | 'IDEMPOTENCY_KEY_REUSED'
+  | 'INTERNAL'
   | 'INVALID_ARGUMENTS'
   | 'INVALID_DEFINITION'
   | 'INVALID_ENTITY_ID'
@@ -13,15 +16,18 @@ export type TroupeErrorCode =
   | 'MAILBOX_FULL'
   | 'METHOD_TIMED_OUT'
   | 'NODE_STOPPED'
+  | 'NOT_FOUND'
   | 'OUTBOX_FULL'
   | 'START_FAILED'
   | 'STATE_REFUSED'
   | 'STATE_TOO_NEW'
   | 'STATE_UNREADABLE'
   | 'TOO_MANY_CALL_IDS'
+  | 'UNAUTHORIZED'
   | 'UNKNOWN_ENTITY'
   | 'UNKNOWN_METHOD'
   | 'UNKNOWN_REMINDER'
+  | 'UNREACHABLE'
   | 'VALUE_TOO_LARGE'
 
 /** A failure reported by Troupe, as opposed to one thrown by a method. */

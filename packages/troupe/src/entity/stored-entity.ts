@@ -6,7 +6,8 @@ import { CALL_TIMEOUT_MS } from '../handles.ts'
 import { decode, encode } from '../values.ts'
 import type { Environment } from './environment.ts'
 import { Outbox } from './outbox.ts'
-import { type Reply, SKEW_MS, toFailure, UNTIL_RELEASED } from './protocol.ts'
+import { type Reply, SKEW_MS, UNTIL_RELEASED } from './protocol.ts'
+import { toFailure } from './failure.ts'
 import { ReceiptLog } from './receipt-log.ts'
 import {
   decodeRecord,

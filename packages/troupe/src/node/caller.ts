@@ -11,8 +11,8 @@ import {
   KEY_RETENTION_MS,
   type Reply,
   type Request,
-  toError,
 } from '../entity/protocol.ts'
+import { toError } from '../entity/failure.ts'
 import { qualified, type Send } from '../entity/record.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'

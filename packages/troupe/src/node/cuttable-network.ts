@@ -11,8 +11,16 @@ export class CuttableNetwork implements Network {
   readonly #dialled = new Map<Link, number>()
   #isCut: (port: number) => boolean = () => false
 
-  listen(host: string, port: number, onLink: (link: Link) => void): Promise<Listener> {
-    return this.#network.listen(host, port, onLink)
+  readonly #onListening: ((port: number) => void) | undefined
+
+  constructor(onListening?: (port: number) => void) {
+    this.#onListening = onListening
+  }
+
+  async listen(host: string, port: number, onLink: (link: Link) => void): Promise<Listener> {
+    const listener = await this.#network.listen(host, port, onLink)
+    this.#onListening?.(listener.port)
+    return listener
   }
 
   connect(host: string, port: number, handlers: LinkHandlers): Link {

@@ -1,0 +1,165 @@
+import type { JSX } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import UPlot from 'uplot'
+import {
+  type ClusterReport,
+  LATENCY_BUCKETS_MS,
+  type MethodReport,
+} from '../src/gateway/reports.ts'
+import { Card, Table } from './parts.tsx'
+
+/** The calls between two reports. */
+export interface Interval {
+  readonly at: number
+  readonly seconds: number
+  readonly methods: readonly MethodReport[]
+}
+
+export function useCallHistory(cluster: ClusterReport | undefined): readonly Interval[] {
+  const [history, setHistory] = useState<readonly Interval[]>([])
+  const last = useRef<{ at: number; counts: Map<string, MethodReport> }>()
+  useEffect(() => {
+    if (cluster === undefined) return
+    const before = last.current
+    const { at, counts } = (last.current = { at: Date.now() / 1e3, counts: countsOf(cluster) })
+    if (before === undefined) return
+    const methods = Array.from(counts, ([key, now]) => {
+      const old = before.counts.get(key) ?? now
+      return {
+        name: now.name,
+        calls: now.calls - old.calls,
+        errors: now.errors - old.errors,
+        buckets: now.buckets.map((n, i) => n - (old.buckets[i] ?? 0)),
+      }
+    })
+    setHistory((old) => [...old.slice(-120), { at, seconds: at - before.at, methods }])
+  }, [cluster])
+  return history
+}
+
+export function Calls({
+  cluster,
+  history,
+}: {
+  cluster: ClusterReport
+  history: readonly Interval[]
+}): JSX.Element {
+  const totals = [...countsOf(cluster).values()]
+  const recent = history.slice(-10)
+  const rows = [...new Set(totals.map(({ name }) => name))].map((name) => {
+    const all = totals.filter((each) => each.name === name)
+    const lately = recent.flatMap(({ methods }) => methods.filter((each) => each.name === name))
+    const latencies = sum(lately, 'calls') > 0 ? lately : all
+    const rate = sum(lately, 'calls') / (sum(recent, 'seconds') || 1)
+    return [
+      <code>{name}</code>,
+      rate.toFixed(1),
+      quantile(latencies, 0.5),
+      quantile(latencies, 0.99),
+      sum(all, 'calls').toLocaleString('en'),
+      sum(all, 'errors').toLocaleString('en'),
+    ]
+  })
+  const reports = cluster.nodes.flatMap(({ answer }) => answer ?? [])
+  const [reminders, sends] = [sum(reports, 'reminderFailures'), sum(reports, 'sendFailures')]
+  return (
+    <Card title="Calls">
+      <Chart history={history} />
+      <Table
+        head={['Method', 'Calls/s', 'p50', 'p99', 'Calls', 'Errors']}
+        rows={rows}
+        empty="No running node has entity() types."
+      />
+      <p class="muted">
+        Rates and latencies cover the last 10 seconds. Totals, and latencies of idle methods, count
+        from each node's start.
+      </p>
+      {reminders + sends > 0 && (
+        <p class="problem">
+          Failed attempts: {reminders} of reminders, {sends} of sends. They are retried; the log
+          names the entities.
+        </p>
+      )}
+    </Card>
+  )
+}
+
+function Chart({ history }: { history: readonly Interval[] }): JSX.Element {
+  const element = useRef<HTMLDivElement>(null)
+  const plot = useRef<UPlot>()
+  useEffect(() => {
+    const parent = element.current as HTMLDivElement
+    const size = (): { width: number; height: number } => ({
+      width: parent.clientWidth,
+      height: 220,
+    })
+    const axis = { stroke: getComputedStyle(parent).color, grid: { stroke: '#8882' } }
+    const chart = (plot.current = new UPlot(
+      {
+        ...size(),
+        axes: [
+          {
+            ...axis,
+            space: 90,
+            size: 35,
+            values: '{HH}:{mm}:{ss}',
+            incrs: [1, 5, 10, 30, 60, 600, 3_600, 86_400],
+          },
+          axis,
+        ],
+        legend: { live: false },
+        scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.1, 1)] } },
+        series: [
+          {},
+          {
+            label: 'Calls/s',
+            stroke: '#2f68da',
+            fill: '#2f68da22',
+            width: 2,
+            points: { show: false },
+          },
+          { label: 'Errors/s', stroke: '#d33', width: 2, points: { show: false } },
+        ],
+      },
+      [[], [], []],
+      parent,
+    ))
+    const observer = new ResizeObserver(() => chart.setSize(size()))
+    observer.observe(parent)
+    return () => {
+      observer.disconnect()
+      chart.destroy()
+    }
+  }, [])
+  useEffect(() => {
+    const rates = (key: 'calls' | 'errors'): number[] =>
+      history.map(({ methods, seconds }) => sum(methods, key) / seconds)
+    plot.current?.setData([history.map(({ at }) => at), rates('calls'), rates('errors')])
+  }, [history])
+  return <div ref={element} role="img" aria-label="Calls and errors a second" />
+}
+
+/** By node incarnation and method. */
+function countsOf({ nodes }: ClusterReport): Map<string, MethodReport> {
+  const counts = new Map<string, MethodReport>()
+  for (const { uid, types } of nodes.flatMap(({ answer }) => answer ?? [])) {
+    for (const { name: type, methods = [] } of types) {
+      for (const method of methods)
+        counts.set(`${uid} ${type}.${method.name}`, { ...method, name: `${type}.${method.name}` })
+    }
+  }
+  return counts
+}
+
+function quantile(methods: readonly MethodReport[], share: number): string {
+  let left = sum(methods, 'calls') * share
+  if (left === 0) return '–'
+  const bound = LATENCY_BUCKETS_MS.find(
+    (_, i) => (left -= methods.reduce((n, { buckets }) => n + (buckets[i] ?? 0), 0)) <= 0,
+  )
+  return bound === Infinity ? '> 60 s' : `≤ ${bound} ms`
+}
+
+function sum<Key extends string>(items: readonly Record<Key, number>[], key: Key): number {
+  return items.reduce((total, item) => total + item[key], 0)
+}

@@ -1,0 +1,85 @@
+import { type JSX, render } from 'preact'
+import { useEffect, useState } from 'preact/hooks'
+import type { ClusterReport } from '../src/gateway/reports.ts'
+import { TOKEN, usePolled } from './api.ts'
+import { Calls, useCallHistory } from './calls.tsx'
+import { DeadLetters } from './dead-letters.tsx'
+import { Entities } from './entities.tsx'
+import { Keys } from './keys.tsx'
+import { Nodes } from './nodes.tsx'
+import { Card, Problem, withFields } from './parts.tsx'
+
+const PAGES = {
+  '#cluster': 'Cluster',
+  '#entities': 'Entities',
+  '#data': 'Replicated data',
+  '#dead-letters': 'Dead letters',
+}
+
+function Dashboard(): JSX.Element {
+  const [hash, setHash] = useState(location.hash)
+  const [logins, setLogins] = useState(0)
+  useEffect(() => addEventListener('hashchange', () => setHash(location.hash)), [])
+  const { value: cluster, error } = usePolled<ClusterReport>('status', 1_000, logins)
+  const history = useCallHistory(cluster)
+  // Kept through a reload, when no node reports.
+  const [report, setReport] = useState(cluster?.nodes[0]?.answer)
+  useEffect(
+    () => setReport((old) => cluster?.nodes.find(({ answer }) => answer)?.answer ?? old),
+    [cluster],
+  )
+  const page = hash in PAGES ? hash : '#cluster'
+  const logIn = withFields(({ token = '' }) => {
+    sessionStorage.setItem(TOKEN, token.trim())
+    setLogins(logins + 1)
+  })
+  return (
+    <>
+      <header>
+        <h1>
+          Troupe <span>{report?.app}</span>
+        </h1>
+        <nav>
+          {Object.entries(PAGES).map(([href, title]) => (
+            <a href={href} aria-current={href === page && 'page'}>
+              {title}
+            </a>
+          ))}
+        </nav>
+      </header>
+      {error?.code === 'UNAUTHORIZED' ? (
+        <main>
+          <Card title="Sign in">
+            <form onSubmit={logIn}>
+              <label>
+                Token
+                <input name="token" type="password" pattern="[ -~]+" required />
+              </label>
+              <button>Sign in</button>
+            </form>
+            <p class="muted" role="status">
+              {logins > 0 && 'That token was refused. '}Enter the TROUPE_TOKEN of this node.
+            </p>
+          </Card>
+        </main>
+      ) : (
+        <main class={page.slice(1)}>
+          <Problem error={error} />
+          {cluster && page === '#cluster' && (
+            <>
+              <Nodes cluster={cluster} />
+              <Calls cluster={cluster} history={history} />
+            </>
+          )}
+          {report && page === '#entities' && (
+            <Entities types={report.types.filter(({ methods }) => methods)} />
+          )}
+          {page === '#data' && <Keys />}
+          {cluster && page === '#dead-letters' && <DeadLetters cluster={cluster} />}
+        </main>
+      )}
+    </>
+  )
+}
+
+render(<Dashboard />, document.body)

@@ -1,0 +1,182 @@
+import type { JSX } from 'preact'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import type { Inspection, PendingWork } from '../src/entity/inspection.ts'
+import { entityPath } from '../src/gateway/http-client.ts'
+import type { TypeReport } from '../src/gateway/reports.ts'
+import { decode } from '../src/values.ts'
+import { api, type ApiError, asJson, errorText, usePolled } from './api.ts'
+import { Card, Choices, Problem, Table, withFields } from './parts.tsx'
+
+const PAGE = 15
+
+export function Entities({ types }: { types: readonly TypeReport[] }): JSX.Element {
+  const [name, setName] = useState<string>()
+  const [tag, setTag] = useState('')
+  const [id, setId] = useState<string>()
+  const type = types.find((each) => each.name === name) ?? types[0]
+  if (type === undefined)
+    return (
+      <Card title="Entities">
+        <p class="muted">Only types made with entity() can be browsed, and this app has none.</p>
+      </Card>
+    )
+  return (
+    <>
+      <Card title="Entities">
+        <div class="row">
+          <label>
+            Type
+            <select
+              value={type.name}
+              onChange={(event) => {
+                setName(event.currentTarget.value)
+                setId(undefined)
+              }}
+            >
+              {types.map((each) => (
+                <option>{each.name}</option>
+              ))}
+            </select>
+          </label>
+          <label>
+            Tag
+            <input value={tag} onInput={(event) => setTag(event.currentTarget.value)} />
+          </label>
+        </div>
+        <form onSubmit={withFields((fields) => setId(fields['entity']))}>
+          <label>
+            Id
+            <input name="entity" required />
+          </label>
+          <button>Open</button>
+        </form>
+        <Ids key={`${type.name} ${tag}`} type={type.name} tag={tag} chosen={id} onChoose={setId} />
+      </Card>
+      {id === undefined ? (
+        <Card title="Entity">
+          <p class="muted">Choose an entity, or open any id to call its methods.</p>
+        </Card>
+      ) : (
+        <Entity key={id} type={type} id={id} />
+      )}
+    </>
+  )
+}
+
+function Ids({
+  type,
+  tag,
+  ...choice
+}: {
+  type: string
+  tag: string
+  chosen: string | undefined
+  onChoose: (id: string) => void
+}): JSX.Element {
+  const [cursors, setCursors] = useState<readonly string[]>([])
+  const query = new URLSearchParams({
+    limit: `${PAGE + 1}`,
+    after: cursors.at(-1) ?? '',
+    ...(tag && { tag }),
+  })
+  const { value: ids, error } = usePolled<string[]>(`entities/${type}?${query.toString()}`, 2_000)
+  const next = ids !== undefined && ids.length > PAGE ? ids[PAGE - 1] : undefined
+  // `disabled` would take the keyboard focus away while a page loads.
+  return (
+    <>
+      <p class="row">
+        <button
+          aria-disabled={cursors.length === 0}
+          onClick={() => setCursors(cursors.slice(0, -1))}
+        >
+          Previous
+        </button>
+        <button
+          aria-disabled={next === undefined}
+          onClick={() => next && setCursors([...cursors, next])}
+        >
+          Next
+        </button>
+        <span class="muted">
+          {ids?.length === 0 ? 'No stored entities.' : `Page ${cursors.length + 1}`}
+        </span>
+      </p>
+      <Problem error={error} />
+      <Choices names={ids?.slice(0, PAGE) ?? []} {...choice} />
+    </>
+  )
+}
+
+function Entity({ type, id }: { type: TypeReport; id: string }): JSX.Element {
+  const [outcome, setOutcome] = useState('')
+  const { value: entity, error } = usePolled<Inspection>(entityPath(type.name, id), 1_000, outcome)
+  const methods = useRef<HTMLSelectElement>(null)
+  useEffect(() => methods.current?.focus(), [])
+  const call = withFields(async ({ method = '', args = '' }) => {
+    setOutcome('Calling…')
+    try {
+      const values = decode(args.trim() || '[]')
+      if (!Array.isArray(values))
+        throw new TypeError('the arguments must be a JSON array, such as [500]')
+      setOutcome(`Result: ${asJson(await api().call(type.name, id, method, values))}`)
+    } catch (failure) {
+      setOutcome(errorText(failure as ApiError))
+    }
+  })
+  return (
+    <Card title={`${type.name} / ${id}`}>
+      <form onSubmit={call}>
+        <label>
+          Method
+          <select name="method" ref={methods}>
+            {type.methods?.map(({ name }) => (
+              <option>{name}</option>
+            ))}
+          </select>
+        </label>
+        <label>
+          Arguments (JSON array)
+          <input name="args" placeholder="[]" />
+        </label>
+        <button>Call</button>
+      </form>
+      <pre role="status">{outcome}</pre>
+      <Problem error={error} />
+      {entity && (
+        <>
+          <h3>
+            State{' '}
+            <span class="muted">
+              on {entity.node}, {entity.isStored ? `${entity.stateBytes} bytes` : 'not stored yet'}
+            </span>
+          </h3>
+          <pre tabIndex={0} aria-label="State">
+            {'state' in entity ? asJson(entity.state) : 'Too large to show.'}
+          </pre>
+          <h3>Reminders ({entity.reminderCount})</h3>
+          <Table
+            head={['Reminder', 'Key', 'Due', 'Failures']}
+            rows={entity.reminders.map(pendingRow)}
+            empty="None scheduled."
+          />
+          <h3>Outbox ({entity.outboxCount})</h3>
+          <Table
+            head={['Method', 'Target', 'Due', 'Failures']}
+            rows={entity.outbox.map(pendingRow)}
+            empty="No undelivered sends."
+          />
+        </>
+      )}
+    </Card>
+  )
+}
+
+function pendingRow({ name, key, dueAt, everyMs, failures, lastError }: PendingWork): string[] {
+  const due = dueAt === 0 ? 'now' : new Date(dueAt).toLocaleString()
+  return [
+    name,
+    key,
+    everyMs ? `${due}, every ${everyMs / 1e3} s` : due,
+    failures ? `${failures}: ${lastError}` : '0',
+  ]
+}

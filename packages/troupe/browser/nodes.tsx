@@ -1,0 +1,174 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import type { ClusterReport, Fault, NodeAnswer, NodeReport } from '../src/gateway/reports.ts'
+import { api, type ApiError } from './api.ts'
+import { Card, Problem, Table } from './parts.tsx'
+
+type Node = NodeAnswer<NodeReport>
+
+export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport }): JSX.Element {
+  const [error, setError] = useState<ApiError>()
+  const types = [
+    ...new Set(nodes.flatMap(({ answer }) => answer?.types.map(({ name }) => name) ?? [])),
+  ]
+  const button = (fault: Fault, node?: string, label: string = fault): JSX.Element => {
+    const inject = (): void => {
+      setError(undefined)
+      api()
+        .request(`nodes/${fault}${node ? `?node=${encodeURIComponent(node)}` : ''}`, {
+          method: 'POST',
+        })
+        .catch(setError)
+    }
+    return (
+      <button class="fault" aria-label={node && `${fault} ${node}`} onClick={inject}>
+        {label}
+      </button>
+    )
+  }
+  const rows = nodes.map((node) => {
+    const { name, state, isIsolated, answer } = node
+    const faults = (
+      <div class="row">
+        {button(state === 'down' ? 'restart' : 'kill', name)}
+        {state !== 'down' && button(state === 'paused' ? 'resume' : 'pause', name)}
+        {button(isIsolated ? 'heal' : 'isolate', name)}
+      </div>
+    )
+    return [
+      <span title={answer && `${answer.address}, pid ${answer.pid}`}>{name}</span>,
+      [
+        stateOf(node),
+        answer?.isLeader && 'leader',
+        answer?.storeProblem && `store: ${answer.storeProblem}`,
+      ]
+        .filter(Boolean)
+        .join(', '),
+      answer?.types.reduce((sum, { shards }) => sum + shards.length, 0),
+      answer?.types.reduce((sum, { entities }) => sum + entities, 0).toLocaleString('en'),
+      ...(isDev ? [faults] : []),
+    ]
+  })
+  return (
+    <Card title="Nodes and shards">
+      <Picture nodes={nodes} types={types} />
+      <p class="muted">
+        A dot is a shard, a group of entities that move together:
+        {types.map((type, i) => (
+          <span class="legend">
+            <b style={{ color: colorOf(i) }}>●</b> {type}
+          </span>
+        ))}
+      </p>
+      <Table
+        head={['Node', 'State', 'Shards', 'Active entities', ...(isDev ? ['Faults'] : [])]}
+        rows={rows}
+        empty="No members."
+      />
+      {isDev && (
+        <p class="row">
+          {button('add', undefined, 'Add node')}
+          {button('heal', undefined, 'Heal all')}
+        </p>
+      )}
+      <Problem error={error} />
+    </Card>
+  )
+}
+
+function Picture({
+  nodes,
+  types,
+}: {
+  nodes: readonly Node[]
+  types: readonly string[]
+}): JSX.Element {
+  const radius = Math.min(56, 270 / nodes.length)
+  const placed = nodes.map((node, i) => {
+    const angle = (2 * Math.PI * i) / nodes.length - (nodes.length === 2 ? Math.PI : Math.PI / 2)
+    const spread = nodes.length === 1 ? 0 : 1
+    return {
+      node,
+      x: 300 + 205 * spread * Math.cos(angle),
+      y: (nodes.length === 3 ? 180 : 160) + 100 * spread * Math.sin(angle),
+    }
+  })
+  // A shard keeps its element and its position in the document, so that CSS animates a move.
+  const dots = new Map<string, JSX.Element>()
+  for (const { node, x, y } of placed) {
+    const shards =
+      node.answer?.types
+        .flatMap(({ name, shards: ids }) => ids.map((id) => ({ name, id })))
+        .slice(0, DOTS_MAX) ?? []
+    const step = (radius - 7) / Math.sqrt(Math.max(shards.length, 60))
+    for (const [i, { name, id }] of shards.entries()) {
+      const key = `${name} shard ${id}`
+      const distance = step * Math.sqrt(i + 0.5)
+      const transform = `translate(${x + distance * Math.cos(i * GOLDEN_ANGLE)}px, ${y + distance * Math.sin(i * GOLDEN_ANGLE)}px)`
+      dots.set(
+        key,
+        <circle
+          key={key}
+          class="shard"
+          r={step * 0.6}
+          fill={colorOf(types.indexOf(name))}
+          style={{ transform }}
+        >
+          <title>{key}</title>
+        </circle>,
+      )
+    }
+  }
+  return (
+    <svg
+      viewBox="0 0 600 340"
+      role="img"
+      aria-label="Nodes, their links and their shards. The table below lists them."
+    >
+      {placed.flatMap((a, i) =>
+        placed
+          .slice(i + 1)
+          .map((b) => (
+            <line
+              class={reaches(a.node, b.node) && reaches(b.node, a.node) ? 'link' : 'link broken'}
+              x1={a.x}
+              y1={a.y}
+              x2={b.x}
+              y2={b.y}
+            />
+          )),
+      )}
+      {placed.map(({ node, x, y }) => (
+        <g class={`node ${stateOf(node)}`}>
+          <circle cx={x} cy={y} r={radius} />
+          <text x={x} y={y + radius + 17}>
+            {node.name}
+            {stateOf(node) !== 'up' && ` (${stateOf(node)})`}
+          </text>
+        </g>
+      ))}
+      <g>{[...dots.keys()].sort().map((key) => dots.get(key))}</g>
+    </svg>
+  )
+}
+
+function stateOf({ state, isIsolated }: Node): string {
+  return isIsolated && state !== 'down' ? 'isolated' : state
+}
+
+function reaches(from: Node, to: Node): boolean {
+  return (
+    !from.isIsolated &&
+    (from.answer?.members.some(
+      ({ address, isReachable }) => isReachable && address === to.answer?.address,
+    ) ??
+      false)
+  )
+}
+
+function colorOf(index: number): string {
+  return `hsl(${220 + index * 167} 70% 52%)`
+}
+
+const GOLDEN_ANGLE = 2.39996
+const DOTS_MAX = 600

@@ -1,0 +1,100 @@
+import { execSync } from 'node:child_process'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { basename, dirname, join, relative, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { TroupeError } from '../errors.ts'
+import { installation } from './installation.ts'
+
+const TEMPLATE = fileURLToPath(new URL('../../template', import.meta.url))
+const SCRIPTS = { dev: 'troupe dev', start: 'troupe start', test: 'vitest run', types: 'tsc' }
+const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0' }
+
+export function init(folder: string): void {
+  const create = (name: string, content: () => string | Buffer): boolean => {
+    const path = join(folder, name)
+    const isNew = !existsSync(path)
+    try {
+      mkdirSync(dirname(path), { recursive: true })
+      if (isNew) writeFileSync(path, content(), { flag: 'wx' })
+    } catch (cause) {
+      throw new TroupeError('START_FAILED', `cannot create ${path}: ${(cause as Error).message}`, {
+        cause,
+      })
+    }
+    console.log(`${isNew ? 'created' : 'kept   '} ${path}`)
+    return isNew
+  }
+  for (const entry of readdirSync(TEMPLATE, { recursive: true, withFileTypes: true })) {
+    const path = join(entry.parentPath, entry.name)
+    // npm does not pack `.gitignore`, so the template writes a leading dot as `_`.
+    if (entry.isFile())
+      create(relative(TEMPLATE, path).replace(/^_/, '.'), () => readFileSync(path))
+  }
+  // Troupe is not on the npm registry. With its own copy the project installs on any machine.
+  const tarball = `vendor/troupe-${installation().version}.tgz`
+  const isInstalled =
+    existsSync(join(folder, 'package.json')) && existsSync(join(folder, 'node_modules/troupe'))
+  if (!isInstalled) create(tarball, packInstallation)
+  const name =
+    basename(resolve(folder))
+      .toLowerCase()
+      .replaceAll(/[^a-z0-9]+/g, '-')
+      .replaceAll(/^-|-$/g, '') || 'app'
+  const manifest = {
+    name,
+    private: true,
+    type: 'module',
+    scripts: SCRIPTS,
+    dependencies: { troupe: `file:${tarball}` },
+    devDependencies: TOOLS,
+  }
+  const steps = create('package.json', () => `${JSON.stringify(manifest, null, 2)}\n`)
+    ? ['npm install', 'npm test', 'npm run dev']
+    : [
+        ...(isInstalled ? [] : [`npm install ./${tarball}`]),
+        'npm install --save-dev vitest@4 typescript@5 @types/node@20',
+        'npx vitest run',
+        'npx troupe dev',
+      ]
+  console.log(`\nNext${folder === '.' ? '' : `, in ${folder}`}:\n  ${steps.join('\n  ')}`)
+}
+
+function packInstallation(): Buffer {
+  const { folder } = installation()
+  const scratch = mkdtempSync(join(tmpdir(), 'troupe-pack-'))
+  try {
+    let cwd = resolve(folder, '../..')
+    // An installed copy is already built, and lacks what its own scripts need. A checkout packs itself.
+    if (existsSync(join(folder, 'lib'))) {
+      cwd = join(scratch, 'package')
+      for (const name of ['lib', 'LICENSE', 'README.md', 'docs'])
+        cpSync(join(folder, name), join(cwd, name), { recursive: true })
+      const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as object
+      writeFileSync(
+        join(cwd, 'package.json'),
+        JSON.stringify({ ...manifest, scripts: {}, workspaces: undefined }, null, 2),
+      )
+    }
+    execSync('npm pack --silent', {
+      cwd,
+      env: { ...process.env, npm_config_pack_destination: scratch },
+      stdio: 'pipe',
+      timeout: 600_000,
+    })
+    return readFileSync(
+      join(scratch, readdirSync(scratch).find((name) => name.endsWith('.tgz')) as string),
+    )
+  } finally {
+    rmSync(scratch, { recursive: true, force: true })
+  }
+}

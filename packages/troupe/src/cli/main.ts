@@ -1,0 +1,120 @@
+/** The `troupe` command. Each subcommand loads only its own code. */
+import { Argument, Command, InvalidArgumentError, Option } from 'commander'
+import { FAULTS } from '../gateway/reports.ts'
+import { explain } from '../launcher/explain.ts'
+import { installation } from './installation.ts'
+import { call, fault, inspect, status } from './remote.ts'
+
+const program = new Command('troupe')
+  .description('Durable entities on a cluster of Node.js processes')
+  .version(installation().version)
+  .showHelpAfterError('(add --help for usage)')
+
+program
+  .command('init')
+  .description('create a project with an app and a test; overwrites nothing')
+  .argument('[dir]', 'the project folder', '.')
+  .action(async (folder: string) => (await import('./init.ts')).init(folder))
+
+program
+  .command('dev')
+  .description('run the app on a local cluster, with a dashboard and reload on save')
+  .argument('[app]', 'the file whose default export is the app', 'app.ts')
+  .option('--nodes <count>', 'node processes', wholeNumber(1, 32), 3)
+  .option('--port <port>', 'the loopback port in front of all nodes', wholeNumber(0, 65_535), 7070)
+  .option('--data <dir>', 'the folder for the store', '.troupe')
+  .option('--verbose', "also show the runtime's info logs")
+  .option('--json', 'print one JSON event a line')
+  .action(async (file: string, options) => (await import('./dev.ts')).dev(file, options))
+
+program
+  .command('start')
+  .description('run one production node')
+  .argument('[app]', 'the file whose default export is the app', 'app.ts')
+  .addOption(
+    fromEnv('--store <store>', 'a folder or a PostgreSQL URL, the same on all nodes').default(
+      '.troupe',
+    ),
+  )
+  .addOption(
+    fromEnv('--port <port>', 'the HTTP port').argParser(wholeNumber(0, 65_535)).default(7070),
+  )
+  .addOption(fromEnv('--host <host>', 'the address of the HTTP port').default('0.0.0.0'))
+  .addOption(fromEnv('--token <token>', 'turns on the gateway and the dashboard'))
+  .addOption(
+    fromEnv(
+      '--secret <secret>',
+      'authenticates nodes to each other; without it they link over loopback only',
+    ),
+  )
+  .addOption(fromEnv('--name <name>', 'the name of this node (default: HOSTNAME-PORT)'))
+  .addOption(fromEnv('--seeds <addresses>', 'comma-separated HOST:PORT of nodes to join through'))
+  .addOption(
+    fromEnv('--cluster-port <port>', 'the port for other nodes; 0 for any')
+      .argParser(wholeNumber(0, 65_535))
+      .default(0),
+  )
+  .addOption(fromEnv('--advertised-host <host>', 'the address at which other nodes reach this one'))
+  .addOption(
+    fromEnv('--drain-ms <ms>', 'how long requests are still served after SIGTERM')
+      .argParser(wholeNumber(0, 600_000))
+      .default(5_000),
+  )
+  .addOption(
+    fromEnv('--log-level <level>', 'the lowest level to log')
+      .choices(['trace', 'debug', 'info', 'warn', 'error'])
+      .default('info'),
+  )
+  .action(async (file: string, options) => (await import('./start.ts')).start(file, options))
+
+remote('call', 'call a method and print its result as JSON')
+  .argument('<type>', 'the entity type')
+  .argument('<id>', 'the entity id')
+  .argument('<method>', 'the method')
+  .argument('[json...]', `one JSON value for each argument: 500 '"text"' '{"a":1}'`)
+  .option('--idempotency-key <key>', 'apply the call at most once for this key')
+  .option('--timeout <duration>', 'how long to retry', '60s')
+  .action(call)
+
+remote('status', 'show the members and their shards').option('--json', 'print JSON').action(status)
+
+remote('inspect', "list the ids of a type, or show one entity's node, state and reminders")
+  .argument('<type>', 'the entity type')
+  .argument('[id]', 'the entity id')
+  .option('--tag <tag>', 'list only ids with this tag')
+  .option('--json', 'print JSON')
+  .action(inspect)
+
+remote('node', 'inject a fault into a troupe dev cluster')
+  .addArgument(new Argument('<fault>', 'what to do').choices(FAULTS))
+  .argument('[node]', 'a node name or number (default: the last one that the fault applies to)')
+  .action(fault)
+
+function remote(name: string, description: string): Command {
+  return program
+    .command(name)
+    .description(description)
+    .addOption(fromEnv('--url <url>', 'the address of the app').default('http://127.0.0.1:7070'))
+    .addOption(fromEnv('--token <token>', 'the token of a troupe start node'))
+}
+
+/** `--cluster-port` can also be set as `TROUPE_CLUSTER_PORT`. */
+function fromEnv(flags: string, description: string): Option {
+  const option = new Option(flags, description)
+  return option.env(`TROUPE_${option.name().toUpperCase().replaceAll('-', '_')}`)
+}
+
+function wholeNumber(min: number, max: number): (text: string) => number {
+  return (text) => {
+    if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text)
+    throw new InvalidArgumentError(`Expected a whole number from ${min} to ${max}.`)
+  }
+}
+
+try {
+  await program.parseAsync()
+} catch (error) {
+  const { code = 'error' } = Object(error) as { code?: string }
+  // The app may have left handles open.
+  process.stderr.write(`${code}: ${explain(error)}\n`, () => process.exit(1))
+}

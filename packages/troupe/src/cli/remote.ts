@@ -1,0 +1,151 @@
+/** The subcommands that talk to a running app. */
+import { inspect as show } from 'node:util'
+import type { CallOptions } from '../entity.ts'
+import type { Inspection, PendingWork } from '../entity/inspection.ts'
+import { TroupeError, UserError } from '../errors.ts'
+import { entityPath, GatewayClient } from '../gateway/http-client.ts'
+import type { ClusterReport, Fault } from '../gateway/reports.ts'
+import { entityClient } from '../handles.ts'
+import { decode, encode } from '../values.ts'
+
+interface Options extends CallOptions {
+  readonly url: string
+  readonly token?: string
+  readonly json?: boolean
+  readonly tag?: string
+}
+
+export async function call(
+  type: string,
+  id: string,
+  method: string,
+  texts: readonly string[],
+  options: Options,
+): Promise<void> {
+  const args = texts.map((text, i) => {
+    try {
+      return decode(text)
+    } catch (cause) {
+      throw new TroupeError(
+        'BAD_REQUEST',
+        `argument ${i + 1} is not valid JSON: ${(cause as Error).message}. A string needs quotes: '"text"'`,
+        { cause },
+      )
+    }
+  })
+  const { idempotencyKey, timeout } = options
+  try {
+    printJson(
+      (await clientOf(options).call(type, id, method, args, { idempotencyKey, timeout })) ?? null,
+    )
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error
+    console.error(error.message === error.code ? error.code : `${error.code}: ${error.message}`)
+    if (error.details !== undefined) console.error(encode(error.details, 'details'))
+    process.exitCode = 1
+  }
+}
+
+export async function status(options: Options): Promise<void> {
+  const { nodes } = await clientOf(options).request<ClusterReport>('status')
+  const members = nodes.map(({ name, state, isIsolated = false, answer }) => ({
+    name,
+    state,
+    isIsolated,
+    address: answer?.address,
+    pid: answer?.pid,
+    isLeader: answer?.isLeader ?? false,
+    shards: Object.fromEntries(answer?.types.map((type) => [type.name, type.shards.length]) ?? []),
+    entities: answer?.types.reduce((sum, type) => sum + type.entities, 0) ?? 0,
+  }))
+  if (options.json) return console.log(JSON.stringify({ members }))
+  printTable([
+    ['NODE', 'STATE', 'ADDRESS', 'PID', 'ACTIVE ENTITIES', 'SHARDS'],
+    ...members.map(
+      ({ name, state, isIsolated, isLeader, address = '', pid = '', shards, entities }) => [
+        name,
+        state + (isIsolated ? ', isolated' : '') + (isLeader ? ', leader' : ''),
+        address,
+        String(pid),
+        String(entities),
+        Object.entries(shards)
+          .map(([type, count]) => `${type} ${count}`)
+          .join(', '),
+      ],
+    ),
+  ])
+}
+
+export async function inspect(
+  type: string,
+  id: string | undefined,
+  options: Options,
+): Promise<void> {
+  const client = clientOf(options)
+  if (id === undefined) {
+    const ids: string[] = []
+    for await (const each of entityClient(client, type).list({ tag: options.tag })) {
+      if (options.json) ids.push(each)
+      else console.log(each)
+    }
+    return options.json ? printJson(ids) : undefined
+  }
+  const entity = await client.request<Inspection>(entityPath(type, id))
+  if (options.json) return printJson(entity)
+  const state =
+    'state' in entity
+      ? show(entity.state, { depth: null })
+      : `(${entity.stateBytes} bytes, too large to show)`
+  printTable([
+    ['node', entity.node],
+    ['state', entity.isStored ? state : `${state} (initial state, not stored)`],
+    ['reminders', String(entity.reminderCount)],
+    ...entity.reminders.map(pendingRow),
+    ['outbox', String(entity.outboxCount)],
+    ...entity.outbox.map(pendingRow),
+  ])
+}
+
+export async function fault(
+  name: Fault,
+  node: string | undefined,
+  options: Options,
+): Promise<void> {
+  const query = node === undefined ? '' : `?node=${encodeURIComponent(node)}`
+  const target = await clientOf(options).request<string | null>(`nodes/${name}${query}`, {
+    method: 'POST',
+  })
+  console.log(`${name.replace(/e?$/, 'ed')} ${target ?? 'all nodes'}`)
+}
+
+function pendingRow({ name, key, dueAt, everyMs, failures, lastError }: PendingWork): string[] {
+  const parts = [
+    name,
+    key,
+    dueAt && `due ${new Date(dueAt).toISOString()}`,
+    everyMs && `every ${everyMs} ms`,
+    failures && `failed ${failures} times: ${JSON.stringify(lastError)}`,
+  ]
+  return ['', parts.filter(Boolean).join('  ')]
+}
+
+function clientOf({ url, token }: Options): GatewayClient {
+  // The reader of a pipe may stop early, as `head` does.
+  process.stdout.on('error', () => process.exit())
+  return new GatewayClient(url, token)
+}
+
+function printJson(value: unknown): void {
+  console.log(encode(value, 'result', Infinity))
+}
+
+function printTable(rows: readonly (readonly string[])[]): void {
+  const width = (column: number): number => Math.max(...rows.map((row) => row[column]?.length ?? 0))
+  for (const row of rows)
+    console.log(
+      row
+        .map((cell, i) => cell.padEnd(width(i)))
+        .join('  ')
+        .trimEnd(),
+    )
+}

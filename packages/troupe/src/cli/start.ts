@@ -1,0 +1,67 @@
+import { terminateOnSignals } from '@troupe/actor'
+import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
+import { hostname, networkInterfaces, tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pino } from 'pino'
+import type { App } from '../app.ts'
+import { serveNode } from '../gateway/http-node.ts'
+import { loadApp } from '../launcher/load-app.ts'
+
+interface StartFlags {
+  readonly store: string
+  readonly port: number
+  readonly host: string
+  readonly token?: string
+  readonly secret?: string
+  readonly name?: string
+  readonly seeds?: string
+  readonly clusterPort: number
+  readonly advertisedHost?: string
+  readonly drainMs: number
+  readonly logLevel: string
+}
+
+export async function start(file: string, flags: StartFlags): Promise<void> {
+  const { store, port, host, secret, drainMs } = flags
+  const name = flags.name || `${hostname()}-${port || process.pid}`
+  const token = flags.token?.trim() || undefined
+  const logger = pino({ level: flags.logLevel, base: { name } }, process.stdout)
+  const cluster = {
+    port: flags.clusterPort,
+    ...(flags.seeds && { seeds: flags.seeds.split(',').map((seed) => seed.trim()) }),
+    ...(secret !== undefined && { secret, host: '0.0.0.0' }),
+    advertisedHost: flags.advertisedHost ?? (secret === undefined ? undefined : ownAddress()),
+  }
+  const { node, port: httpPort } = await serveNode(
+    await load(file),
+    { store, name, cluster, logger },
+    { host, port, access: { token }, drainMs },
+  )
+  terminateOnSignals(node.system)
+  logger.info(
+    { port: httpPort, address: node.cluster.self.address, gateway: token !== undefined },
+    'node is ready',
+  )
+  await node.system.whenTerminated
+  // The store closes meanwhile. Handles that the app left open must not keep a stopped node alive.
+  setTimeout(() => process.exit(), 1_000).unref()
+}
+
+/** JavaScript is imported as it is. TypeScript is compiled into a temporary folder. */
+async function load(file: string): Promise<App> {
+  if (/\.m?js$/.test(file) && existsSync(file)) return loadApp(file, file)
+  const { compile } = await import('../launcher/compile.ts')
+  const folder = mkdtempSync(join(realpathSync(tmpdir()), 'troupe-'))
+  try {
+    await compile(file, join(folder, 'app.mjs'))
+    return await loadApp(join(folder, 'app.mjs'), file)
+  } finally {
+    rmSync(folder, { recursive: true })
+    await (await import('esbuild')).stop()
+  }
+}
+
+function ownAddress(): string {
+  const addresses = Object.values(networkInterfaces()).flat()
+  return addresses.find((each) => each?.family === 'IPv4' && !each.internal)?.address ?? '127.0.0.1'
+}

@@ -1,0 +1,59 @@
+/** Errors as plain data, for the way from an entity to its caller. */
+import { inspect } from 'node:util'
+import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
+import { decode, encode } from '../values.ts'
+
+export interface Failure {
+  readonly type: 'Failure'
+  readonly kind: 'User' | 'Troupe' | 'Other'
+  readonly message: string
+  readonly code?: string
+  readonly details?: string
+  readonly name?: string
+  readonly stack?: string
+}
+
+export function toFailure(error: unknown): Failure {
+  const failure = {
+    type: 'Failure',
+    message: text(error instanceof Error ? error.message : error),
+  } as const
+  if (error instanceof TroupeError) return { ...failure, kind: 'Troupe', code: error.code }
+  if (error instanceof UserError) {
+    try {
+      // One encoded value, so that it arrives whole or is refused as too large.
+      const { code, message } = error
+      const details = encode({ code, message, details: error.details }, 'UserError')
+      return { ...failure, kind: 'User', details }
+    } catch (refusal) {
+      return toFailure(refusal)
+    }
+  }
+  const { name = 'Error', message, stack = '', code } = Object(error) as NodeJS.ErrnoException
+  return {
+    ...failure,
+    kind: 'Other',
+    name: text(name),
+    stack: text(stack),
+    ...(typeof message === 'string' && { message: text(message) }),
+    ...(typeof code === 'string' && { code: text(code) }),
+  }
+}
+
+/** The error gets the stack of the code that calls this. The method's stack becomes its cause. */
+export function toError({ kind, message, code, details, name, stack }: Failure): Error {
+  if (kind === 'Troupe') return new TroupeError(code as TroupeErrorCode, message)
+  if (kind === 'User') {
+    const sent = decode(details as string) as UserError
+    return new UserError(sent.code, sent.message, sent.details)
+  }
+  const cause = Object.assign(new Error(message), { name, stack })
+  return Object.assign(new Error(message, { cause }), { name }, code === undefined ? {} : { code })
+}
+
+/** Bounded and well-formed, so that a failure always fits into a reply. */
+function text(value: unknown): string {
+  return (typeof value === 'string' ? value : inspect(value))
+    .slice(0, 8_192)
+    .replaceAll(/\p{Cs}/gu, '\uFFFD')
+}

@@ -1,0 +1,150 @@
+import { durationMs } from '../duration.ts'
+import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
+import { CALL_TIMEOUT_MS, type Transport } from '../handles.ts'
+import { decode, encode } from '../values.ts'
+
+/** Talks to a gateway with nothing but `fetch`. Runs in browsers too. */
+export class GatewayClient implements Transport {
+  readonly #base: URL
+  readonly #headers: Record<string, string>
+  #wasReached = false
+
+  constructor(url: string | URL, token: string | undefined) {
+    if (!/^https?:\/\/[^/@]+(\/|$)/i.test(String(url)) || !URL.canParse(String(url))) {
+      throw new TroupeError('INVALID_SETTING', 'the URL must look like http://127.0.0.1:7070')
+    }
+    if (token && !/^[ -~]+$/.test(token))
+      throw new TroupeError('INVALID_SETTING', 'the token must be printable ASCII')
+    this.#base = new URL(url)
+    this.#base.pathname = this.#base.pathname.replace(/(\/_troupe)?\/*$/, '/_troupe/')
+    this.#headers = token ? { authorization: `Bearer ${token}` } : {}
+  }
+
+  /** Repeats the call under one id until its timeout, while the gateway is unavailable. */
+  readonly call: Transport['call'] = async (type, id, method, args, options = {}) => {
+    const { idempotencyKey, timeout = CALL_TIMEOUT_MS, signal, ...others } = options
+    const [unknown] = Object.keys(others)
+    if (unknown !== undefined)
+      throw new TroupeError(
+        'INVALID_SETTING',
+        `${unknown} is not an option; use idempotencyKey, timeout or signal`,
+      )
+    const deadline = performance.now() + durationMs(timeout, 'timeout', 1)
+    const path = entityPath(type, id, method)
+    const body = encode(args, 'arguments')
+    const headers: Record<string, string> = {
+      'content-type': 'application/json',
+      'troupe-call-id': Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
+        n.toString(36).padStart(7, '0'),
+      ).join(''),
+      ...(idempotencyKey !== undefined && {
+        'idempotency-key': encodeURIComponent(idempotencyKey),
+      }),
+    }
+    for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, 500)) {
+      const leftMs = Math.max(Math.ceil(deadline - performance.now()), 1)
+      headers['troupe-timeout'] = String(leftMs)
+      try {
+        // The gateway gets time to report the cause of a timeout.
+        return await this.request(path, { method: 'POST', headers, body }, leftMs + 500, signal)
+      } catch (error) {
+        if (!this.#mayRetry(error)) throw error
+        if (performance.now() + pauseMs >= deadline) {
+          throw new TroupeError(
+            'CALL_TIMED_OUT',
+            `${type}.${method} timed out and may or may not be applied: ${error.message}`,
+            { cause: error },
+          )
+        }
+      }
+      await new Promise((resolve) => setTimeout(resolve, pauseMs))
+    }
+  }
+
+  readonly ids: Transport['ids'] = (type, { tag, after }, limit) => {
+    const query = new URLSearchParams({
+      limit: String(limit),
+      ...(tag !== undefined && { tag }),
+      ...(after !== undefined && { after }),
+    })
+    return this.request(`entities/${encodeURIComponent(type)}?${query.toString()}`)
+  }
+
+  /** One request. Resolves with `result`, or rejects with `error`. */
+  async request<T>(
+    path: string,
+    init: { method?: string; headers?: object; body?: string } = {},
+    timeoutMs: number = CALL_TIMEOUT_MS,
+    signal?: AbortSignal,
+  ): Promise<T> {
+    signal?.throwIfAborted()
+    const controller = new AbortController()
+    const abort = (): void => controller.abort(new Error('no reply in time'))
+    const timer = setTimeout(abort, timeoutMs)
+    signal?.addEventListener('abort', abort)
+    let response: Response
+    let text: string
+    try {
+      const headers = { ...this.#headers, ...init.headers }
+      response = await fetch(new URL(path, this.#base), {
+        ...init,
+        headers,
+        signal: controller.signal,
+      })
+      this.#wasReached = true
+      text = await response.text()
+    } catch (error) {
+      signal?.throwIfAborted()
+      const cause = ((error as Error).cause ?? error) as Error & { code?: string }
+      // Until then a refused connection is more likely a wrong URL than a restart.
+      if (!/^(ECONNREFUSED|ENOTFOUND|bad port)$|CERT|SSL/.test(cause.code ?? cause.message))
+        this.#wasReached = true
+      throw new TroupeError(
+        'UNREACHABLE',
+        `cannot reach ${this.#base.origin} (${cause.code ?? cause.message}); check the URL, and that the app is running`,
+        { cause },
+      )
+    } finally {
+      clearTimeout(timer)
+      signal?.removeEventListener('abort', abort)
+    }
+    return resultOf(response, text) as T
+  }
+
+  #mayRetry(error: unknown): error is TroupeError {
+    return (
+      this.#wasReached &&
+      error instanceof TroupeError &&
+      (error.code === 'UNREACHABLE' || error.code === 'NODE_STOPPED')
+    )
+  }
+}
+
+export function entityPath(type: string, id: string, method?: string): string {
+  if (typeof id !== 'string' || /\p{Cs}/u.test(id))
+    throw new TroupeError('INVALID_ENTITY_ID', 'an entity id must be a well-formed string')
+  const isDots = /^\.{0,2}$/.test(id)
+  const segments = [type, isDots ? '-' : id, ...(method === undefined ? [] : [method])]
+  return `entities/${segments.map(encodeURIComponent).join('/')}${isDots ? `?id=${id}` : ''}`
+}
+
+function resultOf({ status, headers, url }: Response, text: string): unknown {
+  let body: { result?: unknown; error?: Partial<UserError> } = {}
+  try {
+    body = Object(decode(text)) as typeof body
+  } catch {
+    // A proxy or another server has replied.
+  }
+  if (status === 200 && 'result' in body)
+    return headers.has('troupe-result') ? undefined : body.result
+  const { code, message = '', details } = body.error ?? {}
+  if (code === undefined) {
+    throw new TroupeError(
+      status >= 502 && status <= 504 ? 'UNREACHABLE' : 'NOT_FOUND',
+      `${url} replied with status ${status}, and not as a Troupe gateway; check the URL`,
+    )
+  }
+  throw status === 422
+    ? new UserError(code, message, details)
+    : new TroupeError(code as TroupeErrorCode, message)
+}

@@ -1,0 +1,34 @@
+import { once } from 'node:events'
+import type { Server, ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { TroupeError, type TroupeErrorCode } from '../errors.ts'
+
+/** Resolves with the port. Rejects with START_FAILED. */
+export async function listen(server: Server, host: string, port: number): Promise<number> {
+  try {
+    await once(server.listen(port, host), 'listening')
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException
+    const problem =
+      code === 'EADDRINUSE'
+        ? `port ${port} is in use; stop the program that holds it, or choose another with --port`
+        : `cannot listen on ${host}:${port}: ${message}`
+    throw new TroupeError('START_FAILED', problem, { cause })
+  }
+  // A failed accept (no file descriptors) costs that connection, not the process.
+  server.on('error', (error) => process.emitWarning(error))
+  return (server.address() as AddressInfo).port
+}
+
+export function refuse(
+  response: ServerResponse,
+  status: number,
+  code: TroupeErrorCode,
+  message: string,
+): void {
+  if (response.headersSent) response.destroy()
+  else
+    response
+      .writeHead(status, { 'content-type': 'application/json' })
+      .end(JSON.stringify({ error: { code, message } }))
+}

@@ -1,0 +1,102 @@
+import { closeWithSystem } from '@troupe/actor'
+import { randomUUID } from 'node:crypto'
+import { createServer } from 'node:http'
+import type { HttpListener } from '../app.ts'
+import { TroupeError } from '../errors.ts'
+import type { RunningNode } from '../node/running-node.ts'
+import { startNode, type StartOptions } from '../start.ts'
+import { type Access, type Backend, gateway, isGatewayPath } from './http-gateway.ts'
+import { listen, refuse } from './http-listen.ts'
+import { Monitor } from './monitor.ts'
+
+export interface HttpOptions {
+  readonly host: string
+  readonly port: number
+  readonly access: Access
+  /** How long requests are still served after the shutdown has begun. */
+  readonly drainMs: number
+}
+
+export interface ServedNode {
+  readonly node: RunningNode
+  readonly monitor: Monitor
+  readonly port: number
+  metrics(): Promise<string>
+}
+
+/** Starts a node with its HTTP port. The port opens first, so liveness probes pass while the node joins. */
+export async function serveNode(
+  app: unknown,
+  options: StartOptions,
+  http: HttpOptions,
+): Promise<ServedNode> {
+  let served: ServedNode | undefined
+  let appRoutes: HttpListener = (_, response) => refuse(response, 503, 'NODE_STOPPED', STARTING)
+  const started = (): ServedNode => {
+    if (served === undefined) throw new TroupeError('NODE_STOPPED', STARTING)
+    return served
+  }
+  const backend: Backend = {
+    isReady: () => served?.node.isReady ?? false,
+    call: (...args) => started().node.call(...args),
+    ids: (...args) => started().node.ids(...args),
+    inspect: (...args) => started().node.inspect(...args),
+    gather: (query) => started().monitor.gather(query),
+    metrics: () => started().metrics(),
+    logError: (fields, phrase) => served?.node.system.log.error(fields, phrase),
+  }
+  const ownRoutes = gateway(backend, http.access)
+  const server = createServer({ requestTimeout: 60_000 }, (request, response) => {
+    const fail = (err: unknown): void => {
+      const logId = randomUUID()
+      backend.logError({ logId, err }, 'HTTP listener of the app failed')
+      refuse(response, 500, 'INTERNAL', `internal error; search the log for ${logId}`)
+    }
+    try {
+      const handled = (isGatewayPath(request) ? ownRoutes : appRoutes)(request, response)
+      if (handled instanceof Promise) handled.catch(fail)
+    } catch (error) {
+      fail(error)
+    }
+  })
+  const port = await listen(server, http.host, http.port)
+  let node: RunningNode | undefined
+  try {
+    node = await startNode(app, options)
+    appRoutes = node.app.http === undefined ? noRoutes : await node.app.http(node)
+    if (typeof appRoutes !== 'function') {
+      throw new TroupeError(
+        'INVALID_DEFINITION',
+        'http(node) must return a request listener: an Express app, fastify.routing after fastify.ready(), or getRequestListener(hono.fetch)',
+      )
+    }
+    closeWithSystem(node.system, server, { drainMs: http.drainMs })
+    return (served = { node, port, monitor: new Monitor(node), metrics: metricsOf(node) })
+  } catch (error) {
+    server.close().closeAllConnections()
+    await node?.stop()
+    throw error
+  }
+}
+
+/** Loads prom-client at the first scrape. */
+function metricsOf({ system, name }: RunningNode): () => Promise<string> {
+  const create = async (): Promise<{ metrics(): Promise<string> }> => {
+    const { Registry, collectDefaultMetrics } = await import('prom-client')
+    const { registerActorMetrics } = await import('@troupe/actor/prometheus')
+    const register = new Registry()
+    register.setDefaultLabels({ node_name: name })
+    collectDefaultMetrics({ register })
+    registerActorMetrics(register, system)
+    return register
+  }
+  let registry: ReturnType<typeof create> | undefined
+  return async () => (await (registry ??= create())).metrics()
+}
+
+const noRoutes: HttpListener = ({ url }, response) => {
+  if (url === '/') response.writeHead(302, { location: '/_troupe/' }).end()
+  else refuse(response, 404, 'NOT_FOUND', 'this app has no routes; add http(node) to defineApp')
+}
+
+const STARTING = 'the node is starting; retry in a moment'

@@ -1,0 +1,93 @@
+/** What nodes report to the dashboard and to `troupe status`. Plain JSON. */
+
+export type Query =
+  | { readonly type: 'Status' }
+  /** The first replicated keys whose names contain `search`. */
+  | { readonly type: 'Keys'; readonly search: string }
+  | { readonly type: 'Key'; readonly name: string }
+
+export interface NodeAnswer<T = unknown> {
+  readonly name: string
+  readonly state: NodeState
+  readonly isIsolated?: boolean
+  /** Missing when the node did not reply. */
+  readonly answer?: T | undefined
+}
+
+export type NodeState = 'starting' | 'up' | 'paused' | 'down' | 'unreachable'
+
+export interface ClusterReport {
+  /** Whether fault controls exist. */
+  readonly isDev: boolean
+  readonly nodes: readonly NodeAnswer<NodeReport>[]
+}
+
+export interface NodeReport {
+  readonly app: string
+  readonly pid: number
+  readonly uid: string
+  readonly address: string
+  readonly isLeader: boolean
+  readonly storeProblem: string | undefined
+  readonly members: readonly MemberReport[]
+  readonly types: readonly TypeReport[]
+  readonly reminderFailures: number
+  readonly sendFailures: number
+  readonly deadLetters: readonly DeadLetterReport[]
+}
+
+export interface MemberReport {
+  readonly address: string
+  readonly status: string
+  readonly isReachable: boolean
+}
+
+export interface TypeReport {
+  readonly name: string
+  /** The shards on this node. */
+  readonly shards: readonly number[]
+  /** The entities in this node's memory. */
+  readonly entities: number
+  /** Missing for behavior-based types. */
+  readonly methods: readonly MethodReport[] | undefined
+}
+
+export interface MethodReport {
+  readonly name: string
+  readonly calls: number
+  readonly errors: number
+  /** Calls in each of `LATENCY_BUCKETS_MS`. */
+  readonly buckets: readonly number[]
+}
+
+export interface DeadLetterReport {
+  readonly reason: string
+  readonly count: number
+  /** Message type and recipient of the latest one. */
+  readonly latest: string | undefined
+}
+
+/** Upper bounds of the latency buckets. */
+export const LATENCY_BUCKETS_MS: readonly number[] = [
+  0.1,
+  0.25,
+  0.5,
+  1,
+  2.5,
+  5,
+  10,
+  25,
+  50,
+  100,
+  250,
+  500,
+  1_000,
+  2_500,
+  10_000,
+  60_000,
+  Infinity,
+]
+
+export const FAULTS = ['kill', 'restart', 'pause', 'resume', 'add', 'isolate', 'heal'] as const
+/** What can be done to the nodes of a local cluster. */
+export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' | 'heal'

@@ -1,0 +1,149 @@
+import { type ChildProcess, fork } from 'node:child_process'
+import { extname } from 'node:path'
+import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
+import { type Failure, toError } from '../entity/failure.ts'
+import { TroupeError } from '../errors.ts'
+import type { Query } from '../gateway/reports.ts'
+import type { RunningNode } from '../node/running-node.ts'
+
+/** What a node process does for the launcher. */
+export interface NodeApi extends Pick<RunningNode, 'call' | 'ids' | 'inspect'> {
+  load(file: string, source: string): Promise<void>
+  /** Resolves with the HTTP port when the node serves calls. */
+  start(config: NodeConfig): Promise<number>
+  metrics(): Promise<string>
+  answer(query: Query): unknown
+  /** The process of the member at `address` has ended. */
+  stopped(address: string): void
+  cut(ports: readonly number[] | 'all'): void
+  pause(): void
+  stop(): void
+}
+
+export interface NodeConfig {
+  readonly name: string
+  readonly store: string
+  readonly seeds: readonly string[]
+  readonly secret: string
+  readonly httpPort: number
+  readonly clusterPort: number
+}
+
+export interface ToNode {
+  readonly id: number
+  readonly name: keyof NodeApi
+  readonly args: readonly unknown[]
+}
+
+export type FromNode =
+  | { readonly type: 'Listening'; readonly port: number }
+  | {
+      readonly type: 'Reply'
+      readonly id: number
+      readonly value?: unknown
+      readonly failure?: Failure
+    }
+
+/** One node process, as the launcher sees it. */
+export class Child {
+  /** Resolves with the exit code or signal. */
+  readonly exited: Promise<string>
+  /** Resolves when the cluster port is open, or the process has ended. */
+  readonly listening: Promise<unknown>
+  clusterPort: number | undefined
+  readonly #process: ChildProcess
+  readonly #requests = new Map<number, (error: Error | undefined, value?: unknown) => void>()
+  #nextId = 0
+
+  constructor(env: Readonly<Record<string, string>> | undefined, onLine: (line: string) => void) {
+    const child = (this.#process = fork(
+      new URL(`node-process${extname(import.meta.url)}`, import.meta.url),
+      {
+        env: { ...process.env, ...env },
+        execArgv: inheritedFlags(),
+        serialization: 'advanced',
+        stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
+      },
+    ))
+    for (const output of [child.stdout, child.stderr])
+      createInterface(output as Readable).on('line', onLine)
+    child.stdin?.on('error', () => {})
+    this.exited = new Promise((resolve) => {
+      child.on('exit', (code, signal) => resolve(signal ?? `exit code ${code}`))
+      child.on('error', (error) => resolve(error.message))
+    })
+    this.listening = new Promise((resolve) => {
+      child.on('message', (message: FromNode) => {
+        if (message.type === 'Listening') resolve((this.clusterPort = message.port))
+        else
+          this.#requests.get(message.id)?.(
+            message.failure && toError(message.failure),
+            message.value,
+          )
+      })
+      void this.exited.then(resolve)
+    })
+    void this.exited.then((how) => this.abandon(`has ended (${how})`))
+  }
+
+  get pid(): number | undefined {
+    return this.#process.pid
+  }
+
+  /** Rejects with NODE_STOPPED when the process ends or does not reply in time. */
+  request<Name extends keyof NodeApi>(
+    timeoutMs: number,
+    name: Name,
+    ...args: Parameters<NodeApi[Name]>
+  ): Promise<Awaited<ReturnType<NodeApi[Name]>>> {
+    const id = this.#nextId++
+    return new Promise((resolve, reject) => {
+      const settle = (error: Error | undefined, value?: unknown): void => {
+        clearTimeout(timer)
+        this.#requests.delete(id)
+        if (error === undefined) resolve(value as never)
+        else reject(error)
+      }
+      const timer = setTimeout(
+        () => settle(stopped(`did not finish "${name}" within ${timeoutMs} ms`)),
+        timeoutMs,
+      )
+      this.#requests.set(id, settle)
+      this.#process.send(
+        { id, name, args } satisfies ToNode,
+        (error) => error && settle(stopped('has ended')),
+      )
+    })
+  }
+
+  /** A request whose outcome does not matter, because it can only fail when the process ends. */
+  tell<Name extends keyof NodeApi>(name: Name, ...args: Parameters<NodeApi[Name]>): void {
+    this.request(5_000, name, ...args).catch(() => {})
+  }
+
+  /** Fails the open requests, so that they are repeated through another node. */
+  abandon(reason: string): void {
+    for (const settle of this.#requests.values()) settle(stopped(reason))
+  }
+
+  resume(): void {
+    this.#process.stdin?.write('.')
+  }
+
+  async kill(): Promise<void> {
+    this.#process.kill('SIGKILL')
+    await this.exited
+  }
+}
+
+function stopped(reason: string): TroupeError {
+  return new TroupeError('NODE_STOPPED', `the node process ${reason}`)
+}
+
+/** Loaders, conditions and limits, but not `--eval`, `--test` or `--inspect`. */
+function inheritedFlags(): string[] {
+  const isKept = (flag = ''): boolean =>
+    /^(-r$|-C$|--(import|require|conditions|enable-source-maps|max-|cpu-prof))/.test(flag)
+  return process.execArgv.filter((flag, i, all) => isKept(flag.startsWith('-') ? flag : all[i - 1]))
+}

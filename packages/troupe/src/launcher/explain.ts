@@ -1,0 +1,17 @@
+/** An error for a terminal: Troupe's own in one line, those of the app with its stack frames. */
+export function explain(error: unknown): string {
+  if (!(error instanceof Error)) return String(error)
+  if (/^(Troupe|User|Actor|Cluster|Persistence|Replicator|Sharding)Error$/.test(error.name))
+    return error.message
+  return appStack(error.stack ?? error.message)
+}
+
+/** Without the frames of Node.js and of Troupe. */
+export function appStack(stack: string): string {
+  return stack
+    .split('\n')
+    .filter(
+      (line) => !/^\s+at .*(node:|packages[\\/](troupe|actor|cluster|sharding)[\\/])/.test(line),
+    )
+    .join('\n')
+}

@@ -1,0 +1,282 @@
+import { randomBytes } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { TroupeError } from '../errors.ts'
+import type { Fault } from '../gateway/reports.ts'
+import { Child } from './child.ts'
+import type { LaunchOptions, LocalNode } from './types.ts'
+
+/** A named node, across its processes. */
+export interface Slot {
+  readonly name: string
+  state: LocalNode['state']
+  child: Child | undefined
+  url: string | undefined
+  isIsolated: boolean
+  /** The processes that it joins through; none for a founder. Undefined until it has been told. */
+  seeds: readonly Child[] | undefined
+  /** Consecutive processes that ended soon after their start. */
+  failures: number
+  restart: NodeJS.Timeout | undefined
+}
+
+export const NODES_MAX = 32
+
+/** Starts, supervises and replaces the processes of a local cluster. */
+export class Fleet {
+  readonly slots: Slot[] = []
+  /** While true, the nodes get no requests, so that the first shards spread over all of them. */
+  isDeploying = true
+  readonly #source: string
+  readonly #store: string
+  readonly #options: LaunchOptions
+  readonly #secret = randomBytes(32).toString('hex')
+  /** Includes processes that are still loading a new version. */
+  readonly #children = new Set<Child>()
+  /** The addresses of ended processes, for nodes that were starting at the time. */
+  readonly #ended = new Set<string>()
+  #bundle: string | undefined
+  #isStopped = false
+
+  constructor(source: string, store: string, options: LaunchOptions) {
+    this.#source = source
+    this.#store = store
+    this.#options = options
+    for (let i = 0; i < (options.nodes ?? 3); i++) this.#addSlot()
+  }
+
+  /** Replaces all nodes with ones that run `bundle`, and ends all faults. If that fails, the previous version runs. */
+  async deploy(bundle: string): Promise<void> {
+    const fresh = this.slots.map((slot) => ({ slot, child: this.#fork(slot) }))
+    try {
+      await Promise.all(
+        fresh.map(({ child }) => child.request(LOAD_MS, 'load', bundle, this.#source)),
+      )
+    } catch (error) {
+      await Promise.all(fresh.map(({ child }) => child.kill()))
+      throw error
+    }
+    this.isDeploying = true
+    try {
+      await Promise.all(this.slots.map((slot) => this.#kill(slot)))
+      this.#ended.clear()
+      for (const { slot, child } of fresh) {
+        slot.isIsolated = false
+        this.#adopt(slot, child)
+      }
+      await Promise.all(fresh.map(({ slot, child }) => this.#join(slot, child)))
+      this.#bundle = bundle
+    } catch (error) {
+      await Promise.all(this.slots.map((slot) => this.#kill(slot)))
+      if (this.#bundle !== undefined && this.#bundle !== bundle) await this.deploy(this.#bundle)
+      throw error
+    } finally {
+      this.isDeploying = false
+    }
+  }
+
+  async fault(fault: Fault, name: string | undefined): Promise<string | undefined> {
+    const slot =
+      fault === 'add'
+        ? this.#addSlot()
+        : fault === 'heal' && name === undefined
+          ? undefined
+          : this.#find(fault, name)
+    if (slot === undefined) for (const each of this.slots) each.isIsolated = false
+    else await this.#apply(fault, slot)
+    this.#applyCuts()
+    this.#options.onEvent?.({ event: 'node', node: slot?.name ?? 'all', message: fault })
+    return slot?.name
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    const leaving = this.slots.map(async (slot) => {
+      if (slot.state !== 'up' || slot.isIsolated) return this.#kill(slot)
+      slot.child?.tell('stop')
+      await slot.child?.exited
+    })
+    await Promise.race([Promise.all(leaving), sleep(STOP_MS, undefined, { ref: false })])
+    await Promise.all(Array.from(this.#children, (child) => child.kill()))
+  }
+
+  async #apply(fault: Fault, slot: Slot): Promise<void> {
+    const expected = fault === 'pause' ? 'up' : fault === 'resume' ? 'paused' : slot.state
+    if (slot.state !== expected)
+      throw new TroupeError('BAD_REQUEST', `cannot ${fault} ${slot.name}: it is ${slot.state}`)
+    switch (fault) {
+      case 'kill':
+        return this.#kill(slot)
+      case 'add':
+      case 'restart':
+        await this.#kill(slot)
+        // It cannot join during some other faults, which the next command may be about to end.
+        return Promise.race([
+          this.#start(slot),
+          sleep(slot.isIsolated ? 0 : 15_000, undefined, { ref: false }),
+        ])
+      case 'pause':
+        slot.state = 'paused'
+        slot.child?.tell('pause')
+        return slot.child?.abandon('is paused')
+      case 'resume':
+        slot.state = 'up'
+        return slot.child?.resume()
+      case 'isolate':
+      case 'heal':
+        slot.isIsolated = fault === 'isolate'
+    }
+  }
+
+  /** By name or number. Without either, the last node that the fault applies to. */
+  #find(fault: Fault, name: string | undefined): Slot {
+    const last = (state: Slot['state']): Slot | undefined =>
+      this.slots.findLast((slot) => slot.state === state)
+    const slot =
+      name === undefined
+        ? (last(fault === 'resume' ? 'paused' : fault === 'restart' ? 'down' : 'up') ??
+          this.slots.at(-1))
+        : this.slots.find((each) => each.name === name || each.name === `node-${name}`)
+    if (slot !== undefined) return slot
+    throw new TroupeError(
+      'NOT_FOUND',
+      `there is no node ${name}; the nodes are ${this.slots.map((each) => each.name).join(', ')}`,
+    )
+  }
+
+  #addSlot(): Slot {
+    if (this.slots.length >= NODES_MAX)
+      throw new TroupeError('BAD_REQUEST', `a local cluster has at most ${NODES_MAX} nodes`)
+    const name = `node-${this.slots.length + 1}`
+    const slot: Slot = {
+      name,
+      state: 'down',
+      child: undefined,
+      url: undefined,
+      isIsolated: false,
+      seeds: undefined,
+      failures: 0,
+      restart: undefined,
+    }
+    this.slots.push(slot)
+    return slot
+  }
+
+  #fork({ name }: Slot): Child {
+    if (this.#isStopped) throw new TroupeError('NODE_STOPPED', 'the cluster has been stopped')
+    const child = new Child(this.#options.env, (line) =>
+      this.#options.onEvent?.({ event: 'log', node: name, line }),
+    )
+    this.#children.add(child)
+    void child.exited.then(() => this.#children.delete(child))
+    return child
+  }
+
+  /** A failure is reported, and leads to another attempt. */
+  async #start(slot: Slot): Promise<void> {
+    const child = this.#fork(slot)
+    this.#adopt(slot, child)
+    try {
+      await child.request(LOAD_MS, 'load', this.#bundle as string, this.#source)
+      await this.#join(slot, child)
+      this.#report(slot, 'is up')
+    } catch (error) {
+      if (slot.child === child) this.#report(slot, `failed to start: ${(error as Error).message}`)
+      await child.kill()
+    }
+  }
+
+  #adopt(slot: Slot, child: Child): void {
+    const startedAt = performance.now()
+    slot.child = child
+    slot.state = 'starting'
+    void child.exited.then((how) => {
+      if (slot.child === child) {
+        vacate(slot)
+        if (this.#isStopped) return
+        slot.failures = performance.now() - startedAt < 10_000 ? slot.failures + 1 : 0
+        if (!this.isDeploying) this.#report(slot, `has ended (${how}); restarting`)
+        slot.restart = setTimeout(
+          () => void this.#start(slot),
+          Math.min(100 * 2 ** slot.failures, 10_000),
+        )
+      }
+      this.#announceEnd(child)
+    })
+  }
+
+  /** Joins the nodes that are members. If there are none, the first node to get here founds the cluster. */
+  async #join(slot: Slot, child: Child): Promise<void> {
+    const seeds = this.slots.flatMap((each) =>
+      each.child && (each.url !== undefined || each.seeds?.length === 0) ? each.child : [],
+    )
+    slot.seeds = seeds
+    await Promise.all(seeds.map(({ listening }) => listening))
+    this.#applyCuts()
+    void child.listening.then(() => {
+      this.#ended.delete(addressOf(child))
+      this.#applyCuts()
+    })
+    const [httpPort, clusterPort] = this.#options.nodePorts?.(this.slots.indexOf(slot)) ?? [0, 0]
+    const config = {
+      name: slot.name,
+      store: this.#store,
+      secret: this.#secret,
+      seeds: seeds.map(addressOf),
+      httpPort,
+      clusterPort,
+    }
+    const port = await child.request(START_MS, 'start', config)
+    if (slot.child !== child) return
+    slot.state = 'up'
+    slot.url = `http://127.0.0.1:${port}`
+    for (const address of this.#ended) child.tell('stopped', address)
+  }
+
+  /** The others need not wait for their failure detectors, since the process is known to be dead. */
+  #announceEnd(ended: Child): void {
+    if (ended.clusterPort !== undefined) this.#ended.add(addressOf(ended))
+    if (this.#ended.size > NODES_MAX)
+      this.#ended.delete(this.#ended.values().next().value as string)
+    for (const { child, url, seeds } of this.slots) {
+      if (url !== undefined && ended.clusterPort !== undefined)
+        child?.tell('stopped', addressOf(ended))
+      // A node whose seeds have all ended would wait for them in vain.
+      const isStranded =
+        url === undefined &&
+        seeds?.includes(ended) &&
+        !seeds.some((seed) => this.#children.has(seed))
+      if (isStranded) void child?.kill()
+    }
+  }
+
+  async #kill(slot: Slot): Promise<void> {
+    const { child } = slot
+    vacate(slot)
+    await child?.kill()
+  }
+
+  #applyCuts(): void {
+    const ports = this.slots.flatMap(({ isIsolated, child }) =>
+      isIsolated ? (child?.clusterPort ?? []) : [],
+    )
+    for (const { child, isIsolated } of this.slots) child?.tell('cut', isIsolated ? 'all' : ports)
+  }
+
+  #report({ name }: Slot, message: string): void {
+    this.#options.onEvent?.({ event: 'node', node: name, message })
+  }
+}
+
+function vacate(slot: Slot): void {
+  clearTimeout(slot.restart)
+  slot.state = 'down'
+  slot.child = slot.url = slot.seeds = undefined
+}
+
+function addressOf({ clusterPort }: Child): string {
+  return `127.0.0.1:${clusterPort}`
+}
+
+const LOAD_MS = 60_000
+const START_MS = 150_000
+const STOP_MS = 5_000

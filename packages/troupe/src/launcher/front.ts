@@ -1,0 +1,103 @@
+import { createProxyServer, proxyUpgrade } from 'httpxy'
+import { randomUUID } from 'node:crypto'
+import { createServer, type Server } from 'node:http'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { TroupeError } from '../errors.ts'
+import { type Backend, gateway, isGatewayPath } from '../gateway/http-gateway.ts'
+import { refuse } from '../gateway/http-listen.ts'
+import { CALL_TIMEOUT_MS } from '../handles.ts'
+import type { Child } from './child.ts'
+import type { Fleet, Slot } from './fleet.ts'
+import type { LocalCluster } from './types.ts'
+
+/** The one port in front of a local cluster. Requests wait during a reload; entity calls also survive the loss of a node. */
+export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server {
+  let turn = 0
+  const usable = (): Slot[] => {
+    const up = fleet.isDeploying ? [] : fleet.slots.filter(({ state }) => state === 'up')
+    return up.every(({ isIsolated }) => isIsolated)
+      ? up
+      : up.filter(({ isIsolated }) => !isIsolated)
+  }
+  const pick = async (
+    deadline = performance.now() + CALL_TIMEOUT_MS,
+  ): Promise<{ child: Child; url: string }> => {
+    for (;;) {
+      const slots = usable()
+      const { child, url } = slots[turn++ % slots.length] ?? {}
+      if (child !== undefined && url !== undefined) return { child, url }
+      if (performance.now() >= deadline || !server.listening)
+        throw new TroupeError(
+          'NODE_STOPPED',
+          'no node is up; see troupe status, and use troupe node restart',
+        )
+      await sleep(20)
+    }
+  }
+  const onAnyNode = async <T>(
+    request: (child: Child, leftMs: number) => Promise<T>,
+    timeoutMs = CALL_TIMEOUT_MS,
+  ): Promise<T> => {
+    const deadline = performance.now() + timeoutMs
+    for (;;) {
+      const { child } = await pick(deadline)
+      try {
+        return await request(child, Math.max(Math.ceil(deadline - performance.now()), 1))
+      } catch (error) {
+        const isStopped = error instanceof TroupeError && error.code === 'NODE_STOPPED'
+        if (!isStopped || performance.now() >= deadline) throw error
+        await sleep(20)
+      }
+    }
+  }
+  const backend: Backend = {
+    isReady: () => usable().length > 0,
+    call: (type, id, method, args, options, callId = randomUUID()) =>
+      onAnyNode(
+        (child, timeout) =>
+          child.request(
+            timeout + 250,
+            'call',
+            type,
+            id,
+            method,
+            args,
+            { ...options, timeout },
+            callId,
+          ),
+        options?.timeout as number | undefined,
+      ),
+    ids: (...args) => onAnyNode((child, leftMs) => child.request(leftMs, 'ids', ...args)),
+    inspect: (...args) => onAnyNode((child, leftMs) => child.request(leftMs, 'inspect', ...args)),
+    metrics: () => onAnyNode((child, leftMs) => child.request(leftMs, 'metrics')),
+    gather: (query) =>
+      Promise.all(
+        fleet.slots.map(async ({ name, state, isIsolated, child }) => {
+          const answer =
+            state === 'up'
+              ? await child?.request(2_000, 'answer', query).catch(() => undefined)
+              : undefined
+          return { name, state, isIsolated, answer }
+        }),
+      ),
+    fault,
+    // Local access returns errors in full, and the nodes log their own.
+    logError: () => {},
+  }
+  const ownRoutes = gateway(backend, 'local')
+  const proxy = createProxyServer({ xfwd: true })
+  const server: Server = createServer((request, response) => {
+    if (isGatewayPath(request)) return void ownRoutes(request, response)
+    pick()
+      .then(({ url }) => proxy.web(request, response, { target: url }))
+      .catch((error: Error) => refuse(response, 502, 'NODE_STOPPED', error.message))
+  })
+  server.on('upgrade', (request, socket, head) => {
+    socket.on('error', () => socket.destroy())
+    pick()
+      .then(({ url }) => proxyUpgrade(url, request, socket, head))
+      // A refusal of the node may still be on its way to the client.
+      .catch(() => setTimeout(() => socket.destroy(), 1_000).unref())
+  })
+  return server
+}

@@ -1,0 +1,99 @@
+/** The program of one node of a local cluster. It does what the launcher requests over IPC. */
+import { nodePlatform } from '@troupe/actor'
+import { localClusterSettings } from '@troupe/cluster'
+import { readSync } from 'node:fs'
+import { Worker } from 'node:worker_threads'
+import { pino } from 'pino'
+import type { App } from '../app.ts'
+import { toFailure } from '../entity/failure.ts'
+import { TroupeError } from '../errors.ts'
+import { type ServedNode, serveNode } from '../gateway/http-node.ts'
+import { CuttableNetwork } from '../node/cuttable-network.ts'
+import type { FromNode, NodeApi, ToNode } from './child.ts'
+import { explain } from './explain.ts'
+import { loadApp } from './load-app.ts'
+
+let app: App
+let served: ServedNode
+const network = new CuttableNetwork((port) => send({ type: 'Listening', port }))
+
+const api: NodeApi = {
+  async load(file, source) {
+    app = await loadApp(file, source).catch(startFailed)
+  },
+  async start({ name, store, seeds, secret, httpPort, clusterPort }) {
+    const cluster = {
+      ...localClusterSettings(),
+      gossipIntervalMs: 100,
+      leaderIntervalMs: 50,
+      joinRetryMs: 100,
+      seeds,
+      secret,
+      port: clusterPort,
+    }
+    const options = {
+      name,
+      store,
+      cluster,
+      sharding: { retryMs: 100, rebalanceMs: 1_000 },
+      platform: { ...nodePlatform(), network },
+      logger: pino(
+        { base: null, level: process.env['TROUPE_LOG_LEVEL'] || 'info' },
+        process.stdout,
+      ),
+    }
+    served = await serveNode(app, options, {
+      host: '127.0.0.1',
+      port: httpPort,
+      access: 'local',
+      drainMs: 0,
+    }).catch(startFailed)
+    const { system } = served.node
+    void system.whenTerminated.then(() =>
+      process.exit(system.coordinatedShutdown.isFailure ? 1 : 0),
+    )
+    return served.port
+  },
+  call: (...args) => served.node.call(...args),
+  ids: (...args) => served.node.ids(...args),
+  inspect: (...args) => served.node.inspect(...args),
+  metrics: () => served.metrics(),
+  answer: (query) => served.monitor.answer(query),
+  stopped: (address) => served.node.cluster.down(address, { hasStopped: true }),
+  cut: (ports) => network.cut((port) => ports === 'all' || ports.includes(port)),
+  // SIGSTOP could freeze the store's writer thread while it holds the lock that all nodes share.
+  pause: () => void setImmediate(() => readSync(RESUME_FD, Buffer.alloc(1))),
+  stop() {
+    served.node.cluster.prepareForFullShutdown()
+    void served.node.stop()
+  },
+}
+
+function send(message: FromNode): void {
+  process.send?.(message, undefined, undefined, () => {})
+}
+
+function startFailed(error: unknown): never {
+  throw new TroupeError('START_FAILED', explain(error))
+}
+
+async function serve({ id, name, args }: ToNode): Promise<void> {
+  try {
+    send({ type: 'Reply', id, value: await Reflect.apply(api[name], api, args) })
+  } catch (error) {
+    send({ type: 'Reply', id, failure: toFailure(error) })
+  }
+}
+
+const RESUME_FD = 0
+
+process.on('message', (message) => void serve(message as ToNode))
+process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
+// Ctrl-C reaches the whole process group. The launcher stops the nodes.
+process.on('SIGINT', () => {})
+// In its own thread, so that even a node in an endless loop ends with the launcher.
+new Worker(
+  `const parent = ${process.ppid}; setInterval(() => process.ppid === parent || process.kill(process.pid, 'SIGKILL'), 500)`,
+  { eval: true, execArgv: [] },
+).unref()
+if (!process.connected) process.exit(1)

@@ -1,0 +1,56 @@
+import type { Fault } from '../gateway/reports.ts'
+
+/** Options of `launch`. */
+export interface LaunchOptions {
+  /** How many node processes, from 1 to 32. Default 3. */
+  readonly nodes?: number
+  /** The loopback port in front of all nodes; 0 for any. Default 7070. */
+  readonly port?: number
+  /** The folder for the store. One cluster uses it at a time. Default `.troupe`. */
+  readonly data?: string
+  /** Reloads when a file of the app changes. Default false. */
+  readonly watch?: boolean
+  /** Additional environment variables for the nodes. */
+  readonly env?: Readonly<Record<string, string>>
+  /** The HTTP and cluster port of the node with this index, from 0. Default: any free ports. */
+  readonly nodePorts?: (index: number) => readonly [http: number, cluster: number]
+  /** Receives the nodes' output and the cluster's events. */
+  readonly onEvent?: (event: LaunchEvent) => void
+  /** Stops the cluster, also while it is starting. */
+  readonly signal?: AbortSignal
+}
+
+/** What a local cluster reports. */
+export type LaunchEvent =
+  /** Calls are served: after the start, and after each reload. */
+  | { readonly event: 'ready'; readonly url: string; readonly nodes: readonly LocalNode[] }
+  /** One line of a node's output. */
+  | { readonly event: 'log'; readonly node: string; readonly line: string }
+  /** A node was started, stopped or hit by a fault. */
+  | { readonly event: 'node'; readonly node: string; readonly message: string }
+  /** A reload failed. The last good version keeps running. */
+  | { readonly event: 'error'; readonly message: string }
+
+/** One node of a local cluster. */
+export interface LocalNode {
+  /** `node-1`, `node-2` and so on. */
+  readonly name: string
+  /** Undefined while it is down. */
+  readonly pid: number | undefined
+  /** A killed node stays down until `restart`. One that ends by itself is started again. */
+  readonly state: 'starting' | 'up' | 'paused' | 'down'
+  /** Its own HTTP port, once it is up. */
+  readonly url: string | undefined
+}
+
+/** A running cluster of local processes. */
+export interface LocalCluster extends AsyncDisposable {
+  /** The app's routes and `/_troupe/`, served by any node that is up. */
+  readonly url: string
+  /** The nodes as they are now. */
+  readonly nodes: readonly LocalNode[]
+  /** Does what `troupe node` does. Resolves with the name of the node. */
+  fault(fault: Fault, node?: string): Promise<string | undefined>
+  /** Stops all nodes. Those that take more than 5 seconds are killed. */
+  stop(): Promise<void>
+}

@@ -1,0 +1,11 @@
+import { testApp } from 'troupe/test'
+import { expect, it } from 'vitest'
+import app from './app.ts'
+
+it('cancels an unpaid order although every node crashed', async () => {
+  await using shop = await testApp(app) // three nodes on virtual time
+  await shop.client.order('1').place(500)
+  await shop.restart()
+  await shop.clock.advance('31m')
+  await expect(shop.client.order('1').pay()).rejects.toMatchObject({ code: 'NOT_OPEN' })
+})

@@ -1,0 +1,91 @@
+// Assembles lib/, the content of the `troupe` tarball: all workspaces as one package, with relative
+// imports between them. npm runs this for `npm pack` and for an install from git.
+//   --manifest   instead, copies the workspaces' entries and dependencies into the root package.json
+//   --check      instead, fails if that would change anything
+import * as fs from 'node:fs'
+import { join, posix } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
+import { build } from './lib/build.mjs'
+import { root, tools } from './lib/run.mjs'
+import { setUp } from './setup.mjs'
+
+const read = (folder) => JSON.parse(fs.readFileSync(join(root, folder, 'package.json'), 'utf8'))
+const folders = [
+  ...fs.readdirSync(join(root, 'packages')).map((name) => `packages/${name}`),
+  'apps/ad-server',
+]
+const workspaces = folders.map((folder) => ({ folder, ...read(folder) }))
+
+if (process.argv.includes('--manifest')) {
+  fs.writeFileSync(join(root, 'package.json'), `${JSON.stringify(manifest(), null, 2)}\n`)
+} else if (process.argv.includes('--check')) {
+  if (!isDeepStrictEqual(manifest(), read('.'))) {
+    console.log(
+      'package.json is out of date; run node scripts/pack.mjs --manifest, then npm install',
+    )
+    process.exitCode = 1
+  }
+} else if (process.env.npm_command !== 'ci') {
+  if (!fs.existsSync(tools.tsc)) await setUp()
+  await build()
+  assemble()
+}
+
+function manifest() {
+  const [exports, bin, dependencies] = [{}, {}, {}]
+  for (const [entry, target] of Object.entries(read('packages/troupe').exports)) {
+    exports[entry] = target.default?.replace('./', './lib/packages/troupe/') ?? target
+  }
+  for (const workspace of workspaces) {
+    for (const [name, file] of Object.entries(workspace.bin ?? {}))
+      bin[name] = posix.join('lib', workspace.folder, file)
+    for (const [name, range] of Object.entries(workspace.dependencies ?? {})) {
+      if (!workspaces.some((each) => each.name === name))
+        dependencies[name] ??= range.replace(/^\d/, '^$&')
+    }
+  }
+  return { ...read('.'), bin, exports, dependencies }
+}
+
+function assemble() {
+  const entries = new Map()
+  for (const { name, folder, exports = {} } of workspaces) {
+    for (const [entry, target] of Object.entries(exports)) {
+      if (target.default) entries.set(posix.join(name, entry), posix.join(folder, target.default))
+    }
+  }
+  fs.rmSync(join(root, 'lib'), { recursive: true, force: true })
+  for (const file of workspaces.flatMap(filesOf)) {
+    const target = join(root, 'lib', file)
+    fs.cpSync(join(root, file), target)
+    if (!/\/dist\/.*\.(js|d\.ts)$/.test(file)) continue
+    const text = fs
+      .readFileSync(target, 'utf8')
+      .replaceAll(/(from |import\(?\s*)(['"])(@troupe\/[\w/-]+)\2/g, (whole, before, quote, name) =>
+        entries.has(name)
+          ? `${before}${quote}./${posix.relative(posix.dirname(file), entries.get(name))}${quote}`
+          : whole,
+      )
+    fs.writeFileSync(target, text)
+  }
+}
+
+function filesOf({ folder, files = ['dist', 'src'] }) {
+  const under = (path) =>
+    fs.statSync(join(root, path)).isFile()
+      ? [path]
+      : fs.readdirSync(join(root, path)).flatMap((name) => under(`${path}/${name}`))
+  return files
+    .filter((name) => !name.startsWith('!'))
+    .flatMap((name) => under(`${folder}/${name}`))
+    .filter((file) => !/\/(src|dist)\/.*\.test(-support)?\./.test(file) && !isLeftOver(file))
+}
+
+/** The compiler does not remove the output of a deleted source file. */
+function isLeftOver(file) {
+  const stem = join(root, file.replace(/\.(js|d\.ts)(\.map)?$/, ''))
+  return (
+    fs.existsSync(`${stem}.d.ts`) &&
+    !fs.existsSync(`${stem.replace(/(.*[\\/])dist([\\/])/, '$1src$2')}.ts`)
+  )
+}
