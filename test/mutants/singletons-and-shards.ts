@@ -104,7 +104,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'entities of a node that stood still go on as if nothing had been',
-    file: 'packages/cluster/src/membership/held-messages.ts',
+    file: 'packages/cluster/src/fencing/held-messages.ts',
     search: 'letsPass: (context) => !permission.isFencedFor(context),',
     replacement: 'letsPass: () => true,',
     tests: ['test/simulation/pauses.test'],

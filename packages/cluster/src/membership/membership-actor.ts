@@ -18,9 +18,9 @@ import type { MemberStatus } from './member.ts'
 import { Membership } from './membership.ts'
 import { membershipProtocol, type MembershipMessage } from './messages.ts'
 import { memberAt } from './requests.ts'
-import { ShortPauses } from './short-pauses.ts'
-import { StallDriver } from './stall-driver.ts'
-import { StallGuard } from './stall-guard.ts'
+import { ShortPauses } from '../fencing/short-pauses.ts'
+import { StallDriver } from '../fencing/stall-driver.ts'
+import { StallGuard } from '../fencing/stall-guard.ts'
 import { type InitialState, Subscribers } from './subscribers.ts'
 
 export type MembershipCommand =

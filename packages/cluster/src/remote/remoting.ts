@@ -5,7 +5,7 @@ import { formatAddress, nodeKey, sameNode, type UniqueAddress } from '../node-ad
 import { Association, type AssociationSnapshot } from './association.ts'
 import { Associations } from './associations.ts'
 import { Delivery } from './delivery.ts'
-import type { Fence } from './fence.ts'
+import type { Fence } from '../fencing/fence.ts'
 import type { Identity } from '../security/handshake.ts'
 import { type Credentials, identityOf } from '../security/identity.ts'
 import { type InboundHost } from '../links/inbound-link.ts'

@@ -1,5 +1,5 @@
 import { compareAge, isLeavingForGood, type Member, UP_NUMBER_NONE } from '../membership/member.ts'
-import { RemovalMargin } from '../membership/removal-margin.ts'
+import { RemovalMargin } from '../fencing/removal-margin.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import type { HandOverMessage } from './messages.ts'
 

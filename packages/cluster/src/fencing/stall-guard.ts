@@ -1,6 +1,6 @@
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
-import { type Gossip, membersOf } from './gossip.ts'
-import { isVoting } from './member.ts'
+import { type Gossip, membersOf } from '../membership/gossip.ts'
+import { isVoting } from '../membership/member.ts'
 import type { ShortPauses } from './short-pauses.ts'
 
 /**

@@ -1,8 +1,8 @@
 import type { Logger } from '@troupe/actor'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
-import type { Membership } from './membership.ts'
-import { membershipProtocol } from './messages.ts'
+import type { Membership } from '../membership/membership.ts'
+import { membershipProtocol } from '../membership/messages.ts'
 import type { StallGuard } from './stall-guard.ts'
 
 /** What the stall guard needs of the actor it lives in. */

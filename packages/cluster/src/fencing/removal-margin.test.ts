@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { Member } from './member.ts'
+import type { Member } from '../membership/member.ts'
 import { RemovalMargin } from './removal-margin.ts'
 
 const MARGIN = 20_000

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { JOIN, three, town } from './membership-town.test-support.ts'
+import { JOIN, three, town } from '../membership/membership-town.test-support.ts'
 import { StallDriver } from './stall-driver.ts'
 import { StallGuard } from './stall-guard.ts'
 

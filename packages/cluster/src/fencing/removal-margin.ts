@@ -1,5 +1,5 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import type { Member } from './member.ts'
+import type { Member } from '../membership/member.ts'
 
 /**
  * When the process of a removed member has certainly stopped working for others, if nobody has seen it end.
