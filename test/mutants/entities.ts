@@ -37,7 +37,7 @@ export const entityMutants: readonly Mutant[] = [
   },
   {
     name: 'a node that cannot read whom it has to remember gets shards',
-    file: at('region'),
+    file: at('region/region'),
     search: ' && this.#hasMemory\n',
     replacement: '\n',
     tests: remembering,

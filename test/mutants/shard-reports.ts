@@ -35,7 +35,7 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'what waits for the next entity of its id is lost',
     report: 'akka #28957',
-    file: at('region-actor'),
+    file: at('region/region-actor'),
     search:
       '      for (const each of waiting) this.#perform(this.#router.dispatch(each, undefined))\n',
     replacement: '',
@@ -44,7 +44,7 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'what waited for an entity is lost when its shard moves',
     report: 'akka #26957',
-    file: at('region-actor'),
+    file: at('region/region-actor'),
     search: '      this.#entities.finish([first, ...others], epoch)\n',
     replacement: '      void others\n',
     tests: handOff,
@@ -52,7 +52,7 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'an entity that ignores its stop message holds up its shard for ever',
     report: 'akka #32439',
-    file: at('entity-host'),
+    file: at('region/entity-host'),
     search: 'ending.poll(now) >= this.#endTimeoutMs',
     replacement: 'ending.poll(now) >= this.#endTimeoutMs + 1e9',
     tests: handOff,
@@ -76,15 +76,15 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'anybody can order a hand-off',
     report: 'actor-ts #584',
-    file: at('coordinator-talk'),
+    file: at('region/registration'),
     search: '    if (!this.#contact.isFrom(from)) return undefined\n',
     replacement: '',
-    tests: ['packages/sharding/src/coordinator-talk.test'],
+    tests: ['packages/sharding/src/region/coordinator-talk.test'],
   },
   {
     name: 'a node leaves before its shards have moved',
     report: 'akka #30120',
-    file: at('region-actor'),
+    file: at('region/region-actor'),
     search: '        this.#handOver.begin(message.replyTo)\n',
     replacement: "        message.replyTo.tell('Done')\n",
     tests: ['test/sharding/rolling-restart.test'],
@@ -100,7 +100,7 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'the last node waits until nobody has a message for it',
     report: 'pekko #3552',
-    file: at('hand-over'),
+    file: at('region/hand-over'),
     search: '    const hasHandedOn = this.#isTimeUp || router.keptMessages === 0\n',
     replacement: '    const hasHandedOn = router.keptMessages === 0\n',
     tests: handOff,
@@ -108,7 +108,7 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'what does not fit is dropped without a word',
     report: 'akka.net #8572',
-    file: at('envelope-router'),
+    file: at('region/envelope-router'),
     search: '    links.drop(envelope, BUFFER_FULL)\n    return []\n',
     replacement: '    return []\n',
     tests: ['test/sharding/queries.test'],
@@ -116,7 +116,7 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'a region keeps any number of messages',
     report: 'actor-ts #849',
-    file: at('envelope-router'),
+    file: at('region/envelope-router'),
     search: 'this.keptMessages >= this.#parts.bufferMax',
     replacement: 'this.keptMessages >= this.#parts.bufferMax + 1e9',
     tests: handOff,

@@ -48,7 +48,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'a shard counts as stopped before its entities are',
-    file: at('region-actor'),
+    file: at('region/region-actor'),
     search: 'this.#entities.hasShard(shard) || ',
     replacement: '',
     tests,
@@ -64,14 +64,14 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'an old order to host a shard is followed',
-    file: at('region'),
+    file: at('region/region'),
     search: '    const hasEnded = epoch <= (this.#ended.get(shard) ?? 0)\n',
     replacement: '    const hasEnded = epoch < 0 * (this.#ended.get(shard) ?? 0)\n',
-    tests: ['packages/sharding/src/region.test'],
+    tests: ['packages/sharding/src/region/region.test'],
   },
   {
     name: 'what waited for a shard is forgotten when it begins here',
-    file: at('region'),
+    file: at('region/region'),
     search:
       "    return this.#takeKept(shard).map(({ envelope }) => ({ type: 'Deliver', envelope }))\n",
     replacement: '    this.#takeKept(shard)\n    return []\n',
@@ -96,7 +96,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'entities of a node in the minority live on',
-    file: at('region-actor'),
+    file: at('region/region-actor'),
     search: '        this.#perform(this.#region.pauseHosting())\n',
     replacement: '',
     tests,
@@ -134,7 +134,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'who is told that a shard moves goes on to send to its old home',
-    file: at('region'),
+    file: at('region/region'),
     search:
       '    if ((this.#homes.get(shard)?.epoch ?? 0) <= home.epoch) this.#homes.delete(shard)\n',
     replacement: '',
@@ -143,7 +143,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'what waited for an entity comes after what was said later',
-    file: at('region-actor'),
+    file: at('region/region-actor'),
     search: '    if (first !== undefined && epoch !== undefined && !isStopped) {\n',
     replacement: '    if (first !== undefined && epoch !== undefined && isStopped) {\n',
     tests,
@@ -151,7 +151,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'an entity that rests loses what it has not read yet',
-    file: at('entity-host'),
+    file: at('region/entity-host'),
     search: 'ending.begin(this.#type)',
     replacement: 'this.#context.stop(entity.ref)',
     tests,
@@ -167,14 +167,14 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   },
   {
     name: 'a shard waits for ever for a lease that its node cannot ask for',
-    file: at('shard-leases'),
+    file: at('region/shard-leases'),
     search: 'const SILENT_MS = 5_000\n',
     replacement: 'const SILENT_MS = Infinity\n',
     tests: ['test/sharding/leases.test'],
   },
   {
     name: 'entities that a store refuses stay where they are',
-    file: at('region-actor'),
+    file: at('region/region-actor'),
     search: '    const effects = this.#region.epochRefused(epoch)\n',
     replacement: '    const effects = this.#region.epochRefused(-epoch)\n',
     tests: ['test/sharding/later-owner.test'],

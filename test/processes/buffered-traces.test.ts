@@ -20,7 +20,7 @@ it('messages keep their own trace in the buffers of shards and singletons', asyn
   }
   const { logger } = new CapturedLogs()
   const system = ActorSystem.create(Behaviors.empty, 'traces', { observer, logger })
-  onTestFinished(async () => void (await system.terminate()))
+  onTestFinished(() => system.terminate())
   await Cluster.start(system, localClusterSettings())
   const behavior = () =>
     Behaviors.receive<{ readonly replyTo: ActorRef<string> }>(({ replyTo }) => {

@@ -1,8 +1,8 @@
 import type { ActorRef, ActorSystem, Askable, AskOptions } from '@troupe/actor'
 import { nameFor, PromiseRef, type SystemCore } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
-import { noteAsk } from './ask-tracker.ts'
-import type { Entity } from './entities.ts'
+import { noteAsk } from './region/ask-tracker.ts'
+import type { Entity } from './region/entities.ts'
 import { checkEntityId } from './shard-id.ts'
 import { StartEntity } from './start-entity.ts'
 

@@ -1,6 +1,6 @@
 import type { UniqueAddress } from '@troupe/cluster'
-import type { AskOrigin } from './ask-tracker.ts'
-import type { Admission } from './hand-off-asks.ts'
+import type { AskOrigin } from './region/ask-tracker.ts'
+import type { Admission } from './region/hand-off-asks.ts'
 import type { ShardId } from './shard-id.ts'
 
 /** Where a shard lives. The epoch rises with every move: an owner with a lower one is an old owner. */

@@ -12,7 +12,6 @@ import type { RemovedNodes } from './removed-nodes.ts'
 import { defaultShardingSettings, movesAtOnce, type ShardingSettings } from '../settings.ts'
 import type { ShardId } from '../shard-id.ts'
 import type { HomesToStore, StoredHomes } from './stored-homes.ts'
-import type { StoringDriver } from './storing-driver.ts'
 
 export interface CoordinatorParts {
   readonly typeName: string
@@ -50,19 +49,19 @@ export type Request = Exclude<
 export class ActingCoordinator {
   readonly #context: ActorContext<Tick>
   readonly #parts: CoordinatorParts
-  readonly #storing: StoringDriver
+  readonly #store: (homes: readonly HomesToStore[]) => void
   readonly #coordinator: Coordinator
 
   constructor(
     context: ActorContext<Tick>,
     parts: CoordinatorParts,
-    storing: StoringDriver,
+    store: (homes: readonly HomesToStore[]) => void,
     { term, homes }: Pick<StoredHomes, 'term' | 'homes'>,
   ) {
     const { settings, typeName, hostsAll } = parts
     this.#context = context
     this.#parts = parts
-    this.#storing = storing
+    this.#store = store
     // A new type that the oldest node has not started: its region was awaited already, and will not register.
     const oldest = oldestHost(parts.cluster.state, parts.coordinatorRole)
     const isAdded = homes.size === 0 && oldest?.uid !== parts.cluster.self.uid
@@ -188,13 +187,14 @@ export class ActingCoordinator {
   // ---- what to do ----
 
   #perform(effects: readonly CoordinatorEffect[]): void {
+    const homes: HomesToStore[] = []
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
           this.#parts.links.toRegion(effect.to, effect.message)
           break
         case 'Persist':
-          this.#storing.add(effect)
+          homes.push(effect)
           break
         case 'Log':
           this.#context.log.warn(this.#fieldsOf(effect), effect.phrase)
@@ -203,7 +203,7 @@ export class ActingCoordinator {
           effect satisfies never
       }
     }
-    this.#storing.write()
+    this.#store(homes)
   }
 
   #fieldsOf({ fields, until }: CoordinatorEffect & { readonly type: 'Log' }): object {

@@ -7,10 +7,9 @@ import type { RegionMessage } from '../messages.ts'
 import { RemovedNodes } from './removed-nodes.ts'
 import { ReplicatedHomes } from './replicated-homes.ts'
 import { Resignation, type ResignTimeout } from './resignation.ts'
-import type { StoredHomes } from './stored-homes.ts'
-import { StoringDriver, type StoringMessage } from './storing-driver.ts'
-import { SuccessionDriver, type SuccessionMessage } from './succession-driver.ts'
-import { Succession } from './succession.ts'
+import { HomesWriter } from './homes-writer.ts'
+import type { HomesToStore, StoredHomes } from './stored-homes.ts'
+import { Succession, type SuccessionEffect } from './succession.ts'
 
 /** What others may tell the coordinator of their node. */
 export type CoordinatorCommand =
@@ -21,8 +20,12 @@ type Message =
   | CoordinatorCommand
   | { readonly type: 'FromRegion'; readonly from: UniqueAddress; readonly message: RegionMessage }
   | { readonly type: 'Cluster'; readonly event: ClusterEvent }
-  | SuccessionMessage
-  | StoringMessage
+  | { readonly type: 'Again'; readonly effect: SuccessionEffect }
+  | { readonly type: 'Loaded'; readonly stored: StoredHomes | undefined }
+  | { readonly type: 'Claimed'; readonly stored: StoredHomes | undefined; readonly term: number }
+  | { readonly type: 'Withdrawn'; readonly isDone: boolean }
+  | { readonly type: 'Write' }
+  | { readonly type: 'Written'; readonly homes: readonly HomesToStore[]; readonly isDone: boolean }
   | Tick
   | { readonly type: 'RebalanceTick' }
   | ResignTimeout
@@ -57,8 +60,8 @@ class CoordinatorDriver {
   readonly #early = new EarlyRegistrations()
   readonly #removedNodes: RemovedNodes
   readonly #succession: Succession
-  readonly #turn: SuccessionDriver
-  readonly #storing: StoringDriver
+  readonly #stored: ReplicatedHomes
+  readonly #writer = new HomesWriter()
   readonly #resignation: Resignation
   /** There while it is our turn. */
   #acting: ActingCoordinator | undefined
@@ -69,32 +72,14 @@ class CoordinatorDriver {
     const { data, typeName, settings, cluster } = parts
     this.#context = context
     this.#parts = parts
-    const stored = new ReplicatedHomes(data, typeName, settings.retryMs * 2)
+    this.#stored = new ReplicatedHomes(data, typeName, settings.retryMs * 2)
     this.#removedNodes = new RemovedNodes(cluster.settings.stableAfterMs)
     this.#succession = new Succession(cluster.self, (node) => isMember(cluster.state, node))
-    this.#turn = new SuccessionDriver(context, {
-      succession: this.#succession,
-      stored,
-      self: cluster.self,
-      age: () => cluster.selfMember?.upNumber ?? 0,
-      retryMs: settings.retryMs,
-      begin: (found) => this.#begin(found),
-      redirect: () => this.#redirectEarly(),
-    })
-    this.#storing = new StoringDriver(context, {
-      stored,
-      retryMs: settings.retryMs,
-      term: () => (this.#acting === undefined ? undefined : this.#succession.term),
-      written: (homes) => {
-        this.#acting?.written(homes)
-        this.#resignation.goOn()
-      },
-    })
     this.#resignation = new Resignation({
       context,
       succession: this.#succession,
       retryMs: settings.retryMs,
-      isStored: () => this.#storing.isIdle,
+      isStored: () => this.#writer.isIdle,
       isMoving: () => this.#acting?.isMoving === true,
       whoStays: () => this.#whoStays(),
       handOn: (successor) => this.#handOn(successor),
@@ -126,14 +111,24 @@ class CoordinatorDriver {
         this.#clusterEvent(message.event)
         return
       case 'Again':
-      case 'Loaded':
+        this.#perform([message.effect])
+        return
+      case 'Loaded': {
+        const age = this.#parts.cluster.selfMember?.upNumber ?? 0
+        this.#perform(this.#succession.loaded(message.stored, age))
+        return
+      }
       case 'Claimed':
+        this.#perform(this.#succession.claimed(message.stored, message.term))
+        return
       case 'Withdrawn':
-        this.#turn.receive(message)
+        this.#perform(this.#succession.withdrawn(message.isDone))
         return
       case 'Write':
+        this.#store([])
+        return
       case 'Written':
-        this.#storing.receive(message)
+        this.#written(message.homes, message.isDone)
         return
       case 'Tick':
         this.#tick()
@@ -189,13 +184,58 @@ class CoordinatorDriver {
     this.#acting?.hostsChanged()
     if (this.#acting !== undefined) this.#takeEarly()
     const isOldest = oldestHost(cluster.state, coordinatorRole)?.uid === cluster.self.uid
-    this.#turn.perform(this.#succession.membersChanged(isOldest))
+    this.#perform(this.#succession.membersChanged(isOldest))
+  }
+
+  #perform(effects: readonly SuccessionEffect[]): void {
+    const { cluster, settings } = this.#parts
+    for (const effect of effects) {
+      if ('isLater' in effect && effect.isLater) {
+        const again: Message = { type: 'Again', effect: { ...effect, isLater: false } }
+        this.#context.timers.startSingleTimer('succession', again, settings.retryMs)
+        continue
+      }
+      switch (effect.type) {
+        case 'Load':
+          this.#pipe(this.#stored.load(), (stored) => ({ type: 'Loaded', stored }))
+          break
+        case 'Claim': {
+          const claiming = this.#stored.claim(effect.claim, effect.outdated)
+          this.#pipe(claiming, (stored) => ({ type: 'Claimed', stored, term: effect.claim.term }))
+          break
+        }
+        case 'Withdraw':
+          this.#pipe(this.#stored.withdraw(cluster.self), (isDone = false) => ({
+            type: 'Withdrawn',
+            isDone,
+          }))
+          break
+        case 'Begin':
+          this.#begin(effect.stored)
+          break
+        case 'Redirect':
+          this.#redirectEarly()
+          break
+        default:
+          effect satisfies never
+      }
+    }
+  }
+
+  /** A failed call has the result undefined. */
+  #pipe<T>(call: Promise<T>, toMessage: (result: T | undefined) => Message): void {
+    this.#context.pipeToSelf(call, toMessage, () => toMessage(undefined))
   }
 
   #begin({ homes }: StoredHomes): void {
     const { term, predecessor } = this.#succession
     const start = { term, homes }
-    this.#acting = new ActingCoordinator(this.#context, this.#parts, this.#storing, start)
+    this.#acting = new ActingCoordinator(
+      this.#context,
+      this.#parts,
+      (each) => this.#store(each),
+      start,
+    )
     this.#acting.begin(this.#removedNodes)
     this.#takeEarly()
     if (predecessor !== undefined) this.#tookOver(predecessor)
@@ -214,6 +254,33 @@ class CoordinatorDriver {
     const { holder, term } = this.#succession
     const known = this.#acting === undefined ? holder : { node: cluster.self, term }
     if (known !== undefined) links.toRegion(to, { type: 'Coordinating', ...known })
+  }
+
+  // ---- storing shard owners ----
+
+  /** Queues `added`, and writes the next batch unless one is in flight. Only the acting coordinator writes. */
+  #store(added: readonly HomesToStore[]): void {
+    for (const home of added) this.#writer.add(home)
+    const homes = this.#acting === undefined ? undefined : this.#writer.next()
+    if (homes === undefined) return
+    const writing = this.#stored.write(this.#succession.term, homes)
+    this.#pipe(writing, (isDone = false) => ({ type: 'Written', homes, isDone }))
+  }
+
+  #written(homes: readonly HomesToStore[], isDone: boolean): void {
+    if (!isDone) {
+      this.#writer.failed(homes)
+      this.#context.timers.startSingleTimer(
+        'write',
+        { type: 'Write' },
+        this.#parts.settings.retryMs,
+      )
+      return
+    }
+    this.#writer.succeeded()
+    this.#acting?.written(homes)
+    this.#resignation.goOn()
+    this.#store([])
   }
 
   // ---- leaving ----
@@ -236,7 +303,7 @@ class CoordinatorDriver {
   #fromRegion(from: UniqueAddress, message: RegionMessage): void {
     if (message.type === 'TakeOver') {
       if (this.#succession.stage === 'Coordinating') this.#tookOver(from)
-      else this.#turn.perform(this.#succession.takeOver(from, message.term))
+      else this.#perform(this.#succession.takeOver(from, message.term))
       return
     }
     if (message.type === 'TookOver') {
@@ -268,8 +335,8 @@ class CoordinatorDriver {
 
   #overruled(term: number): void {
     this.#acting = undefined
-    this.#storing.discard()
-    this.#turn.perform(this.#succession.overruled(term))
+    this.#writer.discard()
+    this.#perform(this.#succession.overruled(term))
   }
 
   #takeEarly(): void {
@@ -304,7 +371,7 @@ class CoordinatorDriver {
     const rank = candidates.findIndex(({ uid }) => uid === self.uid)
     this.#unansweredTicks = rank < 0 ? 0 : this.#unansweredTicks + 1
     if (rank < 0 || this.#unansweredTicks < VOLUNTEER_TICKS + Math.log2(rank + 1)) return
-    this.#turn.perform(this.#succession.membersChanged(true))
+    this.#perform(this.#succession.membersChanged(true))
   }
 
   /** Regions look for the coordinator on the oldest node, which cannot redirect them without the type. */

@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { AskTracker } from './ask-tracker.ts'
 import type { Entity } from './entities.ts'
 import { EnvelopeRouter, type Recipients, type Route } from './envelope-router.ts'
-import type { Envelope, RegionEffect, RegionTraffic } from './messages.ts'
+import type { Envelope, RegionEffect, RegionTraffic } from '../messages.ts'
 import { Region } from './region.ts'
-import { shardOf } from './shard-id.ts'
+import { shardOf } from '../shard-id.ts'
 
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }

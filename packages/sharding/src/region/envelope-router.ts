@@ -2,10 +2,10 @@ import type { UniqueAddress } from '@troupe/cluster'
 import type { AskTracker } from './ask-tracker.ts'
 import type { Entity } from './entities.ts'
 import type { EntityHost } from './entity-host.ts'
-import type { ShardingLinks } from './links.ts'
-import type { Envelope, RegionEffect, RegionTraffic } from './messages.ts'
+import type { ShardingLinks } from '../links.ts'
+import type { Envelope, RegionEffect, RegionTraffic } from '../messages.ts'
 import type { Region } from './region.ts'
-import { type ShardId, tryShardOf } from './shard-id.ts'
+import { type ShardId, tryShardOf } from '../shard-id.ts'
 
 /** A message for an entity that cannot be handed on directly, and which node it came from if another one. */
 export interface Route {

@@ -1,7 +1,7 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import type { Blocker } from './ask-tracker.ts'
-import type { Envelope } from './messages.ts'
-import type { ShardId } from './shard-id.ts'
+import type { Envelope } from '../messages.ts'
+import type { ShardId } from '../shard-id.ts'
 
 /** Which buffered asks a stopping shard serves besides the awaited ones: see `AskOrigin`. */
 export interface Admission {

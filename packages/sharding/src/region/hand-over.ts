@@ -1,8 +1,8 @@
 import type { ActorContext, ActorRef } from '@troupe/actor'
 import type { Cluster } from '@troupe/cluster'
 import type { EnvelopeRouter } from './envelope-router.ts'
-import { hasSuccessor } from './hosting-members.ts'
-import type { RegionEffect } from './messages.ts'
+import { hasSuccessor } from '../hosting-members.ts'
+import type { RegionEffect } from '../messages.ts'
 import type { Region } from './region.ts'
 
 /** The time to hand over is up. */

@@ -1,6 +1,6 @@
 import type { ActorContext, ActorRef } from '@troupe/actor'
-import type { RegionMessage, StoppingShards } from './messages.ts'
-import type { ShardId } from './shard-id.ts'
+import type { RegionMessage, StoppingShards } from '../messages.ts'
+import type { ShardId } from '../shard-id.ts'
 
 /** Somebody wants all entities of these shards to end that run now. */
 export interface StopShardsCommand {

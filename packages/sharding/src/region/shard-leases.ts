@@ -1,7 +1,7 @@
 import type { ActorContext } from '@troupe/actor'
 import type { Lease } from '@troupe/cluster'
 import { InstanceLease } from '@troupe/cluster/spi'
-import type { ShardId } from './shard-id.ts'
+import type { ShardId } from '../shard-id.ts'
 
 /** The outcome of a question to a lease, for the region's turn. */
 export interface LeaseAnswered {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { CoordinatorContact } from './coordinator-contact.ts'
+import { CoordinatorContact } from './registration.ts'
 
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }

@@ -1,6 +1,6 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { describe, expect, it } from 'vitest'
-import type { CoordinatorMessage, Envelope, RegionEffect } from './messages.ts'
+import type { CoordinatorMessage, Envelope, RegionEffect } from '../messages.ts'
 import { Region } from './region.ts'
 
 const a: UniqueAddress = { address: 'a:1', uid: 'A' }

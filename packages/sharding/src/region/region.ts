@@ -6,8 +6,8 @@ import type {
   RegionEffect,
   Registration,
   ShardHome,
-} from './messages.ts'
-import type { ShardId } from './shard-id.ts'
+} from '../messages.ts'
+import type { ShardId } from '../shard-id.ts'
 
 export interface RegionSettings {
   readonly self: UniqueAddress

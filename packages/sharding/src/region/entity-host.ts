@@ -13,14 +13,14 @@ import {
 } from '@troupe/actor/spi'
 import { AskTracker, type Blocker } from './ask-tracker.ts'
 import { Entities, type Entity } from './entities.ts'
-import type { EntityType } from './entity-type.ts'
+import type { EntityType } from '../entity-type.ts'
 import { GracefulStop } from './graceful-stop.ts'
-import type { Envelope } from './messages.ts'
-import { passivationBy } from './passivation/passivation-order.ts'
-import { Remembering, type ToRemembering } from './remembering/remembering.ts'
-import type { ShardingSettings } from './settings.ts'
-import type { ShardId } from './shard-id.ts'
-import { StartEntity } from './start-entity.ts'
+import type { Envelope } from '../messages.ts'
+import { passivationBy } from '../passivation/passivation-order.ts'
+import { Remembering, type ToRemembering } from '../remembering/remembering.ts'
+import type { ShardingSettings } from '../settings.ts'
+import type { ShardId } from '../shard-id.ts'
+import { StartEntity } from '../start-entity.ts'
 
 /** A request of an entity to its region. */
 export interface Passivate {

@@ -1,10 +1,10 @@
 import type { ActorRef } from '@troupe/actor'
 import { internal } from '@troupe/actor/spi'
 import type { GracefulStop } from './graceful-stop.ts'
-import type { Envelope } from './messages.ts'
-import type { PassivationStrategy } from './passivation/passivation-strategy.ts'
-import { Slot } from './passivation/recency-list.ts'
-import type { ShardId } from './shard-id.ts'
+import type { Envelope } from '../messages.ts'
+import type { PassivationStrategy } from '../passivation/passivation-strategy.ts'
+import { Slot } from '../passivation/recency-list.ts'
+import type { ShardId } from '../shard-id.ts'
 
 /** One entity that runs here. */
 export interface Entity {

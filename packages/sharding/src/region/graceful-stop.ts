@@ -8,7 +8,7 @@ import {
   stopAfterMailbox,
   tellLast,
 } from '@troupe/actor/spi'
-import type { EntityType } from './entity-type.ts'
+import type { EntityType } from '../entity-type.ts'
 
 /**
  * Stops one entity after the work it has accepted: its mailbox and then, unless it has a stop message or

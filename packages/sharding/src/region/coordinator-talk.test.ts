@@ -1,7 +1,7 @@
 import type { ClusterState, Member } from '@troupe/cluster'
 import { expect, it } from 'vitest'
-import { CoordinatorTalk, type TalkParts } from './coordinator-talk.ts'
-import type { CoordinatorMessage } from './messages.ts'
+import { CoordinatorTalk, type TalkParts } from './registration.ts'
+import type { CoordinatorMessage } from '../messages.ts'
 
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }

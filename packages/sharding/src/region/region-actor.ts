@@ -1,28 +1,89 @@
 import {
   type ActorContext,
+  type ActorRef,
   type Behavior,
   Behaviors,
   type Logger,
   type Signal,
 } from '@troupe/actor'
 import { type EpochRefused, EpochRefusedEvents } from '@troupe/actor/spi'
-import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import { Isolation } from '@troupe/cluster/spi'
+import type { Cluster, ClusterEvent, Lease, UniqueAddress } from '@troupe/cluster'
+import { type Isolated, Isolation } from '@troupe/cluster/spi'
+import type { DistributedData } from '@troupe/replicator'
+import { termOf } from '../coordinator/stored-homes.ts'
+import type { EntityType } from '../entity-type.ts'
+import type { ShardingLinks } from '../links.ts'
+import type { CoordinatorMessage, Envelope, HandOffMessage, RegionEffect } from '../messages.ts'
+import { BUSY_IDS_MAX } from '../protocol.ts'
+import type { ShardingSettings } from '../settings.ts'
+import type { ShardId } from '../shard-id.ts'
 import { AskTracker } from './ask-tracker.ts'
-import { termOf } from './coordinator/stored-homes.ts'
-import type { CoordinatorTalk } from './coordinator-talk.ts'
-import { EntityHost } from './entity-host.ts'
-import type { EnvelopeRouter } from './envelope-router.ts'
+import { EntityHost, type HostCommand } from './entity-host.ts'
+import type { EnvelopeRouter, Route } from './envelope-router.ts'
 import { admits, HandOffAsks } from './hand-off-asks.ts'
-import { HandOver } from './hand-over.ts'
-import type { CoordinatorMessage, Envelope, RegionEffect } from './messages.ts'
-import { BUSY_IDS_MAX } from './protocol.ts'
-import type { RegionActorMessage as Message } from './region-command.ts'
-import type { RegionParts } from './region-parts.ts'
+import { HandOver, type HandOverTimeout } from './hand-over.ts'
 import type { Region } from './region.ts'
-import type { ShardId } from './shard-id.ts'
-import { ShardLeases } from './shard-leases.ts'
-import { ShardStopper } from './shard-stopper.ts'
+import type { CoordinatorTalk } from './registration.ts'
+import { type LeaseAnswered, ShardLeases } from './shard-leases.ts'
+import { ShardStopper, type StopShardsCommand, type StopShardsTick } from './shard-stopper.ts'
+
+/** What one node's share of an entity type is made of. */
+export interface RegionParts<M> {
+  readonly type: EntityType<M>
+  readonly cluster: Cluster
+  readonly links: ShardingLinks
+  readonly settings: ShardingSettings
+  readonly role: string | undefined
+  /** False: this node routes to entities but hosts none. */
+  readonly isHosting: boolean
+  /** Of the nodes that coordinate. Undefined: any does. */
+  readonly coordinatorRole: string | undefined
+  /** What the coordinator compares with how the type was started there. */
+  readonly options: ReadonlyMap<string, string>
+  /** By shard, as this node sees them. Undefined: they need none. */
+  readonly leases: readonly Lease[] | undefined
+  /** Where its entities are remembered. Undefined: they are not. */
+  readonly memory: DistributedData | undefined
+}
+
+/** What others may tell the region of their node. */
+export type RegionCommand =
+  | HostCommand
+  | StopShardsCommand
+  /** Hand over all shards, and stop what is left after the timeout; answered when none is left. */
+  | { readonly type: 'HandOverAll'; readonly replyTo: ActorRef<'Done'> }
+
+/** All that a region hears. */
+export type RegionActorMessage =
+  | RegionCommand
+  | Route
+  | {
+      readonly type: 'Drained'
+      readonly by: UniqueAddress
+      readonly shard: ShardId
+      readonly epoch: number
+    }
+  | { readonly type: 'NotHere'; readonly node: UniqueAddress; readonly shard: ShardId }
+  | {
+      readonly type: 'FromCoordinator'
+      readonly from: UniqueAddress
+      readonly message: CoordinatorMessage
+    }
+  | { readonly type: 'Cluster'; readonly event: ClusterEvent }
+  /** Who has to be remembered can be read from now on. */
+  | { readonly type: 'MemoryLoaded' }
+  | { readonly type: 'RetryTick' }
+  | { readonly type: 'IdleTick' }
+  /** Frequent, but only while entities or shards are stopping. */
+  | { readonly type: 'StoppingTick' }
+  /** The backlog for a peer has been sent. */
+  | { readonly type: 'Flushed' }
+  | (HandOffMessage & { readonly from: UniqueAddress })
+  | Isolated
+  | LeaseAnswered
+  | EpochRefused
+  | StopShardsTick
+  | HandOverTimeout
 
 /** What the actor shares with those who are none. */
 export interface RegionActorParts<M> extends RegionParts<M> {
@@ -40,8 +101,8 @@ export interface RegionActorParts<M> extends RegionParts<M> {
  * Hosting → isolated → hosting, when the node finds itself in the minority; closed in the end, when it is
  * no member any more.
  */
-export function regionActor<M>(parts: RegionActorParts<M>): Behavior<Message> {
-  return Behaviors.setup<Message>((context) => {
+export function regionActor<M>(parts: RegionActorParts<M>): Behavior<RegionActorMessage> {
+  return Behaviors.setup<RegionActorMessage>((context) => {
     const driver = new RegionDriver(context, parts)
     driver.start()
     return Behaviors.receive(
@@ -60,7 +121,7 @@ export function regionActor<M>(parts: RegionActorParts<M>): Behavior<Message> {
 }
 
 class RegionDriver<M> {
-  readonly #context: ActorContext<Message>
+  readonly #context: ActorContext<RegionActorMessage>
   readonly #parts: RegionActorParts<M>
   readonly #log: Logger
   readonly #region: Region
@@ -76,7 +137,7 @@ class RegionDriver<M> {
   /** Retry ticks for which asks are still tracked for the handoff of another node. */
   #trackingTicks = 0
 
-  constructor(context: ActorContext<Message>, parts: RegionActorParts<M>) {
+  constructor(context: ActorContext<RegionActorMessage>, parts: RegionActorParts<M>) {
     const { cluster, region, router, coordinator, settings, leases, type } = parts
     this.#context = context
     this.#parts = parts
@@ -125,7 +186,7 @@ class RegionDriver<M> {
     const loading = memory?.loading
     if (loading !== undefined) {
       this.#region.memoryLoaded(false)
-      const loaded = (): Message => ({ type: 'MemoryLoaded' })
+      const loaded = (): RegionActorMessage => ({ type: 'MemoryLoaded' })
       this.#context.pipeToSelf(loading, loaded, loaded)
     }
     cluster.subscribe(
@@ -140,7 +201,7 @@ class RegionDriver<M> {
     }
   }
 
-  handle(message: Message): void {
+  handle(message: RegionActorMessage): void {
     switch (message.type) {
       case 'Route':
         this.#perform(this.#router.routed(message))
@@ -298,7 +359,7 @@ class RegionDriver<M> {
     epoch,
     admission,
     busy,
-  }: Message & { readonly type: 'SendAsks' }): void {
+  }: RegionActorMessage & { readonly type: 'SendAsks' }): void {
     if (!this.#region.isMoving(shard, epoch)) return
     const { links } = this.#parts
     if (admission.other) this.#trackFor(TRACKING_TICKS)

@@ -2,18 +2,21 @@ import type { ActorRef } from '@troupe/actor'
 import type { SystemCore } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import { DeadRef } from '@troupe/cluster/spi'
+import { entityPath, type EntityRoutes, regionName } from '../entity-ref.ts'
+import type { ShardRegionState } from '../metrics.ts'
+import { type ShardId, tryShardOf } from '../shard-id.ts'
 import { AskTracker } from './ask-tracker.ts'
-import { CoordinatorTalk } from './coordinator-talk.ts'
 import type { Entity } from './entities.ts'
 import type { EntityHost } from './entity-host.ts'
-import { entityPath, type EntityRoutes, regionName } from './entity-ref.ts'
 import { EnvelopeRouter } from './envelope-router.ts'
-import { regionActor } from './region-actor.ts'
-import type { RegionActorMessage, RegionCommand } from './region-command.ts'
-import type { RegionParts } from './region-parts.ts'
+import {
+  regionActor,
+  type RegionActorMessage,
+  type RegionCommand,
+  type RegionParts,
+} from './region-actor.ts'
 import { Region } from './region.ts'
-import { type ShardId, tryShardOf } from './shard-id.ts'
-import type { ShardRegionState } from './shard-region-state.ts'
+import { CoordinatorTalk } from './registration.ts'
 
 /**
  * The entities of one type on one node, and the way to those on others, for all who are no actors: messages
