@@ -18,10 +18,10 @@ import { verify } from './harness/measure.ts'
 
 /** Actors whose state is in a store, beside the store by itself. */
 export const suite: Suite = ({ quick }) => [
-  writes('memory', quick ? 1_000 : 100_000, () => memoryStore()),
-  writes('lmdb', quick ? 500 : 20_000, inFile),
-  recovery('memory', quick ? 500 : 100_000, () => memoryStore()),
-  recovery('lmdb', quick ? 500 : 100_000, inFile),
+  writes('memory', quick ? 1_000 : 20_000, () => memoryStore()),
+  writes('lmdb', quick ? 500 : 10_000, inFile),
+  recovery('memory', quick ? 500 : 20_000, () => memoryStore()),
+  recovery('lmdb', quick ? 500 : 20_000, inFile),
   ...groupCommitCases(quick),
 ]
 

@@ -1,3 +1,5 @@
+import { detached } from '@troupe/actor/spi'
+
 export interface BatcherOptions<Item, Result> {
   /** Returns one result for each item, in order. A result that is a promise does not hold up the next batch. */
   readonly run: (items: readonly Item[]) => Promise<readonly (Result | Promise<Result>)[]>
@@ -36,6 +38,8 @@ export class Batcher<Item, Result> {
     this.#schedule()
     return new Promise((resolve, reject) => {
       batch.calls.push({ item, expiresAt: now() + timeoutMs(), resolve, reject })
+      // The store can start on a full batch while this turn produces the next one.
+      if (batch.calls.length === ITEMS_MAX) detached(() => this.#flush())
     })
   }
 

@@ -10,6 +10,7 @@ import {
   type PersistentOptions,
   type Recipe,
 } from './persistent-actor.ts'
+import type { Stored } from './store.ts'
 
 /** An actor of which everything that happened is written. */
 export interface EventSourcedOptions<
@@ -83,8 +84,15 @@ function recipe<Command, Event, State>(
       }
       let state = known === undefined ? copyOfEmpty(empty, options.stateCodec) : known
       let readUpTo = known === undefined ? 0 : (snapshot?.revision ?? 0)
+      let ahead: { readonly after: number; readonly page: Promise<readonly Stored[]> } | undefined
       while (readUpTo < revision) {
-        const page = await persistence.events(id, readUpTo, PAGE)
+        const reading =
+          ahead?.after === readUpTo ? ahead.page : persistence.events(id, readUpTo, PAGE)
+        // The store reads the next page while this one is replayed. After deleted events it goes unused.
+        const after = readUpTo + PAGE
+        ahead = after < revision ? { after, page: persistence.events(id, after, PAGE) } : undefined
+        ahead?.page.catch(() => {})
+        const page = await reading
         for (const event of page) {
           state = onEvent(state, eventCodec.decode(event))
           readUpTo = event.revision
