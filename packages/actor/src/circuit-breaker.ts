@@ -152,13 +152,11 @@ export class CircuitBreaker {
     return new Promise((resolve, reject) => {
       // Making a signal costs more than everything else here together.
       let controller: AbortController | undefined
-      const call: CircuitCall = {
-        get signal() {
-          controller ??= new AbortController()
-          if (lateError !== undefined) controller.abort(lateError)
-          return controller.signal
-        },
-      }
+      const call = new LazyCall(() => {
+        controller ??= new AbortController()
+        if (lateError !== undefined) controller.abort(lateError)
+        return controller.signal
+      })
       let lateError: ActorError | undefined
       let isOpen = true
       const end = (): boolean => {
@@ -262,6 +260,23 @@ export class CircuitBreaker {
       'CIRCUIT_CALL_TIMED_OUT',
       `a call through the circuit ${this.name} took longer than ${this.#callTimeoutMs} ms`,
     )
+  }
+}
+
+/** `signal` is an own property, so that it can be spread. One getter for all: one per call doubles its cost. */
+class LazyCall implements CircuitCall {
+  static readonly #property: PropertyDescriptor = {
+    enumerable: true,
+    get(this: LazyCall) {
+      return this.#signal()
+    },
+  }
+  declare readonly signal: AbortSignal
+  readonly #signal: () => AbortSignal
+
+  constructor(signal: () => AbortSignal) {
+    this.#signal = signal
+    Object.defineProperty(this, 'signal', LazyCall.#property)
   }
 }
 
