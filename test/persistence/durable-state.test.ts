@@ -295,8 +295,12 @@ describe('two actors with one id', () => {
     await f.replies.expectMessage(3)
     const heir = f.kit.spawn(account('account|1', { epoch: 8 }))
     await f.kit.settle()
-    await f.kit.expectLogs({ phrase: 'stopped: the entity has a newer owner' }, () =>
-      f.deposit(old, 100),
+    await f.kit.expectLogs(
+      {
+        phrase:
+          'entity has a newer owner; stopping this instance. If this repeats, check for a second cluster using the store',
+      },
+      () => f.deposit(old, 100),
     )
     await f.replies.expectTerminated(old)
     f.deposit(heir, 4)

@@ -155,7 +155,9 @@ describe('what commands lead to', () => {
       await f.kit.settle()
 
       const fields = f.kit.logs
-        .withPhrase('effect not returned: it does nothing')
+        .withPhrase(
+          'effect was created but not returned, so it does nothing. Return it from the handler',
+        )
         .map((line) => line.fields)
       expect(fields).toMatchObject([1, 2, 4].map((count) => ({ id: 'counter', effect, count })))
     },
@@ -168,7 +170,11 @@ describe('what commands lead to', () => {
     )
     await f.kit.settle()
 
-    expect(f.kit.logs.withPhrase('effect not returned: it does nothing')).toHaveLength(1)
+    expect(
+      f.kit.logs.withPhrase(
+        'effect was created but not returned, so it does nothing. Return it from the handler',
+      ),
+    ).toHaveLength(1)
   })
 
   it('may be made of another effect', async () => {
@@ -187,7 +193,11 @@ describe('what commands lead to', () => {
     f.askBalance(ref)
     await f.replies.expectMessage(3)
 
-    expect(f.kit.logs.withPhrase('effect not returned: it does nothing')).toEqual([])
+    expect(
+      f.kit.logs.withPhrase(
+        'effect was created but not returned, so it does nothing. Return it from the handler',
+      ),
+    ).toEqual([])
   })
 
   it('is plain data, which a test can look at without an actor', () => {

@@ -39,7 +39,11 @@ describe('the store of a node that no actor has used yet', () => {
     expect(f.persistence.health).toEqual({ isHealthy: false, reason: 'wrong password' })
     expect(store.calls).toBeGreaterThan(5)
     expect(store.calls).toBeLessThan(15)
-    expect(f.kit.logs.withPhrase('store cannot be used')).toHaveLength(1)
+    expect(
+      f.kit.logs.withPhrase(
+        'store unavailable; loads and writes fail until it recovers. Check the reason field',
+      ),
+    ).toHaveLength(1)
 
     store.failure = undefined
     await f.kit.clock.advance('10s')
@@ -86,7 +90,9 @@ describe('a store that fails', () => {
     await f.kit.clock.advance('60s')
 
     const errors = f.kit.logs.records.filter(({ level }) => level === 'error')
-    expect(errors.map(({ phrase }) => phrase)).toEqual(['store cannot be used'])
+    expect(errors.map(({ phrase }) => phrase)).toEqual([
+      'store unavailable; loads and writes fail until it recovers. Check the reason field',
+    ])
     expect(f.kit.logs.withPhrase('actor failed').length).toBeGreaterThan(50)
   })
 
@@ -110,7 +116,11 @@ describe('a store that fails', () => {
     f.kit.spawn(account('account|1'))
     await f.kit.settle()
 
-    expect(f.kit.logs.withPhrase('store cannot be used')[0]?.fields).toMatchObject({
+    expect(
+      f.kit.logs.withPhrase(
+        'store unavailable; loads and writes fail until it recovers. Check the reason field',
+      )[0]?.fields,
+    ).toMatchObject({
       place: '/data/states.mdb',
     })
     expect(String(f.kit.logs.withPhrase('actor failed')[0]?.fields['err'])).toContain(

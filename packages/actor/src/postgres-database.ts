@@ -66,7 +66,8 @@ export class PostgresDatabase {
         'pool must be a pg.Pool, and replaces url; set one of them',
       )
     }
-    if (!(connectionsMax >= 1)) {
+    // The driver reads 0 and NaN as its default.
+    if (connectionsMax < 0) {
       throw new Invalid('INVALID_SETTING', `connectionsMax must be >= 1, got ${connectionsMax}`)
     }
     const address = pool === undefined ? addressOf(url) : "the application's pool"

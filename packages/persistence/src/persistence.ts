@@ -85,7 +85,10 @@ export class Persistence {
     void system.whenTerminated
       .then(() => store.close())
       .catch((error: unknown) =>
-        system.log.error({ store: store.name, err: error }, 'store not closed'),
+        system.log.error(
+          { store: store.name, err: error },
+          'store failed to close; confirmed writes are not affected',
+        ),
       )
   }
 
@@ -226,7 +229,10 @@ export class Persistence {
   /** Reports a `Fenced` outcome of the actor at `path` to the log, the metrics and sharding. The actor must stop. */
   fenced(id: string, path: string, epoch: number, newer: number): void {
     this.#counts.fenced++
-    this.#system.log.warn({ id, epoch, newer }, 'stopped: the entity has a newer owner')
+    this.#system.log.warn(
+      { id, epoch, newer },
+      'entity has a newer owner; stopping this instance. If this repeats, check for a second cluster using the store',
+    )
     const { eventStream } = this.#system
     eventStream.publish(EpochRefusedEvents, { type: 'EpochRefused', path, epoch, newer })
   }
@@ -234,7 +240,10 @@ export class Persistence {
   /** A change can never be stored. @internal */
   refused(id: string, reason: string): void {
     this.#counts.refused++
-    this.#system.log.error({ id, reason }, 'change refused: state left as it was')
+    this.#system.log.error(
+      { id, reason },
+      'change cannot be stored; state is unchanged. Fix the value or the codec',
+    )
   }
 
   /** A snapshot cannot be stored; its events are. @internal */
@@ -257,7 +266,10 @@ export class Persistence {
     const count = ++this.#notReturned
     // Rarer and rarer: it is the same mistake each time.
     if (!Number.isInteger(Math.log2(count))) return
-    this.#system.log.warn({ id, effect, count }, 'effect not returned: it does nothing')
+    this.#system.log.warn(
+      { id, effect, count },
+      'effect was created but not returned, so it does nothing. Return it from the handler',
+    )
   }
 
   async #call<T>(act: () => Promise<T>): Promise<T> {

@@ -97,7 +97,10 @@ export class StoreHealth {
     this.#failures = 0
     const { system, store, place } = this.#parts
     const reason = reasonOf(this.#lastFailure)
-    system.log.error({ store, place, reason }, 'store cannot be used')
+    system.log.error(
+      { store, place, reason },
+      'store unavailable; loads and writes fail until it recovers. Check the reason field',
+    )
     // Actors that waited for the same connection have the same error.
     markReported(this.#lastFailure, 'Restarts')
   }
@@ -108,7 +111,7 @@ export class StoreHealth {
     // One that was under way when too many others had failed is no sign of anything.
     if (!this.#isFailing || this.#parts.breaker.state !== 'Closed') return
     this.#isFailing = false
-    this.#parts.system.log.info({ store: this.#parts.store }, 'store can be used again')
+    this.#parts.system.log.info({ store: this.#parts.store }, 'store available again')
   }
 
   /** A call has failed. */

@@ -177,7 +177,10 @@ class ConsumerDriver<A> {
       message = this.#messageIn(parts)
     } catch (error) {
       if (error instanceof ActorError) throw error
-      log.error({ err: error, producerId, seqNr }, 'message could not be decoded')
+      log.error(
+        { err: error, producerId, seqNr },
+        'message could not be decoded and was dropped. Use the same codec in producer and consumer',
+      )
       this.#drop(parts, 'Undecodable')
       // Sent again it would be no better.
       this.#perform(this.#window.confirmed(seqNr, this.#now()))

@@ -119,7 +119,10 @@ export class ProducerPort<A> {
         code: 'NOT_ENCODABLE',
         message: `the message was not sent: ${reasonOf(error)}`,
       })
-      this.#context.log.error({ err: error }, 'message could not be encoded')
+      this.#context.log.error(
+        { err: error },
+        'message could not be encoded and was dropped. Fix the message or the codec',
+      )
       this.drop(message, 'NotEncodable')
       return undefined
     }
