@@ -1,0 +1,81 @@
+# Set the image, then run: kubectl apply -f deploy/kubernetes.yaml
+# The nodes find each other through PostgreSQL, so they need no headless Service and no volume.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: shop
+spec:
+  replicas: 3
+  minReadySeconds: 5
+  strategy:
+    rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
+  selector:
+    matchLabels: { app: shop }
+  template:
+    metadata:
+      labels: { app: shop }
+    spec:
+      # Covers draining requests, handing entities over and leaving the cluster.
+      terminationGracePeriodSeconds: 60
+      # A Service named troupe would otherwise set TROUPE_PORT.
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        seccompProfile: { type: RuntimeDefault }
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: shop }
+      containers:
+        - name: app
+          image: shop:1
+          envFrom:
+            - secretRef: { name: shop }
+          env:
+            - name: TROUPE_ADVERTISED_HOST
+              valueFrom:
+                fieldRef: { fieldPath: status.podIP }
+          ports:
+            - { name: http, containerPort: 7070 }
+            - { name: cluster, containerPort: 2551 }
+          livenessProbe:
+            httpGet: { path: /_troupe/alive, port: http }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /_troupe/ready, port: http }
+            periodSeconds: 2
+            timeoutSeconds: 2
+          resources:
+            requests: { cpu: 500m, memory: 512Mi }
+            limits: { memory: 1Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            # app.ts is compiled here at each start.
+            - { name: tmp, mountPath: /tmp }
+      volumes:
+        - { name: tmp, emptyDir: {} }
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: shop
+spec:
+  selector: { app: shop }
+  ports:
+    - { name: http, port: 80, targetPort: http }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: shop
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app: shop }
