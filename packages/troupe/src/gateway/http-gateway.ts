@@ -167,6 +167,8 @@ async function argumentsOf(c: Context): Promise<unknown[]> {
   let args: unknown
   try {
     args = decode(UTF_8.decode(Buffer.concat(chunks)) || '[]')
+    // Refuses deep nesting here, before the arguments are passed to another process.
+    encode(args, 'arguments', Infinity)
   } catch (error) {
     throw badRequest(`${expected}: ${(error as Error).message}`)
   }

@@ -1,0 +1,59 @@
+// The app that tests and benchmarks of the command copy into a folder of their own.
+import { defineApp, entity, UserError } from 'troupe'
+import { GCounterKey } from 'troupe/replicator'
+
+const positive = {
+  '~standard': {
+    version: 1 as const,
+    vendor: 'test',
+    validate: (value: unknown) =>
+      Number(value) > 0 ? { value } : { issues: [{ message: 'must be positive' }] },
+  },
+}
+const views = GCounterKey.create('views')
+
+const counter = entity('counter', {
+  state: { count: 0, note: null as unknown },
+  schemas: { add: [positive] },
+  methods: {
+    add: (self, n: number) => (self.state.count += n),
+    get: (self) => self.state,
+    note(self, note: unknown) {
+      self.state.note = note
+      self.remind('forget', '1h')
+    },
+    async view(self) {
+      await self.data.update(views, (value) => value.increment(7))
+    },
+    release: () => 'release 1',
+    file: () => import.meta.url,
+    refuse() {
+      throw new UserError('REFUSED', 'not now', new Set([1n]))
+    },
+    crash() {
+      throw new TypeError('private detail')
+    },
+    spin() {
+      console.log('spinning')
+      for (;;);
+    },
+  },
+  reminders: { forget: (self) => (self.state.note = null) },
+})
+
+export default defineApp({
+  name: 'sample',
+  entities: { counter },
+  durableKeys: ['views'],
+  http: (node) => async (request, response) => {
+    if (request.url === '/throw') throw new Error('private detail')
+    if (request.url === '/drop')
+      node.system.deadLetters.drop({ type: 'Lost' }, node.system, 'MailboxFull')
+    for (let i = 0; request.url === '/fill' && i < 100_000; i += 1_000) {
+      await Promise.all(
+        Array.from({ length: 1_000 }, (_, k) => node.client.counter(`n${i + k}`).add(1)),
+      )
+    }
+    response.end(node.name)
+  },
+})
