@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { ActorRef } from '@troupe/actor'
 import {
-  DurableState,
   Effect,
   EventSourced,
   jsonCodec,
@@ -15,6 +14,7 @@ import { postgresStore } from '@troupe/persistence/postgres'
 import { open } from 'lmdb'
 import pg from 'pg'
 import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
+import { type Account, type Form, type Order, orderOf, startAccounts } from './accounts.ts'
 import type { BenchCase } from './harness/bench-case.ts'
 import { BenchSystem } from './harness/bench-system.ts'
 import { verify } from './harness/measure.ts'
@@ -26,24 +26,18 @@ export function groupCommitCases(quick: boolean): BenchCase[] {
   const kinds: Kind[] = hasPostgres ? ['postgres', 'lmdb'] : ['lmdb']
   return [
     ...kinds.flatMap((kind) => [
-      deposits(`entities-${kind}`, kind, { entities: 1_000, ms, pipelining: false }),
-      deposits(`hot-pipelined-${kind}`, kind, { entities: 1, ms, pipelining: true }),
-      deposits(`hot-serial-${kind}`, kind, { entities: 1, ms, pipelining: false }),
+      ...(['entity', 'serial'] as const).map((form) =>
+        deposits(`many-${form}-${kind}`, kind, { entities: 1_000, ms, form }),
+      ),
+      ...(['entity', 'pipelined', 'serial'] as const).map((form) =>
+        deposits(`hot-${form}-${kind}`, kind, { entities: 1, ms, form }),
+      ),
     ]),
     ...(hasPostgres ? [replay(quick ? 2_000 : 100_000)] : []),
   ]
 }
 
 type Kind = 'postgres' | 'lmdb'
-type Order = ReturnType<typeof orderOf>
-interface Account {
-  readonly balance: number
-  readonly orders: readonly Order[]
-}
-interface Deposit {
-  readonly order: Order
-  readonly replyTo: ActorRef<number>
-}
 
 /** A store, and the same database without Troupe. */
 interface Backend {
@@ -54,21 +48,18 @@ interface Backend {
 }
 
 const IN_FLIGHT = 256
-const ROUNDS = { rounds: 3, warmUps: 1 }
+const ROUNDS = { rounds: 3, warmUps: 2 }
 const PATIENCE = { timeoutMs: 60_000 }
-/** About 200 bytes. */
-const orderOf = (seq: number) => ({ seq, customer: `customer-${seq}`, note: 'x'.repeat(150) })
 
 function deposits(
   name: string,
   kind: Kind,
-  { entities, ms, pipelining }: { entities: number; ms: number; pipelining: boolean },
+  { entities, ms, form }: { entities: number; ms: number; form: Form },
 ): BenchCase {
-  const host = new BenchSystem()
   const ids = Array.from({ length: entities }, (_, i) => `a${i}`)
   const confirmed = { ours: 0, raw: 0 }
   let backend: Backend
-  let refs: ActorRef<Deposit>[]
+  let accounts: Awaited<ReturnType<typeof startAccounts>>
   const rate = async (
     side: 'ours' | 'raw',
     deposit: (i: number) => Promise<unknown>,
@@ -90,35 +81,13 @@ function deposits(
     rounds: ROUNDS,
     async open() {
       backend = kind === 'lmdb' ? lmdb() : await postgres(ids)
-      host.open()
-      await Persistence.start(host.system, { store: backend.store }).ids({ limit: 1 })
-      refs = ids.map((id) =>
-        host.start(
-          DurableState.behavior<Deposit, Account>({
-            id,
-            pipelining,
-            empty: { balance: 0, orders: [] },
-            onCommand: ({ balance }, { order, replyTo }) =>
-              Effect.persist({ balance: balance + 1, orders: [order] }, (now) =>
-                replyTo.tell(now.balance),
-              ),
-          }),
-        ),
-      )
+      accounts = await startAccounts(backend.store)
     },
     async ours() {
       const value = await rate('ours', (i) =>
-        (refs[i % entities] as ActorRef<Deposit>).ask<number>(
-          (replyTo) => ({ order: orderOf(i), replyTo }),
-          PATIENCE,
-        ),
+        accounts.deposit(form, ids[i % entities] as string, orderOf(i)),
       )
-      let total = 0
-      for (const loaded of await Promise.all(ids.map((id) => backend.store.load(id, 0)))) {
-        if (loaded.type === 'Loaded' && loaded.state)
-          total += jsonCodec<Account>().decode(loaded.state).balance
-      }
-      verify('stored deposits', total, confirmed.ours)
+      verify('stored deposits', await accounts.stored(form, ids), confirmed.ours)
       return value
     },
     rawName: kind === 'lmdb' ? 'raw lmdb' : 'plain UPDATE',
@@ -129,7 +98,7 @@ function deposits(
       verify('stored deposits', await backend.total(), confirmed.raw)
       return value
     },
-    close: () => host.close().then(() => backend.close()),
+    close: () => accounts.stop().then(() => backend.close()),
   }
 }
 

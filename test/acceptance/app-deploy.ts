@@ -1,0 +1,135 @@
+import assert from 'node:assert/strict'
+import { generateKeyPairSync, randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
+import { program, succeed } from '../processes/troupe-command.ts'
+import { root } from '../repo/repository.ts'
+import { played } from './acceptance-test.ts'
+
+export const appDeploy = played({
+  name: 'app-deploy',
+  proves:
+    "A real API server accepts the manifests of a new project, and its Dockerfile's commands start a node. Needs etcd, kube-apiserver, kubectl and docker-compose.",
+  minutes: 2,
+  parts: 1,
+  async play() {
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-deploy-'))
+    try {
+      await succeed(root, [process.execPath, 'scripts/pack.mjs'])
+      await succeed(folder, [process.execPath, join(root, 'packages/troupe/bin/troupe.js'), 'init'])
+      await succeed(folder, ['docker-compose', '-f', 'deploy/compose.yaml', 'config'], {
+        POSTGRES_PASSWORD: 'a',
+        TROUPE_SECRET: 'b',
+        TROUPE_TOKEN: 'c',
+      })
+      const objects = await applyManifests(folder)
+      await runDockerfile(folder)
+      return { objects }
+    } finally {
+      rmSync(folder, { recursive: true })
+    }
+  },
+  figure: ({ objects }) =>
+    `${objects} objects accepted under the restricted Pod Security Standard; the node served a call`,
+})
+
+async function applyManifests(folder: string) {
+  const [client, peer, api] = [await freePort(), await freePort(), await freePort()]
+  const etcdUrl = `http://127.0.0.1:${client}`
+  const token = randomUUID()
+  writeFileSync(join(folder, 'tokens.csv'), `${token},admin,1,system:masters\n`)
+  writeFileSync(
+    join(folder, 'key.pem'),
+    generateKeyPairSync('rsa', { modulusLength: 2048 }).privateKey.export({
+      type: 'pkcs1',
+      format: 'pem',
+    }),
+  )
+  await using _etcd = program(
+    folder,
+    `etcd --listen-client-urls=${etcdUrl} --advertise-client-urls=${etcdUrl} --listen-peer-urls=http://127.0.0.1:${peer}`.split(
+      ' ',
+    ),
+  )
+  await using server = program(folder, [
+    'kube-apiserver',
+    `--etcd-servers=${etcdUrl}`,
+    `--secure-port=${api}`,
+    '--bind-address=127.0.0.1',
+    '--advertise-address=127.0.0.1',
+    '--endpoint-reconciler-type=none',
+    '--cert-dir=certs',
+    '--token-auth-file=tokens.csv',
+    '--service-account-issuer=test',
+    '--service-account-key-file=key.pem',
+    '--service-account-signing-key-file=key.pem',
+  ])
+  await server.line('Serving securely')
+  const kubectl = (args: string) =>
+    succeed(
+      folder,
+      `kubectl --kubeconfig=/dev/null --cache-dir=cache -s https://127.0.0.1:${api} --token=${token} --certificate-authority=certs/apiserver.crt ${args}`.split(
+        ' ',
+      ),
+    )
+  for (let i = 0; i < 60 && !(await kubectl('get --raw /readyz').catch(() => false)); i++)
+    await sleep(1_000)
+  await kubectl('label namespace default pod-security.kubernetes.io/warn=restricted')
+  const apply = 'apply --validate=strict --warnings-as-errors -f'
+  const output = await kubectl(`${apply} deploy/kubernetes-secret.yaml -f deploy/kubernetes.yaml`)
+  writeFileSync(
+    join(folder, 'wrong.yaml'),
+    readFileSync(join(folder, 'deploy/kubernetes.yaml'), 'utf8').replace(
+      'livenessProbe',
+      'livenesProbe',
+    ),
+  )
+  await assert.rejects(kubectl(`${apply} wrong.yaml`), /unknown field/)
+  return output.split(' created').length - 1
+}
+
+/** Runs its RUN and CMD instructions on this machine, without a container. */
+async function runDockerfile(folder: string) {
+  const dockerfile = readFileSync(join(folder, 'Dockerfile'), 'utf8')
+  const all = (name: string) =>
+    Array.from(dockerfile.matchAll(new RegExp(`^${name} (.*)`, 'gm')), ([, rest]) => rest!)
+  const env = Object.fromEntries(all('ENV').map((pair) => pair.split('=')))
+  await succeed(folder, ['npm', 'install', '--package-lock-only'])
+  for (const command of all('RUN')) await succeed(folder, ['sh', '-c', command], env)
+  const database = await startPostgres(
+    postgresPrograms() ?? assert.fail('PostgreSQL is not installed'),
+  )
+  try {
+    const port = await freePort()
+    const url = `http://127.0.0.1:${port}`
+    Object.assign(env, {
+      TROUPE_STORE: database.url,
+      TROUPE_SECRET: randomUUID(),
+      TROUPE_TOKEN: randomUUID(),
+      TROUPE_PORT: port,
+      TROUPE_URL: url,
+      TROUPE_ADVERTISED_HOST: '127.0.0.1',
+    })
+    await using node = program(folder, JSON.parse(all('CMD')[0]!), env)
+    await node.line('node is ready')
+    for (const path of readFileSync(join(folder, 'deploy/kubernetes.yaml'), 'utf8').match(
+      /\/_troupe\/\w+/g,
+    )!)
+      assert.equal((await fetch(url + path)).status, 200)
+    await succeed(folder, 'node_modules/.bin/troupe call order 1 place 5'.split(' '), env)
+    assert.equal((await node.stop()).code, 0)
+  } finally {
+    await database.stop()
+  }
+}
+
+async function freePort() {
+  await using server = createServer().listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  return (server.address() as AddressInfo).port
+}
