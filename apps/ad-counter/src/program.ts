@@ -30,11 +30,15 @@ export interface Program {
 export function programOf({ name }: Round): Program {
   const ads = ORSetKey.create<Ad>(`${name}/ads`)
   const contracts = ORSetKey.create<Contract>(`${name}/contracts`)
-  const adsWithContracts = Derive.product(ads, contracts)
   return {
     ads,
     contracts,
-    offers: Derive.filter(adsWithContracts, ([ad, contract]) => ad.id === contract.adId),
+    offers: Derive.join(
+      ads,
+      contracts,
+      (ad) => ad.id,
+      (contract) => contract.adId,
+    ),
     viewsOf: (adId) => GCounterKey.create(`${name}/views of ${adId}`),
   }
 }

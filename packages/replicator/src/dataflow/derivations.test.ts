@@ -257,3 +257,44 @@ it('sets that only grow are sources, too', () => {
 
   expect(read(Derive.map(Left, (name) => name.length))).toEqual([5])
 })
+
+describe('a keyed join', () => {
+  it.each([Right, Left])('of left and $name equals a nested loop after every change', (other) => {
+    const { entries, read, add, remove } = fixture()
+    const initial = (name: string) => ({ initial: name[0] })
+    const joined = Derive.join(Left, other, initial, initial)
+    const all = (name: string) =>
+      ((entries.get(name)?.value?.toJSON() ?? []) as string[]).toSorted()
+    for (let step = 0; step < 300; step++) {
+      const change = (step * 3) % 7 < 4 ? add : remove
+      change(step % 3 === 0 ? Left : Right, ['a1', 'a2', 'b1', 'b2', 'c1'][step % 5]!)
+      if (step % 4 === 0) continue
+      const pairs = all('left').flatMap((l) => all(other.name).map((r) => [l, r] as const))
+      expect(read(joined)).toEqual(pairs.filter(([l, r]) => l[0] === r[0]))
+    }
+  })
+
+  it('computes one key for each of 20,000 elements and builds only the matching pairs', () => {
+    const { derivations, add } = fixture()
+    const names = Array.from({ length: 10_000 }, (_, i) => `ad-${i}`)
+    let calls = 0
+    const key = (name: string) => (calls++, name)
+    add(Left, ...names)
+    add(Right, ...names)
+
+    expect(derivations.find(Derive.join(Left, Right, key, key)).changes).toBe(10_000)
+    expect(calls).toBe(20_000)
+  })
+
+  it('leaves out only the element whose key function throws', () => {
+    const { errors, read, add, remove } = fixture()
+    const joined = Derive.join(Left, Right, (text) => JSON.parse(text), Number)
+    add(Left, '{', '1')
+    add(Right, '01')
+    expect(read(joined)).toEqual([['1', '01']])
+    remove(Left, '{', '1')
+
+    expect(read(joined)).toEqual([])
+    expect(errors).toEqual([expect.stringContaining('join(left, right): SyntaxError')])
+  })
+})

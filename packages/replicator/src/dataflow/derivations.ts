@@ -3,6 +3,7 @@ import type { AnyKey } from '../key.ts'
 import { Entry } from '../replica-table.ts'
 import { type Hear, heardOf, type Subscriptions } from '../subscriptions.ts'
 import { type AnySource, type Derived, isDerived, keysOf } from './derived.ts'
+import { DerivedJoin } from './derived-join.ts'
 import { DerivedResult } from './derived-result.ts'
 import { DerivedSet } from './derived-set.ts'
 import { type AnySetValue, FollowedSet } from './followed-set.ts'
@@ -80,7 +81,10 @@ export class Derivations {
       }
     }
     const sources = rule.sources.map((source) => this.#follow(source))
-    const set = new DerivedSet(rule, sources, HERE, failed)
+    const set =
+      rule.type === 'Join'
+        ? new DerivedJoin(rule, sources, HERE, failed)
+        : new DerivedSet(rule, sources, HERE, failed)
     return { machine: set, entry: new Entry(name, ORSet, set.value), listeners: new Set() }
   }
 

@@ -29,37 +29,29 @@ export class DerivedSet {
     this.#failed = failed
   }
 
-  /** Takes in what has happened to the sources: one after the other, or pairs would count twice. */
+  /** Takes in what has happened to the sources. */
   refresh(): void {
     for (const source of this.#sources) {
       const { came, gone } = source.look()
       for (const followed of gone) {
-        for (const image of this.#imagesOf(followed, source)) this.#withdraw(image)
+        for (const image of this.#imagesOf(followed)) this.#withdraw(image)
       }
-      for (const followed of came) this.#came(followed, source)
+      for (const followed of came) this.#came(followed)
     }
   }
 
-  #came(followed: Followed, source: FollowedSet): void {
+  #came(followed: Followed): void {
     try {
       if (this.#rule.type === 'Each') followed.images = this.#rule.imagesOf(followed.element)
-      for (const image of this.#imagesOf(followed, source)) this.#support(image)
+      for (const image of this.#imagesOf(followed)) this.#support(image)
     } catch (error) {
       followed.images = []
       this.#failed(error)
     }
   }
 
-  *#imagesOf({ element, images }: Followed, source: FollowedSet): Generator<unknown> {
-    if (this.#rule.type === 'Each') yield* images
-    else if (this.#rule.type !== 'Product') yield element
-    else {
-      const [left, right] = this.#sources
-      const others = source === left ? right : left
-      for (const other of others?.elements ?? []) {
-        yield source === left ? [element, other.element] : [other.element, element]
-      }
-    }
+  #imagesOf({ element, images }: Followed): readonly unknown[] {
+    return this.#rule.type === 'Each' ? images : [element]
   }
 
   #support(image: unknown): void {

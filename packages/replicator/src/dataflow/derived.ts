@@ -32,7 +32,7 @@ export interface Fold<E, R> {
 }
 
 /** How a derived value follows from others. */
-export type Rule = SetRule | FoldRule
+export type Rule = SetRule | JoinRule | FoldRule
 
 /** How a set does. */
 export type SetRule =
@@ -43,9 +43,17 @@ export type SetRule =
       readonly imagesOf: (element: unknown) => readonly unknown[]
     }
   | {
-      readonly type: 'Product' | 'Union' | 'Intersection'
+      readonly type: 'Union' | 'Intersection'
       readonly sources: readonly AnySource[]
     }
+
+/** Pairs the elements of two sets whose keys are equal. */
+export interface JoinRule {
+  readonly type: 'Join'
+  readonly sources: readonly AnySource[]
+  /** The key of an element of the source at index `side`. */
+  readonly keyOf: (element: unknown, side: number) => unknown
+}
 
 /** How a result does. */
 interface FoldRule {
@@ -62,7 +70,7 @@ export type AnySource = AnyKey | Derived<unknown>
  * once, beside the keys:
  *
  * ```ts fragment
- * const Offers = Derive.filter(Derive.product(Ads, Contracts), ([ad, { adId }]) => ad.id === adId)
+ * const Offers = Derive.join(Ads, Contracts, (ad) => ad.id, (contract) => contract.adId)
  * data.read(Offers)
  * ```
  *
@@ -76,7 +84,17 @@ export const Derive: {
   map<E, F>(source: SetOf<E>, image: (element: E) => F): Derived<ReadonlyORSet<F>>
   /** The elements for which `isIn` says so. */
   filter<E>(source: SetOf<E>, isIn: (element: E) => boolean): Derived<ReadonlyORSet<E>>
-  /** All pairs of an element of each. It takes memory for each pair. */
+  /**
+   * The pairs whose keys are equal: an inner join. Keys are plain data, compared by content. Memory is
+   * linear in the two sets and the result.
+   */
+  join<E, F, K>(
+    left: SetOf<E>,
+    right: SetOf<F>,
+    leftKey: (element: E) => K,
+    rightKey: (element: F) => K,
+  ): Derived<ReadonlyORSet<readonly [E, F]>>
+  /** All pairs of an element of each. It takes memory for each pair: to match by key, use `join`. */
   product<E, F>(left: SetOf<E>, right: SetOf<F>): Derived<ReadonlyORSet<readonly [E, F]>>
   /** What is in one of them at least. */
   union<E, F>(left: SetOf<E>, right: SetOf<F>): Derived<ReadonlyORSet<E | F>>
@@ -97,7 +115,14 @@ export const Derive: {
       sources: [source as AnySource],
       imagesOf: (element) => (isIn(element as never) ? [element] : []),
     }),
-  product: (left, right) => derived('product', { type: 'Product', sources: both(left, right) }),
+  join: (left, right, leftKey, rightKey) =>
+    derived('join', {
+      type: 'Join',
+      sources: both(left, right),
+      keyOf: (element, side) => (side === 0 ? leftKey : rightKey)(element as never),
+    }),
+  product: (left, right) =>
+    derived('product', { type: 'Join', sources: both(left, right), keyOf: () => '' }),
   union: (left, right) => derived('union', { type: 'Union', sources: both(left, right) }),
   intersection: (left, right) =>
     derived('intersection', { type: 'Intersection', sources: both(left, right) }),
