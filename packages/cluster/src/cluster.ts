@@ -1,5 +1,6 @@
 import type { ActorContext, ActorRef, ActorSystem, Extension, Network } from '@troupe/actor'
 import { type ActorCell, livenessMs, MetricSources } from '@troupe/actor/spi'
+import { ArbiterDriver } from './arbiter/arbiter-driver.ts'
 import type { ClusterEvent, ClusterState } from './cluster-events.ts'
 import { clusterError } from './errors.ts'
 import { CLUSTER_FIGURES } from './figures.ts'
@@ -9,7 +10,7 @@ import type { Member, MemberStatus } from './membership/member.ts'
 import { membershipActor, type MembershipCommand } from './membership/membership-actor.ts'
 import type { StallGuard } from './fencing/stall-guard.ts'
 import type { InitialState } from './membership/subscribers.ts'
-import { sameNode, type UniqueAddress } from './node-address.ts'
+import { parseAddress, sameNode, type UniqueAddress } from './node-address.ts'
 import type { AssociationSnapshot } from './remote/association.ts'
 import type { LinkMetrics } from './links/link-counters.ts'
 import type { Fence } from './fencing/fence.ts'
@@ -17,9 +18,13 @@ import { Remoting } from './remote/remoting.ts'
 import { BusyPoll } from './transport/busy-poll.ts'
 import { threadNetwork } from './transport/thread-transport.ts'
 import { certificateProblem } from './transport/websocket-certificates.ts'
-import { type OnRefused, webSocketNetwork } from './transport/websocket-network.ts'
+import {
+  type OnRefused,
+  type WebSocketNetwork,
+  webSocketNetwork,
+} from './transport/websocket-network.ts'
 import { clusterReceptionistActor } from './services/cluster-receptionist-actor.ts'
-import { secretsOf, withoutSecrets } from './security-settings.ts'
+import { checkSecurity, secretsOf, type TlsSettings, withoutSecrets } from './security-settings.ts'
 import { type ClusterSettings, clusterSettings } from './settings.ts'
 
 /** This node's place in its cluster. One per system. */
@@ -33,6 +38,8 @@ export class Cluster {
   /** For the packages next door; applications talk to actors. */
   readonly remoting: Remoting
   readonly #fence: Fence
+  readonly #network: Network
+  readonly #arbiter: ArbiterDriver | undefined
   #membership: ActorRef<MembershipCommand> | undefined
   #state: ClusterState = { members: [], unreachable: [], leader: undefined }
   #status: MemberStatus | undefined
@@ -42,12 +49,28 @@ export class Cluster {
   #isShutDown = false
   #waiting: { readonly reached: () => boolean; readonly resolve: () => void }[] = []
 
-  private constructor(system: ActorSystem, settings: ClusterSettings, remoting: Remoting) {
+  private constructor(
+    system: ActorSystem,
+    settings: ClusterSettings,
+    remoting: Remoting,
+    network: Network,
+  ) {
     this.system = system
     this.settings = withoutSecrets(settings)
     this.remoting = remoting
     this.#fence = remoting.fence
     this.self = remoting.self
+    this.#network = network
+    this.#arbiter =
+      settings.arbiter &&
+      new ArbiterDriver(remoting, settings.arbiter, settings.acceptablePauseMs, {
+        members: () => this.#state.members,
+        perform: (effects) => {
+          for (const effect of effects) this.#tell(effect)
+          this.#wake()
+          if (!this.isFenced) this.#resume()
+        },
+      })
   }
 
   /**
@@ -66,9 +89,10 @@ export class Cluster {
         { reason },
         'unusable TLS certificate; other nodes will refuse links with this one',
       )
+    const network = networkOf(system, settings, (remote, why) => remoting.linkRefused(remote, why))
     const remoting: Remoting = await Remoting.start(
       system,
-      networkOf(system, settings, (remote, why) => remoting.linkRefused(remote, why)),
+      network,
       {
         host: settings.host,
         port: settings.port,
@@ -82,7 +106,7 @@ export class Cluster {
         settings,
       },
     )
-    const cluster = new Cluster(system, settings, remoting)
+    const cluster = new Cluster(system, settings, remoting, network)
     system.registerExtension(clusterExtension, cluster)
     MetricSources.get(system).add({ counts: () => cluster, figures: CLUSTER_FIGURES })
     cluster.#join()
@@ -99,6 +123,7 @@ export class Cluster {
   #join(): void {
     this.#membership = this.system.systemActorOf(
       membershipActor(this.remoting, this.settings, {
+        arbiter: this.#arbiter,
         onStart: (explain, guard) => {
           this.#explain = explain
           this.#guard = guard
@@ -119,6 +144,11 @@ export class Cluster {
     coordinatedShutdown.addTask('cluster-shutdown', 'close the links', () =>
       this.remoting.shutdown(),
     )
+    const arbiter = this.#arbiter
+    if (arbiter !== undefined)
+      coordinatedShutdown.addTask('before-actor-system-terminate', 'release the node lease', () =>
+        arbiter.release(),
+      )
   }
 
   /** The cluster as this node sees it now. */
@@ -138,7 +168,24 @@ export class Cluster {
 
   /** Resolves when this node is Up; rejects with JOIN_TIMED_OUT or CLUSTER_SHUT_DOWN. */
   async whenUp({ timeoutMs }: { readonly timeoutMs: number }): Promise<void> {
-    const isReached = await this.#reached(() => this.#hasBeenUp || this.#isShutDown, timeoutMs)
+    await this.#joined(
+      () => this.#hasBeenUp && this.#arbiter?.machine.own?.isMember !== false,
+      timeoutMs,
+    )
+  }
+
+  /**
+   * With an arbiter: a name for this node's own storage, such as its durable keys. No other running node has
+   * it, and a later node inherits it. Resolves before the node is Up, and rejects like `whenUp`.
+   */
+  async slot({ timeoutMs }: { readonly timeoutMs: number }): Promise<string | undefined> {
+    const machine = this.#arbiter?.machine
+    if (machine !== undefined) await this.#joined(() => machine.own !== undefined, timeoutMs)
+    return machine?.own?.slot
+  }
+
+  async #joined(condition: () => boolean, timeoutMs: number): Promise<void> {
+    const isReached = await this.#reached(() => condition() || this.#isShutDown, timeoutMs)
     if (this.#isShutDown) {
       const why = this.system.coordinatedShutdown.reason ?? 'it was removed'
       throw clusterError(
@@ -155,6 +202,8 @@ export class Cluster {
   }
 
   #whyNotUp(timeoutMs: number): string {
+    if (this.#arbiter !== undefined)
+      return `${this.self.address} has not joined after ${timeoutMs} ms: ${this.#arbiter.obstacle}`
     const failures = this.settings.seeds.flatMap((seed) => {
       const failure = this.remoting.failureOf(seed)
       return failure === undefined ? [] : [`${seed}: ${failure}`]
@@ -212,10 +261,16 @@ export class Cluster {
    * True while this node must do nothing for others: it stood still for longer than `stallLimitMs`, may
    * have been removed meanwhile, and a majority has not confirmed yet that it was not. To be asked before
    * each piece of such work; `whenNotFenced` tells when it is over. Messages from other nodes wait.
+   * With an arbiter it is also true while the node has no lease; messages from other nodes then do not wait.
    */
   get isFenced(): boolean {
     if (this.#isShutDown) return true
-    return this.#guard?.isFenced(livenessMs(this.system.platform.clock)) ?? false
+    const now = livenessMs(this.system.platform.clock)
+    return this.#guard?.isFenced(now) === true || this.#lacksLease(now)
+  }
+
+  #lacksLease(now: number): boolean {
+    return this.#arbiter !== undefined && now >= this.#arbiter.machine.leaseUntil
   }
 
   /**
@@ -225,7 +280,11 @@ export class Cluster {
    * @internal
    */
   isFencedFor(actor: ActorContext<never>): boolean {
-    return this.#isShutDown || this.#fence.isClosedIn((actor as ActorCell).dispatcher)
+    return (
+      this.#isShutDown ||
+      this.#fence.isClosedIn((actor as ActorCell).dispatcher) ||
+      this.#lacksLease(this.#fence.lookedAt)
+    )
   }
 
   /** Calls back once when this node may work for others again: at once if it may. Never after the end. */
@@ -247,6 +306,8 @@ export class Cluster {
    * so long the other side of a split may take to come to the decision that it goes.
    */
   get removalMarginMs(): number {
+    // An evicted member needs none, but one that is cut off while Exiting is removed without the arbiter.
+    if (this.#arbiter !== undefined) return this.settings.stableAfterMs
     return removalMarginMs(this.#downingRules)
   }
 
@@ -264,6 +325,17 @@ export class Cluster {
     return this.remoting.associations
   }
 
+  /** Uses these certificates for new links; open links stay. INVALID_SETTING leaves the old ones in use. */
+  reloadTls(tls: TlsSettings): void {
+    if (this.settings.tls === undefined)
+      throw clusterError('INVALID_SETTING', 'reloadTls needs a node that was started with tls')
+    checkSecurity({ tls, secret: undefined, insecure: false })
+    const problem = certificateProblem(tls, parseAddress(this.self.address).host)
+    if (problem !== undefined) throw clusterError('INVALID_SETTING', problem)
+    const network = this.#network as WebSocketNetwork
+    network.reloadTls(tls)
+  }
+
   // ---- from the membership ----
 
   #moved(state: ClusterState, status: MemberStatus | undefined): void {
@@ -271,17 +343,26 @@ export class Cluster {
     this.#state = state
     this.#status = status
     this.#wake()
+    if (status !== before) this.#arbiter?.hurry()
     if (status === 'Exiting' && before !== 'Exiting')
       void this.system.terminate('leaving the cluster')
   }
 
   #validated(): void {
     this.#fence.open()
+    if (!this.#lacksLease(livenessMs(this.system.platform.clock))) this.#resume()
+  }
+
+  #resume(): void {
     const waiting = this.#whenValidated
     this.#whenValidated = []
     const failed = (err: unknown): void =>
       this.system.log.error({ err }, 'whenNotFenced callback failed')
-    for (const each of waiting) new Promise((resolve) => resolve(each())).catch(failed)
+    for (const each of waiting) {
+      // The lease may end while earlier callbacks run.
+      if (this.#arbiter !== undefined && this.isFenced) this.#whenValidated.push(each)
+      else new Promise((resolve) => resolve(each())).catch(failed)
+    }
   }
 
   #shutDown(reason: string): void {

@@ -19,6 +19,11 @@ export const CLUSTER_FIGURES: readonly Figure<Cluster>[] = [
     ({ state }) => state.unreachable.length,
   ],
   [
+    'cluster_fenced',
+    'Whether entities and singletons wait because the node has no lease or was paused: 0 or 1.',
+    ({ isFenced }) => Number(isFenced),
+  ],
+  [
     'cluster_messages_sent_total',
     'Messages handed to the links to other nodes.',
     ({ metrics }) => metrics.messagesSent,

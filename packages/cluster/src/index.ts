@@ -1,3 +1,4 @@
+export { type Arbiter } from './arbiter/roster.ts'
 export { Cluster } from './cluster.ts'
 export { type ClusterEvent, type ClusterState } from './cluster-events.ts'
 export { ClusterError, type ClusterErrorCode } from './errors.ts'

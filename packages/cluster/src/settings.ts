@@ -1,5 +1,6 @@
 import type { Logger } from '@troupe/actor'
 import { unknownName } from '@troupe/actor/spi'
+import type { Arbiter } from './arbiter/roster.ts'
 import { clusterError } from './errors.ts'
 import { downingFingerprint, downingRules, type DowningSettings } from './downing/settings.ts'
 import { ROLES_MAX, WORD_BYTES_MAX } from './membership/members-codec.ts'
@@ -27,6 +28,11 @@ export interface ClusterSettings extends LinkSettings, SecuritySettings {
    * the others have none; while some are silent it needs a majority of them.
    */
   readonly seeds: readonly string[]
+  /**
+   * Replaces `seeds` and `downing`: nodes find each other through this record, and run entities and singletons
+   * only while they renew a lease of `acceptablePauseMs` in it. Set on all nodes or none. Default: none.
+   */
+  readonly arbiter?: Arbiter | undefined
   /** What this node is for; others see it in its `Member`. */
   readonly roles: readonly string[]
   /**
@@ -93,6 +99,7 @@ export const defaultClusterSettings: ClusterSettings = {
   advertisedHost: undefined,
   advertisedPort: undefined,
   seeds: [],
+  arbiter: undefined,
   secret: undefined,
   tls: undefined,
   insecure: false,
@@ -157,6 +164,7 @@ export function clusterSettings(
   const settings = {
     ...chosen,
     stableAfterMs: chosen.downing.stableAfterMs ?? chosen.stableAfterMs,
+    ...(chosen.arbiter !== undefined && { downing: arbiterDowning(chosen) }),
   }
   for (const [name, value] of Object.entries(settings)) {
     if (typeof value === 'number' && !(value > 0 || (MAY_BE_ZERO.includes(name) && value === 0))) {
@@ -210,6 +218,24 @@ export function clusterSettings(
   return settings
 }
 
+/** With an arbiter the split brain resolver decides nothing. */
+function arbiterDowning(settings: ClusterSettings): DowningSettings {
+  const { arbiter, seeds, downing, acceptablePauseMs } = settings
+  const refuse = (message: string): never => {
+    throw clusterError('INVALID_SETTING', message)
+  }
+  if (typeof arbiter?.read !== 'function' || typeof arbiter.swap !== 'function')
+    refuse('arbiter must have the methods read and swap')
+  if (seeds.length > 0) refuse('arbiter replaces seeds; set only one of them')
+  if (downing !== defaultClusterSettings.downing)
+    refuse('downing does not apply when a store is the arbiter; remove it, or join through seeds')
+  if (!(acceptablePauseMs >= 2_000 && acceptablePauseMs < Infinity))
+    refuse(
+      `acceptablePauseMs must be finite and at least 2000 with an arbiter, got ${acceptablePauseMs}`,
+    )
+  return { strategy: 'Manual' }
+}
+
 function checkMembership(settings: ClusterSettings): void {
   const { minMembers, minMembersByRole, roles, appVersion, heartbeatIntervalMs } = settings
   for (const [name, count] of Object.entries({ '': minMembers, ...minMembersByRole })) {
@@ -237,7 +263,8 @@ function checkMembership(settings: ClusterSettings): void {
 /** What all nodes of a cluster must have set alike, by name. */
 export function joinConfigOf(settings: ClusterSettings): ReadonlyMap<string, string> {
   const rules = downingRules(settings.downing, settings.stableAfterMs)
-  return new Map([...Object.entries(settings.mustAgree), ['downing', downingFingerprint(rules)]])
+  const downing = settings.arbiter === undefined ? downingFingerprint(rules) : 'by an arbiter'
+  return new Map([...Object.entries(settings.mustAgree), ['downing', downing]])
 }
 
 export function isLoopback(host: string): boolean {

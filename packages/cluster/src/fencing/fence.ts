@@ -68,6 +68,11 @@ export class Fence implements Gate {
     return this.#isClosed
   }
 
+  /** When `isClosedIn` last read the clock. */
+  get lookedAt(): number {
+    return this.#lookedAt
+  }
+
   get isClosed(): boolean {
     return this.#isClosed
   }

@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import type { ActorContext, ActorRef, DeadLetters } from '@troupe/actor'
-import { type Gatekeeper, internal } from '@troupe/actor/spi'
+import { type Gatekeeper, internal, limitHandlers, renewHandlerLimit } from '@troupe/actor/spi'
 
 /** Tells when this node may work for others: the part of `Cluster` that is needed here. */
 export interface Permission {
@@ -35,10 +35,14 @@ export class HeldMessages<M> {
         const { self } = context
         const { identity } = internal(self)
         this.#held.set(identity, { message, actor: self })
+        // The wait is not the handler's: a timeout would fail the actor and lose its state.
+        const limitMs = limitHandlers(context, HELD_MS_MAX)
         return new Promise((resolve, reject) => {
           const resume = (): void => {
             if (internal(self).isTerminated) return
             this.#held.delete(identity)
+            limitHandlers(context, limitMs)
+            renewHandlerLimit(context)
             // This runs in the membership actor's turn, which a failing handler must not stop.
             try {
               resolve(receive(message))
@@ -65,3 +69,5 @@ export class HeldMessages<M> {
     for (const { actor } of this.#held.values()) this.ended(actor)
   }
 }
+
+const HELD_MS_MAX = 86_400_000

@@ -28,9 +28,10 @@ export class JoiningDriver {
   readonly #remoting: Remoting
   readonly #settings: ClusterSettings
   readonly #host: JoiningHost
-  readonly #joining: Joining
+  #joining: Joining
   readonly #seedWatch: SeedWatch
   #welcomedAt = 0
+  #seeds: readonly string[]
   /** When to say next that nobody has let us in. */
   #warnAt = Infinity
   #appVersion: string | undefined
@@ -40,6 +41,7 @@ export class JoiningDriver {
     this.#remoting = remoting
     this.#settings = settings
     this.#host = host
+    this.#seeds = settings.seeds
     this.#seedWatch = new SeedWatch(settings.seeds)
     this.#joining = new Joining(address, settings.seeds, seedPatienceMs(settings))
   }
@@ -47,7 +49,21 @@ export class JoiningDriver {
   start(appVersion: string): void {
     this.#appVersion = appVersion
     this.#warnAt = this.#host.now() + WARN_EVERY_MS
+    if (this.#settings.arbiter === undefined) this.#perform(this.#joining.start())
+  }
+
+  /** The arbiter has named the current members. */
+  joinThrough(seeds: readonly string[]): void {
+    this.#seeds = seeds
+    this.#joining = new Joining(this.#remoting.self.address, seeds, Infinity)
     this.#perform(this.#joining.start())
+  }
+
+  /** The arbiter has made this node the founder. */
+  formCluster(): void {
+    this.#seeds = []
+    this.#joining.welcomed()
+    if (this.#host.status() === undefined) this.#startCluster([])
   }
 
   /** To be called until it says Done. A Welcome is not enough: who let us in may have gone before it told anybody. */
@@ -56,6 +72,7 @@ export class JoiningDriver {
     const now = this.#host.now()
     const status = this.#host.status()
     if (status !== undefined && status !== 'Joining' && status !== 'WeaklyUp') return 'Done'
+    if (this.#settings.arbiter !== undefined && this.#seeds.length === 0) return 'NotYet'
     if (status === undefined && now >= this.#warnAt) this.#warn(now)
     if (status === undefined || !this.#joining.isDone) this.#perform(this.#joining.tick(now))
     else if (now - this.#welcomedAt > this.#settings.seedTimeoutMs) {
@@ -69,8 +86,8 @@ export class JoiningDriver {
   #warn(now: number): void {
     this.#warnAt = now + WARN_EVERY_MS
     const { self } = this.#remoting
-    const [founder] = this.#settings.seeds
-    const others = this.#settings.seeds.filter((seed) => seed !== self.address)
+    const [founder] = this.#seeds
+    const others = this.#seeds.filter((seed) => seed !== self.address)
     const seeds = others.map((seed) => [seed, this.#remoting.failureOf(seed) ?? 'reached'])
     this.#host.log.warn({ node: self.address, founder, seeds: Object.fromEntries(seeds) }, NOT_IN)
   }

@@ -1,5 +1,7 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import { livenessMs } from '@troupe/actor/spi'
+import type { ArbiterDriver } from '../arbiter/arbiter-driver.ts'
+import type { ArbiterEffect } from '../arbiter/arbitration.ts'
 import { type ClusterEvent, type ClusterState, eventsBetween, stateOf } from '../cluster-events.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
@@ -24,6 +26,7 @@ import { StallGuard } from '../fencing/stall-guard.ts'
 import { type InitialState, Subscribers } from './subscribers.ts'
 
 export type MembershipCommand =
+  | ArbiterEffect
   | {
       readonly type: 'Subscribe'
       readonly subscriber: ActorRef<ClusterEvent>
@@ -54,6 +57,7 @@ type Message =
   | { readonly type: 'LeaseAnswered'; readonly resume: () => void }
 
 export interface MembershipHooks {
+  readonly arbiter: ArbiterDriver | undefined
   /** `explain`: what the resolver makes of the view of the moment. */
   onStart(explain: () => DowningReport, guard: StallGuard): void
   /** The doubt whether this node is still a member, after it had stood still, has ended well. */
@@ -173,6 +177,7 @@ class MembershipDriver {
   #beginToJoin(appVersion: string): void {
     this.#membership = this.#newMembership(appVersion)
     this.#joining.start(appVersion)
+    this.#hooks.arbiter?.start()
   }
 
   #newMembership(appVersion: string): Membership {
@@ -234,7 +239,22 @@ class MembershipDriver {
         this.#perform(this.#membership.leave(message.address))
         return
       case 'Down':
-        this.#perform(this.#membership.down(message.address, message.uid))
+        this.#down(message.address, message.uid)
+        return
+      case 'FormCluster':
+        this.#joining.formCluster()
+        return
+      case 'JoinThrough':
+        this.#joining.joinThrough(message.seeds)
+        return
+      case 'Evicted':
+        this.#perform(this.#membership.stopped(message.node))
+        this.#perform(this.#membership.leadIfConverged(this.#wallMs()))
+        return
+      case 'ShutDown':
+        // The first reason is the one that the shutdown reports.
+        this.#hooks.onShutDown(message.reason)
+        this.#perform(this.#membership.toldRemoved(this.#remoting.self))
         return
       case 'DownStopped':
         this.#downStopped(message.address)
@@ -263,6 +283,15 @@ class MembershipDriver {
       default:
         return message satisfies never
     }
+  }
+
+  /** With an arbiter, a member becomes Down only after its lease has ended. */
+  #down(address: string, uid: string | undefined): void {
+    const { arbiter } = this.#hooks
+    if (arbiter === undefined) return this.#perform(this.#membership.down(address, uid))
+    const node =
+      uid === undefined ? memberAt(this.#membership.gossip, address)?.node : { address, uid }
+    if (node !== undefined) arbiter.machine.expel(node)
   }
 
   /**

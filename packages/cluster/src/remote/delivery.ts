@@ -204,7 +204,7 @@ export class Delivery {
 }
 
 /** What finds out whether this node is still a member; none of it is work for others. */
-const PASSES_FENCE: ReadonlySet<string> = new Set(['membership', 'heartbeat'])
+const PASSES_FENCE: ReadonlySet<string> = new Set(['membership', 'heartbeat', 'arbiter'])
 /** Why what was held back is dropped. */
 const STALLED = 'NodeStalled'
 const HELD_MAX = 10_000

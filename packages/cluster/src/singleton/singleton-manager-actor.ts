@@ -67,6 +67,8 @@ class Driver<M> {
   readonly #manager: SingletonManager
   readonly #lease: InstanceLease | undefined
   readonly #isolation: Isolation
+  /** Membership changed while the node was fenced. */
+  #isViewStale = false
   /** An instance whose node stood still waits until that one is known to be a member still. */
   readonly #held: HeldMessages<M>
   #isRefused = false
@@ -108,6 +110,7 @@ class Driver<M> {
         break
       case 'Tick':
         this.#checkLease()
+        if (this.#isViewStale) this.#look()
         if (!this.#cluster.isFenced) this.#perform(this.#manager.tick(this.#now()))
         break
       case 'LeaseAnswered':
@@ -152,7 +155,8 @@ class Driver<M> {
   }
 
   #look(): void {
-    if (this.#cluster.isFenced && !this.#cluster.isShutDown) return
+    this.#isViewStale = this.#cluster.isFenced && !this.#cluster.isShutDown
+    if (this.#isViewStale) return
     const { members, unreachable } = this.#cluster.state
     this.#perform(this.#manager.viewed(members, this.#now(), unreachable))
   }

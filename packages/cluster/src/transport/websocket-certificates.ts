@@ -31,12 +31,14 @@ export function isFor(certificate: X509Certificate, host: string): boolean {
 }
 
 /** Why other nodes will reject this node's certificate, as far as it shows that itself. */
-export function certificateProblem({ cert }: TlsSettings): string | undefined {
+export function certificateProblem({ cert }: TlsSettings, host?: string): string | undefined {
   const { validFrom, validTo, keyUsage } = new X509Certificate(cert)
   const subject = "this node's certificate (tls.cert)"
   if (Date.parse(validTo) <= Date.now()) return `${subject} expired on ${validTo}; renew it`
   if (Date.parse(validFrom) > Date.now())
     return `${subject} is not valid before ${validFrom}; check the clock`
+  if (host !== undefined && !isFor(new X509Certificate(cert), host))
+    return `${subject} does not name the advertised host ${host}; reissue it`
   if (keyUsage === undefined || USAGES.every((usage) => keyUsage.includes(usage))) return undefined
   return `${subject} needs both extended key usages, serverAuth and clientAuth; reissue it`
 }

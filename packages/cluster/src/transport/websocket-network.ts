@@ -1,5 +1,5 @@
 import { createServer, type Server } from 'node:http'
-import { createServer as createTlsServer } from 'node:https'
+import { createServer as createTlsServer, type Server as TlsServer } from 'node:https'
 import type { AddressInfo, Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import type { Link, LinkHandlers, Listener, Network } from '@troupe/actor'
@@ -31,11 +31,24 @@ export function webSocketNetwork(
   tls?: TlsSettings,
   poll?: BusyPoll,
   onRefused?: OnRefused,
-): Network {
+): WebSocketNetwork {
+  let current = tls
+  let server: Server | undefined
   return {
-    listen: (host, port, onLink) => listen(host, port, onLink, tls, poll, onRefused),
-    connect: (host, port, handlers) => dial(host, port, handlers, tls, poll),
+    listen: async (host, port, onLink) =>
+      listen((server = serverFor(current)), host, port, onLink, poll, onRefused),
+    connect: (host, port, handlers) => dial(host, port, handlers, current, poll),
+    reloadTls(next) {
+      const secure = server as TlsServer | undefined
+      secure?.setSecureContext(certified(next))
+      current = next
+    },
   }
+}
+
+export interface WebSocketNetwork extends Network {
+  /** Only for a network that was created with `tls`. */
+  reloadTls(tls: TlsSettings): void
 }
 
 /** Called for a connection that is refused before it becomes a link, such as for its certificate. */
@@ -66,15 +79,14 @@ function dial(
   return link
 }
 
-async function listen(
+function listen(
+  server: Server,
   host: string,
   port: number,
   onLink: (link: Link) => void,
-  tls: TlsSettings | undefined,
   poll: BusyPoll | undefined,
   onRefused: OnRefused | undefined,
 ): Promise<Listener> {
-  const server = serverFor(tls)
   const strangers = watchStrangers(server)
   const sockets = webSocketServer()
   const accepted = new Set<WebSocket>()

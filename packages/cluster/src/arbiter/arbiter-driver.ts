@@ -1,0 +1,198 @@
+import { type ActorSystem, reasonOf, type TimerTask } from '@troupe/actor'
+import { livenessMs } from '@troupe/actor/spi'
+import { boolean, record } from '@troupe/crdt/wire'
+import type { Protocol } from '../links/protocol.ts'
+import { timerTask } from '../links/timer-task.ts'
+import type { Member } from '../membership/member.ts'
+import type { UniqueAddress } from '../node-address.ts'
+import type { Remoting } from '../remote/remoting.ts'
+import { type ArbiterEffect, Arbitration, ROUND_MS } from './arbitration.ts'
+import { type Arbiter, decodeRoster, encodeRoster, type Roster, withoutNodes } from './roster.ts'
+
+interface ArbiterHost {
+  members(): readonly Member[]
+  /** Called after every successful round. */
+  perform(effects: readonly ArbiterEffect[]): void
+}
+
+/** Gives `Arbitration` time, the store and the network. One round runs at a time. */
+export class ArbiterDriver {
+  readonly machine: Arbitration
+  readonly #system: ActorSystem
+  readonly #remoting: Remoting
+  readonly #store: Arbiter
+  readonly #host: ArbiterHost
+  readonly #timer: TimerTask = timerTask(() => this.#tick())
+  #running: Promise<void> | undefined
+  #phase: 'New' | 'Active' | 'Stopped' = 'New'
+  #hasWritten = false
+  #failure: string | undefined
+  #isLapsed = false
+  #ticks = 0
+
+  constructor(remoting: Remoting, store: Arbiter, leaseMs: number, host: ArbiterHost) {
+    this.machine = new Arbitration(remoting.self, leaseMs, store.newSlot)
+    this.#system = remoting.system
+    this.#remoting = remoting
+    this.#store = store
+    this.#host = host
+    remoting.register(beatProtocol, (from, { hasStore, wantsReply }) => {
+      const isFirst = this.machine.heard(from, hasStore, this.#now())
+      if (wantsReply) this.#beat(from, false)
+      if (isFirst) this.hurry()
+    })
+  }
+
+  /** Why this node has not joined yet. */
+  get obstacle(): string {
+    if (this.#failure !== undefined) return `the store is unavailable: ${this.#failure}`
+    const [peer] = this.machine.cutOff(this.#now())
+    if (peer === undefined) return 'it is waiting for the other nodes that use the store'
+    const failure =
+      this.#remoting.failureOf(peer.address) ?? `it cannot reach ${this.#remoting.self.address}`
+    return `the node at ${peer.address} uses the same store, but the link to it fails (${failure}); check that both have the same secret and TLS settings, and reach each other's advertised address`
+  }
+
+  start(): void {
+    if (this.#phase !== 'New') return
+    this.#phase = 'Active'
+    this.#tick()
+  }
+
+  /** Starts a round ahead of the timer while this node is joining. */
+  hurry(): void {
+    if (this.machine.own?.isMember !== true) this.#run()
+  }
+
+  /** Removes this node's entry, so that no other waits for its lease. The node must be fenced permanently. */
+  async release(): Promise<void> {
+    this.#phase = 'Stopped'
+    this.#system.platform.timers.cancel(this.#timer)
+    const { uid } = this.#remoting.self
+    const remove = async (): Promise<void> => {
+      await this.#running
+      for (let attempt = 0; this.#hasWritten && attempt < ATTEMPTS_MAX; attempt++) {
+        const read = decodeRoster(await this.#store.read())
+        const next = withoutNodes(read, (entry) => entry.uid === uid)
+        if (next.nodes.length === read.nodes.length) return
+        if (await this.#store.swap(read.version, encodeRoster(next))) return
+      }
+    }
+    await this.#limited(remove()).catch((error: unknown) =>
+      this.#system.log.warn(
+        { reason: reasonOf(error) },
+        'node lease not released; other nodes will wait for it to expire',
+      ),
+    )
+  }
+
+  #tick(): void {
+    const { own, leaseUntil } = this.machine
+    const { log, platform } = this.#system
+    platform.timers.start(this.#timer, ROUND_MS)
+    this.#beatAll()
+    if (own === undefined && ++this.#ticks % WARN_EVERY_TICKS === 0)
+      log.warn({ reason: this.obstacle }, 'node cannot register in the store yet; retrying')
+    if (own?.isMember && this.#now() >= leaseUntil && !this.#isLapsed) {
+      this.#isLapsed = true
+      log.warn(
+        { reason: this.#failure ?? 'the process was paused or the store is slow' },
+        'node lease expired; entities and singletons wait until it is renewed. Check the store',
+      )
+    }
+    this.#run()
+  }
+
+  #beatAll(): void {
+    for (const peer of this.machine.peers) this.#beat(peer, this.machine.own === undefined)
+  }
+
+  #beat({ address, uid }: UniqueAddress, wantsReply: boolean): void {
+    if (address === this.#remoting.self.address) return
+    const hasStore = this.machine.hasStore(this.#now())
+    this.#remoting.post({ address, uid }, beatProtocol, { hasStore, wantsReply })
+  }
+
+  #run(): void {
+    if (this.#phase !== 'Active') return
+    this.#running ??= this.#round()
+      .catch((error: unknown) => void (this.#failure = reasonOf(error)))
+      .finally(() => (this.#running = undefined))
+  }
+
+  async #round(): Promise<void> {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const round = { startedAt: this.#now(), members: this.#host.members() }
+      const read = decodeRoster(await this.#limited(this.#store.read()))
+      if (this.#phase !== 'Active') return
+      const next = this.machine.propose(read, round, this.#now())
+      const isStored = next === read || (await this.#write(read, next))
+      if (this.#phase !== 'Active') return
+      if (isStored) return this.#confirmed(this.machine.confirmed(next, round, this.#now()))
+    }
+  }
+
+  async #write(read: Roster, next: Roster): Promise<boolean> {
+    this.#hasWritten = true
+    if (!(await this.#limited(this.#store.swap(read.version, encodeRoster(next))))) return false
+    const { log } = this.#system
+    for (const { address: node, uid, isExpelled } of read.nodes) {
+      const after = next.nodes.find((each) => each.uid === uid)
+      if (after === undefined) log.warn({ node }, 'evicted a node whose lease has expired')
+      else if (after.isExpelled && !isExpelled)
+        log.warn({ node }, 'expelling a node after a network partition or a manual down')
+    }
+    return true
+  }
+
+  #confirmed(effects: readonly ArbiterEffect[]): void {
+    this.#failure = undefined
+    if (this.#isLapsed && this.#now() < this.machine.leaseUntil) {
+      this.#isLapsed = false
+      this.#system.log.info({}, 'node lease renewed; entities and singletons resume')
+    }
+    const all = [...effects]
+    if (this.machine.own === undefined) {
+      this.#beatAll()
+      // Only a running peer counts: the address of a crashed one may now belong to another cluster.
+      const [peer] = this.machine.cutOff(this.#now())
+      if (peer !== undefined && REFUSAL.test(this.#remoting.failureOf(peer.address) ?? ''))
+        all.push({ type: 'ShutDown', reason: this.obstacle })
+    }
+    if (all.some(({ type }) => type === 'ShutDown')) {
+      this.#phase = 'Stopped'
+      this.#system.platform.timers.cancel(this.#timer)
+    }
+    this.#host.perform(all)
+  }
+
+  #limited<T>(call: Promise<T>): Promise<T> {
+    const { timers } = this.#system.platform
+    return new Promise((resolve, reject) => {
+      const timer = timerTask(() => reject(new Error(`no reply within ${CALL_TIMEOUT_MS} ms`)))
+      timers.start(timer, CALL_TIMEOUT_MS)
+      call.finally(() => timers.cancel(timer)).then(resolve, reject)
+    })
+  }
+
+  #now(): number {
+    return livenessMs(this.#system.platform.clock)
+  }
+}
+
+/** `wantsReply`: the sender is not in the roster yet, so it gets no regular beats. */
+const beatProtocol: Protocol<{ readonly hasStore: boolean; readonly wantsReply: boolean }> = {
+  name: 'arbiter',
+  stream: 'control',
+  codec: () => record({ hasStore: boolean(), wantsReply: boolean() }),
+  expiresAfterMs: 1_000,
+  isRepeated: true,
+  isUrgent: true,
+}
+
+/** Link failures that a retry cannot fix. */
+const REFUSAL = /secret|certificate/
+const CALL_TIMEOUT_MS = 3_000
+/** Of one round, when other nodes write in between. */
+const ATTEMPTS_MAX = 20
+const WARN_EVERY_TICKS = 20

@@ -1,0 +1,261 @@
+import { isVoting, type Member } from '../membership/member.ts'
+import type { UniqueAddress } from '../node-address.ts'
+import {
+  encodeRoster,
+  type Entry,
+  partitionLosers,
+  type Roster,
+  withNode,
+  withoutNodes,
+} from './roster.ts'
+
+export type ArbiterEffect =
+  | { readonly type: 'FormCluster' }
+  | { readonly type: 'JoinThrough'; readonly seeds: readonly string[] }
+  /** The lease of this member has ended permanently. */
+  | { readonly type: 'Evicted'; readonly node: UniqueAddress }
+  | { readonly type: 'ShutDown'; readonly reason: string }
+
+/** One read of the roster and at most one write. Both fields are taken before the read is sent. */
+export interface Round {
+  readonly startedAt: number
+  readonly members: readonly Member[]
+}
+
+/** What this node has observed of another, in its own monotonic time. */
+interface Peer {
+  entry: Entry
+  isHeard: boolean
+  heardAt: number
+  hadStoreAt: number
+  suspectedAt: number
+  refutedAt: number
+}
+
+/**
+ * One node's part in membership through an arbiter. Pure.
+ *
+ * A member holds a lease for `leaseMs` from the start of each round that leaves it unsuspected in the
+ * roster. Any node may suspect a silent one, which refutes that in its next round. A suspicion that a node
+ * has seen unchanged for longer than `leaseMs` proves that the lease has ended, and the entry is removed.
+ *
+ * Invariant: a node that is not in the roster holds no lease. It rests on compare-and-swap and on clock
+ * rates within `DRIFT`. Beats, wall clocks and the other timings only affect which node goes, and when.
+ */
+export class Arbitration {
+  readonly #self: UniqueAddress
+  readonly #leaseMs: number
+  readonly #newSlot: string | undefined
+  readonly #peers = new Map<string, Peer>()
+  readonly #toExpel = new Set<string>()
+  #own: Entry | undefined
+  #leaseUntil = -Infinity
+  #confirmedAt = -Infinity
+  /** Since when rounds have succeeded without a gap. An outage of the store counts against no peer. */
+  #contactSince = 0
+  #losers = { uids: '', since: 0 }
+  #seeds = ''
+  /** When the roster last listed every member. */
+  #completeAt = 0
+
+  constructor(self: UniqueAddress, leaseMs: number, newSlot?: string) {
+    this.#self = self
+    this.#leaseMs = leaseMs
+    this.#newSlot = newSlot
+  }
+
+  /** Entities and singletons may run before this time. */
+  get leaseUntil(): number {
+    return this.#leaseUntil
+  }
+
+  /** This node's entry, once it has registered. */
+  get own(): Entry | undefined {
+    return this.#own
+  }
+
+  get peers(): readonly Entry[] {
+    return Array.from(this.#peers.values(), ({ entry }) => entry)
+  }
+
+  hasStore(now: number): boolean {
+    return now - this.#confirmedAt < this.#leaseMs
+  }
+
+  /** Peers that keep refuting suspicions, but have not been heard for `silentMs`. */
+  cutOff(now: number, silentMs: number = SILENT_MS): readonly Entry[] {
+    return [...this.#peers.values()]
+      .filter(({ heardAt, refutedAt }) => now - heardAt > silentMs && now - refutedAt < ALIVE_MS)
+      .map(({ entry }) => entry)
+  }
+
+  /** Records a beat. True for the first one of a peer. */
+  heard({ uid }: UniqueAddress, hasStore: boolean, now: number): boolean {
+    const peer = this.#peers.get(uid)
+    if (peer === undefined) return false
+    const isFirst = !peer.isHeard
+    peer.isHeard = true
+    peer.heardAt = now
+    if (hasStore) peer.hadStoreAt = now
+    return isFirst
+  }
+
+  /** Downs a node in the next round. */
+  expel({ uid }: UniqueAddress): void {
+    this.#toExpel.add(uid)
+  }
+
+  /** The roster to write in place of `read`, or `read` itself if nothing is to change. */
+  propose(read: Roster, round: Round, now: number): Roster {
+    if (round.startedAt - this.#confirmedAt > GAP_MS) this.#contactSince = now
+    this.#observe(read, now)
+    if (this.#whyOut(read) !== undefined) return read
+    const version = read.version + 1
+    const losers = this.#settledLosers(read, now)
+    const alive = withoutNodes(read, (entry) => this.#hasExpired(entry, now))
+    const nodes = alive.nodes.map((entry): Entry => {
+      const suspected = { ...entry, suspectedIn: entry.suspectedIn || version }
+      if (losers.includes(entry.uid) || this.#toExpel.has(entry.uid))
+        return { ...suspected, isExpelled: true }
+      if (entry.uid === this.#self.uid) return this.#renewed(entry, now)
+      return this.#isSuspect(entry, now) ? suspected : entry
+    })
+    const next = this.#admitted({ ...alive, nodes, version }, round, now)
+    return encodeRoster(next) === encodeRoster(read) ? read : next
+  }
+
+  /** The store held `roster`, the result of `propose`, at some time during the round. */
+  confirmed(roster: Roster, round: Round, now: number): readonly ArbiterEffect[] {
+    this.#confirmedAt = now
+    this.#observe(roster, now)
+    const reason = this.#whyOut(roster)
+    if (reason !== undefined) {
+      this.#leaseUntil = -Infinity
+      return [{ type: 'ShutDown', reason }]
+    }
+    const wasMember = this.#own?.isMember === true
+    const own = (this.#own = this.#ownIn(roster))
+    if (own === undefined) return []
+    const effects = this.#evicted(round, roster, now).map(({ node }): ArbiterEffect => ({
+      type: 'Evicted',
+      node,
+    }))
+    if (own.isMember) {
+      this.#leaseUntil = round.startedAt + this.#leaseMs
+      if (!wasMember && roster.founder === own.uid) effects.push({ type: 'FormCluster' })
+    } else {
+      const seeds = roster.nodes.filter(({ isMember }) => isMember).map(({ address }) => address)
+      if (seeds.length > 0 && seeds.join() !== this.#seeds)
+        effects.push({ type: 'JoinThrough', seeds })
+      this.#seeds = seeds.join()
+    }
+    return effects
+  }
+
+  /** A member registers before it joins, so one that was known before the read is not merely new. */
+  #evicted({ members }: Round, { nodes }: Roster, now: number): readonly Member[] {
+    const absent = members.filter(
+      ({ node, isReplaced }) => !isReplaced && !nodes.some(({ uid }) => uid === node.uid),
+    )
+    if (absent.length === 0) this.#completeAt = now
+    // Gossip gets time to finish a graceful leave, which would otherwise be reported as a downing.
+    return absent.filter(({ status }) => status !== 'Exiting' || now - this.#completeAt > SETTLE_MS)
+  }
+
+  #observe({ nodes }: Roster, now: number): void {
+    const uids = new Set(nodes.map(({ uid }) => uid))
+    for (const known of [this.#peers, this.#toExpel])
+      for (const uid of known.keys()) if (!uids.has(uid)) known.delete(uid)
+    for (const entry of nodes) {
+      if (entry.uid === this.#self.uid) continue
+      const peer = this.#peers.get(entry.uid) ?? {
+        entry,
+        isHeard: false,
+        heardAt: now,
+        hadStoreAt: now,
+        suspectedAt: now,
+        refutedAt: -Infinity,
+      }
+      if (entry.suspectedIn !== peer.entry.suspectedIn) peer.suspectedAt = now
+      if (entry.refutations !== peer.entry.refutations) peer.refutedAt = now
+      peer.entry = entry
+      this.#peers.set(entry.uid, peer)
+    }
+  }
+
+  #ownIn({ nodes }: Roster): Entry | undefined {
+    return nodes.find(({ uid }) => uid === this.#self.uid)
+  }
+
+  #whyOut(roster: Roster): string | undefined {
+    const own = this.#ownIn(roster)
+    if (own?.isExpelled) return 'expelled after a network partition or a manual down'
+    if (own !== undefined || this.#own === undefined) return undefined
+    return this.#own.isMember
+      ? 'evicted because it did not renew its lease in time'
+      : 'evicted before it had joined'
+  }
+
+  #isSuspect({ uid }: Entry, now: number): boolean {
+    const { heardAt, hadStoreAt } = this.#peers.get(uid) as Peer
+    return (
+      now - heardAt > SILENT_MS || now - Math.max(hadStoreAt, this.#contactSince) > RECONNECT_MS
+    )
+  }
+
+  #hasExpired({ uid, suspectedIn, leaseMs }: Entry, now: number): boolean {
+    const peer = this.#peers.get(uid)
+    if (peer === undefined || suspectedIn === 0) return false
+    return now - Math.max(peer.suspectedAt, this.#contactSince) >= leaseMs * DRIFT
+  }
+
+  #renewed(own: Entry, now: number): Entry {
+    return {
+      ...own,
+      suspectedIn: 0,
+      refutations: own.refutations + (own.suspectedIn === 0 ? 0 : 1),
+      cutFrom: this.cutOff(now, this.#leaseMs).map(({ uid }) => uid),
+    }
+  }
+
+  /** Waits until all nodes have had time to report their broken links, or to withdraw a report. */
+  #settledLosers(roster: Roster, now: number): readonly string[] {
+    const losers = partitionLosers(roster)
+    if (losers.join() !== this.#losers.uids) this.#losers = { uids: losers.join(), since: now }
+    return now - Math.max(this.#losers.since, this.#contactSince) >= SETTLE_MS ? losers : []
+  }
+
+  /** Registers this node once it has heard all others, and makes it a member once it is Up or none is left. */
+  #admitted(before: Roster, { members }: Round, now: number): Roster {
+    const self = this.#self
+    const isLinked = (entry: Entry): boolean =>
+      this.#peers.get(entry.uid)?.isHeard === true && !this.#isSuspect(entry, now)
+    let roster = before
+    if (this.#ownIn(roster) === undefined) {
+      if (!roster.nodes.every(isLinked)) return roster
+      roster = withNode(roster, self, this.#leaseMs, this.#newSlot)
+    }
+    const isUp = members.some((member) => member.node.uid === self.uid && isVoting(member))
+    if (!roster.nodes.some(({ isMember }) => isMember)) {
+      if (!isUp && members.length > 0) return roster
+      // The other entries hold no lease, but may have joined the previous cluster.
+      roster = { ...withoutNodes(roster, ({ uid }) => uid !== self.uid), founder: self.uid }
+    } else if (!isUp) return roster
+    const nodes = roster.nodes.map((each) =>
+      each.uid === self.uid ? { ...each, isMember: true } : each,
+    )
+    return { ...roster, nodes }
+  }
+}
+
+/** The interval of rounds, and of beats to all peers. */
+export const ROUND_MS = 500
+/** The highest ratio between the rates of two nodes' monotonic clocks. */
+const DRIFT = 1.1
+const SILENT_MS = 2 * ROUND_MS
+const GAP_MS = 3 * ROUND_MS
+/** How long a refutation counts as a sign of life. */
+const ALIVE_MS = 4 * ROUND_MS
+const SETTLE_MS = 5 * ROUND_MS
+/** How much longer than this node a peer that is still heard may take to reach the store again. */
+const RECONNECT_MS = 10_000
