@@ -1,5 +1,7 @@
+import { readdirSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
+import { isLong } from './test/repo/long-suite.ts'
 
 // Everything is tested from its sources: the scoped condition points each package at src/.
 const fromSources = {
@@ -10,6 +12,25 @@ const fromSources = {
 // Left to itself vitest keeps one core free, which is half of a machine with two.
 const maxWorkers = availableParallelism()
 
+// Runs inside of a test, such as those of an acceptance run, select their own files.
+const suite = process.env['TROUPE_SUITE']
+delete process.env['TROUPE_SUITE']
+
+/** The test files in `folders` that belong to the chosen suite. */
+function testsIn(folders: readonly string[]): string[] {
+  return folders
+    .flatMap((folder) =>
+      readdirSync(new URL(folder, import.meta.url), { recursive: true, encoding: 'utf8' }).map(
+        (file) => `${folder}/${file.replaceAll('\\', '/')}`,
+      ),
+    )
+    .filter((file) => file.endsWith('.test.ts') && suite !== (isLong(file) ? 'quick' : 'long'))
+}
+
+const sources = ['packages', 'apps'].flatMap((parent) =>
+  readdirSync(new URL(parent, import.meta.url)).map((name) => `${parent}/${name}/src`),
+)
+
 export default defineConfig({
   ...fromSources,
   test: {
@@ -19,7 +40,7 @@ export default defineConfig({
         ...fromSources,
         test: {
           name: 'fast',
-          include: ['{packages,apps}/*/src/**/*.test.ts', 'test/**/*.test.ts'],
+          include: testsIn([...sources, 'test']),
           exclude: ['test/processes/**', 'test/simulation/**', '**/node_modules/**'],
           pool: 'threads',
           maxWorkers,
@@ -36,7 +57,7 @@ export default defineConfig({
         ...fromSources,
         test: {
           name: 'simulation',
-          include: ['test/simulation/**/*.test.ts'],
+          include: testsIn(['test/simulation']),
           pool: 'threads',
           maxWorkers,
           isolate: false,
@@ -51,7 +72,7 @@ export default defineConfig({
         ...fromSources,
         test: {
           name: 'processes',
-          include: ['test/processes/**/*.test.ts'],
+          include: testsIn(['test/processes']),
           globalSetup: ['scripts/lib/build-before-tests.mjs'],
           pool: 'forks',
           maxWorkers: 2,

@@ -22,7 +22,7 @@ const reading = {
 }
 const afterwards = {
   tests: async () => {
-    const tally = await runTests([])
+    const tally = await runTests([], { env: { TROUPE_SUITE: 'quick' } })
     console.log(closingLine(tally))
     return { code: tally.failed, output: '' }
   },

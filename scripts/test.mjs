@@ -1,4 +1,6 @@
-// npm test [-- VITEST ARGUMENTS]   all tests, or those that the arguments select.
+// npm test                         the quick suite
+// npm run test:long                the long suite
+// npm test -- VITEST ARGUMENTS     the tests of either suite that the arguments select
 // The last line says `N passed, N failed`; the exit code is 1 when anything failed or nothing ran.
 import './lib/node-version.mjs'
 import { closingLine, runTests } from './lib/run-tests.mjs'
@@ -10,6 +12,8 @@ process.on('exit', (code) => {
 })
 let tally
 await setUp()
-tally = await runTests(process.argv.slice(2))
+const args = process.argv.slice(2).filter((arg) => arg !== '--long')
+const suite = process.argv.includes('--long') ? 'long' : args.length === 0 ? 'quick' : 'all'
+tally = await runTests(args, { env: { TROUPE_SUITE: suite } })
 console.log(closingLine(tally))
 process.exitCode = tally.failed > 0 ? 1 : 0

@@ -6,7 +6,19 @@ import { transformSync } from 'rolldown/utils'
 export async function load(url, context, next) {
   if (!url.startsWith('file:') || !url.endsWith('.ts')) return next(url, context)
   const path = fileURLToPath(url)
-  const { code, map, errors } = transformSync(path, await readFile(path, 'utf8'), {
+  const text = await readFile(path, 'utf8')
+  // The faster transform below would need a runtime package for `using`.
+  if (/\busing \w+ =/.test(text)) {
+    const { transform } = await import('esbuild')
+    const { code } = await transform(text, {
+      loader: 'ts',
+      target: 'node20',
+      sourcemap: 'inline',
+      sourcefile: path,
+    })
+    return { format: 'module', source: code, shortCircuit: true }
+  }
+  const { code, map, errors } = transformSync(path, text, {
     sourcemap: true,
     typescript: { onlyRemoveTypeImports: true },
   })

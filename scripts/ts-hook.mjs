@@ -1,5 +1,5 @@
 // node --import ./scripts/ts-hook.mjs --conditions=@troupe/source file.ts
-// Node 22.18 and later strip types themselves; Node 20 gets the transform that vitest brings along.
+// Node 24 strips types and supports `using` itself; earlier versions get a transform.
 import { register } from 'node:module'
 
-if (!process.features.typescript) register('./ts-hook-loader.mjs', import.meta.url)
+if (Number.parseInt(process.versions.node) < 24) register('./ts-hook-loader.mjs', import.meta.url)
