@@ -36,7 +36,14 @@ it('creates a project whose test and type check pass, and overwrites nothing', a
 })
 
 it('runs testApp under Jest', async () => {
-  writeFileSync(join(shop, 'jest.spec.js'), TEST)
+  // Jest copies the named exports of built-in modules, so only the default export can follow the seed.
+  writeFileSync(
+    join(shop, 'jest.spec.js'),
+    TEST.replace('{ randomUUID }', 'nodeCrypto').replace(
+      ' randomUUID()',
+      ' nodeCrypto.randomUUID()',
+    ),
+  )
   expect(
     await succeed(shop, [
       'node',
