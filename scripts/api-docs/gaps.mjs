@@ -28,7 +28,7 @@ export function load(app) {
 
     const packages = app.options.getValue('packagesRequiringDocumentation')
     for (const [name, owner] of mentioned(project, packages)) {
-      if (NOT_EXPORTED.has(name)) continue
+      if (name === 'any' || NOT_EXPORTED.has(name)) continue
       app.logger.validationWarning(`${name} is mentioned by ${owner}, and has no page: export it`)
     }
   })

@@ -40,6 +40,7 @@ const box = entity('box', {
       await sleep(ms)
       return self.state.count
     },
+    wait: (_self, ms: number) => sleep(ms),
     async relay(self, [next, ...rest]: string[]): Promise<number> {
       self.state.count++
       await sleep(100)
@@ -172,6 +173,27 @@ describe('a call', () => {
     const reason = { code: 'CALL_TIMED_OUT', message: expect.stringContaining('disk on fire') }
     expect(outcomes).toMatchObject(outcomes.map(() => ({ reason })))
     expect(await all(t.client.box.list())).toEqual([])
+  })
+
+  it('that was refused is not applied by a repeat that was already under way', async () => {
+    let failures = 1
+    const { store } = ownStore(
+      ({ after }) => after === 2 && failures-- > 0 && Promise.reject(new Error('lost')),
+    )
+    await using t = await testApp(app, { store })
+    const a = t.nodes[0].client.box('a')
+    await a.setBroken(true)
+    // The push waits long enough to be repeated. Before the repeat runs, the box is repaired and reloaded.
+    const [, pushed] = await Promise.allSettled([
+      a.wait(4_000),
+      a.push(1),
+      a.setBroken(false),
+      a.wait(100),
+      a.add(1),
+      a.wait(100),
+    ])
+    await t.clock.advance('20s')
+    expect((await a.get()).items).toEqual(pushed.status === 'fulfilled' ? [1] : [])
   })
 
   it('is validated by its schema', async () => {

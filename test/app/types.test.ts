@@ -31,7 +31,7 @@ it('infers the methods of entities that call each other', () => {
   const app = defineApp({
     name: 'shop',
     entities: { order, customer },
-    deps: { mail: () => (_: string) => {} },
+    deps: { mail: () => (_to: string) => {} },
   })
   type Shop = Client<typeof app.entities>
   expectTypeOf<ReturnType<Shop['order']>['place']>().toEqualTypeOf<

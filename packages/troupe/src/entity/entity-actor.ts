@@ -6,10 +6,19 @@ import { TroupeError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
 import type { Environment } from './environment.ts'
 import { inspect } from './inspection.ts'
-import { type Call, type Command, type Reply, UNTIL_RELEASED } from './protocol.ts'
+import {
+  type Call,
+  CLIENT_KEY,
+  type Command,
+  fromStored,
+  type Reply,
+  toStored,
+  UNTIL_RELEASED,
+} from './protocol.ts'
 import { toFailure } from './failure.ts'
 import { RECEIPTS_MAX } from './receipt-log.ts'
 import { postpone, qualified } from './record.ts'
+import type { Known } from './sessions.ts'
 import { type Owner, reminderId, StoredEntity, storeFailure } from './stored-entity.ts'
 import { Transaction } from './transaction.ts'
 import { validate } from './validation.ts'
@@ -35,7 +44,7 @@ export function entityType(environment: Environment, definition: Definition): En
   return EntityType.create<Command>(definition.name, behavior, { stopMessage: { type: 'Stop' } })
 }
 
-interface Outcome {
+interface Run {
   readonly reply: Reply
   readonly hasChanged: boolean
 }
@@ -133,8 +142,11 @@ class EntityActor implements Owner {
 
   #call(entity: StoredEntity, call: Call): Promise<void> | undefined {
     const now = entity.now()
-    const known = entity.failure ?? earlierReply(entity, call, now)
-    if (known !== undefined) return respond(entity, call.replyTo, known)
+    const known = entity.sessions.find(call, now)
+    const reply = entity.failure ?? earlierReply(entity, call, known, now)
+    if (reply !== undefined) return respond(entity, call.replyTo, reply)
+    if (typeof known === 'object')
+      return conclude(entity, call, { reply: known.reply, hasChanged: false }, now)
     const { key, method: name } = call
     const self = new Transaction(entity, call, call.chain)
     const outcome = this.#run(entity, self, name, key?.until !== UNTIL_RELEASED, () => {
@@ -145,15 +157,7 @@ class EntityActor implements Owner {
       const label = `${this.definition.name}.${name}`
       return validate(schemas, args, label).then((checked) => method(self, ...checked))
     })
-    const finish = ({ reply, hasChanged }: Outcome): undefined => {
-      if (reply.type !== 'Retry') entity.sessions.add(call, reply, hasChanged, now)
-      // A send needs a receipt even without a change: repeated after later sends, it might change something.
-      if (key && reply.type === 'Result' && (hasChanged || key.until === UNTIL_RELEASED)) {
-        entity.receipts.add({ ...key, value: reply.value })
-        entity.changed()
-      }
-      respond(entity, call.replyTo, reply)
-    }
+    const finish = (run: Run): undefined => conclude(entity, call, run, now)
     // The change and its call id must enter the same write, so nothing is awaited between them.
     return outcome instanceof Promise
       ? outcome.then((settle) => finish(settle()))
@@ -193,8 +197,8 @@ class EntityActor implements Owner {
     name: string,
     hasResult: boolean,
     code: () => unknown,
-  ): (() => Outcome) | Promise<() => Outcome> {
-    const fail = (error: unknown): Outcome => {
+  ): (() => Run) | Promise<() => Run> {
+    const fail = (error: unknown): Run => {
       self.end()
       const reply = toFailure(error)
       if (reply.kind === 'Other') {
@@ -203,7 +207,7 @@ class EntityActor implements Owner {
       }
       return { reply, hasChanged: false }
     }
-    const succeed = (result: unknown): Outcome => {
+    const succeed = (result: unknown): Run => {
       try {
         const isEmpty = !hasResult || result === undefined
         const reply: Reply = isEmpty ? NOTHING : { type: 'Result', value: encode(result, 'result') }
@@ -238,7 +242,7 @@ class EntityActor implements Owner {
     })
   }
 
-  #timedOut(entity: StoredEntity, self: Transaction, method: string): Outcome {
+  #timedOut(entity: StoredEntity, self: Transaction, method: string): Run {
     self.end()
     const { openCalls } = self
     entity.log.warn(
@@ -255,25 +259,56 @@ class EntityActor implements Owner {
   }
 }
 
+/** Remembers the outcome of a call, and replies when that is durable. */
+function conclude(
+  entity: StoredEntity,
+  call: Call,
+  { reply, hasChanged }: Run,
+  now: number,
+): undefined {
+  if (reply.type === 'Retry') return respond(entity, call.replyTo, reply)
+  const { key } = call
+  // A send counts even without a change: repeated after later sends, it might change something.
+  const isApplied = hasChanged || (reply.type === 'Result' && key?.until === UNTIL_RELEASED)
+  // Another attempt of a retried call may still arrive. It must not succeed after the caller was refused.
+  const isStored =
+    isApplied ||
+    (call.isRetry && (reply.type === 'Failure' || reply.value.length <= REFUSAL_LENGTH_MAX))
+  entity.sessions.add(call, reply, isStored, now)
+  if (key !== undefined && (isApplied || (isStored && key.id.startsWith(CLIENT_KEY)))) {
+    entity.receipts.add({ ...key, value: toStored(reply) })
+  }
+  if (isStored) entity.changed()
+  respond(entity, call.replyTo, isStored || call.isRetry ? reply : { ...reply, isVolatile: true })
+}
+
+/** A longer result without a change is taken for a read, which is not worth storing. */
+const REFUSAL_LENGTH_MAX = 4_096
+
 function respond(entity: StoredEntity, replyTo: ActorRef<Reply>, reply: Reply): undefined {
   entity.whenDurable((failure) => replyTo.tell(failure ?? reply))
 }
 
 /** The reply for a call that must not run: a retry, or one whose id cannot be tracked. */
-function earlierReply(entity: StoredEntity, call: Call, now: number): Reply | undefined {
-  const known = entity.sessions.find(call, now)
+function earlierReply(
+  entity: StoredEntity,
+  call: Call,
+  known: Known | 'Expired' | undefined,
+  now: number,
+): Reply | undefined {
   if (known === 'Expired') {
     const message = `the call reached ${entity.storeId} after its deadline, and an earlier attempt may have been applied; check the nodes for clock skew`
     return toFailure(new TroupeError('CALL_EXPIRED', message))
   }
-  if (known !== undefined || call.key === undefined) return known
+  if (known?.isStored) return known.reply
+  if (call.key === undefined) return undefined
   const receipt = entity.receipts.find(call.key.id, now)
   if (receipt === undefined) {
     if (entity.receipts.hasRoom(now)) return undefined
     const message = `${entity.storeId} already remembers ${RECEIPTS_MAX} call ids, so the call was not run; retry later, or spread the calls over more entities`
     return toFailure(new TroupeError('TOO_MANY_CALL_IDS', message))
   }
-  if (receipt.fingerprint === call.key.fingerprint) return { type: 'Result', value: receipt.value }
+  if (receipt.fingerprint === call.key.fingerprint) return fromStored(receipt.value)
   const message = `this idempotency key was already used on ${entity.storeId} with another method or other arguments; use a new key for a new call`
   return toFailure(new TroupeError('IDEMPOTENCY_KEY_REUSED', message))
 }

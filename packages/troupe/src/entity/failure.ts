@@ -29,7 +29,12 @@ export function toFailure(error: unknown): Failure {
       return toFailure(refusal)
     }
   }
-  const { name = 'Error', message, stack = '', code } = Object(error) as NodeJS.ErrnoException
+  const {
+    name = 'Error',
+    message,
+    stack = '',
+    code,
+  } = Object(error) as Partial<NodeJS.ErrnoException>
   return {
     ...failure,
     kind: 'Other',

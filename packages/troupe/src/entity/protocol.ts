@@ -39,9 +39,11 @@ export interface CallKey {
   readonly fingerprint?: string | undefined
 }
 
+export type Outcome = { readonly type: 'Result'; readonly value: string } | Failure
+
 export type Reply =
-  | { readonly type: 'Result'; readonly value: string }
-  | Failure
+  /** `isVolatile`: the outcome was not stored, so a second attempt that is under way could end differently. */
+  | (Outcome & { readonly isVolatile?: true })
   /** The outcome is unknown. The caller repeats the call with the same id. */
   | { readonly type: 'Retry'; readonly reason: string }
 
@@ -55,14 +57,29 @@ export interface Request {
   readonly signal?: AbortSignal | undefined
   readonly key?: CallKey | undefined
   readonly chain?: readonly string[] | undefined
+  /** An earlier attempt went through another node. */
+  readonly isRetry?: boolean
 }
 
 /** How long after its deadline a call is still accepted and remembered, to allow for clock skew. */
 export const SKEW_MS = 30_000
+/** Starts the keys of clients outside the cluster, each of which stands for exactly one call. */
+export const CLIENT_KEY = 'client:'
 /** How long idempotency keys are remembered. */
 export const KEY_RETENTION_MS: number = 24 * 3_600_000
 /** `CallKey.until` of a send, which is remembered until its sender releases it. */
 export const UNTIL_RELEASED: number = Number.MAX_SAFE_INTEGER
+
+/** An encoded result, or a failure. */
+export type StoredOutcome = string | Failure
+
+export function toStored(outcome: Outcome): StoredOutcome {
+  return outcome.type === 'Result' ? outcome.value : outcome
+}
+
+export function fromStored(value: StoredOutcome): Outcome {
+  return typeof value === 'string' ? { type: 'Result', value } : value
+}
 
 /** A 132-bit hash in URL-safe characters. */
 export function digest(content: string): string {

@@ -1,10 +1,9 @@
 import type { Encoded, Stored, Write } from '@troupe/persistence'
-import { type CallKey, UNTIL_RELEASED } from './protocol.ts'
+import { type CallKey, type StoredOutcome, UNTIL_RELEASED } from './protocol.ts'
 import { parseBytes } from './record.ts'
 
 export interface Receipt extends CallKey {
-  /** The encoded result. */
-  readonly value: string
+  readonly value: StoredOutcome
 }
 
 /**

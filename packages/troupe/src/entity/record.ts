@@ -5,6 +5,7 @@
  */
 import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
+import type { StoredOutcome } from './protocol.ts'
 
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
@@ -49,7 +50,7 @@ export type StoredSession = readonly [
   caller: string,
   floor: number,
   deadline: number,
-  results: readonly (readonly [sequence: number, value: string])[],
+  results: readonly (readonly [sequence: number, value: StoredOutcome])[],
 ]
 
 /** The id of an entity in the store, and the form of its tags. Type names contain no `|`. */

@@ -1,4 +1,11 @@
-import { type Call, type Reply, SKEW_MS } from './protocol.ts'
+import {
+  type Call,
+  fromStored,
+  type Outcome,
+  SKEW_MS,
+  type StoredOutcome,
+  toStored,
+} from './protocol.ts'
 import type { EntityRecord, StoredSession } from './record.ts'
 
 /**
@@ -14,7 +21,7 @@ export class Sessions {
     for (const [caller, floor, deadline, results] of sessions) {
       const replies: Session['replies'] = new Map()
       for (const [sequence, value] of results) {
-        replies.set(sequence, { reply: { type: 'Result', value }, hasChanged: true })
+        replies.set(sequence, { reply: fromStored(value), isStored: true })
       }
       this.#sessions.set(caller, { floor, deadline, replies })
     }
@@ -25,10 +32,10 @@ export class Sessions {
   }
 
   /** The earlier reply to `call`; `Expired` if one may have been dropped; undefined for a new call. */
-  find(call: Call, now: number): Reply | 'Expired' | undefined {
+  find(call: Call, now: number): Known | 'Expired' | undefined {
     const session = this.#sessions.get(call.caller)
     const known = session?.replies.get(call.sequence)
-    if (known !== undefined) return known.reply
+    if (known !== undefined) return known
     const isExpired =
       call.sequence < (session?.floor ?? 0) ||
       call.deadline + SKEW_MS < now ||
@@ -37,8 +44,8 @@ export class Sessions {
     return isExpired ? 'Expired' : undefined
   }
 
-  /** Replies of calls that changed nothing stay in memory only. */
-  add(call: Call, reply: Reply, hasChanged: boolean, now: number): void {
+  /** Without `isStored` the reply stays in memory only. */
+  add(call: Call, reply: Outcome, isStored: boolean, now: number): void {
     let session = this.#sessions.get(call.caller)
     if (session === undefined) {
       this.#expire(now)
@@ -53,7 +60,7 @@ export class Sessions {
         session.replies.delete(sequence)
       }
     }
-    session.replies.set(call.sequence, { reply, hasChanged })
+    session.replies.set(call.sequence, { reply, isStored })
   }
 
   /** What the next write has to store. */
@@ -61,9 +68,9 @@ export class Sessions {
     this.#expire(now)
     const stored: StoredSession[] = []
     for (const [caller, { floor, deadline, replies }] of this.#sessions) {
-      const results: [number, string][] = []
-      for (const [sequence, { reply, hasChanged }] of replies) {
-        if (hasChanged && reply.type === 'Result') results.push([sequence, reply.value])
+      const results: [number, StoredOutcome][] = []
+      for (const [sequence, { reply, isStored }] of replies) {
+        if (isStored) results.push([sequence, toStored(reply)])
       }
       stored.push([caller, floor, deadline, results])
     }
@@ -82,5 +89,10 @@ export class Sessions {
 interface Session {
   floor: number
   deadline: number
-  readonly replies: Map<number, { readonly reply: Reply; readonly hasChanged: boolean }>
+  readonly replies: Map<number, Known>
+}
+
+export interface Known {
+  readonly reply: Outcome
+  readonly isStored: boolean
 }

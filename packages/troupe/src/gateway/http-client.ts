@@ -57,6 +57,7 @@ export class GatewayClient implements Transport {
           )
         }
       }
+      headers['troupe-retry'] = '1'
       await new Promise((resolve) => setTimeout(resolve, pauseMs))
     }
   }

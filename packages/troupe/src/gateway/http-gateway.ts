@@ -91,7 +91,15 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
       timeout:
         timeout === undefined ? undefined : wholeNumber(timeout, 'Troupe-Timeout', 3_600_000),
     }
-    const result = await backend.call(type, idOf(c), method, await argumentsOf(c), options, callId)
+    const result = await backend.call(
+      type,
+      idOf(c),
+      method,
+      await argumentsOf(c),
+      options,
+      callId,
+      c.req.header('troupe-retry') !== undefined,
+    )
     if (result === undefined) c.header('troupe-result', 'undefined')
     return c.body(`{"result":${encode(result ?? null, 'result')}}`, 200, JSON_HEADERS)
   })

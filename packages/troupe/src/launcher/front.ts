@@ -35,14 +35,14 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
     }
   }
   const onAnyNode = async <T>(
-    request: (child: Child, leftMs: number) => Promise<T>,
+    request: (child: Child, leftMs: number, isRetry: boolean) => Promise<T>,
     timeoutMs = CALL_TIMEOUT_MS,
   ): Promise<T> => {
     const deadline = performance.now() + timeoutMs
-    for (;;) {
+    for (let isRetry = false; ; isRetry = true) {
       const { child } = await pick(deadline)
       try {
-        return await request(child, Math.max(Math.ceil(deadline - performance.now()), 1))
+        return await request(child, Math.max(Math.ceil(deadline - performance.now()), 1), isRetry)
       } catch (error) {
         const isStopped = error instanceof TroupeError && error.code === 'NODE_STOPPED'
         if (!isStopped || performance.now() >= deadline) throw error
@@ -52,9 +52,9 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
   }
   const backend: Backend = {
     isReady: () => usable().length > 0,
-    call: (type, id, method, args, options, callId = randomUUID()) =>
+    call: (type, id, method, args, options, callId = randomUUID(), wasRetried = false) =>
       onAnyNode(
-        (child, timeout) =>
+        (child, timeout, isRetry) =>
           child.request(
             timeout + 250,
             'call',
@@ -64,6 +64,7 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
             args,
             { ...options, timeout },
             callId,
+            wasRetried || isRetry,
           ),
         options?.timeout as number | undefined,
       ),

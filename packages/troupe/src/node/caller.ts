@@ -104,7 +104,7 @@ export class Caller {
     const call: OpenCall = {
       sequence,
       ref,
-      attempts: 0,
+      attempts: request.isRetry ? 1 : 0,
       message: undefined,
       resendAt: startedAt + RESEND_MS,
     }
@@ -136,6 +136,7 @@ export class Caller {
           this.#checkRetryable(error, request, call.attempts > 1)
           if (error.code !== 'ASK_TIMED_OUT') reason = error.message
         }
+        if (call.attempts > 1 && reply?.type !== 'Retry' && reply?.isVolatile) reply = undefined
         if (reply?.type === 'Result') return decode(reply.value)
         if (reply?.type === 'Failure') throw toError(reply)
         reason = reply?.reason ?? reason

@@ -14,7 +14,7 @@ import { type CallOptions, Definition } from '../entity.ts'
 import { entityType } from '../entity/entity-actor.ts'
 import type { Environment } from '../entity/environment.ts'
 import type { Inspection } from '../entity/inspection.ts'
-import { type Command, type Reply, SKEW_MS } from '../entity/protocol.ts'
+import { CLIENT_KEY, type Command, type Reply, SKEW_MS } from '../entity/protocol.ts'
 import { toError } from '../entity/failure.ts'
 import { qualified } from '../entity/record.ts'
 import { isTag } from '../entity/stored-entity.ts'
@@ -106,12 +106,13 @@ export class RunningNode implements AppNode, Environment, Transport {
     args: readonly unknown[],
     options?: CallOptions,
     callId?: string,
+    isRetry = false,
   ): Promise<unknown> {
     try {
       const request = this.caller.prepare(type, id, method, args, options)
       if (callId === undefined || request.key !== undefined) return this.caller.send(request)
       const until = this.timers.now() + request.timeoutMs + 2 * SKEW_MS
-      return this.caller.send({ ...request, key: { id: `client:${callId}`, until } })
+      return this.caller.send({ ...request, isRetry, key: { id: CLIENT_KEY + callId, until } })
     } catch (error) {
       return Promise.reject(error)
     }
@@ -165,7 +166,8 @@ export class RunningNode implements AppNode, Environment, Transport {
       const dep = (await create(this)) as Partial<AsyncDisposable & Disposable> | undefined
       this.deps[name] = dep
       this.system.coordinatedShutdown.addTask('before-actor-system-terminate', name, async () => {
-        await (dep?.[Symbol.asyncDispose] ?? dep?.[Symbol.dispose])?.call(dep)
+        if (dep?.[Symbol.asyncDispose] === undefined) dep?.[Symbol.dispose]?.()
+        else await dep[Symbol.asyncDispose]?.()
       })
     }
   }

@@ -156,9 +156,10 @@ class Router implements Transport {
     for (;;) {
       try {
         return await this.on((node) => {
+          const isRetry = callId !== undefined
           callId ??= node.system.platform.random.id()
           const timeout = Math.max(deadline - backend.now(), 1)
-          return node.call(type, id, method, args, { ...options, timeout }, callId)
+          return node.call(type, id, method, args, { ...options, timeout }, callId, isRetry)
         })
       } catch (error) {
         const isStopped = error instanceof TroupeError && error.code === 'NODE_STOPPED'

@@ -35,7 +35,11 @@ export class TestStore {
       this.#fails() ? Promise.reject(injected()) : act()
     const remote = async <T>(act: () => Promise<T>): Promise<T> => {
       await travel()
-      return act().finally(travel)
+      try {
+        return await act()
+      } finally {
+        await travel()
+      }
     }
     const due = store.due?.bind(store)
     return withMethods(store, {
