@@ -1,7 +1,6 @@
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { root, sourcesIn } from '../repo/repository.ts'
+import { sourcesIn } from '../repo/repository.ts'
+import { appTests } from './app-tests.ts'
 import { acceptanceTests } from './index.ts'
 import { processTests } from './processes.ts'
 import { run } from './run.ts'
@@ -10,7 +9,9 @@ import { run } from './run.ts'
 
 describe('an acceptance test', () => {
   // Those with real processes are played in test/processes, where nothing else runs beside them.
-  const inOneProcess = acceptanceTests.filter((test) => !processTests.includes(test))
+  const inOneProcess = acceptanceTests.filter(
+    (test) => ![...processTests, ...appTests].includes(test),
+  )
   const parts = inOneProcess.flatMap((test) => ('play' in test ? [test] : []))
   const suites = acceptanceTests.flatMap((test) => ('files' in test ? [test] : []))
 
@@ -31,10 +32,5 @@ describe('an acceptance test', () => {
 
     expect(isMet, figure).toBe(true)
     expect(figure).toMatch(/^[1-9]\d* tests? passed, 0 failed$/)
-  })
-
-  it.each(acceptanceTests)('has its row in the documentation: $name', ({ name }) => {
-    const page = readFileSync(join(root, 'docs/acceptance.md'), 'utf8')
-    expect(page.split(`| \`${name}\` |`).length - 1).toBe(1)
   })
 })

@@ -1,4 +1,5 @@
 import type { AcceptanceTest } from './acceptance-test.ts'
+import { appTests } from './app-tests.ts'
 import { linkTests } from './links.ts'
 import { memoryTests } from './memory.ts'
 import { replicatedTests } from './replicated.ts'
@@ -13,5 +14,6 @@ export const acceptanceTests: readonly AcceptanceTest[] = [
   ...memoryTests,
   ...replicatedTests,
   ...processTests,
+  ...appTests,
   ...suites,
 ]

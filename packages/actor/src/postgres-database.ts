@@ -85,7 +85,23 @@ export class PostgresDatabase {
   }
 
   /** Migrates if needed and checks privileges. With current tables it takes no lock and changes nothing. */
-  async open(layout: PostgresLayout): Promise<void> {
+  async open(layout: PostgresLayout, role?: string): Promise<void> {
+    const version = await this.check(layout)
+    const latest = layout.migrations.length
+    if (version === latest && role === undefined) return
+    const options = { schema: this.#schema, ...(role !== undefined && { role }) }
+    const script = postgresMigrationSql(layout, options, this.#driver.Invalid)
+    await this.#send(script, [], MIGRATION_TIMEOUT_MS).catch((error: unknown) => {
+      throw explained(
+        error,
+        version < latest ? `the migration from version ${version} to ${latest} failed: ` : '',
+      )
+    })
+    await this.check(layout)
+  }
+
+  /** Returns the stored version. Rejects a newer one, and missing privileges on current tables. Changes nothing. */
+  async check(layout: PostgresLayout): Promise<number> {
     const { versionTable, migrations } = layout
     const [found] = await this.query<{ read_only: string; is_marked: boolean }>(INSPECT, [
       this.#schema,
@@ -107,15 +123,7 @@ export class PostgresDatabase {
         `the schema has version ${version}, newer than version ${migrations.length} of this release; run a newer release`,
       )
     }
-    if (version < migrations.length) {
-      const script = postgresMigrationSql(layout, { schema: this.#schema }, this.#driver.Invalid)
-      await this.#send(script, [], MIGRATION_TIMEOUT_MS).catch((error: unknown) => {
-        throw explained(
-          error,
-          `the migration from version ${version} to ${migrations.length} failed: `,
-        )
-      })
-    }
+    if (version < migrations.length) return version
     const needs = Object.entries(layout.tables).flatMap(([name, all]) =>
       all.map((privilege) => ({ name, privilege })),
     )
@@ -125,6 +133,7 @@ export class PostgresDatabase {
       JSON.stringify(needs),
     ])
     if (lacks?.list) throw new Error(`role "${lacks.role}" lacks ${lacks.list}; ${GRANT}`)
+    return version
   }
 
   /** Runs one statement. Errors have the SQLSTATE as `code`. Read `bigint` columns with `Number()`. */

@@ -9,6 +9,7 @@ import {
   checkNames,
   detached,
   PostgresDatabase,
+  type PostgresLayout,
   postgresMigrationSql,
   type PostgresPool,
 } from '@troupe/actor/spi'
@@ -303,3 +304,10 @@ const LOCK_TIMEOUT = '55P03'
 const BRIEF_MS = 250
 /** A value is read as hexadecimal text, and V8 limits a string to 512 MiB. */
 const WRITE_BYTES_MAX = 250 * 1_024 * 1_024
+
+/**
+ * The tables of this store, so that an app can check all of its tables before it migrates any.
+ *
+ * @internal
+ */
+export const postgresLayout: PostgresLayout = LAYOUT

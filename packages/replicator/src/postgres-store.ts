@@ -178,3 +178,10 @@ const RECORDS = 'select id, bytes from SCHEMA.replica_records where node = $1'
 
 const OPTIONS = { url: true, pool: true, node: true, schema: true } as const
 const LOAD_TIMEOUT_MS = 60_000
+
+/**
+ * The tables of this store, so that an app can check all of its tables before it migrates any.
+ *
+ * @internal
+ */
+export const postgresLayout: PostgresLayout = LAYOUT

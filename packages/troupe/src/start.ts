@@ -1,11 +1,13 @@
 import { ActorSystem, type ActorSystemOptions, Behaviors } from '@troupe/actor'
 import { checkNames } from '@troupe/actor/spi'
-import { Cluster, type ClusterSettings } from '@troupe/cluster'
+import { type Arbiter, Cluster, type ClusterSettings } from '@troupe/cluster'
+import { clusterSettings } from '@troupe/cluster/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { ShardingSettings } from '@troupe/sharding'
 import { type App, type AppNode, checkApp } from './app.ts'
+import type { Records } from './coordination/records.ts'
 import { TroupeError } from './errors.ts'
-import { keyStoreOf, openStore } from './node/open-store.ts'
+import { keyStoreOf, openAppStore } from './node/open-store.ts'
 import { durableKeysOf, LINK_SETTINGS, RunningNode } from './node/running-node.ts'
 
 /** Options of `start`. */
@@ -15,14 +17,16 @@ export interface StartOptions<Deps = unknown> extends Pick<
 > {
   /** A folder (LMDB), a PostgreSQL URL, or your own store. All nodes share it. Default `.troupe`. */
   readonly store?: string | PersistenceStore | undefined
-  /** Identifies this node's copy of the durable keys: unique, and stable across restarts. Default `node`. */
+  /** Default `node-1`, `node-2` and so on. With `seeds` it identifies the node's durable keys: keep it unique and stable. */
   readonly name?: string | undefined
-  /** Address, seeds, secret and other cluster settings. */
+  /** Address, secret and other cluster settings. Without `seeds`, nodes find each other through the folder or database. */
   readonly cluster?: Partial<ClusterSettings> | undefined
   /** Sharding settings for all entity types. */
   readonly sharding?: Partial<ShardingSettings> | undefined
   /** Dependencies to use in place of the app's factories. */
   readonly deps?: Partial<Deps> | undefined
+  /** Cancels the start: the node leaves gracefully and `start` rejects. No effect once it has resolved. */
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Starts one node of `app` in this process. Resolves when the node serves calls. */
@@ -37,20 +41,64 @@ export async function start<E, Deps>(
 export async function startNode(app: unknown, options: StartOptions): Promise<RunningNode> {
   checkApp(app)
   checkNames(options, OPTIONS, TroupeError)
-  const { store: setting = '.troupe', name = 'node', cluster, sharding, deps, ...rest } = options
-  const keyStore = durableKeysOf(app).length > 0 ? await keyStoreOf(setting, name) : undefined
-  const store = await openStore(setting)
+  const { store: setting = '.troupe', name, cluster, sharding, deps, signal, ...rest } = options
+  const hasKeys = durableKeysOf(app).length > 0
+  if (hasKeys && name === undefined && cluster?.seeds?.length) {
+    const message =
+      'a node with seeds and durable keys needs a name that is unique and survives restarts; set name, or leave out seeds'
+    throw new TroupeError('INVALID_SETTING', message)
+  }
+  let records: Records | undefined
+  const arbiter: Arbiter = {
+    read: () => (records as Records).read(ROSTER),
+    swap: (version, value) => (records as Records).swap(ROSTER, version, value),
+    newSlot: name,
+  }
+  const isArbitrated = typeof setting === 'string' && cluster?.seeds === undefined
+  const settings = {
+    ...LINK_SETTINGS,
+    ...cluster,
+    ...(isArbitrated && { arbiter: cluster?.arbiter ?? arbiter }),
+  }
+  // A wrong setting must fail before the store is changed.
+  clusterSettings(settings)
+  signal?.throwIfAborted()
   const system = ActorSystem.create(Behaviors.empty, app.name, rest)
+  const opening = openAppStore(setting, app.name)
+  system.coordinatedShutdown.addTask('actor-system-terminate', 'close the coordination store', () =>
+    records?.close(),
+  )
+  const step = <T>(work: Promise<T>): Promise<T> => unlessAborted(work, signal)
   try {
-    const member = await Cluster.start(system, { ...LINK_SETTINGS, ...cluster })
-    const node = await RunningNode.start(app, member, { name, store, keyStore, deps, sharding })
-    await whenReady(node)
+    const opened = await step(opening)
+    const { store } = opened
+    records = opened.records
+    const member = await Cluster.start(system, settings)
+    const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'
+    const keyStore = hasKeys ? await keyStoreOf(setting, slot) : undefined
+    const node = await step(
+      RunningNode.start(app, member, { name: name ?? slot, store, keyStore, deps, sharding }),
+    )
+    await step(whenReady(node))
     return node
   } catch (error) {
-    await system.terminate('start failed')
-    await store.close()
+    await system.terminate(signal?.aborted ? 'start aborted' : 'start failed')
+    const closing = opening
+      .then((each) => Promise.all([each.store.close(), each.records?.close()]))
+      .catch(() => {})
+    if (!signal?.aborted) await closing
     throw error
   }
+}
+
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return work
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason as Error)
+    if (signal.aborted) abort()
+    signal.addEventListener('abort', abort)
+    work.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
+  })
 }
 
 export async function whenReady(node: RunningNode): Promise<void> {
@@ -59,13 +107,15 @@ export async function whenReady(node: RunningNode): Promise<void> {
   await cluster.whenUp({ timeoutMs: READY_MS })
   while (!node.isReady) {
     if (timers.isStopped || timers.elapsed() > deadline) {
-      const reason = node.persistence.health.reason ?? 'no shard coordinator replied'
+      const reason =
+        node.persistence.health.reason ?? node.data.health.reason ?? 'no shard coordinator replied'
       throw new TroupeError('START_FAILED', `the node joined but cannot serve calls: ${reason}`)
     }
     await timers.sleep(10)
   }
 }
 
+const ROSTER = 'roster'
 const READY_MS = 120_000
 const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   store: true,
@@ -73,6 +123,7 @@ const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   cluster: true,
   sharding: true,
   deps: true,
+  signal: true,
   logger: true,
   observer: true,
   platform: true,

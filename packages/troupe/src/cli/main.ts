@@ -44,17 +44,30 @@ program
   .addOption(
     fromEnv(
       '--secret <secret>',
-      'authenticates nodes to each other; without it they link over loopback only',
+      'authenticates nodes to each other; without it or TLS they link over loopback only',
     ),
   )
   .addOption(fromEnv('--name <name>', 'the name of this node (default: HOSTNAME-PORT)'))
-  .addOption(fromEnv('--seeds <addresses>', 'comma-separated HOST:PORT of nodes to join through'))
+  .addOption(
+    fromEnv(
+      '--seeds <addresses>',
+      'comma-separated HOST:PORT of nodes to join through (default: find them in the store)',
+    ),
+  )
   .addOption(
     fromEnv('--cluster-port <port>', 'the port for other nodes; 0 for any')
       .argParser(wholeNumber(0, 65_535))
       .default(0),
   )
   .addOption(fromEnv('--advertised-host <host>', 'the address at which other nodes reach this one'))
+  .addOption(
+    fromEnv(
+      '--tls-cert <file>',
+      'the certificate for mutual TLS between nodes; all three files reload on change',
+    ),
+  )
+  .addOption(fromEnv('--tls-key <file>', 'its private key'))
+  .addOption(fromEnv('--tls-ca <file>', 'the authority that signs the certificates of all nodes'))
   .addOption(
     fromEnv('--drain-ms <ms>', 'how long requests are still served after SIGTERM')
       .argParser(wholeNumber(0, 600_000))
@@ -65,7 +78,21 @@ program
       .choices(['trace', 'debug', 'info', 'warn', 'error'])
       .default('info'),
   )
-  .action(async (file: string, options) => (await import('./start.ts')).start(file, options))
+  .action(async (file: string, options) => {
+    // Before the runtime loads: process 1 of a container ignores signals that have no handler.
+    const stop = new AbortController()
+    process.on('SIGTERM', () => stop.abort()).once('SIGINT', () => stop.abort())
+    await (await import('./start.ts')).start(file, options, stop.signal)
+  })
+
+program
+  .command('migrate')
+  .description('create or upgrade the tables of a store, for nodes whose role may not')
+  .addOption(fromEnv('--store <store>', 'a PostgreSQL URL with a privileged role, or a folder'))
+  .option('--role <role>', 'also grant this role what a node needs')
+  .addOption(new Option('--print', 'print the SQL without connecting').conflicts('renameApp'))
+  .option('--rename-app <name>', 'hand the store over to the app with this name')
+  .action(async (options) => (await import('./migrate.ts')).migrate(options))
 
 remote('call', 'call a method and print its result as JSON')
   .argument('<type>', 'the entity type')

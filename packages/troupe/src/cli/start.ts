@@ -4,10 +4,12 @@ import { hostname, networkInterfaces, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pino } from 'pino'
 import type { App } from '../app.ts'
-import { serveNode } from '../gateway/http-node.ts'
+import { type ServedNode, serveNode } from '../gateway/http-node.ts'
 import { loadApp } from '../launcher/load-app.ts'
+import { unlessAborted } from '../start.ts'
+import { followTls, readTls, type TlsFlags } from './certificates.ts'
 
-interface StartFlags {
+interface StartFlags extends TlsFlags {
   readonly store: string
   readonly port: number
   readonly host: string
@@ -21,29 +23,51 @@ interface StartFlags {
   readonly logLevel: string
 }
 
-export async function start(file: string, flags: StartFlags): Promise<void> {
+/** `signal` aborts when the process is told to stop. */
+export async function start(file: string, flags: StartFlags, signal: AbortSignal): Promise<void> {
   const { store, port, host, secret, drainMs } = flags
   const name = flags.name || `${hostname()}-${port || process.pid}`
   const token = flags.token?.trim() || undefined
   const logger = pino({ level: flags.logLevel, base: { name } }, process.stdout)
+  const tls = await readTls(flags)
+  const isProtected = secret !== undefined || tls !== undefined
   const cluster = {
     port: flags.clusterPort,
     ...(flags.seeds && { seeds: flags.seeds.split(',').map((seed) => seed.trim()) }),
-    ...(secret !== undefined && { secret, host: '0.0.0.0' }),
-    advertisedHost: flags.advertisedHost ?? (secret === undefined ? undefined : ownAddress()),
+    ...(isProtected && {
+      secret,
+      tls,
+      host: flags.advertisedHost?.includes(':') ? '::' : '0.0.0.0',
+    }),
+    advertisedHost: flags.advertisedHost ?? (isProtected ? ownAddress() : undefined),
   }
-  const { node, port: httpPort } = await serveNode(
-    await load(file),
-    { store, name, cluster, logger },
-    { host, port, access: { token }, drainMs },
-  )
+  let served: ServedNode
+  try {
+    const app = await unlessAborted(load(file), signal)
+    served = await serveNode(
+      app,
+      { store, name, cluster, logger, signal },
+      { host, port, access: { token }, drainMs },
+    )
+  } catch (error) {
+    if (!signal.aborted) throw error
+    logger.info({}, 'signal received during startup; the node has stopped')
+    return exitSoon()
+  }
+  const { node, port: httpPort } = served
   terminateOnSignals(node.system)
+  if (signal.aborted) void node.stop()
+  if (tls !== undefined) void followTls(node.cluster, flags, tls)
   logger.info(
     { port: httpPort, address: node.cluster.self.address, gateway: token !== undefined },
     'node is ready',
   )
   await node.system.whenTerminated
-  // The store closes meanwhile. Handles that the app left open must not keep a stopped node alive.
+  exitSoon()
+}
+
+/** The store closes meanwhile. Handles that the app left open must not keep a stopped node alive. */
+function exitSoon(): void {
   setTimeout(() => process.exit(), 1_000).unref()
 }
 

@@ -2,6 +2,8 @@ import { reasonOf } from '@troupe/actor'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { DurableStore } from '@troupe/replicator'
 import { join } from 'node:path'
+import { FolderRecords } from '../coordination/folder-store.ts'
+import { checkOwner, claim, type Records } from '../coordination/records.ts'
 import { TroupeError } from '../errors.ts'
 
 /** The store for state and reminders, opened now so that a wrong setting fails the start. Loads only the driver it needs. */
@@ -16,11 +18,49 @@ export async function openStore(setting: string | PersistenceStore): Promise<Per
     await store.open()
   } catch (cause) {
     await store.close().catch(() => {})
-    const message = `cannot open the store (${store.place ?? store.name}): ${reasonOf(cause)}`
-    throw new TroupeError('START_FAILED', message, { cause })
+    throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
   return withMethods(store, { open: async () => {}, close: () => (closing ??= store.close()) })
+}
+
+/** Opens the stores of an app. Every check comes before the first change. */
+export async function openAppStore(
+  setting: string | PersistenceStore,
+  app: string,
+): Promise<{ readonly store: PersistenceStore; readonly records?: Records }> {
+  if (typeof setting === 'object') return { store: await openStore(setting) }
+  const records = await recordsOf(setting, true)
+  let store: PersistenceStore | undefined
+  try {
+    if (await records.check()) await checkOwner(records, app)
+    store = await openStore(setting)
+    await records.open()
+    await claim(records, app)
+    return { store, records }
+  } catch (cause) {
+    await Promise.allSettled([store?.close(), records.close()])
+    throw notOpened(records.place, cause)
+  }
+}
+
+export async function recordsOf(setting: string, isApp: boolean): Promise<Records> {
+  if (!isPostgres(setting)) return new FolderRecords(setting)
+  return new (await import('../coordination/postgres-records.ts')).PostgresRecords(setting, isApp)
+}
+
+export function notOpened(place: string, cause: unknown): TroupeError {
+  if (cause instanceof TroupeError) return cause
+  const isWrapped = (cause as { readonly code?: unknown } | undefined)?.code === 'STORE_NOT_OPENED'
+  const reason = reasonOf(cause).replace(
+    'the script of migrationSql({ role })',
+    'troupe migrate --role ROLE',
+  )
+  return new TroupeError(
+    'START_FAILED',
+    isWrapped ? reason : `cannot open the store (${place}): ${reason}`,
+    { cause },
+  )
 }
 
 /** The store for one node's copy of the durable keys. */
@@ -54,7 +94,7 @@ export function withMethods(
   })
 }
 
-function isPostgres(setting: string): boolean {
+export function isPostgres(setting: string): boolean {
   if (/^postgres(ql)?:\/\//i.test(setting)) return true
   // A mistyped URL must not become a folder, and is not repeated because it may hold a password.
   if (typeof setting === 'string' && !/^\s*$|:\/\/|^postgres(ql)?:|\b(host|dbname)=/i.test(setting))

@@ -1,0 +1,35 @@
+import { renameApp } from '../coordination/records.ts'
+import { TroupeError } from '../errors.ts'
+import { isPostgres, notOpened, openStore, recordsOf } from '../node/open-store.ts'
+
+interface MigrateFlags {
+  readonly store?: string
+  readonly role?: string
+  readonly print?: boolean
+  readonly renameApp?: string
+}
+
+export async function migrate({ store, role, print, renameApp: app }: MigrateFlags): Promise<void> {
+  if (print) {
+    const { appMigrationSql } = await import('../coordination/postgres-records.ts')
+    process.stdout.write(appMigrationSql(role))
+    return
+  }
+  if (store === undefined)
+    throw new TroupeError('INVALID_SETTING', 'give --store or TROUPE_STORE, or --print for the SQL')
+  if (role !== undefined && !isPostgres(store))
+    throw new TroupeError('INVALID_SETTING', '--role needs a PostgreSQL URL as store')
+  if (app === '') throw new TroupeError('INVALID_SETTING', '--rename-app needs the new name')
+  const records = await recordsOf(store, true)
+  try {
+    await records.check()
+    if (!isPostgres(store)) await (await openStore(store)).close()
+    await records.open(role)
+    if (app !== undefined) await renameApp(records, app)
+  } catch (cause) {
+    throw notOpened(records.place, cause)
+  } finally {
+    await records.close()
+  }
+  process.stdout.write(`The store (${records.place}) is up to date.\n`)
+}

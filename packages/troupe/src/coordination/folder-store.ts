@@ -1,0 +1,106 @@
+import { createHash, randomUUID } from 'node:crypto'
+import { mkdir, open, readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { join, resolve } from 'node:path'
+import type { Records, StoredRecord } from './records.ts'
+
+/**
+ * Records in a local folder. No lock is taken, so a paused or killed process blocks no other.
+ *
+ * A record is a directory with one empty file `VERSION.ID.head`, which names the value file `VERSION.ID`.
+ * A swap writes a new value file and renames the head. Of two renames of one name, only one succeeds.
+ */
+export class FolderRecords implements Records {
+  readonly place: string
+  readonly #root: string
+
+  constructor(folder: string) {
+    this.place = resolve(folder)
+    this.#root = join(this.place, 'coordination')
+  }
+
+  async check(): Promise<boolean> {
+    return true
+  }
+
+  async open(): Promise<void> {
+    await mkdir(this.#root, { recursive: true })
+  }
+
+  async read(name: string): Promise<(StoredRecord & { readonly file: string }) | undefined> {
+    const folder = this.#folderOf(name)
+    for (let attempt = 0; attempt < READS_MAX; attempt++) {
+      const files = await readdir(folder).catch(ignoring('ENOENT'))
+      if (files === undefined) return undefined
+      // A concurrent swap can hide the head from the listing, or remove its value.
+      const head = files.find((each) => each.endsWith(HEAD))
+      if (head === undefined) continue
+      const file = join(folder, head.slice(0, -HEAD.length))
+      const found = await Promise.all([readFile(file, 'utf8'), stat(file)]).catch(
+        ignoring('ENOENT'),
+      )
+      if (found === undefined) continue
+      const [value, { mtimeMs }] = found
+      return { version: Number.parseInt(head), value, ageMs: Date.now() - mtimeMs, file }
+    }
+    throw new Error(`${folder} is damaged; stop all nodes and remove that directory`)
+  }
+
+  async swap(name: string, version: number, value: string): Promise<boolean> {
+    const folder = this.#folderOf(name)
+    const current = await this.read(name)
+    if ((current?.version ?? 0) !== version) return false
+    const id = `${version + 1}.${randomUUID()}`
+    if (current === undefined) return this.#create(folder, id, value)
+    const file = join(folder, id)
+    try {
+      await writeFile(file, value, { flush: true })
+      await rename(current.file + HEAD, file + HEAD)
+    } catch (error) {
+      await rm(file, { force: true })
+      return ignoring('ENOENT')(error) ?? false
+    }
+    await flush(folder)
+    await rm(current.file, { force: true })
+    return true
+  }
+
+  async close(): Promise<void> {}
+
+  /** A directory cannot be renamed onto one that has files. */
+  async #create(folder: string, id: string, value: string): Promise<boolean> {
+    const draft = `${folder}.${id}`
+    await mkdir(draft)
+    try {
+      await writeFile(join(draft, id), value, { flush: true })
+      await writeFile(join(draft, id + HEAD), '')
+      await flush(draft)
+      await rename(draft, folder)
+    } catch (error) {
+      await rm(draft, { recursive: true })
+      return ignoring('ENOTEMPTY', 'EEXIST', 'EPERM')(error) ?? false
+    }
+    await flush(this.#root)
+    return true
+  }
+
+  #folderOf(name: string): string {
+    const isPlain = /^[a-z]{1,20}$/.test(name)
+    return join(this.#root, isPlain ? name : createHash('sha256').update(name).digest('hex'))
+  }
+}
+
+async function flush(folder: string): Promise<void> {
+  // Windows cannot sync a directory.
+  if (process.platform === 'win32') return
+  const handle = await open(folder)
+  await handle.sync().finally(() => handle.close())
+}
+
+function ignoring(...codes: readonly string[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!codes.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+  }
+}
+
+const HEAD = '.head'
+const READS_MAX = 100

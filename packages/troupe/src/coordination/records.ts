@@ -1,0 +1,44 @@
+import { TroupeError } from '../errors.ts'
+
+/** Small named values with linearizable compare-and-swap: the app's name, the node roster and leases. */
+export interface Records {
+  /** For messages; without credentials. */
+  readonly place: string
+  /** Rejects if the store cannot be used, and changes nothing. False if `read` has to wait for `open`. */
+  check(): Promise<boolean>
+  /** Creates or migrates what is missing. A PostgreSQL `role` is granted what a node needs. */
+  open(role?: string): Promise<void>
+  read(name: string): Promise<StoredRecord | undefined>
+  /** Stores `version + 1` if the record is at `version` (0: absent). */
+  swap(name: string, version: number, value: string): Promise<boolean>
+  close(): Promise<void>
+}
+
+export interface StoredRecord {
+  readonly version: number
+  readonly value: string
+  /** The time since it was written, by the store's clock. */
+  readonly ageMs: number
+}
+
+/** Rejects if the store belongs to another app. False if it belongs to none yet. */
+export async function checkOwner(records: Records, app: string): Promise<boolean> {
+  const owner = (await records.read(APP))?.value
+  if (owner === undefined || owner === app) return owner === app
+  throw new TroupeError(
+    'START_FAILED',
+    `the store (${records.place}) belongs to the app ${JSON.stringify(owner)}, not to ${JSON.stringify(app)}; give each app its own database or folder, or after a rename stop all nodes and run troupe migrate --rename-app ${app}`,
+  )
+}
+
+export async function claim(records: Records, app: string): Promise<void> {
+  if (await checkOwner(records, app)) return
+  if (!(await records.swap(APP, 0, app))) await checkOwner(records, app)
+}
+
+export async function renameApp(records: Records, app: string): Promise<void> {
+  if (!(await records.swap(APP, (await records.read(APP))?.version ?? 0, app)))
+    throw new Error('another process has just changed the name of the app; try again')
+}
+
+const APP = 'app'
