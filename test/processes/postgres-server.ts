@@ -1,5 +1,5 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process'
-import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
@@ -13,8 +13,8 @@ export function postgresPrograms(): string | undefined {
   )
 }
 
-/** A server of its own in a temporary folder, reached by a socket in there. `stop` removes everything. */
-export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off') {
+/** A server of its own in a temporary folder, reached by a socket in there or at `host`. `stop` removes everything. */
+export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off', host = '') {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-postgres-'))
   const user = ownerOf(folder)
   const data = join(folder, 'data')
@@ -23,25 +23,71 @@ export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off
     ['-D', data, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-locale', '--no-sync'],
     { ...user, stdio: 'ignore', cwd: folder },
   )
-  const settings = ['-c', 'listen_addresses=', '-c', `fsync=${fsync}`, '-k', folder, '-D', data]
-  const server = spawn(join(programs, 'postgres'), settings, { ...user, cwd: folder })
-  const ended = new Promise<void>((resolve) => server.once('exit', () => resolve()))
-  const said: string[] = []
-  await new Promise<void>((resolve, reject) => {
-    server.once('exit', () => reject(new Error(`postgres ended: ${said.join('')}`)))
-    server.stderr.on('data', (text: Buffer) => {
-      said.push(text.toString())
-      if (said.join('').includes('ready to accept connections')) resolve()
-    })
-  })
+  const rules =
+    'local all with_password scram-sha-256\nlocal all all trust\nhost all all samenet trust\n'
+  writeFileSync(join(data, 'pg_hba.conf'), rules)
+  const settings = [
+    '-c',
+    `listen_addresses=${host}`,
+    '-c',
+    `fsync=${fsync}`,
+    '-k',
+    folder,
+    '-D',
+    data,
+  ]
+  const run = () =>
+    serve(join(programs, 'postgres'), settings, folder, 'ready to accept connections')
+  let stop = await run()
+  let stopPooler: typeof stop | undefined
+  const urlAt = (port: string) =>
+    host === ''
+      ? `postgresql://postgres@localhost${port}/postgres?host=${encodeURIComponent(folder)}`
+      : `postgresql://postgres@${host}${port}/postgres`
   return {
-    url: `postgresql://postgres@localhost/postgres?host=${encodeURIComponent(folder)}`,
+    url: urlAt(''),
+    /** Ends the server without a checkpoint, so that `restart` has to recover. */
+    crash: () => stop('SIGQUIT'),
+    async restart(): Promise<void> {
+      stop = await run()
+    },
+    /** Starts PgBouncer in transaction mode, and returns its URL. */
+    async pooled(): Promise<string> {
+      const lines = [
+        `[databases]\npostgres = host=${folder} user=postgres`,
+        `[pgbouncer]\nlisten_addr = ${host}\nunix_socket_dir = ${folder}\nauth_type = any\npool_mode = transaction\n`,
+      ]
+      writeFileSync(join(folder, 'pgbouncer.ini'), lines.join('\n'))
+      stopPooler = await serve(pgBouncer() ?? 'pgbouncer', ['pgbouncer.ini'], folder, 'process up')
+      return urlAt(':6432')
+    },
     async stop(): Promise<void> {
-      server.kill('SIGINT')
-      await ended
+      await stopPooler?.('SIGKILL')
+      await stop('SIGINT')
       rmSync(folder, { recursive: true })
     },
   }
+}
+
+/** The PgBouncer program; undefined when it is not installed. */
+export function pgBouncer(): string | undefined {
+  const folders = ['/usr/sbin', ...(process.env['PATH'] ?? '').split(':')]
+  return folders.map((folder) => join(folder, 'pgbouncer')).find((path) => existsSync(path))
+}
+
+/** Resolves, with how to stop the server, once it has logged `ready`. */
+async function serve(program: string, args: string[], folder: string, ready: string) {
+  const server = spawn(program, args, { ...ownerOf(folder), cwd: folder })
+  const ended = new Promise<void>((resolve) => server.once('exit', () => resolve()))
+  let said = ''
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', reject).once('exit', () => reject(new Error(`${program} ended: ${said}`)))
+    server.stderr.on('data', (text: Buffer) => {
+      said = said.slice(-4_000) + text.toString()
+      if (said.includes(ready)) resolve()
+    })
+  })
+  return (signal: NodeJS.Signals) => (server.kill(signal), ended)
 }
 
 /** PostgreSQL refuses to run as root, so that the folder gets another owner then. */

@@ -6,116 +6,123 @@ import { arbiterUnderFaults, arbitrated } from './arbiter.ts'
 const seeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
 const names = (nodes: readonly { name: string }[]) => nodes.map(({ name }) => name).sort()
 
-describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? 2)))('with an arbiter, seed %i', (seed) => {
-  it.each([
-    [2, [0]],
-    [2, [1]],
-    [3, [0]],
-    [3, [2]],
-    [3, [0, 1]],
-    [3, [1, 2]],
-    [5, [0, 1, 3]],
-  ])('%i nodes serve within 8 s of the crash of %j', async (count, victims) => {
-    using run = await arbitrated(count, seed)
-    const crashedAt = run.clock.now
-    for (const age of victims) run.byAge[age]!.crash()
-    await run.owners()
-    expect(run.clock.now - crashedAt).toBeLessThan(8_000)
-    expect(run.alive()).toHaveLength(count - victims.length)
-  })
+describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? 2)))(
+  'with an arbiter, seed %i',
+  (seed) => {
+    it.each([
+      [2, [0]],
+      [2, [1]],
+      [3, [0]],
+      [3, [2]],
+      [3, [0, 1]],
+      [3, [1, 2]],
+      [5, [0, 1, 3]],
+    ])('%i nodes serve within 8 s of the crash of %j', async (count, victims) => {
+      using run = await arbitrated(count, seed)
+      const crashedAt = run.clock.now
+      for (const age of victims) run.byAge[age]!.crash()
+      await run.owners()
+      expect(run.clock.now - crashedAt).toBeLessThan(8_000)
+      expect(run.alive()).toHaveLength(count - victims.length)
+    })
 
-  it('nodes at new addresses replace a crashed cluster and inherit its slots', async () => {
-    using run = await arbitrated(6, seed, 3)
-    const slots = () => Promise.all(run.alive().map(({ cluster }) => cluster.slot({ timeoutMs: 1 })))
-    const before = new Set(await slots())
-    for (const node of run.byAge) node.crash()
-    await Promise.all(run.cluster.nodes.slice(3).map((node) => node.start()))
-    await run.formed()
-    await run.owners()
-    expect(new Set(await slots())).toEqual(before)
-  })
+    it('nodes at new addresses replace a crashed cluster and inherit its slots', async () => {
+      using run = await arbitrated(6, seed, 3)
+      const slots = () =>
+        Promise.all(run.alive().map(({ cluster }) => cluster.slot({ timeoutMs: 1 })))
+      const before = new Set(await slots())
+      for (const node of run.byAge) node.crash()
+      await Promise.all(run.cluster.nodes.slice(3).map((node) => node.start()))
+      await run.formed()
+      await run.owners()
+      expect(new Set(await slots())).toEqual(before)
+    })
 
-  it('a node starts at once after a graceful stop, in the slot that was used last', async () => {
-    using run = await arbitrated(2, seed)
-    const [first, last] = [run.byAge[0]!, run.byAge[1]!]
-    const slot = await last.cluster.slot({ timeoutMs: 1 })
-    await first.stop()
-    await last.stop()
-    await first.start()
-    await run.cluster.run(first.cluster.whenUp({ timeoutMs: 100 }))
-    expect(await first.cluster.slot({ timeoutMs: 1 })).toBe(slot)
-  })
+    it('a node starts at once after a graceful stop, in the slot that was used last', async () => {
+      using run = await arbitrated(2, seed)
+      const [first, last] = [run.byAge[0]!, run.byAge[1]!]
+      const slot = await last.cluster.slot({ timeoutMs: 1 })
+      await first.stop()
+      await last.stop()
+      await first.start()
+      await run.cluster.run(first.cluster.whenUp({ timeoutMs: 100 }))
+      expect(await first.cluster.slot({ timeoutMs: 1 })).toBe(slot)
+    })
 
-  it('a 3 s pause or partition moves nothing, and a healthy cluster writes nothing', async () => {
-    using run = await arbitrated(3, seed)
-    const before = await run.owners()
-    for (const node of run.byAge) {
-      const others = run.byAge.filter((each) => each !== node)
-      for (const fault of [() => node.pause(), () => run.cluster.network.isolate(node, others)]) {
-        const undo = fault()
-        await run.clock.advance('3s')
-        undo()
-        await run.clock.advance(5_100)
+    it('a 3 s pause or partition moves nothing, and a healthy cluster writes nothing', async () => {
+      using run = await arbitrated(3, seed)
+      const before = await run.owners()
+      for (const node of run.byAge) {
+        const others = run.byAge.filter((each) => each !== node)
+        for (const fault of [() => node.pause(), () => run.cluster.network.isolate(node, others)]) {
+          const undo = fault()
+          await run.clock.advance('3s')
+          undo()
+          await run.clock.advance(5_100)
+        }
       }
-    }
-    const { writes } = run.store
-    await run.clock.advance('10s')
-    expect(await run.owners()).toEqual(before)
-    expect(run.cluster.isFormed()).toBe(true)
-    expect(run.store.writes).toBe(writes)
-  })
+      const { writes } = run.store
+      await run.clock.advance('10s')
+      expect(await run.owners()).toEqual(before)
+      expect(run.cluster.isFormed()).toBe(true)
+      expect(run.store.writes).toBe(writes)
+    })
 
-  it.each(['both ways', 'one way'])('a link broken %s costs one node, also if that restarts', async (how) => {
-    using run = await arbitrated(4, seed)
-    const { network } = run.cluster
-    const [a, b] = [run.byAge[0]!, run.byAge[2]!]
-    for (const node of run.byAge) node.supervise()
-    if (how === 'one way') network.cutOneWay(a, b)
-    else network.partition([a], [b])
-    await run.clock.advance('60s')
-    await run.owners(a)
-    expect(run.byAge.map(({ incarnation }) => incarnation)).toEqual([1, 1, 2, 1])
-    network.heal()
-    await run.formed()
-  })
+    it.each(['both ways', 'one way'])(
+      'a link broken %s costs one node, also if that restarts',
+      async (how) => {
+        using run = await arbitrated(4, seed)
+        const { network } = run.cluster
+        const [a, b] = [run.byAge[0]!, run.byAge[2]!]
+        for (const node of run.byAge) node.supervise()
+        if (how === 'one way') network.cutOneWay(a, b)
+        else network.partition([a], [b])
+        await run.clock.advance('60s')
+        await run.owners(a)
+        expect(run.byAge.map(({ incarnation }) => incarnation)).toEqual([1, 1, 2, 1])
+        network.heal()
+        await run.formed()
+      },
+    )
 
-  it('the larger side of a partition stays', async () => {
-    using run = await arbitrated(5, seed)
-    run.cluster.network.partition(run.byAge.slice(0, 2), run.byAge.slice(2))
-    const cutAt = run.clock.now
-    await run.owners(run.byAge[4])
-    expect(run.clock.now - cutAt).toBeLessThan(15_000)
-    await run.clock.advance('20s')
-    expect(names(run.alive())).toEqual(names(run.byAge.slice(2)))
-  })
+    it('the larger side of a partition stays', async () => {
+      using run = await arbitrated(5, seed)
+      run.cluster.network.partition(run.byAge.slice(0, 2), run.byAge.slice(2))
+      const cutAt = run.clock.now
+      await run.owners(run.byAge[4])
+      expect(run.clock.now - cutAt).toBeLessThan(15_000)
+      await run.clock.advance('20s')
+      expect(names(run.alive())).toEqual(names(run.byAge.slice(2)))
+    })
 
-  it.each(['loses the store', 'is downed by hand'])('a node that %s is replaced', async (how) => {
-    using run = await arbitrated(3, seed)
-    if (how === 'loses the store') run.store.cut.add(run.byAge[0]!)
-    else run.byAge[1]!.cluster.down(run.byAge[0]!.address)
-    await run.clock.advance('35s')
-    expect(names(run.alive())).toEqual(names(run.byAge.slice(1)))
-    await run.owners()
-  })
+    it.each(['loses the store', 'is downed by hand'])('a node that %s is replaced', async (how) => {
+      using run = await arbitrated(3, seed)
+      if (how === 'loses the store') run.store.cut.add(run.byAge[0]!)
+      else run.byAge[1]!.cluster.down(run.byAge[0]!.address)
+      await run.clock.advance('35s')
+      expect(names(run.alive())).toEqual(names(run.byAge.slice(1)))
+      await run.owners()
+    })
 
-  it('a store outage of minutes downs no node, restarts no entity and leaves replicated data working', async () => {
-    using run = await arbitrated(3, seed)
-    const before = await run.owners()
-    for (const node of run.byAge) run.store.cut.add(node)
-    await run.clock.advance('3m')
-    const key = GCounterKey.create('views')
-    const [a, b] = run.byAge.map(({ system }) => DistributedData.get(system))
-    const consistency = writeAll({ timeoutMs: 1_000 })
-    await run.cluster.run(a!.update(key, (views) => views.increment(5), { consistency }))
-    expect(await run.cluster.run(b!.get(key))).toMatchObject({ value: { value: 5 } })
-    for (const node of run.byAge) {
-      run.store.cut.delete(node)
-      await run.clock.advance('4s')
-    }
-    expect(await run.owners()).toEqual(before)
-    expect(run.cluster.isFormed()).toBe(true)
-  })
-})
+    it('a store outage of minutes downs no node, restarts no entity and leaves replicated data working', async () => {
+      using run = await arbitrated(3, seed)
+      const before = await run.owners()
+      for (const node of run.byAge) run.store.cut.add(node)
+      await run.clock.advance('3m')
+      const key = GCounterKey.create('views')
+      const [a, b] = run.byAge.map(({ system }) => DistributedData.get(system))
+      const consistency = writeAll({ timeoutMs: 1_000 })
+      await run.cluster.run(a!.update(key, (views) => views.increment(5), { consistency }))
+      expect(await run.cluster.run(b!.get(key))).toMatchObject({ value: { value: 5 } })
+      for (const node of run.byAge) {
+        run.store.cut.delete(node)
+        await run.clock.advance('4s')
+      }
+      expect(await run.owners()).toEqual(before)
+      expect(run.cluster.isFormed()).toBe(true)
+    })
+  },
+)
 
 async function isolateTheOldest() {
   using run = await arbitrated(3, 1)
@@ -128,7 +135,9 @@ async function isolateTheOldest() {
 it('an isolated node stops before its successor starts, and would not with a longer lease', async () => {
   await isolateTheOldest()
   const { get } = Object.getOwnPropertyDescriptor(Arbitration.prototype, 'leaseUntil')!
-  using _ = vi.spyOn(Arbitration.prototype, 'leaseUntil', 'get').mockImplementation(function (this: Arbitration) {
+  using _ = vi.spyOn(Arbitration.prototype, 'leaseUntil', 'get').mockImplementation(function (
+    this: Arbitration,
+  ) {
     return get!.call(this) + 3_000
   })
   await expect(isolateTheOldest()).rejects.toMatchObject({
@@ -136,6 +145,9 @@ it('an isolated node stops before its successor starts, and would not with a lon
   })
 })
 
-it.each(seeds(8))('no entity or singleton has two owners under random faults, seed %i', async (seed) => {
-  expect((await arbiterUnderFaults(seed)).faults).toBeGreaterThan(0)
-})
+it.each(seeds(8))(
+  'no entity or singleton has two owners under random faults, seed %i',
+  async (seed) => {
+    expect((await arbiterUnderFaults(seed)).faults).toBeGreaterThan(0)
+  },
+)

@@ -25,7 +25,10 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
     new Promise<T>((resolve, reject) => {
       const { timers } = node.system.platform
       const reply = (fire: () => void) =>
-        timers.start({ deadlineMs: 0, previous: null, next: null, slot: -1, fire }, 1 + random.below(store.delayMs))
+        timers.start(
+          { deadlineMs: 0, previous: null, next: null, slot: -1, fire },
+          1 + random.below(store.delayMs),
+        )
       const fail = () => reply(() => reject(new Error('connection lost')))
       cluster.world.after(1 + random.below(store.delayMs), () => {
         if (store.cut.has(node)) return void (random.below(2) === 0 && fail())
@@ -49,7 +52,8 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
       timers.startTimerWithFixedDelay('work', { type: 'Work' }, 200)
       return Behaviors.receive((message) => {
         if (instance === undefined) latest.set(id, (instance = (latest.get(id) ?? 0) + 1))
-        if (instance !== latest.get(id)) violations.add(`two owners of ${id}: stale on ${node.name}`)
+        if (instance !== latest.get(id))
+          violations.add(`two owners of ${id}: stale on ${node.name}`)
         if (message.type === 'Who') message.replyTo.tell(`${node.name} ${instance}`)
         return Behaviors.same
       })
@@ -66,7 +70,10 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
       const type = EntityType.create<Message>('worker', ({ id }) => worker(node, id))
       running.set(node, {
         shards: ClusterSharding.get(system).start(type, { settings: { passivateAfterMs: 0 } }),
-        single: ClusterSingleton.get(system).init({ name: 'single', behavior: () => worker(node, 'single') }),
+        single: ClusterSingleton.get(system).init({
+          name: 'single',
+          behavior: () => worker(node, 'single'),
+        }),
       })
     },
   })
@@ -99,7 +106,9 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
   await clock.advance(3_000)
   await owners()
   await clock.advance(5_000 + random.below(1_000))
-  const byAge = alive().sort((a, b) => a.cluster.selfMember!.upNumber - b.cluster.selfMember!.upNumber)
+  const byAge = alive().sort(
+    (a, b) => a.cluster.selfMember!.upNumber - b.cluster.selfMember!.upNumber,
+  )
   const end = () => {
     cluster.stop()
     expect([...violations]).toEqual([])
@@ -114,7 +123,8 @@ export async function arbiterUnderFaults(seed: number) {
   const random = cluster.random('faults')
   const pick = <T>(items: readonly T[]) => items[random.below(items.length)]!
   const paused = new Set<SimulatedNode>()
-  const restart = (node: SimulatedNode) => () => void (node.isRunning || node.start().catch(() => {}))
+  const restart = (node: SimulatedNode) => () =>
+    void (node.isRunning || node.start().catch(() => {}))
   const cutStore = (some: readonly SimulatedNode[]) => {
     for (const node of some) store.cut.add(node)
     return () => some.forEach((node) => store.cut.delete(node))
@@ -148,7 +158,10 @@ export async function arbiterUnderFaults(seed: number) {
     for (const node of active) for (const ref of refs(node)) ref.tell({ type: 'Work' })
     if (step < 130 && active.length > 0 && random.below(10) === 0) {
       const node = pick(active)
-      const undo = pick(faults)(node, nodes.filter((each) => each !== node))
+      const undo = pick(faults)(
+        node,
+        nodes.filter((each) => each !== node),
+      )
       world.after(random.below(20_000), undo)
       injected++
     }
@@ -157,7 +170,9 @@ export async function arbiterUnderFaults(seed: number) {
   await clock.advance('20s')
   await clock.until(() => cluster.isFormed(), '120s')
   for (const node of nodes) await owners(node)
-  const slots = await cluster.run(Promise.all(nodes.map((node) => node.cluster.slot({ timeoutMs: 1 }))))
+  const slots = await cluster.run(
+    Promise.all(nodes.map((node) => node.cluster.slot({ timeoutMs: 1 }))),
+  )
   expect(new Set(slots).size).toBe(nodes.length)
   end()
   return { seeds: 1, faults: injected }

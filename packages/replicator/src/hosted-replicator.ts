@@ -63,6 +63,7 @@ export class HostedReplicator {
       settings,
     )
     this.replicator = replicator
+    replicator.members.keepsPlaces = cluster.settings.arbiter === undefined
     const join = (): void => {
       const { members, unreachable } = cluster.state
       replicator.membersChanged(members, unreachable)

@@ -82,12 +82,13 @@ export async function startNode(app: unknown, options: StartOptions): Promise<Ru
     await step(whenReady(node))
     return node
   } catch (error) {
+    const { isFailure, reason } = system.coordinatedShutdown
     await system.terminate(signal?.aborted ? 'start aborted' : 'start failed')
     const closing = opening
       .then((each) => Promise.all([each.store.close(), each.records?.close()]))
       .catch(() => {})
     if (!signal?.aborted) await closing
-    throw error
+    throw isFailure ? new TroupeError('START_FAILED', String(reason), { cause: error }) : error
   }
 }
 

@@ -42,6 +42,8 @@ export class MemberView {
   #hasCaughtUp = false
   /** What this node's own disk held is here, or is known to be of no use. */
   hasRecovered = true
+  /** False with an arbiter: a crashed node is evicted before it restarts, so no successor takes its seat. */
+  keepsPlaces = true
   /** Undefined until this node is a member itself. */
   #awaited: Set<string> | undefined
 
@@ -57,7 +59,7 @@ export class MemberView {
     unreachable: readonly Member[],
     now: number,
   ): readonly MemberViewChange[] {
-    this.#keptPlaces.update(members, now)
+    if (this.keepsPlaces) this.#keptPlaces.update(members, now)
     this.#members = new Map(members.map((member) => [nodeKey(member.node), member]))
     this.#unreachable = new Set(unreachable.map(({ node }) => nodeKey(node)))
     const changes: MemberViewChange[] = []
