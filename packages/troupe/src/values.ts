@@ -9,6 +9,7 @@ export const VALUE_BYTES_MAX: number = 1024 * 1024
 
 /** Throws INVALID_VALUE with the path from `name`, or VALUE_TOO_LARGE as soon as the limit is passed. */
 export function encode(value: unknown, name: string, bytesMax: number = VALUE_BYTES_MAX): string {
+  if (Number.isFinite(value) && value !== 0) return String(value)
   const walk: Walk = { path: [name], bytesMax, bytes: 0 }
   const text = JSON.stringify(toJson(value, walk))
   if (text.length * 3 > bytesMax && new TextEncoder().encode(text).length > bytesMax) {
@@ -20,7 +21,7 @@ export function encode(value: unknown, name: string, bytesMax: number = VALUE_BY
 /** A fresh copy of the encoded value. Throws SyntaxError for bad JSON, INVALID_VALUE for a bad tag. */
 export function decode(text: string): unknown {
   const json: unknown = JSON.parse(text)
-  return text.includes('"$type"') ? fromJson(json, 0) : json
+  return text.includes('$type') ? fromJson(json, 0) : json
 }
 
 interface Walk {

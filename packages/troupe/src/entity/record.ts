@@ -70,16 +70,16 @@ export function postpone(work: Retried, reason: string, now: number): void {
 
 export function encodeRecord(record: EntityRecord, version: number): Encoded {
   const { state, reminders, outbox, sessions, forgotten, hasReceipts } = record
-  const head = JSON.stringify({
-    troupe: FORMAT,
-    reminders,
-    outbox,
-    sessions,
-    forgotten,
-    hasReceipts,
-  })
-  const text = state === undefined ? head : `${head.slice(0, -1)},"state":${state}}`
+  // Joined by hand, because the state is JSON already.
+  const pending = field('reminders', reminders) + field('outbox', outbox)
+  const callIds =
+    field('sessions', sessions) + field('forgotten', forgotten) + field('hasReceipts', hasReceipts)
+  const text = `{"troupe":${FORMAT}${pending}${callIds}${state === undefined ? '' : `,"state":${state}`}}`
   return { bytes: Buffer.from(text), version }
+}
+
+function field(name: string, value: unknown): string {
+  return value === undefined ? '' : `,"${name}":${JSON.stringify(value)}`
 }
 
 export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {

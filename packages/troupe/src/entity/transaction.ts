@@ -150,7 +150,9 @@ export class Transaction implements Self<unknown> {
       (!this.#isDeleted && (entity.state !== undefined || this.#sends !== undefined))
     const state = exists ? text : undefined
     if (state === entity.state && !this.#reminders?.size && this.#sends === undefined) return false
-    const tags = state === entity.state ? entity.tags : exists ? entity.tagsOf(this.state) : []
+    const keepsTags =
+      state === entity.state || (entity.state !== undefined && !entity.owner.definition.tags)
+    const tags = !exists ? [] : keepsTags ? entity.tags : entity.tagsOf(this.state)
     if (schedules) this.#checkReminderCount()
     if (this.#sends !== undefined) entity.outbox.add(this.#sends, entity.storeId)
     entity.state = state
