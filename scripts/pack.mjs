@@ -68,6 +68,11 @@ function assemble() {
       )
     fs.writeFileSync(target, text)
   }
+  // Lets bundlers drop the CRDTs that a page does not use.
+  fs.writeFileSync(
+    join(root, 'lib/packages/crdt/package.json'),
+    '{ "type": "module", "sideEffects": false }\n',
+  )
 }
 
 function filesOf({ folder, files = ['dist', 'src'] }) {

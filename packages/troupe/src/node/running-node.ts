@@ -34,6 +34,7 @@ export const LINK_SETTINGS: Partial<ClusterSettings> = {
 
 export interface NodeOptions {
   readonly name: string
+  /** Its `close` must be idempotent. */
   readonly store: PersistenceStore
   /** Required if `durableKeysOf(app)` has any. */
   readonly keyStore: DurableStore | undefined
@@ -44,6 +45,7 @@ export interface NodeOptions {
 
 /** An app on one cluster member, real or simulated. */
 export class RunningNode implements AppNode, Environment, Transport {
+  readonly #store: PersistenceStore
   readonly app: App
   readonly name: string
   readonly system: ActorSystem
@@ -72,6 +74,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   private constructor(app: App, cluster: Cluster, { name, store, keyStore }: NodeOptions) {
     const { system } = cluster
     const keys = durableKeysOf(app)
+    this.#store = store
     this.app = app
     this.name = name
     this.system = system
@@ -149,8 +152,9 @@ export class RunningNode implements AppNode, Environment, Transport {
       : toError(reply)
   }
 
-  stop(): Promise<void> {
-    return this.system.terminate()
+  async stop(): Promise<void> {
+    await this.system.terminate()
+    await this.#store.close()
   }
 
   [Symbol.asyncDispose](): Promise<void> {
