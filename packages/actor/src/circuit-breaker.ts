@@ -1,8 +1,8 @@
 import type { ActorSystem } from './actor-system.ts'
 import { ActorError, onRejection } from './errors.ts'
 import { type EventKind, eventKind } from './event-stream.ts'
-import { BreakerMachine, type BreakerLimits } from './fault-tolerance/breaker-machine.ts'
-import type { TimerTask } from './platform.ts'
+import { type BreakerLimits, BreakerMachine } from './fault-tolerance/breaker-machine.ts'
+import { timerTask, type TimerTask } from './platform.ts'
 
 /** When a circuit breaker opens, and for how long. */
 export interface CircuitBreakerSettings {
@@ -165,20 +165,14 @@ export class CircuitBreaker {
         timers.cancel(timeout)
         return true
       }
-      const timeout: TimerTask = {
-        deadlineMs: 0,
-        previous: null,
-        next: null,
-        slot: -1,
-        fire: () => {
-          if (!end()) return
-          this.#timedOut++
-          this.#settle(permit, false)
-          lateError = this.#callTimedOut()
-          controller?.abort(lateError)
-          reject(lateError)
-        },
-      }
+      const timeout: TimerTask = timerTask(() => {
+        if (!end()) return
+        this.#timedOut++
+        this.#settle(permit, false)
+        lateError = this.#callTimedOut()
+        controller?.abort(lateError)
+        reject(lateError)
+      })
       timers.start(timeout, this.#callTimeoutMs)
       const onValue = (value: T): void => {
         if (!end()) return

@@ -1,10 +1,10 @@
 import type { ActorRef } from './actor-ref.ts'
 import { ActorError, reasonOf } from './errors.ts'
-import { internal } from './refs/internal-ref.ts'
-import { SystemMessage } from './mailbox/system-message.ts'
-import { TerminationListener } from './refs/termination-listener.ts'
 import type { Logger } from './logger.ts'
-import type { Platform, TimerTask } from './platform.ts'
+import { SystemMessage } from './mailbox/system-message.ts'
+import { type Platform, timerTask, type TimerTask } from './platform.ts'
+import { internal } from './refs/internal-ref.ts'
+import { TerminationListener } from './refs/termination-listener.ts'
 
 /** The phases in which a system goes down, first to last. */
 export const SHUTDOWN_PHASES = [
@@ -253,13 +253,7 @@ export class CoordinatedShutdown {
 
   #within(timeoutMs: number, work: Promise<unknown>): Promise<boolean> {
     return new Promise((resolve) => {
-      const timer: TimerTask = {
-        deadlineMs: 0,
-        previous: null,
-        next: null,
-        slot: -1,
-        fire: () => resolve(false),
-      }
+      const timer: TimerTask = timerTask(() => resolve(false))
       this.#platform.timers.start(timer, timeoutMs)
       void work.then(() => {
         this.#platform.timers.cancel(timer)

@@ -1,6 +1,6 @@
 import type { ActorSystem } from './actor-system.ts'
 import { ActorError } from './errors.ts'
-import type { TimerTask } from './platform.ts'
+import { timerTask, type TimerTask } from './platform.ts'
 import { checkNames } from './unknown-name.ts'
 
 /** A server of `node:http` or `node:https`, as far as we need it; frameworks hand out theirs. */
@@ -158,7 +158,7 @@ function isLast(response: HttpResponse): void {
 }
 
 function startTimer({ platform }: ActorSystem, delayMs: number, fire: () => void): TimerTask {
-  const timer: TimerTask = { deadlineMs: 0, previous: null, next: null, slot: -1, fire }
+  const timer: TimerTask = timerTask(fire)
   platform.timers.start(timer, delayMs)
   return timer
 }

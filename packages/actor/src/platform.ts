@@ -59,6 +59,11 @@ export interface TimerTask {
   fire(lateMs?: number): void
 }
 
+/** Creates a timer that is not running yet. Start it with `TimerService.start`. */
+export function timerTask(fire: () => void, whenSkipped?: TimerTask['whenSkipped']): TimerTask {
+  return { deadlineMs: 0, previous: null, next: null, slot: -1, fire, whenSkipped }
+}
+
 /** Runs timers; one per system, with a wheel inside, so that a million of them cost little. */
 export interface TimerService {
   /** Fires `task` once, not before `delayMs` have passed. A running task is started anew. */

@@ -5,7 +5,7 @@ import {
   reasonOf,
   type TimerTask,
 } from '@troupe/actor'
-import { markReported } from '@troupe/actor/spi'
+import { markReported, timerTask } from '@troupe/actor/spi'
 
 /** Whether the store can be used now. */
 export interface PersistenceHealth {
@@ -64,17 +64,13 @@ export class StoreHealth {
   watch(): void {
     const { system, everyMs } = this.#parts
     const { timers } = system.platform
-    const timer: TimerTask = {
-      deadlineMs: 0,
-      previous: null,
-      next: null,
-      slot: -1,
-      whenSkipped: 'FireOnce',
-      fire: () =>
+    const timer: TimerTask = timerTask(
+      () =>
         void this.#look().then(() => {
           if (!isOver) timers.start(timer, everyMs)
         }),
-    }
+      'FireOnce',
+    )
     let isOver = false
     void system.whenTerminated.then(() => {
       isOver = true

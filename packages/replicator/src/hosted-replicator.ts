@@ -1,4 +1,5 @@
 import { type ActorRef, type ActorSystem, reasonOf, type TimerService } from '@troupe/actor'
+import { isWorthALine } from '@troupe/actor/spi'
 import { Cluster } from '@troupe/cluster'
 import { HybridClock } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
@@ -6,9 +7,9 @@ import { ReplicatorError } from './errors.ts'
 import { replicatorProtocol } from './protocol.ts'
 import { replicatorActor } from './replicator-actor.ts'
 import { Replicator } from './replicator.ts'
-import { CLOCK_AHEAD, CLOCK_BEHIND, isWorthALine, reportsTo } from './reports.ts'
+import { CLOCK_AHEAD, CLOCK_BEHIND, reportsTo } from './reports.ts'
 import type { ReplicatorSettings } from './settings.ts'
-import { type WaitOptions, waiting } from './waiting.ts'
+import { waiting, type WaitOptions } from './waiting.ts'
 
 /** Whether a node can take and keep what it has to. */
 export interface ReplicatorHealth {

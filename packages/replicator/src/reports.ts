@@ -1,4 +1,5 @@
 import type { Logger } from '@troupe/actor'
+import { isWorthALine } from '@troupe/actor/spi'
 import type { ReplicatorHost } from './replicator.ts'
 
 /** What a replicator has to say to whoever looks after the node. */
@@ -6,11 +7,6 @@ type Reports = Pick<
   ReplicatorHost,
   'refused' | 'settingDiffers' | 'notEncodable' | 'notStored' | 'cameBack' | 'functionFailed'
 >
-
-/** What fails tends to fail often: the 1st, 2nd, 4th, 8th, … time is logged. */
-export function isWorthALine(count: number): boolean {
-  return (count & (count - 1)) === 0
-}
 
 /** Has it said by a log; `self`: the address of this node. */
 export function reportsTo(log: Logger, self: string): Reports {

@@ -1,5 +1,5 @@
 import type { TimerService } from '@troupe/actor'
-import { timerTask } from './timer-task.ts'
+import { timerTask } from '@troupe/actor/spi'
 
 /** How long to wait for something, and how to give up. */
 export interface WaitOptions {

@@ -1,4 +1,4 @@
-import { failAsk, type SystemCore, withCarried } from '@troupe/actor/spi'
+import { failAsk, isWorthALine, type SystemCore, withCarried } from '@troupe/actor/spi'
 import type { Cluster, UniqueAddress } from '@troupe/cluster'
 import { DeadRef, PacedSender, type Protocol } from '@troupe/cluster/spi'
 import { entityPath } from './entity-ref.ts'
@@ -138,7 +138,7 @@ export class ShardingLinks {
     failAsk(message, { code: 'INVALID_ENTITY_ID', message: `shardBy failed for ${path}${cause}` })
     this.drop({ entityId, message }, 'ShardByFailed')
     const count = ++this.#unroutable
-    if ((count & (count - 1)) !== 0) return
+    if (!isWorthALine(count)) return
     this.#cluster.system.log.error(
       { entityType: this.#typeName, entity: entityId, err, count },
       'shardBy failed; the message is dropped. Make it return a string for every entity id',
@@ -151,7 +151,7 @@ export class ShardingLinks {
    */
   misplaced(from: UniqueAddress, entity: string): void {
     const count = ++this.#misplaced
-    if ((count & (count - 1)) !== 0) return
+    if (!isWorthALine(count)) return
     const fields = { entityType: this.#typeName, node: from.address, entity, count }
     this.#cluster.system.log.warn(
       fields,

@@ -2,21 +2,21 @@ import { ActorFailedEvents } from '../actor-failed.ts'
 import { Behaviors } from '../behavior.ts'
 import { typeOf } from '../dead-letters.ts'
 import { ActorError, onRejection } from '../errors.ts'
-import type { TimerTask } from '../platform.ts'
+import { reportedOf } from '../fault-tolerance/reported-error.ts'
+import { type Decision, RestartDecision } from '../fault-tolerance/restart-decision.ts'
+import { drainMailbox } from '../mailbox/mailbox.ts'
+import { messageIn, type Special, untold } from '../mailbox/special.ts'
+import { Failure, SystemMessage } from '../mailbox/system-message.ts'
+import { timerTask } from '../platform.ts'
+import { tellAsker } from '../refs/undelivered.ts'
 import { endTimers } from '../timers.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { bindLog } from './actor-log.ts'
 import { type Kind, kindOf, type SupervisedKind } from './behavior-kind.ts'
-import { DEAD, HELD_READY, NOT_STARTED, READY } from './cell-status.ts'
 import type { CellExtras, Layer, SupervisionLayer } from './cell-extras.ts'
+import { DEAD, HELD_READY, NOT_STARTED, READY } from './cell-status.ts'
 import { childTerminated, notifyWatchers, onDeathNotice, unwatchAll } from './death-watch.ts'
-import { drainMailbox } from '../mailbox/mailbox.ts'
 import { logQuietly, tellQuietly } from './quiet-log.ts'
-import { reportedOf } from '../fault-tolerance/reported-error.ts'
-import { type Decision, RestartDecision } from '../fault-tolerance/restart-decision.ts'
-import { messageIn, type Special, untold } from '../mailbox/special.ts'
-import { Failure, SystemMessage } from '../mailbox/system-message.ts'
-import { tellAsker } from '../refs/undelivered.ts'
 
 /**
  * How a cell starts, waits, fails, restarts and stops: everything that is rare.
@@ -152,14 +152,7 @@ function release(cell: ActorCell, extras: CellExtras): void {
 
 function startWaitTimer(cell: ActorCell, delayMs: number, fire: () => void): void {
   const whenSkipped = cell.extra().held === 'Awaiting' ? 'Forbid' : undefined
-  const timer: TimerTask = {
-    deadlineMs: 0,
-    previous: null,
-    next: null,
-    slot: -1,
-    fire,
-    whenSkipped,
-  }
+  const timer = timerTask(fire, whenSkipped)
   cell.extra().waitTimer = timer
   cell.system.platform.timers.start(timer, delayMs)
 }

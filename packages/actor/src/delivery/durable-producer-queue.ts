@@ -1,5 +1,5 @@
 import { ActorError, reasonOf } from '../errors.ts'
-import type { Platform, TimerTask } from '../platform.ts'
+import { type Platform, timerTask, type TimerTask } from '../platform.ts'
 import type { Entry, Restored } from './producer-window.ts'
 
 /**
@@ -69,7 +69,7 @@ async function within<T>(
 ): Promise<T> {
   let timer: TimerTask | undefined
   const late = new Promise<never>((_, reject) => {
-    timer = task(() => reject(new Error(`no response within ${timeoutMs} ms`)))
+    timer = timerTask(() => reject(new Error(`no response within ${timeoutMs} ms`)))
     platform.timers.start(timer, timeoutMs)
   })
   try {
@@ -80,11 +80,7 @@ async function within<T>(
 }
 
 function pause(platform: Platform, delayMs: number): Promise<void> {
-  return new Promise((resolve) => platform.timers.start(task(resolve), delayMs))
-}
-
-function task(fire: () => void): TimerTask {
-  return { deadlineMs: 0, previous: null, next: null, slot: -1, fire }
+  return new Promise((resolve) => platform.timers.start(timerTask(resolve), delayMs))
 }
 
 const NEVER = new Promise<never>(() => {})

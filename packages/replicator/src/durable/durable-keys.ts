@@ -1,9 +1,9 @@
 import type { TimerService, TimerTask } from '@troupe/actor'
-import { type DurableRecord, encodeHeader, encodeRecord, HEADER_ID } from './durable-record.ts'
-import type { DurableSettings, DurableStore } from './durable-store.ts'
+import { timerTask } from '@troupe/actor/spi'
 import { KeyPatterns } from '../key-patterns.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
-import { timerTask } from '../timer-task.ts'
+import { type DurableRecord, encodeHeader, encodeRecord, HEADER_ID } from './durable-record.ts'
+import type { DurableSettings, DurableStore } from './durable-store.ts'
 
 export interface DurableHost {
   /** Names this incarnation of the node. */

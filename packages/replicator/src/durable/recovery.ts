@@ -1,4 +1,7 @@
 import { reasonOf, type TimerService, type TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
+import { ReplicatorError } from '../errors.ts'
+import { Entry, isRefusal, type ReplicaTable } from '../replica-table.ts'
 import type { DurableKeys } from './durable-keys.ts'
 import {
   decodeHeader,
@@ -8,9 +11,6 @@ import {
   HEADER_ID,
 } from './durable-record.ts'
 import type { DurableStore } from './durable-store.ts'
-import { ReplicatorError } from '../errors.ts'
-import { Entry, isRefusal, type ReplicaTable } from '../replica-table.ts'
-import { timerTask } from '../timer-task.ts'
 
 export interface RecoveryParts {
   readonly store: DurableStore

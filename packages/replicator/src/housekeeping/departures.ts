@@ -1,8 +1,8 @@
 import type { TimerService, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 import type { Dissemination } from '../exchange/dissemination.ts'
 import { REST_MS } from '../exchange/peer.ts'
 import type { PendingWrites } from '../quorum/pending-writes.ts'
-import { timerTask } from '../timer-task.ts'
 
 export interface DeparturesHost {
   readonly timers: TimerService

@@ -1,3 +1,4 @@
+import { timerTask } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { ShardId } from '../shard-id.ts'
 import { ALLOCATION_FAILED } from './guarded-allocation.ts'
@@ -87,7 +88,7 @@ class Answers implements ShardAllocation {
     }
     const late = new Error(`no answer within ${this.#asked.timeoutMs} ms`)
     const fire = (): void => end(undefined, late)
-    const timer = { deadlineMs: 0, previous: null, next: null, slot: -1, fire }
+    const timer = timerTask(fire)
     timers.start(timer, this.#asked.timeoutMs)
     // An allocation that throws at once has failed like any other.
     void (async () => question())().then(

@@ -1,3 +1,4 @@
+import { isWorthALine } from '@troupe/actor/spi'
 import { leastLoaded, leastShards } from './least-shards.ts'
 import type { AllocationContext, AllocationStrategy, ShardAllocation } from './shard-allocation.ts'
 
@@ -16,7 +17,7 @@ export function guardedAllocation(
     } catch (err) {
       count++
       const fields = { entityType: context.typeName, what, err, count }
-      if ((count & (count - 1)) === 0) context.system.log.warn(fields, ALLOCATION_FAILED)
+      if (isWorthALine(count)) context.system.log.warn(fields, ALLOCATION_FAILED)
       return fallback()
     }
   }

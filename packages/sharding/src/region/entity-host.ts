@@ -1,26 +1,27 @@
 import { type ActorContext, type ActorRef, Behaviors, type SpawnOptions } from '@troupe/actor'
-import { HeldMessages, type Permission } from '@troupe/cluster/spi'
-import type { DistributedData } from '@troupe/replicator'
 import {
   type ActorCell,
   gated,
   type Gatekeeper,
   internal,
   isBusy,
+  isWorthALine,
   nameFor,
   pendingTimers,
   withCarried,
 } from '@troupe/actor/spi'
-import { AskTracker, type Blocker } from './ask-tracker.ts'
-import { Entities, type Entity } from './entities.ts'
+import { HeldMessages, type Permission } from '@troupe/cluster/spi'
+import type { DistributedData } from '@troupe/replicator'
 import type { EntityType } from '../entity-type.ts'
-import { GracefulStop } from './graceful-stop.ts'
 import type { Envelope } from '../messages.ts'
 import { passivationBy } from '../passivation/passivation-order.ts'
 import { Remembering, type ToRemembering } from '../remembering/remembering.ts'
 import type { ShardingSettings } from '../settings.ts'
 import type { ShardId } from '../shard-id.ts'
 import { StartEntity } from '../start-entity.ts'
+import { AskTracker, type Blocker } from './ask-tracker.ts'
+import { Entities, type Entity } from './entities.ts'
+import { GracefulStop } from './graceful-stop.ts'
 
 /** A request of an entity to its region. */
 export interface Passivate {
@@ -321,7 +322,7 @@ export class EntityHost<M> {
     const timers = pendingTimers(cell).single
     if (timers.length === 0 || this.#remembering !== undefined) return
     const count = ++this.#timersLost
-    if ((count & (count - 1)) !== 0) return
+    if (!isWorthALine(count)) return
     this.#context.log.warn(
       { entityType: this.#type.name, entity: cell.name, timers: timers.slice(0, 10), count },
       'entity stopped with pending timers, which will not fire; timers do not survive a rebalance, a shutdown or entitiesMax. Store deadlines that must not be lost',

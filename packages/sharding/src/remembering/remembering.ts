@@ -1,8 +1,9 @@
 import type { ActorContext } from '@troupe/actor'
+import { isWorthALine } from '@troupe/actor/spi'
 import { type DistributedData, readMajority, writeMajority } from '@troupe/replicator'
 import type { EntityType } from '../entity-type.ts'
-import { type ShardId, tryShardOf } from '../shard-id.ts'
 import type { ShardingSettings } from '../settings.ts'
+import { type ShardId, tryShardOf } from '../shard-id.ts'
 import { type MemoryKey, MemoryKeys } from './memory-keys.ts'
 import { type MemoryChanges, ShardMemory } from './shard-memory.ts'
 import { StartQueue } from './start-queue.ts'
@@ -343,7 +344,7 @@ export class Remembering {
   /** What fails tends to fail often: the 1st, 2nd, 4th, 8th, … time is logged. */
   #failed(phrase: string, reply: Reply): void {
     const failures = ++this.#failures
-    if ((failures & (failures - 1)) !== 0) return
+    if (!isWorthALine(failures)) return
     const { context, type } = this.#parts
     const { reason = reply.type, cause } = reply
     context.log.warn({ entityType: type.name, failures, reason, err: cause }, phrase)

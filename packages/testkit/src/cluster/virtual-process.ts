@@ -1,8 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import nodeCrypto from 'node:crypto'
 import { syncBuiltinESMExports } from 'node:module'
-import timersPromises from 'node:timers/promises'
 import type { Platform, Random, TimerService, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
+import nodeCrypto from 'node:crypto'
+import timersPromises from 'node:timers/promises'
 
 type Time = Pick<Platform, 'clock' | 'timers'>
 type Callback = (...args: unknown[]) => void
@@ -87,7 +88,7 @@ export class VirtualTimeout {
     })
     this.#timers = timers
     this.#delayMs = delayMs
-    this.#task = { deadlineMs: 0, previous: null, next: null, slot: -1, fire }
+    this.#task = timerTask(fire)
     this.refresh()
   }
 

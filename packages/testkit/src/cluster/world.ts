@@ -1,10 +1,12 @@
 import type { Clock, Network, Random, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 import { AwaitedAsks } from '../awaited-asks.ts'
 import { TestKitError } from '../errors.ts'
 import { HeapTimers } from '../heap-timers.ts'
 import { KeyedRandom } from '../keyed-random.ts'
 import { settled } from '../real-time.ts'
 import { HostGuard } from './host-guard.ts'
+import { HttpRequests } from './http-requests.ts'
 import { SimulatedNetwork } from './simulated-network.ts'
 import {
   type Machine,
@@ -13,7 +15,6 @@ import {
   SimulatedPlatform,
 } from './simulated-platform.ts'
 import { Trace } from './trace.ts'
-import { HttpRequests } from './http-requests.ts'
 import { VirtualGlobals } from './virtual-process.ts'
 import { WALL_START_MS } from './wall-clock.ts'
 
@@ -308,10 +309,6 @@ export class World implements PlatformHost {
       if (this.#failure !== undefined) throw this.#failure.error
     } while (this.#turns.length > 0)
   }
-}
-
-function timerTask(fire: () => void): TimerTask {
-  return { deadlineMs: 0, previous: null, next: null, slot: -1, fire }
 }
 
 function nobodyRunsIt(): TestKitError {
