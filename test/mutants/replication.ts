@@ -88,9 +88,9 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'a node that waits for one member passes nothing on',
-    file: replicator('incoming'),
-    search: 'members.isComplete || (source !== undefined && members.hasAllOf(source))',
-    replacement: 'members.isComplete',
+    file: replicator('replicator'),
+    search: 'this.members.isComplete || (source !== undefined && this.members.hasAllOf(source))',
+    replacement: 'this.members.isComplete',
     tests: ['test/replicator/overlays.test'],
   },
 ]

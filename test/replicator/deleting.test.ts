@@ -133,7 +133,7 @@ it('who writes to a deleted key hears of the deletion from any member, not only 
   a.put('apple', 1)
   nodes.deliver()
   nodes.loses = (from, to) => from === a && to === b
-  a.replicator.local.delete(Prices, writeLocal, () => {})
+  a.replicator.delete(Prices, writeLocal, () => {})
   nodes.deliver()
   nodes.members([
     [b, 'Up'],

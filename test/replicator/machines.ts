@@ -1,4 +1,4 @@
-import type { TimerService, TimerTask } from '@troupe/actor'
+import type { Logger, TimerService, TimerTask } from '@troupe/actor'
 import type { Member, MemberStatus, UniqueAddress } from '@troupe/cluster'
 import { type Crdt, HybridClock } from '@troupe/crdt'
 import {
@@ -9,10 +9,11 @@ import {
   type WriteConsistency,
   writeLocal,
 } from '@troupe/replicator'
+import { Counters } from '../../packages/replicator/src/environment.ts'
 import { CommonSettings } from '../../packages/replicator/src/exchange/common-settings.ts'
 import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
 import { Replicator } from '../../packages/replicator/src/replicator.ts'
-import type { WriteResult } from '../../packages/replicator/src/quorum/results.ts'
+import type { WriteResult } from '../../packages/replicator/src/replies.ts'
 import {
   defaultReplicatorSettings,
   replicatorSettings,
@@ -35,26 +36,31 @@ export class Node implements TimerService {
 
   constructor(name: string, settings: Partial<ReplicatorSettings> = {}) {
     this.address = { address: `${name}:1`, uid: name.toUpperCase() }
-    this.replicator = new Replicator(
-      {
-        self: this.address,
-        replica: new HybridClock(this.address.uid, { wallMs: () => 1_000_000 + this.now }),
-        timers: this,
-        now: () => this.now,
-        wallMs: () => 1_000_000 + this.now,
-        below: () => 0,
-        post: (to, message) => void this.sent.push({ to, message }),
-        soon: () => void (this.wantsFlush = true),
-        next: (act) => void this.#next.push(act),
-        refused: (_from, key, reason) => void this.refused.push(`${key}: ${reason}`),
-        settingDiffers: () => {},
-        functionFailed: () => {},
-        notStored: () => {},
-        cameBack: () => {},
-        notEncodable: (key) => void this.refused.push(`${key}: NotEncodable`),
-      },
-      replicatorSettings(settings),
-    )
+    const note = ({ key, reason = 'NotEncodable' }: { key?: string; reason?: string }) => {
+      if (key !== undefined) this.refused.push(`${key}: ${reason}`)
+    }
+    const log: Logger = {
+      trace: note,
+      debug: note,
+      info: note,
+      warn: note,
+      error: note,
+      child: () => log,
+    }
+    this.replicator = new Replicator({
+      self: this.address,
+      replica: new HybridClock(this.address.uid, { wallMs: () => 1_000_000 + this.now }),
+      timers: this,
+      now: () => this.now,
+      wallMs: () => 1_000_000 + this.now,
+      below: () => 0,
+      post: (to, message) => void this.sent.push({ to, message }),
+      soon: () => void (this.wantsFlush = true),
+      next: (act) => void this.#next.push(act),
+      settings: replicatorSettings(settings),
+      counters: new Counters(),
+      log,
+    })
   }
 
   start(task: TimerTask, delayMs: number): void {
@@ -101,7 +107,7 @@ export class Node implements TimerService {
   ): WriteResult[] {
     const results: WriteResult[] = []
     const change = modify as (value: never) => unknown
-    this.replicator.local.update(key, change, consistency, (result) => results.push(result))
+    this.replicator.update(key, change, consistency, (result) => results.push(result))
     return results
   }
 

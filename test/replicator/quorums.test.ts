@@ -9,7 +9,7 @@ import {
 } from '@troupe/replicator'
 import { describe, expect, it } from 'vitest'
 import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
-import type { ReadResult } from '../../packages/replicator/src/quorum/results.ts'
+import type { ReadResult } from '../../packages/replicator/src/replies.ts'
 import { COMPLETE, memberOf, Node, Nodes, Prices, three, timeoutMs } from './machines.ts'
 
 describe('a write', () => {
@@ -255,9 +255,7 @@ describe('a write', () => {
 describe('a read from a majority', () => {
   const read = (node: Node): ReadResult[] => {
     const results: ReadResult[] = []
-    node.replicator.local.read(Prices, readMajority({ timeoutMs }), (result) =>
-      results.push(result),
-    )
+    node.replicator.read(Prices, readMajority({ timeoutMs }), (result) => results.push(result))
     return results
   }
 

@@ -14,7 +14,7 @@ import {
   type ReplicatorMessage,
   replicatorProtocol,
 } from '../../packages/replicator/src/protocol.ts'
-import type { WriteResult } from '../../packages/replicator/src/quorum/results.ts'
+import type { WriteResult } from '../../packages/replicator/src/replies.ts'
 import { Node, Nodes, Prices, three, timeoutMs, Views } from './machines.ts'
 
 describe('what gets lost', () => {
@@ -54,7 +54,7 @@ describe('what gets lost', () => {
     a.put('apple', 1)
     b.update(Views, (counter) => counter.increment())
     b.update(ORSetKey.create<string>('gone'), (set) => set.add('x'))
-    b.replicator.local.delete(ORSetKey.create('gone'), writeLocal, () => {})
+    b.replicator.delete(ORSetKey.create('gone'), writeLocal, () => {})
     nodes.deliver()
     // As if both had crashed with what they were about to send again.
     for (const node of nodes.all) node.replicator.membersChanged([])
@@ -388,7 +388,7 @@ it('a node that writes to a deleted key is told, and so deletes it too', () => {
   nodes.loses = () => isCut
   const deleted: WriteResult[] = []
   a.put('apple', 1)
-  a.replicator.local.delete(Prices, writeLocal, (result) => deleted.push(result))
+  a.replicator.delete(Prices, writeLocal, (result) => deleted.push(result))
   nodes.deliver()
   b.put('pear', 2)
   isCut = false

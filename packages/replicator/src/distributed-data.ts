@@ -2,33 +2,43 @@ import { ActorError, type ActorRef, type ActorSystem, type Extension } from '@tr
 import { checkNames, MetricSources } from '@troupe/actor/spi'
 import { type Crdt, formatDigest } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
+import type { AnySource } from './dataflow/derived.ts'
+import { ReplicatorError } from './errors.ts'
+import type { AnyKey, Key, Replicated } from './key.ts'
+import {
+  metricsOf,
+  REPLICATOR_FIGURES,
+  type ReplicatorHealth,
+  type ReplicatorMetrics,
+} from './metrics.ts'
 import {
   type ReadConsistency,
   readLocal,
   type WriteConsistency,
   writeLocal,
 } from './quorum/consistency.ts'
-import type { AnySource } from './dataflow/derived.ts'
-import { enforced } from './dataflow/enforcement.ts'
-import { ReplicatorError } from './errors.ts'
-import { REPLICATOR_FIGURES } from './figures.ts'
-import { HostedReplicator, type ReplicatorHealth } from './hosted-replicator.ts'
-import type { AnyKey, Key, Replicated } from './key.ts'
-import { type Change, hearing, type ListenerOptions } from './listening.ts'
-import { type ReplicatorMetrics, metricsOf } from './metrics.ts'
-import type { DeleteReply, GetReply, UpdateReply } from './replies.ts'
+import { CLOCK_BEHIND, ReplicatorActor } from './replicator-actor.ts'
 import type { Replicator } from './replicator.ts'
-import { CLOCK_BEHIND } from './reports.ts'
 import {
   deleteFailure,
+  type DeleteReply,
   deleteReply,
   getFailure,
+  type GetReply,
   getReply,
+  type UpdateReply,
   updateReply,
-} from './results-as-replies.ts'
+} from './replies.ts'
 import { type ReplicatorSettings, replicatorSettings } from './settings.ts'
-import { type Passed, type Passing, reached, type Threshold } from './threshold-read.ts'
-import type { WaitOptions } from './waiting.ts'
+import { type Change, hearing, type ListenerOptions } from './subscriptions/subscriptions.ts'
+import {
+  enforced,
+  type Passed,
+  type Passing,
+  reached,
+  type Threshold,
+} from './subscriptions/threshold-read.ts'
+import type { WaitOptions } from './subscriptions/waiting.ts'
 
 /** When an update counts as done, and what it has to have seen. */
 export interface UpdateOptions {
@@ -53,14 +63,14 @@ export interface UpdateOptions {
  * - Replicas that have heard of the same writes are equal, in whatever order they heard of them.
  */
 export class DistributedData {
-  readonly #node: HostedReplicator
+  readonly #node: ReplicatorActor
   /** The same as a protocol, for actors: make commands with `Replicate`. */
   readonly replicator: ActorRef<ReplicatorCommand>
   /** Names this replica: another run of the same node is another one. */
   readonly self: string
 
   private constructor(system: ActorSystem, settings: ReplicatorSettings) {
-    this.#node = new HostedReplicator(system, settings)
+    this.#node = new ReplicatorActor(system, settings)
     this.replicator = this.#node.actor
     this.self = this.#node.self
     MetricSources.get(system).add({
@@ -106,7 +116,7 @@ export class DistributedData {
    * or deleted. Throws KEY_HAS_OTHER_TYPE.
    */
   read<View>(source: Replicated<View>): View | undefined {
-    return this.#replicator.local.look(source as AnySource)?.value as View | undefined
+    return this.#replicator.look(source as AnySource)?.value as View | undefined
   }
 
   /** Reads from as many replicas as `consistency` says; default: this one. Rejects with KEY_HAS_OTHER_TYPE. */
@@ -118,7 +128,7 @@ export class DistributedData {
     return this.#node.whenLoaded(
       () =>
         new Promise((resolve) =>
-          replicator.local.read(key, consistencyOf(options, readLocal), (result) =>
+          replicator.read(key, consistencyOf(options, readLocal), (result) =>
             resolve(getReply(key, result, replicator) as unknown as GetReply<T, View>),
           ),
         ),
@@ -144,7 +154,7 @@ export class DistributedData {
     return this.#node.whenLoaded(
       () =>
         new Promise((resolve) =>
-          this.#replicator.local.update(
+          this.#replicator.update(
             key,
             modify as (value: never) => unknown,
             consistencyOf(options, writeLocal, UPDATE_OPTIONS),
@@ -180,7 +190,7 @@ export class DistributedData {
     return this.#node.whenLoaded(
       () =>
         new Promise((resolve) =>
-          this.#replicator.local.delete(key, consistencyOf(options, writeLocal), (result) =>
+          this.#replicator.delete(key, consistencyOf(options, writeLocal), (result) =>
             resolve(deleteReply(key, result) as unknown as DeleteReply<T, View>),
           ),
         ),
@@ -210,7 +220,7 @@ export class DistributedData {
     listener: (change: Change<View>) => unknown,
     options: ListenerOptions = {},
   ): () => void {
-    return this.#replicator.local.hear(source as AnySource, hearing(listener, options))
+    return this.#replicator.hear(source as AnySource, hearing(listener, options))
   }
 
   /**
@@ -222,7 +232,7 @@ export class DistributedData {
     listener: (change: Change<View>) => unknown,
     options: ListenerOptions = {},
   ): () => void {
-    return this.#replicator.local.hearPrefix(prefix, hearing(listener, options))
+    return this.#replicator.hearPrefix(prefix, hearing(listener, options))
   }
 
   /**
@@ -243,7 +253,7 @@ export class DistributedData {
     waits: readonly Passing<View>[],
     options: WaitOptions,
   ): Promise<Passed<View>> {
-    return reached(this.#replicator.local, this.#node.timers, waits, options)
+    return reached(this.#replicator, this.#node.timers, waits, options)
   }
 
   /**
@@ -302,8 +312,7 @@ export class DistributedData {
     enforce: (value: View) => unknown,
     whenDue: (act: () => void) => () => void,
   ): () => void {
-    const { local, functionFailed } = this.#replicator
-    return enforced({ local, whenDue, failed: functionFailed }, passing, enforce)
+    return enforced(this.#replicator, whenDue, passing, enforce)
   }
 
   // ---- the whole ----

@@ -33,7 +33,7 @@ export type {
   ReadonlyResettableCounter,
   ResettableCounter,
 } from '@troupe/crdt'
-export type { ChangedNames, NameIn } from './changed-names.ts'
+export type { ChangedNames, NameIn } from './subscriptions/changed-names.ts'
 export { decrementOnDemand, grantOnDemand } from './bounded-counters.ts'
 export { Replicate, type ReplicatorCommand } from './commands.ts'
 export {
@@ -55,10 +55,10 @@ export {
 } from './quorum/consistency.ts'
 export { Derive, type Derived, type Fold, type Folded, type SetOf } from './dataflow/derived.ts'
 export { DistributedData, type UpdateOptions } from './distributed-data.ts'
-export type { Change, ListenerOptions } from './listening.ts'
+export type { Change, ListenerOptions } from './subscriptions/subscriptions.ts'
 export type { DurableSettings, DurableStore } from './durable/durable-store.ts'
 export { ReplicatorError, type ReplicatorErrorCode } from './errors.ts'
-export type { ReplicatorHealth } from './hosted-replicator.ts'
+export type { ReplicatorHealth } from './metrics.ts'
 export {
   type AnyKey,
   BoundedCounterKey,
@@ -81,7 +81,8 @@ export {
   type Replicated,
   ResettableCounterKey,
 } from './key.ts'
-export { type PeerMetrics, type ReplicatorMetrics } from './metrics.ts'
+export { type ReplicatorMetrics } from './metrics.ts'
+export { type PeerMetrics } from './exchange/peer.ts'
 export type {
   DataDeleted,
   DeleteReply,
@@ -103,5 +104,5 @@ export type {
   UpdateTimeout,
 } from './replies.ts'
 export { defaultReplicatorSettings, type ReplicatorSettings } from './settings.ts'
-export type { Passed, Passing, Threshold } from './threshold-read.ts'
-export type { WaitOptions } from './waiting.ts'
+export type { Passed, Passing, Threshold } from './subscriptions/threshold-read.ts'
+export type { WaitOptions } from './subscriptions/waiting.ts'

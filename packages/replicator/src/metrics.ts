@@ -1,4 +1,6 @@
-import type { Replicator } from './replicator.ts'
+import type { Figure } from '@troupe/actor/spi'
+import type { PeerMetrics } from './exchange/peer.ts'
+import { Replicator } from './replicator.ts'
 
 /** What a replicator holds and has counted since it started. */
 export interface ReplicatorMetrics {
@@ -35,18 +37,6 @@ export interface ReplicatorMetrics {
   readonly peers: readonly PeerMetrics[]
 }
 
-/** How well another node keeps up with what is written here. */
-export interface PeerMetrics {
-  /** Where it is. */
-  readonly address: string
-  /** Keys with changes that it has not acknowledged. */
-  readonly keysBehind: number
-  /** How long the oldest of these changes has waited, in milliseconds; 0 when there is none. */
-  readonly oldestMs: number
-  /** How long it takes until it has a change and says so, smoothed, in milliseconds. */
-  readonly acknowledgedInMs: number
-}
-
 /** Counts keys and entries when asked: not for hot paths. */
 export function metricsOf(replicator: Replicator): ReplicatorMetrics {
   const { table } = replicator
@@ -72,9 +62,9 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
     entries,
     bytes,
     updates: counters.updates,
-    deltasSent: replicator.deltasSent,
+    deltasSent: counters.deltasSent,
     deltasReceived: counters.deltasReceived,
-    bytesSent: replicator.bytesSent,
+    bytesSent: counters.bytesSent,
     bytesReceived: counters.bytesReceived,
     digestRounds: counters.repairRounds,
     repairs: counters.repairs,
@@ -87,3 +77,70 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
 
 const SAMPLE_KEYS = 100
 const SAMPLE_CHANGES = 100
+
+/** Whether a node can take and keep what it has to. */
+export interface ReplicatorHealth {
+  /**
+   * False while durable keys cannot be loaded, after a write that the store has refused until one succeeds, and
+   * while its clock is so far off that this node lacks what others have written, or most others what it writes.
+   */
+  readonly isHealthy: boolean
+  /** Why not. */
+  readonly reason?: string
+}
+
+/** What a monitoring system sees of the replicated data of a node. */
+export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorHealth>[] = [
+  [
+    'replicator_healthy',
+    '1 if healthy; 0 while durable keys are not loaded, their store is failing, or this node has clock skew.',
+    ({ isHealthy }) => (isHealthy ? 1 : 0),
+  ],
+  ['replicator_keys', 'Keys that are not deleted.', ({ keys }) => keys],
+  ['replicator_entries', 'Entries of all values.', ({ entries }) => entries],
+  ['replicator_value_bytes', 'Bytes of all values, estimated.', ({ bytes }) => bytes],
+  ['replicator_updates_total', 'Updates that were made on this node.', ({ updates }) => updates],
+  [
+    'replicator_sent_bytes_total',
+    'Bytes of CRDT state sent to other nodes.',
+    ({ bytesSent }) => bytesSent,
+  ],
+  [
+    'replicator_received_bytes_total',
+    'Bytes of CRDT state received from other nodes.',
+    ({ bytesReceived }) => bytesReceived,
+  ],
+  [
+    'replicator_repairs_total',
+    'Keys sent to other nodes by anti-entropy.',
+    ({ repairs }) => repairs,
+  ],
+  [
+    'replicator_refused_total',
+    'Rejected changes and calls, by reason.',
+    ({ refused }) => refused,
+    'reason',
+  ],
+  [
+    'replicator_store_failures_total',
+    'Failed writes to the durable store.',
+    ({ storeFailures }) => storeFailures,
+  ],
+  [
+    'replicator_convergence_seconds',
+    'Time until the last probe write reached every member; only with probeIntervalMs.',
+    ({ convergenceMs }) => (convergenceMs === undefined ? undefined : convergenceMs / 1_000),
+  ],
+  [
+    'replicator_peer_keys_behind',
+    'Keys with changes that another node has not acknowledged.',
+    ({ peers }) => peers.map(({ address, keysBehind }) => [address, keysBehind]),
+    'peer',
+  ],
+  [
+    'replicator_peer_behind_seconds',
+    'Age of the oldest change that another node has not acknowledged.',
+    ({ peers }) => peers.map(({ address, oldestMs }) => [address, oldestMs / 1_000]),
+    'peer',
+  ],
+]

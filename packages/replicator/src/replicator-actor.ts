@@ -1,32 +1,42 @@
 import {
   type ActorContext,
   type ActorRef,
+  type ActorSystem,
   type Behavior,
   Behaviors,
   reasonOf,
   SupervisorStrategy,
+  type TimerService,
 } from '@troupe/actor'
-import type { Cluster, ClusterEvent } from '@troupe/cluster'
+import { internal, isWorthALine } from '@troupe/actor/spi'
+import { Cluster, type ClusterEvent } from '@troupe/cluster'
 import { sameNode } from '@troupe/cluster/spi'
+import { type Crdt, HybridClock } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
+import { Counters } from './environment.ts'
+import { ReplicatorError } from './errors.ts'
+import type { AnyKey, Key } from './key.ts'
+import type { ReplicatorHealth } from './metrics.ts'
+import { replicatorProtocol } from './protocol.ts'
+import { Replicator } from './replicator.ts'
 import {
   deleteFailure,
+  type DeleteReply,
   deleteReply,
   getFailure,
+  type GetReply,
   getReply,
   keyHeardOf,
+  type ReadResult,
+  type SubscribeReply,
   subscribeReply,
+  type UpdateReply,
   updateReply,
-} from './results-as-replies.ts'
-import type { AnyKey, Key } from './key.ts'
-import type { Crdt } from '@troupe/crdt'
-import type { DeleteReply, GetReply, SubscribeReply, UpdateReply } from './replies.ts'
-import type { Replicator } from './replicator.ts'
-import type { ReadResult, WriteResult } from './quorum/results.ts'
+  type WriteResult,
+} from './replies.ts'
 import type { ReplicatorSettings } from './settings.ts'
-import { CLOCK_AHEAD, CLOCK_BEHIND } from './reports.ts'
-import { Subscribers } from './subscribers.ts'
-import type { Heard } from './subscriptions.ts'
+import type { Heard } from './subscriptions/subscriptions.ts'
+import { waiting, type WaitOptions } from './subscriptions/waiting.ts'
 
 type Message =
   | ReplicatorCommand
@@ -42,80 +52,198 @@ type Message =
   | { readonly type: 'Cluster'; readonly event: ClusterEvent }
 
 /**
- * Gives the replicator its turns: commands of actors, the end of a turn, time, and news of the cluster.
- * All state is in the replicator, so a failed turn costs that turn only. Until durable keys are `loaded`
- * everything waits.
+ * Runs a `Replicator` on a node. It builds the environment, and its actor supplies the turns: commands,
+ * flushes, ticks and cluster events. A failed turn loses no state. Commands wait until durable keys are loaded.
  */
-export function replicatorActor(
-  replicator: Replicator,
-  cluster: Cluster,
-  settings: ReplicatorSettings,
-  loaded: Promise<void> | undefined,
-): Behavior<ReplicatorCommand | { readonly type: 'Flush' }> {
-  const behavior = Behaviors.setup<Message>((context) => {
-    const driver = new ReplicatorDriver(context, replicator, cluster, settings)
-    const active = Behaviors.receive<Message>(
-      (message) => {
-        driver.handle(message)
-        return Behaviors.same
-      },
-      (signal) => {
-        if (signal.type === 'Terminated') driver.subscribers.stopped(signal.ref)
-        if (signal.type === 'PostStop') replicator.stop()
-        return Behaviors.same
-      },
-    )
-    if (loaded !== undefined) return afterLoading(context, loaded, driver, active)
-    driver.start()
-    return active
-  })
-  return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume)
-}
-
-function afterLoading(
-  context: ActorContext<Message>,
-  loaded: Promise<void>,
-  driver: ReplicatorDriver,
-  active: Behavior<Message>,
-): Behavior<Message> {
-  const stash = context.stash(WAITING_MAX)
-  const isLoaded = (): Message => ({ type: 'Loaded' })
-  context.pipeToSelf(loaded, isLoaded, isLoaded)
-  return Behaviors.receive((message) => {
-    if (message.type === 'Loaded') {
-      driver.start()
-      return stash.unstashAll(active)
-    }
-    if (stash.isFull) return Behaviors.unhandled
-    stash.stash(message)
-    return Behaviors.same
-  })
-}
-
-class ReplicatorDriver {
-  readonly #context: ActorContext<Message>
-  readonly #replicator: Replicator
+export class ReplicatorActor {
+  readonly replicator: Replicator
+  readonly actor: ActorRef<ReplicatorCommand>
+  /** Names this replica. */
+  readonly self: string
+  readonly #system: ActorSystem
   readonly #cluster: Cluster
   readonly #settings: ReplicatorSettings
-  readonly subscribers: Subscribers
+  /** How to end each subscription, by subscriber and by key or prefix. */
+  readonly #endings = new Map<unknown, Map<string, () => void>>()
+  /** Set when the actor starts, and used only in its turns. */
+  #context!: ActorContext<Message>
+  #isFlushDue = false
+  /** The first attempt to load durable keys, which calls wait for. */
+  #firstLoad: Promise<void> = Promise.resolve()
+  /** Why the last attempt has failed. */
+  #notLoaded: unknown
+  /** Until durable keys are loaded, however long that takes. */
+  loading: Promise<void> | undefined
 
-  constructor(
-    context: ActorContext<Message>,
-    replicator: Replicator,
-    cluster: Cluster,
-    settings: ReplicatorSettings,
-  ) {
-    this.#context = context
-    this.#replicator = replicator
+  constructor(system: ActorSystem, settings: ReplicatorSettings) {
+    const cluster = Cluster.get(system)
+    const { platform, log } = system
+    const random = platform.random.fork('replicator')
+    this.#system = system
     this.#cluster = cluster
     this.#settings = settings
-    this.subscribers = new Subscribers(
-      (subscriber) => context.watch(subscriber),
-      (subscriber) => context.unwatch(subscriber),
+    this.self = cluster.self.uid
+    const replicator: Replicator = new Replicator({
+      self: cluster.self,
+      replica: new HybridClock(this.self, {
+        wallMs: () => platform.clock.wallMs(),
+        soon: (act) => platform.executor.soon(act),
+      }),
+      timers: platform.timers,
+      now: () => platform.clock.monotonicMs(),
+      wallMs: () => platform.clock.wallMs(),
+      below: (bound) => random.below(bound),
+      post: (to, message) => cluster.remoting.post(to, replicatorProtocol, message),
+      soon: () => {
+        if (this.#isFlushDue) return
+        this.#isFlushDue = true
+        actor.tell(FLUSH)
+      },
+      next: (act) => platform.executor.soon(act),
+      settings,
+      log,
+      counters: new Counters(),
+    })
+    this.replicator = replicator
+    replicator.members.keepsPlaces = cluster.settings.arbiter === undefined
+    // Not before there is an actor: a second start is refused there, and must leave the store alone.
+    let load = (): void => {}
+    this.loading =
+      settings.durable &&
+      new Promise((resolve) => {
+        load = () => resolve(this.#load())
+      })
+    const actor: ActorRef<Message> = system.systemActorOf(
+      Behaviors.supervise(this.#behavior(this.loading)).onFailure(SupervisorStrategy.resume),
+      'replicator',
+    )
+    this.actor = actor
+    load()
+    cluster.remoting.register(replicatorProtocol, (from, message) =>
+      replicator.receive(from, message),
+    )
+    if (this.loading === undefined) this.#membersChanged()
+    system.coordinatedShutdown.addTask('before-cluster-shutdown', 'send the last changes', () =>
+      this.#drained(),
+    )
+    system.coordinatedShutdown.addTask('before-actor-system-terminate', 'close the store', () =>
+      replicator.close(),
     )
   }
 
-  start(): void {
+  get timers(): TimerService {
+    return this.#system.platform.timers
+  }
+
+  /** Tries until it works: what is wrong may be mended, and others need this node. */
+  async #load(): Promise<void> {
+    const { log } = this.#system
+    const node = this.#cluster.self.address
+    let attempt = (this.#firstLoad = this.replicator.load())
+    for (let count = 1, isLoaded = false; !isLoaded; count++) {
+      try {
+        await attempt
+        isLoaded = true
+      } catch (error) {
+        this.#notLoaded = error
+        if (isWorthALine(count)) log.error({ node, err: error, count }, NOT_LOADED)
+        attempt = this.replicator.load()
+      }
+    }
+    if (this.#notLoaded !== undefined) log.info({}, 'durable keys loaded after an earlier failure')
+    this.#notLoaded = undefined
+    this.loading = undefined
+    this.#membersChanged()
+  }
+
+  /**
+   * Whatever needs the durable keys waits for them; without any, nothing waits. While they cannot be loaded it
+   * gets what `refuse` makes of STORE_NOT_LOADED; default: it rejects with that.
+   */
+  whenLoaded<T>(act: () => Promise<T>, refuse?: (error: unknown) => T): Promise<T> {
+    if (this.loading === undefined) return act()
+    const isLoaded =
+      this.#notLoaded === undefined ? this.#firstLoad : Promise.reject(this.#notLoaded as Error)
+    return isLoaded.then(act, refuse)
+  }
+
+  get health(): ReplicatorHealth {
+    const trouble = this.#notLoaded ?? this.replicator.storeTrouble
+    if (trouble !== undefined) return { isHealthy: false, reason: reasonOf(trouble) }
+    if (this.loading !== undefined)
+      return { isHealthy: false, reason: 'durable keys are being loaded' }
+    const { members } = this.replicator
+    if (members.isClockBehind) return { isHealthy: false, reason: CLOCK_BEHIND }
+    return members.isClockAhead(this.#system.platform.clock.monotonicMs())
+      ? { isHealthy: false, reason: CLOCK_AHEAD }
+      : { isHealthy: true }
+  }
+
+  /** Resolves at the end of the turn in which `isReached` holds; rejects with `late` after its time. */
+  when(isReached: () => boolean, options: WaitOptions, late: () => Error): Promise<void> {
+    if (isReached()) return Promise.resolve()
+    return waiting(this.timers, options, late, (resolve) =>
+      this.replicator.when(isReached, () => resolve()),
+    )
+  }
+
+  async #drained(): Promise<void> {
+    const { replicator } = this
+    // Nobody listens to a node that its cluster has written off.
+    const isOut = this.#cluster.isShutDown
+    if (isOut || replicator.members.others.length === 0) return
+    await this.when(
+      () => replicator.isDrained || replicator.members.others.length === 0,
+      { timeoutMs: DRAIN_MS },
+      () =>
+        new ReplicatorError(
+          'NOT_COMPLETE',
+          'shutting down before all nodes acknowledged the last updates; updates that reached no other node may be lost',
+        ),
+    )
+  }
+
+  #membersChanged(): void {
+    const { members, unreachable } = this.#cluster.state
+    this.replicator.membersChanged(members, unreachable)
+  }
+
+  // ---- the actor ----
+
+  #behavior(loaded: Promise<void> | undefined): Behavior<Message> {
+    return Behaviors.setup<Message>((context) => {
+      this.#context = context
+      const active = Behaviors.receive<Message>(
+        (message) => {
+          this.#handle(message)
+          return Behaviors.same
+        },
+        (signal) => {
+          if (signal.type === 'Terminated') this.#subscriberStopped(signal.ref)
+          if (signal.type === 'PostStop') this.replicator.stop()
+          return Behaviors.same
+        },
+      )
+      if (loaded === undefined) {
+        this.#start()
+        return active
+      }
+      const stash = context.stash(WAITING_MAX)
+      const isLoaded = (): Message => ({ type: 'Loaded' })
+      context.pipeToSelf(loaded, isLoaded, isLoaded)
+      return Behaviors.receive((message) => {
+        if (message.type === 'Loaded') {
+          this.#start()
+          return stash.unstashAll(active)
+        }
+        if (stash.isFull) return Behaviors.unhandled
+        stash.stash(message)
+        return Behaviors.same
+      })
+    })
+  }
+
+  #start(): void {
     const { timers } = this.#context
     const { gossipIntervalMs, probeIntervalMs, tombstoneMs } = this.#settings
     timers.startTimerWithFixedDelay('gossip', { type: 'GossipTick' }, gossipIntervalMs)
@@ -132,10 +260,11 @@ class ReplicatorDriver {
     )
   }
 
-  handle(message: Message): void {
+  #handle(message: Message): void {
     switch (message.type) {
       case 'Flush':
-        this.#replicator.flush()
+        this.#isFlushDue = false
+        this.replicator.flush()
         return
       case 'Update':
         this.#update(message.key, message)
@@ -153,35 +282,35 @@ class ReplicatorDriver {
         this.#subscribePrefix(message.prefix, message.subscriber)
         return
       case 'Unsubscribe':
-        this.subscribers.remove(message.subscriber, `key ${message.key.name}`)
+        this.#unsubscribe(message.subscriber, `key ${message.key.name}`)
         return
       case 'UnsubscribePrefix':
-        this.subscribers.remove(message.subscriber, `prefix ${message.prefix}`)
+        this.#unsubscribe(message.subscriber, `prefix ${message.prefix}`)
         return
       case 'FlushChanges':
-        this.#replicator.subscriptions.flush()
+        this.replicator.subscriptions.flush()
         return
       case 'GetKeyIds':
-        message.replyTo.tell({ type: 'KeyIds', keyIds: new Set(this.#replicator.table.names()) })
+        message.replyTo.tell({ type: 'KeyIds', keyIds: new Set(this.replicator.table.names()) })
         return
       case 'GetReplicaCount':
-        message.replyTo.tell({ type: 'ReplicaCount', count: this.#replicator.members.count })
+        message.replyTo.tell({ type: 'ReplicaCount', count: this.replicator.members.count })
         return
       case 'Cluster':
         this.#clusterEvent(message.event)
         return
       case 'GossipTick':
-        this.#replicator.gossipTick()
+        this.replicator.gossipTick()
         return
       case 'SweepTick':
-        this.#replicator.sweepTick()
+        this.replicator.sweepTick()
         return
       case 'ProbeTick':
-        this.#replicator.probeTick()
+        this.replicator.probeTick()
         return
       case 'HousekeepingTick': {
         const { state, self } = this.#cluster
-        this.#replicator.housekeepingTick({
+        this.replicator.housekeepingTick({
           leads: state.leader !== undefined && sameNode(state.leader, self),
           isQuiet: state.unreachable.length === 0,
         })
@@ -199,7 +328,7 @@ class ReplicatorDriver {
 
   /** A wrong clock, or a member that runs no replicator, would keep it waiting: somebody should know. */
   #warnOfWhatIsMissing(): void {
-    const { members, isComplete } = this.#replicator
+    const { members, isComplete } = this.replicator
     const { clock } = this.#context.system.platform
     if (members.isClockAhead(clock.monotonicMs())) this.#context.log.warn({}, CLOCK_AHEAD)
     if (members.isClockBehind) this.#context.log.warn({}, CLOCK_BEHIND)
@@ -214,9 +343,8 @@ class ReplicatorDriver {
   #clusterEvent(event: ClusterEvent): void {
     // The state, not the event, is what counts: events of one change come one by one, and in between
     // the picture would be half old and half new.
-    const { members, unreachable } = this.#cluster.state
-    this.#replicator.membersChanged(members, unreachable)
-    if (event.type === 'ReachableMember') this.#replicator.reachable(event.member.node)
+    this.#membersChanged()
+    if (event.type === 'ReachableMember') this.replicator.reachable(event.member.node)
   }
 
   #update(
@@ -225,7 +353,7 @@ class ReplicatorDriver {
   ): void {
     const reply = (result: WriteResult): void => tell(replyTo, updateReply(key, result))
     try {
-      this.#replicator.local.update(key, modify, consistency, reply)
+      this.replicator.update(key, modify, consistency, reply)
     } catch (cause) {
       reply({ type: 'Threw', cause })
     }
@@ -233,9 +361,9 @@ class ReplicatorDriver {
 
   #get(key: AnyKey, { consistency, replyTo }: ReplicatorCommand & { readonly type: 'Get' }): void {
     const reply = (result: ReadResult): void =>
-      tell(replyTo, getReply(key, result, this.#replicator))
+      tell(replyTo, getReply(key, result, this.replicator))
     try {
-      this.#replicator.local.read(key, consistency, reply)
+      this.replicator.read(key, consistency, reply)
     } catch (error) {
       tell(replyTo, getFailure(key, error))
     }
@@ -247,7 +375,7 @@ class ReplicatorDriver {
   ): void {
     const reply = (result: WriteResult): void => tell(replyTo, deleteReply(key, result))
     try {
-      this.#replicator.local.delete(key, consistency, reply)
+      this.replicator.delete(key, consistency, reply)
     } catch (error) {
       tell(replyTo, deleteFailure(key, error))
     }
@@ -256,9 +384,7 @@ class ReplicatorDriver {
   #subscribe(key: Key<Crdt, unknown>, subscriber: ActorRef<never>): void {
     const hear = (heard: Heard): void => tell(subscriber, subscribeReply(key, heard))
     try {
-      this.subscribers.add(subscriber, `key ${key.name}`, () =>
-        this.#replicator.local.hear(key, hear),
-      )
+      this.#addSubscription(subscriber, `key ${key.name}`, () => this.replicator.hear(key, hear))
     } catch (error) {
       // There is no reply for it; the text names the key, its type, and the type that was asked for.
       const fields = { subscriber: subscriber.path, reason: reasonOf(error) }
@@ -268,9 +394,39 @@ class ReplicatorDriver {
 
   #subscribePrefix(prefix: string, subscriber: ActorRef<never>): void {
     const hear = (heard: Heard): void => tell(subscriber, subscribeReply(keyHeardOf(heard), heard))
-    this.subscribers.add(subscriber, `prefix ${prefix}`, () =>
-      this.#replicator.local.hearPrefix(prefix, hear),
+    this.#addSubscription(subscriber, `prefix ${prefix}`, () =>
+      this.replicator.hearPrefix(prefix, hear),
     )
+  }
+
+  /** Calls `begin`, which returns how to end it, unless `subscriber` has subscribed to `what` before. */
+  #addSubscription(subscriber: ActorRef<never>, what: string, begin: () => () => void): void {
+    const { identity } = internal(subscriber)
+    const endings = this.#endings.get(identity)
+    if (endings?.has(what) === true) return
+    const end = begin()
+    if (endings !== undefined) {
+      endings.set(what, end)
+      return
+    }
+    this.#endings.set(identity, new Map([[what, end]]))
+    this.#context.watch(subscriber)
+  }
+
+  #unsubscribe(subscriber: ActorRef<never>, what: string): void {
+    const { identity } = internal(subscriber)
+    const endings = this.#endings.get(identity)
+    endings?.get(what)?.()
+    endings?.delete(what)
+    if (endings?.size !== 0) return
+    this.#endings.delete(identity)
+    this.#context.unwatch(subscriber)
+  }
+
+  #subscriberStopped(subscriber: ActorRef<never>): void {
+    const { identity } = internal(subscriber)
+    for (const end of this.#endings.get(identity)?.values() ?? []) end()
+    this.#endings.delete(identity)
   }
 }
 
@@ -288,3 +444,11 @@ const PROBE_TICK_MS = 1_000
 const HOUSEKEEPING_MS = 10_000
 const SWEEP_MIN_MS = 1_000
 const SWEEP_MAX_MS = 600_000
+export const CLOCK_BEHIND =
+  'clock skew: this node is more than a minute behind most others and rejects their writes. Correct its clock'
+const CLOCK_AHEAD =
+  'clock skew: this node is, or was, more than a minute ahead of most others, which reject its writes. Correct its clock, then restart it'
+const FLUSH = { type: 'Flush' } as const
+const NOT_LOADED =
+  'durable keys failed to load; replicated data is unavailable on this node until a retry succeeds. Check the store'
+const DRAIN_MS = 2_000

@@ -1,79 +1,51 @@
-import type { TimerService } from '@troupe/actor'
+import { isWorthALine, timerTask } from '@troupe/actor/spi'
 import type { Member, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
-import type { Crdt, LWWRegister, Replica } from '@troupe/crdt'
-import { Counters } from './counters.ts'
-import { CatchUp } from './exchange/catch-up.ts'
-import { writeAll } from './quorum/consistency.ts'
-import { Departures } from './housekeeping/departures.ts'
-import type { DifferentSetting } from './exchange/common-settings.ts'
-import { Dissemination } from './exchange/dissemination.ts'
-import { ConvergenceProbe } from './exchange/convergence-probe.ts'
+import type { Crdt, Digest, LWWRegister } from '@troupe/crdt'
+import { Derivations } from './dataflow/derivations.ts'
+import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
-import { Housekeeping, type Standing } from './housekeeping/housekeeping.ts'
-import { Incoming } from './incoming.ts'
-import { LocalAccess } from './local-access.ts'
+import { Recovery } from './durable/recovery.ts'
+import type { Counters, Environment } from './environment.ts'
+import { ReplicatorError } from './errors.ts'
+import { CatchUp } from './exchange/catch-up.ts'
+import { ConvergenceProbe } from './exchange/convergence-probe.ts'
+import { Dissemination, Pieces } from './exchange/dissemination.ts'
 import { MemberView } from './exchange/member-view.ts'
-import { LWWRegisterKey } from './key.ts'
-import type { PeerMetrics } from './metrics.ts'
-import { PendingReads } from './quorum/pending-reads.ts'
-import { PendingWrites } from './quorum/pending-writes.ts'
-import type { ReplicatorMessage } from './protocol.ts'
-import { Recovery, type Return } from './durable/recovery.ts'
-import { RemovalMemory } from './housekeeping/removal-memory.ts'
+import { type PeerMetrics, REST_MS } from './exchange/peer.ts'
 import { Repair } from './exchange/repair.ts'
-import { type RefusalReason, ReplicaTable } from './replica-table.ts'
-import type { ReplicatorSettings } from './settings.ts'
-import { Subscriptions } from './subscriptions.ts'
-import { Waiters } from './waiters.ts'
-
-/** Everything a replicator touches that is not its own. */
-export interface ReplicatorHost {
-  readonly self: UniqueAddress
-  readonly replica: Replica
-  readonly timers: TimerService
-  /** Milliseconds on the monotonic clock. */
-  now(): number
-  /** Milliseconds on the wall clock. */
-  wallMs(): number
-  /** A number in [0, bound). */
-  below(bound: number): number
-  post(to: UniqueAddress, message: ReplicatorMessage): void
-  /** Asks for one `flush` at the end of the turn. */
-  soon(): void
-  /** Calls `act` right after what is running now, before the host looks at sockets and timers again. */
-  next(act: () => void): void
-  refused(from: UniqueAddress, name: string, reason: RefusalReason, count: number): void
-  /** Another node has a setting otherwise that all should have in common. */
-  settingDiffers(node: UniqueAddress, setting: DifferentSetting): void
-  /** A function of users threw, for the `count`th time: an update, a listener, or one that derives or enforces something. */
-  functionFailed(error: unknown, count: number): void
-  /** A value of this node could not write its changes: they are not sent. */
-  notEncodable(name: string, error: unknown): void
-  /** The store of durable keys refused a write, for the `count`th time. */
-  notStored(error: unknown, count: number): void
-  /** The store was away for so long that others may have forgotten removals. */
-  cameBack(outcome: Return): void
-}
+import { Housekeeping, type Standing } from './housekeeping/housekeeping.ts'
+import { RemovalMemory } from './housekeeping/removal-memory.ts'
+import { type AnyKey, LWWRegisterKey } from './key.ts'
+import type { ReplicatorMessage } from './protocol.ts'
+import { type ReadConsistency, writeAll, type WriteConsistency } from './quorum/consistency.ts'
+import { answersTo, PendingReads } from './quorum/pending-reads.ts'
+import { PendingWrites } from './quorum/pending-writes.ts'
+import { type Entry, isRefusal, type MergeOutcome, ReplicaTable } from './replica-table.ts'
+import { type ReadResult, resultOf, type WriteResult } from './replies.ts'
+import { MESSAGE_BYTES_LIMIT } from './settings.ts'
+import { type Hear, heardOf, Subscriptions } from './subscriptions/subscriptions.ts'
 
 /**
  * One node's replica of all replicated data, and its part in keeping all replicas the same.
  *
- * It ties the machines together: the table of values, what other nodes still need, who waits for
- * whom, repair, and who wants to hear of changes. Writes and what arrives are applied at once; sending,
+ * This is the protocol's only driver: local calls, messages from other replicas, ticks and membership
+ * changes all enter here and are passed to the machines. Writes and what arrives are applied at once; sending,
  * acknowledging and telling listeners happen in `flush`, once per turn.
  */
 export class Replicator {
   readonly table: ReplicaTable
   readonly subscriptions: Subscriptions
   readonly members: MemberView
-  readonly counters: Counters = new Counters()
-  /** What the code of this node does with it. */
-  readonly local: LocalAccess
-  /** What users gave has thrown: it is counted, and hurts nobody else. */
-  readonly functionFailed = (error: unknown): void =>
-    this.#host.functionFailed(error, this.counters.refuse('FunctionFailed'))
-  readonly #host: ReplicatorHost
+  readonly counters: Counters
+  /** Counts and logs an exception from an application callback. */
+  readonly functionFailed = (error: unknown): void => {
+    const count = this.counters.refuse('FunctionFailed')
+    if (isWorthALine(count))
+      this.#env.log.error({ err: error, count }, 'replicated data callback failed')
+  }
+  readonly #env: Environment
+  readonly #derivations: Derivations
   readonly #dissemination: Dissemination
   readonly #writes: PendingWrites
   readonly #reads: PendingReads
@@ -84,147 +56,458 @@ export class Replicator {
   readonly #recovery: Recovery | undefined
   readonly #housekeeping: Housekeeping
   readonly #catchUp: CatchUp
-  readonly #incoming: Incoming
+  readonly #pieces = new Pieces(MESSAGE_BYTES_LIMIT)
   readonly #removals: RemovalMemory
   readonly #probe: ConvergenceProbe
-  readonly #departures: Departures
-  readonly #waiters = new Waiters()
+  readonly #resend = timerTask(() => {
+    this.#isResendRunning = false
+    this.#dissemination.giveUpOverdue(this.#env.now())
+    this.#env.soon()
+  })
+  /** Sends to the peers that were resting. */
+  readonly #goOn = timerTask(() => {
+    this.#isGoingOn = false
+    this.#env.soon()
+  })
+  #isResendRunning = false
+  #isGoingOn = false
+  #isHurrying = false
+  #waiters: { readonly isReached: () => boolean; readonly resolve: () => void }[] = []
 
-  constructor(host: ReplicatorHost, settings: ReplicatorSettings) {
-    this.#host = host
-    this.subscriptions = new Subscriptions(this.functionFailed)
-    this.#removals = new RemovalMemory(settings.tombstoneMs, host.wallMs())
-    this.members = new MemberView(host.self, settings.areNeighbours)
-    this.table = new ReplicaTable(host.replica, settings, (entry, since) => {
-      this.#durable?.changed(entry)
-      if (entry.value?.compactRemovals !== undefined) this.#uncompacted.add(entry.value)
-      this.#housekeeping.changed(entry)
-      if (this.subscriptions.changed(entry, since)) this.#soon()
-    })
-    const notEncodable = (name: string, error: unknown): void => {
-      this.counters.refuse('NotEncodable')
-      host.notEncodable(name, error)
-    }
-    this.#dissemination = new Dissemination(this.table, settings, {
-      post: (to, message) => host.post(to, message),
-      forgottenBefore: () => this.#forgottenBefore,
-      notEncodable,
-    })
-    this.#durable =
-      settings.durable &&
-      new DurableKeys(this.table, settings.durable, {
-        replica: host.self.uid,
-        timers: host.timers,
-        wallMs: () => host.wallMs(),
-        soon: () => this.#soon(),
-        notStored: (error, count) => host.notStored(error, count),
-        notEncodable,
-      })
-    this.#recovery =
-      settings.durable &&
-      this.#durable &&
-      new Recovery(
-        { store: settings.durable.store, keys: this.#durable, table: this.table },
-        settings.tombstoneMs,
-        {
-          timers: host.timers,
-          now: () => host.now(),
-          wallMs: () => host.wallMs(),
-          forget: (name) => this.#dissemination.forget(name),
-        },
-      )
-    this.#writes = new PendingWrites(host.timers, this.#dissemination, () => host.now())
-    this.#departures = new Departures(this.#dissemination, this.#writes, host, settings.resendMs)
-    this.#reads = new PendingReads({
-      timers: host.timers,
-      post: (node, message) => this.#post(node, message),
-      merge: (name, valueType, state) => this.#incoming.merge(name, valueType, state),
-      delete: (name) => void this.table.delete(name, host.now()),
-    })
-    this.#repair = new Repair(this.table, settings.messageBytesMax, {
-      post: (node, message) => this.#post(node, message),
-      stageOf: (node) => this.#dissemination.stageOf(node),
-      needsAll: (node) => {
-        this.#dissemination.push(node, this.table.entries)
-        this.#dissemination.wasCompared(node)
-        this.#soon()
-      },
-      needs: (node, difference) => {
-        this.counters.repairs += Math.max(1, difference.ids.length)
-        this.#dissemination.repair(node, difference)
-        this.#soon()
-      },
-      removalsComparedSince: () => this.#removals.comparedSince(host.wallMs()),
-      needsRemovals: (node) => this.#dissemination.repairRemovals(node),
-      wasCompared: (node) => {
-        this.#dissemination.wasCompared(node)
-        this.#soon()
-      },
-    })
-    this.#catchUp = new CatchUp(this.members, this.table, {
-      now: () => host.now(),
-      ask: (node) => this.#repair.begin(node, true),
-    })
-    const { table, members } = this
-    this.#housekeeping = new Housekeeping(
-      { table, members, dissemination: this.#dissemination, durable: this.#durable },
-      {
-        self: host.self,
-        now: () => host.now(),
-        post: (to, message) => host.post(to, message),
-        soon: () => this.#soon(),
-      },
-      settings,
+  constructor(env: Environment) {
+    const { settings } = env
+    const subscriptions = new Subscriptions(this.functionFailed)
+    const removals = new RemovalMemory(settings.tombstoneMs, env.wallMs())
+    const members = new MemberView(env.self, settings.areNeighbours)
+    const table = new ReplicaTable(env.replica, settings, (entry, since) =>
+      this.#changed(entry, since),
     )
-    this.local = new LocalAccess(
-      {
-        table,
-        members,
-        subscriptions: this.subscriptions,
-        counters: this.counters,
-        dissemination: this.#dissemination,
-        writes: this.#writes,
-        reads: this.#reads,
-        durable: this.#durable,
-      },
-      {
-        now: () => host.now(),
-        wallMs: () => host.wallMs(),
-        below: (bound) => host.below(bound),
-        soon: () => this.#soon(),
-        hurry: () => this.#departures.hurry(),
-        functionFailed: this.functionFailed,
-      },
-    )
-    this.#incoming = new Incoming(
-      {
-        table: this.table,
-        members: this.members,
-        removals: this.#removals,
-        counters: this.counters,
-        dissemination: this.#dissemination,
-        writes: this.#writes,
-        reads: this.#reads,
-        repair: this.#repair,
-        durable: this.#durable,
-        housekeeping: this.#housekeeping,
-        catchUp: this.#catchUp,
-      },
-      {
-        now: () => host.now(),
-        post: (to, message) => host.post(to, message),
-        soon: () => this.#soon(),
-        hurry: () => this.#departures.hurry(),
-        refused: (from, name, reason, count) => host.refused(from, name, reason, count),
-        settingDiffers: (node, setting) => host.settingDiffers(node, setting),
-      },
-    )
+    const dissemination = new Dissemination(env, table, removals)
+    const durable = settings.durable && new DurableKeys(env, table, settings.durable)
+    this.table = table
+    this.subscriptions = subscriptions
+    this.members = members
+    this.counters = env.counters
+    this.#env = env
+    this.#removals = removals
+    this.#dissemination = dissemination
+    this.#durable = durable
+    this.#recovery = durable && new Recovery(env, table, durable, dissemination)
+    this.#writes = new PendingWrites(env, dissemination)
+    this.#reads = new PendingReads(env, table, members, (...state) => this.#merge(...state))
+    this.#repair = new Repair(env, table, members, dissemination, removals)
+    this.#catchUp = new CatchUp(env, table, members, this.#repair)
+    this.#housekeeping = new Housekeeping(env, table, members, dissemination, durable)
+    this.#derivations = new Derivations({
+      find: (key) => this.find(key),
+      subscriptions,
+      failed: this.functionFailed,
+    })
     this.#probe = new ConvergenceProbe(
       (done) => this.#writeProbe(done),
-      () => host.now(),
+      () => env.now(),
       settings.probeIntervalMs ?? Infinity,
     )
   }
+
+  // ---- local reads and subscriptions ----
+
+  /** What `source` is now: a key's entry, or what follows from several. */
+  look(source: AnySource): Entry | undefined {
+    return isDerived(source) ? this.#derivations.find(source) : this.find(source)
+  }
+
+  /**
+   * The entry of `key`, for readers. KEY_HAS_OTHER_TYPE is counted and thrown. Undefined: never heard of.
+   */
+  find(key: AnyKey): Entry | undefined {
+    try {
+      const entry = this.table.entryOf(key)
+      if (entry !== undefined) entry.wasRead = true
+      return entry
+    } catch (error) {
+      this.counters.refuse('OtherType')
+      throw error
+    }
+  }
+
+  /** Calls `hear` at once if there is a value or was one, and from then on whenever it changed. */
+  hear(source: AnySource, hear: Hear): () => void {
+    const end = isDerived(source)
+      ? this.#derivations.hear(source, hear)
+      : this.#hearKey(source, hear)
+    // Somebody may have waited until there is a listener.
+    this.#env.soon()
+    return end
+  }
+
+  #hearKey(key: AnyKey, hear: Hear): () => void {
+    const { typeName } = key.type
+    const entry = this.find(key)
+    const end = this.subscriptions.subscribe(key.name, (heard) => {
+      const { type } = heard.entry
+      return type === undefined || type.typeName === typeName ? hear(heard) : undefined
+    })
+    if (entry !== undefined) this.subscriptions.tell(hear, heardOf(entry, 0))
+    return end
+  }
+
+  /** The same for all keys whose names begin with `prefix`, of whatever type. */
+  hearPrefix(prefix: string, hear: Hear): () => void {
+    const end = this.subscriptions.subscribePrefix(prefix, hear)
+    for (const entry of Array.from(this.table.entries)) {
+      if (entry.name.startsWith(prefix)) this.subscriptions.tell(hear, heardOf(entry, 0))
+    }
+    return end
+  }
+
+  // ---- updates, deletions and quorum reads ----
+
+  /**
+   * Applies a write at once; `done` is called once, possibly before this returns, unless KEY_HAS_OTHER_TYPE or
+   * ASYNC_UPDATE is thrown.
+   */
+  update(
+    key: AnyKey,
+    modify: (value: never) => unknown,
+    consistency: WriteConsistency,
+    done: (result: WriteResult) => void,
+  ): void {
+    this.find(key)
+    this.counters.updates++
+    const known = this.table.find(key.name)
+    if (known === undefined && this.table.isFull) {
+      this.counters.refuse('TooManyKeys')
+      done({ type: 'Threw', cause: tooManyKeys(key.name, this.table.size) })
+      return
+    }
+    const from = known?.changes ?? 0
+    let returned: unknown
+    let thrown: { readonly cause: unknown } | undefined
+    try {
+      const change = (value: never): unknown => (returned = modify(value))
+      const outcome = this.table.update(key, change, this.#env.now())
+      if (outcome.type === 'Deleted') {
+        done({ type: 'Deleted' })
+        return
+      }
+    } catch (cause) {
+      thrown = { cause }
+      // The reply says it too, and is easily ignored.
+      this.functionFailed(cause)
+    }
+    const entry = this.table.find(key.name)
+    const hasChanged = entry !== undefined && entry.changes > from
+    if (hasChanged) this.#written(entry, from)
+    if (returned instanceof Promise) throw asyncUpdate(key.name)
+    if (thrown !== undefined) done({ type: 'Threw', cause: thrown.cause })
+    else if (entry === undefined) done({ type: 'Success' })
+    else {
+      // What it wanted may be here because somebody else wrote it, who has told nobody but this node. So a
+      // write that changed nothing is on the others once all that is here is there.
+      if (!hasChanged && consistency.type !== 'WriteLocal') this.#share(entry)
+      this.#startWrite(entry, hasChanged ? from : 0, entry.changes, consistency, done)
+    }
+  }
+
+  /** Deletes `key`, with everything that was written to it by now. */
+  delete(key: AnyKey, consistency: WriteConsistency, done: (result: WriteResult) => void): void {
+    this.find(key)
+    const from = this.table.find(key.name)?.changes ?? 0
+    const entry = this.table.delete(key.name, this.#env.now(), this.#env.wallMs())
+    if (entry === undefined) {
+      done({ type: 'Deleted' })
+      return
+    }
+    this.#written(entry, from)
+    this.#startWrite(entry, from, entry.changes, consistency, done)
+  }
+
+  /** Collects from others what they have of `key`; afterwards it is here. */
+  read(key: AnyKey, consistency: ReadConsistency, done: (result: ReadResult) => void): void {
+    const { name } = key
+    const isDeleted = this.find(key)?.isDeleted === true
+    if (consistency.type === 'ReadLocal' || isDeleted) {
+      done({ type: 'Success' })
+      return
+    }
+    const { others, needed } = this.#quorumFor(consistency)
+    this.#reads.start({
+      name,
+      others,
+      needed,
+      digest: () => this.table.find(name)?.digest ?? NO_CONTENT,
+      timeoutMs: consistency.timeoutMs,
+      done: (outcome) => done(resultOf(outcome)),
+    })
+  }
+
+  #quorumFor(consistency: WriteConsistency | ReadConsistency): ReturnType<MemberView['quorumFor']> {
+    return this.members.quorumFor(consistency, (bound) => this.#env.below(bound), this.#env.now())
+  }
+
+  #written(entry: Entry, from: number): void {
+    this.#dissemination.written(entry, from)
+    this.#env.soon()
+  }
+
+  #share(entry: Entry): void {
+    if (entry.toldUpTo === entry.changes) return
+    this.#dissemination.share(entry)
+    this.#env.soon()
+  }
+
+  #startWrite(
+    entry: Entry,
+    from: number,
+    upTo: number,
+    consistency: WriteConsistency,
+    done: (result: WriteResult) => void,
+  ): void {
+    // What the others say comes first, so that the disk has worked meanwhile.
+    const doneHere = (result: WriteResult): void => {
+      if (this.#durable === undefined) done(result)
+      else {
+        this.#durable.whenStored(entry, upTo, (isStored) =>
+          done(isStored ? result : { type: 'StoreFailure' }),
+        )
+      }
+    }
+    if (consistency.type === 'WriteLocal') {
+      doneHere({ type: 'Success' })
+      return
+    }
+    const { others, needed } = this.#quorumFor(consistency)
+    this.#writes.start({
+      entry,
+      from,
+      upTo,
+      others,
+      needed,
+      timeoutMs: consistency.timeoutMs,
+      done: (outcome) => doneHere(resultOf(outcome)),
+    })
+    this.#hurry()
+  }
+
+  /** Called by the table after every change, local or merged. */
+  #changed(entry: Entry, since: number): void {
+    this.#durable?.changed(entry)
+    if (entry.value?.compactRemovals !== undefined) this.#uncompacted.add(entry.value)
+    this.#housekeeping.changed(entry)
+    if (this.subscriptions.changed(entry, since)) this.#env.soon()
+  }
+
+  // ---- sending ----
+
+  /** The end of a turn: sends what is due, acknowledges what came, tells listeners what changed. */
+  flush(): void {
+    this.#send()
+    if (!this.#isResendRunning && this.#dissemination.isWaiting) {
+      this.#isResendRunning = true
+      this.#env.timers.start(this.#resend, this.#env.settings.resendMs / 2)
+    }
+    this.#durable?.flush()
+    this.subscriptions.flush()
+    const waiters = this.#waiters
+    this.#waiters = []
+    for (const each of waiters) {
+      if (each.isReached()) each.resolve()
+      else this.#waiters.push(each)
+    }
+  }
+
+  /** Sends before the end of the turn, which may be a whole event loop iteration away: a caller is waiting. */
+  #hurry(): void {
+    if (this.#isHurrying) return
+    this.#isHurrying = true
+    this.#env.next(() => {
+      this.#isHurrying = false
+      this.#send()
+    })
+  }
+
+  #send(): void {
+    const now = this.#env.now()
+    const isAnyResting = this.#dissemination.flush(now)
+    if (isAnyResting && !this.#isGoingOn) {
+      this.#isGoingOn = true
+      this.#env.timers.start(this.#goOn, REST_MS)
+    }
+    this.#writes.hurryFresh(now)
+    this.#dissemination.flushAcknowledgements()
+  }
+
+  // ---- messages from other replicas ----
+
+  receive(from: UniqueAddress, message: ReplicatorMessage): void {
+    const node = nodeKey(from)
+    if (!this.members.accepts(node)) {
+      this.counters.refuse('UnknownNode')
+      return
+    }
+    switch (message.type) {
+      case 'Delta':
+        this.#deltaReceived(from, node, message)
+        return
+      case 'Piece':
+        this.#pieces.add(node, message.number, message.state)
+        return
+      case 'Deletion':
+        this.#taking(message.name, node, () =>
+          this.table.delete(message.name, this.#env.now(), message.deletedAt),
+        )
+        this.#taken(from, message)
+        return
+      case 'Complete':
+        this.#completed(from, node, message)
+        return
+      case 'Ack':
+        this.#acknowledged(node, message.numbers)
+        return
+      case 'Refused':
+        this.#refusedBy(node, message)
+        return
+      case 'Read':
+        // A node that is not complete keeps silent: it may have lost what it would have answered.
+        if (!this.members.isComplete) return
+        for (const answer of answersTo(message, this.table)) this.#env.post(from, answer)
+        return
+      case 'ReadPart':
+        this.#reads.partReceived(node, message)
+        return
+      case 'ReadAnswer':
+        this.#reads.answered(node, message)
+        return
+      case 'Step':
+        this.#housekeeping.stepReceived(from, message)
+        return
+      case 'StepTaken':
+        this.#housekeeping.stepTaken(node, message)
+        return
+      case 'Forget':
+        this.#housekeeping.forgetReplicas(message.replicas)
+        return
+      case 'Root':
+        if (message.isNew) this.#dissemination.startOver(node)
+        else this.#catchUp.invitedBy(node)
+        if (message.isNew || !this.#catchUp.isBusy) this.#repair.receive(node, message)
+        return
+      case 'Look':
+      case 'Parts':
+      case 'Items':
+      case 'Wanted':
+        this.#repair.receive(node, message)
+        return
+      default:
+        return message satisfies never
+    }
+  }
+
+  /** `source`: the node it came from; undefined when several have answered. */
+  #merge(name: string, valueType: string, state: Uint8Array, source?: string): MergeOutcome {
+    const outcome = this.#taking(name, source, () =>
+      this.table.merge(name, valueType, state, this.#env.now()),
+    )
+    if (isRefusal(outcome)) this.counters.refuse(outcome)
+    return outcome
+  }
+
+  /** Does what may change the key, and sees to it that what is new goes on to others where it has to. */
+  #taking<T>(name: string, source: string | undefined, take: () => T): T {
+    // What a node sends so that this one catches up, the others have.
+    const isNews =
+      this.members.isComplete || (source !== undefined && this.members.hasAllOf(source))
+    if (!this.#dissemination.passesOn || !isNews) return take()
+    // What is sent reaches up to the latest change: so first what is due, or it would take this back with it.
+    this.#dissemination.flush(this.#env.now())
+    const from = this.table.find(name)?.changes ?? 0
+    const result = take()
+    const entry = this.table.find(name)
+    if (entry !== undefined && entry.changes > from) {
+      this.#dissemination.passOn(entry, from, source)
+      this.#env.soon()
+    }
+    return result
+  }
+
+  /** `node` has sent all it had. */
+  #completed(from: UniqueAddress, node: string, message: MessageOf<'Complete'>): void {
+    this.members.gotAllFrom(node)
+    this.#removals.inherit(message.forgottenBefore)
+    for (const { name, ...values } of this.#dissemination.differentSettings(node, message)) {
+      const fields = { self: this.#env.self.address, node: from.address, ...values }
+      this.#env.log.warn(fields, SETTINGS_DIFFER[name])
+    }
+    this.#acknowledge(from, message.number)
+    // It has looked at what is here, and asked for what it lacked.
+    this.#dissemination.wasCompared(node)
+    this.#catchUp.goOn()
+  }
+
+  #deltaReceived(from: UniqueAddress, node: string, message: MessageOf<'Delta'>): void {
+    const { name, number, valueType, pieces } = message
+    const state = this.#pieces.end(node, number, pieces, message.state)
+    // Something was lost on the way: it is not acknowledged, and comes again.
+    if (state === undefined) return
+    this.counters.deltasReceived++
+    this.counters.bytesReceived += state.length + name.length
+    const outcome = this.#merge(name, valueType, state, node)
+    if (isRefusal(outcome)) {
+      if (outcome === 'StampTooFarAhead') this.members.refusedStampOf(node, this.#env.now())
+      this.#env.post(from, { type: 'Refused', number, reason: outcome })
+      const count = this.counters.refused.get(outcome) ?? 0
+      const fields = { from: from.address, key: name, reason: outcome, count }
+      if (isWorthALine(count)) this.#env.log.warn(fields, 'replicated changes refused')
+      return
+    }
+    const deleted = outcome === 'Deleted' && this.table.find(name)
+    if (deleted) this.#dissemination.push(node, [deleted])
+    this.#taken(from, message)
+  }
+
+  /** Acknowledged means as safe as the key has to be: on disk, if it is durable. */
+  #taken(from: UniqueAddress, { name, number }: MessageOf<'Delta' | 'Deletion'>): void {
+    const entry = this.#durable && this.table.find(name)
+    if (entry === undefined) {
+      this.#acknowledge(from, number)
+      return
+    }
+    this.#durable?.whenStored(entry, entry.changes, (isStored) => {
+      if (isStored) this.#acknowledge(from, number)
+      else this.#env.post(from, { type: 'Refused', number, reason: 'NotStored' })
+    })
+  }
+
+  #acknowledge(to: UniqueAddress, number: number): void {
+    this.#dissemination.acknowledge(to, number)
+    this.#hurry()
+    this.#env.soon()
+  }
+
+  #acknowledged(node: string, numbers: readonly number[]): void {
+    const now = this.#env.now()
+    for (const number of numbers) {
+      const sent = this.#dissemination.acknowledged(node, number, now)
+      if (sent !== undefined) this.#writes.arrived(node, sent)
+    }
+    this.#env.soon()
+  }
+
+  #refusedBy(node: string, { number, reason }: MessageOf<'Refused'>): void {
+    if (reason === 'NotStored') {
+      // It stays unacknowledged, so it comes again in its time.
+      const sent = this.#dissemination.sentAs(node, number)
+      if (sent !== undefined) this.#writes.notStored(node, sent)
+      return
+    }
+    if (reason === 'StampTooFarAhead') this.members.stampRefusedBy(node, this.#env.now())
+    const sent = this.#dissemination.refused(node, number)
+    if (sent?.name !== undefined) this.#writes.refused(node, sent.name)
+    this.#env.soon()
+  }
+
+  // ---- loading durable keys ----
 
   /**
    * Brings back durable keys; before that nothing else may be asked of it. Rejects with STORE_NOT_LOADED, and may
@@ -247,39 +530,34 @@ export class Replicator {
   async #recover(recovery: Recovery): Promise<void> {
     const outcome = await recovery.decide(this.#forgottenBefore)
     this.members.hasRecovered = true
-    this.#soon()
+    this.#env.soon()
     if (outcome === undefined) return
     for (const _ of outcome.lost) this.counters.refuse('AwayTooLong')
-    this.#host.cameBack(outcome)
+    const { awayMs, isTakenBack, keys, lost } = outcome
+    const { log } = this.#env
+    const fields = { awayMs, keys, lost: lost.length, names: lost.slice(0, NAMES_MAX) }
+    if (isTakenBack) log.info(fields, 'durable keys restored after a long downtime')
+    else
+      log.warn(
+        fields,
+        'stale durable keys replaced by the state of the cluster after a long downtime',
+      )
   }
 
-  /** Something came from another replica. */
-  receive(from: UniqueAddress, message: ReplicatorMessage): void {
-    this.#incoming.receive(from, message)
-  }
-
-  // ---- what time does ----
-
-  /** The end of a turn: sends what is due, acknowledges what came, tells listeners what changed. */
-  flush(): void {
-    this.#departures.flush()
-    this.#durable?.flush()
-    this.subscriptions.flush()
-    this.#waiters.wake()
-  }
+  // ---- ticks ----
 
   /** One round of repair with one random node; not with those that much is on its way to anyway. */
   gossipTick(): void {
     this.#repair.tick()
     this.#catchUp.goOn()
     if (this.#catchUp.isBusy) return
-    const again = this.members.nextToAskAgain(this.#host.now())
+    const again = this.members.nextToAskAgain(this.#env.now())
     if (again !== undefined) {
       this.#repair.begin(again, true)
       return
     }
     const others = this.members.others.filter((each) => this.#dissemination.isQuiet(each))
-    const node = others[this.#host.below(others.length)]
+    const node = others[this.#env.below(others.length)]
     if (node === undefined) return
     this.counters.repairRounds++
     this.#repair.begin(nodeKey(node), false)
@@ -293,7 +571,7 @@ export class Replicator {
   }
 
   get #forgottenBefore(): number {
-    return Math.floor(this.#removals.forgottenBefore(this.#host.wallMs()))
+    return Math.floor(this.#removals.forgottenBefore(this.#env.wallMs()))
   }
 
   /** Time to measure how long a write takes until it is everywhere. */
@@ -304,8 +582,8 @@ export class Replicator {
   #writeProbe(done: (isEverywhere: boolean) => void): void {
     const count = (register: LWWRegister<number>): void => register.set((register.value ?? 0) + 1)
     // `keysMax` bounds the keys of users: where they have used it up, this one is wanted most.
-    if (this.table.isFull) this.table.update(Probe, count, this.#host.now())
-    this.local.update(Probe, count, PROBED, ({ type }) => done(type === 'Success'))
+    if (this.table.isFull) this.table.update(Probe, count, this.#env.now())
+    this.update(Probe, count, PROBED, ({ type }) => done(type === 'Success'))
   }
 
   /** Forgets what all have to forget together. */
@@ -325,15 +603,11 @@ export class Replicator {
     this.#housekeeping.replicaRemoved(replica, true)
   }
 
-  #soon(): void {
-    this.#departures.soon()
-  }
-
   // ---- the cluster ----
 
   membersChanged(members: readonly Member[], unreachable: readonly Member[] = []): void {
     if (!this.members.hasAllOfOthers) this.#recovery?.meetOthers()
-    for (const change of this.members.update(members, unreachable, this.#host.now())) {
+    for (const change of this.members.update(members, unreachable, this.#env.now())) {
       if (change.type === 'Joined') {
         this.#dissemination.add(change.node, change.isNeighbour)
         // It may have asked before it was known here.
@@ -344,17 +618,17 @@ export class Replicator {
         this.#reads.nodeRemoved(change.node)
         this.#housekeeping.replicaRemoved(change.uid)
         this.#repair.nodeRemoved(change.node)
-        this.#incoming.nodeRemoved(change.node)
+        this.#pieces.nodeRemoved(change.node)
       }
     }
     this.#catchUp.goOn()
-    this.#soon()
+    this.#env.soon()
   }
 
   /** `node` can be reached again. */
   reachable(node: UniqueAddress): void {
     this.#dissemination.reachable(nodeKey(node))
-    this.#soon()
+    this.#env.soon()
   }
 
   /** All that was there before this node is here. */
@@ -369,8 +643,12 @@ export class Replicator {
 
   /** Calls `resolve` at the end of the turn in which `isReached` holds; returns how to give up. */
   when(isReached: () => boolean, resolve: () => void): () => void {
-    this.#soon()
-    return this.#waiters.add(isReached, resolve)
+    this.#env.soon()
+    const waiter = { isReached, resolve }
+    this.#waiters.push(waiter)
+    return () => {
+      this.#waiters = this.#waiters.filter((each) => each !== waiter)
+    }
   }
 
   /** Resolves when what changed until now is on disk, as far as it has to be, and the store is closed. */
@@ -382,18 +660,13 @@ export class Replicator {
 
   /** No timers, no messages any more. */
   stop(): void {
-    this.#departures.stop()
+    this.#isResendRunning = true
+    this.#isGoingOn = true
+    this.#env.timers.cancel(this.#resend)
+    this.#env.timers.cancel(this.#goOn)
   }
 
   // ---- counting ----
-
-  get deltasSent(): number {
-    return this.#dissemination.deltasSent
-  }
-
-  get bytesSent(): number {
-    return this.#dissemination.bytesSent
-  }
 
   get convergenceMs(): number | undefined {
     return this.#probe.lagMs
@@ -410,14 +683,39 @@ export class Replicator {
 
   /** How well the other nodes keep up. */
   lags(): Iterable<PeerMetrics> {
-    return this.#dissemination.lags(this.#host.now())
-  }
-
-  #post(node: string, message: ReplicatorMessage): void {
-    const to = this.members.addressOf(node)
-    if (to !== undefined) this.#host.post(to, message)
+    return this.#dissemination.lags(this.#env.now())
   }
 }
 
+type MessageOf<Type extends ReplicatorMessage['type']> = Extract<
+  ReplicatorMessage,
+  { readonly type: Type }
+>
+
+/** What it changes after its first `await` would be on this node alone, and nobody would notice. */
+function asyncUpdate(name: string): ReplicatorError {
+  return new ReplicatorError(
+    'ASYNC_UPDATE',
+    `the update callback for ${name} must be synchronous: it returned a promise, and later changes are not replicated. Await before calling update()`,
+  )
+}
+
+function tooManyKeys(name: string, size: number): ReplicatorError {
+  return new ReplicatorError(
+    'TOO_MANY_KEYS',
+    `${name} would exceed keysMax (${size}); put it into a map of an existing key, or raise the setting`,
+  )
+}
+
+const NO_CONTENT: Digest = { high: 0, low: 0 }
+const SETTINGS_DIFFER = {
+  tombstoneMs:
+    'tombstoneMs differs between nodes; removed entries may reappear. Use the same value on all nodes',
+  expireAfterMs:
+    'expireAfterMs differs between nodes; keys may expire late. Use the same value on all nodes',
+  areNeighbours:
+    'areNeighbours differs between two nodes; replication may take seconds. Use the same symmetric function on all nodes',
+} as const
+const NAMES_MAX = 20
 const Probe = LWWRegisterKey.create<number>('troupe/probe')
 const PROBED = writeAll({ timeoutMs: 5_000 })

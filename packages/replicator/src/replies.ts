@@ -1,6 +1,11 @@
-import type { Crdt } from '@troupe/crdt'
-import type { ChangedNames, NameIn } from './changed-names.ts'
-import type { Key } from './key.ts'
+import { reasonOf } from '@troupe/actor'
+import type { Crdt, CrdtType } from '@troupe/crdt'
+import { ReplicatorError } from './errors.ts'
+import type { AnyKey, Key } from './key.ts'
+import type { Outcome } from './quorum/quorum.ts'
+import type { Entry } from './replica-table.ts'
+import type { ChangedNames, NameIn } from './subscriptions/changed-names.ts'
+import type { Heard } from './subscriptions/subscriptions.ts'
 
 /** Why a write or a read did not get the answers it asked for. */
 export type ShortfallReason =
@@ -128,4 +133,127 @@ export interface KeyIds {
 export interface ReplicaCount {
   readonly type: 'ReplicaCount'
   readonly count: number
+}
+
+/** What became of a write: applied or not, and on how many nodes. */
+export type WriteResult =
+  | { readonly type: 'Success' }
+  | { readonly type: 'Shortfall'; readonly reason: 'Timeout' | 'NotEnoughReplicas' }
+  | { readonly type: 'StoreFailure' }
+  | { readonly type: 'Deleted' }
+  | { readonly type: 'Threw'; readonly cause: unknown }
+/** What became of a read. The value itself is then read here. */
+export type ReadResult =
+  | { readonly type: 'Success' }
+  | { readonly type: 'Shortfall'; readonly reason: 'Timeout' | 'NotEnoughReplicas' }
+
+/** What the outcome of a quorum means for who asked for it. */
+export function resultOf(outcome: Outcome): ReadResult
+export function resultOf(outcome: Outcome | 'StoreFailure'): WriteResult
+export function resultOf(outcome: Outcome | 'StoreFailure'): WriteResult {
+  switch (outcome) {
+    case 'Success':
+      return { type: 'Success' }
+    case 'Timeout':
+      return { type: 'Shortfall', reason: 'Timeout' }
+    case 'Failure':
+      return { type: 'Shortfall', reason: 'NotEnoughReplicas' }
+    case 'StoreFailure':
+      return { type: 'StoreFailure' }
+    default:
+      return outcome satisfies never
+  }
+}
+
+// Inside, nothing knows the types of keys; replies get them back where they leave this package.
+
+export function updateReply(anyKey: AnyKey, result: WriteResult): UpdateReply<Crdt, unknown> {
+  const key = anyKey as Key<Crdt, unknown>
+  switch (result.type) {
+    case 'Success':
+      return { type: 'UpdateSuccess', key }
+    case 'Shortfall':
+      return { type: 'UpdateTimeout', key, reason: result.reason }
+    case 'StoreFailure':
+      return { type: 'StoreFailure', key }
+    case 'Deleted':
+      return { type: 'DataDeleted', key }
+    case 'Threw':
+      return { type: 'ModifyFailure', key, cause: result.cause }
+    default:
+      return result satisfies never
+  }
+}
+
+export function deleteReply(anyKey: AnyKey, result: WriteResult): DeleteReply<Crdt, unknown> {
+  const key = anyKey as Key<Crdt, unknown>
+  switch (result.type) {
+    case 'Success':
+      return { type: 'DeleteSuccess', key }
+    case 'Shortfall':
+      return { type: 'ReplicationDeleteFailure', key, reason: result.reason }
+    case 'StoreFailure':
+      return { type: 'StoreFailure', key }
+    case 'Deleted':
+      return { type: 'DataDeleted', key }
+    case 'Threw':
+      throw new Error(
+        `broken invariant: a deletion runs no code of users (${reasonOf(result.cause)})`,
+      )
+    default:
+      return result satisfies never
+  }
+}
+
+/** Reads the value here, after a read has collected what others have. */
+export function getReply(
+  anyKey: AnyKey,
+  result: ReadResult,
+  replicator: { find(key: AnyKey): Entry | undefined },
+): GetReply<Crdt, unknown> {
+  const key = anyKey as Key<Crdt, unknown>
+  if (result.type === 'Shortfall') return { type: 'GetFailure', key, reason: result.reason }
+  try {
+    const entry = replicator.find(key)
+    if (entry === undefined) return { type: 'NotFound', key }
+    if (entry.value === undefined) return { type: 'DataDeleted', key }
+    return { type: 'GetSuccess', key, value: entry.value }
+  } catch (error) {
+    return getFailure(key, error)
+  }
+}
+
+export function getFailure(key: AnyKey, error: unknown): GetReply<Crdt, unknown> {
+  return { type: 'GetFailure', key: key as Key<Crdt, unknown>, reason: refusalOf(error) }
+}
+
+export function deleteFailure(key: AnyKey, error: unknown): DeleteReply<Crdt, unknown> {
+  const reason = refusalOf(error)
+  return { type: 'ReplicationDeleteFailure', key: key as Key<Crdt, unknown>, reason }
+}
+
+function refusalOf(error: unknown): RefusalOfCall {
+  if (!(error instanceof ReplicatorError)) throw error
+  return error.code === 'STORE_NOT_LOADED' ? 'StoreNotLoaded' : 'KeyHasOtherType'
+}
+
+export function subscribeReply(
+  key: Key<Crdt, unknown>,
+  { entry, changed }: Heard,
+): SubscribeReply<Crdt, unknown> {
+  const { value } = entry
+  if (value !== undefined) return { type: 'Changed', key, value, changed }
+  return { type: entry.isExpired ? 'Expired' : 'Deleted', key }
+}
+
+/** The key of what a listener to a prefix hears. A key that was deleted before it was seen here has no type. */
+export function keyHeardOf({ name, entry }: Heard): Key<Crdt, unknown> {
+  return { name, type: entry.type ?? UNKNOWN_TYPE }
+}
+
+const UNKNOWN_TYPE: CrdtType<Crdt> = {
+  typeName: '',
+  create: () => {
+    throw new Error('broken invariant: a key that was deleted before it was seen has no type')
+  },
 }

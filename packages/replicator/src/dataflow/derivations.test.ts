@@ -2,7 +2,7 @@ import { GSet, HybridClock, ORSet } from '@troupe/crdt'
 import { describe, expect, it, vi } from 'vitest'
 import { type AnyKey, ORSetKey, type Replicated } from '../key.ts'
 import { Entry } from '../replica-table.ts'
-import { Subscriptions } from '../subscriptions.ts'
+import { Subscriptions } from '../subscriptions/subscriptions.ts'
 import { Derivations } from './derivations.ts'
 import { Derive, type Derived } from './derived.ts'
 

@@ -1,7 +1,7 @@
 import { LWWRegister, ORSet, type Replica, type Stamp } from '@troupe/crdt'
 import type { AnyKey } from '../key.ts'
 import { Entry } from '../replica-table.ts'
-import { type Hear, heardOf, type Subscriptions } from '../subscriptions.ts'
+import { type Hear, heardOf, type Subscriptions } from '../subscriptions/subscriptions.ts'
 import { type AnySource, type Derived, isDerived, keysOf } from './derived.ts'
 import { DerivedJoin } from './derived-join.ts'
 import { DerivedResult } from './derived-result.ts'

@@ -1,21 +1,10 @@
-import type { TimerService, TimerTask } from '@troupe/actor'
-import { timerTask } from '@troupe/actor/spi'
+import type { TimerTask } from '@troupe/actor'
+import { isWorthALine, timerTask } from '@troupe/actor/spi'
+import { type Environment, notEncodable } from '../environment.ts'
 import { KeyPatterns } from '../key-patterns.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { type DurableRecord, encodeHeader, encodeRecord, HEADER_ID } from './durable-record.ts'
 import type { DurableSettings, DurableStore } from './durable-store.ts'
-
-export interface DurableHost {
-  /** Names this incarnation of the node. */
-  readonly replica: string
-  readonly timers: TimerService
-  wallMs(): number
-  /** Asks for one `flush` at the end of the turn. */
-  soon(): void
-  /** The disk refused, for the `count`th time; what was to be written waits for the next attempt. */
-  notStored(error: unknown, count: number): void
-  notEncodable(name: string, error: unknown): void
-}
 
 /**
  * Writes the changes of durable keys to a store. (`Recovery` brings them back.)
@@ -29,8 +18,8 @@ export interface DurableHost {
  */
 export class DurableKeys {
   readonly #table: ReplicaTable
-  readonly #host: DurableHost
-  readonly #store: DurableStore
+  readonly #env: Environment
+  readonly store: DurableStore
   readonly #writeBehindMs: number
   readonly #keys: KeyPatterns<true>
   readonly #kept = new Map<string, Kept>()
@@ -60,10 +49,10 @@ export class DurableKeys {
   /** Why it has refused the last one; undefined when it has not. */
   trouble: unknown
 
-  constructor(table: ReplicaTable, settings: DurableSettings, host: DurableHost) {
+  constructor(env: Environment, table: ReplicaTable, settings: DurableSettings) {
     this.#table = table
-    this.#host = host
-    this.#store = settings.store
+    this.#env = env
+    this.store = settings.store
     this.#writeBehindMs = settings.writeBehindMs ?? 0
     this.#keys = new KeyPatterns(settings.keys.map((pattern) => [pattern, true]))
     this.#timer = timerTask(() => {
@@ -121,7 +110,7 @@ export class DurableKeys {
 
   /** Notes now and then that the node runs, and knows what the others know: so old is the store at most. */
   alive(): void {
-    this.#aliveAt = this.#host.wallMs()
+    this.#aliveAt = this.#env.wallMs()
     if (this.#kept.size === 0) return
     this.#hasHeader = false
     this.#writeSoon()
@@ -178,8 +167,8 @@ export class DurableKeys {
   async close(): Promise<void> {
     // What changes from now on has the next start to write it.
     this.#isWriting = true
-    this.#host.timers.cancel(this.#timer)
-    await this.#store.close()
+    this.#env.timers.cancel(this.#timer)
+    await this.store.close()
   }
 
   #whenStored(entry: Entry, upTo: number, done: (isStored: boolean) => void): void {
@@ -189,27 +178,27 @@ export class DurableKeys {
     }
     this.#waiting.push({ entry, upTo, done })
     this.#dirty.set(entry.name, entry)
-    this.#host.soon()
+    this.#env.soon()
   }
 
   #writeSoon(): void {
     if (this.#writeBehindMs > 0) this.#writeIn(this.#writeBehindMs)
-    else this.#host.soon()
+    else this.#env.soon()
   }
 
   #writeIn(delayMs: number): void {
     if (this.#isTimerRunning) return
     this.#isTimerRunning = true
-    this.#host.timers.start(this.#timer, delayMs)
+    this.#env.timers.start(this.#timer, delayMs)
   }
 
   #write(): void {
     if (this.#isWriting || this.#isResting || !this.#hasSomething) return
     this.#isWriting = true
     const pages = this.#pages()
-    this.#host.timers.start(this.#patience, STORE_TIMEOUT_MS)
+    this.#env.timers.start(this.#patience, STORE_TIMEOUT_MS)
     const changes = new Map<number, Uint8Array | undefined>()
-    const { replica } = this.#host
+    const replica = this.#env.self.uid
     if (!this.#hasHeader) changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt }))
     for (const id of this.#obsolete) changes.set(id, undefined)
     for (let id = this.#inDoubt?.lastId ?? 0; id > this.#lastId; id--) changes.set(id, undefined)
@@ -218,7 +207,7 @@ export class DurableKeys {
       for (const [id, record] of written) changes.set(id, record)
     }
     const obsolete = [...this.#obsolete]
-    this.#store.write(changes).then(
+    this.store.write(changes).then(
       () => {
         for (const id of obsolete) this.#obsolete.delete(id)
         this.#written(pages)
@@ -253,7 +242,7 @@ export class DurableKeys {
     try {
       return this.#encoded(entry, lastId)
     } catch (error) {
-      this.#host.notEncodable(entry.name, error)
+      notEncodable(this.#env, entry.name, error)
       this.#dirty.delete(entry.name)
       this.#giveUp((each) => each === entry)
       return undefined
@@ -333,19 +322,20 @@ export class DurableKeys {
     this.#giveUp((entry) => tried.has(entry))
     this.#isResting = true
     // One that writes behind may be due much later.
-    if (this.#isTimerRunning) this.#host.timers.cancel(this.#timer)
+    if (this.#isTimerRunning) this.#env.timers.cancel(this.#timer)
     this.#isTimerRunning = false
     this.#writeIn(RETRY_MS)
   }
 
   #refused(error: unknown): void {
     this.trouble = error
-    this.#host.notStored(error, ++this.failures)
+    const count = ++this.failures
+    if (isWorthALine(count)) this.#env.log.error({ err: error, count }, 'durable keys not stored')
   }
 
   #settled(): void {
     this.#isWriting = false
-    this.#host.timers.cancel(this.#patience)
+    this.#env.timers.cancel(this.#patience)
   }
 
   #giveUp(isMeant: (entry: Entry) => boolean): void {

@@ -1,11 +1,12 @@
 import type { TimerTask } from '@troupe/actor'
 import { HybridClock, type LWWMap } from '@troupe/crdt'
 import { expect, it } from 'vitest'
+import type { Environment } from '../environment.ts'
+import { LWWMapKey } from '../key.ts'
+import { type Entry, ReplicaTable } from '../replica-table.ts'
 import { DurableKeys } from './durable-keys.ts'
 import { encodeHeader, encodeRecord, HEADER_ID } from './durable-record.ts'
-import { LWWMapKey } from '../key.ts'
 import { Recovery } from './recovery.ts'
-import { type Entry, ReplicaTable } from '../replica-table.ts'
 
 const Prices = LWWMapKey.create<string, number>('prices')
 const DAY = 86_400_000
@@ -48,20 +49,17 @@ function comingBack(aliveAt: number, names: readonly string[], now: () => number
     running: () => pauses,
   }
   const table = tableOf('now', (entry) => keys.changed(entry))
-  const keys: DurableKeys = new DurableKeys(
-    table,
-    { keys: ['*'], store },
-    {
-      replica: 'now',
-      timers: { start: () => {}, cancel: () => {}, running: () => [] },
-      wallMs: () => 9 * DAY,
-      soon: () => {},
-      notStored: () => {},
-      notEncodable: () => {},
-    },
-  )
-  const host = { timers, now, wallMs: () => 9 * DAY, forget: () => {} }
-  const recovery = new Recovery({ store, keys, table }, DAY, host)
+  const env = {
+    self: { uid: 'now' },
+    settings: { tombstoneMs: DAY },
+    timers: { start: () => {}, cancel: () => {} },
+    log: { error: () => {} },
+    now,
+    wallMs: () => 9 * DAY,
+    soon: () => {},
+  } as unknown as Environment
+  const keys: DurableKeys = new DurableKeys(env, table, { keys: ['*'], store })
+  const recovery = new Recovery({ ...env, timers }, table, keys, { forget: () => {} })
   return { disk, store, table, keys, pauses, recovery }
 }
 

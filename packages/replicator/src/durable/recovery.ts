@@ -1,6 +1,8 @@
-import { reasonOf, type TimerService, type TimerTask } from '@troupe/actor'
+import { reasonOf, type TimerTask } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
+import type { Environment } from '../environment.ts'
 import { ReplicatorError } from '../errors.ts'
+import type { Dissemination } from '../exchange/dissemination.ts'
 import { Entry, isRefusal, type ReplicaTable } from '../replica-table.ts'
 import type { DurableKeys } from './durable-keys.ts'
 import {
@@ -10,21 +12,6 @@ import {
   type Header,
   HEADER_ID,
 } from './durable-record.ts'
-import type { DurableStore } from './durable-store.ts'
-
-export interface RecoveryParts {
-  readonly store: DurableStore
-  readonly keys: DurableKeys
-  readonly table: ReplicaTable
-}
-
-export interface RecoveryHost {
-  readonly timers: TimerService
-  now(): number
-  wallMs(): number
-  /** There is nothing to say to others about this key any more. */
-  forget(name: string): void
-}
 
 /** What became of a store whose node was away for about as long as others remember removals. */
 export interface Return {
@@ -47,9 +34,10 @@ export interface Return {
  * back they remember.
  */
 export class Recovery {
-  readonly #parts: RecoveryParts
-  readonly #host: RecoveryHost
-  readonly #tombstoneMs: number
+  readonly #env: Environment
+  readonly #table: ReplicaTable
+  readonly #keys: DurableKeys
+  readonly #dissemination: Pick<Dissemination, 'forget'>
   /** When the node that wrote the store was last known to run, on its wall clock; Infinity: nobody has. */
   #aliveAt = Infinity
   #isOld = false
@@ -58,11 +46,16 @@ export class Recovery {
   #hasFailed = false
   #isOver = false
 
-  /** `tombstoneMs`: how long removals are remembered. */
-  constructor(parts: RecoveryParts, tombstoneMs: number, host: RecoveryHost) {
-    this.#parts = parts
-    this.#tombstoneMs = tombstoneMs
-    this.#host = host
+  constructor(
+    env: Environment,
+    table: ReplicaTable,
+    keys: DurableKeys,
+    dissemination: Pick<Dissemination, 'forget'>,
+  ) {
+    this.#env = env
+    this.#table = table
+    this.#keys = keys
+    this.#dissemination = dissemination
   }
 
   /**
@@ -70,7 +63,6 @@ export class Recovery {
    * again, it waits for a while and begins anew.
    */
   async load(): Promise<Header | undefined> {
-    const { keys } = this.#parts
     if (this.#hasFailed) await this.#pause(LOAD_PAUSE_MS)
     try {
       const records = new Map(await this.#read())
@@ -82,14 +74,14 @@ export class Recovery {
       }
       this.#aliveAt = written?.aliveAt ?? Infinity
       this.#isOld = this.#awayMs > this.#usableMs
-      keys.opened(records.keys(), written?.aliveAt ?? this.#host.wallMs())
+      this.#keys.opened(records.keys(), written?.aliveAt ?? this.#env.wallMs())
       const aside: SetAside[] = []
       await this.#inTurns(records, ([id, bytes]) => {
         const record = decodeRecord(bytes)
         if (this.#isOld || record.type === 'Deletion') aside.push({ ids: [id], record })
         else {
           this.#restore([id], record)
-          keys.isOnDisk(record.name)
+          this.#keys.isOnDisk(record.name)
         }
       })
       this.#aside = aside
@@ -98,7 +90,7 @@ export class Recovery {
       this.#hasFailed = true
       throw new ReplicatorError(
         'STORE_NOT_LOADED',
-        `durable keys could not be loaded, and the store was left unchanged: ${reasonOf(cause)}. Fix the cause; ` +
+        `durable this.#keys could not be loaded, and the store was left unchanged: ${reasonOf(cause)}. Fix the cause; ` +
           'if the store is damaged and other members are up, stop this node, remove its store and restart it',
         { cause },
       )
@@ -109,7 +101,7 @@ export class Recovery {
   async #read(): Promise<ReadonlyMap<number, Uint8Array>> {
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#parts.store.load()
+        return await this.#keys.store.load()
       } catch (error) {
         if (attempt === READS_MAX) throw error
       }
@@ -118,22 +110,22 @@ export class Recovery {
   }
 
   get #awayMs(): number {
-    return this.#host.wallMs() - this.#aliveAt
+    return this.#env.wallMs() - this.#aliveAt
   }
 
   /** How old a store may be. The rest is for what takes time: to be let in, to hear of it all, to set clocks. */
   get #usableMs(): number {
-    return this.#tombstoneMs - this.#reserveMs
+    return this.#env.settings.tombstoneMs - this.#reserveMs
   }
 
   get #reserveMs(): number {
-    return this.#tombstoneMs / 10
+    return this.#env.settings.tombstoneMs / 10
   }
 
   /** The node ends: nothing is read any more. */
   stop(): void {
     this.#isOver = true
-    if (this.#resting !== undefined) this.#host.timers.cancel(this.#resting)
+    if (this.#resting !== undefined) this.#env.timers.cancel(this.#resting)
   }
 
   /**
@@ -143,16 +135,15 @@ export class Recovery {
   meetOthers(): void {
     if (this.#isOld || this.#awayMs <= this.#usableMs) return
     this.#isOld = true
-    const { table, keys } = this.#parts
-    const taken = [...table.entries]
-      .filter(({ name, isDeleted }) => !isDeleted && keys.isDurable(name))
+    const taken = [...this.#table.entries]
+      .filter(({ name, isDeleted }) => !isDeleted && this.#keys.isDurable(name))
       .map((entry) => {
         const old = new Entry(entry.name, entry.type, entry.value)
-        table.expire(entry)
-        this.#host.forget(entry.name)
-        return { entry: old, ids: keys.release(entry.name) }
+        this.#table.expire(entry)
+        this.#dissemination.forget(entry.name)
+        return { entry: old, ids: this.#keys.release(entry.name) }
       })
-    this.#aside = recordsOf(taken, table, this.#aside)
+    this.#aside = recordsOf(taken, this.#table, this.#aside)
   }
 
   /**
@@ -160,7 +151,6 @@ export class Recovery {
    * `forgottenBefore`: decides about what was set aside. Undefined when that was only deletions.
    */
   async decide(forgottenBefore: number): Promise<Return | undefined> {
-    const { keys, table } = this.#parts
     const awayMs = this.#awayMs
     const isTakenBack = forgottenBefore <= this.#aliveAt
     const names = new Set<string>()
@@ -174,14 +164,15 @@ export class Recovery {
           : isTakenBack
       if (isOfUse && this.#isRestored(ids, record)) restored.add(record.name)
       else {
-        keys.drop(ids)
+        this.#keys.drop(ids)
         if (record.type === 'Deletion') return
-        if (!table.includes(record.name, record.valueType, record.state)) lost.add(record.name)
+        if (!this.#table.includes(record.name, record.valueType, record.state))
+          lost.add(record.name)
       }
     })
-    for (const name of restored) keys.rewrite(name)
+    for (const name of restored) this.#keys.rewrite(name)
     this.#aside = []
-    keys.alive()
+    this.#keys.alive()
     return this.#isOld ? { awayMs, isTakenBack, keys: names.size, lost: [...lost] } : undefined
   }
 
@@ -196,24 +187,23 @@ export class Recovery {
   }
 
   #restore(ids: readonly number[], record: DurableRecord): void {
-    const { table, keys } = this.#parts
     const { name } = record
-    const now = this.#host.now()
-    if (record.type === 'Deletion') table.delete(name, now, record.deletedAt)
+    const now = this.#env.now()
+    if (record.type === 'Deletion') this.#table.delete(name, now, record.deletedAt)
     else {
-      const outcome = table.merge(name, record.valueType, record.state, now)
+      const outcome = this.#table.merge(name, record.valueType, record.state, now)
       if (isRefusal(outcome)) throw new Error(`${name} (${record.valueType}): ${outcome}`)
     }
-    keys.holds(ids, record)
+    this.#keys.holds(ids, record)
   }
 
   /** A large store takes seconds: it gets a few milliseconds at a time, so that nothing else waits for long. */
   async #inTurns<T>(items: Iterable<T>, act: (item: T) => void): Promise<void> {
-    let startedAt = this.#host.now()
+    let startedAt = this.#env.now()
     for (const item of items) {
-      if (this.#host.now() - startedAt >= TURN_MS) {
+      if (this.#env.now() - startedAt >= TURN_MS) {
         await this.#pause(0)
-        startedAt = this.#host.now()
+        startedAt = this.#env.now()
       }
       act(item)
     }
@@ -223,7 +213,7 @@ export class Recovery {
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.#resting = timerTask(resolve)
-      if (!this.#isOver) this.#host.timers.start(this.#resting, ms)
+      if (!this.#isOver) this.#env.timers.start(this.#resting, ms)
     })
   }
 }

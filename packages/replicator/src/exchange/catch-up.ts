@@ -1,11 +1,7 @@
-import type { MemberView } from './member-view.ts'
+import type { Environment } from '../environment.ts'
 import type { ReplicaTable } from '../replica-table.ts'
-
-export interface CatchUpHost {
-  now(): number
-  /** Asks `node` for all it has that is not here. */
-  ask(node: string): void
-}
+import type { MemberView } from './member-view.ts'
+import type { Repair } from './repair.ts'
 
 /**
  * How a node that has just become a member gets what there is.
@@ -14,31 +10,33 @@ export interface CatchUpHost {
  * So one member is asked for everything, and the others only afterwards: they find little to add.
  */
 export class CatchUp {
-  readonly #members: MemberView
+  readonly #env: Environment
   readonly #table: ReplicaTable
-  readonly #host: CatchUpHost
+  readonly #members: MemberView
+  readonly #repair: Repair
   /** Who was asked for everything, and when. */
   #source: string | undefined
   #askedAt = -Infinity
 
-  constructor(members: MemberView, table: ReplicaTable, host: CatchUpHost) {
-    this.#members = members
+  constructor(env: Environment, table: ReplicaTable, members: MemberView, repair: Repair) {
+    this.#env = env
     this.#table = table
-    this.#host = host
+    this.#members = members
+    this.#repair = repair
   }
 
   /** What is missing here is on its way: comparing would find nothing else. */
   get isBusy(): boolean {
-    return !this.#members.isComplete && this.#host.now() - this.#table.mergedAt < PATIENCE_MS
+    return !this.#members.isComplete && this.#env.now() - this.#table.mergedAt < PATIENCE_MS
   }
 
   /** Asks whoever is next, if it is time to. */
   goOn(): void {
     const { awaited } = this.#members
-    if (this.#hasMost) for (const node of awaited) this.#host.ask(node)
+    if (this.#hasMost) for (const node of awaited) this.#repair.begin(node, true)
     else {
       const place = awaited.indexOf(this.#source ?? '')
-      const isWaiting = this.isBusy || this.#host.now() - this.#askedAt < PATIENCE_MS
+      const isWaiting = this.isBusy || this.#env.now() - this.#askedAt < PATIENCE_MS
       if (place < 0 || !isWaiting) this.#askForAll(awaited[(place + 1) % awaited.length])
     }
   }
@@ -46,7 +44,7 @@ export class CatchUp {
   /** `node` has just learnt of this one; if it was asked before, it could not answer. */
   invitedBy(node: string): void {
     if (!this.#members.awaited.includes(node)) return
-    if (this.#hasMost) this.#host.ask(node)
+    if (this.#hasMost) this.#repair.begin(node, true)
     else if (node === (this.#source ?? node)) this.#askForAll(node)
   }
 
@@ -57,8 +55,8 @@ export class CatchUp {
   #askForAll(node: string | undefined): void {
     if (node === undefined) return
     this.#source = node
-    this.#askedAt = this.#host.now()
-    this.#host.ask(node)
+    this.#askedAt = this.#env.now()
+    this.#repair.begin(node, true)
   }
 }
 

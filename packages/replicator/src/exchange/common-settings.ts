@@ -1,4 +1,4 @@
-import { hashName } from '../key-hash.ts'
+import { hashName } from '../replica-table.ts'
 
 /** Whom a node tells of changes: everybody, or its neighbours, of which the node that hears this is one or not. */
 export type Tells = (typeof TELLS)[number]

@@ -1,19 +1,29 @@
 import { nodeKey } from '@troupe/cluster/spi'
 import { expect, it } from 'vitest'
+import { Counters, type Environment } from '../environment.ts'
+import { RemovalMemory } from '../housekeeping/removal-memory.ts'
 import type { ReplicatorMessage } from '../protocol.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { defaultReplicatorSettings } from '../settings.ts'
 import { Dissemination } from './dissemination.ts'
 
+function disseminationOf(table: object, env: Partial<Environment>) {
+  const all = {
+    settings: defaultReplicatorSettings,
+    counters: new Counters(),
+    wallMs: () => 0,
+    ...env,
+  }
+  return new Dissemination(all as Environment, table as ReplicaTable, new RemovalMemory(1_000, 0))
+}
+
 it('a node that may wait for what is written is told at once that it has everything', () => {
   const said: ReplicatorMessage['type'][] = []
-  const dissemination = new Dissemination(
-    { find: () => undefined } as unknown as ReplicaTable,
-    { ...defaultReplicatorSettings, windowBytes: 1_000 },
+  const dissemination = disseminationOf(
+    { find: () => undefined },
     {
+      settings: { ...defaultReplicatorSettings, windowBytes: 1_000 },
       post: (_to, { type }) => void said.push(type),
-      forgottenBefore: () => 0,
-      notEncodable: () => {},
     },
   )
   const b = { address: 'b:1', uid: 'B' }
@@ -35,16 +45,17 @@ it('what is too large for others to take is reported, and keeps nothing else fro
     ['small', new Uint8Array(10)],
   ])
   const entryOf = (name: string): Entry => ({ name, changes: 1 }) as Entry
-  const dissemination = new Dissemination(
+  const dissemination = disseminationOf(
     {
       find: entryOf,
       changesOf: ({ name }: Entry) => ({ state: states.get(name), upTo: 1 }),
-    } as unknown as ReplicaTable,
-    defaultReplicatorSettings,
+    },
     {
       post: (_to, message) => void sent.push('name' in message ? message.name : message.type),
-      forgottenBefore: () => 0,
-      notEncodable: (name, error) => void reported.push(`${name}: ${String(error)}`),
+      log: {
+        error: ({ key, err }: { key: string; err: Error }) =>
+          void reported.push(`${key}: ${String(err)}`),
+      } as unknown as Environment['log'],
     },
   )
   const b = { address: 'b:1', uid: 'B' }

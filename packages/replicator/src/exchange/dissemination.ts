@@ -1,32 +1,16 @@
-import { nodeKey } from '@troupe/cluster/spi'
 import type { UniqueAddress } from '@troupe/cluster'
-import type { PeerMetrics } from '../metrics.ts'
+import { nodeKey } from '@troupe/cluster/spi'
+import { type Environment, notEncodable } from '../environment.ts'
+import type { RemovalMemory } from '../housekeeping/removal-memory.ts'
+import type { Entry, ReplicaTable } from '../replica-table.ts'
+import { MESSAGE_BYTES_LIMIT } from '../settings.ts'
 import {
   CommonSettings,
   type CommonSettingsSaid,
   type DifferentSetting,
 } from './common-settings.ts'
-import { Peer, type PeerSettings, type Sent } from './peer.ts'
-import type { ReplicatorMessage } from '../protocol.ts'
 import type { Difference } from './comparison.ts'
-import type { Entry, ReplicaTable } from '../replica-table.ts'
-import { MESSAGE_BYTES_LIMIT } from '../settings.ts'
-
-export interface DisseminationSettings extends PeerSettings {
-  readonly messageBytesMax: number
-  readonly tombstoneMs: number
-  readonly expireAfterMs: Readonly<Record<string, number>>
-  /** Given: not everybody is told by the one who wrote. */
-  readonly areNeighbours?: unknown
-}
-
-export interface DisseminationHost {
-  post(to: UniqueAddress, message: ReplicatorMessage): void
-  /** See `RemovalMemory`. */
-  forgottenBefore(): number
-  /** A value could not write its changes: they stay here, and all other keys go on. */
-  notEncodable(name: string, error: unknown): void
-}
+import { Peer, type PeerMetrics, type Sent } from './peer.ts'
 
 /**
  * Sends what changes here to all other nodes, and sees to it that it arrives.
@@ -38,19 +22,17 @@ export interface DisseminationHost {
  */
 export class Dissemination {
   readonly #table: ReplicaTable
-  readonly #settings: DisseminationSettings
+  readonly #removals: RemovalMemory
   readonly #common: CommonSettings
-  readonly #host: DisseminationHost
+  readonly #env: Environment
   readonly #peers = new Map<string, Peer>()
   #acks = new Map<string, { readonly to: UniqueAddress; readonly numbers: number[] }>()
-  deltasSent = 0
-  bytesSent = 0
 
-  constructor(table: ReplicaTable, settings: DisseminationSettings, host: DisseminationHost) {
+  constructor(env: Environment, table: ReplicaTable, removals: RemovalMemory) {
+    this.#env = env
     this.#table = table
-    this.#settings = settings
-    this.#common = new CommonSettings(settings)
-    this.#host = host
+    this.#removals = removals
+    this.#common = new CommonSettings(env.settings)
   }
 
   // ---- nodes ----
@@ -62,7 +44,7 @@ export class Dissemination {
   /** A node that needs everything written from now on; what it lacks of the rest has to be found out. */
   add(node: UniqueAddress, isNeighbour: boolean): void {
     const key = nodeKey(node)
-    if (!this.#peers.has(key)) this.#peers.set(key, new Peer(node, this.#settings, isNeighbour))
+    if (!this.#peers.has(key)) this.#peers.set(key, new Peer(node, this.#env.settings, isNeighbour))
   }
 
   remove(node: string): void {
@@ -99,7 +81,7 @@ export class Dissemination {
 
   /** Whether what comes from elsewhere has to go on from here. */
   get passesOn(): boolean {
-    return this.#settings.areNeighbours !== undefined
+    return this.#env.settings.areNeighbours !== undefined
   }
 
   /** `source` has brought the changes after `from`: the other neighbours need them. */
@@ -236,10 +218,10 @@ export class Dissemination {
         this.#sendDue(peer, name, encoded, now)
       }
       if (peer.wantsAnnouncement && peer.hasRoom) {
-        const forgottenBefore = this.#host.forgottenBefore()
+        const forgottenBefore = Math.floor(this.#removals.forgottenBefore(this.#env.wallMs()))
         const said = this.#common.said(peer.isNeighbour)
         const number = peer.announced(now)
-        this.#host.post(peer.node, { type: 'Complete', number, forgottenBefore, ...said })
+        this.#env.post(peer.node, { type: 'Complete', number, forgottenBefore, ...said })
       }
     }
     return isAnyResting
@@ -296,7 +278,7 @@ export class Dissemination {
       if (length > MESSAGE_BYTES_LIMIT) throw new RangeError(tooLarge(length))
       return { from, ...changes }
     } catch (error) {
-      this.#host.notEncodable(entry.name, error)
+      notEncodable(this.#env, entry.name, error)
       return undefined
     }
   }
@@ -305,26 +287,27 @@ export class Dissemination {
     const { name, type, deletedAt } = entry
     const bytes = state.length + name.length + OVERHEAD_BYTES
     const number = peer.sent(name, from, upTo, bytes, now)
-    this.deltasSent++
-    this.bytesSent += state.length + name.length
-    if (entry.isDeleted) this.#host.post(peer.node, { type: 'Deletion', number, name, deletedAt })
+    this.#env.counters.deltasSent++
+    this.#env.counters.bytesSent += state.length + name.length
+    if (entry.isDeleted) this.#env.post(peer.node, { type: 'Deletion', number, name, deletedAt })
     else {
       const valueType = type?.typeName ?? ''
       const pieces = this.#sendPieces(peer, number, state)
-      const last = pieces === 0 ? state : state.subarray(pieces * this.#settings.messageBytesMax)
-      this.#host.post(peer.node, { type: 'Delta', number, name, valueType, pieces, state: last })
+      const last =
+        pieces === 0 ? state : state.subarray(pieces * this.#env.settings.messageBytesMax)
+      this.#env.post(peer.node, { type: 'Delta', number, name, valueType, pieces, state: last })
     }
   }
 
   /** A single entry may be larger than a message: sends all but the last piece, and returns how many. */
   #sendPieces({ node }: Peer, number: number, state: Uint8Array): number {
-    const { messageBytesMax } = this.#settings
+    const { messageBytesMax } = this.#env.settings
     // Changes end with the entry that fills a message, and a little after it.
     if (state.length <= messageBytesMax + OVERHEAD_BYTES) return 0
     const count = Math.ceil(state.length / messageBytesMax) - 1
     for (let i = 0; i < count; i++) {
       const piece = state.subarray(i * messageBytesMax, (i + 1) * messageBytesMax)
-      this.#host.post(node, { type: 'Piece', number, state: piece })
+      this.#env.post(node, { type: 'Piece', number, state: piece })
     }
     return count
   }
@@ -341,7 +324,7 @@ export class Dissemination {
     if (this.#acks.size === 0) return
     const acks = this.#acks
     this.#acks = new Map()
-    for (const { to, numbers } of acks.values()) this.#host.post(to, { type: 'Ack', numbers })
+    for (const { to, numbers } of acks.values()) this.#env.post(to, { type: 'Ack', numbers })
   }
 
   // ---- what comes back ----
@@ -388,3 +371,49 @@ interface Encoded {
 const OVERHEAD_BYTES = 24
 /** Keys a node may be behind with while replicas are compared: with more, comparing finds little else. */
 const A_LITTLE = 1_000
+
+/**
+ * Puts together what was too large for one message. Pieces come in order, right before the message that
+ * ends them; one that got lost makes the whole come again. There is one at a time from each node.
+ */
+export class Pieces {
+  readonly #bytesMax: number
+  readonly #byNode = new Map<
+    string,
+    { readonly number: number; parts: Uint8Array[]; bytes: number }
+  >()
+
+  /** What has more than `bytesMax` bytes is not kept. */
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax
+  }
+
+  add(node: string, number: number, state: Uint8Array): void {
+    let whole = this.#byNode.get(node)
+    if (whole?.number !== number) {
+      whole = { number, parts: [], bytes: 0 }
+      this.#byNode.set(node, whole)
+    }
+    whole.bytes += state.length
+    if (whole.bytes <= this.#bytesMax) whole.parts.push(state)
+  }
+
+  /** The whole with its last part; undefined unless there are `count` pieces before it. */
+  end(node: string, number: number, count: number, last: Uint8Array): Uint8Array | undefined {
+    if (count === 0) return last
+    const whole = this.#byNode.get(node)
+    this.#byNode.delete(node)
+    if (whole?.number !== number || whole.parts.length !== count) return undefined
+    const state = new Uint8Array(whole.bytes + last.length)
+    let end = 0
+    for (const part of [...whole.parts, last]) {
+      state.set(part, end)
+      end += part.length
+    }
+    return state
+  }
+
+  nodeRemoved(node: string): void {
+    this.#byNode.delete(node)
+  }
+}

@@ -378,3 +378,15 @@ const MESSAGES_MAX = 4_096
 export const REST_MS = 5
 /** At most this many times the usual interval between two attempts. */
 const BACKOFF_MAX = 8
+
+/** How well another node keeps up with what is written here. */
+export interface PeerMetrics {
+  /** Where it is. */
+  readonly address: string
+  /** Keys with changes that it has not acknowledged. */
+  readonly keysBehind: number
+  /** How long the oldest of these changes has waited, in milliseconds; 0 when there is none. */
+  readonly oldestMs: number
+  /** How long it takes until it has a change and says so, smoothed, in milliseconds. */
+  readonly acknowledgedInMs: number
+}

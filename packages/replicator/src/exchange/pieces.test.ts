@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { Pieces } from './pieces.ts'
+import { Pieces } from './dissemination.ts'
 
 it('what was cut up is put together, unless a piece is missing or it is larger than anybody may send', () => {
   const pieces = new Pieces(4)

@@ -1,28 +1,16 @@
 import { type Digest, isSameDigest } from '@troupe/crdt'
-import { answerTo, Comparison, type Difference } from './comparison.ts'
+import type { Environment } from '../environment.ts'
+import type { RemovalMemory } from '../housekeeping/removal-memory.ts'
 import type { ReplicatorMessage } from '../protocol.ts'
 import type { ReplicaTable } from '../replica-table.ts'
+import { answerTo, Comparison, type Difference } from './comparison.ts'
+import type { Dissemination } from './dissemination.ts'
+import type { MemberView } from './member-view.ts'
 
 export type RepairMessage = Extract<
   ReplicatorMessage,
   { readonly type: 'Root' | 'Look' | 'Parts' | 'Items' | 'Wanted' }
 >
-
-/** What a repair leads to. Nodes by their keys. */
-export interface RepairHost {
-  post(node: string, message: ReplicatorMessage): void
-  /** `New`: it has asked for nothing yet; `CatchingUp`: what it lacked then is on its way. */
-  stageOf(node: string): 'Unknown' | 'New' | 'CatchingUp' | 'UpToDate'
-  /** `node` has nothing and needs everything. */
-  needsAll(node: string): void
-  needs(node: string, difference: Difference): void
-  /** See `RemovalMemory`. */
-  removalsComparedSince(): number
-  /** `node` may lack removals that are too old to be compared. */
-  needsRemovals(node: string): void
-  /** All that `node` lacks is known. */
-  wasCompared(node: string): void
-}
 
 /**
  * Finds what other replicas do not agree on, and has both sides send it.
@@ -32,24 +20,34 @@ export interface RepairHost {
  * the same way for everything it lacks. What gets lost is asked for again, or found by the next round.
  */
 export class Repair {
+  readonly #env: Environment
   readonly #table: ReplicaTable
-  readonly #messageBytesMax: number
-  readonly #host: RepairHost
+  readonly #members: MemberView
+  readonly #dissemination: Dissemination
+  readonly #removals: RemovalMemory
   readonly #comparisons = new Map<string, Comparison>()
 
-  constructor(table: ReplicaTable, messageBytesMax: number, host: RepairHost) {
+  constructor(
+    env: Environment,
+    table: ReplicaTable,
+    members: MemberView,
+    dissemination: Dissemination,
+    removals: RemovalMemory,
+  ) {
+    this.#env = env
     this.#table = table
-    this.#messageBytesMax = messageBytesMax
-    this.#host = host
+    this.#members = members
+    this.#dissemination = dissemination
+    this.#removals = removals
   }
 
   /** Shows `node` the digest of everything here; `isNew`: this node lacks what was there before it. */
   begin(node: string, isNew: boolean): void {
-    this.#host.post(node, { type: 'Root', digest: this.#digest, isNew })
+    this.#post(node, { type: 'Root', digest: this.#digest, isNew })
   }
 
   get #digest(): Digest {
-    this.#table.compareRemovalsSince(this.#host.removalsComparedSince())
+    this.#table.compareRemovalsSince(this.#removals.comparedSince(this.#env.wallMs()))
     return this.#table.tree.root
   }
 
@@ -57,7 +55,7 @@ export class Repair {
   tick(): void {
     for (const [node, comparison] of this.#comparisons) {
       const look = comparison.again()
-      if (look !== undefined) this.#host.post(node, look)
+      if (look !== undefined) this.#post(node, look)
     }
   }
 
@@ -71,14 +69,14 @@ export class Repair {
         this.#rootReceived(node, message.digest)
         return
       case 'Look':
-        this.#host.post(node, answerTo(message, this.#table, this.#messageBytesMax))
+        this.#post(node, answerTo(message, this.#table, this.#env.settings.messageBytesMax))
         return
       case 'Parts':
       case 'Items':
         this.#answered(node, message)
         return
       case 'Wanted':
-        this.#host.needs(node, { of: message.of, ids: idsOf(message.ids) })
+        this.#needs(node, { of: message.of, ids: idsOf(message.ids) })
         return
       default:
         return message satisfies never
@@ -86,12 +84,14 @@ export class Repair {
   }
 
   #rootReceived(node: string, digest: Digest): void {
-    const stage = this.#host.stageOf(node)
+    const stage = this.#dissemination.stageOf(node)
     if (stage === 'Unknown' || stage === 'CatchingUp' || this.#comparisons.has(node)) return
     if (isSameDigest(this.#digest, digest)) this.#isCompared(node)
-    else if (stage === 'New' && isSameDigest(digest, ZERO)) this.#host.needsAll(node)
-    else {
-      const comparison = new Comparison(this.#table, this.#messageBytesMax)
+    else if (stage === 'New' && isSameDigest(digest, ZERO)) {
+      this.#dissemination.push(node, this.#table.entries)
+      this.#wasCompared(node)
+    } else {
+      const comparison = new Comparison(this.#table, this.#env.settings.messageBytesMax)
       this.#comparisons.set(node, comparison)
       this.#goOn(node, comparison)
     }
@@ -105,8 +105,8 @@ export class Repair {
     const differences = comparison?.answered(answer)
     if (comparison === undefined || differences === undefined) return
     for (const { of, ids } of differences) {
-      this.#host.needs(node, { of, ids })
-      this.#host.post(node, {
+      this.#needs(node, { of, ids })
+      this.#post(node, {
         type: 'Wanted',
         of,
         ids: ids.flatMap(({ high, low }) => [high, low]),
@@ -117,7 +117,7 @@ export class Repair {
 
   #goOn(node: string, comparison: Comparison): void {
     const look = comparison.next()
-    if (look !== undefined) this.#host.post(node, look)
+    if (look !== undefined) this.#post(node, look)
     else {
       this.#comparisons.delete(node)
       this.#isCompared(node)
@@ -125,9 +125,26 @@ export class Repair {
   }
 
   #isCompared(node: string): void {
-    if (this.#host.stageOf(node) !== 'New') return
-    this.#host.needsRemovals(node)
-    this.#host.wasCompared(node)
+    if (this.#dissemination.stageOf(node) !== 'New') return
+    this.#dissemination.repairRemovals(node)
+    this.#wasCompared(node)
+  }
+
+  /** All that `node` lacks is known. */
+  #wasCompared(node: string): void {
+    this.#dissemination.wasCompared(node)
+    this.#env.soon()
+  }
+
+  #needs(node: string, difference: Difference): void {
+    this.#env.counters.repairs += Math.max(1, difference.ids.length)
+    this.#dissemination.repair(node, difference)
+    this.#env.soon()
+  }
+
+  #post(node: string, message: ReplicatorMessage): void {
+    const to = this.#members.addressOf(node)
+    if (to !== undefined) this.#env.post(to, message)
   }
 }
 

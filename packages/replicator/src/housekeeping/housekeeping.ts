@@ -1,30 +1,15 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
-import { Agreement, type StepTaken } from './agreement.ts'
-import type { Dissemination } from '../exchange/dissemination.ts'
 import type { DurableKeys } from '../durable/durable-keys.ts'
-import { Expiry } from './expiry.ts'
-import { KeyPatterns } from '../key-patterns.ts'
+import type { Environment } from '../environment.ts'
+import type { Dissemination } from '../exchange/dissemination.ts'
 import type { MemberView } from '../exchange/member-view.ts'
+import { KeyPatterns } from '../key-patterns.ts'
 import type { HousekeepingStep, ReplicatorMessage } from '../protocol.ts'
-import { Pruning } from './pruning.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
-import type { ReplicatorSettings } from '../settings.ts'
-
-export interface HousekeepingParts {
-  readonly table: ReplicaTable
-  readonly members: MemberView
-  readonly dissemination: Dissemination
-  readonly durable: DurableKeys | undefined
-}
-
-export interface HousekeepingHost {
-  readonly self: UniqueAddress
-  now(): number
-  post(to: UniqueAddress, message: ReplicatorMessage): void
-  /** Asks for the end of the turn, in which changes are sent. */
-  soon(): void
-}
+import { Agreement, type StepTaken } from './agreement.ts'
+import { Expiry } from './expiry.ts'
+import { Pruning } from './pruning.ts'
 
 /** How this node stands in the cluster. */
 export interface Standing {
@@ -46,33 +31,42 @@ type Step = Pick<Extract<ReplicatorMessage, { readonly type: 'Step' }>, 'round' 
  * (`Release`). A key that has to expire goes when nobody has used it (`Idle`), nor has since (`Expire`).
  */
 export class Housekeeping {
-  readonly #parts: HousekeepingParts
-  readonly #host: HousekeepingHost
-  readonly #settings: ReplicatorSettings
+  readonly #env: Environment
+  readonly #table: ReplicaTable
+  readonly #members: MemberView
+  readonly #dissemination: Dissemination
+  readonly #durable: DurableKeys | undefined
   readonly #expiry: Expiry
   readonly #retirement: Agreement<HousekeepingStep>
   readonly #expiration: Agreement<HousekeepingStep>
   readonly #pruning: Pruning
 
-  constructor(parts: HousekeepingParts, host: HousekeepingHost, settings: ReplicatorSettings) {
-    this.#parts = parts
-    this.#host = host
-    this.#settings = settings
+  constructor(
+    env: Environment,
+    table: ReplicaTable,
+    members: MemberView,
+    dissemination: Dissemination,
+    durable: DurableKeys | undefined,
+  ) {
+    this.#env = env
+    this.#table = table
+    this.#members = members
+    this.#dissemination = dissemination
+    this.#durable = durable
+    const { settings } = env
     this.#expiry = new Expiry(new KeyPatterns(Object.entries(settings.expireAfterMs)))
     let rounds = 0
     this.#retirement = new Agreement(['Ask', 'Retire', 'Release'], () => ++rounds)
     this.#expiration = new Agreement(['Idle', 'Expire'], () => ++rounds)
-    const { pruneAfterMs, tombstoneMs, durable } = settings
+    const { pruneAfterMs, tombstoneMs } = settings
     this.#pruning = new Pruning(
       {
         takeOver: (gone) => this.#takeOver(gone),
         hasArrived: (name, upTo) =>
-          parts.members.others.every((node) =>
-            parts.dissemination.hasArrived(nodeKey(node), name, upTo),
-          ),
+          members.others.every((node) => dissemination.hasArrived(nodeKey(node), name, upTo)),
         forget: (replicas) => {
           this.forgetReplicas(replicas)
-          for (const to of parts.members.others) host.post(to, { type: 'Forget', replicas })
+          for (const to of members.others) env.post(to, { type: 'Forget', replicas })
         },
       },
       // A store may still hold what a replica wrote, and not know that it was taken over.
@@ -82,15 +76,15 @@ export class Housekeeping {
 
   /** An entry of the table has changed. */
   changed(entry: Entry): void {
-    const { isMember, isComplete } = this.#parts.members
+    const { isMember, isComplete } = this.#members
     this.#expiry.changed(entry, isComplete || !isMember)
   }
 
   tick(standing: Standing): void {
-    const now = this.#host.now()
+    const now = this.#env.now()
     this.#pruning.tick(now, standing)
     this.#expiry.look(now)
-    if (!standing.leads || !this.#parts.members.isComplete) {
+    if (!standing.leads || !this.#members.isComplete) {
       this.#retirement.stop()
       this.#expiration.stop()
       return
@@ -100,16 +94,16 @@ export class Housekeeping {
   }
 
   #next(agreement: Agreement<HousekeepingStep>, names: Iterable<string>): void {
-    const { others } = this.#parts.members
+    const { others } = this.#members
     const step = agreement.next(others.map(nodeKey), firstOf(names))
     if (step === undefined) return
     this.#take(step)
-    for (const to of others) this.#host.post(to, { type: 'Step', ...step })
+    for (const to of others) this.#env.post(to, { type: 'Step', ...step })
   }
 
   /** The leader has taken a step: this node takes it too, and says so. */
   stepReceived(from: UniqueAddress, step: Step): void {
-    this.#host.post(from, { type: 'StepTaken', ...this.#take(step) })
+    this.#env.post(from, { type: 'StepTaken', ...this.#take(step) })
   }
 
   stepTaken(node: string, taken: StepTaken): void {
@@ -118,45 +112,42 @@ export class Housekeeping {
   }
 
   #take({ round, step, names }: Step): StepTaken {
-    const { table } = this.#parts
     const refused = names.filter((name) => !this.#goesAlong(step, name))
     const isFirst = step === 'Ask'
-    return { round, refused, leftOver: isFirst ? firstOf(table.retired) : [] }
+    return { round, refused, leftOver: isFirst ? firstOf(this.#table.retired) : [] }
   }
 
   /** Does what the step says with one name, unless this node has a reason to keep it. */
   #goesAlong(step: HousekeepingStep, name: string): boolean {
-    const { table } = this.#parts
-    const entry = table.find(name)
+    const entry = this.#table.find(name)
     if (step === 'Idle' || step === 'Expire') {
       if (entry === undefined) return true
-      if (entry.isDeleted || this.#expiry.isInUse(entry, this.#host.now())) return false
+      if (entry.isDeleted || this.#expiry.isInUse(entry, this.#env.now())) return false
       if (step === 'Expire') {
-        table.expire(entry)
+        this.#table.expire(entry)
         this.#forgetKey(name)
       }
       return true
     }
     if (entry?.isDeleted === false) return false
     if (step === 'Retire') {
-      table.retire(name)
+      this.#table.retire(name)
       this.#forgetKey(name)
-    } else if (step === 'Release') table.release(name)
+    } else if (step === 'Release') this.#table.release(name)
     return true
   }
 
   #forgetKey(name: string): void {
-    this.#parts.dissemination.forget(name)
-    this.#parts.durable?.forget(name)
+    this.#dissemination.forget(name)
+    this.#durable?.forget(name)
   }
 
   /** Names that wait for their release, and deletions that are old enough to be forgotten. */
   *#retirable(now: number): Generator<string> {
-    const { table, durable } = this.#parts
-    yield* table.retired
-    for (const { name, changedAt } of table.deleted) {
-      const isDurable = durable?.isDurable(name) === true
-      const ageMs = isDurable ? this.#settings.tombstoneMs : DELETED_MIN_MS
+    yield* this.#table.retired
+    for (const { name, changedAt } of this.#table.deleted) {
+      const isDurable = this.#durable?.isDurable(name) === true
+      const ageMs = isDurable ? this.#env.settings.tombstoneMs : DELETED_MIN_MS
       if (now - changedAt >= ageMs) yield name
     }
   }
@@ -170,30 +161,33 @@ export class Housekeeping {
 
   /** All of them were taken over by somebody, and everybody knows. */
   forgetReplicas(replicas: readonly string[]): void {
-    for (const entry of this.#parts.table.entries) {
+    for (const entry of this.#table.entries) {
       const { value } = entry
       if (value?.forget === undefined) continue
       let hasForgotten = false
       for (const replica of replicas) hasForgotten = value.forget(replica) || hasForgotten
       if (!hasForgotten) continue
-      this.#parts.table.hasForgotten(entry)
-      this.#parts.durable?.rewrite(entry.name)
+      this.#table.hasForgotten(entry)
+      this.#durable?.rewrite(entry.name)
     }
   }
 
   #takeOver(gone: string): ReadonlyMap<string, number> {
-    const { table, dissemination } = this.#parts
     const changes = new Map<string, number>()
-    for (const entry of table.entries) {
+    for (const entry of this.#table.entries) {
       const { name, type, value } = entry
       if (value?.prune === undefined || type === undefined) continue
       const from = entry.changes
-      table.update({ name, type }, () => value.prune?.(gone, this.#host.self.uid), this.#host.now())
+      this.#table.update(
+        { name, type },
+        () => value.prune?.(gone, this.#env.self.uid),
+        this.#env.now(),
+      )
       if (entry.changes === from) continue
-      dissemination.written(entry, from)
+      this.#dissemination.written(entry, from)
       changes.set(name, entry.changes)
     }
-    this.#host.soon()
+    this.#env.soon()
     return changes
   }
 }

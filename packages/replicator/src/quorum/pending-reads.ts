@@ -1,12 +1,16 @@
-import type { TimerService } from '@troupe/actor'
 import { type Digest, isSameDigest } from '@troupe/crdt'
-import { type Outcome, PendingQuorum } from './pending-quorum.ts'
+import type { Environment } from '../environment.ts'
+import type { MemberView } from '../exchange/member-view.ts'
 import type { ReplicatorMessage } from '../protocol.ts'
 import type { MergeOutcome, ReplicaTable } from '../replica-table.ts'
+import { type Outcome, PendingQuorum } from './quorum.ts'
 
 type Read = Extract<ReplicatorMessage, { readonly type: 'Read' }>
 type ReadPart = Extract<ReplicatorMessage, { readonly type: 'ReadPart' }>
 type ReadAnswer = Extract<ReplicatorMessage, { readonly type: 'ReadAnswer' }>
+
+/** Merges the state of another node into this replica (read repair). */
+type Merge = (name: string, valueType: string, state: Uint8Array) => MergeOutcome
 
 /** A read that is done when enough other nodes have told what they have. */
 export interface ReadPlan {
@@ -19,14 +23,6 @@ export interface ReadPlan {
   readonly done: (outcome: Outcome) => void
 }
 
-export interface ReadHost {
-  readonly timers: TimerService
-  post(node: string, message: ReplicatorMessage): void
-  /** Takes in what another node has; that is also how it is repaired here. */
-  merge(name: string, valueType: string, state: Uint8Array): MergeOutcome
-  delete(name: string): void
-}
-
 /**
  * Reads that wait for other nodes. What comes back is merged into this replica, so the value read is
  * the value here once enough have answered. Large values come in parts; an answer counts when all
@@ -37,18 +33,24 @@ export interface ReadHost {
  * there.
  */
 export class PendingReads {
-  readonly #host: ReadHost
+  readonly #env: Environment
+  readonly #table: ReplicaTable
+  readonly #members: MemberView
+  readonly #merge: Merge
   readonly #questions = new Map<number, Question>()
   #ids = 0
 
-  constructor(host: ReadHost) {
-    this.#host = host
+  constructor(env: Environment, table: ReplicaTable, members: MemberView, merge: Merge) {
+    this.#env = env
+    this.#table = table
+    this.#members = members
+    this.#merge = merge
   }
 
   start(plan: ReadPlan): void {
     const { name, digest, others, needed, timeoutMs } = plan
     const ids: number[] = []
-    const quorum = new PendingQuorum(this.#host.timers, {
+    const quorum = new PendingQuorum(this.#env.timers, {
       others,
       needed,
       // As few as can do it: each may send the whole value.
@@ -59,7 +61,9 @@ export class PendingReads {
         const id = ++this.#ids
         this.#questions.set(id, question)
         ids.push(id)
-        this.#host.post(node, { type: 'Read', id, name, digest: question.digest })
+        const to = this.#members.addressOf(node)
+        if (to !== undefined)
+          this.#env.post(to, { type: 'Read', id, name, digest: question.digest })
       },
       done: (outcome) => {
         for (const id of ids) this.#questions.delete(id)
@@ -74,7 +78,7 @@ export class PendingReads {
     const question = this.#questions.get(id)
     if (question === undefined) return
     const { read, digest } = question
-    if (answer === 'Deleted') this.#host.delete(read.name)
+    if (answer === 'Deleted') this.#table.delete(read.name, this.#env.now())
     if (answer === 'Same') read.same.set(node, digest)
     count(read, node)
   }
@@ -83,7 +87,7 @@ export class PendingReads {
     const question = this.#questions.get(message.id)
     if (question === undefined) return
     const { read, parts } = question
-    const outcome = this.#host.merge(read.name, message.valueType, message.state)
+    const outcome = this.#merge(read.name, message.valueType, message.state)
     if (outcome !== 'Changed' && outcome !== 'Same' && outcome !== 'Deleted') {
       read.quorum.refused(node)
       return

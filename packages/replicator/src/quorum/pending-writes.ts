@@ -1,8 +1,8 @@
-import type { TimerService } from '@troupe/actor'
+import type { Environment } from '../environment.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
 import type { Sent } from '../exchange/peer.ts'
-import { type Outcome, PendingQuorum } from './pending-quorum.ts'
 import type { Entry } from '../replica-table.ts'
+import { type Outcome, PendingQuorum } from './quorum.ts'
 
 /** A write that is done when enough other nodes have it. */
 export interface WritePlan {
@@ -25,30 +25,29 @@ export interface WritePlan {
  * of something a moment ago: one write after the other would keep busy whom nobody waits for.
  */
 export class PendingWrites {
-  readonly #timers: TimerService
+  readonly #env: Environment
   readonly #dissemination: Dissemination
-  readonly #now: () => number
   readonly #byName = new Map<string, Set<Pending>>()
   #fresh: Pending[] = []
 
-  constructor(timers: TimerService, dissemination: Dissemination, now: () => number) {
-    this.#timers = timers
+  constructor(env: Environment, dissemination: Dissemination) {
+    this.#env = env
     this.#dissemination = dissemination
-    this.#now = now
   }
 
   start(plan: WritePlan): void {
     const { entry, from, upTo, needed, timeoutMs } = plan
     const others = this.#dissemination.fastestFirst(plan.others)
     for (const node of others.slice(needed)) this.#dissemination.mayWait(node)
-    const quorum = new PendingQuorum(this.#timers, {
+    const quorum = new PendingQuorum(this.#env.timers, {
       others,
       needed,
       timeoutMs,
       // A write goes to all members anyway, and the fastest decide.
       atOnce: others.length,
       ask: (node, attempt) => {
-        if (attempt > 1) this.#dissemination.hurry(node, entry, { from, upTo }, this.#now(), true)
+        if (attempt > 1)
+          this.#dissemination.hurry(node, entry, { from, upTo }, this.#env.now(), true)
       },
       done: (outcome) => {
         this.#remove(pending)

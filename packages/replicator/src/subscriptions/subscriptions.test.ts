@@ -1,6 +1,6 @@
 import { GCounter, HybridClock, LWWMap } from '@troupe/crdt'
 import { expect, it, vi } from 'vitest'
-import { Entry } from './replica-table.ts'
+import { Entry } from '../replica-table.ts'
 import { type Hear, heardOf, Subscriptions } from './subscriptions.ts'
 
 function counter(name: string): Entry {

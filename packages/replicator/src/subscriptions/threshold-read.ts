@@ -1,10 +1,10 @@
 import type { TimerService } from '@troupe/actor'
 import type { Crdt } from '@troupe/crdt'
-import type { AnySource } from './dataflow/derived.ts'
-import { ReplicatorError } from './errors.ts'
-import type { Replicated } from './key.ts'
-import type { LocalAccess } from './local-access.ts'
-import { type WaitOptions, waiting } from './waiting.ts'
+import type { AnySource } from '../dataflow/derived.ts'
+import { ReplicatorError } from '../errors.ts'
+import type { Replicated } from '../key.ts'
+import type { Replicator } from '../replicator.ts'
+import { waiting, type WaitOptions } from './waiting.ts'
 
 /**
  * A value that must be included, or a condition that stays true once it is. For what is derived only a
@@ -34,7 +34,7 @@ export interface Passed<View> {
  * replica and in time on all.
  */
 export function reached<View>(
-  local: LocalAccess,
+  replicator: Replicator,
   timers: TimerService,
   waits: readonly Passing<View>[],
   options: WaitOptions,
@@ -52,7 +52,7 @@ export function reached<View>(
       for (const each of endings) each()
     }
     const begin = (wait: Passing<View>): (() => void) =>
-      watch(local, wait, (outcome) => {
+      watch(replicator, wait, (outcome) => {
         if (outcome.type === 'Passed') resolve({ source: wait.source, value: outcome.value })
         else if (outcome.type === 'Threw') reject(outcome.error)
         else if (possible.delete(wait) && possible.size === 0) reject(deleted(names))
@@ -75,11 +75,11 @@ export type Outcome<View> =
 
 /** Looks at the value now and whenever it has changed. Returns how to end it. */
 export function watch<View>(
-  local: LocalAccess,
+  replicator: Replicator,
   { source, threshold }: Passing<View>,
   say: (outcome: Outcome<View>) => void,
 ): () => void {
-  return local.hear(source as AnySource, ({ entry: { value } }) => {
+  return replicator.hear(source as AnySource, ({ entry: { value } }) => {
     if (value === undefined) {
       say({ type: 'Deleted' })
       return
@@ -104,4 +104,37 @@ function deleted(names: string): ReplicatorError {
     'KEY_DELETED',
     `${names} was deleted and will never pass the threshold`,
   )
+}
+
+/** Calls `enforce` once, when the value here has passed its threshold. Returns how to end it. */
+export function enforced<View>(
+  replicator: Replicator,
+  /** Calls `act` when it is up to this node to do it; returns how to give up. */
+  whenDue: (act: () => void) => () => void,
+  passing: Passing<View>,
+  enforce: (value: View) => unknown,
+): () => void {
+  let isOver = false
+  let end = (): void => {}
+  const act = async (value: View): Promise<void> => {
+    try {
+      await enforce(value)
+    } catch (error) {
+      replicator.functionFailed(error)
+    }
+  }
+  const endWatch = watch(replicator, passing, (outcome) => {
+    if (outcome.type === 'Threw') replicator.functionFailed(outcome.error)
+    if (outcome.type !== 'Passed' || isOver) return
+    isOver = true
+    end()
+    end = whenDue(() => void act(outcome.value))
+  })
+  // It may have passed while the watch began.
+  if (isOver) endWatch()
+  else end = endWatch
+  return () => {
+    isOver = true
+    end()
+  }
 }

@@ -1,0 +1,52 @@
+import type { Logger, TimerService } from '@troupe/actor'
+import type { UniqueAddress } from '@troupe/cluster'
+import type { Replica } from '@troupe/crdt'
+import type { ReplicatorMessage } from './protocol.ts'
+import type { ReplicatorSettings } from './settings.ts'
+
+/** What the replicator takes from its node. The driver and all its parts share one such object. */
+export interface Environment {
+  readonly self: UniqueAddress
+  readonly replica: Replica
+  readonly settings: ReplicatorSettings
+  readonly timers: TimerService
+  readonly log: Logger
+  readonly counters: Counters
+  /** Milliseconds on the monotonic clock. */
+  now(): number
+  /** Milliseconds on the wall clock. */
+  wallMs(): number
+  /** A random number in [0, bound). */
+  below(bound: number): number
+  post(to: UniqueAddress, message: ReplicatorMessage): void
+  /** Requests one `Replicator.flush` at the end of the turn, however often it is called until then. */
+  soon(): void
+  /** Calls `act` right after the running code, before the event loop polls sockets and timers. */
+  next(act: () => void): void
+}
+
+/** Reports a value that could not encode its changes. They are neither sent nor stored. */
+export function notEncodable(env: Environment, key: string, error: unknown): void {
+  env.counters.refuse('NotEncodable')
+  env.log.error({ key, err: error }, 'replicated value could not be encoded')
+}
+
+/** What one replicator has counted since it started. */
+export class Counters {
+  updates = 0
+  deltasSent = 0
+  bytesSent = 0
+  deltasReceived = 0
+  bytesReceived = 0
+  repairRounds = 0
+  repairs = 0
+  /** Rejected changes and calls, by reason. */
+  readonly refused: Map<string, number> = new Map()
+
+  /** Returns how often that was. */
+  refuse(reason: string): number {
+    const count = (this.refused.get(reason) ?? 0) + 1
+    this.refused.set(reason, count)
+    return count
+  }
+}
