@@ -49,7 +49,7 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'a shard counts as stopped before its entities are',
     file: at('region/region-actor'),
-    search: 'this.#entities.hasShard(shard) || ',
+    search: 'this.entities.hasShard(shard) || ',
     replacement: '',
     tests,
     simulation: oneInstance,

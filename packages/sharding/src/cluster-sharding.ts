@@ -5,20 +5,23 @@ import { DeadRef, differingOptions, registerWireValue } from '@troupe/cluster/sp
 import { DistributedData } from '@troupe/replicator'
 import { leastShards } from './allocation/least-shards.ts'
 import type { AllocationStrategy } from './allocation/shard-allocation.ts'
-import { commonOptions } from './common-options.ts'
-import { type CoordinatorCommand, coordinatorActor } from './coordinator/coordinator-actor.ts'
-import { EntityRef, entityPath } from './entity-ref.ts'
+import {
+  coordinatorActor,
+  type CoordinatorCommand,
+  type CoordinatorStatus,
+} from './coordinator/coordinator-actor.ts'
+import { entityPath, EntityRef } from './entity-ref.ts'
 import type { EntityType } from './entity-type.ts'
+import type { Environment } from './environment.ts'
 import { ShardingError } from './errors.ts'
-import { SHARDING_FIGURES } from './metrics.ts'
 import { ShardingLinks } from './links.ts'
-import { shardingProtocols, statsProtocol } from './protocol.ts'
-import type { RegionCommand } from './region/region-actor.ts'
+import { SHARDING_FIGURES } from './metrics.ts'
+import { shardingProtocols } from './protocol.ts'
+import { type RegionCommand, ShardRegion } from './region/region-actor.ts'
+import { statsActor } from './region/stats-actor.ts'
+import { commonOptions, type ShardingSettings, shardingSettings } from './settings.ts'
 import type { ShardId } from './shard-id.ts'
-import { ShardRegion } from './region/shard-region.ts'
-import { type ShardingSettings, shardingSettings } from './settings.ts'
 import { type Shards, StartedShards } from './shards.ts'
-import { statsActor } from './stats-actor.ts'
 
 /** How the entities of one type are run. */
 export interface StartOptions {
@@ -130,9 +133,12 @@ export class ClusterSharding {
     )
     // Also a node that hosts nothing keeps what the coordinator stores: every member counts in a majority.
     const data = DistributedData.get(system)
-    const region = new ShardRegion<M>({
+    const env: Environment<M> = {
       type,
       cluster,
+      data,
+      allocation,
+      rememberEntities,
       links,
       settings,
       role,
@@ -141,39 +147,21 @@ export class ClusterSharding {
       options: common,
       leases: lease && Array.from({ length: settings.shards }, (_, i) => lease(cluster.self, i)),
       memory: rememberEntities && isHosting ? data : undefined,
-    })
-    let waiting = (): ReadonlyMap<ShardId, number> => new Map()
+    }
+    const region = new ShardRegion(env)
+    const status: CoordinatorStatus = {
+      isUnanswered: () => region.isUnanswered,
+      waiting: () => new Map(),
+    }
     const coordinator = isCoordinating
-      ? system.systemActorOf(
-          coordinatorActor({
-            typeName: type.name,
-            cluster,
-            data,
-            links,
-            settings,
-            role,
-            coordinatorRole,
-            allocation,
-            isUnanswered: () => region.isUnanswered,
-            hostsAll: rememberEntities,
-            options: common,
-            started: (ofCoordinator) => void (waiting = ofCoordinator),
-          }),
-          `sharding-coordinator-${type.name}`,
-        )
+      ? system.systemActorOf(coordinatorActor(env, status), `sharding-coordinator-${type.name}`)
       : undefined
     const actor = region.start()
     if (isHosting || isCoordinating) {
       leaveInOrder(system, type.name, actor, coordinator, settings)
     }
     const stats = system.systemActorOf(
-      statsActor({
-        cluster,
-        role,
-        coordinatorRole,
-        protocol: statsProtocol(type.name),
-        own: () => ({ entities: region.entityCounts, waiting: waiting() }),
-      }),
+      statsActor(env, () => ({ entities: region.entityCounts, waiting: status.waiting() })),
       `sharding-stats-${type.name}`,
     )
     MetricSources.get(system).add({
@@ -181,16 +169,7 @@ export class ClusterSharding {
       figures: SHARDING_FIGURES,
       labels: { type: type.name },
     })
-    return new StartedShards({
-      system,
-      typeName: type.name,
-      region,
-      actor,
-      stats,
-      data,
-      shards: settings.shards,
-      areRemembered: rememberEntities,
-    })
+    return new StartedShards(env, region, actor, stats)
   }
 }
 

@@ -1,10 +1,10 @@
 import type { ActorRef, ActorSystem, Askable, AskOptions } from '@troupe/actor'
 import { nameFor, PromiseRef, type SystemCore } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
+import { registerWireValue } from '@troupe/cluster/spi'
 import { noteAsk } from './region/ask-tracker.ts'
 import type { Entity } from './region/entities.ts'
 import { checkEntityId } from './shard-id.ts'
-import { StartEntity } from './start-entity.ts'
 
 /** How an entity is named in logs and dead letters. */
 export function entityPath(typeName: string, entityId: string): string {
@@ -108,3 +108,23 @@ export class EntityRef<in M> implements Askable<M> {
     return this.path
   }
 }
+
+/** Takes the way of a message to an entity, which has to run at the end of it, and is told nothing. */
+export class StartEntity {
+  readonly replyTo: ActorRef<'Started'>
+
+  constructor(replyTo: ActorRef<'Started'>) {
+    this.replyTo = replyTo
+  }
+}
+
+registerWireValue<StartEntity>({
+  name: 'StartEntity',
+  Class: StartEntity,
+  write: ({ replyTo }) => replyTo,
+  read: (data) => {
+    const replyTo = data as Partial<ActorRef<'Started'>> | null | undefined
+    if (typeof replyTo?.tell === 'function') return new StartEntity(replyTo as ActorRef<'Started'>)
+    throw new TypeError('malformed request to start an entity')
+  },
+})

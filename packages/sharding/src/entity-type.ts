@@ -1,8 +1,7 @@
 import type { Behavior } from '@troupe/actor'
 import { checkName, checkNames } from '@troupe/actor/spi'
 import { ShardingError } from './errors.ts'
-import { kafkaPartitionOf } from './kafka-partition.ts'
-import { shardOf, type ShardId } from './shard-id.ts'
+import { kafkaPartitionOf, type ShardId, shardOf } from './shard-id.ts'
 
 /** What an entity knows of itself when it starts. */
 export interface EntityContext {

@@ -22,4 +22,8 @@ export { defaultShardingSettings, type ShardingSettings } from './settings.ts'
 export { type ShardId, shardOf } from './shard-id.ts'
 export { type ShardRegionState } from './metrics.ts'
 export { type QueryOptions, type Shards } from './shards.ts'
-export { type ClusterShardingStats, type NodeShardingStats, type ShardingHealth } from './stats.ts'
+export {
+  type ClusterShardingStats,
+  type NodeShardingStats,
+  type ShardingHealth,
+} from './metrics.ts'

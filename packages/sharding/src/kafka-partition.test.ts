@@ -1,7 +1,7 @@
 import { Behaviors } from '@troupe/actor'
 import { describe, expect, it } from 'vitest'
 import { EntityType } from './entity-type.ts'
-import { kafkaPartitionOf, murmur2 } from './kafka-partition.ts'
+import { kafkaPartitionOf, murmur2 } from './shard-id.ts'
 
 describe('the partition that Kafka chooses', () => {
   // What the tests of Kafka's Java client expect.

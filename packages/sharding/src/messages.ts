@@ -1,6 +1,5 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import type { AskOrigin } from './region/ask-tracker.ts'
-import type { Admission } from './region/hand-off-asks.ts'
 import type { ShardId } from './shard-id.ts'
 
 /** Where a shard lives. The epoch rises with every move: an owner with a lower one is an old owner. */
@@ -158,3 +157,9 @@ export type RegionTraffic =
   | { readonly type: 'Drained'; readonly shard: ShardId; readonly epoch: number }
   /** The shard does not live here: ask the coordinator again. */
   | { readonly type: 'NotHere'; readonly shard: ShardId }
+
+/** Which buffered asks a stopping shard serves besides the awaited ones: see `AskOrigin`. */
+export interface Admission {
+  readonly other: boolean
+  readonly external: boolean
+}

@@ -11,7 +11,6 @@ import {
   union,
 } from '@troupe/crdt/wire'
 import { entityPath } from './entity-ref.ts'
-import { OPTION_LENGTH_MAX } from './common-options.ts'
 import type {
   CoordinatorMessage,
   HandOffMessage,
@@ -19,9 +18,9 @@ import type {
   RegionTraffic,
   ShardHome,
 } from './messages.ts'
-import { SHARDS_MAX } from './settings.ts'
+import type { StatsMessage } from './metrics.ts'
+import { OPTION_LENGTH_MAX, SHARDS_MAX } from './settings.ts'
 import { ENTITY_ID_MAX } from './shard-id.ts'
-import type { StatsMessage } from './stats.ts'
 
 /** What nodes say to each other of what they host. */
 export function statsProtocol(typeName: string): Protocol<StatsMessage> {

@@ -1,13 +1,16 @@
-import type { ActorRef, ActorSystem } from '@troupe/actor'
-import type { DistributedData } from '@troupe/replicator'
+import type { ActorRef } from '@troupe/actor'
 import { EntityRef } from './entity-ref.ts'
+import type { Environment } from './environment.ts'
 import { ShardingError } from './errors.ts'
-import type { RegionCommand } from './region/region-actor.ts'
+import {
+  type ClusterShardingStats,
+  type ShardingHealth,
+  type ShardRegionState,
+  withoutOwner,
+} from './metrics.ts'
+import type { RegionCommand, ShardRegion } from './region/region-actor.ts'
+import type { GetClusterStats } from './region/stats-actor.ts'
 import type { ShardId } from './shard-id.ts'
-import type { ShardRegionState } from './metrics.ts'
-import type { ShardRegion } from './region/shard-region.ts'
-import { type ClusterShardingStats, type ShardingHealth, withoutOwner } from './stats.ts'
-import type { GetClusterStats } from './stats-actor.ts'
 
 /** How long a question to other nodes may take. */
 export interface QueryOptions {
@@ -47,42 +50,39 @@ export interface Shards<in M> {
   stopShards(shards: Iterable<ShardId>, options: { readonly timeoutMs: number }): Promise<void>
 }
 
-export interface StartedParts<M> {
-  readonly system: ActorSystem
-  readonly typeName: string
-  readonly region: ShardRegion<M>
-  readonly actor: ActorRef<RegionCommand>
-  readonly stats: ActorRef<GetClusterStats>
-  /** Where the coordinator keeps the homes of shards. */
-  readonly data: DistributedData
-  /** How many there are. */
-  readonly shards: number
-  readonly areRemembered: boolean
-}
-
 /** What a node has started for a type. */
 export class StartedShards<M> implements Shards<M> {
-  readonly #parts: StartedParts<M>
+  readonly #env: Environment<M>
+  readonly #region: ShardRegion<M>
+  readonly #actor: ActorRef<RegionCommand>
+  readonly #stats: ActorRef<GetClusterStats>
 
-  constructor(parts: StartedParts<M>) {
-    this.#parts = parts
+  constructor(
+    env: Environment<M>,
+    region: ShardRegion<M>,
+    actor: ActorRef<RegionCommand>,
+    stats: ActorRef<GetClusterStats>,
+  ) {
+    this.#env = env
+    this.#region = region
+    this.#actor = actor
+    this.#stats = stats
   }
 
   get typeName(): string {
-    return this.#parts.typeName
+    return this.#env.type.name
   }
 
   entityRef(entityId: string): EntityRef<M> {
-    const { system, typeName, region } = this.#parts
-    return new EntityRef(system, typeName, entityId, region)
+    return new EntityRef(this.#env.cluster.system, this.#env.type.name, entityId, this.#region)
   }
 
   get state(): ShardRegionState {
-    return this.#parts.region.state
+    return this.#region.state
   }
 
   get isReady(): boolean {
-    return this.#parts.region.isReady
+    return this.#region.isReady
   }
 
   clusterStats({ timeoutMs }: QueryOptions): Promise<ClusterShardingStats> {
@@ -90,7 +90,7 @@ export class StartedShards<M> implements Shards<M> {
   }
 
   #ask(afterMs: number, timeoutMs: number): Promise<ClusterShardingStats> {
-    return this.#parts.stats.ask<ClusterShardingStats>(
+    return this.#stats.ask<ClusterShardingStats>(
       (replyTo) => ({ type: 'GetClusterStats', afterMs, timeoutMs, replyTo }),
       { timeoutMs: afterMs + timeoutMs + ANSWER_MS },
     )
@@ -100,9 +100,8 @@ export class StartedShards<M> implements Shards<M> {
     const missing = await this.#missing(0, timeoutMs / 2)
     const again = missing.length === 0 ? [] : await this.#missing(timeoutMs / 4, timeoutMs / 4)
     const shardsWithoutOwner = missing.filter((shard) => again.includes(shard))
-    const { region, data } = this.#parts
-    const { isRegistered } = region.state
-    const reason = isRegistered ? undefined : (data.health.reason ?? region.trouble)
+    const { isRegistered } = this.#region.state
+    const reason = isRegistered ? undefined : (this.#env.data.health.reason ?? this.#region.trouble)
     return {
       isHealthy: isRegistered && shardsWithoutOwner.length === 0,
       isRegistered,
@@ -112,37 +111,35 @@ export class StartedShards<M> implements Shards<M> {
   }
 
   async #missing(afterMs: number, timeoutMs: number): Promise<readonly ShardId[]> {
-    return withoutOwner(this.#parts.region.shardsInUse, await this.#ask(afterMs, timeoutMs))
+    return withoutOwner(this.#region.shardsInUse, await this.#ask(afterMs, timeoutMs))
   }
 
   async stopShards(
     wanted: Iterable<ShardId>,
     { timeoutMs }: { readonly timeoutMs: number },
   ): Promise<void> {
-    const { typeName, actor, areRemembered } = this.#parts
     const shards = [...new Set(wanted)]
     for (const shard of shards) this.#check(shard)
-    if (areRemembered) {
+    if (this.#env.rememberEntities) {
       throw new ShardingError(
         'SHARDS_REMEMBERED',
-        `entities of ${typeName} are remembered and would start again at once; stop them with passivate()`,
+        `entities of ${this.#env.type.name} are remembered and would start again at once; stop them with passivate()`,
       )
     }
-    const running = await actor.ask<readonly ShardId[]>(
+    const running = await this.#actor.ask<readonly ShardId[]>(
       (replyTo) => ({ type: 'StopShards', shards, timeoutMs, replyTo }),
       { timeoutMs: timeoutMs + ANSWER_MS },
     )
     if (running.length === 0) return
     throw new ShardingError(
       'SHARDS_NOT_STOPPED',
-      `shards ${running.join(', ')} of ${typeName} have not all stopped within ${timeoutMs} ms; they may do so later`,
+      `shards ${running.join(', ')} of ${this.#env.type.name} have not all stopped within ${timeoutMs} ms; they may do so later`,
     )
   }
 
   #check(shard: ShardId): void {
-    const { shards } = this.#parts
-    if (Number.isSafeInteger(shard) && shard >= 0 && shard < shards) return
-    const message = `a shard is a whole number from 0 to ${shards - 1}, got ${shard}`
+    if (Number.isSafeInteger(shard) && shard >= 0 && shard < this.#env.settings.shards) return
+    const message = `a shard is a whole number from 0 to ${this.#env.settings.shards - 1}, got ${shard}`
     throw new ShardingError('INVALID_SETTING', message)
   }
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { StatsRound, withoutOwner } from './stats.ts'
+import { StatsRound, withoutOwner } from './metrics.ts'
 
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { compareVersions } from './app-version.ts'
+import { compareVersions } from './least-shards.ts'
 
 it.each([
   ['1.9.0', '1.10.0'],

@@ -1,13 +1,23 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import { ActingCoordinator, type CoordinatorParts, type Tick } from './acting-coordinator.ts'
-import { EarlyRegistrations, type Registered } from './early-registrations.ts'
-import { hasSuccessor, isMember, oldestHost, reachableByAge } from '../hosting-members.ts'
-import type { RegionMessage } from '../messages.ts'
+import { configDifferences, describeDifferences, nodeKey } from '@troupe/cluster/spi'
+import { guardedAllocation } from '../allocation/guarded-allocation.ts'
+import type { Environment } from '../environment.ts'
+import {
+  hasSuccessor,
+  hostsView,
+  isForming,
+  isMember,
+  oldestHost,
+  reachableByAge,
+} from '../hosting-members.ts'
+import type { CoordinatorEffect, RegionMessage, RegisterMessage } from '../messages.ts'
+import { defaultShardingSettings, movesAtOnce } from '../settings.ts'
+import type { ShardId } from '../shard-id.ts'
+import { Coordinator } from './coordinator.ts'
+import { HomesWriter } from './homes-writer.ts'
 import { RemovedNodes } from './removed-nodes.ts'
 import { ReplicatedHomes } from './replicated-homes.ts'
-import { Resignation, type ResignTimeout } from './resignation.ts'
-import { HomesWriter } from './homes-writer.ts'
 import type { HomesToStore, StoredHomes } from './stored-homes.ts'
 import { Succession, type SuccessionEffect } from './succession.ts'
 
@@ -26,9 +36,20 @@ type Message =
   | { readonly type: 'Withdrawn'; readonly isDone: boolean }
   | { readonly type: 'Write' }
   | { readonly type: 'Written'; readonly homes: readonly HomesToStore[]; readonly isDone: boolean }
-  | Tick
+  | { readonly type: 'Tick' }
   | { readonly type: 'RebalanceTick' }
-  | ResignTimeout
+  | { readonly type: 'ResignTimeout' }
+
+/** What a region tells the one that coordinates, once it has registered. */
+type Request = Exclude<RegionMessage, { readonly type: 'Register' | 'TakeOver' | 'TookOver' }>
+
+/** What the coordinator and the rest of its node know of each other. */
+export interface CoordinatorStatus {
+  /** Whether this node's region has had no reply from the node it takes for the coordinator. */
+  readonly isUnanswered: () => boolean
+  /** Set by the coordinator: how many milliseconds each shard of a removed node still waits. */
+  waiting: () => ReadonlyMap<ShardId, number>
+}
 
 /**
  * Runs on every node that may coordinate, and does nothing until it is this node's turn (see `Succession`).
@@ -37,9 +58,12 @@ type Message =
  * A coordinator whose node leaves resigns before: it names the oldest node that stays, and waits until
  * that one coordinates. One that crashes is followed by the oldest node, once it is removed.
  */
-export function coordinatorActor(parts: CoordinatorParts): Behavior<CoordinatorCommand> {
+export function coordinatorActor(
+  env: Environment,
+  status: CoordinatorStatus,
+): Behavior<CoordinatorCommand> {
   return Behaviors.setup<Message>((context) => {
-    const driver = new CoordinatorDriver(context, parts)
+    const driver = new CoordinatorDriver(context, env, status)
     driver.start()
     return Behaviors.receive(
       (message) => {
@@ -56,40 +80,38 @@ export function coordinatorActor(parts: CoordinatorParts): Behavior<CoordinatorC
 
 class CoordinatorDriver {
   readonly #context: ActorContext<Message>
-  readonly #parts: CoordinatorParts
-  readonly #early = new EarlyRegistrations()
+  readonly #env: Environment
+  /** The last registration of each node that cannot be accepted yet. Nodes beyond `EARLY_MAX` register again. */
+  readonly #early = new Map<string, Registered>()
   readonly #removedNodes: RemovedNodes
   readonly #succession: Succession
   readonly #stored: ReplicatedHomes
   readonly #writer = new HomesWriter()
-  readonly #resignation: Resignation
+  readonly #status: CoordinatorStatus
   /** There while it is our turn. */
-  #acting: ActingCoordinator | undefined
+  #acting: Coordinator | undefined
   #isOver = false
   #unansweredTicks = 0
+  /** How long moves that are under way are waited for; there once our node leaves. */
+  #movesUntil: number | undefined
+  /** Who wants to know when somebody else coordinates; undefined once he does. */
+  #resignReplyTo: ActorRef<'Done'> | undefined
+  #successor: UniqueAddress | undefined
 
-  constructor(context: ActorContext<Message>, parts: CoordinatorParts) {
-    const { data, typeName, settings, cluster } = parts
+  constructor(context: ActorContext<Message>, env: Environment, status: CoordinatorStatus) {
+    const { data, type, settings, cluster } = env
     this.#context = context
-    this.#parts = parts
-    this.#stored = new ReplicatedHomes(data, typeName, settings.retryMs * 2)
+    this.#env = env
+    this.#status = status
+    this.#stored = new ReplicatedHomes(data, type.name, settings.retryMs * 2)
     this.#removedNodes = new RemovedNodes(cluster.settings.stableAfterMs)
     this.#succession = new Succession(cluster.self, (node) => isMember(cluster.state, node))
-    this.#resignation = new Resignation({
-      context,
-      succession: this.#succession,
-      retryMs: settings.retryMs,
-      isStored: () => this.#writer.isIdle,
-      isMoving: () => this.#acting?.isMoving === true,
-      whoStays: () => this.#whoStays(),
-      handOn: (successor) => this.#handOn(successor),
-    })
   }
 
   start(): void {
-    const { cluster, links, settings, started } = this.#parts
+    const { cluster, links, settings } = this.#env
     const { self, timers } = this.#context
-    started(() => this.#acting?.waiting ?? new Map())
+    this.#status.waiting = () => this.#acting?.waiting(this.#now()) ?? new Map()
     links.onRegionMessage((from, message) => self.tell({ type: 'FromRegion', from, message }))
     cluster.subscribe(
       this.#context.messageAdapter<ClusterEvent>((event) => ({ type: 'Cluster', event })),
@@ -114,7 +136,7 @@ class CoordinatorDriver {
         this.#perform([message.effect])
         return
       case 'Loaded': {
-        const age = this.#parts.cluster.selfMember?.upNumber ?? 0
+        const age = this.#env.cluster.selfMember?.upNumber ?? 0
         this.#perform(this.#succession.loaded(message.stored, age))
         return
       }
@@ -134,16 +156,13 @@ class CoordinatorDriver {
         this.#tick()
         return
       case 'RebalanceTick':
-        if (!this.#resignation.isWanted) this.#acting?.rebalance()
+        if (!this.#isResigning) this.#carryOut(this.#acting?.rebalance(this.#now()))
         return
-      case 'Resign': {
-        const { cluster, coordinatorRole } = this.#parts
-        const mayFollow = hasSuccessor(cluster.state, coordinatorRole, cluster.self)
-        this.#resignation.begin(message.replyTo, mayFollow)
+      case 'Resign':
+        this.#resign(message.replyTo)
         return
-      }
       case 'ResignTimeout':
-        this.#resignation.end()
+        this.#endResignation()
         return
       default:
         return message satisfies never
@@ -152,10 +171,10 @@ class CoordinatorDriver {
 
   /** Without its coordinator the node would be in the way of everybody else's as long as it is a member. */
   stopped(): void {
-    const { cluster, typeName } = this.#parts
+    const { cluster, type } = this.#env
     const { system } = cluster
     if (system.coordinatedShutdown.reason !== undefined) return
-    system.log.error({ entityType: typeName }, 'shard coordinator failed; the node leaves')
+    system.log.error({ entityType: type.name }, 'shard coordinator failed; the node leaves')
     void system.terminate('a shard coordinator failed')
   }
 
@@ -165,30 +184,30 @@ class CoordinatorDriver {
     if (event.type === 'ClusterShuttingDown') {
       this.#isOver = true
       // Nobody hears this node any more.
-      this.#resignation.end()
+      this.#endResignation()
       return
     }
-    const { cluster, coordinatorRole } = this.#parts
+    const { cluster, coordinatorRole } = this.#env
     const now = this.#now()
     this.#removedNodes.viewed(cluster.state, now)
     if (event.type === 'MemberRemoved') {
       const { node } = event.member
-      this.#early.remove(node)
+      this.#early.delete(nodeKey(node))
       const stoppedAt = this.#removedNodes.removed(node, event.isReplaced, now)
-      this.#acting?.removed(node, stoppedAt)
+      this.#carryOut(this.#acting?.removed(node, stoppedAt, now))
     }
     if (event.type === 'MemberJoined') {
       this.#removedNodes.replaced(event.member.node, now)
-      this.#acting?.replaced(event.member.node)
+      this.#carryOut(this.#acting?.replaced(event.member.node, now))
     }
-    this.#acting?.hostsChanged()
+    this.#hostsChanged()
     if (this.#acting !== undefined) this.#takeEarly()
     const isOldest = oldestHost(cluster.state, coordinatorRole)?.uid === cluster.self.uid
     this.#perform(this.#succession.membersChanged(isOldest))
   }
 
   #perform(effects: readonly SuccessionEffect[]): void {
-    const { cluster, settings } = this.#parts
+    const { cluster, settings } = this.#env
     for (const effect of effects) {
       if ('isLater' in effect && effect.isLater) {
         const again: Message = { type: 'Again', effect: { ...effect, isLater: false } }
@@ -229,31 +248,120 @@ class CoordinatorDriver {
 
   #begin({ homes }: StoredHomes): void {
     const { term, predecessor } = this.#succession
-    const start = { term, homes }
-    this.#acting = new ActingCoordinator(
-      this.#context,
-      this.#parts,
-      (each) => this.#store(each),
-      start,
-    )
-    this.#acting.begin(this.#removedNodes)
+    const { cluster, settings, type, rememberEntities: hostsAll } = this.#env
+    const { self, log } = this.#context
+    // A new type that the oldest node has not started: its region was awaited already, and will not register.
+    const oldest = oldestHost(cluster.state, this.#env.coordinatorRole)
+    const isAdded = homes.size === 0 && oldest?.uid !== cluster.self.uid
+    const opensAt = this.#now() + settings.retryMs * (isAdded ? 0.5 : OPEN_AFTER_RETRIES)
+    const rules = { ...settings, movesMax: movesAtOnce(settings) }
+    const allocation = guardedAllocation(this.#env.allocation, {
+      system: cluster.system,
+      typeName: type.name,
+      shards: settings.shards,
+      decided: () => self.tell({ type: 'Tick' }),
+    })
+    // A longer rebalanceMs than the default asks for few moves, so it is not overridden.
+    const isEager = homes.size === 0 && settings.rebalanceMs <= defaultShardingSettings.rebalanceMs
+    const coldStartUntil = isEager ? this.#now() + COLD_START_MS : -Infinity
+    const start = { term, opensAt, allocation, hostsAll, coldStartUntil }
+    const acting = new Coordinator(homes, rules, start)
+    this.#acting = acting
+    log.info({ entityType: type.name, term, homes: homes.size }, 'coordinating shards')
+    this.#hostsChanged()
+    // Some of the stored owners may be gone.
+    const now = this.#now()
+    for (const node of acting.homesWithout((each) => isMember(cluster.state, each))) {
+      this.#carryOut(acting.removed(node, this.#removedNodes.stoppedAt(node, now), now))
+    }
     this.#takeEarly()
     if (predecessor !== undefined) this.#tookOver(predecessor)
     // Nobody can know by himself that it is our turn already, or again.
-    for (const { node } of this.#parts.cluster.state.members) this.#sayWhoCoordinates(node)
+    for (const { node } of this.#env.cluster.state.members) this.#sayWhoCoordinates(node)
   }
 
   #tookOver(predecessor: UniqueAddress): void {
     const { term } = this.#succession
-    this.#parts.links.toCoordinator(predecessor, { type: 'TookOver', term })
+    this.#env.links.toCoordinator(predecessor, { type: 'TookOver', term })
   }
 
   /** Has the region of `to` register where it should, if we know where that is. */
   #sayWhoCoordinates(to: UniqueAddress): void {
-    const { links, cluster } = this.#parts
+    const { links, cluster } = this.#env
     const { holder, term } = this.#succession
     const known = this.#acting === undefined ? holder : { node: cluster.self, term }
     if (known !== undefined) links.toRegion(to, { type: 'Coordinating', ...known })
+  }
+
+  // ---- coordinating ----
+
+  #compareOptions({ address }: UniqueAddress, there: RegisterMessage['options']): void {
+    const { options, type } = this.#env
+    const different = configDifferences(options, there)
+    if (different.length === 0) return
+    const fields = { entityType: type.name, node: address }
+    this.#context.log.warn(
+      { ...fields, differences: describeDifferences(different) },
+      'a node started an entity type with different options; entities may be misplaced. Use the same options on all nodes',
+    )
+  }
+
+  #request(coordinator: Coordinator, from: UniqueAddress, message: Request): void {
+    switch (message.type) {
+      case 'AskHome':
+        this.#carryOut(coordinator.asked(from, message.shard))
+        return
+      case 'Drained':
+        this.#carryOut(coordinator.drained(message.by, message.shard, message.epoch))
+        return
+      case 'ShardStopped':
+        this.#carryOut(coordinator.stopped(from, message.shard, message.epoch))
+        return
+      case 'Leaving':
+        this.#carryOut(coordinator.leaving(from, this.#now()))
+        return
+      case 'StopShards':
+        this.#carryOut(coordinator.stopShards(from, message, this.#now()))
+        return
+      default:
+        return message satisfies never
+    }
+  }
+
+  #hostsChanged(): void {
+    if (this.#acting === undefined) return
+    const { cluster, role } = this.#env
+    const view = { ...hostsView(cluster.state, role), isForming: isForming(cluster) }
+    this.#carryOut(this.#acting.hostsChanged(view, this.#now()))
+  }
+
+  /** `effects` is undefined while another node coordinates. */
+  #carryOut(effects: readonly CoordinatorEffect[] | undefined): void {
+    if (effects === undefined) return
+    const homes: HomesToStore[] = []
+    for (const effect of effects) {
+      switch (effect.type) {
+        case 'Send':
+          this.#env.links.toRegion(effect.to, effect.message)
+          break
+        case 'Persist':
+          homes.push(effect)
+          break
+        case 'Log':
+          this.#context.log.warn(this.#fieldsOf(effect), effect.phrase)
+          break
+        default:
+          effect satisfies never
+      }
+    }
+    this.#store(homes)
+  }
+
+  #fieldsOf({ fields, until }: CoordinatorEffect & { readonly type: 'Log' }): object {
+    const all = { entityType: this.#env.type.name, ...fields }
+    if (until === undefined) return all
+    const wallMs = this.#context.system.platform.clock.wallMs() + until - this.#now()
+    return { ...all, until: new Date(wallMs).toISOString() }
   }
 
   // ---- storing shard owners ----
@@ -270,23 +378,68 @@ class CoordinatorDriver {
   #written(homes: readonly HomesToStore[], isDone: boolean): void {
     if (!isDone) {
       this.#writer.failed(homes)
-      this.#context.timers.startSingleTimer(
-        'write',
-        { type: 'Write' },
-        this.#parts.settings.retryMs,
-      )
+      this.#context.timers.startSingleTimer('write', { type: 'Write' }, this.#env.settings.retryMs)
       return
     }
     this.#writer.succeeded()
-    this.#acting?.written(homes)
-    this.#resignation.goOn()
+    const now = this.#now()
+    for (const { shard, home } of homes) this.#carryOut(this.#acting?.persisted(shard, home, now))
+    this.#handOnIfReady()
     this.#store([])
   }
 
   // ---- leaving ----
 
+  /** Our node leaves. */
+  get #isResigning(): boolean {
+    return this.#movesUntil !== undefined
+  }
+
+  #resign(replyTo: ActorRef<'Done'>): void {
+    const { cluster, coordinatorRole } = this.#env
+    const mayFollow = hasSuccessor(cluster.state, coordinatorRole, cluster.self)
+    this.#movesUntil = this.#now() + this.#env.settings.retryMs
+    this.#resignReplyTo = replyTo
+    const isLoading = this.#succession.stage === 'Loading' && mayFollow
+    if (!isLoading && this.#whoStays() === undefined) {
+      this.#endResignation()
+      return
+    }
+    this.#context.timers.startSingleTimer(
+      'resign',
+      { type: 'ResignTimeout' },
+      this.#env.settings.retryMs * RESIGN_RETRIES,
+    )
+    this.#handOnIfReady()
+  }
+
+  /**
+   * Also one whose turn comes while its node leaves hands on as soon as there is somebody who stays. Not
+   * while homes are being stored: the successor has to find them. And, if it does not take long, not while
+   * shards move: the successor would not know who holds messages back.
+   */
+  #handOnIfReady(): void {
+    if (this.#succession.stage === 'Resigned') {
+      if (this.#successor !== undefined) this.#handOn(this.#successor)
+      return
+    }
+    if (this.#movesUntil === undefined || !this.#writer.isIdle) return
+    if (this.#acting?.isMoving === true && this.#now() < this.#movesUntil) return
+    this.#successor = this.#whoStays()
+    if (this.#successor === undefined) return
+    this.#succession.resigned()
+    this.#handOn(this.#successor)
+  }
+
+  /** There is nothing more to wait for. */
+  #endResignation(): void {
+    this.#resignReplyTo?.tell('Done')
+    this.#resignReplyTo = undefined
+    this.#context.timers.cancel('resign')
+  }
+
   #whoStays(): UniqueAddress | undefined {
-    const { cluster, coordinatorRole } = this.#parts
+    const { cluster, coordinatorRole } = this.#env
     return reachableByAge(cluster.state, coordinatorRole).find(
       (node) => node.uid !== cluster.self.uid && this.#acting?.isStaying(node) === true,
     )
@@ -295,7 +448,7 @@ class CoordinatorDriver {
   #handOn(successor: UniqueAddress): void {
     this.#acting = undefined
     const { term } = this.#succession
-    this.#parts.links.toCoordinator(successor, { type: 'TakeOver', term })
+    this.#env.links.toCoordinator(successor, { type: 'TakeOver', term })
   }
 
   // ---- regions ----
@@ -307,13 +460,14 @@ class CoordinatorDriver {
       return
     }
     if (message.type === 'TookOver') {
-      if (!this.#resignation.followedBy(from, message.term)) return
+      if (!this.#isResigning || !this.#succession.followedBy(from, message.term)) return
+      this.#successor = undefined
       this.#redirectEarly()
-      this.#resignation.end()
+      this.#endResignation()
       return
     }
     if (message.type === 'Register') this.#registered({ from, message })
-    else if (this.#acting?.knows(from) === true) this.#acting.receive(from, message)
+    else if (this.#acting?.knows(from) === true) this.#request(this.#acting, from, message)
     // It takes us for its coordinator, and we are not, or do not know it (any more).
     else this.#sayWhoCoordinates(from)
   }
@@ -322,14 +476,15 @@ class CoordinatorDriver {
   #registered(registered: Registered): void {
     const { from, message } = registered
     if (this.#acting === undefined) {
-      this.#early.add(registered)
+      this.#keepEarly(registered)
       this.#redirectEarly()
-      if (this.#succession.stage === 'Loading') this.#parts.links.toRegion(from, { type: 'NotYet' })
-    } else if (!isMember(this.#parts.cluster.state, from)) this.#early.add(registered)
+      if (this.#succession.stage === 'Loading') this.#env.links.toRegion(from, { type: 'NotYet' })
+    } else if (!isMember(this.#env.cluster.state, from)) this.#keepEarly(registered)
     else if (message.term > this.#succession.term) this.#overruled(message.term)
     else {
-      this.#acting.registered(from, message)
-      this.#resignation.goOn()
+      if (!this.#acting.knows(from)) this.#compareOptions(from, message.options)
+      this.#carryOut(this.#acting.registered(from, message, this.#now()))
+      this.#handOnIfReady()
     }
   }
 
@@ -339,24 +494,29 @@ class CoordinatorDriver {
     this.#perform(this.#succession.overruled(term))
   }
 
+  #keepEarly(registered: Registered): void {
+    if (this.#early.size < EARLY_MAX) this.#early.set(nodeKey(registered.from), registered)
+  }
+
   #takeEarly(): void {
-    const { state } = this.#parts.cluster
-    for (const registered of this.#early.take((node) => isMember(state, node))) {
-      this.#registered(registered)
-    }
+    const { state } = this.#env.cluster
+    const due = [...this.#early.values()].filter(({ from }) => isMember(state, from))
+    for (const { from } of due) this.#early.delete(nodeKey(from))
+    for (const registered of due) this.#registered(registered)
   }
 
   #redirectEarly(): void {
     if (this.#succession.holder === undefined) return
-    for (const { from } of this.#early.take(() => true)) this.#sayWhoCoordinates(from)
+    for (const { from } of this.#early.values()) this.#sayWhoCoordinates(from)
+    this.#early.clear()
   }
 
   #tick(): void {
-    this.#acting?.tick()
+    this.#carryOut(this.#acting?.tick(this.#now()))
     if (this.#acting === undefined) this.#volunteer()
     else this.#announce(this.#acting)
     this.#removedNodes.tick(this.#now())
-    this.#resignation.goOn()
+    this.#handOnIfReady()
   }
 
   /**
@@ -364,9 +524,10 @@ class CoordinatorDriver {
    * claim the coordinator's role, older ones first. `Succession` lets at most one of them succeed.
    */
   #volunteer(): void {
-    const { cluster, coordinatorRole, isUnanswered } = this.#parts
+    const { cluster, coordinatorRole } = this.#env
     const { state, self } = cluster
-    const isVacant = isUnanswered() && state.unreachable.length === 0 && !this.#resignation.isWanted
+    const isVacant =
+      this.#status.isUnanswered() && state.unreachable.length === 0 && !this.#isResigning
     const candidates = isVacant ? reachableByAge(state, coordinatorRole) : []
     const rank = candidates.findIndex(({ uid }) => uid === self.uid)
     this.#unansweredTicks = rank < 0 ? 0 : this.#unansweredTicks + 1
@@ -375,8 +536,8 @@ class CoordinatorDriver {
   }
 
   /** Regions look for the coordinator on the oldest node, which cannot redirect them without the type. */
-  #announce(acting: ActingCoordinator): void {
-    const { cluster, coordinatorRole } = this.#parts
+  #announce(acting: Coordinator): void {
+    const { cluster, coordinatorRole } = this.#env
     const oldest = oldestHost(cluster.state, coordinatorRole)
     if (oldest === undefined || acting.knows(oldest)) return
     for (const { node } of cluster.state.members)
@@ -388,5 +549,18 @@ class CoordinatorDriver {
   }
 }
 
+/** What a region has said of itself. */
+interface Registered {
+  readonly from: UniqueAddress
+  readonly message: RegisterMessage
+}
+
+const EARLY_MAX = 1_000
+/** How long a new coordinator waits for regions that do not register, in retries. */
+const OPEN_AFTER_RETRIES = 3
+/** How long after the first coordinator began a joining node counts as part of the cold start. */
+const COLD_START_MS = 30_000
+/** How long one that leaves waits for its successor, in retries. */
+const RESIGN_RETRIES = 2
 /** Retries for which the oldest node is awaited. */
 const VOLUNTEER_TICKS = 2

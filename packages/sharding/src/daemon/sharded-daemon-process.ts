@@ -6,9 +6,8 @@ import { ClusterSharding } from '../cluster-sharding.ts'
 import type { EntityContext, EntityType } from '../entity-type.ts'
 import { ShardingError } from '../errors.ts'
 import { defaultShardingSettings, type ShardingSettings } from '../settings.ts'
-import { type Generation, isOf, workerOf } from './generation.ts'
+import { type Generation, isOf, workerAllocation, workerOf } from './generation.ts'
 import { type GenerationKey, keeper, type Order } from './keeper.ts'
-import { workerAllocation } from './worker-allocation.ts'
 
 /** What a worker knows of itself. */
 export interface DaemonWorker {

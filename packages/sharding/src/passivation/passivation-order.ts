@@ -1,7 +1,9 @@
-import { LeastFrequentlyUsed } from './least-frequently-used.ts'
-import { LeastRecentlyUsed } from './least-recently-used.ts'
-import { MostRecentlyUsed } from './most-recently-used.ts'
-import type { PassivationStrategy } from './passivation-strategy.ts'
+import {
+  LeastFrequentlyUsed,
+  LeastRecentlyUsed,
+  MostRecentlyUsed,
+  type PassivationStrategy,
+} from './passivation-strategy.ts'
 import { TinyLfu } from './tiny-lfu.ts'
 
 const STRATEGIES: Readonly<Record<PassivationOrder, new (max: number) => PassivationStrategy>> = {

@@ -1,19 +1,21 @@
-import type { ClusterState, Member } from '@troupe/cluster'
+import type { Member } from '@troupe/cluster'
 import { expect, it } from 'vitest'
-import { CoordinatorTalk, type TalkParts } from './registration.ts'
+import type { Environment } from '../environment.ts'
 import type { CoordinatorMessage } from '../messages.ts'
+import { CoordinatorTalk } from './registration.ts'
 
 const a = { address: 'a:1', uid: 'A' }
 const b = { address: 'b:1', uid: 'B' }
 
 it('a hand-off is ordered by the coordinator and by no other member (actor-ts #584)', () => {
   const members = [a, b].map((node, i) => ({ node, upNumber: i + 1 }) as Member)
-  const talk = new CoordinatorTalk({
-    cluster: { self: b, state: { members } as unknown as ClusterState },
-    links: { toCoordinator: () => {} } as unknown as TalkParts['links'],
-    coordinatorRole: undefined,
-    registration: () => ({}) as ReturnType<TalkParts['registration']>,
-  })
+  const talk = new CoordinatorTalk(
+    {
+      cluster: { self: b, state: { members } },
+      links: { toCoordinator: () => {} },
+    } as unknown as Environment,
+    () => ({}) as never,
+  )
   talk.membersChanged()
   const handOff: CoordinatorMessage = { type: 'HandOff', shard: 1, epoch: 1 }
 

@@ -10,15 +10,14 @@ import {
   pendingTimers,
   withCarried,
 } from '@troupe/actor/spi'
-import { HeldMessages, type Permission } from '@troupe/cluster/spi'
-import type { DistributedData } from '@troupe/replicator'
+import { HeldMessages } from '@troupe/cluster/spi'
 import type { EntityType } from '../entity-type.ts'
+import type { Environment } from '../environment.ts'
 import type { Envelope } from '../messages.ts'
 import { passivationBy } from '../passivation/passivation-order.ts'
 import { Remembering, type ToRemembering } from '../remembering/remembering.ts'
-import type { ShardingSettings } from '../settings.ts'
 import type { ShardId } from '../shard-id.ts'
-import { StartEntity } from '../start-entity.ts'
+import { StartEntity } from '../entity-ref.ts'
 import { AskTracker, type Blocker } from './ask-tracker.ts'
 import { Entities, type Entity } from './entities.ts'
 import { GracefulStop } from './graceful-stop.ts'
@@ -40,15 +39,6 @@ export interface Ended {
   readonly waiting: readonly Envelope[]
   /** It was not given the time to end by itself. */
   readonly isStopped: boolean
-}
-
-export interface HostParts<M> {
-  readonly type: EntityType<M>
-  readonly context: ActorContext<HostCommand>
-  readonly permission: Permission
-  readonly settings: ShardingSettings
-  /** Where ids are remembered. Undefined: they are not. */
-  readonly memory: DistributedData | undefined
 }
 
 /**
@@ -77,7 +67,8 @@ export class EntityHost<M> {
   /** For types whose entities come back by themselves. */
   readonly #remembering: Remembering | undefined
 
-  constructor({ type, context, permission, settings, memory }: HostParts<M>) {
+  constructor(context: ActorContext<HostCommand>, env: Environment<M>) {
+    const { type, cluster: permission, settings, memory } = env
     this.#type = type
     this.#context = context
     this.#endTimeoutMs = settings.handOffTimeoutMs
@@ -88,8 +79,7 @@ export class EntityHost<M> {
       isLimited ? passivationBy(passivateFirst, entitiesMax) : undefined,
     )
     if (memory !== undefined) {
-      const parts = { type, data: memory, context, settings }
-      this.#remembering = new Remembering(parts, {
+      this.#remembering = new Remembering(context, env, {
         isAlive: (id) => this.#entities.get(id) !== undefined,
         mayWork: () => !permission.isFenced,
         start: (id, shard, epoch) => void this.#start(id, shard, epoch),

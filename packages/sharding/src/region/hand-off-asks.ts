@@ -1,13 +1,7 @@
 import type { UniqueAddress } from '@troupe/cluster'
-import type { Blocker } from './ask-tracker.ts'
-import type { Envelope } from '../messages.ts'
+import type { Admission, Envelope } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
-
-/** Which buffered asks a stopping shard serves besides the awaited ones: see `AskOrigin`. */
-export interface Admission {
-  readonly other: boolean
-  readonly external: boolean
-}
+import type { Blocker } from './ask-tracker.ts'
 
 /** Selects messages to serve. Entities that are still `busy` get no work that can wait for the new owner. */
 export function admits(

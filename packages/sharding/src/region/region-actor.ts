@@ -1,50 +1,35 @@
 import {
   type ActorContext,
   type ActorRef,
-  type Behavior,
   Behaviors,
   type Logger,
   type Signal,
 } from '@troupe/actor'
-import { type EpochRefused, EpochRefusedEvents } from '@troupe/actor/spi'
-import type { Cluster, ClusterEvent, Lease, UniqueAddress } from '@troupe/cluster'
-import { type Isolated, Isolation } from '@troupe/cluster/spi'
-import type { DistributedData } from '@troupe/replicator'
+import { type EpochRefused, EpochRefusedEvents, type SystemCore } from '@troupe/actor/spi'
+import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
+import { DeadRef, type Isolated, Isolation } from '@troupe/cluster/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
-import type { EntityType } from '../entity-type.ts'
-import type { ShardingLinks } from '../links.ts'
-import type { CoordinatorMessage, Envelope, HandOffMessage, RegionEffect } from '../messages.ts'
+import { entityPath, type EntityRoutes, regionName } from '../entity-ref.ts'
+import type { Environment } from '../environment.ts'
+import { hasSuccessor } from '../hosting-members.ts'
+import type {
+  CoordinatorMessage,
+  Envelope,
+  HandOffMessage,
+  RegionEffect,
+  StoppingShards,
+} from '../messages.ts'
+import type { ShardRegionState } from '../metrics.ts'
 import { BUSY_IDS_MAX } from '../protocol.ts'
-import type { ShardingSettings } from '../settings.ts'
-import type { ShardId } from '../shard-id.ts'
+import { type ShardId, tryShardOf } from '../shard-id.ts'
 import { AskTracker } from './ask-tracker.ts'
+import type { Entity } from './entities.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
-import type { EnvelopeRouter, Route } from './envelope-router.ts'
+import { EnvelopeRouter, type Route } from './envelope-router.ts'
 import { admits, HandOffAsks } from './hand-off-asks.ts'
-import { HandOver, type HandOverTimeout } from './hand-over.ts'
-import type { Region } from './region.ts'
-import type { CoordinatorTalk } from './registration.ts'
+import { Region } from './region.ts'
+import { CoordinatorTalk } from './registration.ts'
 import { type LeaseAnswered, ShardLeases } from './shard-leases.ts'
-import { ShardStopper, type StopShardsCommand, type StopShardsTick } from './shard-stopper.ts'
-
-/** What one node's share of an entity type is made of. */
-export interface RegionParts<M> {
-  readonly type: EntityType<M>
-  readonly cluster: Cluster
-  readonly links: ShardingLinks
-  readonly settings: ShardingSettings
-  readonly role: string | undefined
-  /** False: this node routes to entities but hosts none. */
-  readonly isHosting: boolean
-  /** Of the nodes that coordinate. Undefined: any does. */
-  readonly coordinatorRole: string | undefined
-  /** What the coordinator compares with how the type was started there. */
-  readonly options: ReadonlyMap<string, string>
-  /** By shard, as this node sees them. Undefined: they need none. */
-  readonly leases: readonly Lease[] | undefined
-  /** Where its entities are remembered. Undefined: they are not. */
-  readonly memory: DistributedData | undefined
-}
 
 /** What others may tell the region of their node. */
 export type RegionCommand =
@@ -54,7 +39,7 @@ export type RegionCommand =
   | { readonly type: 'HandOverAll'; readonly replyTo: ActorRef<'Done'> }
 
 /** All that a region hears. */
-export type RegionActorMessage =
+type RegionActorMessage =
   | RegionCommand
   | Route
   | {
@@ -82,16 +67,147 @@ export type RegionActorMessage =
   | Isolated
   | LeaseAnswered
   | EpochRefused
-  | StopShardsTick
-  | HandOverTimeout
+  | { readonly type: 'StopShardsTick' }
+  | { readonly type: 'HandOverTimeout' }
 
-/** What the actor shares with those who are none. */
-export interface RegionActorParts<M> extends RegionParts<M> {
-  readonly region: Region
-  readonly router: EnvelopeRouter
-  readonly coordinator: CoordinatorTalk
-  /** Entities can run from now on. */
-  readonly started: (entities: EntityHost<M>) => void
+/** Somebody wants all entities of these shards to end that run now. */
+interface StopShardsCommand {
+  readonly type: 'StopShards'
+  readonly shards: readonly ShardId[]
+  readonly timeoutMs: number
+  /** Is told which of them still run: none, or when the time is up the rest. */
+  readonly replyTo: ActorRef<readonly ShardId[]>
+}
+
+interface StopRequest {
+  shards: readonly ShardId[]
+  /** Entities that began later are not meant; 0 until the coordinator has said which. */
+  epoch: number
+  readonly until: number
+  readonly replyTo: ActorRef<readonly ShardId[]>
+}
+
+/**
+ * The entities of one type on one node, and the way to those on others, for all who are no actors: messages
+ * find their way through here in the turn of whoever sends them. Everything else is up to the actor.
+ */
+export class ShardRegion<M> implements EntityRoutes {
+  readonly #env: Environment<M>
+  readonly #region: Region
+  readonly #router: EnvelopeRouter
+  readonly #coordinator: CoordinatorTalk
+  #entities: EntityHost<M> | undefined
+  #actor: ActorRef<RegionActorMessage> | undefined
+
+  constructor(env: Environment<M>) {
+    const { cluster, settings, isHosting, type, leases, links } = env
+    const { shards, bufferMax } = settings
+    const { shardOf } = type
+    const needsLeases = leases !== undefined
+    const system = cluster.system as SystemCore
+    const capture = (entityId: string, message: unknown): unknown =>
+      system.tap?.told(new DeadRef(system, entityPath(type.name, entityId)), message)
+    this.#env = env
+    this.#region = new Region({ self: cluster.self, shards, isHosting, needsLeases })
+    this.#router = new EnvelopeRouter(
+      {
+        region: this.#region,
+        links,
+        shards,
+        bufferMax,
+        shardOf,
+        capture,
+        tracker: AskTracker.get(system),
+      },
+      (route) => this.#actor?.tell(route),
+    )
+    this.#coordinator = new CoordinatorTalk(env, (term) => ({
+      ...this.#region.register(term),
+      options: env.options,
+    }))
+  }
+
+  /** Starts the actor. Messages can be routed from now on. */
+  start(): ActorRef<RegionCommand> {
+    const { cluster, type } = this.#env
+    const behavior = Behaviors.setup<RegionActorMessage>((context) => {
+      const driver = new RegionDriver(
+        context,
+        this.#env,
+        this.#region,
+        this.#router,
+        this.#coordinator,
+      )
+      this.#entities = driver.entities
+      driver.start()
+      return Behaviors.receive(
+        (message) => {
+          driver.handle(message)
+          driver.pollWhileStopping()
+          return Behaviors.same
+        },
+        (signal) => {
+          driver.signal(signal)
+          driver.pollWhileStopping()
+          return Behaviors.same
+        },
+      )
+    })
+    const actor = cluster.system.systemActorOf(behavior, regionName(type.name))
+    this.#actor = actor
+    return actor
+  }
+
+  get state(): ShardRegionState {
+    return {
+      entities: this.#entities?.size ?? 0,
+      shards: this.#region.hostedShards,
+      keptMessages: this.#router.keptMessages,
+      keptTotal: this.#region.keptTotal + (this.#entities?.waitedTotal ?? 0),
+      dropped: new Map(this.#env.links.dropped),
+      coordinator: this.#coordinator.node,
+      isRegistered: this.#coordinator.isRegistered,
+    }
+  }
+
+  /** Why the node is not registered; undefined when it is, or is no member. */
+  get trouble(): string | undefined {
+    return this.#coordinator.trouble
+  }
+
+  /** The presumed coordinator has not replied at all. */
+  get isUnanswered(): boolean {
+    return this.#coordinator.isUnanswered
+  }
+
+  /** Knows the way to all entities, and hosts its share. */
+  get isReady(): boolean {
+    return this.#coordinator.wasRegistered && !this.#router.isClosed && !this.#region.isPaused
+  }
+
+  /** How many entities run here, by shard; shards that live here without any are in it, if they may have some. */
+  get entityCounts(): ReadonlyMap<ShardId, number> {
+    const open = this.#region.hostedShards.filter((shard) => this.#region.isOpen(shard))
+    return new Map([
+      ...open.map((shard): [ShardId, number] => [shard, 0]),
+      ...(this.#entities?.counts ?? []),
+    ])
+  }
+
+  get shardsInUse(): ReadonlySet<ShardId> {
+    return this.#region.shardsInUse
+  }
+
+  route(entityId: string, message: unknown, last: Entity | undefined): Entity | undefined {
+    return this.#router.route(entityId, message, last)
+  }
+
+  nodeOf(entityId: string): UniqueAddress | undefined {
+    const { type, settings } = this.#env
+    const shard = tryShardOf(type, entityId, settings.shards)
+    const where = shard === undefined ? undefined : this.#region.destination(shard)
+    return typeof where === 'string' ? undefined : where
+  }
 }
 
 /**
@@ -101,63 +217,45 @@ export interface RegionActorParts<M> extends RegionParts<M> {
  * Hosting → isolated → hosting, when the node finds itself in the minority; closed in the end, when it is
  * no member any more.
  */
-export function regionActor<M>(parts: RegionActorParts<M>): Behavior<RegionActorMessage> {
-  return Behaviors.setup<RegionActorMessage>((context) => {
-    const driver = new RegionDriver(context, parts)
-    driver.start()
-    return Behaviors.receive(
-      (message) => {
-        driver.handle(message)
-        driver.pollWhileStopping()
-        return Behaviors.same
-      },
-      (signal) => {
-        driver.signal(signal)
-        driver.pollWhileStopping()
-        return Behaviors.same
-      },
-    )
-  })
-}
-
 class RegionDriver<M> {
   readonly #context: ActorContext<RegionActorMessage>
-  readonly #parts: RegionActorParts<M>
+  readonly #env: Environment<M>
   readonly #log: Logger
   readonly #region: Region
   readonly #router: EnvelopeRouter
   readonly #coordinator: CoordinatorTalk
-  readonly #entities: EntityHost<M>
+  readonly entities: EntityHost<M>
   readonly #leases: ShardLeases | undefined
-  readonly #stopper: ShardStopper
   readonly #isolation: Isolation
-  readonly #handOver: HandOver
   readonly #asks: HandOffAsks
   #isPollDue = false
   /** Retry ticks for which asks are still tracked for the handoff of another node. */
   #trackingTicks = 0
+  /** Set while this node hands over its shards in order to leave. */
+  #handOverReplyTo: ActorRef<'Done'> | undefined
+  /** The coordinator knows that this node leaves, and allocates no more shards to it. */
+  #isAnnounced = false
+  #isTimeUp = false
+  readonly #stopRequests = new Map<number, StopRequest>()
+  #lastStopRequest = 0
 
-  constructor(context: ActorContext<RegionActorMessage>, parts: RegionActorParts<M>) {
-    const { cluster, region, router, coordinator, settings, leases, type } = parts
+  constructor(
+    context: ActorContext<RegionActorMessage>,
+    env: Environment<M>,
+    region: Region,
+    router: EnvelopeRouter,
+    coordinator: CoordinatorTalk,
+  ) {
+    const { cluster, settings, leases, type } = env
     this.#context = context
-    this.#parts = parts
+    this.#env = env
     this.#log = context.log.child({ entityType: type.name })
     this.#region = region
     this.#router = router
     this.#coordinator = coordinator
-    this.#entities = new EntityHost({ ...parts, context, permission: cluster })
+    this.entities = new EntityHost(context, env)
     this.#asks = new HandOffAsks(settings.handOffTimeoutMs)
     this.#isolation = new Isolation(context, cluster)
-    this.#stopper = new ShardStopper(context, (each) => coordinator.tell(each), settings.retryMs)
-    this.#handOver = new HandOver({
-      context,
-      cluster,
-      role: parts.role,
-      leaveTimeoutMs: settings.leaveTimeoutMs,
-      region,
-      router,
-      perform: (effects) => this.#perform(effects),
-    })
     const acquired = (shard: ShardId): void => this.#leaseAcquired(shard)
     const reached = (isReached: boolean): void => {
       region.leasesReached(isReached)
@@ -168,10 +266,9 @@ class RegionDriver<M> {
   }
 
   start(): void {
-    const { cluster, settings, links, started, memory } = this.#parts
+    const { cluster, settings, links, memory } = this.#env
     const { self, timers } = this.#context
-    this.#router.open(this.#entities)
-    started(this.#entities)
+    this.#router.open(this.entities)
     links.onTraffic((from, traffic) => {
       const { type, shard } = traffic
       if (type === 'Envelope') this.#router.arrived(from, traffic)
@@ -221,11 +318,11 @@ class RegionDriver<M> {
         return
       case 'StoppingTick':
         this.#isPollDue = false
-        this.#entities.stopOverdue()
+        this.entities.stopOverdue()
         for (const shard of this.#asks.shards) this.#serveLocalAsks(shard)
         return
       case 'Flushed':
-        this.#handOver.goOn()
+        this.#finishHandOverIfDone()
         return
       case 'NotHere':
         this.#region.notHere(message.node, message.shard)
@@ -234,10 +331,10 @@ class RegionDriver<M> {
         this.#fromCoordinator(message.from, message.message)
         return
       case 'Passivate':
-        this.#entities.receive(message)
+        this.entities.receive(message)
         return
       case 'Remembering':
-        this.#entities.receive(message)
+        this.entities.receive(message)
         if ('shard' in message.message) this.#stoppedAfterAll(message.message.shard)
         return
       case 'Cluster':
@@ -251,7 +348,7 @@ class RegionDriver<M> {
         this.#retry()
         return
       case 'IdleTick':
-        this.#entities.endIdle(IDLE_CHECKS)
+        this.entities.endIdle(IDLE_CHECKS)
         return
       case 'Isolated':
         this.#isolation.timeIsUp()
@@ -269,20 +366,16 @@ class RegionDriver<M> {
         this.#epochRefused(message)
         return
       case 'StopShards':
-        this.#stopper.begin(message)
+        this.#stopShards(message)
         return
       case 'StopShardsTick':
-        this.#stopper.tick()
+        this.#repeatStopRequests()
         return
-      case 'HandOverAll': {
-        const deadline = this.#now() + this.#parts.settings.leaveTimeoutMs * WORK_SHARE
-        this.#entities.leaveBy(deadline)
-        this.#asks.leaveBy(deadline)
-        this.#handOver.begin(message.replyTo)
+      case 'HandOverAll':
+        this.#beginHandOver(message.replyTo)
         return
-      }
       case 'HandOverTimeout':
-        this.#handOver.end()
+        this.#giveUpHandOver()
         return
       default:
         return message satisfies never
@@ -292,7 +385,7 @@ class RegionDriver<M> {
   signal(signal: Signal): void {
     if (signal.type === 'PostStop') this.#stopped()
     if (signal.type !== 'Terminated' && signal.type !== 'ChildFailed') return
-    const ended = this.#entities.ended(signal.ref)
+    const ended = this.entities.ended(signal.ref)
     if (ended === undefined) return
     const { shard, waiting, isStopped } = ended
     if (this.#router.isClosed || !this.#region.isStopping(shard)) {
@@ -302,7 +395,7 @@ class RegionDriver<M> {
     const [first, ...others] = waiting
     const epoch = this.#region.epochOf(shard)
     if (first !== undefined && epoch !== undefined && !isStopped) {
-      this.#entities.finish([first, ...others], epoch)
+      this.entities.finish([first, ...others], epoch)
       return
     }
     this.#region.keepInFront(shard, waiting)
@@ -310,28 +403,28 @@ class RegionDriver<M> {
   }
 
   #stopped(): void {
-    const { system } = this.#parts.cluster
+    const { system } = this.#env.cluster
     const isExpected = system.coordinatedShutdown.reason !== undefined
     this.#close(isExpected ? NODE_LEFT : REGION_STOPPED)
-    this.#entities.stopped()
+    this.entities.stopped()
     this.#trackFor(0)
     this.#leases?.releaseAll()
     if (isExpected) return
     // Without its region the node is of no use, but its shards would stay here as long as it is a member.
-    system.log.error({ entityType: this.#parts.type.name }, 'shard region failed; the node leaves')
+    system.log.error({ entityType: this.#env.type.name }, 'shard region failed; the node leaves')
     void system.terminate('a shard region failed')
   }
 
   // ---- asks for shards that are being handed off ----
 
   pollWhileStopping(): void {
-    if (this.#isPollDue || !this.#entities.hasEnding || this.#router.isClosed) return
+    if (this.#isPollDue || !this.entities.hasEnding || this.#router.isClosed) return
     this.#isPollDue = true
     this.#context.timers.startSingleTimer('stopping', { type: 'StoppingTick' }, STOPPING_POLL_MS)
   }
 
   #serveLocalAsks(shard: ShardId): void {
-    const blockers = this.#entities.blockersOf(shard)
+    const blockers = this.entities.blockersOf(shard)
     const admission = this.#asks.admission(shard, blockers.values(), true, this.#now())
     if (admission.other) this.#serve(shard, admits(admission, blockers))
   }
@@ -339,18 +432,18 @@ class RegionDriver<M> {
   #serve(shard: ShardId, isSelected: Parameters<Region['release']>[1]): void {
     const epoch = this.#region.epochOf(shard)
     if (epoch === undefined || !this.#asks.has(shard)) return
-    this.#entities.serveWhileStopping(this.#region.release(shard, isSelected), shard, epoch)
+    this.entities.serveWhileStopping(this.#region.release(shard, isSelected), shard, epoch)
   }
 
   #requestAsks(peer: UniqueAddress, shard: ShardId, epoch: number): void {
-    const blockers = this.#entities.blockersOf(shard)
+    const blockers = this.entities.blockersOf(shard)
     if (!this.#asks.has(shard) || this.#region.epochOf(shard) !== epoch || blockers.size === 0)
       return
     const now = this.#now()
     const admission = this.#asks.admission(shard, blockers.values(), false, now)
     const busy = admission.other ? [...blockers.keys()].slice(0, BUSY_IDS_MAX) : []
     this.#asks.requested(shard, peer, now)
-    this.#parts.links.aboutHandOff(peer, { type: 'SendAsks', shard, epoch, admission, busy })
+    this.#env.links.aboutHandOff(peer, { type: 'SendAsks', shard, epoch, admission, busy })
   }
 
   #sendAsks({
@@ -361,7 +454,7 @@ class RegionDriver<M> {
     busy,
   }: RegionActorMessage & { readonly type: 'SendAsks' }): void {
     if (!this.#region.isMoving(shard, epoch)) return
-    const { links } = this.#parts
+    const { links } = this.#env
     if (admission.other) this.#trackFor(TRACKING_TICKS)
     const isSelected = admits(admission, new Set(busy))
     for (const envelope of this.#region.release(shard, isSelected)) {
@@ -382,7 +475,7 @@ class RegionDriver<M> {
   // ---- effects of the region machine ----
 
   #perform(effects: readonly RegionEffect[]): void {
-    const { links } = this.#parts
+    const { links } = this.#env
     for (const effect of effects) {
       switch (effect.type) {
         case 'ToCoordinator':
@@ -429,7 +522,7 @@ class RegionDriver<M> {
     const isHandOff = !isHard && this.#region.isMoving(shard, this.#region.epochOf(shard))
     if (isHandOff) this.#asks.begin(shard, this.#now())
     else this.#asks.end(shard)
-    this.#entities.endShard(shard, isHard)
+    this.entities.endShard(shard, isHard)
     this.#shardStoppedIfEmpty(shard)
   }
 
@@ -440,11 +533,11 @@ class RegionDriver<M> {
   }
 
   #shardStoppedIfEmpty(shard: ShardId): void {
-    if (this.#entities.hasShard(shard) || this.#asks.awaitsPeers(shard, this.#now())) return
+    if (this.entities.hasShard(shard) || this.#asks.awaitsPeers(shard, this.#now())) return
     this.#asks.end(shard)
-    this.#region.keepInFront(shard, this.#entities.closeShard(shard))
+    this.#region.keepInFront(shard, this.entities.closeShard(shard))
     this.#perform(this.#region.shardStopped(shard))
-    this.#handOver.goOn()
+    this.#finishHandOverIfDone()
   }
 
   // ---- the coordinator ----
@@ -455,11 +548,11 @@ class RegionDriver<M> {
     if (heard === undefined) return
     switch (heard.type) {
       case 'RegisterAck':
-        this.#handOver.announce()
+        this.#announceLeaving()
         this.#perform(this.#region.receive(heard))
         break
       case 'Refused': {
-        const fields = { shards: this.#parts.settings.shards, coordinatorShards: heard.shards }
+        const fields = { shards: this.#env.settings.shards, coordinatorShards: heard.shards }
         this.#log.error(
           fields,
           'shard count differs from the coordinator; this node drops messages for the entity type. Use the same number of shards on all nodes',
@@ -468,13 +561,13 @@ class RegionDriver<M> {
         return
       }
       case 'LeavingAck':
-        this.#handOver.announced()
+        this.#isAnnounced = true
         break
       case 'NobodyTakesOver':
-        this.#handOver.end()
+        this.#giveUpHandOver()
         return
       case 'StoppingShards':
-        this.#stopper.answered(heard)
+        this.#stopAnswered(heard)
         return
       case 'Home':
       case 'HostShard':
@@ -492,7 +585,7 @@ class RegionDriver<M> {
       default:
         return heard satisfies never
     }
-    this.#handOver.goOn()
+    this.#finishHandOverIfDone()
   }
 
   #leaseAcquired(shard: ShardId): void {
@@ -502,7 +595,7 @@ class RegionDriver<M> {
 
   #openIfHere(shard: ShardId): void {
     const epoch = this.#region.epochOf(shard)
-    if (epoch !== undefined && this.#region.isOpen(shard)) this.#entities.openShard(shard, epoch)
+    if (epoch !== undefined && this.#region.isOpen(shard)) this.entities.openShard(shard, epoch)
   }
 
   /**
@@ -528,8 +621,98 @@ class RegionDriver<M> {
     const { node, isRegistered } = this.#coordinator
     if (trouble !== undefined) this.#log.warn({ coordinator: node?.address }, trouble)
     if (!isRegistered) return
-    this.#handOver.announce()
+    this.#announceLeaving()
     this.#perform(this.#region.retry())
+  }
+
+  // ---- stopping shards on request: repeated until the coordinator reports none left ----
+
+  #stopShards({ shards, timeoutMs, replyTo }: StopShardsCommand): void {
+    const everyMs = this.#env.settings.retryMs / STOP_TICKS_PER_RETRY
+    const until = this.#now() + timeoutMs
+    this.#stopRequests.set(++this.#lastStopRequest, { shards, epoch: 0, until, replyTo })
+    this.#context.timers.startTimerWithFixedDelay(
+      'stop-shards',
+      { type: 'StopShardsTick' },
+      everyMs,
+    )
+    this.#repeatStopRequests()
+  }
+
+  #repeatStopRequests(): void {
+    const now = this.#now()
+    for (const [request, { shards, epoch, until }] of this.#stopRequests) {
+      if (now >= until) this.#endStopRequest(request)
+      else this.#coordinator.tell({ type: 'StopShards', request, shards, epoch })
+    }
+  }
+
+  #stopAnswered({ request, shards, epoch }: StoppingShards): void {
+    const open = this.#stopRequests.get(request)
+    if (open === undefined) return
+    open.shards = shards
+    open.epoch = epoch
+    if (shards.length === 0) this.#endStopRequest(request)
+  }
+
+  #endStopRequest(request: number): void {
+    const ended = this.#stopRequests.get(request)
+    this.#stopRequests.delete(request)
+    if (this.#stopRequests.size === 0) this.#context.timers.cancel('stop-shards')
+    ended?.replyTo.tell(ended.shards)
+  }
+
+  // ---- leaving: done when shards and buffers have moved, or, after giving up, when entities have stopped ----
+
+  #beginHandOver(replyTo: ActorRef<'Done'>): void {
+    const deadline = this.#now() + this.#env.settings.leaveTimeoutMs * WORK_SHARE
+    this.entities.leaveBy(deadline)
+    this.#asks.leaveBy(deadline)
+    this.#handOverReplyTo = replyTo
+    this.#region.leave()
+    // Also when nobody follows: a coordinator that does not know would give us our shards back for ever.
+    this.#announceLeaving()
+    if (!this.#hasSuccessor) {
+      this.#giveUpHandOver()
+      return
+    }
+    this.#context.timers.startSingleTimer(
+      'hand-over',
+      { type: 'HandOverTimeout' },
+      this.#env.settings.leaveTimeoutMs,
+    )
+    this.#finishHandOverIfDone()
+  }
+
+  /** To be said again until it is known. */
+  #announceLeaving(): void {
+    if (this.#handOverReplyTo !== undefined) this.#coordinator.tell({ type: 'Leaving' })
+  }
+
+  get #hasSuccessor(): boolean {
+    return hasSuccessor(this.#env.cluster.state, this.#env.role, this.#env.cluster.self)
+  }
+
+  /** Nobody takes our shards, or not in time. */
+  #giveUpHandOver(): void {
+    if (this.#handOverReplyTo === undefined) return
+    this.#isAnnounced = true
+    this.#isTimeUp = true
+    this.#perform(this.#region.endHosting())
+    this.#finishHandOverIfDone()
+  }
+
+  /** To be called when something has ended, moved or closed. */
+  #finishHandOverIfDone(): void {
+    const replyTo = this.#handOverReplyTo
+    if (replyTo === undefined) return
+    const hasHandedOn = this.#isTimeUp || this.#router.keptMessages === 0
+    const isEmpty = this.#isAnnounced && this.#region.hostedShards.length === 0 && hasHandedOn
+    if (!this.#router.isClosed && !isEmpty) return
+    this.#handOverReplyTo = undefined
+    // From here on this node only sends; it may do so until it has left.
+    this.#perform(this.#region.endHosting())
+    replyTo.tell('Done')
   }
 
   // ---- the cluster ----
@@ -543,7 +726,7 @@ class RegionDriver<M> {
     if (this.#router.isClosed) return
     if (event.type === 'MemberRemoved') {
       this.#region.nodeRemoved(event.member.node)
-      this.#parts.links.dropBacklog('NodeRemoved', event.member.node)
+      this.#env.links.dropBacklog('NodeRemoved', event.member.node)
     }
     this.#coordinator.membersChanged()
     const { mustPause } = this.#isolation
@@ -552,12 +735,12 @@ class RegionDriver<M> {
       this.#region.resumeHosting()
       this.#coordinator.register()
     }
-    this.#handOver.membersChanged()
+    if (!this.#hasSuccessor) this.#giveUpHandOver()
   }
 
   #close(reason: string): void {
     this.#router.close(reason)
-    this.#handOver.goOn()
+    this.#finishHandOverIfDone()
   }
 }
 
@@ -565,6 +748,7 @@ function isAwaited({ ask }: Envelope): boolean {
   return ask === 'Awaited'
 }
 
+const STOP_TICKS_PER_RETRY = 10
 const TRACKING_TICKS = 5
 const STOPPING_POLL_MS = 20
 /** The share of `leaveTimeoutMs` that entities get. The rest is for forwarding buffered messages. */

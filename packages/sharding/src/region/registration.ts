@@ -1,27 +1,21 @@
-import type { ClusterState, UniqueAddress } from '@troupe/cluster'
+import type { UniqueAddress } from '@troupe/cluster'
+import type { Environment } from '../environment.ts'
 import { homesOnMembers, isMember, oldestHost } from '../hosting-members.ts'
-import type { ShardingLinks } from '../links.ts'
 import type { CoordinatorMessage, RegionMessage, RegisterMessage } from '../messages.ts'
-
-export interface TalkParts {
-  readonly links: ShardingLinks
-  readonly cluster: { readonly self: UniqueAddress; readonly state: ClusterState }
-  /** Of the nodes that coordinate; undefined: any does. */
-  readonly coordinatorRole: string | undefined
-  /** What to register with. `term`: the highest heard of. */
-  readonly registration: (term: number) => RegisterMessage
-}
 
 /**
  * The region's side of its talk with the coordinator: finds it, registers until that is answered, and lets
  * through what comes from nobody else.
  */
 export class CoordinatorTalk {
-  readonly #parts: TalkParts
+  readonly #env: Environment
+  /** What to register with. `term`: the highest heard of. */
+  readonly #registration: (term: number) => RegisterMessage
   readonly #contact = new CoordinatorContact()
 
-  constructor(parts: TalkParts) {
-    this.#parts = parts
+  constructor(env: Environment, registration: (term: number) => RegisterMessage) {
+    this.#registration = registration
+    this.#env = env
   }
 
   get node(): UniqueAddress | undefined {
@@ -43,11 +37,11 @@ export class CoordinatorTalk {
   /** Says it to the coordinator, if there is one. */
   tell(message: RegionMessage): void {
     const { node } = this.#contact
-    if (node !== undefined) this.#parts.links.toCoordinator(node, message)
+    if (node !== undefined) this.#env.links.toCoordinator(node, message)
   }
 
   register(): void {
-    this.tell(this.#parts.registration(this.#contact.term))
+    this.tell(this.#registration(this.#contact.term))
   }
 
   /** There was an owner of that term. Returns true when the coordinator has yet to begin one as late. */
@@ -58,7 +52,7 @@ export class CoordinatorTalk {
   }
 
   membersChanged(): void {
-    const { cluster, coordinatorRole } = this.#parts
+    const { cluster, coordinatorRole } = this.#env
     const oldest = oldestHost(cluster.state, coordinatorRole)
     if (this.#contact.membersChanged(oldest, (node) => isMember(cluster.state, node))) {
       this.register()
@@ -74,7 +68,7 @@ export class CoordinatorTalk {
 
   /** Why we are not registered, as far as it has to do with entities: a node that is no member knows that. */
   get trouble(): string | undefined {
-    const { self, state } = this.#parts.cluster
+    const { self, state } = this.#env.cluster
     const { node, isBeginning, isRegistered } = this.#contact
     if (isRegistered || !isMember(state, self)) return undefined
     if (node === undefined) return NO_CANDIDATE
@@ -83,7 +77,7 @@ export class CoordinatorTalk {
 
   /** Returns what the region has to do something about. */
   receive(from: UniqueAddress, message: CoordinatorMessage): CoordinatorMessage | undefined {
-    const { state } = this.#parts.cluster
+    const { state } = this.#env.cluster
     if (message.type === 'Coordinating') {
       const { node, term } = message
       if (isMember(state, node) && this.#contact.named(node, term)) this.register()

@@ -1,8 +1,7 @@
 import type { ActorContext } from '@troupe/actor'
 import { isWorthALine } from '@troupe/actor/spi'
-import { type DistributedData, readMajority, writeMajority } from '@troupe/replicator'
-import type { EntityType } from '../entity-type.ts'
-import type { ShardingSettings } from '../settings.ts'
+import { readMajority, writeMajority } from '@troupe/replicator'
+import type { Environment } from '../environment.ts'
 import { type ShardId, tryShardOf } from '../shard-id.ts'
 import { type MemoryKey, MemoryKeys } from './memory-keys.ts'
 import { type MemoryChanges, ShardMemory } from './shard-memory.ts'
@@ -36,13 +35,6 @@ interface Reply {
 export interface ToRemembering {
   readonly type: 'Remembering'
   readonly message: RememberingMessage
-}
-
-export interface RememberingParts {
-  readonly type: Pick<EntityType<never>, 'name' | 'shardOf' | 'isDaemon'>
-  readonly data: DistributedData
-  readonly context: ActorContext<ToRemembering>
-  readonly settings: ShardingSettings
 }
 
 /** What the memory needs of those who run the entities. */
@@ -82,7 +74,8 @@ interface OpenShard {
  * from elsewhere, this is put right.
  */
 export class Remembering {
-  readonly #parts: RememberingParts
+  readonly #context: ActorContext<ToRemembering>
+  readonly #env: Environment
   readonly #host: Rememberer
   readonly #keys: MemoryKeys
   readonly #open = new Map<ShardId, OpenShard>()
@@ -92,9 +85,10 @@ export class Remembering {
   readonly #unsubscribe: () => void
   #failures = 0
 
-  constructor(parts: RememberingParts, host: Rememberer) {
-    const { type, settings, data, context } = parts
-    this.#parts = parts
+  constructor(context: ActorContext<ToRemembering>, env: Environment, host: Rememberer) {
+    const { type, settings, data } = env
+    this.#context = context
+    this.#env = env
     this.#host = host
     this.#keys = new MemoryKeys(type.name, settings.shards)
     if (type.isDaemon !== true && !data.isDurable(this.#keys.of(0).name)) {
@@ -130,7 +124,7 @@ export class Remembering {
   /** The shard is about to move: its entities end, and none starts by itself any more. */
   leave(shard: ShardId): void {
     const open = this.#open.get(shard)
-    if (open !== undefined) open.leavesBy = this.#now() + this.#parts.settings.handOffTimeoutMs
+    if (open !== undefined) open.leavesBy = this.#now() + this.#env.settings.handOffTimeoutMs
     this.#starts.removeShard(shard)
   }
 
@@ -225,7 +219,7 @@ export class Remembering {
 
   #startDue(): void {
     if (!this.#host.mayWork()) return
-    const max = Math.max(1, Math.round((this.#parts.settings.startsPerSecond * TICK_MS) / 1_000))
+    const max = Math.max(1, Math.round((this.#env.settings.startsPerSecond * TICK_MS) / 1_000))
     for (const { id, shard } of this.#starts.take(max, this.#now())) {
       const epoch = this.#open.get(shard)?.epoch
       if (epoch !== undefined) this.#host.start(id, shard, epoch)
@@ -238,7 +232,7 @@ export class Remembering {
     if (shard === undefined) return
     const memory = this.#open.get(shard)?.memory
     if (memory?.isLoaded !== true || memory.isChanging(id)) return
-    const isStored = this.#parts.data.read(this.#keys.named(name))?.has(id) === true
+    const isStored = this.#env.data.read(this.#keys.named(name))?.has(id) === true
     const isHere = this.#host.isAlive(id) || this.#starts.has(id)
     if (isStored === isHere) return
     if (isStored && name === this.#keys.of(shard).name) this.#due(id, shard)
@@ -252,9 +246,9 @@ export class Remembering {
 
   /** Reads from a majority, so that nobody is missing whom a majority has stored. */
   #load({ shard, epoch }: Tenure): void {
-    const { data, context } = this.#parts
+    const { data } = this.#env
     const done = (reply: Reply) => wrap({ type: 'Loaded', shard, epoch, reply })
-    context.pipeToSelf(
+    this.#context.pipeToSelf(
       data.get(this.#keys.of(shard), { consistency: readMajority({ timeoutMs: TIMEOUT_MS }) }),
       done,
       (cause) => done({ type: 'Failed', cause }),
@@ -267,7 +261,7 @@ export class Remembering {
       this.#tryAgain(`load ${shard}`, { type: 'Load', shard, epoch })
       return
     }
-    const { data } = this.#parts
+    const { data } = this.#env
     const stored = data.read(this.#keys.of(shard))
     for (const id of stored?.values() ?? []) {
       if (!this.#host.isAlive(id)) this.#due(id, shard)
@@ -293,13 +287,13 @@ export class Remembering {
     if (open === undefined || changes === undefined) return
     const { epoch } = open
     const done = (reply: Reply) => wrap({ type: 'Written', shard, epoch, reply })
-    this.#parts.context.pipeToSelf(this.#store(shard, changes), done, (cause) =>
+    this.#context.pipeToSelf(this.#store(shard, changes), done, (cause) =>
       done({ type: 'Failed', cause }),
     )
   }
 
   async #store(shard: ShardId, { remember, forget }: MemoryChanges): Promise<Reply> {
-    return this.#parts.data.update(
+    return this.#env.data.update(
       this.#keys.of(shard),
       (ids) => {
         for (const id of remember) if (!ids.has(id)) ids.add(id)
@@ -328,35 +322,35 @@ export class Remembering {
 
   #leaveOldKeys(ids: readonly string[]): void {
     for (const key of this.#oldKeys.values()) {
-      const old = ids.filter((id) => this.#parts.data.read(key)?.has(id) === true)
+      const old = ids.filter((id) => this.#env.data.read(key)?.has(id) === true)
       if (old.length === 0) continue
-      void this.#parts.data.update(key, (set) => {
+      void this.#env.data.update(key, (set) => {
         for (const id of old) set.remove(id)
       })
     }
   }
 
   #tryAgain(timer: string, message: RememberingMessage): void {
-    const { context, settings } = this.#parts
-    context.timers.startSingleTimer(timer, wrap(message), settings.retryMs)
+    const { settings } = this.#env
+    this.#context.timers.startSingleTimer(timer, wrap(message), settings.retryMs)
   }
 
   /** What fails tends to fail often: the 1st, 2nd, 4th, 8th, … time is logged. */
   #failed(phrase: string, reply: Reply): void {
     const failures = ++this.#failures
     if (!isWorthALine(failures)) return
-    const { context, type } = this.#parts
+    const { type } = this.#env
     const { reason = reply.type, cause } = reply
-    context.log.warn({ entityType: type.name, failures, reason, err: cause }, phrase)
+    this.#context.log.warn({ entityType: type.name, failures, reason, err: cause }, phrase)
   }
 
   #shardOf(id: string): ShardId | undefined {
-    const { type, settings } = this.#parts
+    const { type, settings } = this.#env
     return tryShardOf(type, id, settings.shards)
   }
 
   #now(): number {
-    return this.#parts.context.system.platform.clock.monotonicMs()
+    return this.#context.system.platform.clock.monotonicMs()
   }
 }
 

@@ -1,8 +1,15 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import type { Cluster, UniqueAddress } from '@troupe/cluster'
+import type { UniqueAddress } from '@troupe/cluster'
 import type { Protocol } from '@troupe/cluster/spi'
-import { membersByAge } from './hosting-members.ts'
-import { type ClusterShardingStats, type OwnStats, type StatsMessage, StatsRound } from './stats.ts'
+import type { Environment } from '../environment.ts'
+import { membersByAge } from '../hosting-members.ts'
+import { statsProtocol } from '../protocol.ts'
+import {
+  type ClusterShardingStats,
+  type OwnStats,
+  type StatsMessage,
+  StatsRound,
+} from '../metrics.ts'
 
 /** What others may ask it. */
 export interface GetClusterStats {
@@ -19,22 +26,12 @@ type Message =
   | { readonly type: 'FromPeer'; readonly from: UniqueAddress; readonly message: StatsMessage }
   | { readonly type: 'TimeIsUp'; readonly round: number }
 
-export interface StatsParts {
-  readonly cluster: Cluster
-  readonly protocol: Protocol<StatsMessage>
-  /** Of the nodes that host. */
-  readonly role: string | undefined
-  /** Of the nodes that coordinate. */
-  readonly coordinatorRole: string | undefined
-  /** What there is to say of this node. */
-  readonly own: () => OwnStats
-}
-
 /** Tells other nodes what runs here, and finds out what runs there. */
-export function statsActor(parts: StatsParts): Behavior<GetClusterStats> {
+export function statsActor(env: Environment, own: () => OwnStats): Behavior<GetClusterStats> {
   return Behaviors.setup<Message>((context) => {
-    const { cluster, protocol, own } = parts
-    const rounds = new Rounds(context, parts)
+    const { cluster } = env
+    const rounds = new Rounds(context, env, own)
+    const { protocol } = rounds
     let postponed = 0
     cluster.remoting.register(protocol, (from, message) => {
       // Answered at once: an owner that answers is one whose loop turns.
@@ -65,20 +62,24 @@ export function statsActor(parts: StatsParts): Behavior<GetClusterStats> {
 
 class Rounds {
   readonly #context: ActorContext<Message>
-  readonly #parts: StatsParts
+  readonly #env: Environment
+  readonly #own: () => OwnStats
+  readonly protocol: Protocol<StatsMessage>
   readonly #open = new Map<
     number,
     { readonly round: StatsRound; readonly replyTo: ActorRef<ClusterShardingStats> }
   >()
   #last = 0
 
-  constructor(context: ActorContext<Message>, parts: StatsParts) {
+  constructor(context: ActorContext<Message>, env: Environment, own: () => OwnStats) {
     this.#context = context
-    this.#parts = parts
+    this.#env = env
+    this.#own = own
+    this.protocol = statsProtocol(env.type.name)
   }
 
   begin({ timeoutMs, replyTo }: GetClusterStats): void {
-    const { cluster, protocol, role, coordinatorRole, own } = this.#parts
+    const { cluster, role, coordinatorRole } = this.#env
     const number = ++this.#last
     const round = new StatsRound(
       membersByAge(cluster.state, role),
@@ -92,8 +93,8 @@ class Rounds {
       timeoutMs,
     )
     for (const node of nodes) {
-      if (node.uid === cluster.self.uid) this.answered(number, node, own())
-      else cluster.remoting.post(node, protocol, { type: 'AskStats', round: number })
+      if (node.uid === cluster.self.uid) this.answered(number, node, this.#own())
+      else cluster.remoting.post(node, this.protocol, { type: 'AskStats', round: number })
     }
     if (nodes.length === 0) this.end(number)
   }
