@@ -7,8 +7,8 @@ const pool = 'packages/actor/src/routing/pool-router.ts'
 const group = 'packages/actor/src/routing/group-router.ts'
 const registry = 'packages/actor/src/receptionist/service-registry.ts'
 const receptionist = 'packages/actor/src/receptionist/receptionist-actor.ts'
-const topic = 'packages/actor/src/topic.ts'
-const spawn = 'packages/actor/src/spawn-protocol.ts'
+const topic = 'packages/actor/src/patterns/topic.ts'
+const spawn = 'packages/actor/src/patterns/spawn-protocol.ts'
 const routing = [
   'actor/src/routing',
   'test/actor/routers',

@@ -267,14 +267,14 @@ export const supervisionMutants: readonly Mutant[] = [
   },
   {
     name: 'a logger that throws stops a stop',
-    file: 'packages/actor/src/guarded-logger.ts',
+    file: 'packages/actor/src/logger.ts',
     search: '        onFailure(error)\n      }\n',
     replacement: '        throw error\n      }\n',
     tests: ['test/actor/supervision-layers'],
   },
   {
     name: 'an observer that throws stops a stop',
-    file: 'packages/actor/src/cell/quiet-log.ts',
+    file: 'packages/actor/src/cell/actor-log.ts',
     search: '    report(error)\n',
     replacement: '    throw error\n',
     tests: ['test/actor/tap'],

@@ -1,10 +1,10 @@
 import type { Mutant } from './mutant.ts'
 
-const timers = 'packages/actor/src/timers.ts'
+const timers = 'packages/actor/src/timers/actor-timers.ts'
 const wheel = 'packages/actor/src/timers/timer-wheel.ts'
 const distant = 'packages/actor/src/timers/distant-timers.ts'
 const silence = 'packages/actor/src/timers/silence.ts'
-const facilities = 'packages/actor/src/cell/facilities.ts'
+const facilities = 'packages/actor/src/cell/actor-cell.ts'
 const ofActors = ['test/actor/timers.test', 'test/actor/timers-over', 'test/actor/regressions']
 const ofWheel = ['src/timers/timer-wheel']
 const ofDistant = ['src/timers/distant-timers', 'test/actor/timers-model']

@@ -152,7 +152,7 @@ describe('the house rules', () => {
 
   it('let the named edge files touch the world', () => {
     expect(
-      at('packages/actor/src/node-platform.ts', 'export const now = () => Date.now()\n'),
+      at('packages/actor/src/node/node-platform.ts', 'export const now = () => Date.now()\n'),
     ).toEqual([])
     expect(
       at('packages/actor/src/anode-platformer.ts', 'export const now = () => Date.now()\n'),

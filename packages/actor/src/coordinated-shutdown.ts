@@ -1,9 +1,8 @@
 import type { ActorRef } from './actor-ref.ts'
 import { ActorError, reasonOf } from './errors.ts'
 import type { Logger } from './logger.ts'
-import { SystemMessage } from './mailbox/system-message.ts'
 import { type Platform, timerTask, type TimerTask } from './platform.ts'
-import { internal } from './refs/internal-ref.ts'
+import { internal, SystemMessage } from './refs/internal-ref.ts'
 import { TerminationListener } from './refs/termination-listener.ts'
 
 /** The phases in which a system goes down, first to last. */

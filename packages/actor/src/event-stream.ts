@@ -1,9 +1,8 @@
 import type { ActorRef } from './actor-ref.ts'
-import { internal, type InternalRef } from './refs/internal-ref.ts'
-import { SystemMessage } from './mailbox/system-message.ts'
-import { TerminationListener } from './refs/termination-listener.ts'
-import type { Logger } from './logger.ts'
 import { onRejection } from './errors.ts'
+import type { Logger } from './logger.ts'
+import { internal, type InternalRef, SystemMessage } from './refs/internal-ref.ts'
+import { TerminationListener } from './refs/termination-listener.ts'
 
 declare const madeByEventKind: unique symbol
 

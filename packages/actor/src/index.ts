@@ -1,20 +1,24 @@
 export { ActorError, type ActorErrorCode, reasonOf } from './errors.ts'
 export { type ActorRef, type AskOptions } from './actor-ref.ts'
-export { ActorSystem, type ActorSystemOptions } from './actor-system.ts'
+export type { ActorSystemOptions } from './actor-system.ts'
+export { ActorSystem } from './system/create-system.ts'
 export type { ActorContext, Askable, ReceiveTimeoutOptions, SpawnOptions } from './actor-context.ts'
-export { type ActorFailed, ActorFailedEvents, type FailureDecision } from './actor-failed.ts'
-export { askAgain, type AskAgainOptions } from './ask-again.ts'
-export { assert } from './assert.ts'
 export {
-  type Behavior,
+  type ActorFailed,
+  ActorFailedEvents,
+  type FailureDecision,
+} from './telemetry/actor-failed.ts'
+export { askAgain, type AskAgainOptions } from './patterns/retry.ts'
+export { assert } from './errors.ts'
+export { type Behavior, type Next } from './behavior.ts'
+export {
   Behaviors,
   type LogFieldsOptions,
   type LogMessagesOptions,
-  type Next,
   type OnMessage,
   type OnSignal,
   type Supervise,
-} from './behavior.ts'
+} from './behaviors.ts'
 export {
   CoordinatedShutdown,
   type PhaseReport,
@@ -37,7 +41,7 @@ export {
 export { type AnyKind, type EventKind, eventKind, EventStream } from './event-stream.ts'
 export { type Extension } from './extension.ts'
 export { type Interceptor } from './interceptor.ts'
-export { terminateOnSignals } from './host-process.ts'
+export { terminateOnSignals } from './node/host-process.ts'
 export {
   closeWithSystem,
   type CloseWithSystemOptions,
@@ -45,11 +49,11 @@ export {
   type HttpServer,
   type UpgradedSocket,
   type UpgradeRequest,
-} from './http-shutdown.ts'
+} from './node/http-shutdown.ts'
 export { type ErrorClass } from './cell/behavior-kind.ts'
-export { type SystemMetrics } from './system/system-core.ts'
+export { type SystemMetrics } from './metrics.ts'
 export { type Logger } from './logger.ts'
-export { nodePlatform, type NodePlatformOptions } from './node-platform.ts'
+export { nodePlatform, type NodePlatformOptions } from './node/node-platform.ts'
 export type {
   Clock,
   Disk,
@@ -63,7 +67,7 @@ export type {
   TimerService,
   TimerTask,
 } from './platform.ts'
-export { retry, type RetryOptions } from './retry.ts'
+export { retry, type RetryOptions } from './patterns/retry.ts'
 export { type ActorSettings, defaultActorSettings } from './settings.ts'
 export type {
   ChildFailed,
@@ -85,16 +89,17 @@ export type {
   StopStrategy,
 } from './supervision.ts'
 export { type TimerScheduler } from './timers.ts'
-export type { Observer } from './observer.ts'
-export type { AnyServiceKey, Deregistered, Listing, Registered } from './receptionist.ts'
-export { Receptionist, ReceptionistCommand, ServiceKey } from './receptionist.ts'
+export type { Observer } from './telemetry/observer.ts'
+export type { AnyServiceKey, Deregistered, Listing, Registered } from './receptionist/messages.ts'
+export { Receptionist } from './receptionist.ts'
+export { ReceptionistCommand, ServiceKey } from './receptionist/messages.ts'
 export { type GroupRouterOptions } from './routing/group-router.ts'
 export { type PoolRouterOptions } from './routing/pool-router.ts'
 export { Routers } from './routing/routers.ts'
 export { type Routee, type RoutingLogic } from './routing/routing-logic.ts'
 export { type ConsistentHashingOptions, RoutingStrategy } from './routing/routing-strategy.ts'
-export { type SpawnCommand, SpawnProtocol, type SpawnRequest } from './spawn-protocol.ts'
-export { Topic, type TopicCommand, type TopicStats } from './topic.ts'
+export { type SpawnCommand, SpawnProtocol, type SpawnRequest } from './patterns/spawn-protocol.ts'
+export { Topic, type TopicCommand, type TopicStats } from './patterns/topic.ts'
 export {
   CircuitBreaker,
   type CircuitBreakerEvent,
@@ -103,5 +108,5 @@ export {
   type CircuitBreakerSettings,
   type CircuitCall,
   type CircuitState,
-} from './circuit-breaker.ts'
-export { askWithStatus, StatusReply } from './status-reply.ts'
+} from './patterns/circuit-breaker.ts'
+export { askWithStatus, StatusReply } from './patterns/status-reply.ts'

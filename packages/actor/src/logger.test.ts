@@ -1,8 +1,8 @@
 import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from './actor-system.ts'
-import { Behaviors } from './behavior.ts'
+import { ActorSystem } from './system/create-system.ts'
+import { Behaviors } from './behaviors.ts'
 
 describe('the log of a system', () => {
   it('goes through pino as one JSON object a line, refs by their path', async () => {

@@ -17,7 +17,7 @@ import {
 } from '@opentelemetry/api'
 import type { ActorRef } from './actor-ref.ts'
 import { typeOf } from './dead-letters.ts'
-import type { Observer } from './observer.ts'
+import type { Observer } from './telemetry/observer.ts'
 
 /** What `openTelemetryObserver` does beyond carrying the context. */
 export interface OpenTelemetryOptions {

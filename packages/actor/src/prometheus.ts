@@ -5,8 +5,8 @@
  */
 import { Counter, Gauge, type Registry } from 'prom-client'
 import type { ActorSystem } from './actor-system.ts'
-import type { CircuitBreaker } from './circuit-breaker.ts'
-import { type Figure, type MetricSource, MetricSources } from './metric-sources.ts'
+import type { CircuitBreaker } from './patterns/circuit-breaker.ts'
+import { type Figure, type MetricSource, MetricSources } from './metrics.ts'
 
 /** What is exposed, and under which names. */
 export interface ActorMetricsOptions {

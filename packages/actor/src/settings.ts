@@ -1,5 +1,5 @@
 import { ActorError } from './errors.ts'
-import { unknownName } from './unknown-name.ts'
+import { unknownName } from './system/unknown-name.ts'
 
 /** Settings of one actor system. What cannot work is refused (INVALID_SETTING). */
 export interface ActorSettings {

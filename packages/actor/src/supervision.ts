@@ -1,5 +1,5 @@
 import { checkBackoff, checkLeast } from './fault-tolerance/backoff.ts'
-import { checkNames } from './unknown-name.ts'
+import { checkNames } from './system/unknown-name.ts'
 import { outOfRange } from './errors.ts'
 
 /** What happens to an actor whose handler throws. The default, without any strategy, is to stop. */

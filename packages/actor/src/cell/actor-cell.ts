@@ -4,40 +4,36 @@ import type {
   ReceiveTimeoutOptions,
   SpawnOptions,
 } from '../actor-context.ts'
-import { checkName } from '../actor-path.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { Behavior, Next } from '../behavior.ts'
+import { ActorError, outOfRange, wrongType } from '../errors.ts'
 import type { Logger } from '../logger.ts'
-import type { StashBuffer } from '../stash.ts'
-import { CellTimers, ScheduledMessage, type TimerScheduler } from '../timers.ts'
-import { logOf, nameLogger } from './actor-log.ts'
-import { type Handler, type Kind, kindOf } from './behavior-kind.ts'
-import { DEAD, HELD, HELD_READY, IDLE, NOT_STARTED, READY } from './cell-status.ts'
-import { CellExtras } from './cell-extras.ts'
-import { spawnChild, stopChild } from './children.ts'
-import { unwatch, watch } from './death-watch.ts'
-import type { Dispatcher, Runnable } from '../system/dispatcher.ts'
-import {
-  adapterOf,
-  cancelReceiveTimeout,
-  outsideOfTurn,
-  pipe,
-  setReceiveTimeout,
-  stashOf,
-} from './facilities.ts'
-import { printAsText } from '../refs/inspect.ts'
-import { internal, type LocalRef } from '../refs/internal-ref.ts'
-import { delegate, install } from './interpreter.ts'
-import { handleSystemMessage } from './lifecycle.ts'
-import { putBack } from '../mailbox/mailbox.ts'
 import type { MailboxQueue } from '../mailbox/mailbox-queue.ts'
-import { PromiseRef } from '../refs/promise-ref.ts'
+import { putBack } from '../mailbox/mailbox.ts'
 import { Ring } from '../mailbox/ring.ts'
 import { type Gate, isTold, Special } from '../mailbox/special.ts'
+import { checkName } from '../refs/actor-path.ts'
+import { FunctionRef } from '../refs/function-ref.ts'
+import { printAsText } from '../refs/inspect.ts'
+import { internal, type LocalRef, type SystemMessage } from '../refs/internal-ref.ts'
+import { PromiseRef } from '../refs/promise-ref.ts'
+import { CellStash, type StashBuffer } from '../stash.ts'
+import type { Dispatcher, Runnable } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
-import type { SystemMessage } from '../mailbox/system-message.ts'
+import type { Tap } from '../system/tap.ts'
+import type { TimerScheduler } from '../timers.ts'
+import { CellTimers, ScheduledMessage } from '../timers/actor-timers.ts'
+import { Silence } from '../timers/silence.ts'
+import { logOf, nameLogger } from './actor-log.ts'
+import { surroundAgain } from './around.ts'
+import { type Handler, type Kind, kindOf } from './behavior-kind.ts'
+import { CellExtras } from './cell-extras.ts'
+import { DEAD, HELD, HELD_READY, IDLE, NOT_STARTED, READY } from './cell-status.ts'
+import { spawnChild, stopChild } from './children.ts'
+import { unwatch, watch } from './death-watch.ts'
+import { delegate, install } from './interpreter.ts'
+import { handleSystemMessage } from './lifecycle.ts'
 import { become, runTurn } from './turn.ts'
-import { wrongType } from '../errors.ts'
 
 /**
  * One running actor: its mailbox, its behavior, its ref and its context in one object, because a
@@ -302,25 +298,51 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, Runnable {
   setReceiveTimeout(
     delayMs: number,
     message: unknown,
-    options: ReceiveTimeoutOptions<never> = {},
+    { ignoring }: ReceiveTimeoutOptions<never> = {},
   ): void {
     this.inTurn('setReceiveTimeout')
-    setReceiveTimeout(this, delayMs, message, options)
+    if (!(delayMs > 0)) throw outOfRange(`a receive timeout must be > 0 ms, got ${delayMs}`)
+    const extras = this.extra()
+    extras.silence?.end()
+    extras.silence = new Silence(
+      this,
+      delayMs,
+      message,
+      ignoring as ((message: unknown) => boolean) | undefined,
+    )
+    extras.silence.restart()
+    surroundAgain(this)
   }
 
   cancelReceiveTimeout(): void {
     this.inTurn('cancelReceiveTimeout')
-    cancelReceiveTimeout(this)
+    const silence = this.extras?.silence
+    if (silence === undefined) return
+    silence.end()
+    this.extra().silence = undefined
+    surroundAgain(this)
   }
 
   stash(capacity: number): StashBuffer<unknown> {
     this.inTurn('stash')
-    return stashOf(this, capacity)
+    const extras = this.extra()
+    extras.stash?.resize(capacity)
+    return (extras.stash ??= new CellStash(
+      capacity,
+      (messages) => this.putBack(messages),
+      (call) => this.inTurn(call),
+      (message) => this.system.deadLetters.drop(message, this, 'StashCleared'),
+      (message) => this.dispatcher.tap?.entryOf(this, message) ?? message,
+    ))
   }
 
   messageAdapter<R>(adapt: (reply: R) => unknown): ActorRef<R> {
     this.inTurn('messageAdapter')
-    return adapterOf(this, adapt as (value: unknown) => unknown)
+    return new FunctionRef(
+      this,
+      `$${this.extra().nameless++}`,
+      adapt as (value: unknown) => unknown,
+    )
   }
 
   delegate(behavior: Behavior<unknown>, message: unknown): Next<unknown> {
@@ -334,7 +356,20 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, Runnable {
     onError: (error: unknown) => unknown,
   ): void {
     this.inTurn('pipeToSelf')
-    pipe(this, promise as Promise<unknown>, onValue as (value: unknown) => unknown, onError)
+    const extras = this.extra()
+    const tell = <V>(adapt: (value: V) => unknown, value: V): void => {
+      extras.pendingPipes--
+      if (this.isTerminated) this.system.deadLetters.drop(value, this, 'ActorStopped')
+      else {
+        const carried = this.dispatcher.tap?.told(this, value)
+        this.tellSpecial(new Special('Adapted', adapt, value, carried))
+      }
+    }
+    promise.then(
+      (value) => tell(onValue, value),
+      (error: unknown) => tell(onError, error),
+    )
+    extras.pendingPipes++
   }
 
   scheduleOnce<T>(delayMs: number, target: ActorRef<T>, message: T): void {
@@ -349,10 +384,30 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, Runnable {
   /** Calls from callbacks that run outside of the actor's turn would race with it, so they are refused. */
   inTurn(call: string): void {
     if (this.dispatcher.current === this || this.extras?.held === 'Awaiting') return
-    throw outsideOfTurn(this, call)
+    throw new ActorError(
+      'OUTSIDE_OF_TURN',
+      `context.${call} of ${this.path} was called outside of the actor's turn; ` +
+        `use context.pipeToSelf to bring the result of asynchronous work back to the actor`,
+    )
   }
 }
 
 printAsText(ActorCell)
 
 type Create = (replyTo: ActorRef<unknown>) => unknown
+
+/**
+ * The cell of a system that looks at each message. It differs in one method, and is chosen once per
+ * system, so that a `tell` in all other systems need not even ask whether somebody looks: asking
+ * costs a tenth of it.
+ */
+export class TappedCell extends ActorCell {
+  override tell(message: unknown): void {
+    // There is a tap, or there would be no tapped cell.
+    ;(this.dispatcher.tap as Tap).tell(this, message)
+  }
+
+  tellUnchecked(message: unknown): void {
+    ;(this.dispatcher.tap as Tap).deliver(this, message)
+  }
+}

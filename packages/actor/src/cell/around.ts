@@ -1,11 +1,11 @@
-import { Behaviors } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
 import type { Interceptor } from '../interceptor.ts'
 import type { ActorCell } from './actor-cell.ts'
-import { handleBy } from './gatekeeper.ts'
 import type { Handler, InterceptedKind, SignalHandler } from './behavior-kind.ts'
-import { NOT_STARTED } from './cell-status.ts'
 import type { Bare, CellExtras, InterceptorLayer } from './cell-extras.ts'
+import { NOT_STARTED } from './cell-status.ts'
+import { handleBy } from './gatekeeper.ts'
 
 /**
  * What stands around a behavior: interceptors, and the watch over its silence. The cell runs one

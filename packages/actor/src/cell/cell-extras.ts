@@ -9,7 +9,7 @@ import type { FunctionRef } from '../refs/function-ref.ts'
 import type { InternalRef } from '../refs/internal-ref.ts'
 import type { RestartDecision } from '../fault-tolerance/restart-decision.ts'
 import type { Silence } from '../timers/silence.ts'
-import type { Timers } from '../timers.ts'
+import type { Timers } from '../timers/actor-timers.ts'
 
 /** Why an actor takes no messages of users for the moment. */
 export type Held = 'Awaiting' | 'Restarting' | 'Stopping'

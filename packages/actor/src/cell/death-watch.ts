@@ -1,11 +1,10 @@
-import { Behaviors } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
+import { Special } from '../mailbox/special.ts'
+import { Failure, type InternalRef, SystemMessage } from '../refs/internal-ref.ts'
 import type { ChildFailed, Terminated } from '../signal.ts'
 import type { ActorCell } from './actor-cell.ts'
 import type { CellExtras, Watched } from './cell-extras.ts'
-import type { InternalRef } from '../refs/internal-ref.ts'
-import { Special } from '../mailbox/special.ts'
-import { Failure, SystemMessage } from '../mailbox/system-message.ts'
 
 /**
  * Who watches whom, and what the watcher hears.

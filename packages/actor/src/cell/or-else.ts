@@ -1,5 +1,5 @@
 import type { Behavior } from '../behavior.ts'
-import { Behaviors } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
 import type { ActorCell } from './actor-cell.ts'
 import {

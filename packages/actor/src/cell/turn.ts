@@ -1,12 +1,12 @@
-import { Behaviors } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
+import { mailboxSize } from '../mailbox/mailbox.ts'
+import { messageIn, Special } from '../mailbox/special.ts'
+import { oldestFirst, type SystemMessage } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { isUnknownMessage, kindOf } from './behavior-kind.ts'
 import { HELD, HELD_READY, IDLE, READY } from './cell-status.ts'
 import { install, open, reportUnhandled } from './interpreter.ts'
 import { fail, handleSystemMessage, hold } from './lifecycle.ts'
-import { mailboxSize } from '../mailbox/mailbox.ts'
-import { messageIn, Special } from '../mailbox/special.ts'
-import { oldestFirst, type SystemMessage } from '../mailbox/system-message.ts'
 
 /**
  * One turn of an actor: at most `throughput` messages, all signals before each of them, and then back

@@ -1,9 +1,10 @@
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
-import { type Behavior, Behaviors } from '../behavior.ts'
+import type { Behavior } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
 import type { Signal } from '../signal.ts'
-import { checkNames } from '../unknown-name.ts'
+import { checkNames } from '../system/unknown-name.ts'
 import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
 import type { Chunking } from './message-codec.ts'
 import {

@@ -1,4 +1,4 @@
-import { assert } from '../assert.ts'
+import { assert } from '../errors.ts'
 
 /** What travels under one number: a message, or a part of a large one. */
 export type Payload<A> =

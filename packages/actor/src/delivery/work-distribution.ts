@@ -1,4 +1,4 @@
-import { assert } from '../assert.ts'
+import { assert } from '../errors.ts'
 import {
   type Demand,
   type Entry,

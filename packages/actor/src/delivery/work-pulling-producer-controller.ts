@@ -1,10 +1,12 @@
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
-import { type Behavior, Behaviors } from '../behavior.ts'
+import type { Behavior } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
+import { Receptionist } from '../receptionist.ts'
+import type { Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal } from '../refs/internal-ref.ts'
-import { type Listing, Receptionist, type ServiceKey } from '../receptionist.ts'
 import type { Signal } from '../signal.ts'
-import { checkNames } from '../unknown-name.ts'
+import { checkNames } from '../system/unknown-name.ts'
 import type { DurableState } from './durable-producer-queue.ts'
 import {
   type ConsumerControllerCommand,

@@ -1,4 +1,4 @@
-import type { ActorCell } from '../cell/actor-cell.ts'
+import type { ActorRef } from '../actor-ref.ts'
 
 /**
  * `Stop` ends the actor after everything that came before it. `Observed` is a message of a user with
@@ -18,7 +18,7 @@ export type SpecialType =
 /** Decides anew, when the turn of a message has come, whether it may be handled. */
 export interface Gate {
   /** True when it keeps the message for now: it gives it back to its cell later, or drops it. */
-  keeps(message: Special, cell: ActorCell): boolean
+  keeps(message: Special, cell: ActorRef<unknown>): boolean
 }
 
 /**

@@ -1,9 +1,10 @@
 import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
-import { type Behavior, Behaviors } from '../behavior.ts'
-import type { Listing, ReceptionistCommand } from '../receptionist.ts'
-import { SupervisorStrategy } from '../supervision.ts'
+import type { Behavior } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
 import { internal } from '../refs/internal-ref.ts'
+import { SupervisorStrategy } from '../supervision.ts'
+import type { Listing, ReceptionistCommand } from './messages.ts'
 import { type Change, type RemoteInstance, ServiceRegistry } from './service-registry.ts'
 
 /** What the package that joins the receptionists of several nodes tells the one of this node. */

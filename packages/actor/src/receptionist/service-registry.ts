@@ -1,6 +1,6 @@
 import type { ActorRef } from '../actor-ref.ts'
-import type { Listing, ServiceKey } from '../receptionist.ts'
 import { internal } from '../refs/internal-ref.ts'
+import type { Listing, ServiceKey } from './messages.ts'
 
 /** A service of another node, as the cluster knows it. */
 export interface RemoteInstance {

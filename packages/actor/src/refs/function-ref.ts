@@ -1,10 +1,9 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
-import { printAsText } from './inspect.ts'
-import { internal, type InternalRef, type LocalRef } from './internal-ref.ts'
-import { PromiseRef } from './promise-ref.ts'
 import { Special } from '../mailbox/special.ts'
-import { SystemMessage } from '../mailbox/system-message.ts'
+import { printAsText } from './inspect.ts'
+import { internal, type InternalRef, type LocalRef, SystemMessage } from './internal-ref.ts'
+import { PromiseRef } from './promise-ref.ts'
 
 /** The address behind a message adapter: what it gets is turned into a message of its owner, in the owner's turn. */
 export class FunctionRef implements LocalRef {

@@ -1,14 +1,13 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
+import type { ActorCell } from '../cell/actor-cell.ts'
 import { typeOf } from '../dead-letters.ts'
 import { ActorError, type ActorErrorCode, outOfRange } from '../errors.ts'
 import type { TimerTask } from '../platform.ts'
-import type { ActorCell } from '../cell/actor-cell.ts'
-import { printAsText } from './inspect.ts'
-import { internal, type InternalRef, type LocalRef } from './internal-ref.ts'
-import type { SystemCore } from '../system/system-core.ts'
-import { SystemMessage } from '../mailbox/system-message.ts'
 import type { Question } from '../system/dispatcher.ts'
+import type { SystemCore } from '../system/system-core.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
+import { printAsText } from './inspect.ts'
+import { internal, type InternalRef, type LocalRef, SystemMessage } from './internal-ref.ts'
 import { Undelivered } from './undelivered.ts'
 
 /**

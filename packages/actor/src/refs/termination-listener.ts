@@ -1,7 +1,6 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
-import type { LocalRef } from './internal-ref.ts'
-import type { SystemMessage } from '../mailbox/system-message.ts'
 import { ActorError } from '../errors.ts'
+import type { LocalRef, SystemMessage } from './internal-ref.ts'
 
 /**
  * Watches one actor, here or on another node, on behalf of code that is not an actor. Understands

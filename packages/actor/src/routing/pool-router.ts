@@ -1,7 +1,8 @@
 import type { SpawnOptions } from '../actor-context.ts'
-import { type Behavior, Behaviors } from '../behavior.ts'
+import type { Behavior } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
-import { checkNames } from '../unknown-name.ts'
+import { checkNames } from '../system/unknown-name.ts'
 import { Routees } from './routees.ts'
 import { RoutingStrategy } from './routing-strategy.ts'
 

@@ -1,5 +1,5 @@
 import type { Behavior } from '../behavior.ts'
-import type { ServiceKey } from '../receptionist.ts'
+import type { ServiceKey } from '../receptionist/messages.ts'
 import { groupRouter, type GroupRouterOptions } from './group-router.ts'
 import { poolRouter, type PoolRouterOptions } from './pool-router.ts'
 

@@ -1,8 +1,8 @@
-import { ActorTimer } from '../timers.ts'
+import { ActorTimer } from '../timers/actor-timers.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { PromiseRef } from '../refs/promise-ref.ts'
 import { Special } from '../mailbox/special.ts'
-import { SystemMessage } from '../mailbox/system-message.ts'
+import { SystemMessage } from '../refs/internal-ref.ts'
 
 /**
  * One of each kind of object that comes and goes, kept for as long as the system lives.

@@ -1,57 +1,34 @@
 import type { SpawnOptions } from '../actor-context.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { ActorSystem } from '../actor-system.ts'
-import { type Behavior, Behaviors } from '../behavior.ts'
-import { CoordinatedShutdown } from '../coordinated-shutdown.ts'
-import { DeadLetters } from '../dead-letters.ts'
-import { EventStream } from '../event-stream.ts'
-import { type Extension, Extensions } from '../extension.ts'
-import type { Logger } from '../logger.ts'
-import type { Observer } from '../observer.ts'
-import type { Platform } from '../platform.ts'
-import type { ActorSettings } from '../settings.ts'
-import { comeNear } from '../timers.ts'
-import { ActorCell } from '../cell/actor-cell.ts'
+import type { Behavior } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
+import { ActorCell, TappedCell } from '../cell/actor-cell.ts'
 import { type Kind, kindOf } from '../cell/behavior-kind.ts'
 import { watch } from '../cell/death-watch.ts'
-import { Dispatcher } from './dispatcher.ts'
-import { DistantTimers } from '../timers/distant-timers.ts'
+import { CoordinatedShutdown } from '../coordinated-shutdown.ts'
+import { DeadLetters } from '../dead-letters.ts'
+import { reasonOf } from '../errors.ts'
+import { EventStream } from '../event-stream.ts'
+import { type Extension, Extensions } from '../extension.ts'
+import { guardedLogger, type Logger } from '../logger.ts'
+import type { SystemMetrics } from '../metrics.ts'
+import type { Platform } from '../platform.ts'
 import { IgnoreRef } from '../refs/ignore-ref.ts'
 import { printAsText } from '../refs/inspect.ts'
-import type { LocalRef } from '../refs/internal-ref.ts'
+import { type LocalRef, SystemMessage } from '../refs/internal-ref.ts'
 import { type NodeName, PromiseRef, type Whereabouts } from '../refs/promise-ref.ts'
+import { TerminationListener } from '../refs/termination-listener.ts'
+import type { ActorSettings } from '../settings.ts'
+import type { Observer } from '../telemetry/observer.ts'
+import { comeNear } from '../timers/actor-timers.ts'
+import { DistantTimers } from '../timers/distant-timers.ts'
+import { endSystemTimers } from '../timers/system-timer.ts'
+import { TimerWheel } from '../timers/timer-wheel.ts'
+import { Dispatcher } from './dispatcher.ts'
 import { printTree } from './print-tree.ts'
 import { specimens } from './specimens.ts'
-import { SystemMessage } from '../mailbox/system-message.ts'
-import { endSystemTimers } from '../timers/system-timer.ts'
 import { type MessageCheck, Tap } from './tap.ts'
-import { TappedCell } from '../cell/tapped-cell.ts'
-import { TerminationListener } from '../refs/termination-listener.ts'
-import { TimerWheel } from '../timers/timer-wheel.ts'
-import { guardedLogger } from '../guarded-logger.ts'
-import { reasonOf } from '../errors.ts'
-
-/** What a system has counted since it started. */
-export interface SystemMetrics {
-  /** Messages that were handled, by actors of packages too; signals do not count. */
-  readonly messagesProcessed: number
-  /** Those of packages, under `/system`, included. */
-  readonly actorsStarted: number
-  /** How many of them have stopped. */
-  readonly actorsStopped: number
-  /** What handlers threw, whatever supervision made of it. */
-  readonly failures: number
-  /** Restarts by supervision, those after a pause included. */
-  readonly restarts: number
-  /** Questions to which no reply came in time. */
-  readonly asksTimedOut: number
-  /** Messages whose receivers did not know what to do with them. */
-  readonly unhandled: number
-  /** The most messages that ever waited for one actor when its turn came. */
-  readonly mailboxHighWater: number
-  /** Messages that reached nobody, by reason. */
-  readonly deadLetters: ReadonlyMap<string, number>
-}
 
 interface Parts {
   readonly platform: Platform

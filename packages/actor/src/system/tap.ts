@@ -1,7 +1,7 @@
 import type { ActorRef } from '../actor-ref.ts'
 import type { ActorSystem } from '../actor-system.ts'
 import { typeOf } from '../dead-letters.ts'
-import type { Observer } from '../observer.ts'
+import type { Observer } from '../telemetry/observer.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD } from '../cell/cell-status.ts'
 import { Special } from '../mailbox/special.ts'

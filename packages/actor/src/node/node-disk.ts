@@ -1,6 +1,6 @@
 import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import type { Disk } from './platform.ts'
+import type { Disk } from '../platform.ts'
 
 /** Files under one folder of the host, made durable before anything is acknowledged. */
 export class NodeDisk implements Disk {

@@ -1,6 +1,6 @@
-import type { Askable } from './actor-context.ts'
-import type { ActorRef, AskOptions } from './actor-ref.ts'
-import { ActorError, reasonOf } from './errors.ts'
+import type { Askable } from '../actor-context.ts'
+import type { ActorRef, AskOptions } from '../actor-ref.ts'
+import { ActorError, reasonOf } from '../errors.ts'
 
 /**
  * The answer to a question that may be refused: a value, or the reason why there is none. Plain data

@@ -1,7 +1,7 @@
-import type { ActorSystem } from './actor-system.ts'
-import { ActorError } from './errors.ts'
-import { timerTask, type TimerTask } from './platform.ts'
-import { checkNames } from './unknown-name.ts'
+import type { ActorSystem } from '../actor-system.ts'
+import { ActorError } from '../errors.ts'
+import { timerTask, type TimerTask } from '../platform.ts'
+import { checkNames } from '../system/unknown-name.ts'
 
 /** A server of `node:http` or `node:https`, as far as we need it; frameworks hand out theirs. */
 export interface HttpServer {

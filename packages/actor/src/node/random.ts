@@ -1,5 +1,5 @@
 import { customRandom, urlAlphabet } from 'nanoid'
-import type { Random } from './platform.ts'
+import type { Random } from '../platform.ts'
 
 /** Fills ids and keys with bytes nobody can guess; a simulation passes its own. */
 export type Bytes = (count: number) => Uint8Array

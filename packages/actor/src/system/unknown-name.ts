@@ -1,4 +1,4 @@
-import { ActorError } from './errors.ts'
+import { ActorError } from '../errors.ts'
 
 /** Refuses options that do not exist, with the error of the package that takes them. */
 export function checkNames(

@@ -1,4 +1,4 @@
-import type { ActorSystem } from './actor-system.ts'
+import type { ActorSystem } from '../actor-system.ts'
 
 /**
  * Takes `system` down in order when its process is told to end: by a supervisor (SIGTERM), by Ctrl-C

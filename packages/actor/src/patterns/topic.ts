@@ -1,8 +1,10 @@
-import type { ActorContext } from './actor-context.ts'
-import type { ActorRef } from './actor-ref.ts'
-import { type Behavior, Behaviors } from './behavior.ts'
-import { internal } from './refs/internal-ref.ts'
-import { type Listing, Receptionist, ServiceKey } from './receptionist.ts'
+import type { ActorContext } from '../actor-context.ts'
+import type { ActorRef } from '../actor-ref.ts'
+import type { Behavior } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
+import { Receptionist } from '../receptionist.ts'
+import { type Listing, ServiceKey } from '../receptionist/messages.ts'
+import { internal } from '../refs/internal-ref.ts'
 
 /** What a topic understands. */
 export type TopicCommand<M> =

@@ -1,7 +1,7 @@
 import { randomFillSync } from 'node:crypto'
 import { NodeDisk } from './node-disk.ts'
-import { type HostTimer, TimerWheel } from './timers/timer-wheel.ts'
-import type { Clock, Executor, Platform } from './platform.ts'
+import { type HostTimer, TimerWheel } from '../timers/timer-wheel.ts'
+import type { Clock, Executor, Platform } from '../platform.ts'
 import { Xoshiro128 } from './random.ts'
 import { detached } from './detached.ts'
 

@@ -1,4 +1,4 @@
-import { type EventKind, eventKind } from './event-stream.ts'
+import { type EventKind, eventKind } from '../event-stream.ts'
 
 /**
  * A store has refused an actor, because it knows an owner with a higher epoch. For whoever gives epochs

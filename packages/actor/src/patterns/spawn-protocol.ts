@@ -1,8 +1,9 @@
-import type { ActorContext, Askable, SpawnOptions } from './actor-context.ts'
-import { checkName } from './actor-path.ts'
-import type { ActorRef, AskOptions } from './actor-ref.ts'
-import { type Behavior, Behaviors } from './behavior.ts'
-import { reasonOf } from './errors.ts'
+import type { ActorContext, Askable, SpawnOptions } from '../actor-context.ts'
+import { checkName } from '../refs/actor-path.ts'
+import type { ActorRef, AskOptions } from '../actor-ref.ts'
+import type { Behavior } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
+import { reasonOf } from '../errors.ts'
 
 /**
  * Asks for an actor to be started. The types of `behavior` and `replyTo` belong together, which this

@@ -1,4 +1,4 @@
-import { reasonOf } from './errors.ts'
+import { reasonOf } from '../errors.ts'
 import {
   functionsOf,
   MIGRATION_TIMEOUT_MS,

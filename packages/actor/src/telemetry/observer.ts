@@ -1,4 +1,4 @@
-import type { ActorRef } from './actor-ref.ts'
+import type { ActorRef } from '../actor-ref.ts'
 
 /**
  * Sees what happens in a system: for tracing, profiling and context that travels with messages.

@@ -1,5 +1,5 @@
-import type { ActorRef } from './actor-ref.ts'
-import { type EventKind, eventKind } from './event-stream.ts'
+import type { ActorRef } from '../actor-ref.ts'
+import { type EventKind, eventKind } from '../event-stream.ts'
 
 /** What supervision made of a failure. */
 export type FailureDecision = 'Resume' | 'Stop' | 'Restart'

@@ -1,0 +1,131 @@
+import type { ActorContext } from './actor-context.ts'
+import type { ActorRef } from './actor-ref.ts'
+import type { Behavior, Next } from './behavior.ts'
+import { asBehavior, type ErrorClass, type Kind, kindOf } from './cell/behavior-kind.ts'
+import { logFields, logMessages, monitor, transform } from './cell/interceptors.ts'
+import type { Interceptor } from './interceptor.ts'
+import type { Signal } from './signal.ts'
+import type { SupervisorStrategy } from './supervision.ts'
+
+/** Handles one message. While its promise is open the actor takes no further message. */
+export type OnMessage<M> = (message: M, context: ActorContext<M>) => Next<M>
+
+/** Handles one signal; returning `Behaviors.unhandled` leaves it to the default. */
+export type OnSignal<M> = (signal: Signal, context: ActorContext<M>) => Behavior<M>
+
+/** A behavior that still waits for its strategy. */
+export interface Supervise<in M> {
+  /**
+   * Applies `strategy` when the behavior throws an error of `errorClass` (default: anything).
+   * Wrapped several times, the innermost match decides.
+   */
+  onFailure(strategy: SupervisorStrategy, errorClass?: ErrorClass): Behavior<M>
+}
+
+/** How `Behaviors.logMessages` logs. */
+export interface LogMessagesOptions {
+  /** Default `debug`. */
+  readonly level?: 'trace' | 'debug' | 'info'
+}
+
+/** What `Behaviors.withLogFields` adds. */
+export interface LogFieldsOptions<in M> {
+  /** In every line that the actor logs. */
+  readonly fixed?: Readonly<Record<string, unknown>>
+  /** In the lines that it logs while it handles `message`. */
+  readonly perMessage?: (message: M) => Record<string, unknown>
+}
+
+/** Everything behaviors are made of. */
+export const Behaviors: {
+  /** Handles each message with `onMessage`, and signals with `onSignal` if given. */
+  receive<M>(onMessage: OnMessage<M>, onSignal?: OnSignal<NoInfer<M>>): Behavior<M>
+  /** Handles signals only; messages are unhandled. */
+  receiveSignal<M>(onSignal: OnSignal<M>): Behavior<M>
+  /** Runs `factory` when the actor starts, and again each time it is restarted. */
+  setup<M>(factory: (context: ActorContext<M>) => Behavior<M>): Behavior<M>
+  /** Supervises `behavior`: what to do when it fails follows in `onFailure`. */
+  supervise<M>(behavior: Behavior<M>): Supervise<M>
+  /**
+   * What `first` leaves unhandled goes to `second`. Each changes on its own; when one stops, the actor
+   * stops. To supervise or intercept, wrap the pair.
+   */
+  orElse<M>(first: Behavior<M>, second: Behavior<M>): Behavior<M>
+  /** Puts `interceptor` around the behavior and all that follow it. */
+  intercept<M>(behavior: Behavior<M>, interceptor: Interceptor<M>): Behavior<M>
+  /** Sends `probe` a copy of each message before `behavior` handles it. */
+  monitor<M>(probe: ActorRef<M>, behavior: Behavior<M>): Behavior<M>
+  /** Logs each message and signal, with the message itself: for debugging, not for secrets. */
+  logMessages<M>(behavior: Behavior<M>, options?: LogMessagesOptions): Behavior<M>
+  /**
+   * Adds fields to what `behavior` logs through `context.log` (the field's name for it: MDC). An async
+   * handler that may outlive its deadline keeps its fields if it takes `const { log } = context` before
+   * it waits: later `context.log` belongs to whichever handler runs then.
+   */
+  withLogFields<M>(behavior: Behavior<M>, options: LogFieldsOptions<M>): Behavior<M>
+  /**
+   * Translates a foreign protocol: `behavior` sees what `transform` makes of each message. A
+   * `transform` that throws is a failure of the behavior. At most one around a behavior (INVALID_BEHAVIOR).
+   */
+  transformMessages<Outer, const Inner>(
+    behavior: Behavior<Inner>,
+    transform: (message: Outer) => Inner,
+  ): Behavior<Outer>
+  /** Stop as `stopped` does, and run `postStop` as the very last. What it throws is logged. */
+  stoppedWith(postStop: () => void): Behavior<unknown>
+  /** Keep the current behavior. */
+  readonly same: Behavior<unknown>
+  /** Keep the current behavior, and report that it did not know what to do with the message. */
+  readonly unhandled: Behavior<unknown>
+  /** Stop: children first, then `PostStop`. Messages still waiting become dead letters. */
+  readonly stopped: Behavior<unknown>
+  /** Stay alive, understand nothing. */
+  readonly empty: Behavior<unknown>
+  /** Swallow every message. */
+  readonly ignore: Behavior<unknown>
+} = {
+  receive: (onMessage, onSignal) =>
+    asBehavior({ tag: 'receive', onMessage, onSignal } as unknown as Kind),
+  receiveSignal: (onSignal) =>
+    asBehavior({
+      tag: 'receive',
+      onMessage: () => Behaviors.unhandled,
+      onSignal,
+    } as unknown as Kind),
+  setup: (factory) => asBehavior({ tag: 'setup', factory } as unknown as Kind),
+  supervise: (behavior) => ({
+    onFailure: (strategy, errorClass) =>
+      asBehavior({ tag: 'supervised', inner: kindOf(behavior), strategy, errorClass }),
+  }),
+  orElse: (first, second) =>
+    asBehavior({ tag: 'orElse', first: kindOf(first), second: kindOf(second) }),
+  intercept: (behavior, interceptor) =>
+    intercepted(behavior, interceptor as unknown as Interceptor<unknown>),
+  monitor: (probe, behavior) => intercepted(behavior, monitor(probe as ActorRef<unknown>)),
+  logMessages: (behavior, { level = 'debug' } = {}) => intercepted(behavior, logMessages(level)),
+  withLogFields: (behavior, { fixed = {}, perMessage }) =>
+    intercepted(
+      behavior,
+      logFields(fixed, perMessage as ((message: unknown) => object) | undefined),
+    ),
+  transformMessages: (behavior, into) =>
+    intercepted(behavior, transform(into as (message: unknown) => unknown), true),
+  stoppedWith: (postStop) => asBehavior({ tag: 'stopped', afterwards: postStop }),
+  same: asBehavior({ tag: 'same' }),
+  unhandled: asBehavior({ tag: 'unhandled' }),
+  stopped: asBehavior({ tag: 'stopped', afterwards: undefined }),
+  empty: asBehavior({
+    tag: 'receive',
+    onMessage: () => Behaviors.unhandled,
+    onSignal: undefined,
+  }),
+  ignore: asBehavior({ tag: 'receive', onMessage: () => Behaviors.same, onSignal: undefined }),
+}
+
+function intercepted(
+  behavior: Behavior<never>,
+  interceptor: Interceptor<unknown>,
+  transforms = false,
+): Behavior<unknown> {
+  return asBehavior({ tag: 'intercepted', inner: kindOf(behavior), interceptor, transforms })
+}

@@ -1,0 +1,183 @@
+import type { Askable } from '../actor-context.ts'
+import type { ActorRef, AskOptions } from '../actor-ref.ts'
+import type { ActorSystem } from '../actor-system.ts'
+import { ActorError, onRejection } from '../errors.ts'
+import { backoffMs, checkBackoff } from '../fault-tolerance/backoff.ts'
+import type { TimerTask } from '../platform.ts'
+import type { PromiseRef } from '../refs/promise-ref.ts'
+import type { SystemCore } from '../system/system-core.ts'
+import { checkNames } from '../system/unknown-name.ts'
+import type { SystemTimer } from '../timers/system-timer.ts'
+
+/** How often something is tried, and how long the pauses between are. */
+export interface RetryOptions {
+  /** Most attempts, the first one included: a whole number >= 1. */
+  readonly attempts: number
+  /** Pause before the second attempt, in milliseconds, >= 1. Doubles with each further one. */
+  readonly minMs: number
+  /** Longest pause, in milliseconds, >= `minMs`. */
+  readonly maxMs: number
+  /** Adds up to this share of the pause at random, so that many callers do not return at once. Default 0.2. */
+  readonly randomFactor?: number
+  /** Whether it may help to try again after this error. Default: after every one. */
+  readonly shouldRetry?: (error: unknown) => boolean
+  /** Ends a pause, and the whole with its reason. An attempt ends by it only if `work` listens to it, too. */
+  readonly signal?: AbortSignal
+}
+
+/**
+ * Calls `work`, and calls it again after a growing pause when its promise is rejected: for services that
+ * fail now and then. Pauses are counted on the clock of `system`, so tests and simulations need not wait
+ * for them. Any number of attempts may have had an effect, so it has to be work that can be repeated.
+ *
+ * Rejects with the error of the last attempt, also when the system terminates during a pause. In an actor
+ * bring the outcome back with `context.pipeToSelf(retry(…), …)`.
+ */
+export async function retry<T>(
+  system: ActorSystem,
+  work: (attempt: number) => Promise<T>,
+  options: RetryOptions,
+): Promise<T> {
+  checkNames(options, OPTIONS)
+  checkBackoff(options)
+  const { attempts, shouldRetry = () => true, signal } = options
+  const core = system as SystemCore
+  signal?.throwIfAborted()
+  return repeat(attempts, work, async (error, attempt) => {
+    signal?.throwIfAborted()
+    if (!onRejection(shouldRetry(error), () => {})) return false
+    const delayMs = backoffMs(options, attempt - 1, system.platform.random.next())
+    await pause(core, delayMs, signal)
+    signal?.throwIfAborted()
+    return !core.isTerminated
+  })
+}
+
+/** Waits until the time is up, `signal` is aborted, or the system ends. */
+export async function pause(
+  system: SystemCore,
+  delayMs: number,
+  signal?: AbortSignal,
+): Promise<void> {
+  if (system.isTerminated || signal?.aborted === true) return
+  let end = (): void => {}
+  await new Promise<void>((resolve) => {
+    const timer = new Pause(system, resolve)
+    end = () => timer.systemEnded()
+    signal?.addEventListener('abort', end)
+    system.platform.timers.start(timer, delayMs)
+  })
+  signal?.removeEventListener('abort', end)
+}
+
+class Pause implements SystemTimer {
+  deadlineMs = 0
+  previous: TimerTask | null = null
+  next: TimerTask | null = null
+  slot = -1
+  readonly system: SystemCore
+  readonly fire: () => void
+
+  constructor(system: SystemCore, resolve: () => void) {
+    this.system = system
+    this.fire = resolve
+  }
+
+  systemEnded(): void {
+    this.system.platform.timers.cancel(this)
+    this.fire()
+  }
+}
+
+const OPTIONS: Readonly<Record<keyof RetryOptions, true>> = {
+  attempts: true,
+  minMs: true,
+  maxMs: true,
+  randomFactor: true,
+  shouldRetry: true,
+  signal: true,
+}
+
+/** How often a question is asked. */
+export interface AskAgainOptions extends AskOptions {
+  /** How long each attempt waits for the reply, in milliseconds, > 0; the next one begins no sooner. */
+  readonly timeoutMs: number
+  /** Most attempts, the first one included: a whole number >= 1. */
+  readonly attempts: number
+}
+
+/**
+ * Asks `target`, and asks again when no reply came in time: for entities, whose node may just have died
+ * or is giving them away. The first reply to the latest attempt counts. Each attempt sends what `create`
+ * makes, and any number of them may have been handled, so it has to be a question that can be repeated:
+ * give it a name that its receiver remembers. A question that fails sooner, because a node is gone, a router
+ * knows nobody yet, too many others wait for an entity or singleton, or an entity cannot start, is asked again
+ * when that attempt would have been over.
+ *
+ * `create` says what comes back: `askAgain(account, (replyTo: ActorRef<Balance>) => …, …)`.
+ *
+ * Rejects with ASK_TIMED_OUT, OUTCOME_UNKNOWN, NOT_DELIVERED or NO_ROUTEES after the last attempt, and at once with
+ * any other failure, such as MAILBOX_FULL: who has too much to do is not asked again.
+ */
+export function askAgain<const T, Reply = never>(
+  target: Askable<T>,
+  create: (replyTo: ActorRef<Reply>) => T,
+  options: AskAgainOptions,
+): Promise<Reply> {
+  const { attempts, timeoutMs, signal } = options
+  let system: SystemCore | undefined
+  let beganMs = 0
+  const ask = (): Promise<Reply> =>
+    target.ask<Reply>((replyTo) => {
+      system = (replyTo as unknown as PromiseRef).system
+      beganMs = system.platform.clock.monotonicMs()
+      return create(replyTo)
+    }, options)
+  const goesOn = async (error: unknown): Promise<boolean> => {
+    if (!isPassing(error)) return false
+    if (system === undefined) return true
+    const leftMs = timeoutMs - (system.platform.clock.monotonicMs() - beganMs)
+    if (leftMs > 0) await pause(system, leftMs, signal)
+    return true
+  }
+  return repeat(attempts, ask, goesOn).catch((error: unknown) => {
+    if (attempts === 1 || !isPassing(error)) throw error
+    throw new ActorError(error.code, `asked ${attempts} times: ${error.message}`, { cause: error })
+  })
+}
+
+/** It may be over by the next attempt. */
+function isPassing(error: unknown): error is ActorError {
+  return error instanceof ActorError && PASSING.has(error.code)
+}
+
+const PASSING: ReadonlySet<string> = new Set([
+  'ASK_TIMED_OUT',
+  'NOT_DELIVERED',
+  'NO_ROUTEES',
+  'OUTCOME_UNKNOWN',
+])
+
+/**
+ * Does `work` until it succeeds, at most `attempts` times; `goesOn` decides after each failure but the
+ * last, and may take its time. Rejects with what the latest attempt threw.
+ */
+export async function repeat<T>(
+  attempts: number,
+  work: (attempt: number) => Promise<T>,
+  goesOn: (error: unknown, attempt: number) => boolean | Promise<boolean>,
+): Promise<T> {
+  if (!Number.isSafeInteger(attempts) || attempts < 1) {
+    throw new ActorError(
+      'INVALID_SETTING',
+      `attempts must be a whole number >= 1, got ${String(attempts)}`,
+    )
+  }
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await work(attempt)
+    } catch (error) {
+      if (attempt === attempts || !(await goesOn(error, attempt))) throw error
+    }
+  }
+}
