@@ -258,14 +258,34 @@ function checkGlobals(program: ReturnType<typeof parseSync>['program'], report: 
   }
 }
 
-/** Import cycles between files; type-only imports vanish and do no harm. */
+/**
+ * The mutually recursive core of `actor`, in two groups: the public types, and the cell with what runs it.
+ * Type imports may close a cycle within a group.
+ */
+const RECURSIVE_TYPES = [
+  /^packages\/actor\/src\/(actor-context|actor-system|extension|metrics)\.ts$/,
+  /^packages\/actor\/src\/(cell\/|system\/|timers\/|mailbox\/mailbox\.ts|refs\/(function|ignore|promise)-ref\.ts)/,
+]
+
+function mayTypesCycle(from: string, to: string): boolean {
+  return (
+    !from.startsWith('packages/') ||
+    RECURSIVE_TYPES.some((group) => group.test(from) && group.test(to))
+  )
+}
+
+/** Import cycles between files. In packages, type imports count too. */
 function cycles(files: readonly SourceFile[]): string[] {
   const byPath = new Map(files.map((file) => [file.path, file]))
   const graph = new Map(
     files.map((file) => [
       file.path,
       importsOf(file)
-        .filter(({ module, isType }) => module.startsWith('.') && !isType)
+        .filter(
+          ({ module, isType }) =>
+            module.startsWith('.') &&
+            !(isType && mayTypesCycle(file.path, resolved(file.path, module))),
+        )
         .map(({ module }) => resolved(file.path, module))
         .filter((path) => byPath.has(path)),
     ]),

@@ -104,6 +104,19 @@ describe('the house rules', () => {
     expect(found[0]).toContain('import cycle')
   })
 
+  it.each([
+    ['packages/sharding/src', 1],
+    ['packages/troupe/src', 1],
+    ['packages/actor/src', 1],
+    ['packages/actor/src/cell', 0],
+  ])('count a cycle of type imports in %s as %i violations', (folder, count) => {
+    const found = violations([
+      { path: `${folder}/a.ts`, text: "import type { B } from './b.ts'\n" },
+      { path: `${folder}/b.ts`, text: "import type { A } from './a.ts'\n" },
+    ])
+    expect(found).toHaveLength(count)
+  })
+
   it('find an application that reaches behind the public entry', () => {
     const found = at(
       'apps/ad-server/src/planted.ts',

@@ -1,17 +1,19 @@
 import type { Random } from '@troupe/actor'
 import { decode, encode } from '@troupe/crdt/wire'
-import { KeyedRandom } from '../../packages/testkit/src/keyed-random.ts'
 import { Downing } from '../../packages/cluster/src/downing/downing.ts'
 import { downingRules } from '../../packages/cluster/src/downing/settings.ts'
-import { membersOf, unreachableOf } from '../../packages/cluster/src/membership/gossip.ts'
 import { Heartbeats } from '../../packages/cluster/src/failure-detection/heartbeats.ts'
-import type { MembershipEffect } from '../../packages/cluster/src/membership/effects.ts'
-import { Membership } from '../../packages/cluster/src/membership/membership.ts'
+import { membersOf, unreachableOf } from '../../packages/cluster/src/membership/gossip.ts'
+import {
+  Membership,
+  type MembershipEffect,
+} from '../../packages/cluster/src/membership/membership.ts'
 import {
   type MembershipMessage,
   membershipProtocol,
 } from '../../packages/cluster/src/membership/messages.ts'
 import type { UniqueAddress } from '../../packages/cluster/src/node-address.ts'
+import { KeyedRandom } from '../../packages/testkit/src/keyed-random.ts'
 
 /** What a crowd is made of. */
 export interface CrowdOptions {

@@ -44,4 +44,4 @@ export {
   type PostgresLayout,
   postgresMigrationSql,
 } from './storage/postgres-schema.ts'
-export { isWorthALine } from './telemetry/log-limit.ts'
+export { isWorthALine, SparingLog } from './telemetry/log-limit.ts'

@@ -1,20 +1,23 @@
 import type { ActorContext, ActorRef, ActorSystem, Extension, Network } from '@troupe/actor'
-import { type ActorCell, livenessMs, MetricSources } from '@troupe/actor/spi'
+import { type ActorCell, livenessMs, MetricSources, timerTask } from '@troupe/actor/spi'
 import { ArbiterDriver } from './arbiter/arbiter-driver.ts'
 import type { ClusterEvent, ClusterState } from './cluster-events.ts'
-import { clusterError } from './errors.ts'
-import { CLUSTER_FIGURES } from './figures.ts'
-import { noReport, type DowningReport } from './downing/report.ts'
+import { type DowningReport, noReport } from './downing/report.ts'
 import { type DowningRules, downingRules, removalMarginMs } from './downing/settings.ts'
+import { clusterError } from './errors.ts'
+import type { Fence } from './fencing/fence.ts'
+import type { StallGuard } from './fencing/stall-guard.ts'
+import { CLUSTER_FIGURES } from './metrics.ts'
+import type { LinkMetrics } from './links/link-counters.ts'
 import type { Member, MemberStatus } from './membership/member.ts'
 import { membershipActor, type MembershipCommand } from './membership/membership-actor.ts'
-import type { StallGuard } from './fencing/stall-guard.ts'
 import type { InitialState } from './membership/subscribers.ts'
 import { parseAddress, sameNode, type UniqueAddress } from './node-address.ts'
 import type { AssociationSnapshot } from './remote/association.ts'
-import type { LinkMetrics } from './links/link-counters.ts'
-import type { Fence } from './fencing/fence.ts'
 import { Remoting } from './remote/remoting.ts'
+import { checkSecurity, secretsOf, type TlsSettings, withoutSecrets } from './security-settings.ts'
+import { clusterReceptionistActor } from './services/cluster-receptionist-actor.ts'
+import { type ClusterSettings, clusterSettings } from './settings.ts'
 import { BusyPoll } from './transport/busy-poll.ts'
 import { threadNetwork } from './transport/thread-transport.ts'
 import { certificateProblem } from './transport/websocket-certificates.ts'
@@ -23,9 +26,6 @@ import {
   type WebSocketNetwork,
   webSocketNetwork,
 } from './transport/websocket-network.ts'
-import { clusterReceptionistActor } from './services/cluster-receptionist-actor.ts'
-import { checkSecurity, secretsOf, type TlsSettings, withoutSecrets } from './security-settings.ts'
-import { type ClusterSettings, clusterSettings } from './settings.ts'
 
 /** This node's place in its cluster. One per system. */
 export class Cluster {
@@ -400,16 +400,10 @@ export class Cluster {
     if (reached()) return Promise.resolve(true)
     return new Promise((resolve) => {
       const { timers } = this.system.platform
-      const timer = {
-        deadlineMs: 0,
-        previous: null,
-        next: null,
-        slot: -1,
-        fire: () => {
-          this.#waiting = this.#waiting.filter((each) => each !== waiting)
-          resolve(false)
-        },
-      }
+      const timer = timerTask(() => {
+        this.#waiting = this.#waiting.filter((each) => each !== waiting)
+        resolve(false)
+      })
       const waiting = {
         reached,
         resolve: () => {

@@ -1,6 +1,7 @@
 import type { Crdt, CrdtType, Digest, Digests, Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
-import { type Dot, DotStore } from './internal/dot-store.ts'
+import type { Dot } from './internal/author.ts'
+import { DotStore } from './internal/dot-store.ts'
 import type { Path } from './internal/dot-wire.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'

@@ -1,7 +1,7 @@
 import type { Digest, Replica } from './crdt.ts'
 import { Dotted } from './dotted.ts'
+import type { Dot } from './internal/author.ts'
 import { DotList } from './internal/dot-list.ts'
-import type { Dot } from './internal/dot-store.ts'
 import type { Path } from './internal/dot-wire.ts'
 import { elementKey } from './internal/element-key.ts'
 import { checkUserValue } from './internal/stamped.ts'

@@ -1,8 +1,8 @@
 import type { Digest, Replica } from './crdt.ts'
 import { Dotted } from './dotted.ts'
 import { CrdtError } from './errors.ts'
+import type { Dot } from './internal/author.ts'
 import { DotList } from './internal/dot-list.ts'
-import type { Dot } from './internal/dot-store.ts'
 import type { Path } from './internal/dot-wire.ts'
 
 /** A counter as readers see it. */

@@ -1,8 +1,7 @@
 import { type ActorSystem, CircuitBreaker, type Extension } from '@troupe/actor'
 import { checkNames, EpochRefusedEvents, MetricSources } from '@troupe/actor/spi'
 import { PersistenceError } from './errors.ts'
-import { PERSISTENCE_FIGURES } from './figures.ts'
-import { newCounts, type PersistenceMetrics, took } from './metrics.ts'
+import { newCounts, PERSISTENCE_FIGURES, type PersistenceMetrics, took } from './metrics.ts'
 import { Permits } from './permits.ts'
 import {
   defaultPersistenceSettings,

@@ -14,11 +14,16 @@ import {
   UnhandledMessageEvents,
 } from '@troupe/actor'
 import { ActorCell, internal, type SystemCore, SystemMessage } from '@troupe/actor/spi'
-import { CapturedLogs, type LogRecord } from './captured-logs.ts'
+import {
+  CapturedLogs,
+  checkLogs,
+  isMeant,
+  type LogExpectation,
+  type LogRecord,
+} from './captured-logs.ts'
 import { TestKitError } from './errors.ts'
 import { FailedActors } from './failed-actors.ts'
-import { checkLogs, isMeant, type LogExpectation } from './log-expectation.ts'
-import { ManualClock, type ManualPlatformOptions, manualPlatform } from './manual-clock.ts'
+import { ManualClock, manualPlatform, type ManualPlatformOptions } from './manual-clock.ts'
 import { isDoneWithin, pause, settled } from './real-time.ts'
 import { Recorder } from './recorder.ts'
 import { checkSerialization } from './serialization.ts'

@@ -32,7 +32,7 @@ export { TestInbox } from './behavior/test-inbox.ts'
 export { CapturedLogs, type LogLevel, type LogRecord } from './captured-logs.ts'
 export type { Duration } from './duration.ts'
 export { TestKitError, type TestKitErrorCode } from './errors.ts'
-export { type LogExpectation } from './log-expectation.ts'
+export { type LogExpectation } from './captured-logs.ts'
 export { HeapTimers } from './heap-timers.ts'
 export { KeyedRandom } from './keyed-random.ts'
 export {

@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 import { clusterError } from '../errors.ts'
-import { timerTask } from '../links/timer-task.ts'
 import { ContactPoints } from './contact-points.ts'
 import type { Discovery } from './discovery.ts'
 

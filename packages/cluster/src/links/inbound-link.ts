@@ -1,7 +1,6 @@
 import type { Link, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 import type { UniqueAddress } from '../node-address.ts'
-import { mayClaim } from '../transport/attested-link.ts'
-import { BatchReader, type Deliver } from './batch.ts'
 import {
   AcceptorHandshake,
   type HandshakeResult,
@@ -10,18 +9,20 @@ import {
   NOT_GREETED_IN_TIME,
   WRONG_ADDRESS,
 } from '../security/handshake.ts'
+import { FrameOpener } from '../security/secure-frames.ts'
+import { PayloadCodec } from '../serialization/payload-codec.ts'
+import { mayClaim } from '../transport/attested-link.ts'
+import { BatchReader, type Deliver } from './batch.ts'
 import { LinkPatience } from './link-patience.ts'
 import { LEFT, REMOVED } from './outbound-stream.ts'
-import { FrameOpener } from '../security/secure-frames.ts'
-import type { StreamHost } from './stream-host.ts'
-import { PayloadCodec } from '../serialization/payload-codec.ts'
 import {
   FEATURES,
   FRAME_BYTES_MAX,
   HANDSHAKE_FRAME_BYTES_MAX,
   type StreamName,
 } from './protocol.ts'
-import { writeReceipt } from './receipt.ts'
+import { writeReceipt } from './link-pulse.ts'
+import type { StreamHost } from './stream-host.ts'
 import { ValidationQueue } from './validation-queue.ts'
 
 /** What an accepted link needs of its node. */
@@ -65,13 +66,7 @@ export class InboundLink {
     this.#host = host
     this.#link = link
     this.#handshake = new AcceptorHandshake(host.identity, host.platform.random.bytes(32))
-    this.#timer = {
-      deadlineMs: 0,
-      previous: null,
-      next: null,
-      slot: -1,
-      fire: () => this.refuse(NOT_GREETED_IN_TIME, 'handshake timed out'),
-    }
+    this.#timer = timerTask(() => this.refuse(NOT_GREETED_IN_TIME, 'handshake timed out'))
     host.platform.timers.start(this.#timer, host.settings.helloTimeoutMs)
     link.attach({
       onOpen: () => {},

@@ -1,4 +1,4 @@
-import type { LinkSettings } from './link-settings.ts'
+import { type Codec, decode, encode, record, uint } from '@troupe/crdt/wire'
 
 /**
  * Whether the other end of a link still takes what it is sent.
@@ -18,7 +18,7 @@ export class LinkPulse {
   /** Looks in a row at which something was unconfirmed, and nothing confirmed since the one before. */
   #silentLooks = 0
 
-  constructor({ linkSilenceMs }: Pick<LinkSettings, 'linkSilenceMs'>) {
+  constructor({ linkSilenceMs }: { readonly linkSilenceMs: number }) {
     this.#looksMax = Math.ceil(linkSilenceMs / LOOK_EVERY_MS)
   }
 
@@ -48,3 +48,23 @@ export class LinkPulse {
 export const LOOK_EVERY_MS = 1_000
 /** How often the accepting end confirms what has come. */
 export const CONFIRM_EVERY_MS = 5_000
+
+/** What the accepting end of a link sends back: how many messages have come over the link in all. */
+interface Receipt {
+  readonly messages: number
+}
+
+const receiptCodec: Codec<Receipt> = record<Receipt>({ messages: uint() })
+
+export function writeReceipt(messages: number): Uint8Array {
+  return encode(receiptCodec, { messages })
+}
+
+/** Undefined when the frame is none. */
+export function readReceipt(frame: Uint8Array): number | undefined {
+  try {
+    return decode(receiptCodec, frame).messages
+  } catch {
+    return undefined
+  }
+}

@@ -1,15 +1,14 @@
 import type { Link, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 import { parseAddress, type UniqueAddress } from '../node-address.ts'
+import type { RemoteRef } from '../remote/remote-ref.ts'
 import { DiallerHandshake, type HandshakeResult } from '../security/handshake.ts'
+import { FrameSealer } from '../security/secure-frames.ts'
 import { LinkEncoder } from './link-encoder.ts'
-import { LinkPulse } from './link-pulse.ts'
+import { LinkPulse, readReceipt } from './link-pulse.ts'
 import { isExpired, OutboundQueue } from './outbound-queue.ts'
 import { FEATURES, type Protocol, type StreamName } from './protocol.ts'
-import { readReceipt } from './receipt.ts'
-import type { RemoteRef } from '../remote/remote-ref.ts'
-import { FrameSealer } from '../security/secure-frames.ts'
 import type { Post, StreamHost, StreamSnapshot } from './stream-host.ts'
-import { timerTask } from './timer-task.ts'
 
 type Accepted = HandshakeResult & { readonly type: 'Opened' }
 

@@ -1,11 +1,11 @@
 import type { Platform, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 import {
   type StandardResult,
   type StandardSchema,
   ValidationPending,
 } from '../serialization/message-types.ts'
 import type { Deliver } from './batch.ts'
-import { timerTask } from './timer-task.ts'
 
 interface Queued {
   readonly deliver: Deliver

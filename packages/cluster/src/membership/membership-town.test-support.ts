@@ -1,6 +1,5 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import type { MembershipEffect } from './effects.ts'
-import { Membership, type MembershipRules } from './membership.ts'
+import { Membership, type MembershipEffect, type MembershipRules } from './membership.ts'
 import type { MembershipMessage } from './messages.ts'
 
 export const TOMBSTONE_MS: number = 60_000

@@ -1,6 +1,13 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 import { admit, type Applicant, newMember, withoutPredecessors } from './admission.ts'
-import { type MembershipEffect, send, sendGossip, sendStatus } from './effects.ts'
+import { afterGossip, afterStatus, type Learned } from './gossip-exchange.ts'
+import {
+  gossipTarget,
+  successorsOf,
+  survivorsOf,
+  toldAtOnce,
+  unawareOfTheirEnd,
+} from './gossip-targets.ts'
 import {
   changed,
   type Digest,
@@ -14,17 +21,9 @@ import {
   seenOf,
   withMember,
 } from './gossip.ts'
-import { afterGossip, afterStatus, type Learned } from './gossip-exchange.ts'
-import {
-  gossipTarget,
-  successorsOf,
-  survivorsOf,
-  toldAtOnce,
-  unawareOfTheirEnd,
-} from './gossip-targets.ts'
 import { configDifferences, type JoinConfig } from './join-config.ts'
-import { canAnybodyLead, Leadership, mayLead } from './leadership.ts'
 import type { LeaderRules } from './leader-steps.ts'
+import { canAnybodyLead, Leadership, mayLead } from './leadership.ts'
 import { isNotUpYet, type Member } from './member.ts'
 import type { MembershipMessage } from './messages.ts'
 import { type Downed, downing, exited, leaving, preparing, stopped } from './requests.ts'
@@ -399,4 +398,26 @@ export class Membership {
     )
     return [effect, ...others, ...this.#shutDown('downed')]
   }
+}
+
+/** What the driver of a node's membership has to do. */
+export type MembershipEffect =
+  | { readonly type: 'Send'; readonly to: UniqueAddress; readonly message: MembershipMessage }
+  /** Our view has changed; events follow from the difference. */
+  | { readonly type: 'Changed'; readonly before: Gossip; readonly after: Gossip }
+  /** We are no member any more and must stop serving. */
+  | { readonly type: 'ShutDown'; readonly reason: 'downed' | 'removed' }
+
+export function send(to: UniqueAddress, message: MembershipMessage): MembershipEffect {
+  return { type: 'Send', to, message }
+}
+
+/** The whole view. */
+export function sendGossip(to: UniqueAddress, gossip: Gossip): MembershipEffect {
+  return send(to, { type: 'Gossip', gossip })
+}
+
+/** The digest of the view, and who has seen it. */
+export function sendStatus(to: UniqueAddress, gossip: Gossip, digest: Digest): MembershipEffect {
+  return send(to, { type: 'Status', digest, seen: seenOf(gossip).brief })
 }

@@ -1,7 +1,7 @@
 import type { Platform } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 import { compareText, type UniqueAddress } from '../node-address.ts'
 import type { Association, AssociationSnapshot } from './association.ts'
-import { timerTask } from '../links/timer-task.ts'
 
 /** What the associations of a node need of who keeps them. */
 export interface AssociationsHost {

@@ -2,25 +2,25 @@ import type { ActorSystem } from '@troupe/actor'
 import {
   ActorCell,
   livenessMs,
-  withCarried,
   type LocalRef,
   PromiseRef,
+  type SparingLog,
   type SystemCore,
   tellAsker,
   Undelivered,
+  withCarried,
 } from '@troupe/actor/spi'
 import { type Codec, decode } from '@troupe/crdt/wire'
-import type { UniqueAddress } from '../node-address.ts'
+import { Fence } from '../fencing/fence.ts'
 import type { Deliver } from '../links/batch.ts'
 import type { LinkCounters } from '../links/link-counters.ts'
 import type { LinkPatience } from '../links/link-patience.ts'
-import { Fence } from '../fencing/fence.ts'
 import { decodeContext } from '../links/message-context.ts'
+import type { Protocol } from '../links/protocol.ts'
+import type { UniqueAddress } from '../node-address.ts'
 import { MessageRefused, ValidationPending } from '../serialization/message-types.ts'
 import type { PayloadCodec } from '../serialization/payload-codec.ts'
-import type { Protocol } from '../links/protocol.ts'
 import { DeadRef } from './remote-ref.ts'
-import type { SparingLog } from './sparing-log.ts'
 
 interface Service {
   readonly protocol: Protocol<never>

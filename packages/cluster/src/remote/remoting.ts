@@ -1,32 +1,36 @@
 import type { ActorSystem, Link, Listener, Network, TimerTask } from '@troupe/actor'
-import { detached, type LocalRef, type SystemCore, type SystemMessage } from '@troupe/actor/spi'
+import {
+  detached,
+  type LocalRef,
+  SparingLog,
+  type SystemCore,
+  type SystemMessage,
+  timerTask,
+} from '@troupe/actor/spi'
+import { Watching } from '../death-watch/watching.ts'
 import { listenError } from '../errors.ts'
-import { formatAddress, nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
-import { Association, type AssociationSnapshot } from './association.ts'
-import { Associations } from './associations.ts'
-import { Delivery } from './delivery.ts'
 import type { Fence } from '../fencing/fence.ts'
-import type { Identity } from '../security/handshake.ts'
-import { type Credentials, identityOf } from '../security/identity.ts'
-import { type InboundHost } from '../links/inbound-link.ts'
+import type { InboundHost } from '../links/inbound-link.ts'
 import { InboundLinks } from '../links/inbound-links.ts'
 import { LargePaths } from '../links/large-paths.ts'
-import { LastWords } from './last-words.ts'
 import { LinkCounters, type LinkMetrics } from '../links/link-counters.ts'
 import { type LinkEvent, LinkEvents } from '../links/link-events.ts'
 import { CONFIRM_EVERY_MS, LOOK_EVERY_MS } from '../links/link-pulse.ts'
 import type { LinkSettings } from '../links/link-settings.ts'
 import { encodeContext, encodeHeaders } from '../links/message-context.ts'
-import { MessageTypes } from '../serialization/message-types.ts'
 import { LEFT, REMOVED } from '../links/outbound-stream.ts'
-import type { RefTranslator } from '../serialization/payload-codec.ts'
 import type { Protocol, StreamName } from '../links/protocol.ts'
-import { Quarantine } from './quarantine.ts'
-import { DeadRef, type RefTransport, RemoteRef } from './remote-ref.ts'
-import { SparingLog } from './sparing-log.ts'
 import { dropPost } from '../links/stream-host.ts'
-import { timerTask } from '../links/timer-task.ts'
-import { Watching } from '../death-watch/watching.ts'
+import { formatAddress, nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
+import type { Identity } from '../security/handshake.ts'
+import { type Credentials, identityOf } from '../security/identity.ts'
+import { MessageTypes } from '../serialization/message-types.ts'
+import type { RefTranslator } from '../serialization/payload-codec.ts'
+import { Association, type AssociationSnapshot } from './association.ts'
+import { Associations } from './associations.ts'
+import { Delivery } from './delivery.ts'
+import { LastWords, Quarantine } from './quarantine.ts'
+import { DeadRef, type RefTransport, RemoteRef } from './remote-ref.ts'
 
 export interface RemotingOptions extends Credentials {
   readonly settings: LinkSettings

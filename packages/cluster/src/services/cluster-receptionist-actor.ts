@@ -13,10 +13,10 @@ import {
   ReceptionistCore,
   type RemoteInstance,
 } from '@troupe/actor/spi'
-import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
 import { isLeavingForGood, type Member } from '../membership/member.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
+import type { Remoting } from '../remote/remoting.ts'
 import { KnownServices, type ServiceInstance } from './known-services.ts'
 import {
   INSTANCES_MAX,
@@ -24,6 +24,14 @@ import {
   type ServicesMessage,
   servicesProtocol,
 } from './messages.ts'
+
+/** The members of `Cluster` that this actor uses. */
+interface LocalNode {
+  readonly self: UniqueAddress
+  readonly remoting: Remoting
+  readonly settings: { readonly gossipIntervalMs: number }
+  subscribe(subscriber: ActorRef<ClusterEvent>): void
+}
 
 type Message =
   | LocalServices
@@ -37,7 +45,7 @@ type Message =
  * change here is told to the others at once; what gets lost on the way is found by comparing digests
  * with one member per round of gossip. It outlives mistakes: everybody needs it.
  */
-export function clusterReceptionistActor(cluster: Cluster): Behavior<never> {
+export function clusterReceptionistActor(cluster: LocalNode): Behavior<never> {
   const behavior = Behaviors.setup<Message>((context) => {
     const driver = new Driver(context, cluster)
     return Behaviors.receive((message) => {
@@ -50,7 +58,7 @@ export function clusterReceptionistActor(cluster: Cluster): Behavior<never> {
 
 class Driver {
   readonly #context: ActorContext<Message>
-  readonly #cluster: Cluster
+  readonly #cluster: LocalNode
   readonly #known: KnownServices
   readonly #receptionist: ActorRef<LinkCommand>
   /** By node. */
@@ -61,7 +69,7 @@ class Driver {
   #isPushing = false
   #isGossiping = false
 
-  constructor(context: ActorContext<Message>, cluster: Cluster) {
+  constructor(context: ActorContext<Message>, cluster: LocalNode) {
     const { self, system } = context
     this.#context = context
     this.#cluster = cluster

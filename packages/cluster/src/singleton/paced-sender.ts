@@ -1,4 +1,5 @@
 import type { ActorSystem, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 
 /** The link that a `PacedSender` writes to. */
 export interface PacedLink<T> {
@@ -22,7 +23,7 @@ export class PacedSender<T> {
   constructor(system: ActorSystem, link: PacedLink<T>) {
     this.#system = system
     this.#link = link
-    this.#timer = { deadlineMs: 0, previous: null, next: null, slot: -1, fire: () => this.#retry() }
+    this.#timer = timerTask(() => this.#retry())
   }
 
   /** The number of waiting items. */

@@ -1,5 +1,6 @@
+import type { Tracked } from './change-index.ts'
 import type { DotRanges, Range } from './dot-ranges.ts'
-import type { Dot } from './dot-store.ts'
+import type { Path } from './dot-wire.ts'
 
 /** What one replica has added: which of its dots are known, and which are live. */
 export class Author {
@@ -91,3 +92,29 @@ function indexOf(dots: readonly Dot[], number: number): number {
 }
 
 const DEAD_MIN = 32
+
+/** An addition; or, once it is no longer live, the news that it (or all from `from` to `to`) was removed. */
+export class Dot implements Tracked<Dot> {
+  change = 0
+  older: Dot | undefined
+  newer: Dot | undefined
+  hashHigh = 0
+  hashLow = 0
+  readonly author: Author
+  readonly from: number
+  readonly to: number
+  readonly path: Path
+  value: unknown
+  isLive: boolean
+  /** For whoever keeps several that belong together. */
+  next: Dot | undefined
+
+  constructor(author: Author, from: number, to: number, path: Path, value: unknown) {
+    this.author = author
+    this.from = from
+    this.to = to
+    this.path = path
+    this.value = value
+    this.isLive = from === to
+  }
+}

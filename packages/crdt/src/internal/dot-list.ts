@@ -1,4 +1,5 @@
-import type { Dot, DotStore } from './dot-store.ts'
+import type { Dot } from './author.ts'
+import type { DotStore } from './dot-store.ts'
 import type { Path } from './dot-wire.ts'
 
 /** The live dots of a part that holds few: one when nobody writes at the same time. */

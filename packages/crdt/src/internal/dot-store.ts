@@ -3,37 +3,11 @@ import { type Digest, type Digests, type Replica, VALUE_BYTES_MAX } from '../crd
 import type { ByteReader } from '../wire/byte-reader.ts'
 import type { ByteWriter } from '../wire/byte-writer.ts'
 import { malformed } from '../wire/wire-error.ts'
-import { Author } from './author.ts'
-import { ChangeIndex, type Tracked } from './change-index.ts'
+import { Author, Dot } from './author.ts'
+import { ChangeIndex } from './change-index.ts'
 import type { Range } from './dot-ranges.ts'
-import { EntryHash } from './hash.ts'
 import { DotWriter, type Path, readDots } from './dot-wire.ts'
-
-/** An addition; or, once it is no longer live, the news that it (or all from `from` to `to`) was removed. */
-export class Dot implements Tracked<Dot> {
-  change = 0
-  older: Dot | undefined
-  newer: Dot | undefined
-  hashHigh = 0
-  hashLow = 0
-  readonly author: Author
-  readonly from: number
-  readonly to: number
-  readonly path: Path
-  value: unknown
-  isLive: boolean
-  /** For whoever keeps several that belong together. */
-  next: Dot | undefined
-
-  constructor(author: Author, from: number, to: number, path: Path, value: unknown) {
-    this.author = author
-    this.from = from
-    this.to = to
-    this.path = path
-    this.value = value
-    this.isLive = from === to
-  }
-}
+import { EntryHash } from './hash.ts'
 
 /** What makes sense of the dots: a set, a register, a map of these. */
 export interface DotReader {

@@ -4,11 +4,10 @@ import type { DurableKeys } from '../durable/durable-keys.ts'
 import type { Environment } from '../environment.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
 import type { MemberView } from '../exchange/member-view.ts'
-import { KeyPatterns } from '../key-patterns.ts'
+import { KeyPatterns } from '../key.ts'
 import type { HousekeepingStep, ReplicatorMessage } from '../protocol.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { Agreement, type StepTaken } from './agreement.ts'
-import { Expiry } from './expiry.ts'
 import { Pruning } from './pruning.ts'
 
 /** How this node stands in the cluster. */
@@ -205,3 +204,46 @@ function firstOf(names: Iterable<string>): readonly string[] {
 const DELETED_MIN_MS = 30_000
 /** Names in one message. */
 const NAMES_MAX = 500
+
+/**
+ * Which keys nobody has used for so long that they may go.
+ *
+ * A read only leaves a mark, which costs nothing; `look` turns marks into times, every now and then.
+ */
+export class Expiry {
+  readonly #afterMs: KeyPatterns<number>
+  readonly #usedAt = new Map<Entry, number>()
+
+  constructor(afterMs: KeyPatterns<number>) {
+    this.#afterMs = afterMs
+  }
+
+  /** An entry has changed. `isUse`: not only because this node gets what the others had before. */
+  changed(entry: Entry, isUse: boolean): void {
+    if (entry.isDeleted) this.#usedAt.delete(entry)
+    else if (this.#afterMs.find(entry.name) !== undefined) {
+      this.#usedAt.set(entry, isUse ? entry.changedAt : (this.#usedAt.get(entry) ?? -Infinity))
+    }
+  }
+
+  /** Time to note what was read since the last time. */
+  look(now: number): void {
+    for (const entry of this.#usedAt.keys()) {
+      if (!entry.wasRead) continue
+      entry.wasRead = false
+      this.#usedAt.set(entry, now)
+    }
+  }
+
+  /** True unless it expires some day and was not used for long enough. */
+  isInUse(entry: Entry, now: number): boolean {
+    const usedAt = this.#usedAt.get(entry)
+    if (usedAt === undefined || entry.wasRead) return true
+    return now - usedAt < (this.#afterMs.find(entry.name) ?? Infinity)
+  }
+
+  /** Names of keys that nobody here has used for long enough. */
+  *idle(now: number): Generator<string> {
+    for (const entry of this.#usedAt.keys()) if (!this.isInUse(entry, now)) yield entry.name
+  }
+}

@@ -24,8 +24,7 @@ import { TestKitError } from '../errors.ts'
 import { show } from '../matching.ts'
 import type { BehaviorWorld } from './behavior-world.ts'
 import type { Effect } from './effects.ts'
-import { RecordingTimers, recordingStash } from './recording-facilities.ts'
-import { ReplyRef } from './reply-ref.ts'
+import { recordingStash, RecordingTimers, ReplyRef } from './recording-facilities.ts'
 
 /**
  * A real cell that notes what its behavior does through the context, and does nothing by itself: what

@@ -1,4 +1,5 @@
-import type { Clock } from '@troupe/actor'
+import type { Clock, Logger, Observer } from '@troupe/actor'
+import { showShort } from '../matching.ts'
 
 /**
  * What happened, as a hash that is always kept and as lines that are kept on demand. Two runs with
@@ -105,3 +106,46 @@ const FNV_START = 0x811c9dc5
 const FNV_PRIME = 0x01000193
 const SPREAD = 0x85ebca6b
 const LINES_MAX = 100_000
+
+/** Writes what a node logs, from `info` on, between the other events of the trace. */
+export function traceLogger(trace: Trace, node: string): Logger {
+  const write =
+    (level: string) =>
+    (fields: object, phrase: string): void =>
+      trace.note(`${node} ${level}: ${phrase}`, undefined, fields)
+  const logger: Logger = {
+    trace: () => {},
+    debug: () => {},
+    info: write('info'),
+    warn: write('warn'),
+    error: write('error'),
+    child: () => logger,
+  }
+  return logger
+}
+
+/** Shows in the trace which messages the actors of a node handle; not those of the framework's own actors. */
+export function messageTrace(trace: Trace, node: string): Observer {
+  return {
+    handling: (message, { path }, _carried, handle) => {
+      if (!FRAMEWORK.test(path)) {
+        trace.remark(`${node} ${path.replace(GUARDIAN, '')} ← ${messageText(message)}`)
+      }
+      return handle()
+    },
+  }
+}
+
+/** The tag of a message and its fields, in one line. */
+function messageText(message: unknown): string {
+  if (typeof message !== 'object' || message === null || !('type' in message))
+    return showShort(message)
+  const { type, ...fields } = message
+  const parts = Object.entries(fields).map(([name, value]) => `${name}=${showShort(value)}`)
+  return [String(type), ...parts].join(' ')
+}
+
+/** Whose children are those of users: entities and singletons. */
+const FRAMEWORK =
+  /^\/system\/(?:cluster|cluster-receptionist|receptionist|replicator|(?:sharding|singleton)-[^/]+)$/
+const GUARDIAN = /^\/(?:system|user)\//

@@ -1,8 +1,13 @@
 import type { Figure } from '@troupe/actor/spi'
-import type { Cluster } from './cluster.ts'
+import type { ClusterState } from './cluster-events.ts'
+import type { LinkMetrics } from './links/link-counters.ts'
 
 /** What a monitoring system sees of a node's place in its cluster, and of its links. */
-export const CLUSTER_FIGURES: readonly Figure<Cluster>[] = [
+export const CLUSTER_FIGURES: readonly Figure<{
+  state: ClusterState
+  metrics: LinkMetrics
+  isFenced: boolean
+}>[] = [
   [
     'cluster_members',
     'Cluster members as seen by this node, by status.',

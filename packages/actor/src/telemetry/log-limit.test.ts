@@ -1,6 +1,6 @@
-import type { Logger } from '@troupe/actor'
 import { expect, it } from 'vitest'
-import { SparingLog } from './sparing-log.ts'
+import type { Logger } from '../logger.ts'
+import { SparingLog } from './log-limit.ts'
 
 function sparingLog() {
   const time = { now: 0 }
