@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { KeyPatterns } from './key.ts'
+import { KeyPatterns } from './settings.ts'
 
 it('the name counts first, then the longest pattern', () => {
   const patterns = new KeyPatterns([

@@ -1,8 +1,8 @@
 import type { TimerTask } from '@troupe/actor'
 import { isWorthALine, timerTask } from '@troupe/actor/spi'
 import { type Environment, notEncodable } from '../environment.ts'
-import { KeyPatterns } from '../key.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
+import { KeyPatterns } from '../settings.ts'
 import { type DurableRecord, encodeHeader, encodeRecord, HEADER_ID } from './durable-record.ts'
 import type { DurableSettings, DurableStore } from './durable-store.ts'
 
