@@ -1,4 +1,5 @@
 import type { ActorSystem, Platform, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 
 /** Clocks and timers for code outside of actors. No timer outlives the system. */
 export class Timers {
@@ -43,14 +44,7 @@ export class Timers {
       this.#running.delete(task)
       callback()
     }
-    const task: TimerTask = {
-      deadlineMs: 0,
-      previous: null,
-      next: null,
-      slot: -1,
-      whenSkipped,
-      fire,
-    }
+    const task = timerTask(fire, whenSkipped)
     if (!this.#isStopped) {
       this.#running.set(task, onStop)
       this.#platform.timers.start(task, delayMs)
