@@ -4,6 +4,7 @@ import type { Cluster } from '@troupe/cluster'
 import type { DistributedData } from '@troupe/replicator'
 import type { EntityRef, EntityType, StartOptions } from '@troupe/sharding'
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { checkEdgeOptions, type EdgeOptions } from './edge/server/options.ts'
 import { type CallOptions, checkName, Definition, type Entity, type Handle } from './entity.ts'
 import { TroupeError } from './errors.ts'
 
@@ -76,6 +77,8 @@ export interface App<E = Entities, Deps = unknown> {
   readonly deps?: { readonly [K in keyof Deps]: (node: NodeContext) => Deps[K] | Promise<Deps[K]> }
   /** Replicated keys that survive a restart of all nodes. A trailing `*` matches any suffix. */
   readonly durableKeys?: readonly string[]
+  /** Opens replicated keys to `troupe/edge` clients. Default: closed. */
+  readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
   /** Runs on each node when it starts: spawn other actors here. */
   setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
   /** Returns the app's own routes, which `troupe dev` and `troupe start` serve. */
@@ -123,6 +126,7 @@ export function checkApp(value: unknown): asserts value is App {
   if (!Array.isArray(durableKeys) || durableKeys.some((key) => typeof key !== 'string')) {
     throw invalid("durableKeys must be an array of key names, such as ['views', 'room-*']")
   }
+  if (app.edge !== undefined) checkEdgeOptions(app.edge)
 }
 
 function invalid(message: string): TroupeError {
@@ -134,6 +138,7 @@ const OPTIONS: Readonly<Record<keyof App, true>> = {
   entities: true,
   deps: true,
   durableKeys: true,
+  edge: true,
   setup: true,
   http: true,
 }

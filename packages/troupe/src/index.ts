@@ -11,7 +11,10 @@ export {
   type RequiredDeps,
   type ShardedType,
 } from './app.ts'
+export { type StoreLeases, storeLeases } from './coordination/lease-store.ts'
 export type { Duration } from './duration.ts'
+export type { EdgeAccess, EdgeCredentials, EdgeOptions, EdgeView } from './edge/server/options.ts'
+export { serveEdge } from './edge/server/websocket-server.ts'
 export {
   type CallOptions,
   type Entity,

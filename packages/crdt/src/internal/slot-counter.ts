@@ -1,7 +1,7 @@
 import type { Crdt, Digest, Digests, Replica } from '../crdt.ts'
 import type { ByteReader } from '../wire/byte-reader.ts'
 import type { ByteWriter } from '../wire/byte-writer.ts'
-import { Slots } from './slots.ts'
+import { type Counts, Slots } from './slots.ts'
 
 /** A counter in which each replica has a slot of its own: all but the ways to count. */
 export abstract class SlotCounter implements Crdt {
@@ -29,6 +29,16 @@ export abstract class SlotCounter implements Crdt {
 
   get entryDigests(): Digests {
     return this.slots.entryDigests
+  }
+
+  /** The slot of one replica; zeros if it has none. */
+  countsOf(replica: string): Counts {
+    return this.slots.countsOf(replica)
+  }
+
+  /** Merges the slot of one replica and no other. True if it grew. Throws a `WireError` for an invalid id or count. */
+  mergeCounts(replica: string, counts: Counts): boolean {
+    return this.slots.mergeCounts(replica, counts)
   }
 
   renew(ids: readonly Digest[]): void {

@@ -1,6 +1,6 @@
 import { CrdtError } from '../errors.ts'
-import type { ByteReader } from '../wire/byte-reader.ts'
-import type { ByteWriter } from '../wire/byte-writer.ts'
+import { ByteReader } from '../wire/byte-reader.ts'
+import { ByteWriter } from '../wire/byte-writer.ts'
 import { malformed } from '../wire/wire-error.ts'
 import { Indexed } from './indexed.ts'
 import { ChangeIndex, type Tracked } from './change-index.ts'
@@ -60,6 +60,21 @@ export class Slots extends Indexed<Slot> {
     }
     if (up + down === 0) return
     this.#raise(mine ?? this.#slotOf(this.#replica), sumUp, sumDown)
+  }
+
+  countsOf(replica: string): Counts {
+    const { up, down } = this.#slots.get(replica) ?? NOTHING
+    return { up, down }
+  }
+
+  mergeCounts(replica: string, counts: Counts): boolean {
+    if (counts.up === 0 && counts.down === 0) return false
+    if (counts.down !== 0 && !this.#isSigned) throw malformed('a GCounter cannot count down')
+    // Through the wire format, so that only a slot that other replicas accept gets in.
+    const writer = new ByteWriter()
+    this.#write(writer, { ...counts, replica })
+    writer.byte(END)
+    return this.merge(new ByteReader(writer.finish()))
   }
 
   writeChanges(writer: ByteWriter, since: number, bytesMax: number): number {
@@ -236,7 +251,7 @@ export class Slots extends Indexed<Slot> {
     return slot
   }
 
-  #write(writer: ByteWriter, slot: Slot): void {
+  #write(writer: ByteWriter, slot: Counts & { readonly replica: string }): void {
     writer.byte(SLOT)
     writer.string(slot.replica)
     this.#writeCounts(writer, slot)
@@ -266,8 +281,11 @@ export class Slots extends Indexed<Slot> {
   }
 }
 
-interface Counts {
+/** What one replica has counted. */
+export interface Counts {
+  /** The sum of its increments. */
   readonly up: number
+  /** The sum of its decrements. */
   readonly down: number
 }
 

@@ -11,6 +11,8 @@ export type SetOf<E> = Replicated<ReadonlyORSet<E>>
 export interface Derived<out View> extends Replicated<View> {
   /** How it follows from what. @internal */
   readonly rule: Rule
+  /** The keys that it is computed from. */
+  readonly keys: readonly AnyKey[]
 }
 
 /** What `Derive.fold` gives. */
@@ -135,10 +137,8 @@ export const Derive: {
 }
 
 /** The keys it comes from in the end. */
-export function keysOf({ rule }: Derived<unknown>): ReadonlySet<AnyKey> {
-  return new Set(
-    rule.sources.flatMap((source) => (isDerived(source) ? [...keysOf(source)] : [source])),
-  )
+export function keysOf({ rule }: { readonly rule: Rule }): ReadonlySet<AnyKey> {
+  return new Set(rule.sources.flatMap((source) => (isDerived(source) ? source.keys : [source])))
 }
 
 export function isDerived(source: AnySource): source is Derived<unknown> {
@@ -147,7 +147,11 @@ export function isDerived(source: AnySource): source is Derived<unknown> {
 
 /** Its name says how it came about: `filter(product(ads, contracts))`. */
 function derived<View>(how: string, rule: Rule): Derived<View> {
-  return { name: `${how}(${rule.sources.map(({ name }) => name).join(', ')})`, rule }
+  return {
+    name: `${how}(${rule.sources.map(({ name }) => name).join(', ')})`,
+    rule,
+    keys: [...keysOf({ rule })],
+  }
 }
 
 function both(left: SetOf<unknown>, right: SetOf<unknown>): readonly AnySource[] {

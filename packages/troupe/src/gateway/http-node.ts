@@ -2,6 +2,7 @@ import { closeWithSystem } from '@troupe/actor'
 import { randomUUID } from 'node:crypto'
 import { createServer } from 'node:http'
 import type { HttpListener } from '../app.ts'
+import { acceptClients } from '../edge/server/websocket-server.ts'
 import { TroupeError } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { startNode, type StartOptions } from '../start.ts'
@@ -70,6 +71,7 @@ export async function serveNode(
         'http(node) must return a request listener: an Express app, fastify.routing after fastify.ready(), or getRequestListener(hono.fetch)',
       )
     }
+    acceptClients(node, server, { isLocal: http.access === 'local', isShared: false })
     closeWithSystem(node.system, server, { drainMs: http.drainMs })
     return (served = { node, port, monitor: new Monitor(node), metrics: metricsOf(node) })
   } catch (error) {
@@ -79,16 +81,16 @@ export async function serveNode(
   }
 }
 
-/** Loads prom-client at the first scrape. */
+/** Loads prom-client at the first scrape. Includes its default registry, where apps add their own series. */
 function metricsOf({ system, name }: RunningNode): () => Promise<string> {
   const create = async (): Promise<{ metrics(): Promise<string> }> => {
-    const { Registry, collectDefaultMetrics } = await import('prom-client')
+    const { Registry, collectDefaultMetrics, register: shared } = await import('prom-client')
     const { registerActorMetrics } = await import('@troupe/actor/prometheus')
     const register = new Registry()
     register.setDefaultLabels({ node_name: name })
-    collectDefaultMetrics({ register })
+    if (!shared.getSingleMetric('process_cpu_seconds_total')) collectDefaultMetrics({ register })
     registerActorMetrics(register, system)
-    return register
+    return { metrics: async () => (await register.metrics()) + (await shared.metrics()) }
   }
   let registry: ReturnType<typeof create> | undefined
   return async () => (await (registry ??= create())).metrics()

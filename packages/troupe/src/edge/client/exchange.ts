@@ -1,0 +1,146 @@
+import type { Counts } from '@troupe/crdt'
+import { EdgeError } from '../errors.ts'
+import { exceeds, type Refusal, type ToClient, type ToNode, WRITES_MAX, ZERO } from '../protocol.ts'
+import { type Slot, slotId } from './ledger.ts'
+import type { Mirror } from './mirror.ts'
+
+/** A subscription, or the id of a slot. */
+type Subject = Mirror | string
+
+interface Channel {
+  readonly id: number
+  readonly subject: Subject
+  isCurrent: boolean
+  /** The write whose outcome is not recorded yet. */
+  sent: Slot | undefined
+}
+
+export type Outcome =
+  | { readonly type: 'Received'; readonly mirror: Mirror }
+  /** Without `held` the cluster has forgotten the slot. Call `recorded` afterwards. */
+  | { readonly type: 'Written'; readonly slot: Slot; readonly held: Counts | undefined }
+  | { readonly type: 'Refused'; readonly error: EdgeError }
+
+/** The client's side of one connection, as a pure state machine. */
+export class Exchange {
+  readonly #byId = new Map<number, Channel>()
+  readonly #bySubject = new Map<Subject, Channel>()
+  readonly #writers = new Set<Channel>()
+  readonly #refusals = new Map<Subject, EdgeError>()
+  readonly #closed: number[] = []
+  #nextId = 0
+
+  isCurrent(mirror: Mirror): boolean {
+    return this.#bySubject.get(mirror)?.isCurrent === true
+  }
+
+  refusalOf(subject: Subject): EdgeError | undefined {
+    return this.#refusals.get(subject)
+  }
+
+  retryRefused(): void {
+    this.#refusals.clear()
+  }
+
+  /** The messages to send now. The caller may stop after any of them. */
+  *outgoing(mirrors: Iterable<Mirror>, pending: readonly Slot[]): Generator<ToNode> {
+    yield* this.#closings()
+    for (const mirror of mirrors) {
+      if (this.#bySubject.has(mirror) || this.#refusals.has(mirror)) continue
+      const { key, cursor } = mirror
+      mirror.open()
+      yield {
+        type: 'OpenRead',
+        channel: this.#open(mirror).id,
+        name: key.name,
+        typeName: key.type.typeName,
+        cursor,
+      }
+    }
+    for (const slot of pending) yield* this.#upload(slot)
+  }
+
+  receive(message: Extract<ToClient, { channel: number }>): Outcome | undefined {
+    const channel = this.#byId.get(message.channel)
+    if (channel === undefined) return undefined
+    const { subject, sent } = channel
+    if (message.type === 'Refused') {
+      this.close(subject)
+      const [access, name] =
+        typeof subject === 'string' ? ['write', sent?.name] : ['read', subject.key.name]
+      // Refused between OpenWrite and Write: the next attempt reports it.
+      if (name === undefined) return undefined
+      const error = new EdgeError(
+        message.code,
+        `cannot ${access} ${name}: ${EXPLANATIONS[message.code]}`,
+      )
+      this.#refusals.set(subject, error)
+      return { type: 'Refused', error }
+    }
+    if (message.type === 'Stored' || message.type === 'Forgotten')
+      return (
+        sent && {
+          type: 'Written',
+          slot: sent,
+          held: message.type === 'Stored' ? message.held : undefined,
+        }
+      )
+    if (typeof subject === 'string') return undefined
+    if (message.type === 'Absent') subject.clear()
+    else if (!subject.apply(message)) this.close(subject)
+    channel.isCurrent = message.type === 'Absent' || message.end !== undefined
+    return { type: 'Received', mirror: subject }
+  }
+
+  /** The outcome of a write is in the storage, so the slot can be sent again. */
+  recorded(slot: Slot): void {
+    const channel = this.#bySubject.get(slotId(slot))
+    if (channel) channel.sent = undefined
+  }
+
+  close(subject: Subject): void {
+    const channel = this.#bySubject.get(subject)
+    if (channel === undefined) return
+    this.#bySubject.delete(subject)
+    this.#byId.delete(channel.id)
+    this.#writers.delete(channel)
+    this.#closed.push(channel.id)
+  }
+
+  *#upload(slot: Slot): Generator<ToNode> {
+    const { name, typeName, secret, total, confirmed } = slot
+    const id = slotId(slot)
+    let channel = this.#bySubject.get(id)
+    if (channel?.sent || this.#refusals.has(id)) return
+    if (channel === undefined) {
+      if (this.#writers.size >= WRITES_MAX) {
+        const idle = [...this.#writers].find(({ sent }) => sent === undefined)
+        if (idle === undefined) return
+        this.close(idle.subject)
+        yield* this.#closings()
+      }
+      this.#writers.add((channel = this.#open(id)))
+      yield { type: 'OpenWrite', channel: channel.id, name, typeName, secret }
+    }
+    channel.sent = slot
+    yield { type: 'Write', channel: channel.id, total, wasStored: exceeds(confirmed, ZERO) }
+  }
+
+  *#closings(): Generator<ToNode> {
+    while (this.#closed.length > 0) yield { type: 'Close', channel: this.#closed.pop() as number }
+  }
+
+  #open(subject: Subject): Channel {
+    const channel = { id: this.#nextId++, subject, isCurrent: false, sent: undefined }
+    this.#byId.set(channel.id, channel)
+    this.#bySubject.set(subject, channel)
+    return channel
+  }
+}
+
+const EXPLANATIONS: Readonly<Record<Refusal, string>> = {
+  FORBIDDEN: "the app's edge option does not list it, or edge.authorize denies it",
+  KEY_DELETED: 'it was deleted; discard(key) drops the unsynced updates',
+  KEY_HAS_OTHER_TYPE: 'it has another type in the cluster; use the same key on both sides',
+  TOO_MANY_KEYS: 'the node has reached keysMax; delete unused keys',
+}

@@ -1,0 +1,170 @@
+import type { Counts } from '@troupe/crdt'
+import { type Codec, list, record, uint } from '@troupe/crdt/wire'
+import { EdgeError } from '../errors.ts'
+import { COUNT_MAX, countsCodec, exceeds, idCodec, nameCodec, ZERO } from '../protocol.ts'
+
+/** What this client has counted in one key under one replica id. */
+export interface Slot {
+  readonly name: string
+  readonly typeName: string
+  readonly secret: string
+  readonly total: Counts
+  /** The part of `total` that the cluster has stored. */
+  readonly confirmed: Counts
+}
+
+export interface LedgerRecord {
+  /** Tells this storage from the one that replaces it after it was cleared. */
+  readonly id: string
+  readonly revision: number
+  readonly secret: string
+  readonly slots: readonly Slot[]
+}
+
+export const ledgerCodec: Codec<LedgerRecord> = record({
+  id: idCodec,
+  revision: uint(),
+  secret: idCodec,
+  slots: list(
+    record<Slot>({
+      name: nameCodec,
+      typeName: idCodec,
+      secret: idCodec,
+      total: countsCodec,
+      confirmed: countsCodec,
+    }),
+    { max: Infinity },
+  ),
+})
+
+/**
+ * A client's own counts during one storage transaction.
+ *
+ * Only slots of the current secret grow, and a total is stored before it is sent, so the cluster never
+ * holds more than the storage. Whenever that is in doubt the secret is replaced. Slots of earlier secrets
+ * are still sent, which is safe because the cluster keeps the maximum.
+ */
+export class Ledger {
+  readonly #stored: LedgerRecord
+  readonly #slots: Map<string, Slot>
+  readonly #newSecret: () => string
+  #secret: string
+  #isChanged: boolean
+
+  constructor(stored: LedgerRecord | undefined, newSecret: () => string) {
+    this.#stored = stored ?? { id: newSecret(), revision: 0, secret: newSecret(), slots: [] }
+    this.#slots = new Map(this.#stored.slots.map((slot) => [slotId(slot), slot]))
+    this.#newSecret = newSecret
+    this.#secret = this.#stored.secret
+    this.#isChanged = stored === undefined
+  }
+
+  /** The stored record itself if nothing has changed. */
+  toRecord(): LedgerRecord {
+    if (!this.#isChanged) return this.#stored
+    const { id, revision } = this.#stored
+    return { id, revision: revision + 1, secret: this.#secret, slots: [...this.#slots.values()] }
+  }
+
+  /** Continues under a new replica id. */
+  rotate(): void {
+    this.#secret = this.#newSecret()
+    this.#isChanged = true
+  }
+
+  /** Restores what this client last read, if the storage was cleared or rolled back since. */
+  recover(last: LedgerRecord): void {
+    if (last.id === this.#stored.id && last.revision <= this.#stored.revision) return
+    this.rotate()
+    for (const slot of last.slots) {
+      const { total, confirmed } = this.#slots.get(slotId(slot)) ?? slot
+      this.#put({
+        ...slot,
+        total: max(total, slot.total),
+        confirmed: max(confirmed, slot.confirmed),
+      })
+    }
+  }
+
+  add(name: string, typeName: string, amount: Counts): void {
+    if (!exceeds(amount, ZERO)) return
+    const empty = (): Slot => ({
+      name,
+      typeName,
+      secret: this.#secret,
+      total: ZERO,
+      confirmed: ZERO,
+    })
+    if (this.#slots.size >= SLOTS_MAX && !this.#slots.has(slotId(empty()))) {
+      this.#drop((slot) => !isPending(slot))
+      if (this.#slots.size >= SLOTS_MAX)
+        throw new EdgeError(
+          'TOO_MANY_KEYS',
+          `${SLOTS_MAX} keys have unsynced updates; sync before updating ${name}`,
+        )
+    }
+    const slot = this.#slots.get(slotId(empty())) ?? empty()
+    const total = { up: slot.total.up + amount.up, down: slot.total.down + amount.down }
+    if (Math.max(total.up, total.down) > COUNT_MAX)
+      throw new EdgeError(
+        'INVALID_UPDATE',
+        `one client can count up to 2^44 in ${name}; use a larger unit`,
+      )
+    this.#put({ ...slot, total })
+  }
+
+  /** The cluster has stored `sent`. False if it holds more than this storage ever counted. */
+  confirm(sent: Slot, held: Counts): boolean {
+    const slot = this.#slots.get(slotId(sent))
+    if (slot === undefined) return true
+    if (exceeds(sent.total, slot.confirmed))
+      this.#put({ ...slot, confirmed: max(slot.confirmed, sent.total) })
+    if (slot.secret !== this.#secret || !exceeds(held, slot.total)) return true
+    this.rotate()
+    return false
+  }
+
+  /** The cluster has dropped the slot. Only its unconfirmed part is still to be counted. */
+  restart(sent: Slot): void {
+    const slot = this.#slots.get(slotId(sent))
+    if (slot === undefined) return
+    this.#drop((each) => each === slot)
+    this.add(slot.name, slot.typeName, unconfirmed(slot))
+  }
+
+  discard(name: string): void {
+    this.#drop((slot) => slot.name === name && isPending(slot))
+  }
+
+  #drop(matches: (slot: Slot) => boolean): void {
+    for (const [id, slot] of this.#slots) {
+      if (!matches(slot)) continue
+      this.#slots.delete(id)
+      this.#isChanged = true
+      if (slot.secret === this.#secret) this.rotate()
+    }
+  }
+
+  #put(slot: Slot): void {
+    this.#slots.set(slotId(slot), slot)
+    this.#isChanged = true
+  }
+}
+
+export function slotId({ secret, typeName, name }: Slot): string {
+  return `${secret} ${typeName} ${name}`
+}
+
+export function isPending({ total, confirmed }: Slot): boolean {
+  return exceeds(total, confirmed)
+}
+
+export function unconfirmed({ total, confirmed }: Slot): Counts {
+  return { up: total.up - confirmed.up, down: total.down - confirmed.down }
+}
+
+function max(a: Counts, b: Counts): Counts {
+  return { up: Math.max(a.up, b.up), down: Math.max(a.down, b.down) }
+}
+
+const SLOTS_MAX = 4_096

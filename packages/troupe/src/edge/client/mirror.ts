@@ -1,0 +1,155 @@
+import {
+  type Counts,
+  type Crdt,
+  encodeState,
+  type GCounter,
+  mergeState,
+  type Replica,
+} from '@troupe/crdt'
+import { type Codec, list, map, optional, record } from '@troupe/crdt/wire'
+import type { AnyKey } from '@troupe/replicator/keys'
+import {
+  checkOf,
+  type Cursor,
+  cursorCodec,
+  type Delta,
+  exceeds,
+  idCodec,
+  nameCodec,
+  replicaIdOf,
+  stateCodec,
+  ZERO,
+} from '../protocol.ts'
+import { type Slot, unconfirmed } from './ledger.ts'
+
+export interface Cached {
+  readonly typeName: string
+  readonly state: Uint8Array | undefined
+  readonly cursor: Cursor | undefined
+  readonly covered: readonly string[]
+}
+
+export const cacheCodec: Codec<ReadonlyMap<string, Cached>> = map(
+  nameCodec,
+  record<Cached>({
+    typeName: idCodec,
+    state: optional(stateCodec),
+    cursor: optional(cursorCodec),
+    covered: list(idCodec, { max: Infinity }),
+  }),
+  { max: Infinity },
+)
+
+/**
+ * A copy of a node's value, with the client's own counts on top. Nodes forget old removals and departed
+ * replicas, so the copy is never sent back, and a snapshot replaces it instead of being merged into it.
+ */
+export class Mirror {
+  readonly key: AnyKey
+  cursor: Cursor | undefined
+  /** Grows whenever `value` changes. */
+  version = 0
+  #copy: Crdt | undefined
+  #snapshot: Crdt | undefined
+  #own: readonly (Slot & { readonly replica: string })[] = []
+  /** Own replica ids that the copy is recent enough to hold. If it lacks one, the cluster has dropped it. */
+  #covered: readonly string[] = []
+  #confirmedAtOpen: readonly string[] = []
+  /** Own counts that the copy lacks. */
+  #ahead: readonly (readonly [replica: string, counts: Counts])[] = []
+  #merged: GCounter | undefined
+
+  constructor(key: AnyKey, cached: Cached | undefined) {
+    this.key = key
+    if (cached?.typeName !== key.type.typeName) return
+    this.cursor = cached.cursor
+    this.#covered = cached.covered
+    if (cached.state) mergeState((this.#copy = key.type.create(READER)), cached.state)
+  }
+
+  get value(): Crdt | undefined {
+    if (this.#ahead.length === 0) return this.#copy
+    if (this.#merged === undefined) {
+      this.#merged = this.key.type.create(READER) as GCounter
+      if (this.#copy) mergeState(this.#merged, encodeState(this.#copy))
+      for (const [replica, counts] of this.#ahead) this.#merged.mergeCounts(replica, counts)
+    }
+    return this.#merged
+  }
+
+  toCached(): Cached {
+    const state = this.#copy && encodeState(this.#copy)
+    return { typeName: this.key.type.typeName, state, cursor: this.cursor, covered: this.#covered }
+  }
+
+  setOwn(slots: readonly Slot[]): void {
+    const known = new Map(this.#own.map(({ secret, replica }) => [secret, replica]))
+    this.#own = slots
+      .filter(({ name, typeName }) => name === this.key.name && typeName === this.key.type.typeName)
+      .map((slot) => ({ ...slot, replica: known.get(slot.secret) ?? replicaIdOf(slot.secret) }))
+    this.#refresh(false)
+  }
+
+  /** A subscription begins. The node reads from a majority, so its reply has all confirmed counts. */
+  open(): void {
+    this.#snapshot = undefined
+    this.#confirmedAtOpen = this.#own
+      .filter(({ confirmed }) => exceeds(confirmed, ZERO))
+      .map(({ replica }) => replica)
+  }
+
+  /** False if the copy has diverged from the node's value and needs a snapshot. */
+  apply({ isReset, state, end }: Delta): boolean {
+    if (isReset) this.#snapshot = this.key.type.create(READER)
+    const snapshot = this.#snapshot
+    const target = snapshot ?? this.#copy
+    const isChanged = target !== undefined && state.length > 0 && mergeState(target, state)
+    if (snapshot === undefined) {
+      if (target === undefined || (end && checkOf(target) !== end.check)) {
+        this.cursor = undefined
+        return false
+      }
+      if (end) this.#caughtUp(target, end.cursor, isChanged)
+      else this.#refresh(isChanged)
+    } else if (end) this.#caughtUp(snapshot, end.cursor, true)
+    return true
+  }
+
+  /** The cluster has no such key. */
+  clear(): void {
+    this.#caughtUp(undefined, undefined, this.#copy !== undefined)
+  }
+
+  #caughtUp(copy: Crdt | undefined, cursor: Cursor | undefined, isChanged: boolean): void {
+    this.#copy = copy
+    this.#snapshot = undefined
+    this.cursor = cursor
+    this.#covered = [...this.#covered, ...this.#confirmedAtOpen]
+    this.#refresh(isChanged)
+  }
+
+  #refresh(isCopyChanged: boolean): void {
+    const covered: string[] = []
+    const ahead: [string, Counts][] = []
+    for (const slot of this.#own) {
+      const held = (this.#copy as GCounter | undefined)?.countsOf(slot.replica) ?? ZERO
+      const isHeld = exceeds(held, ZERO)
+      const isDropped = !isHeld && this.#covered.includes(slot.replica)
+      if (isHeld || isDropped) covered.push(slot.replica)
+      const counts = isDropped ? unconfirmed(slot) : slot.total
+      if (exceeds(counts, held)) ahead.push([slot.replica, counts])
+    }
+    this.#covered = covered
+    if (!isCopyChanged && JSON.stringify(ahead) === JSON.stringify(this.#ahead)) return
+    this.#ahead = ahead
+    this.#merged = undefined
+    this.version++
+  }
+}
+
+/** Accepts every timestamp: a device's clock may be far off, and nodes have checked them. */
+export const READER: Replica = {
+  id: 'edge',
+  stamp: () => ({ wallMs: 0, counter: 0, replica: 'edge' }),
+  observe: () => true,
+}

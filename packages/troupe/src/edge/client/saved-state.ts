@@ -1,0 +1,150 @@
+import { asEdgeError, EdgeError } from '../errors.ts'
+import { READS_MAX } from '../protocol.ts'
+import { Ledger, ledgerCodec, type LedgerRecord } from './ledger.ts'
+import { cacheCodec, type Cached } from './mirror.ts'
+import { type EdgePlatform, within } from './platform.ts'
+import { decodeRecord, type EdgeStorage, encodeRecord } from './storage.ts'
+
+/** A client's records as last read or written. Transactions run in turn, and waiting changes share one. */
+export class SavedState {
+  readonly storage: EdgeStorage
+  readonly cache: Map<string, Cached> = new Map()
+  readonly #place: string
+  readonly #platform: EdgePlatform
+  readonly #unsaved = new Map<string, Cached>()
+  #ledger: LedgerRecord | undefined
+  #tail: Promise<unknown> = Promise.resolve()
+  #batch: { readonly steps: ((ledger: Ledger) => void)[]; readonly done: Promise<void> } | undefined
+  #nextCacheWrite: Promise<void> | undefined
+
+  /** `place` names the storage in errors. */
+  static async load(
+    storage: EdgeStorage,
+    place: string,
+    platform: EdgePlatform,
+  ): Promise<SavedState> {
+    const saved = new SavedState(storage, place, platform)
+    try {
+      await saved.#inTurn(() =>
+        storage.update('cache', (stored) => void addLatest(saved.cache, saved.#readCache(stored))),
+      )
+      await saved.change(() => {})
+      return saved
+    } catch (error) {
+      await storage.close?.()
+      throw error
+    }
+  }
+
+  private constructor(storage: EdgeStorage, place: string, platform: EdgePlatform) {
+    this.storage = storage
+    this.#place = place
+    this.#platform = platform
+  }
+
+  get ledger(): LedgerRecord {
+    return this.#ledger as LedgerRecord
+  }
+
+  /** Resolves when the change is durable. A step that throws fails alone. */
+  async change<T>(step: (ledger: Ledger) => T): Promise<T> {
+    const { steps, done } = (this.#batch ??= {
+      steps: [],
+      done: this.#inTurn(() => this.#commit()),
+    })
+    if (steps.length >= STEPS_MAX)
+      throw new EdgeError(
+        'STORAGE_FAILED',
+        `${STEPS_MAX} updates are waiting for ${this.#place}; await them before making more`,
+      )
+    const outcome: { value?: T; error?: unknown } = {}
+    steps.push((ledger) => {
+      try {
+        outcome.value = step(ledger)
+      } catch (error) {
+        outcome.error = error
+      }
+    })
+    await done
+    if ('error' in outcome) throw outcome.error
+    return outcome.value as T
+  }
+
+  /** Keeps the entries that other tabs have stored. Also waits for all earlier transactions. */
+  saveCache(entries: readonly (readonly [string, Cached])[]): Promise<void> {
+    addLatest(this.cache, entries)
+    addLatest(this.#unsaved, entries)
+    return (this.#nextCacheWrite ??= this.#inTurn(async () => {
+      this.#nextCacheWrite = undefined
+      const written = [...this.#unsaved]
+      if (written.length === 0) return
+      await this.storage.update('cache', (stored) => {
+        const cache = new Map(stored === undefined ? this.cache : this.#readCache(stored))
+        addLatest(cache, written)
+        return encodeRecord(cacheCodec, cache)
+      })
+      for (const [name, cached] of written)
+        if (this.#unsaved.get(name) === cached) this.#unsaved.delete(name)
+    }))
+  }
+
+  close(): Promise<void> {
+    return this.#inTurn(async () => this.storage.close?.())
+  }
+
+  #readCache(stored: Uint8Array | undefined): ReadonlyMap<string, Cached> {
+    return stored === undefined
+      ? new Map()
+      : decodeRecord(cacheCodec, stored, `"cache" in ${this.#place}`)
+  }
+
+  async #commit(): Promise<void> {
+    const steps = this.#batch?.steps ?? []
+    this.#batch = undefined
+    let next: LedgerRecord | undefined
+    await this.storage.update('counts', (bytes, isCopy) => {
+      const stored =
+        bytes === undefined
+          ? undefined
+          : decodeRecord(ledgerCodec, bytes, `"counts" in ${this.#place}`)
+      const ledger = new Ledger(stored, () => this.#platform.secret())
+      if (this.#ledger) ledger.recover(this.#ledger)
+      else if (isCopy) ledger.rotate()
+      for (const step of steps) step(ledger)
+      next = ledger.toRecord()
+      return next === stored ? undefined : encodeRecord(ledgerCodec, next)
+    })
+    this.#ledger = next
+  }
+
+  async #inTurn(transaction: () => Promise<void>): Promise<void> {
+    const done = this.#tail.then(transaction)
+    this.#tail = done.catch(() => {})
+    try {
+      await within(
+        this.#platform,
+        STORAGE_MS,
+        done,
+        () =>
+          new EdgeError(
+            'EDGE_TIMED_OUT',
+            `${this.#place} did not respond within ${STORAGE_MS} ms; the change may still be stored`,
+          ),
+      )
+    } catch (cause) {
+      throw asEdgeError(cause, 'STORAGE_FAILED', `cannot use ${this.#place}`)
+    }
+  }
+}
+
+/** Evicts the entries that were written longest ago. */
+function addLatest(cache: Map<string, Cached>, entries: Iterable<readonly [string, Cached]>): void {
+  for (const [name, cached] of entries) {
+    cache.delete(name)
+    cache.set(name, cached)
+  }
+  for (const name of cache.keys()) if (cache.size > 2 * READS_MAX) cache.delete(name)
+}
+
+const STEPS_MAX = 100_000
+const STORAGE_MS = 30_000

@@ -1,0 +1,179 @@
+/**
+ * The protocol between an edge replica and a node: one message in each binary WebSocket frame.
+ *
+ * After Hello and Welcome the client opens a numbered channel for each key that it reads or writes.
+ * CRDT state only travels to the client. The client sends the totals of its own counter slots, which is
+ * idempotent, and proves that a slot is its own with the secret whose hash is the replica id.
+ */
+import { sha256 } from '@noble/hashes/sha2.js'
+import { utf8ToBytes } from '@noble/hashes/utils.js'
+import { type Counts, type Crdt, formatDigest } from '@troupe/crdt'
+import {
+  boolean,
+  bytes,
+  type Codec,
+  literal,
+  oneOf,
+  optional,
+  record,
+  string,
+  uint,
+  union,
+} from '@troupe/crdt/wire'
+import type { AnyKey } from '@troupe/replicator/keys'
+import { EdgeError } from './errors.ts'
+
+export const EDGE_PATH = '/_troupe/edge'
+export const PROTOCOL_VERSION = 1
+export const FRAME_BYTES_MAX = 16_384
+export const FRAMES_PER_SECOND = 1_000
+export const FRAME_BURST = 5_000
+export const READS_MAX = 1_000
+export const WRITES_MAX = 200
+/** Far below 2^53, so that one slot cannot make the sum inexact. */
+export const COUNT_MAX: number = 2 ** 44
+
+/** WebSocket close codes. */
+export const Close = {
+  goingAway: 1001,
+  malformed: 1002,
+  overLimit: 1008,
+  tooLarge: 1009,
+  internal: 1011,
+  unavailable: 1013,
+  unauthorized: 4401,
+} as const
+
+/** How far a client's copy of a key has got. */
+export interface Cursor {
+  /** Names one value on one node. Change numbers mean nothing elsewhere. */
+  readonly epoch: string
+  readonly changes: number
+  /** Equal on all nodes that hold the same state. Empty for derived values. */
+  readonly digest: string
+}
+
+interface OnChannel<Type> {
+  readonly type: Type
+  readonly channel: number
+}
+
+interface Opening<Type> extends OnChannel<Type> {
+  readonly name: string
+  readonly typeName: string
+}
+
+export type ToNode =
+  | { readonly type: 'Hello'; readonly version: number; readonly token: string | undefined }
+  | { readonly type: 'Ping' }
+  | (Opening<'OpenRead'> & { readonly cursor: Cursor | undefined })
+  | (Opening<'OpenWrite'> & { readonly secret: string })
+  /** One at a time on a channel. `wasStored`: the cluster has confirmed an earlier total. */
+  | (OnChannel<'Write'> & { readonly total: Counts; readonly wasStored: boolean })
+  | OnChannel<'Close'>
+
+export interface Delta extends OnChannel<'Delta'> {
+  /** Starts a snapshot, which replaces the client's copy once it is complete. */
+  readonly isReset: boolean
+  /** Empty if nothing has changed. */
+  readonly state: Uint8Array
+  /** Present when the client has caught up. */
+  readonly end: { readonly cursor: Cursor; readonly check: string } | undefined
+}
+
+const REFUSALS = ['FORBIDDEN', 'KEY_DELETED', 'KEY_HAS_OTHER_TYPE', 'TOO_MANY_KEYS'] as const
+export type Refusal = (typeof REFUSALS)[number]
+
+export type ToClient =
+  | { readonly type: 'Welcome'; readonly version: number }
+  | { readonly type: 'Pong' }
+  | Delta
+  | OnChannel<'Absent'>
+  /** The write is on the disks of a majority. `held`: the slot as the node has it. */
+  | (OnChannel<'Stored'> & { readonly held: Counts })
+  /** The slot was stored once and is gone: its key was deleted, or its replica was retired. */
+  | OnChannel<'Forgotten'>
+  | (OnChannel<'Refused'> & { readonly code: Refusal })
+
+export const nameCodec: Codec<string> = string({ maxBytes: 3_000 })
+export const idCodec: Codec<string> = string({ maxBytes: 200 })
+export const stateCodec: Codec<Uint8Array> = bytes({ maxBytes: 2 ** 30 })
+export const countsCodec: Codec<Counts> = record({
+  up: uint({ max: COUNT_MAX }),
+  down: uint({ max: COUNT_MAX }),
+})
+export const cursorCodec: Codec<Cursor> = record({
+  epoch: idCodec,
+  changes: uint(),
+  digest: idCodec,
+})
+
+/** Comes first in Hello and Welcome, so that another version is recognized whatever follows it. */
+const version: Codec<number> = {
+  write: (writer, value) => writer.uint(value),
+  read(reader) {
+    const value = reader.uint()
+    if (value === PROTOCOL_VERSION) return value
+    throw new EdgeError(
+      'PROTOCOL_ERROR',
+      `expected protocol version ${PROTOCOL_VERSION}, got ${value}; upgrade the older side`,
+    )
+  },
+}
+const channel = uint()
+const opening = { channel, name: nameCodec, typeName: idCodec }
+
+export const toNode: Codec<ToNode> = union<ToNode>({
+  Hello: record({ type: literal('Hello'), version, token: optional(string({ maxBytes: 16_000 })) }),
+  Ping: record({ type: literal('Ping') }),
+  OpenRead: record({ type: literal('OpenRead'), ...opening, cursor: optional(cursorCodec) }),
+  OpenWrite: record({ type: literal('OpenWrite'), ...opening, secret: idCodec }),
+  Write: record({ type: literal('Write'), channel, total: countsCodec, wasStored: boolean() }),
+  Close: record({ type: literal('Close'), channel }),
+})
+
+export const toClient: Codec<ToClient> = union<ToClient>({
+  Welcome: record({ type: literal('Welcome'), version }),
+  Pong: record({ type: literal('Pong') }),
+  Delta: record({
+    type: literal('Delta'),
+    channel,
+    isReset: boolean(),
+    state: stateCodec,
+    end: optional(record<NonNullable<Delta['end']>>({ cursor: cursorCodec, check: idCodec })),
+  }),
+  Absent: record({ type: literal('Absent'), channel }),
+  Stored: record({ type: literal('Stored'), channel, held: countsCodec }),
+  Forgotten: record({ type: literal('Forgotten'), channel }),
+  Refused: record({ type: literal('Refused'), channel, code: oneOf(REFUSALS) }),
+})
+
+export function replicaIdOf(secret: string): string {
+  return `edge-${btoa(String.fromCharCode(...sha256(utf8ToBytes(secret)).subarray(0, 12)))}`
+}
+
+/** Only in these types does a replica's write leave those of all others untouched. */
+export function isWritable({ type }: AnyKey): boolean {
+  return type.typeName === 'GCounter' || type.typeName === 'PNCounter'
+}
+
+export function isKey(value: unknown): value is AnyKey {
+  const key = value as Partial<AnyKey> | undefined
+  return typeof key?.name === 'string' && typeof key.type?.create === 'function'
+}
+
+/**
+ * Differs between a node's value and a copy that missed a removal which the node has since forgotten.
+ * The digest of an LWWMap depends on the node's clock, so its size takes that place.
+ */
+export function checkOf(value: Crdt): string {
+  return value.compareRemovalsSince && 'size' in value
+    ? String(value.size)
+    : formatDigest(value.digest)
+}
+
+export const ZERO: Counts = { up: 0, down: 0 }
+
+export function exceeds(a: Counts, b: Counts): boolean {
+  return a.up > b.up || a.down > b.down
+}
