@@ -3,6 +3,7 @@ import { sourcesIn } from '../repo/repository.ts'
 import { appTests } from './app-tests.ts'
 import { acceptanceTests } from './index.ts'
 import { processTests } from './processes.ts'
+import { linearizable } from './production.ts'
 import { run } from './run.ts'
 
 // `npm run acceptance` runs them in full; this shows that each of them still runs.
@@ -10,7 +11,7 @@ import { run } from './run.ts'
 describe('an acceptance test', () => {
   // Those with real processes are played in test/processes, where nothing else runs beside them.
   const inOneProcess = acceptanceTests.filter(
-    (test) => ![...processTests, ...appTests].includes(test),
+    (test) => ![...processTests, ...appTests, linearizable].includes(test),
   )
   const parts = inOneProcess.flatMap((test) => ('play' in test ? [test] : []))
   const suites = acceptanceTests.flatMap((test) => ('files' in test ? [test] : []))

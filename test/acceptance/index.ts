@@ -4,6 +4,7 @@ import { linkTests } from './links.ts'
 import { memoryTests } from './memory.ts'
 import { replicatedTests } from './replicated.ts'
 import { processTests } from './processes.ts'
+import { linearizable } from './production.ts'
 import { simulatedTests } from './simulated.ts'
 import { suites } from './suites.ts'
 
@@ -15,5 +16,6 @@ export const acceptanceTests: readonly AcceptanceTest[] = [
   ...replicatedTests,
   ...processTests,
   ...appTests,
+  linearizable,
   ...suites,
 ]

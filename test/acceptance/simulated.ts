@@ -1,3 +1,4 @@
+import { arbiterUnderFaults } from '../simulation/arbiter.ts'
 import { localClusterSettings } from '@troupe/cluster'
 import { hashesElsewhere } from '../simulation/determinism-elsewhere.ts'
 import { powerCuts } from '../simulation/durable-power-cuts.ts'
@@ -15,6 +16,16 @@ import { playSeed } from './play-seed.ts'
 
 /** Clusters that live, and are hit, in virtual time. */
 export const simulatedTests: readonly AcceptanceTest[] = [
+  played({
+    name: 'arbiter',
+    proves:
+      'With an arbiter, no entity or singleton has two owners under overlapping faults of nodes, links and the store, and one cluster serves afterwards.',
+    minutes: 4,
+    parts: 1_000,
+    play: arbiterUnderFaults,
+    figure: ({ seeds, faults }) =>
+      `${grouped(seeds)} seeds, ${grouped(faults)} faults, no second owner`,
+  }),
   played({
     name: 'determinism',
     proves: '1,000 seeds take the same steps and send the same bytes in two processes each',

@@ -97,7 +97,9 @@ describe('troupe start without seeds', () => {
     for (const TROUPE_SECRET of ['another secret of 16 or more', undefined]) {
       const { code, output } = await troupe(folder, START, { ...ENV, TROUPE_SECRET }).ended
       expect(code).toBe(1)
-      expect(output).toMatch(/^START_FAILED: the node at \S+ uses the same store.*\(.*secret.*\)/m)
+      expect(output).toMatch(
+        /^START_FAILED: the node at \S+ uses the same store.*\(.*authenticat.*same secret/m,
+      )
     }
     await first.sees({ members: 1 })
     expect((await first.stop()).output).not.toMatch(/evicted|expelling/)

@@ -24,9 +24,7 @@ export interface PostgresStoreOptions {
   readonly schema?: string
 }
 
-type Options =
-  | PostgresStoreOptions
-  | (Omit<PostgresStoreOptions, 'url'> & { readonly pool: PostgresPool })
+type Options = Parameters<typeof postgresStore>[0]
 
 /**
  * Durable keys in PostgreSQL (13 or later), for nodes without a disk of their own. Needs the package `pg` (8.11 or
@@ -36,7 +34,11 @@ type Options =
  * with the same `node` the one that started last may write, and the other's writes fail.
  * Instead of `url` it takes the application's `pg.Pool` as `pool`, which it never closes.
  */
-export function postgresStore(options: Options): DurableStore {
+export function postgresStore(
+  options:
+    | PostgresStoreOptions
+    | (Omit<PostgresStoreOptions, 'url'> & { readonly pool: PostgresPool }),
+): DurableStore {
   return new PostgresStore(options)
 }
 

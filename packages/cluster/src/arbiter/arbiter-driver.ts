@@ -190,7 +190,7 @@ const beatProtocol: Protocol<{ readonly hasStore: boolean; readonly wantsReply: 
 }
 
 /** Link failures that a retry cannot fix. */
-const REFUSAL = /secret|certificate/
+const REFUSAL = /authenticat|certificate/
 const CALL_TIMEOUT_MS = 3_000
 /** Of one round, when other nodes write in between. */
 const ATTEMPTS_MAX = 20
