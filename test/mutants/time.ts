@@ -2,12 +2,10 @@ import type { Mutant } from './mutant.ts'
 
 const timers = 'packages/actor/src/timers/actor-timers.ts'
 const wheel = 'packages/actor/src/timers/timer-wheel.ts'
-const distant = 'packages/actor/src/timers/distant-timers.ts'
 const silence = 'packages/actor/src/timers/silence.ts'
 const facilities = 'packages/actor/src/cell/actor-cell.ts'
 const ofActors = ['test/actor/timers.test', 'test/actor/timers-over', 'test/actor/regressions']
 const ofWheel = ['src/timers/timer-wheel']
-const ofDistant = ['src/timers/distant-timers', 'test/actor/timers-model']
 
 /** Timers of actors, the wheel they lie in, and receive timeouts. */
 export const timeMutants: readonly Mutant[] = [
@@ -101,34 +99,6 @@ export const timeMutants: readonly Mutant[] = [
     search: '    due.sort((a, b) => (a.deadlineMs - b.deadlineMs) | 0)\n',
     replacement: '    due.reverse()\n',
     tests: ofWheel,
-  },
-  {
-    name: 'distant timers that fell due together come in the order they were started in',
-    file: distant,
-    search: '.sort((a, b) => this.#dueMsOf(a) - this.#dueMsOf(b))',
-    replacement: '',
-    tests: ofDistant,
-  },
-  {
-    name: 'a distant timer does not wake the table when it is the next one',
-    file: distant,
-    search: 'if (window < this.#armedFor) this.#arm(window, now)',
-    replacement: 'if (this.#armedFor === Infinity) this.#arm(window, now)',
-    tests: ofDistant,
-  },
-  {
-    name: 'the table of distant timers waits for nothing',
-    file: distant,
-    search: '    if (--this.#size === 0) this.#disarm()\n',
-    replacement: '    this.#size--\n',
-    tests: ofDistant,
-  },
-  {
-    name: 'the table of distant timers keeps the memory of a burst',
-    file: distant,
-    search: '    if (block.size === 0 && this.#roomy.length > 1) this.#removeBlock(block)\n',
-    replacement: '',
-    tests: ofDistant,
   },
   {
     name: 'a receive timeout comes although something was heard meanwhile',

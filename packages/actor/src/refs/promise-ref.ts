@@ -1,5 +1,4 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
-import type { ActorCell } from '../cell/actor-cell.ts'
 import { typeOf } from '../dead-letters.ts'
 import { ActorError, type ActorErrorCode, outOfRange } from '../errors.ts'
 import type { TimerTask } from '../platform.ts'
@@ -45,13 +44,6 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     this.system = system
     this.target = target
     this.timeoutMs = timeoutMs
-  }
-
-  /** One that nobody asked for, and that has settled. */
-  static specimen(cell: ActorCell): PromiseRef {
-    const ref = new PromiseRef(cell.system, cell, 1)
-    ref.isOpen = false
-    return ref
   }
 
   static ask<M, Reply>(

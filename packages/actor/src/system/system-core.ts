@@ -21,13 +21,9 @@ import { type NodeName, PromiseRef, type Whereabouts } from '../refs/promise-ref
 import { TerminationListener } from '../refs/termination-listener.ts'
 import type { ActorSettings } from '../settings.ts'
 import type { Observer } from '../telemetry/observer.ts'
-import { comeNear } from '../timers/actor-timers.ts'
-import { DistantTimers } from '../timers/distant-timers.ts'
 import { endSystemTimers } from '../timers/system-timer.ts'
-import { TimerWheel } from '../timers/timer-wheel.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { printTree } from './print-tree.ts'
-import { specimens } from './specimens.ts'
 import { type MessageCheck, Tap } from './tap.ts'
 
 interface Parts {
@@ -57,13 +53,6 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly whenTerminated: Promise<void>
   readonly observer: Observer | undefined
   readonly ignoreRef: IgnoreRef = new IgnoreRef(this)
-  /**
-   * Where there is a wheel. Clocks that are moved by hand fire each timer at its exact moment, and so
-   * have to know each.
-   */
-  readonly distantTimers: DistantTimers | undefined
-  /** Only to be kept. */
-  readonly specimens: readonly unknown[]
   readonly dispatcher: Dispatcher
   /** Actors that pass on all they get to one other actor, and where that is: who asks them asks that one. */
   readonly standIns: Map<ActorRef<never>, Whereabouts> = new Map()
@@ -93,9 +82,6 @@ export class SystemCore implements ActorSystem<unknown> {
     this.observer = observer
     this.uid = platform.random.id()
     this.platform = platform
-    const { clock, timers } = platform
-    this.distantTimers =
-      timers instanceof TimerWheel ? new DistantTimers(clock, timers, comeNear) : undefined
     this.settings = settings
     this.log = logger
     this.eventStream = new EventStream(logger)
@@ -128,7 +114,6 @@ export class SystemCore implements ActorSystem<unknown> {
     this.#guardian = this.#root.spawnChild(guardian, 'user')
     watch(this.#root, this.#guardian, undefined, false)
     watch(this.#root, this.#systemGuardian, undefined, false)
-    this.specimens = specimens(this.#guardian)
     this.coordinatedShutdown.addTask('actor-system-terminate', 'stop all actors', () =>
       this.#stopAll(),
     )

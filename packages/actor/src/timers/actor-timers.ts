@@ -5,15 +5,13 @@ import { Special } from '../mailbox/special.ts'
 import type { TimerTask } from '../platform.ts'
 import type { SystemCore } from '../system/system-core.ts'
 import type { TimerScheduler } from '../timers.ts'
-import { DISTANT_MS } from './distant-timers.ts'
 import type { SystemTimer } from './system-timer.ts'
 
 /**
  * The timers of one actor. Most have none or one, and a million of those should fit: so there is no
- * object for the scheduler and no Map before there are two. From then on those that are far away have no
- * object either, but a number in the system's table of distant timers.
+ * object for the scheduler and no Map before there are two.
  */
-export type Timers = ActorTimer | Map<string, ActorTimer | number>
+export type Timers = ActorTimer | Map<string, ActorTimer>
 
 /** What `context.timers` is: made anew for each look, kept only by those who keep it. */
 export class CellTimers implements TimerScheduler<unknown> {
@@ -26,7 +24,7 @@ export class CellTimers implements TimerScheduler<unknown> {
   startSingleTimer(key: string, message: unknown, delayMs: number): void {
     this.#cell.inTurn('timers.startSingleTimer')
     checkDelay(delayMs)
-    startSingle(this.#cell, key, message, delayMs)
+    startTimer(new ActorTimer(this.#cell, key, message), delayMs)
   }
 
   startTimerWithFixedDelay(
@@ -190,31 +188,21 @@ export function endTimers(cell: ActorCell): void {
   else for (const timer of timers.values()) end(cell, timer)
 }
 
-function currentTimer(cell: ActorCell, key: string): ActorTimer | number | undefined {
+function currentTimer(cell: ActorCell, key: string): ActorTimer | undefined {
   const timers = cell.extras?.timers
   if (timers instanceof ActorTimer) return timers.key === key ? timers : undefined
   return timers?.get(key)
-}
-
-function startSingle(cell: ActorCell, key: string, message: unknown, delayMs: number): void {
-  const timers = cell.extras?.timers
-  const { distantTimers } = cell.system
-  if (delayMs >= DISTANT_MS && distantTimers !== undefined && timers instanceof Map) {
-    replace(cell, timers, key, distantTimers.start(cell, key, message, delayMs))
-  } else startTimer(new ActorTimer(cell, key, message), delayMs)
-}
-
-/** A distant timer is now an ordinary one, with the rest of its delay. */
-export function comeNear(cell: ActorCell, key: string, message: unknown, delayMs: number): void {
-  startTimer(new ActorTimer(cell, key, message), delayMs)
 }
 
 function startTimer(timer: ActorTimer, delayMs: number): void {
   const { cell, key } = timer
   const extras = cell.extra()
   const { timers } = extras
-  if (timers instanceof Map) replace(cell, timers, key, timer)
-  else if (timers === undefined || timers.key === key) {
+  if (timers instanceof Map) {
+    const replaced = timers.get(key)
+    if (replaced !== undefined) end(cell, replaced)
+    timers.set(key, timer)
+  } else if (timers === undefined || timers.key === key) {
     if (timers !== undefined) end(cell, timers)
     extras.timers = timer
   } else {
@@ -226,17 +214,6 @@ function startTimer(timer: ActorTimer, delayMs: number): void {
   cell.system.platform.timers.start(timer, delayMs)
 }
 
-function replace(
-  cell: ActorCell,
-  timers: Map<string, ActorTimer | number>,
-  key: string,
-  timer: ActorTimer | number,
-): void {
-  const replaced = timers.get(key)
-  if (replaced !== undefined) end(cell, replaced)
-  timers.set(key, timer)
-}
-
 function cancelTimer(cell: ActorCell, key: string): void {
   const timer = currentTimer(cell, key)
   if (timer === undefined) return
@@ -244,9 +221,8 @@ function cancelTimer(cell: ActorCell, key: string): void {
   end(cell, timer)
 }
 
-function end({ system }: ActorCell, timer: ActorTimer | number): void {
-  if (typeof timer === 'number') system.distantTimers?.cancel(timer)
-  else system.platform.timers.cancel(timer)
+function end({ system }: ActorCell, timer: ActorTimer): void {
+  system.platform.timers.cancel(timer)
 }
 
 /** The timer under `key` is the current one, and is so no longer. */

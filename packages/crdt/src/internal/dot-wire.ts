@@ -1,6 +1,5 @@
 import { ByteReader } from '../wire/byte-reader.ts'
 import { ByteWriter } from '../wire/byte-writer.ts'
-import { keepSpecimen } from '../wire/specimens.ts'
 import { malformed } from '../wire/wire-error.ts'
 import type { Range } from './dot-ranges.ts'
 import { readMapKey } from './map-key.ts'
@@ -126,11 +125,3 @@ const REMOVAL = 2
 const REMOVALS = 3
 /** Maps in maps in maps. */
 const PATH_MAX = 32
-
-const writer = new ByteWriter()
-const dots = new DotWriter(writer)
-dots.addition('specimen', 1, ['key'], null)
-for (const number of [2, 4]) dots.removal('specimen', number, number)
-dots.end()
-keepSpecimen(dots)
-keepSpecimen(readDots(new ByteReader(writer.view())))

@@ -2,7 +2,6 @@ import { REPLICA_ID_BYTES_MAX, type Stamp } from '../crdt.ts'
 import { COUNTER_MAX, WALL_MS_MAX } from '../hybrid-clock.ts'
 import { ByteReader } from '../wire/byte-reader.ts'
 import { ByteWriter } from '../wire/byte-writer.ts'
-import { keepSpecimen } from '../wire/specimens.ts'
 import { malformed } from '../wire/wire-error.ts'
 
 /** Replica ids within one delta: the first time in full, then as a number. */
@@ -69,11 +68,3 @@ export class StampReader {
     return { wallMs, counter: reader.uint(COUNTER_MAX), replica }
   }
 }
-
-const writer = new ByteWriter()
-const stampWriter = new StampWriter()
-const stampReader = new StampReader()
-stampWriter.write(writer, { wallMs: WALL_MS_MAX, counter: 0, replica: 'specimen' })
-stampReader.read(new ByteReader(writer.view()))
-keepSpecimen(stampWriter)
-keepSpecimen(stampReader)

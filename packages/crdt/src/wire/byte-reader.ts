@@ -1,5 +1,5 @@
-import { keepSpecimen } from './specimens.ts'
 import { malformed } from './wire-error.ts'
+
 
 /**
  * Reads what a `ByteWriter` wrote, from bytes of anybody. No length is believed before it is compared
@@ -167,7 +167,3 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** Below it this beats the text decoder. */
 const SHORT_TEXT = 40
 const UINT_BYTES_MAX = 8
-
-const specimen = new ByteReader(new Uint8Array(8))
-specimen.float()
-keepSpecimen(specimen)

@@ -1,8 +1,8 @@
 import type { ByteReader } from './byte-reader.ts'
 import { type ByteWriter, isWellFormed } from './byte-writer.ts'
-import { keepSpecimen } from './specimens.ts'
 import { OBJECT } from './value-kinds.ts'
 import { malformed, notEncodable } from './wire-error.ts'
+
 
 /** The names of an object, in the order in which it has them, and what follows from them. */
 export class ObjectNames {
@@ -153,7 +153,3 @@ const REMEMBERED_BYTES_MAX = 2_048
 const PLACES = 64
 // What was found out before, not state: names that fall on one place take it from each other.
 const seen: (ObjectNames | undefined)[] = Array.from({ length: PLACES })
-
-const before = new NamesBefore()
-before.placeOf(['specimen'])
-keepSpecimen(before)
