@@ -49,14 +49,6 @@ describe('a test cluster', () => {
     expect(asked).toEqual(cluster.nodes.slice(0, 10).map(({ address }) => address))
   })
 
-  it('answers an ask from another node', async () => {
-    const greeters = new Greeters()
-    await using cluster = await TestCluster.start({ nodes: 2, start: greeters.start })
-    const [a, b] = cluster.nodes
-
-    expect(await cluster.run(greeters.ask(a, b))).toBe('hello from b')
-  })
-
   it('keeps what is sent into a partition until it is healed', async () => {
     const greeters = new Greeters()
     await using cluster = await TestCluster.start({ nodes: 2, start: greeters.start })

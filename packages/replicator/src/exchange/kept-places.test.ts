@@ -1,6 +1,6 @@
 import type { Member, MemberStatus } from '@troupe/cluster'
 import { describe, expect, it } from 'vitest'
-import { KeptPlaces } from './kept-places.ts'
+import { KeptPlaces } from './member-view.ts'
 
 const member = (address: string, status: MemberStatus, uid = '1'): Member => ({
   node: { address, uid },
