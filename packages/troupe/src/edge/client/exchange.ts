@@ -28,6 +28,8 @@ export class Exchange {
   readonly #writers = new Set<Channel>()
   readonly #refusals = new Map<Subject, EdgeError>()
   readonly #closed: number[] = []
+  /** Slot ids, longest waiting first, so that busy keys cannot starve the others. */
+  readonly #queue = new Set<string>()
   #nextId = 0
 
   isCurrent(mirror: Mirror): boolean {
@@ -43,7 +45,7 @@ export class Exchange {
   }
 
   /** The messages to send now. The caller may stop after any of them. */
-  *outgoing(mirrors: Iterable<Mirror>, pending: readonly Slot[]): Generator<ToNode> {
+  *outgoing(mirrors: Iterable<Mirror>, pending: ReadonlyMap<string, Slot>): Generator<ToNode> {
     yield* this.#closings()
     for (const mirror of mirrors) {
       if (this.#bySubject.has(mirror) || this.#refusals.has(mirror)) continue
@@ -57,7 +59,13 @@ export class Exchange {
         cursor,
       }
     }
-    for (const slot of pending) yield* this.#upload(slot)
+    if (pending.size === 0) return
+    for (const id of pending.keys()) this.#queue.add(id)
+    for (const id of this.#queue) {
+      const slot = pending.get(id)
+      if (slot === undefined) this.#queue.delete(id)
+      else if (!(yield* this.#upload(id, slot))) return
+    }
   }
 
   receive(message: Extract<ToClient, { channel: number }>): Outcome | undefined {
@@ -107,15 +115,15 @@ export class Exchange {
     this.#closed.push(channel.id)
   }
 
-  *#upload(slot: Slot): Generator<ToNode> {
+  /** Returns false if all write channels are busy. */
+  *#upload(id: string, slot: Slot): Generator<ToNode, boolean> {
     const { name, typeName, secret, total, confirmed } = slot
-    const id = slotId(slot)
     let channel = this.#bySubject.get(id)
-    if (channel?.sent || this.#refusals.has(id)) return
+    if (channel?.sent || this.#refusals.has(id)) return true
     if (channel === undefined) {
       if (this.#writers.size >= WRITES_MAX) {
         const idle = [...this.#writers].find(({ sent }) => sent === undefined)
-        if (idle === undefined) return
+        if (idle === undefined) return false
         this.close(idle.subject)
         yield* this.#closings()
       }
@@ -123,7 +131,9 @@ export class Exchange {
       yield { type: 'OpenWrite', channel: channel.id, name, typeName, secret }
     }
     channel.sent = slot
+    this.#queue.delete(id)
     yield { type: 'Write', channel: channel.id, total, wasStored: exceeds(confirmed, ZERO) }
+    return true
   }
 
   *#closings(): Generator<ToNode> {

@@ -16,7 +16,11 @@ export async function folderStorage(path: string): Promise<EdgeStorage> {
     use: (file: FileHandle) => Promise<T>,
   ): Promise<T> => {
     const file = await fs.open(name, flags, 0o600)
-    return use(file).finally(() => file.close())
+    try {
+      return await use(file)
+    } finally {
+      await file.close()
+    }
   }
   return {
     close: await lock(folder),
@@ -53,23 +57,23 @@ async function identityOf(file: FileHandle): Promise<Uint8Array> {
 /** The lock is a local socket, so it ends with a killed process. Returns the function that releases it. */
 async function lock(folder: string): Promise<() => Promise<void>> {
   const net = process.getBuiltinModule('node:net')
-  const { once } = process.getBuiltinModule('node:events')
+  const events = process.getBuiltinModule('node:events')
   const hash = process.getBuiltinModule('node:crypto').createHash('sha256').update(folder)
   const prefix = ({ linux: '\0', win32: '\\\\.\\pipe\\' } as Record<string, string>)[
     process.platform
   ]
   const path = `${prefix ?? '/tmp/'}troupe-edge-${hash.digest('hex').slice(0, 16)}`
   if (prefix === undefined)
-    await once(net.connect(path).end(), 'connect').catch(() =>
-      process.getBuiltinModule('node:fs').rmSync(path, { force: true }),
-    )
+    await events
+      .once(net.connect(path).end(), 'connect')
+      .catch(() => process.getBuiltinModule('node:fs').rmSync(path, { force: true }))
   const server = net.createServer((socket) => socket.destroy()).unref()
-  await once(server.listen({ path, exclusive: true }), 'listening').catch(
-    (error: NodeJS.ErrnoException) => {
+  await events
+    .once(server.listen({ path, exclusive: true }), 'listening')
+    .catch((error: NodeJS.ErrnoException) => {
       throw error.code === 'EADDRINUSE'
         ? new Error('another client has it open; close that one, or use another folder')
         : error
-    },
-  )
+    })
   return () => new Promise((resolve) => server.close(() => resolve()))
 }

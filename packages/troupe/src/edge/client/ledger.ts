@@ -155,7 +155,12 @@ export function slotId({ secret, typeName, name }: Slot): string {
   return `${secret} ${typeName} ${name}`
 }
 
-export function isPending({ total, confirmed }: Slot): boolean {
+/** The slots with unconfirmed counts, by id. */
+export function pendingIn({ slots }: LedgerRecord): ReadonlyMap<string, Slot> {
+  return new Map(slots.filter(isPending).map((slot) => [slotId(slot), slot]))
+}
+
+function isPending({ total, confirmed }: Slot): boolean {
   return exceeds(total, confirmed)
 }
 

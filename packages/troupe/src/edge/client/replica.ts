@@ -4,7 +4,7 @@ import { EdgeError } from '../errors.ts'
 import { exceeds, FRAMES_PER_SECOND, READS_MAX, replicaIdOf, type ToClient } from '../protocol.ts'
 import { amountOf, checkKey, checkWait } from './arguments.ts'
 import { Exchange } from './exchange.ts'
-import { isPending, type Ledger, type LedgerRecord, type Slot, slotId } from './ledger.ts'
+import { type Ledger, type LedgerRecord, pendingIn, type Slot } from './ledger.ts'
 import { Link } from './link.ts'
 import { Mirror } from './mirror.ts'
 import type { EdgePlatform } from './platform.ts'
@@ -27,13 +27,14 @@ export class EdgeReplica implements Edge {
   /** Messages of the refusals that were reported since the last sync. */
   readonly #reported = new Set<string>()
   #ledger: LedgerRecord
-  #pending: readonly Slot[]
+  #pending: ReadonlyMap<string, Slot>
   #exchange: Exchange | undefined
   #linkError: EdgeError | undefined
   #updates = 0
   #lastUpdate: Promise<unknown> = Promise.resolve()
   #syncWaits = 0
   #frames = 0
+  #isAdvanceQueued = false
   #closing: Promise<void> | undefined
 
   constructor(
@@ -47,7 +48,7 @@ export class EdgeReplica implements Edge {
     this.#platform = platform
     this.#options = options
     this.#ledger = saved.ledger
-    this.#pending = saved.ledger.slots.filter(isPending)
+    this.#pending = pendingIn(saved.ledger)
     this.#link = new Link(
       { urls, token: typeof token === 'function' ? token : () => token },
       platform,
@@ -72,14 +73,14 @@ export class EdgeReplica implements Edge {
   get status(): EdgeStatus {
     const exchange = this.#exchange
     if (exchange === undefined) return 'offline'
-    if (this.#updates > 0 || this.#pending.length > 0) return 'syncing'
+    if (this.#updates > 0 || this.#pending.size > 0) return 'syncing'
     return [...this.#mirrors.values()].every((mirror) => exchange.isCurrent(mirror))
       ? 'synced'
       : 'syncing'
   }
 
   get error(): EdgeError | undefined {
-    return this.#errorOf([...this.#mirrors.values(), ...this.#pending.map(slotId)])
+    return this.#errorOf([...this.#mirrors.values(), ...this.#pending.keys()])
   }
 
   read<T extends Crdt, View>(key: Key<T, View>): View | undefined {
@@ -153,14 +154,14 @@ export class EdgeReplica implements Edge {
 
   async whenSynced(options: EdgeWaitOptions = {}): Promise<void> {
     let mirrors = [...this.#mirrors.values()]
-    let isAwaited: ((slot: Slot) => boolean) | undefined
+    let isAwaited: ((entry: [id: string, slot: Slot]) => boolean) | undefined
     void this.#lastUpdate.then(() => {
       const { secret } = this.#ledger
-      const totals = new Map(this.#pending.map((slot) => [slotId(slot), slot.total]))
+      const awaited = this.#pending
       // Under a new secret, the awaited counts may have moved to another slot.
-      isAwaited = (slot) =>
+      isAwaited = ([id, slot]) =>
         secret !== this.#ledger.secret ||
-        exceeds(totals.get(slotId(slot)) ?? slot.confirmed, slot.confirmed)
+        exceeds(awaited.get(id)?.total ?? slot.confirmed, slot.confirmed)
       this.#advance()
     })
     this.#syncWaits++
@@ -171,7 +172,7 @@ export class EdgeReplica implements Edge {
         mirrors = mirrors.filter(
           (mirror) => this.#subscribers.has(mirror) && !exchange.isCurrent(mirror),
         )
-        const open = [...mirrors, ...this.#pending.filter(isAwaited).map(slotId)]
+        const open = [...mirrors, ...[...this.#pending].filter(isAwaited).map(([id]) => id)]
         return open.length > 0 ? open : undefined
       })
     } finally {
@@ -299,16 +300,26 @@ export class EdgeReplica implements Edge {
           ),
         )
       exchange.recorded(slot)
-      this.#advance()
+      this.#advanceSoon()
     } catch (error) {
       if (this.#exchange === exchange) this.#link.fail(error as EdgeError)
     }
   }
 
+  /** Once for all the replies that shared a transaction. */
+  #advanceSoon(): void {
+    if (this.#isAdvanceQueued) return
+    this.#isAdvanceQueued = true
+    void Promise.resolve().then(() => {
+      this.#isAdvanceQueued = false
+      this.#advance()
+    })
+  }
+
   #advance(): void {
     if (this.#ledger !== this.#saved.ledger) {
       const { slots } = (this.#ledger = this.#saved.ledger)
-      this.#pending = slots.filter(isPending)
+      this.#pending = pendingIn(this.#ledger)
       for (const mirror of this.#mirrors.values()) mirror.setOwn(slots)
     }
     this.#send()
@@ -326,7 +337,7 @@ export class EdgeReplica implements Edge {
   #send(): void {
     if (!this.#pauses.has('frames')) this.#frames = 0
     if (this.#exchange === undefined || this.#frames >= FRAMES_PER_PAUSE) return
-    const pending = this.#syncWaits > 0 || !this.#pauses.has('upload') ? this.#pending : []
+    const pending = this.#syncWaits > 0 || !this.#pauses.has('upload') ? this.#pending : new Map()
     let hasUploaded = false
     for (const message of this.#exchange.outgoing(this.#mirrors.values(), pending)) {
       this.#link.send(message)

@@ -26,7 +26,10 @@ export class SavedState {
     const saved = new SavedState(storage, place, platform)
     try {
       await saved.#inTurn(() =>
-        storage.update('cache', (stored) => void addLatest(saved.cache, saved.#readCache(stored))),
+        storage.update('cache', (stored) => {
+          addLatest(saved.cache, saved.#readCache(stored))
+          return undefined
+        }),
       )
       await saved.change(() => {})
       return saved
