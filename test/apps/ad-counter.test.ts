@@ -1,28 +1,27 @@
-import { Cluster } from '@troupe/cluster'
-import { TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
-import { type CounterNode, runAdCounter } from '../../apps/ad-counter/src/ad-counter.ts'
+import { runAdCounter } from '../../apps/ad-counter/src/ad-counter.ts'
 import { type AdCounterConfig, defaultConfig } from '../../apps/ad-counter/src/config.ts'
-import { host } from '../../apps/ad-counter/src/host.ts'
+import { adCounterApp } from '../../apps/ad-counter/src/program.ts'
 import { isAsPromised } from '../../apps/ad-counter/src/report.ts'
+import { roundsOf } from '../../apps/ad-counter/src/round.ts'
+import { startField } from '../edge/field.ts'
 
-const config = (overrides: Partial<AdCounterConfig> = {}): AdCounterConfig => ({
-  ...defaultConfig,
-  ...overrides,
-})
-
-function hostsOn(cluster: TestCluster): readonly CounterNode[] {
-  return cluster.nodes.map(({ system }) => ({
-    system,
-    host: system.systemActorOf(host(), 'ad-counter'),
-  }))
+async function begin(seed: number, overrides: Partial<AdCounterConfig> = {}) {
+  const config = { ...defaultConfig, ...overrides }
+  const field = await startField(adCounterApp(roundsOf(config)), seed)
+  const { nodes } = field.cluster
+  let opened = 0
+  const openClient = () => field.client({ syncIntervalMs: 0, nodes: [nodes[opened++ % 3]!.name] })
+  const sleep = (ms: number) => new Promise<void>((resolve) => field.after(ms, resolve))
+  const running = runAdCounter({ nodes, openClient, sleep }, config)
+  return { ...field, report: () => field.run(running) }
 }
 
 describe('the ad counter on three nodes', () => {
   it('loses no view and counts none twice, online and offline, and all replicas agree', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3, seed: 7 })
+    await using field = await begin(7)
 
-    const report = await cluster.run(runAdCounter(hostsOn(cluster), config()))
+    const report = await field.report()
 
     expect(isAsPromised(report)).toBe(true)
     const [online, offline] = report.rounds
@@ -33,11 +32,11 @@ describe('the ad counter on three nodes', () => {
   })
 
   it('shows each ad up to its limit, and only a little more, while everybody is online', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3, seed: 8 })
+    await using field = await begin(8, { pauseMs: 100 })
 
-    const { rounds } = await cluster.run(runAdCounter(hostsOn(cluster), config({ pauseMs: 50 })))
+    const { rounds } = await field.report()
 
-    // With 50 ms between requests every view is known everywhere before the next.
+    // With 100 ms between requests every view is known everywhere before the next.
     expect(rounds[0]?.ads.map(({ shown }) => shown)).toEqual([5, 5, 5, 5, 5])
     expect(rounds[0]?.nothingToShow).toBe(25)
     // Offline clients hear nothing of the limit: what they show beyond it is counted all the same.
@@ -46,26 +45,24 @@ describe('the ad counter on three nodes', () => {
   })
 
   it('loses nothing when the network is cut in between', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3, seed: 9 })
-    const [a, b, c] = cluster.nodes
-    const running = runAdCounter(hostsOn(cluster), config({ pauseMs: 50, limit: 3 }))
+    await using field = await begin(9, { pauseMs: 50, limit: 3 })
 
-    await cluster.clock.advance('300ms')
-    const heal = cluster.network.partition([a, b], [c])
-    await cluster.clock.advance('4s')
-    heal()
-    const report = await cluster.run(running)
+    await field.advance(300)
+    field.cluster.network.partition(['c'])
+    await field.advance(4_000)
+    field.cluster.network.heal()
+    const report = await field.report()
 
     expect(isAsPromised(report)).toBe(true)
     // Both sides went on showing: the price of not asking anybody.
     expect(report.rounds[0]?.ads.some(({ beyondLimit }) => beyondLimit > 0)).toBe(true)
-    expect(cluster.nodes.every(({ system }) => !Cluster.get(system).isShutDown)).toBe(true)
+    expect(field.cluster.nodes.every(({ cluster }) => !cluster.isShutDown)).toBe(true)
   })
 
   it('is the same story for the same seed', async () => {
     const tell = async () => {
-      await using cluster = await TestCluster.start({ nodes: 3, seed: 3 })
-      return await cluster.run(runAdCounter(hostsOn(cluster), config({ pauseMs: 1 })))
+      await using field = await begin(3, { pauseMs: 1 })
+      return await field.report()
     }
 
     expect(await tell()).toEqual(await tell())

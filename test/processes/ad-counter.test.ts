@@ -39,6 +39,6 @@ describe('npm run ad-counter', () => {
     expect([help.code, help.errors]).toEqual([0, ''])
     expect(help.output).toContain('--requests N')
     expect([unknown.code, unknown.output]).toEqual([2, ''])
-    expect(unknown.errors).toBe('I do not know --colour; --help lists what I understand.\n')
+    expect(unknown.errors).toBe('Unknown argument --colour; see --help.\n')
   })
 })

@@ -1,46 +1,48 @@
-import type { ActorRef, ActorSystem } from '@troupe/actor'
-import { Cluster } from '@troupe/cluster'
-import { DistributedData } from '@troupe/replicator'
-import type { ClientCommand } from './client.ts'
+import type { NodeContext } from 'troupe'
+import type { Edge } from 'troupe/edge'
 import type { AdCounterConfig } from './config.ts'
-import type { HostCommand, Opened } from './host.ts'
+import { activeAds, activeAdsOf, countView, viewsOf } from './device.ts'
 import { offlinePlan, onlinePlan, type Step } from './plan.ts'
-import { type Program, programOf, publish } from './program.ts'
-import { type AdCounterReport, type NodeCounts, roundReport, type RoundReport } from './report.ts'
-import { namesOf, type Round } from './round.ts'
-import type { Played, Visit } from './visitors.ts'
+import { publish } from './program.ts'
+import { type AdCounterReport, roundReport, type RoundReport, type Visit } from './report.ts'
+import { namesOf, type Round, roundsOf } from './round.ts'
 
-/** A member of the cluster with a host on it. */
-export interface CounterNode {
-  readonly system: ActorSystem
-  readonly host: ActorRef<HostCommand>
+/** A running `adCounterApp` and its clients. */
+export interface Deployment {
+  readonly nodes: readonly NodeContext[]
+  openClient(name: string): Promise<Edge>
+  sleep(ms: number): Promise<void>
 }
 
-/**
- * The advertisement counter: a round with everybody online, then one with clients that are offline
- * for a while. All of `nodes` are members of one cluster. `onRound` hears of each round as soon as it
- * is over. Rejects when a part does not answer.
- * Source: "Programming Models, Part 3: Ad Counter" (Meiklejohn, 2014), in the words of Lasp.
- */
+/** Runs one round with all clients online and one with some offline, and checks the counts of each. */
 export async function runAdCounter(
-  nodes: readonly CounterNode[],
+  deployment: Deployment,
   config: AdCounterConfig,
   onRound: (round: RoundReport) => void = () => {},
 ): Promise<AdCounterReport> {
-  const { limit, requests, seed } = config
-  const adIds = namesOf('ad', config.ads)
-  const clients = namesOf('client', config.clients)
+  const { limit, requests, seed, pauseMs } = config
+  const names = namesOf('client', config.clients)
+  const clients = new Map<string, Edge>()
   const rounds: RoundReport[] = []
-  for (const name of ['online', 'offline'] as const) {
-    const plan = (name === 'online' ? onlinePlan : offlinePlan)({ clients, requests, seed })
-    const round = await runRound(nodes, { name, adIds, limit }, clients, plan, config.pauseMs)
-    rounds.push(round)
-    onRound(round)
+  try {
+    for (const name of names) clients.set(name, await deployment.openClient(name))
+    for (const round of roundsOf(config)) {
+      const plan = (round.name === 'online' ? onlinePlan : offlinePlan)({
+        clients: names,
+        requests,
+        seed,
+      })
+      const report = await runRound({ deployment, clients, round, plan, pauseMs })
+      rounds.push(report)
+      onRound(report)
+    }
+  } finally {
+    await Promise.all(Array.from(clients.values(), (edge) => edge.close()))
   }
-  const links = nodes.map(({ system }) => Cluster.get(system).metrics)
+  const links = deployment.nodes.map(({ cluster }) => cluster.metrics)
   return {
-    nodes: nodes.length,
-    clients: clients.length,
+    nodes: links.length,
+    clients: clients.size,
     limit,
     seed,
     lost: rounds.reduce((sum, { lost }) => sum + lost, 0),
@@ -51,145 +53,72 @@ export async function runAdCounter(
   }
 }
 
-async function runRound(
-  nodes: readonly CounterNode[],
-  round: Round,
-  clientNames: readonly string[],
-  plan: readonly Step[],
-  pauseMs: number,
-): Promise<RoundReport> {
-  const program = programOf(round)
-  const clients = await open(nodes, round, clientNames)
-  await offered(nodes, program, round)
-  const visits = await play(nodes, plan, clients, pauseMs)
-  const shown = viewsByAd(visits)
-  const agreedAfterMs = await settled(nodes, program, shown)
-  const allStopped = await haveStopped(nodes, program, round, shown)
-  const counts = nodes.map((node) => countsOn(node, program, round))
-  return roundReport(round, { plan, visits, nodes: counts, allStopped, agreedAfterMs })
+interface Run {
+  readonly deployment: Deployment
+  readonly clients: ReadonlyMap<string, Edge>
+  readonly round: Round
+  readonly plan: readonly Step[]
+  readonly pauseMs: number
 }
 
-/** Starts the round's actors, the clients spread over the nodes. */
-async function open(
-  nodes: readonly CounterNode[],
-  round: Round,
-  clientNames: readonly string[],
-): Promise<ReadonlyMap<string, ActorRef<ClientCommand>>> {
-  const opened = await Promise.all(
-    nodes.map(({ host }, place) =>
-      host.ask<Opened>(
-        (replyTo) => ({
-          type: 'Open',
-          round,
-          clients: clientNames.filter((_, index) => index % nodes.length === place),
-          replyTo,
-        }),
-        { timeoutMs: ANSWER_TIMEOUT_MS },
-      ),
+async function runRound(run: Run): Promise<RoundReport> {
+  const { deployment, round, plan } = run
+  const { data, system } = deployment.nodes[0] as NodeContext
+  const { clock } = system.platform
+  const clients = [...run.clients.values()]
+  const active = activeAdsOf(round)
+  await publish(data, round)
+  const subscriptions = clients.map((edge) => edge.subscribe(active))
+  await Promise.all(
+    clients.map((edge) =>
+      edge.whenReached(active, ({ size }) => size === round.adIds.length, WAIT),
     ),
   )
-  return new Map(opened.flatMap(({ clients }) => [...clients]))
-}
 
-/** Publishes the ads on the first node, and waits until they are offered on all. */
-async function offered(
-  nodes: readonly CounterNode[],
-  program: Program,
-  round: Round,
-): Promise<void> {
-  const all = nodes.map(({ system }) => DistributedData.get(system))
-  const [first] = all
-  if (first !== undefined) await publish(first, program, round)
-  const isOffered = ({ size }: { readonly size: number }): boolean => size === round.adIds.length
-  const wait = { timeoutMs: SETTLE_TIMEOUT_MS }
-  await Promise.all(all.map((data) => data.whenReached(program.offers, isOffered, wait)))
-}
-
-async function play(
-  nodes: readonly CounterNode[],
-  plan: readonly Step[],
-  clients: ReadonlyMap<string, ActorRef<ClientCommand>>,
-  pauseMs: number,
-): Promise<readonly Visit[]> {
-  const [first] = nodes
-  if (first === undefined) throw new RangeError('expected at least one node')
-  const played = await first.host.ask<Played>(
-    (replyTo) => ({ type: 'Play', plan, clients, pauseMs, replyTo }),
-    { timeoutMs: plan.length * (pauseMs + 1_000) + ANSWER_TIMEOUT_MS },
+  const visits = await follow(run)
+  const endedAt = clock.monotonicMs()
+  await Promise.all(clients.map((edge) => edge.whenSynced(WAIT)))
+  const agreedAfterMs = (await converges(deployment)) ? clock.monotonicMs() - endedAt : undefined
+  const full = round.adIds.filter(
+    (id) => visits.filter(({ adId }) => adId === id).length >= round.limit,
   )
-  if (played.type === 'Played') return played.visits
-  const { step, cause } = played
-  throw new Error(`${step.client} did not answer to ${step.type}`, { cause })
+  const withdrawals = await Promise.allSettled(
+    clients.map((edge) => edge.whenReached(active, (ads) => !full.some((id) => ads.has(id)), WAIT)),
+  )
+  for (const unsubscribe of subscriptions) unsubscribe()
+  await converges(deployment)
+  const nodes = deployment.nodes.map((node) => ({
+    digest: node.data.digest(),
+    counts: new Map(round.adIds.map((id) => [id, node.data.read(viewsOf(round, id))?.value ?? 0])),
+  }))
+  const allStopped = withdrawals.every(({ status }) => status === 'fulfilled')
+  return roundReport(round, { plan, visits, nodes, allStopped, agreedAfterMs })
 }
 
-/**
- * Waits until every replica has counted every view that was shown, by threshold reads like those of
- * the program itself. Returns how long that took; undefined when it did not happen.
- */
-async function settled(
-  nodes: readonly CounterNode[],
-  { viewsOf }: Program,
-  shown: ReadonlyMap<string, number>,
-): Promise<number | undefined> {
-  const [first] = nodes
-  if (first === undefined) return undefined
-  const { clock } = first.system.platform
-  const from = clock.monotonicMs()
-  try {
-    await Promise.all(
-      nodes.flatMap(({ system }) =>
-        [...shown].map(([adId, views]) =>
-          DistributedData.get(system).whenReached(
-            viewsOf(adId),
-            (counter) => counter.value >= views,
-            { timeoutMs: SETTLE_TIMEOUT_MS },
-          ),
-        ),
-      ),
-    )
-    return clock.monotonicMs() - from
-  } catch {
-    return undefined
+/** A client shows the first of its active ads. */
+async function follow({ deployment, clients, round, plan, pauseMs }: Run): Promise<Visit[]> {
+  const visits: Visit[] = []
+  for (const { type, client } of plan) {
+    const edge = clients.get(client) as Edge
+    if (type === 'GoOffline') edge.disconnect()
+    else if (type === 'GoOnline') edge.connect()
+    else {
+      const [adId] = activeAds(edge, round)
+      visits.push({ client, adId, wasOffline: edge.status === 'offline' })
+      if (adId !== undefined) await countView(edge, round, adId)
+    }
+    if (pauseMs > 0) await deployment.sleep(pauseMs)
   }
+  return visits
 }
 
-/** Whether no node offers an ad any more that has reached the limit. */
-async function haveStopped(
-  nodes: readonly CounterNode[],
-  { offers }: Program,
-  { adIds, limit }: Round,
-  shown: ReadonlyMap<string, number>,
-): Promise<boolean> {
-  const full = new Set(adIds.filter((adId) => (shown.get(adId) ?? 0) >= limit))
-  try {
-    await Promise.all(
-      nodes.map(({ system }) =>
-        DistributedData.get(system).whenReached(
-          offers,
-          (offered) => [...offered.values()].every(([{ id }]) => !full.has(id)),
-          { timeoutMs: ANSWER_TIMEOUT_MS },
-        ),
-      ),
-    )
-    return true
-  } catch {
-    return false
+async function converges(deployment: Deployment): Promise<boolean> {
+  for (let waitedMs = 0; waitedMs < WAIT.timeoutMs; waitedMs += POLL_MS) {
+    if (new Set(deployment.nodes.map(({ data }) => data.digest())).size === 1) return true
+    await deployment.sleep(POLL_MS)
   }
+  return false
 }
 
-function countsOn({ system }: CounterNode, { viewsOf }: Program, { adIds }: Round): NodeCounts {
-  const data = DistributedData.get(system)
-  const counts = new Map(adIds.map((adId) => [adId, data.read(viewsOf(adId))?.value ?? 0]))
-  return { digest: data.digest(), counts }
-}
-
-function viewsByAd(visits: readonly Visit[]): ReadonlyMap<string, number> {
-  const views = new Map<string, number>()
-  for (const { adId } of visits) {
-    if (adId !== undefined) views.set(adId, (views.get(adId) ?? 0) + 1)
-  }
-  return views
-}
-
-const ANSWER_TIMEOUT_MS = 5_000
-const SETTLE_TIMEOUT_MS = 20_000
+const WAIT = { timeoutMs: 60_000 }
+const POLL_MS = 5

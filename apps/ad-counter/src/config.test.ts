@@ -19,9 +19,9 @@ describe('the command line', () => {
   })
 
   it.each([
-    [['--colour'], 'I do not know --colour; --help lists what I understand.'],
-    [['clients'], 'I do not know clients; --help lists what I understand.'],
-    [['--json=1'], 'I do not know --json=1; --help lists what I understand.'],
+    [['--colour'], 'Unknown argument --colour; see --help.'],
+    [['clients'], 'Unknown argument clients; see --help.'],
+    [['--json=1'], 'Unknown argument --json=1; see --help.'],
     [['--ads', '0'], '--ads takes a whole number from 1 to 1000, got 0.'],
     [['--ads', 'many'], '--ads takes a whole number from 1 to 1000, got many.'],
     [['--ads'], '--ads takes a whole number from 1 to 1000, got nothing.'],

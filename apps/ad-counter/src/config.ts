@@ -10,6 +10,8 @@ export interface AdCounterConfig {
   readonly pauseMs: number
   readonly seed: number
   readonly json: boolean
+  readonly serve: boolean
+  readonly port: number
 }
 
 export const defaultConfig: AdCounterConfig = {
@@ -21,6 +23,8 @@ export const defaultConfig: AdCounterConfig = {
   pauseMs: 10,
   seed: 1,
   json: false,
+  serve: false,
+  port: 7080,
 }
 
 export type Asked =
@@ -37,10 +41,10 @@ export function parseArguments(args: readonly string[]): Asked {
     const [flag = '', attached] = arg.split('=', 2)
     if (flag === '--help' || flag === '-h') return { type: 'Help' }
     if (arg === '--json') config = { ...config, json: true }
+    else if (arg === '--serve') config = { ...config, serve: true }
     else {
       const bounds = NUMBERS.get(flag)
-      if (bounds === undefined)
-        return refused(`I do not know ${arg}; --help lists what I understand.`)
+      if (bounds === undefined) return refused(`Unknown argument ${arg}; see --help.`)
       const text = attached ?? args[++at]
       const value = Number(text)
       const { name, min, max } = bounds
@@ -57,6 +61,8 @@ export function parseArguments(args: readonly string[]): Asked {
       config = { ...config, [name]: value }
     }
   }
+  if (config.serve && (config.ads > 100 || config.clients > 50))
+    return refused('--serve shows at most 100 ads and 50 clients.')
   return { type: 'Run', config }
 }
 
@@ -65,7 +71,7 @@ function refused(reason: string): Asked {
 }
 
 interface Bounds {
-  readonly name: Exclude<keyof AdCounterConfig, 'json'>
+  readonly name: Exclude<keyof AdCounterConfig, 'json' | 'serve'>
   readonly min: number
   readonly max: number
 }
@@ -77,21 +83,24 @@ const NUMBERS: ReadonlyMap<string, Bounds> = new Map([
   ['--requests', { name: 'requests', min: 1, max: 100_000 }],
   ['--nodes', { name: 'nodes', min: 1, max: 15 }],
   ['--pause', { name: 'pauseMs', min: 0, max: 10_000 }],
+  ['--port', { name: 'port', min: 0, max: 65_535 }],
   ['--seed', { name: 'seed', min: 0, max: 2 ** 32 - 1 }],
 ])
 
 export const HELP: string = `npm run ad-counter -- [flags]
 
-Counts views of ads on a small cluster, twice: with everybody online, then with
-clients that are offline for a while and merge their counts when they are back.
+Counts ad views from WebSocket clients on a local cluster, in two rounds: with all
+clients online, then with some that go offline and sync when they reconnect.
 
   --ads N        ads (default ${defaultConfig.ads})
   --clients N    clients that show them (default ${defaultConfig.clients})
-  --limit N      views after which an ad is not shown any more (default ${defaultConfig.limit})
+  --limit N      views after which an ad is withdrawn (default ${defaultConfig.limit})
   --requests N   view requests in each round (default ${defaultConfig.requests})
   --nodes N      nodes of the cluster, in this process (default ${defaultConfig.nodes})
   --pause MS     milliseconds between requests (default ${defaultConfig.pauseMs})
-  --seed N       draws who is asked and who is offline (default ${defaultConfig.seed})
-  --json         one JSON object as last line
+  --seed N       random seed for requests and offline clients (default ${defaultConfig.seed})
+  --serve        serve a page with one device per client, instead of the rounds
+  --port N       port of that page; 0 for any (default ${defaultConfig.port})
+  --json         print the result as JSON on the last line
   --help         this text
 `

@@ -1,8 +1,12 @@
+import type { NodeContext } from 'troupe'
 import { announcement, closingLine, roundAccount } from './account.ts'
 import { runAdCounter } from './ad-counter.ts'
+import { startLocalNodes } from './cli/local-nodes.ts'
+import { pageRoutes } from './cli/page.ts'
 import { type AdCounterConfig, HELP, parseArguments } from './config.ts'
-import { startLocalNodes } from './local-nodes.ts'
+import { adCounterApp, publish } from './program.ts'
 import { isAsPromised } from './report.ts'
+import { namesOf, roundsOf } from './round.ts'
 import { warningsOnly } from './warnings-only.ts'
 
 // The advertisement counter: `npm run ad-counter`.
@@ -31,23 +35,33 @@ async function main(): Promise<number> {
 
 async function run(config: AdCounterConfig): Promise<number> {
   const say = (text: string): void => void process.stdout.write(`${text}\n`)
+  // All nodes are in this process and their data is temporary, so there is nothing to hand over.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
+    process.once(signal, () => process.exit(130))
   say(announcement(config))
-  const logger = warningsOnly((line) => void process.stderr.write(`${line}\n`))
-  const nodes = await startLocalNodes(config.nodes, logger)
-  const stop = async (): Promise<void> => {
-    await Promise.all(nodes.map((node) => node.stop()))
-  }
-  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
-    process.once(signal, () => void stop().then(() => process.exit(130)))
+  const rounds = roundsOf(config)
+  const cluster = await startLocalNodes(adCounterApp(rounds), {
+    count: config.nodes,
+    port: config.serve ? config.port : 0,
+    logger: warningsOnly((line) => void process.stderr.write(`${line}\n`)),
+    routes: config.serve
+      ? await pageRoutes(rounds[0], namesOf('device', config.clients))
+      : (_, response) => response.writeHead(404).end(),
+  })
+  if (config.serve) {
+    const [url] = cluster.urls
+    await publish((cluster.nodes[0] as NodeContext).data, rounds[0])
+    say(config.json ? JSON.stringify({ url }) : `Open ${url} in a browser. Press Ctrl-C to stop.`)
+    return 0
   }
   try {
-    const report = await runAdCounter(nodes, config, (round) =>
+    const report = await runAdCounter(cluster, config, (round) =>
       say(`\n${roundAccount(round, config.nodes)}`),
     )
     say(`\n${closingLine(report)}`)
     if (config.json) say(JSON.stringify(report))
     return isAsPromised(report) ? 0 : 1
   } finally {
-    await stop()
+    await cluster.stop()
   }
 }

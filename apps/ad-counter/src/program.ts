@@ -1,76 +1,52 @@
-import type { GCounter, ORSet, ReadonlyGCounter, ReadonlyORSet } from '@troupe/crdt'
-import {
-  Derive,
-  type Derived,
-  type DistributedData,
-  GCounterKey,
-  type Key,
-  ORSetKey,
-} from '@troupe/replicator'
+/** What runs on the nodes. Source: "Programming Models, Part 3: Ad Counter" (Meiklejohn, 2014). */
+import { type App, defineApp } from 'troupe'
+import type { ORSet, ReadonlyORSet } from 'troupe/crdt'
+import { Derive, type Derived, type DistributedData, type Key, ORSetKey } from 'troupe/replicator'
+import { activeAdsOf, viewsOf } from './device.ts'
 import type { Round } from './round.ts'
 
-/** What may be shown, if there is a contract for it. */
-export interface Ad {
-  readonly id: string
-}
-export interface Contract {
-  readonly adId: string
-}
+type SetKey<E> = Key<ORSet<E>, ReadonlyORSet<E>>
 
-/** The replicated values of one round, and what follows from them. */
-export interface Program {
-  readonly ads: Key<ORSet<Ad>, ReadonlyORSet<Ad>>
-  readonly contracts: Key<ORSet<Contract>, ReadonlyORSet<Contract>>
-  /** Ads with their contracts: what clients choose from. */
-  readonly offers: Derived<ReadonlyORSet<readonly [Ad, Contract]>>
-  /** How often an ad was shown. */
-  readonly viewsOf: (adId: string) => Key<GCounter, ReadonlyGCounter>
-}
+const adsOf = ({ name }: Round): SetKey<{ id: string }> => ORSetKey.create(`${name}/ads`)
+const contractsOf = ({ name }: Round): SetKey<{ adId: string }> =>
+  ORSetKey.create(`${name}/contracts`)
 
-export function programOf({ name }: Round): Program {
-  const ads = ORSetKey.create<Ad>(`${name}/ads`)
-  const contracts = ORSetKey.create<Contract>(`${name}/contracts`)
-  return {
-    ads,
-    contracts,
-    offers: Derive.join(
-      ads,
-      contracts,
-      (ad) => ad.id,
-      (contract) => contract.adId,
-    ),
-    viewsOf: (adId) => GCounterKey.create(`${name}/views of ${adId}`),
-  }
-}
-
-/** Offers all ads of the round. To be said on one node: the others hear of it. */
-export async function publish(
-  data: DistributedData,
-  { ads, contracts }: Program,
-  { adIds }: Round,
-): Promise<void> {
-  await data.update(ads, (all) => {
-    for (const id of adIds) all.add({ id })
-  })
-  await data.update(contracts, (all) => {
-    for (const adId of adIds) all.add({ adId })
+export function adCounterApp(rounds: readonly Round[]): App {
+  const counters = rounds.map((round) => viewsOf(round, '*'))
+  const active = rounds.map((round) => ({ key: activeAdsOf(round), from: adsWithContracts(round) }))
+  return defineApp({
+    name: 'ad-counter',
+    entities: {},
+    edge: { read: [...active, ...counters], write: counters, authorize: () => true },
+    setup: ({ data }) => rounds.forEach((round) => enforceLimit(data, round)),
   })
 }
 
-/**
- * No ad is offered that was shown often enough. To be said on every node: each takes the ad back as soon
- * as it knows, and does not wait for the others. Taking it back twice does no harm.
- */
-export function enforceLimit(
-  data: DistributedData,
-  { ads, viewsOf }: Program,
-  { adIds, limit }: Round,
-): void {
-  for (const id of adIds) {
+function adsWithContracts(round: Round): Derived<ReadonlyORSet<string>> {
+  const pairs = Derive.join(
+    adsOf(round),
+    contractsOf(round),
+    (ad) => ad.id,
+    (contract) => contract.adId,
+  )
+  return Derive.map(pairs, ([ad]) => ad.id)
+}
+
+/** Each node withdraws an ad as soon as it sees the limit reached. The removal is idempotent. */
+function enforceLimit(data: DistributedData, round: Round): void {
+  for (const id of round.adIds) {
     data.invariant(
-      viewsOf(id),
-      (views) => views.value >= limit,
-      () => data.update(ads, (all) => all.remove({ id })),
+      viewsOf(round, id),
+      (views) => views.value >= round.limit,
+      () => data.update(adsOf(round), (ads) => ads.remove({ id })),
     )
   }
+}
+
+/** Adds the round's ads and contracts. Call it on one node. */
+export async function publish(data: DistributedData, round: Round): Promise<void> {
+  await data.update(adsOf(round), (ads) => round.adIds.forEach((id) => ads.add({ id })))
+  await data.update(contractsOf(round), (contracts) =>
+    round.adIds.forEach((adId) => contracts.add({ adId })),
+  )
 }

@@ -98,10 +98,10 @@ describe('a report', () => {
   ])('says so of %s', (_what, broken, expected) => {
     expect(roundReport(round, broken)).toMatchObject(expected)
     expect(isAsPromised(whole(broken))).toBe(false)
-    expect(roundAccount(roundReport(round, broken), 2)).toContain('WRONG')
+    expect(roundAccount(roundReport(round, broken), 2)).toContain('FAILED')
   })
 
-  it('reads calmly', () => {
+  it('prints a summary', () => {
     const lines = [
       announcement(defaultConfig),
       roundAccount(roundReport(round, played), 2),
@@ -111,16 +111,16 @@ describe('a report', () => {
     expect(lines.join('\n\n')).toMatchInlineSnapshot(`
       "5 ads, 5 clients on 3 nodes, a limit of 5 views for each ad (seed 1)
 
-      Offline for a while: a. What is shown there is counted there, and merged upstream later.
-        ad-1       3 shown    3 counted   (1 of them offline, 1 beyond the limit)
+      Round 2: offline clients (a) count locally and sync when they reconnect.
+        ad-1       3 shown    3 counted   (1 of them offline, 1 over the limit)
         ad-2       1 shown    1 counted
 
-      5 requests: 4 saw an ad, 1 found none left to show.
-      1 view went beyond a limit: who has not heard of the others' views goes on.
+      5 requests: 4 saw an ad, 1 found no active ad.
+      1 view exceeded a limit: a client shows an ad until the withdrawal reaches it.
       No view was lost and none counted twice: 4 shown, 4 counted.
       All 2 replicas agree, 1 ms after the last step.
 
-      10 messages, 2 KiB, crossed the links between the nodes."
+      Traffic between nodes: 10 messages, 2 KiB."
     `)
   })
 })

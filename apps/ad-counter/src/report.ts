@@ -1,6 +1,13 @@
 import type { Step } from './plan.ts'
 import type { Round } from './round.ts'
-import type { Visit } from './visitors.ts'
+
+/** The outcome of one view request. */
+export interface Visit {
+  readonly client: string
+  /** Undefined: the client had no active ad. */
+  readonly adId: string | undefined
+  readonly wasOffline: boolean
+}
 
 export interface AdReport {
   readonly ad: string

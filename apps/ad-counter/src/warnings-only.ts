@@ -1,4 +1,4 @@
-import type { Logger } from '@troupe/actor'
+import type { Logger } from 'troupe/actor'
 
 /** A logger for programs that speak for themselves: only warnings and errors, one line each. */
 export function warningsOnly(

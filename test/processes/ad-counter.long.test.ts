@@ -1,0 +1,102 @@
+import type { Page } from 'playwright-core'
+import { expect, it } from 'vitest'
+import { root } from '../repo/repository.ts'
+import { chromiumPath, launchChromium } from './chromium.ts'
+import { program, succeed } from './troupe-command.ts'
+
+const MAIN = 'apps/ad-counter/dist/main.js'
+const device = (page: Page, n = 1) => page.getByRole('region', { name: `device-${n}` })
+const hasStatus = (page: Page, status: string) =>
+  device(page).getByRole('status').getByText(status).waitFor()
+const hasRow = (page: Page, name: string) => page.getByRole('row', { name, exact: true }).waitFor()
+
+async function view(page: Page, ad: string, times: number) {
+  const before = Number((await device(page).locator('small').innerText()).split(': ')[1])
+  await device(page).getByRole('button', { name: ad }).click({ clickCount: times })
+  await device(page)
+    .getByText(`Views since page load: ${before + times}`)
+    .waitFor()
+}
+
+it.skipIf(chromiumPath === undefined)(
+  'the page counts exactly through reloads, two tabs and cleared storage',
+  async () => {
+    await using server = program(root, [process.execPath, MAIN, '--serve', '--port', '0', '--json'])
+    const { url } = JSON.parse(await server.line('"url"'))
+    await using browser = await launchChromium()
+    const context = await browser.newContext()
+    const errors: unknown[] = []
+    context.on('weberror', (error) => errors.push(error.error()))
+    const page = await context.newPage()
+    await page.goto(url)
+    await view(page, 'ad-1', 1)
+    await hasRow(page, 'ad-1 1 5 active')
+
+    // The offline switch, with a reload.
+    await device(page).getByRole('switch').check()
+    await view(page, 'ad-1', 4)
+    await page.reload()
+    await view(page, 'ad-1', 2)
+    await hasStatus(page, 'offline')
+    await hasRow(page, 'ad-1 1 5 active')
+    await device(page).getByRole('switch').uncheck()
+    await hasRow(page, 'ad-1 7 5 withdrawn')
+    for (const n of [1, 2, 3, 4, 5])
+      await device(page, n).getByRole('button', { name: 'ad-1' }).waitFor({ state: 'detached' })
+
+    // Two tabs count at the same time, and one closes before it has synced.
+    await device(page).getByRole('switch').check()
+    const tab = await context.newPage()
+    await tab.goto(url)
+    await Promise.all([view(page, 'ad-2', 20), view(tab, 'ad-2', 20)])
+    await tab.close()
+    await device(page).getByRole('switch').uncheck()
+    await hasRow(page, 'ad-2 40 5 withdrawn')
+
+    // The browser itself is offline.
+    await page.evaluate('navigator.serviceWorker.ready')
+    await context.setOffline(true)
+    await hasStatus(page, 'offline')
+    await view(page, 'ad-3', 1)
+    await page.reload()
+    await view(page, 'ad-3', 1)
+    await context.setOffline(false)
+    await hasRow(page, 'ad-3 2 5 active')
+
+    // The storage is cleared under the open page, and then before a reload.
+    const devtools = await context.newCDPSession(page)
+    const clear = () =>
+      devtools.send('Storage.clearDataForOrigin', { origin: url, storageTypes: 'indexeddb' })
+    await device(page).getByRole('switch').check()
+    await view(page, 'ad-4', 2)
+    await clear()
+    await view(page, 'ad-4', 1)
+    await device(page).getByRole('switch').uncheck()
+    await hasStatus(page, 'synced')
+    await clear()
+    await page.reload()
+    await view(page, 'ad-4', 1)
+    await hasStatus(page, 'synced')
+
+    for (const row of [
+      'ad-1 7 5 withdrawn',
+      'ad-2 40 5 withdrawn',
+      'ad-3 2 5 active',
+      'ad-4 4 5 active',
+    ])
+      await hasRow(page, row)
+    expect([...errors, ...(await page.getByRole('alert').allInnerTexts())]).toEqual([])
+  },
+)
+
+it('1,000 ads fit into a heap of 200 MB', async () => {
+  const output = await succeed(root, [
+    process.execPath,
+    '--max-old-space-size=200',
+    MAIN,
+    '--ads',
+    '1000',
+    '--json',
+  ])
+  expect(output).toContain('"lost":0,"replicasAgree":true')
+})
