@@ -3,6 +3,7 @@
 import './lib/node-version.mjs'
 import { parseArgs } from 'node:util'
 import './ts-hook.mjs'
+import { build } from './lib/build.mjs'
 import { setUp } from './setup.mjs'
 
 const USAGE = `npm run acceptance -- NAME... [--all] [--scale N] [--part N[-M]]
@@ -14,6 +15,7 @@ const USAGE = `npm run acceptance -- NAME... [--all] [--scale N] [--part N[-M]]
 
 const { names, isAll, scale, parts } = optionsOf(process.argv.slice(2))
 await setUp()
+await build()
 const { acceptanceTests } = await import('../test/acceptance/index.ts')
 const { run } = await import('../test/acceptance/run.ts')
 const unknown = names.find((name) => !acceptanceTests.some((test) => test.name === name))

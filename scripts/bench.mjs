@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { fromSources, root, runNode } from './lib/run.mjs'
 import { installPeers } from './lib/bench-peers.mjs'
+import { build } from './lib/build.mjs'
 import { setUp } from './setup.mjs'
 
 const folder = join(root, 'test/bench')
@@ -23,6 +24,7 @@ if (problem !== undefined) {
   console.log(known.join('\n'))
 } else {
   await setUp()
+  await build()
   const passedOn = []
   for (const flag of ['json', 'markdown', 'quick', 'cpu-time'])
     if (flags[flag]) passedOn.push(`--${flag}`)

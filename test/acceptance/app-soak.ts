@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from 'troupe/client'
 import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
-import { sampleFolder, succeed, troupeStart } from '../processes/troupe-command.ts'
+import { sampleFolder, troupeStart } from '../processes/troupe-command.ts'
 import { root } from '../repo/repository.ts'
 import { grouped, played, quantile } from './acceptance-test.ts'
 import type app from './app-soak-sample.ts'
@@ -20,12 +20,6 @@ export const appSoak = played({
   minutes: MINUTES + 1,
   parts: 1,
   async play() {
-    await succeed(root, [
-      process.execPath,
-      'node_modules/typescript/bin/tsc',
-      '-b',
-      'packages/troupe',
-    ])
     const database = await startPostgres(
       postgresPrograms() ?? assert.fail('PostgreSQL is not installed'),
       'on',

@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process'
 import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -7,7 +6,6 @@ import { testApp } from 'troupe/test'
 import { quantile } from '../acceptance/acceptance-test.ts'
 import { sampleFolder, troupeDev } from '../processes/troupe-command.ts'
 import sample from '../processes/troupe-sample.ts'
-import { root } from '../repo/repository.ts'
 import { type Form, logger, orderOf, startAccounts } from './accounts.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
 import { verify } from './harness/measure.ts'
@@ -75,12 +73,6 @@ function devCase(
     name,
     unit: 'ms',
     rounds: { rounds: 3, warmUps: 1 },
-    open: () =>
-      void execFileSync(
-        process.execPath,
-        ['node_modules/typescript/bin/tsc', '-b', 'packages/troupe'],
-        { cwd: root },
-      ),
     async ours() {
       const folder = sampleFolder()
       try {

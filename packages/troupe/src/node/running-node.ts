@@ -203,8 +203,9 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 }
 
-/** The app's own, and those that remembered entities need to survive a restart. */
-export function durableKeysOf({ durableKeys = [], entities }: App): readonly string[] {
+/** The app's own, those that edge clients write, and those of remembered entities. */
+export function durableKeysOf({ durableKeys = [], entities, edge }: App): readonly string[] {
   const remembers = Object.values(entities).some((each) => 'type' in each && each.rememberEntities)
-  return remembers ? [...new Set([...durableKeys, 'shard-*'])] : durableKeys
+  const written = edge?.write?.map(({ name }) => name) ?? []
+  return [...new Set([...durableKeys, ...written, ...(remembers ? ['shard-*'] : [])])]
 }
