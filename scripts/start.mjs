@@ -2,4 +2,4 @@
 import './lib/node-version.mjs'
 import { runApp } from './lib/run-app.mjs'
 
-await runApp('ad-server')
+await runApp('ad-server', { isBuilt: true })

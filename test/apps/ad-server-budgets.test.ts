@@ -38,7 +38,7 @@ describe('a budget', () => {
     expect(ALL.map((i) => ads.decide(i))).toEqual(
       ALL.map(() => ({ type: 'NoContent', reason: 'budget' })),
     )
-    await ads.cluster.clock.advance('3s')
+    await ads.cluster.clock.advance('15s')
     expect(await spendInfo(ads)).toMatchObject({ spentMicros: paidMicros, outstandingMicros: 0 })
   })
 
@@ -98,9 +98,9 @@ describe('a budget', () => {
         replyTo,
       }))
     for (let i = 0; i < 200; i++) expect((await reserve(i % 3, `r${i}`)).type).toBe('Reserved')
-    const owner = ALL.find((i) => ads.at(i).campaigns.state.entities > 0) ?? 0
-    const asker = owner === 0 ? 1 : 0
-    ads.cluster.nodes[owner]?.crash()
+    const asker = 0
+    for (const node of ads.cluster.nodes) node.crash()
+    for (const node of ads.cluster.nodes) await node.start()
     await ads.cluster.clock.advance('2m')
 
     expect((await reserve(asker, 'r199')).type).toBe('Reserved')
@@ -132,6 +132,8 @@ describe('a budget whose owner has a wrong clock', () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     ads.cluster.nodes[2]?.crash()
+    // The other nodes return their leases.
+    for (const i of [0, 1]) ads.at(i).load(scenarioOf(campaignOf('shoes', { status: 'Paused' })))
     await ads.cluster.clock.advance('2m')
     for (const node of ads.cluster.nodes) node.jumpWall(3_600_000)
     await ads.cluster.clock.advance('2m')

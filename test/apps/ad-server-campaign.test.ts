@@ -7,7 +7,6 @@ import { CampaignDirectory } from '../../apps/ad-server/src/campaign/campaign-di
 import { campaignEntity } from '../../apps/ad-server/src/campaign/campaign-entity.ts'
 import type {
   CampaignCommand,
-  CampaignUpdated,
   LeaseAnswer,
   SpendInfo,
 } from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
@@ -21,9 +20,7 @@ const clock = new ScenarioClock(realTime)
 /** Campaigns on a store whose writes end when and how the test says. */
 class CampaignsUnderTest implements AsyncDisposable {
   readonly kit = ActorTestKit.create()
-  readonly published: { readonly record: CampaignRecord; readonly to: 'One' | 'Most' }[] = []
-  /** Whether most nodes can be reached. */
-  isReachable = true
+  readonly published: { readonly record: CampaignRecord }[] = []
   writes = 0
   /** Set to hold writes back. */
   write: Promise<StoreFault | undefined> | undefined
@@ -41,13 +38,13 @@ class CampaignsUnderTest implements AsyncDisposable {
 
   /** The owner that `epoch` makes, once it has begun. */
   async start(epoch = 1): Promise<ActorRef<CampaignCommand>> {
-    const publish = (record: CampaignRecord, to: 'One' | 'Most'): Promise<boolean> => {
-      this.published.push({ record, to })
-      return Promise.resolve(to === 'One' || this.isReachable)
-    }
+    const publish = (record: CampaignRecord) => void this.published.push({ record })
     const parts = { catalog: catalogOf('shoes'), directory: new CampaignDirectory(), clock }
     const ref = this.kit.spawn(
-      campaignEntity({ ...entityOf(SHOES), epoch }, { ...parts, publish, isLive: () => true }),
+      campaignEntity(
+        { ...entityOf(SHOES), epoch },
+        { ...parts, publish, isMember: () => true, journal: { spentOf: () => 0 }, countClick() {} },
+      ),
     )
     ref.tell({ type: 'Wake' })
     await this.kit.settle()
@@ -147,37 +144,6 @@ describe('CampaignEntity', () => {
     await client.expectNoMessage()
   })
 
-  it('says that it is paused when most nodes know, and spending from its own node on', async () => {
-    await using f = new CampaignsUnderTest()
-    const campaign = await f.start()
-    const client = f.kit.createProbe<ReserveReply>()
-    campaign.tell(reserve('r1', client.ref))
-    await client.expectMessage(RESERVED)
-    const admin = f.kit.createProbe<CampaignUpdated>()
-    const pause = { type: 'UpdateStatus', status: 'Paused', replyTo: admin.ref } as const
-
-    f.isReachable = false
-    campaign.tell(pause)
-    await f.kit.settle()
-
-    expect(f.published.map(({ to }) => to)).toEqual(['Most', 'One', 'Most'])
-    await admin.expectNoMessage('2s')
-    f.isReachable = true
-    campaign.tell(pause)
-    await admin.expectMessage({ type: 'CampaignUpdated', epoch: 2 })
-  })
-
-  it('goes on telling the others until most nodes know, though nobody asks', async () => {
-    await using f = new CampaignsUnderTest()
-    f.isReachable = false
-    await f.start()
-    f.isReachable = true
-    f.published.length = 0
-    await f.kit.clock.advance('3s')
-
-    expect(f.published.map(({ to }) => to)).toEqual(['Most'])
-  })
-
   it('says at once what was spent, and has the disk write it now and then', async () => {
     await using f = new CampaignsUnderTest()
     const campaign = await f.start()
@@ -197,6 +163,7 @@ describe('CampaignEntity', () => {
     await f.kit.clock.advance('1s')
     expect(f.published.at(-1)?.record.spentMicros).toBe(5_000)
     expect(f.writes).toBe(before)
+    await node.expectNoMessage('1ms')
 
     await f.kit.clock.advance('5s')
     expect(f.writes).toBe(before + 1)

@@ -7,7 +7,7 @@ import type {
   SpendInfo,
 } from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
 import type { CampaignRecord } from '../../apps/ad-server/src/campaign/campaign-record.ts'
-import { Catalog } from '../../apps/ad-server/src/node/catalog.ts'
+import { Catalog } from '../../apps/ad-server/src/catalog/catalog.ts'
 import { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
 import { defaultPacingSettings } from '../../apps/ad-server/src/pacing/pacing.ts'
 import { realTime, type ScenarioOrigin } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
@@ -108,6 +108,11 @@ export class AdCluster implements AsyncDisposable {
     return serving
   }
 
+  /** Replaces the campaigns on all nodes. */
+  load(...campaigns: readonly ScenarioCampaign[]): void {
+    for (const node of this.#nodes.values()) node.load(scenarioOf(...campaigns))
+  }
+
   /** Waits until every running node has an ad for the slot. */
   async isServed(slot: string = 'top'): Promise<void> {
     const running = this.cluster.nodes.flatMap((node, i) => (node.isRunning ? [i] : []))
@@ -140,18 +145,15 @@ export function recordOf(more: Partial<CampaignRecord> = {}): CampaignRecord {
     advertiserId: 'adv',
     status: 'Active',
     epoch: 1,
-    blockedCreatives: [],
+    configHash: 1,
     maxCpmMicros: 5_000_000,
     categories: ['sport'],
     siteAllowlist: [],
-    creatives: 1,
     budgetMicros: 1,
     spentMicros: 0,
     outstandingMicros: 0,
     isExhausted: false,
     day: 0,
-    dayStartMs: 0,
-    dayEndMs: 1,
     owner: 1,
     revision: 1,
     ...more,

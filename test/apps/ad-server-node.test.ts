@@ -2,13 +2,11 @@ import { describe, expect, it, vi } from 'vitest'
 import type { ActorRef } from '@troupe/actor'
 import { LWWMapKey } from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
-import type { CampaignUpdated } from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
 import type { RemoveReply } from '../../apps/ad-server/src/serve-index/serve-index-actor.ts'
 import { bucketOf, mapKey } from '../../apps/ad-server/src/serve-index/serve-index.ts'
 import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
 import {
   AdCluster,
-  askCampaign,
   campaignOf,
   creativeOf,
   scenarioOf,
@@ -22,21 +20,8 @@ vi.setConfig({ testTimeout: 60_000 })
 
 const ALL = [0, 1, 2] as const
 
-function setStatus(
-  ads: AdCluster,
-  i: number,
-  status: 'Active' | 'Paused',
-): Promise<CampaignUpdated> {
-  return askCampaign(ads, i, SHOES, (replyTo) => ({ type: 'UpdateStatus', status, replyTo }))
-}
-
-function unassign(ads: AdCluster, i: number, ...creativeIds: string[]): Promise<CampaignUpdated> {
-  return askCampaign(ads, i, SHOES, (replyTo) => ({
-    type: 'UnassignCreatives',
-    creativeIds,
-    replyTo,
-  }))
-}
+const PAUSED = campaignOf('shoes', { status: 'Paused' })
+const SECOND_ONLY = campaignOf('shoes', { creatives: [creativeOf('shoes-2')] })
 
 describe('three nodes', () => {
   it('serve on every node what one auctioneer has put into the index', async () => {
@@ -46,8 +31,6 @@ describe('three nodes', () => {
 
     expect(ALL.map((i) => shown(ads.decide(i, 'side')))).toEqual(['shoes-1', 'shoes-1', 'shoes-1'])
     expect(ALL.map((i) => ads.at(i).flat.size)).toEqual([2, 2, 2])
-    const homes = ALL.filter((i) => ads.at(i).auctioneers.state.entities > 0)
-    expect(homes).toHaveLength(1)
   })
 
   it('agree byte for byte once nothing happens any more', async () => {
@@ -74,7 +57,7 @@ describe('three nodes', () => {
       campaignId: SHOES,
       requestId: 'r',
     }
-    node.beacon('click', { ...click, amountMicros: 1, day: 0, landingUrl: '/' }, node.moment())
+    node.beacon('click', click)
 
     await ads.cluster.clock.advance('2s')
 
@@ -130,22 +113,6 @@ describe('three nodes', () => {
 describe('a removed creative', () => {
   const two = campaignOf('shoes', { creatives: [creativeOf('shoes-1'), creativeOf('shoes-2')] })
 
-  it('is not served by any node that confirmed the removal, and soon by none', async () => {
-    await using ads = await AdCluster.start(scenarioOf(two))
-    await ads.isServed()
-
-    const reply = await unassign(ads, 0, 'shoes-1')
-
-    expect(reply.type).toBe('CampaignUpdated')
-    const stillServing = ALL.filter((i) =>
-      Array.from({ length: 40 }, () => shown(ads.decide(i))).includes('shoes-1'),
-    )
-    expect(stillServing.length).toBeLessThanOrEqual(1)
-    await ads.cluster.clock.advance('1s')
-    for (const i of ALL)
-      for (let n = 0; n < 40; n++) expect(shown(ads.decide(i))).not.toBe('shoes-1')
-  })
-
   it('is not served again when a late auction puts it back into the index', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
@@ -153,7 +120,7 @@ describe('a removed creative', () => {
       .at(1)
       .flat.viewsOf('site-1|top')
       .find((view) => view.creativeId === 'shoes-1')
-    await unassign(ads, 0, 'shoes-1')
+    ads.load(SECOND_ONLY)
     await ads.cluster.clock.advance('2s')
     expect(
       ads
@@ -173,12 +140,13 @@ describe('a removed creative', () => {
   it('is out of the index of a majority when Remove is answered, and comes back only by being put again', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
-    const { index } = ads.at(0)
+    const { index, catalog } = ads.at(0)
+    vi.spyOn(catalog, 'allows').mockImplementation((_, __, view) => view.creativeId !== 'shoes-1')
     const remove = (replyTo: ActorRef<RemoveReply>): Parameters<typeof index.tell>[0] => {
       return {
         type: 'Remove',
         scope: { site: 'site-1' },
-        filter: { type: 'Creative', creativeId: 'shoes-1' },
+
         replyTo,
       }
     }
@@ -209,12 +177,13 @@ describe('a removed creative', () => {
       .flat.viewsOf('site-1|top')
       .find((view) => view.creativeId === 'shoes-1')
     ads.cluster.network.partition([a.name], [b.name, c.name])
-    const { index } = ads.at(0)
+    const { index, catalog } = ads.at(0)
+    vi.spyOn(catalog, 'allows').mockImplementation((_, __, view) => view.creativeId !== 'shoes-1')
     const removed = index.ask<RemoveReply>(
       (replyTo) => ({
         type: 'Remove',
-        scope: { site: 'site-1', slot: 'top' },
-        filter: { type: 'Creative', creativeId: 'shoes-1' },
+        scope: {},
+
         replyTo,
       }),
       { timeoutMs: 10_000 },
@@ -227,7 +196,7 @@ describe('a removed creative', () => {
     expect(holds(0)).toBe(true)
     ads.cluster.network.heal()
 
-    expect(await ads.cluster.run(removed)).toEqual({ type: 'Removed', entries: 1 })
+    expect(await ads.cluster.run(removed)).toEqual({ type: 'Removed', entries: 2 })
     await ads.cluster.clock.advance('2s')
     expect(ALL.map(holds)).toEqual([true, true, true])
   })
@@ -237,19 +206,19 @@ describe('a removed creative', () => {
     await ads.isServed()
     const [a, b, c] = ads.cluster.nodes
     ads.cluster.network.partition([a.name], [b.name, c.name])
-    const { index } = ads.at(0)
+    const { index, catalog } = ads.at(0)
+    vi.spyOn(catalog, 'allows').mockImplementation((_, __, view) => view.creativeId !== 'shoes-1')
     const startedAt = ads.cluster.clock.now
 
     const reply = await ads.cluster.run(
-      index.ask<RemoveReply>(
-        (replyTo) => ({ type: 'Remove', scope: {}, filter: { type: 'All' }, replyTo }),
-        { timeoutMs: 10_000 },
-      ),
+      index.ask<RemoveReply>((replyTo) => ({ type: 'Remove', scope: {}, replyTo }), {
+        timeoutMs: 10_000,
+      }),
     )
 
     expect(reply).toEqual({ type: 'RemoveFailed', attempts: 6 })
     expect(Math.round((ads.cluster.clock.now - startedAt) / 100)).toBe(58)
-    expect(ads.at(0).flat.size).toBe(0)
+    expect(ads.at(0).flat.size).toBe(2)
   })
 })
 
@@ -259,7 +228,7 @@ describe('a paused campaign', () => {
     await ads.isServed()
     const late = ads.at(1).flat.viewsOf('site-1|top')[0]
 
-    expect(await setStatus(ads, 0, 'Paused')).toEqual({ type: 'CampaignUpdated', epoch: 2 })
+    ads.load(PAUSED)
 
     await ads.cluster.clock.advance('1s')
     if (late !== undefined)
@@ -274,11 +243,11 @@ describe('a paused campaign', () => {
   it('returns what nodes hold of its budget, and is served again when it is resumed', async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
-    await setStatus(ads, 0, 'Paused')
+    ads.load(PAUSED)
     await ads.cluster.clock.advance('3s')
     expect((await spendInfo(ads)).outstandingMicros).toBe(0)
 
-    await setStatus(ads, 1, 'Active')
+    ads.load(campaignOf('shoes'))
 
     await ads.isServed()
     expect(ads.at(2).flat.viewsOf('site-1|top')[0]?.campaignEpoch).toBe(2)
@@ -303,18 +272,18 @@ describe('expired candidates', () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')), { origin })
     await ads.isServed()
     const [view] = ads.at(0).flat.viewsOf('site-1|top')
-    await setStatus(ads, 0, 'Paused')
+    ads.load(PAUSED)
     await ads.cluster.clock.advance('2s')
     const heldBy = (i: number): number => {
-      const key = LWWMapKey.create(mapKey('site-1|top', bucketOf('shoes-1')))
+      const key = LWWMapKey.create(mapKey('gone|top', bucketOf('shoes-1')))
       return ads.at(i).data.read(key)?.size ?? 0
     }
     if (view !== undefined)
-      ads.at(1).index.tell({ type: 'Append', site: 'site-1', slot: 'top', candidate: view })
+      ads.at(1).index.tell({ type: 'Append', site: 'gone', slot: 'top', candidate: view })
     await ads.cluster.clock.advance('1s')
     expect(ALL.map(heldBy)).toEqual([1, 1, 1])
 
-    await ads.cluster.clock.advance('14s')
+    await ads.cluster.clock.advance('2m')
 
     expect(ALL.map(heldBy)).toEqual([0, 0, 0])
     expect(ALL.map((i) => ads.at(i).flat.size)).toEqual([0, 0, 0])

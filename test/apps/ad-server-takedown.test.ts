@@ -26,13 +26,14 @@ it('a takedown holds though its owner has missed what the last one said, whose c
   c.jumpWall(-5_000)
   const [first, other, second] = [a, b, c].map(campaignsOf) as [Campaigns, Campaigns, Campaigns]
   cluster.network.partition([c], [a, b])
-  const before = first.replica.publish(recordOf({ owner: 1, revision: 9 }), 'Most')
-  expect(await cluster.run(before)).toBe(true)
+  first.replica.publish(recordOf({ owner: 1, revision: 9 }))
+  await cluster.clock.advance('1s')
   a.crash()
   cluster.network.heal()
 
   const takedown = recordOf({ status: 'Paused', epoch: 2, owner: 2, revision: 3 })
-  expect(await cluster.run(second.replica.publish(takedown, 'Most'))).toBe(true)
+  second.replica.publish(takedown)
+  await cluster.clock.advance('3s')
 
   expect([other, second].map(({ directory }) => directory.recordOf(SHOES))).toEqual([
     takedown,
@@ -49,7 +50,7 @@ it('a takedown holds though its owner has missed what the last one said, whose c
 it('what earlier owners have said of a campaign is forgotten', async () => {
   await using cluster = await replicatedCluster()
   const { replica } = campaignsOf(cluster.nodes[0])
-  for (const owner of [1, 2, 3]) await cluster.run(replica.publish(recordOf({ owner }), 'One'))
+  for (const owner of [1, 2, 3]) replica.publish(recordOf({ owner }))
   await cluster.clock.advance('1s')
 
   replica.forgetOutdated()

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { parseScenario } from '../../apps/ad-server/src/scenario.ts'
+import { catalogSchema } from '../../apps/ad-server/src/catalog/schema.ts'
 import { replayDrive } from '../../apps/ad-server/src/scenario/replay.ts'
 import { readRecordings } from '../../apps/ad-server/src/scenario/replay-file.ts'
 
@@ -40,7 +40,7 @@ describe('a folder of recordings', () => {
     const folder = folderWith(GOOD)
     const drive = replayDrive(folder, await readRecordings(folder), { slotsPerDay: 1_000 })
 
-    expect(parseScenario(drive.scenario).ok).toBe(true)
+    expect(catalogSchema.safeParse(drive.scenario).success).toBe(true)
     expect(drive.rows.map(({ file, read, used }) => [file, read, used])).toEqual([
       ['weblog/requests.tsv', 2, 1],
       ['traffic/volume-A.csv', 2, 1],

@@ -1,250 +1,279 @@
-import { Agent, createServer, request, type Server } from 'node:http'
-import type { AddressInfo } from 'node:net'
-import { AdHttp } from '../../apps/ad-server/src/http/ad-http.ts'
-import { BeaconTokens } from '../../apps/ad-server/src/http/beacon-token.ts'
-import { HttpServer } from '../../apps/ad-server/src/http/http-server.ts'
-import { namespaceOf } from '../../apps/ad-server/src/serve-index/serve-index.ts'
-import { ServingFixture } from './ad-fixture.ts'
+import { createClient } from '@redis/client'
+import { spawn, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Client } from 'pg'
+import { LatencyHistogram } from '../../apps/ad-server/src/latency-histogram.ts'
+import type { NodeStats } from '../../apps/ad-server/src/node/node-stats.ts'
+import { builtInDrive } from '../../apps/ad-server/src/scenario/built-in.ts'
+import { AdCluster } from '../apps/ad-server-cluster.ts'
+import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
+import { Command, startReal } from '../processes/start-command.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
-import { nsPer, verify } from './harness/measure.ts'
+import { ratioAtLeast, valueAtMost } from './harness/goals.ts'
+import { percentile, verify } from './harness/measure.ts'
+
+/** The ad server over HTTP, with the load in another process, and its index against two databases. */
+export const suite: Suite = ({ quick }) => {
+  const roundMs = quick ? 300 : 2_000
+  const lookups = quick ? 100 : 1_000
+  return [
+    latencyCase(roundMs),
+    throughputCase(roundMs),
+    ...(quick ? [] : [clusterCase]),
+    lookupCase('the replica', lookups),
+    ...(spawnSync('redis-server', ['--version']).error
+      ? []
+      : [lookupCase('Redis', lookups, openRedis)]),
+    ...(postgresPrograms() ? [lookupCase('PostgreSQL', lookups, openPostgres)] : []),
+  ].map((each) => ({ rounds: { rounds: 3, warmUps: 1 }, ...each, close }))
+}
+
+/** The built-in campaigns, with budgets that last. */
+const { scenario } = builtInDrive({ slotsPerDay: 1e11 })
+const pages = scenario.sites.flatMap((site) =>
+  site.pages.map(({ slots }) => ({ site: site.siteId, slots: slots.map((slot) => slot.slotId) })),
+)
+const paths = pages.map(({ site, slots }) => `/v1/serve?site=${site}&slot=${slots.join('&slot=')}`)
+const cleanUps: (() => unknown)[] = []
+
+async function close() {
+  for (const cleanUp of cleanUps.splice(0).toReversed()) await cleanUp()
+}
+
+function latencyCase(roundMs: number): BenchCase {
+  let port: number
+  return {
+    name: 'one node at 1,000 requests/s, p99 in the server',
+    unit: 'us',
+    rounds: { rounds: 5, warmUps: 1 },
+    goals: [valueAtMost(1_000)],
+    open: async () => void (port = await startNode(roundMs)),
+    async ours() {
+      const { perSecond, times, handling } = await checkedLoad(port, roundMs, 1_000)
+      const also = {
+        p50: 1e3 * handling.quantile(0.5),
+        'p99 at the client': 1e3 * percentile(times, 0.99),
+        'requests/s': perSecond,
+      }
+      return { value: 1e3 * handling.quantile(0.99), also }
+    },
+  }
+}
+
+function throughputCase(roundMs: number): BenchCase {
+  let port: number
+  let staticPort: number
+  return {
+    name: 'one node, throughput with three slots',
+    unit: 'requests/s',
+    rawName: 'a static node:http reply',
+    goals: [ratioAtLeast(0.5)],
+    async open() {
+      port = await startNode(roundMs)
+      const sample = await fetch(`http://127.0.0.1:${port}${paths[0]}`)
+      const headers = Object.fromEntries(
+        [...sample.headers].filter(([name]) => !/^(date|connection|keep-alive)$/.test(name)),
+      )
+      const program = `const [headers, body] = ${JSON.stringify([headers, await sample.text()])}
+        require('node:http').createServer((_, response) => response.writeHead(200, headers).end(body))
+          .listen(0, '127.0.0.1', function () { console.log(this.address().port) })`
+      staticPort = Number(await owned(new Command(['-e', program], {})).says(/\d+/))
+    },
+    ours: async () => (await checkedLoad(port, roundMs)).perSecond,
+    raw: async () => (await load(staticPort, roundMs)).perSecond,
+  }
+}
+
+const clusterCase: BenchCase = {
+  name: 'npm start -- --rate 1000, HTTP p99 over 20 s',
+  unit: 'ms',
+  rounds: { rounds: 1, warmUps: 0 },
+  goals: [valueAtMost(20)],
+  async ours() {
+    const { stdout } = await owned(
+      startReal('--rate 1000 --for 20s --json --page-port 0'.split(' ')),
+    ).ended
+    const { httpMs, decisionMs, httpErrors, served, requests, requestsPerSecond, skipped } =
+      JSON.parse(stdout)
+    verify('errors', httpErrors, 0)
+    verify('90 % of the requests got ads', served > 0.9 * requests, true)
+    return {
+      value: httpMs.p99,
+      also: {
+        p50: httpMs.p50,
+        'decision p99': decisionMs.p99,
+        'requests/s': requestsPerSecond,
+        skipped,
+      },
+    }
+  },
+}
+
+/** The candidates of each `site|slot`. */
+type Lookup = (keys: string[]) => Promise<unknown[][]>
+
+/** A database gets its best case: one round trip for a page, over a Unix socket, with no other load. */
+function lookupCase(
+  source: string,
+  count: number,
+  open?: (rows: [string, string][]) => Promise<Lookup>,
+): BenchCase {
+  let ads: AdCluster
+  let lookup: Lookup | undefined
+  return {
+    name: `candidates of three slots from ${source}, p50`,
+    unit: 'us',
+    async open() {
+      ads = await AdCluster.start(scenario, { nodes: 1 })
+      await ads.cluster.clock.advance('5s')
+      ads.cluster.stop()
+      const { flat } = ads.at(0)
+      verify('slots in the index', flat.slots, 3 * pages.length)
+      lookup = await open?.(
+        Array.from(flat.namespaces(), (key) => [key, JSON.stringify(flat.viewsOf(key))]),
+      )
+    },
+    async ours() {
+      const { flat } = ads.at(0)
+      const times: number[] = []
+      for (let i = 0; i < count; i++) {
+        const { site, slots } = pages[i % pages.length]!
+        const keys = slots.map((slot) => `${site}|${slot}`)
+        const startedAt = performance.now()
+        const found = lookup ? await lookup(keys) : slots.map((slot) => flat.read(site, slot, 0))
+        times.push(1e3 * (performance.now() - startedAt))
+        verify('candidates', found.flat().length, keys.flatMap((key) => flat.viewsOf(key)).length)
+      }
+      return { value: percentile(times, 0.5), also: { p99: percentile(times, 0.99) } }
+    },
+  }
+}
+
+async function openRedis(rows: [string, string][]): Promise<Lookup> {
+  const path = join(scratch(), 'redis.sock')
+  const server = spawn('redis-server', ['--port', '0', '--unixsocket', path, '--save', ''], {
+    stdio: 'ignore',
+  })
+  cleanUps.push(() => server.kill() && once(server, 'exit'))
+  const client = createClient({
+    socket: { path, tls: false, reconnectStrategy: (tries) => tries < 200 && 50 },
+  })
+  await client.on('error', () => {}).connect()
+  cleanUps.push(() => client.destroy())
+  await client.mSet(rows)
+  return async (keys) => (await client.mGet(keys)).map((text) => JSON.parse(text ?? ''))
+}
+
+async function openPostgres(rows: [string, string][]): Promise<Lookup> {
+  const server = await startPostgres(postgresPrograms() as string)
+  const client = new Client(server.url)
+  cleanUps.push(
+    () => server.stop(),
+    () => client.end(),
+  )
+  await client.connect()
+  await client.query('create table slots (key text primary key, views json)')
+  for (const row of rows) await client.query('insert into slots values ($1, $2)', row)
+  const query = { name: 'lookup', text: 'select views from slots where key = any($1)' }
+  return async (keys) =>
+    (await client.query({ ...query, values: [keys] })).rows.map(({ views }) => views)
+}
+
+/** A production node on default settings, under load until its index is full and its leases have grown. */
+async function startNode(roundMs: number): Promise<number> {
+  const folder = scratch()
+  const catalog = join(folder, 'catalog.json')
+  writeFileSync(catalog, JSON.stringify(scenario))
+  const flags = 'node --host 127.0.0.1 --port 0 --drain-ms 0 --admin-token bench'.split(' ')
+  const node = owned(startReal([...flags, '--store', folder, '--catalog', catalog]))
+  const port = Number((await node.says(/"port":(\d+).*node is ready/))[1])
+  for (let tries = 0; ; tries++) {
+    try {
+      await checkedLoad(port, roundMs)
+      return port
+    } catch (error) {
+      if (tries * roundMs > 30_000) throw error
+    }
+  }
+}
+
+async function checkedLoad(port: number, forMs: number, rate?: number) {
+  const stats = async () =>
+    (await (
+      await fetch(`http://127.0.0.1:${port}/v1/admin/stats`, {
+        headers: { authorization: 'Bearer bench' },
+      })
+    ).json()) as NodeStats
+  const before = await stats()
+  const result = await load(port, forMs, rate)
+  const after = await stats()
+  verify('requests', after.requests - before.requests, result.times.length)
+  verify(
+    '98 % of the slots were filled',
+    after.ads - before.ads >= 0.98 * 3 * result.times.length,
+    true,
+  )
+  const handling = new LatencyHistogram()
+  handling.merge(after.handlingMs)
+  return { ...result, handling: handling.since(before.handlingMs) }
+}
 
 /**
- * How long it takes to decide what a page of three slots shows: index, fence, gate, Thompson sampling
- * over twenty candidates a slot, price, payment from the lease, statistics.
- *
- * The raw floor of a decision is written by hand: one look-up per slot in a `Map`, the best of the
- * candidates by a fixed score, a subtraction. It leaves out everything that makes a decision a good one.
+ * 32 connections, each with one request at a time. They are bare sockets: an HTTP client costs more than
+ * the static server, and would hide the difference between the two servers.
  */
-export const suite: Suite = ({ quick }) => {
-  const sites = quick ? 20 : 400
-  const decisions = quick ? 1_000 : 10_000
-  return [
-    quantileCase('decision p50', 0.5, sites, decisions),
-    quantileCase('decision p99', 0.99, sites, decisions),
-    quantileCase('decision p99.9', 0.999, sites, decisions),
-    throughputCase(sites, decisions),
-    answerCase(sites, decisions / 5),
-    httpCase(sites, quick ? 300 : 3_000),
-  ]
-}
-
-type Slots = ServingFixture['requests'][number]
-
-function quantileCase(name: string, q: number, sites: number, decisions: number): BenchCase {
-  let fixture: ServingFixture
-  let money = 0
-  return {
-    name,
-    unit: 'us',
-    open: () => {
-      fixture = new ServingFixture(sites)
-    },
-    ours: () => quantileOf(decisions, q, (i) => decideOurs(fixture, i)),
-    raw: () =>
-      quantileOf(decisions, q, (i) => {
-        money -= decideRaw(fixture, i)
-        return money < 0
-      }),
-  }
-}
-
-function throughputCase(sites: number, decisions: number): BenchCase {
-  let fixture: ServingFixture
-  return {
-    name: 'decisions',
-    unit: 'ns/decision',
-    open: () => {
-      fixture = new ServingFixture(sites)
-    },
-    ours: () =>
-      nsPer(decisions, () =>
-        verify(
-          'served',
-          countOf(decisions, (i) => decideOurs(fixture, i)),
-          decisions,
-        ),
-      ),
-    raw: () =>
-      nsPer(decisions, () =>
-        verify(
-          'served',
-          countOf(decisions, (i) => decideRaw(fixture, i) > 0),
-          decisions,
-        ),
-      ),
-  }
-}
-
-/** The whole answer: decision, two signatures for each ad, JSON. Raw: the same JSON without signatures or decision. */
-function answerCase(sites: number, answers: number): BenchCase {
-  let fixture: ServingFixture
-  let http: AdHttp
-  return {
-    name: 'answer',
-    unit: 'ns/answer',
-    open: () => {
-      fixture = new ServingFixture(sites)
-      http = httpOf(fixture)
-    },
-    ours: () =>
-      nsPer(answers, () => {
-        const isServed = (i: number): boolean => answerTo(http, targetOf(fixture, i)) === 200
-        verify('served', countOf(answers, isServed), answers)
-      }),
-    raw: () =>
-      nsPer(answers, () => {
-        const isServed = (i: number): boolean => rawBody(fixture, i).length > 0
-        verify('served', countOf(answers, isServed), answers)
-      }),
-  }
-}
-
-/** Over HTTP on eight connections of one client. Raw: a server that always answers the same bytes. */
-function httpCase(sites: number, requests: number): BenchCase {
-  let fixture: ServingFixture
-  let ours: HttpServer
-  let raw: Server
-  const agent = new Agent({ keepAlive: true, maxSockets: 8 })
-  return {
-    name: 'http, 8 connections',
-    unit: 'requests/s',
-    open: async () => {
-      fixture = new ServingFixture(sites)
-      ours = await HttpServer.start({ host: '127.0.0.1', port: 0 }, httpOf(fixture))
-      const body = rawBody(fixture, 0)
-      const headers = { 'content-type': 'application/json', 'content-length': body.length }
-      raw = createServer((_, response) => response.writeHead(200, headers).end(body))
-      await new Promise<void>((resolve) => raw.listen(0, '127.0.0.1', resolve))
-    },
-    close: async () => {
-      agent.destroy()
-      await ours.stop()
-      raw.closeAllConnections()
-      raw.close()
-    },
-    ours: () => requestsPerSecond(agent, ours.port, requests, (i) => targetOf(fixture, i)),
-    raw: () =>
-      requestsPerSecond(agent, (raw.address() as AddressInfo).port, requests, (i) =>
-        targetOf(fixture, i),
-      ),
-  }
-}
-
-function decideOurs(fixture: ServingFixture, i: number): boolean {
-  return fixture.path.decide(requestAt(fixture, i), fixture.moment()).type === 'Served'
-}
-
-/** The price of what would be shown. */
-function decideRaw(fixture: ServingFixture, i: number): number {
-  const { site, slots } = requestAt(fixture, i)
-  let price = 0
-  for (const slot of slots) {
-    let best = 0
-    for (const view of fixture.bySlot.get(namespaceOf(site, slot)) ?? [])
-      best = Math.max(best, view.cpmMicros * view.categoryScore)
-    price += best
-  }
-  return price
-}
-
-function rawBody(fixture: ServingFixture, i: number): string {
-  const { site, slots } = requestAt(fixture, i)
-  const ads = slots.map((slot) => {
-    const view = fixture.bySlot.get(namespaceOf(site, slot))?.[0]
-    return {
-      slot,
-      campaignId: view?.campaignId,
-      creativeId: view?.creativeId,
-      version: view?.version,
-      assetUrl: view?.assetUrl,
-      mime: view?.mime,
-      width: view?.width,
-      height: view?.height,
-      impUrl: `/v1/imp?t=${TOKEN}`,
-      clickUrl: `/v1/click?t=${TOKEN}`,
-      cpmMicros: view?.cpmMicros,
-    }
-  })
-  return JSON.stringify({ site, ads })
-}
-
-function requestAt(fixture: ServingFixture, i: number): Slots {
-  return fixture.requests[i % fixture.requests.length] ?? { site: '', slots: [] }
-}
-
-function targetOf(fixture: ServingFixture, i: number): string {
-  const { site, slots } = requestAt(fixture, i)
-  return `/v1/serve?site=${site}${slots.map((slot) => `&slot=${slot}`).join('')}`
-}
-
-function httpOf(fixture: ServingFixture): AdHttp {
-  return new AdHttp(
-    {
-      isReady: true,
-      moment: () => fixture.moment(),
-      decide: (ads, at) => fixture.path.decide(ads, at),
-      dayOf: () => 20_000,
-      beacon: () => {},
-      failed: (error) => {
-        throw error
-      },
-    },
-    new BeaconTokens('a secret of enough length'),
+async function load(port: number, forMs: number, rate = Infinity) {
+  const requests = paths.map((path) =>
+    Buffer.from(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`),
   )
-}
-
-function answerTo(http: AdHttp, target: string): number {
-  return http.answer({ method: 'GET', target, httpVersion: '1.1', rawHeaders: ['host', 'a'] })
-    .status
-}
-
-function countOf(times: number, isDone: (i: number) => boolean): number {
-  let done = 0
-  for (let i = 0; i < times; i++) if (isDone(i)) done++
-  return done
-}
-
-/** Times each call apart, in microseconds. */
-function quantileOf(times: number, q: number, isDone: (i: number) => boolean): number {
-  const tookUs = new Float64Array(times)
-  const done = countOf(times, (i) => {
-    const startedAt = performance.now()
-    const isOk = isDone(i)
-    tookUs[i] = (performance.now() - startedAt) * 1_000
-    return isOk
-  })
-  verify('decisions', done, times)
-  return tookUs.sort()[Math.min(times - 1, Math.floor(q * times))] ?? Number.NaN
-}
-
-async function requestsPerSecond(
-  agent: Agent,
-  port: number,
-  requests: number,
-  target: (i: number) => string,
-): Promise<number> {
-  let served = 0
+  const buffer = Buffer.alloc(65_536)
+  const times: number[] = []
+  const startedAt = performance.now()
   let sent = 0
-  const visitor = async (): Promise<void> => {
-    while (sent < requests) if ((await statusOf(agent, port, target(sent++))) === 200) served++
-  }
-  const ns = await nsPer(requests, async () => {
-    await Promise.all(Array.from({ length: 8 }, visitor))
-  })
-  verify('served over HTTP', served, requests)
-  return 1e9 / ns
+  await Promise.all(
+    Array.from({ length: 32 }, async () => {
+      let sentAt = 0
+      const send = () => {
+        sentAt = performance.now()
+        socket.write(requests[times.length % requests.length]!)
+      }
+      const next = () => {
+        const elapsedMs = performance.now() - startedAt
+        const waitMs = (1e3 * sent++) / rate - elapsedMs
+        if (elapsedMs >= forMs) socket.end()
+        else if (waitMs > 0) void sleep(waitMs).then(send)
+        else send()
+      }
+      const callback = (length: number) => {
+        // A 200 ends with its list of ads, and a 204 with its headers.
+        const tail = buffer.toString('latin1', length - 2, length)
+        if (tail !== ']}' && tail !== '\r\n') return true
+        times.push(performance.now() - sentAt)
+        next()
+        return true
+      }
+      const socket = connect(
+        { port, host: '127.0.0.1', noDelay: true, onread: { buffer, callback } },
+        next,
+      )
+      await once(socket, 'close', { signal: AbortSignal.timeout(forMs + 20_000) })
+    }),
+  )
+  return { times, perSecond: (1e3 * times.length) / (performance.now() - startedAt) }
 }
 
-function statusOf(agent: Agent, port: number, path: string): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const sent = request({ agent, host: '127.0.0.1', port, path }, (response) => {
-      response.resume()
-      response.on('end', () => resolve(response.statusCode ?? 0))
-    })
-    sent.on('error', reject)
-    sent.end()
-  })
+function owned(command: Command): Command {
+  cleanUps.push(() => (command.process.kill(), command.ended))
+  return command
 }
 
-/** As long as a real one. */
-const TOKEN = 'x'.repeat(300)
+function scratch(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-serve-'))
+  cleanUps.push(() => rmSync(folder, { recursive: true }))
+  return folder
+}

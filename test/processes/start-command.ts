@@ -1,15 +1,13 @@
 // Starts commands the way people do, and waits for what they say.
 import { type ChildProcess, spawn } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
-import { fileURLToPath, pathToFileURL } from 'node:url'
+import { fileURLToPath } from 'node:url'
 
 export const root = fileURLToPath(new URL('../../', import.meta.url))
 
-/** Runs the launcher with the stand-in of a node. */
-export function startFake(args: readonly string[], env: NodeJS.ProcessEnv = {}): Command {
-  const hook = pathToFileURL(`${root}scripts/ts-hook.mjs`).href
-  const main = `${root}test/processes/start-fake-main.ts`
-  return new Command(['--import', hook, '--conditions=@troupe/source', main, ...args], env)
+/** Runs the built `troupe-ad-server`. */
+export function startBuilt(args: readonly string[], env: NodeJS.ProcessEnv = {}): Command {
+  return new Command([`${root}apps/ad-server/bin/troupe-ad-server.js`, ...args], env)
 }
 
 /** Runs `npm start` without npm. */

@@ -1,6 +1,6 @@
-import { createServer, type Server, type Socket } from 'node:net'
+import { createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { HttpLoad, type Target } from '../../apps/ad-server/src/load/http-load.ts'
+import { HttpLoad } from '../../apps/ad-server/src/simulator/load/http-load.ts'
 import { SeededRandom } from '../../apps/ad-server/src/random.ts'
 import { builtInDrive } from '../../apps/ad-server/src/scenario/built-in.ts'
 
@@ -28,9 +28,7 @@ const AD_ANSWER = `HTTP/1.1 200 OK\r\nContent-Length: ${body.length}\r\n\r\n${bo
 const NOTHING = 'HTTP/1.1 204 No Content\r\n\r\n'
 
 /** A server on a raw socket: `answer` gets the path of each request. */
-async function serverThat(
-  answer: (path: string, socket: Socket) => void,
-): Promise<Target & { readonly server: Server }> {
+async function serverThat(answer: (path: string, socket: Socket) => void) {
   const sockets = new Set<Socket>()
   const server = createServer((socket) => {
     sockets.add(socket)
@@ -47,11 +45,11 @@ async function serverThat(
   })
   const address = server.address()
   const port = typeof address === 'object' && address !== null ? address.port : 0
-  return { name: `server-${port}`, host: '127.0.0.1', port, server }
+  return { url: `http://127.0.0.1:${port}`, server }
 }
 
 /** Sends page views until `requests` of them were sent, and waits for the last answer. */
-async function drive(targets: readonly Target[], requests: number) {
+async function drive(targets: readonly { url: string }[], requests: number) {
   const { scenario, traffic } = builtInDrive({ slotsPerDay: 1_000 })
   const load = new HttpLoad({
     scenario,
@@ -59,12 +57,13 @@ async function drive(targets: readonly Target[], requests: number) {
     random: new SeededRandom(1),
     rate: 500,
     scenarioNow: () => traffic.startMs,
-    targets: () => targets,
+    targets: () => targets.map(({ url }) => url),
   })
   load.start()
-  while (load.figures().requests < requests) await new Promise((resolve) => setTimeout(resolve, 5))
+  while (load.tally.figures().requests < requests)
+    await new Promise((resolve) => setTimeout(resolve, 5))
   await load.stop()
-  return load.figures()
+  return load.tally.figures()
 }
 
 const sumOf = (counts: Readonly<Record<string, number>>) =>
@@ -98,7 +97,7 @@ describe('the visitors', () => {
     expect(figures.served).toBe(figures.requests)
     expect(figures.impressions).toBe(figures.ads)
     expect(figures.httpErrors).toEqual({})
-    expect(figures.retries['connection lost']).toBeGreaterThan(10)
+    expect(sumOf(figures.retries)).toBeGreaterThan(10)
   })
 
   it('go to another node when nobody listens', async () => {
@@ -107,14 +106,14 @@ describe('the visitors', () => {
     const figures = await drive([gone, await serverThat(good)], 50)
 
     expect(figures.served).toBe(figures.requests)
-    expect(figures.retries['refused']).toBeGreaterThan(10)
+    expect(figures.retries['ECONNREFUSED']).toBeGreaterThan(10)
   })
 
   it('count a request as failed when no node answers, once', async () => {
     const breaking = await serverThat((_, socket) => socket.destroy())
     const figures = await drive([breaking], 20)
 
-    expect(figures.httpErrors).toEqual({ 'no node answered': figures.requests })
+    expect(figures.httpErrors).toEqual({ 'no node replied': figures.requests })
   })
 
   it('count answers that are neither 200 nor 204, and what they cannot read', async () => {
@@ -129,7 +128,7 @@ describe('the visitors', () => {
 
     const { requests, noContent, httpErrors } = figures
     expect(httpErrors['status 500']).toBeGreaterThan(10)
-    expect(httpErrors['unreadable answer']).toBeGreaterThan(10)
+    expect(httpErrors['unreadable response']).toBeGreaterThan(10)
     expect(noContent['paced']).toBeGreaterThan(10)
     expect(sumOf(httpErrors) + sumOf(noContent)).toBe(requests)
   })

@@ -86,12 +86,8 @@ export async function budgetHoldsWhateverClocksSay(world: Simulation): Promise<v
     await node.restart()
     await world.clock.until(() => world.cluster.isFormed(), '60s', 'all nodes together again')
   }
-  const info = await ask<SpendInfo>(world, ads, (replyTo) => ({ type: 'GetSpendInfo', replyTo }))
-  await ask(world, ads, (replyTo) => ({
-    type: 'ReplenishBudget',
-    budgetMicros: info.budgetMicros + BUDGET_MICROS,
-    replyTo,
-  }))
+  for (const node of ads.serving.values())
+    node.load(scenarioOf(campaignOf('shoes', { dailyBudgetMicros: 2 * BUDGET_MICROS })))
   const isServed = (node: SimulatedNode): boolean =>
     ads.serving.get(node)?.decide({ site: 'site-1', slots: ['top'] }).type === 'Served'
   await world.clock.until(() => world.nodes.every(isServed), '60s', 'ads on all nodes')

@@ -1,7 +1,7 @@
 // The live page: listens to the figures that the launcher sends, and asks for an ad now and then.
 // Text from outside enters as text, never as markup.
 
-const $ = (id) => document.getElementById(id)
+export const $ = (id) => document.getElementById(id)
 const setText = (id, text) => {
   const element = $(id)
   if (element.textContent !== text) element.textContent = text
@@ -10,8 +10,8 @@ const setText = (id, text) => {
 // ---- figures as text ----
 
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
-const count = (n) => whole.format(Math.round(n))
-const dollars = (micros) =>
+export const count = (n) => whole.format(Math.round(n))
+export const dollars = (micros) =>
   `$${(micros / 1e6).toLocaleString('en', { minimumFractionDigits: 2, maximumFractionDigits: 2 })}`
 const ms = (value) => {
   if (value === 0) return '–'
@@ -95,7 +95,7 @@ function showTraffic(summary, timesOf) {
   setFigure('rate', count(summary.requestsPerSecond), '')
   setText(
     'requests',
-    `${count(summary.requests)} in all, ${errors === 0 ? 'no errors' : `${count(errors)} errors`}${retries > 0 ? `, ${count(retries)} retried` : ''}`,
+    `${count(summary.requests)} total, ${errors === 0 ? 'no errors' : `${count(errors)} errors`}${retries > 0 ? `, ${count(retries)} retried` : ''}`,
   )
   setFigure(
     'served',
@@ -215,7 +215,7 @@ async function askForAds() {
       `${answer.status === 200 ? 'Answered' : `Answered with no ad (${answer.reason})`} by a real node in ${ms(answer.tookMs)} ms; a click on an ad is counted.`,
     )
   } catch {
-    setText('ad-more', 'No node answers at the moment.')
+    setText('ad-more', 'No node replied.')
   } finally {
     isAsking = false
   }
@@ -228,7 +228,7 @@ function fill(slot, ad, reason) {
     return
   }
   const image = document.createElement('img')
-  image.src = ad.assetUrl.replace(/^\//, '')
+  image.src = ad.assetUrl
   image.alt = `ad of ${ad.campaignId}`
   image.title = ad.creativeId
   image.addEventListener('load', () => void beacon(ad.impUrl), { once: true })
@@ -258,20 +258,25 @@ const STATES = {
 let seen = 0
 
 const events = new EventSource('events')
-events.addEventListener('error', () => setState('not connected', 'bad'))
+events.addEventListener('error', () => {
+  // A node without the simulator closes the stream permanently.
+  if (events.readyState === EventSource.CLOSED) setState('no simulator', '')
+  else setState('not connected', 'bad')
+})
 events.addEventListener('summary', ({ data }) => {
   const { summary, title, elapsedMs, speed, notices, source, phase } = JSON.parse(data)
+  document.body.classList.add('simulating')
   const running = elapsedMs === undefined ? 'starting' : `running ${duration(elapsedMs)}`
   setText(
     'clock',
     `${title} · ${running} · scenario time ${moment(summary.scenarioNowMs)}, ${speed} x real time`,
   )
-  setText('source', `Figures: ${source}.`)
+  setText('source', `Data: ${source}.`)
   showTraffic(summary, phase === 'over' ? 'whole run' : 'last 10 s')
   showNodes(summary)
   showCampaigns(summary)
   showEvents(notices)
-  if (phase === 'running' && seen++ % AD_EVERY === 0) void askForAds()
+  if (phase === 'running' && summary.requests > 0 && seen++ % AD_EVERY === 0) void askForAds()
   if (phase === 'over') events.close()
   setState(...STATES[phase])
 })

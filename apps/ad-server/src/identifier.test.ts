@@ -17,7 +17,7 @@ describe('an id', () => {
     ['a\u0000', 'contains control characters'],
     ['a\u0085b', 'contains control characters'],
     ['\u202eevil', 'contains direction marks'],
-    ['half \ud800', 'contains half a character'],
+    ['half \ud800', 'is not valid Unicode'],
   ])('may not be %j', (text, fault) => {
     expect(identifierFault(text)).toBe(fault)
   })
@@ -32,10 +32,10 @@ describe('an address', () => {
   )
 
   it.each([
-    ['javascript:alert(1)', 'is neither an http(s) address nor a path'],
-    ['https:///x', 'is neither an http(s) address nor a path'],
-    ['//evil.example/', 'is neither an http(s) address nor a path'],
-    ['/\\evil.example/', 'is neither an http(s) address nor a path'],
+    ['javascript:alert(1)', 'does not start with http://, https:// or one slash'],
+    ['https:///x', 'does not start with http://, https:// or one slash'],
+    ['//evil.example/', 'does not start with http://, https:// or one slash'],
+    ['/\\evil.example/', 'does not start with http://, https:// or one slash'],
     ['/a b', 'contains a space'],
     ['/a\nb', 'contains control characters'],
     ['/' + 'a'.repeat(URL_LENGTH_MAX), 'is longer than 1024 characters'],

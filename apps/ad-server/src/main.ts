@@ -1,4 +1,13 @@
-import { runMain } from './launcher/main-process.ts'
+import { AdServerError } from './errors.ts'
 
-// The ad server on a cluster of real processes: `npm start`.
-await runMain()
+// `troupe-ad-server node` runs the service. Anything else runs it on a local cluster with simulated traffic.
+try {
+  if (process.argv[2] === 'node')
+    await (await import('./cli/run-node.ts')).runNode(process.argv.slice(3))
+  else process.exitCode = await (await import('./simulator/launcher/main-process.ts')).runMain()
+} catch (error) {
+  process.stderr.write(
+    `${error instanceof AdServerError ? error.message : (error as Error).stack}\n`,
+  )
+  process.exitCode = 1
+}

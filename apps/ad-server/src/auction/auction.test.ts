@@ -1,118 +1,60 @@
 import { describe, expect, it } from 'vitest'
 import { logScore, powerScore } from '../sampling/score-formula.ts'
-import type { Candidate } from '../serve-index/serve-view.ts'
-import type { Floors } from './auction.ts'
-import {
-  clearingPrice,
-  defaultAuctionSettings,
-  floorMicrosOf,
-  nearTheTop,
-  runAuction,
-  shortlist,
-  topCategories,
-} from './auction.ts'
+import { clearingPrice, runAuction } from './auction.ts'
 
-function bid(creativeId: string, cpmMicros: number, more: Partial<Candidate> = {}): Candidate {
-  return {
-    creativeId,
-    campaignId: `a|${creativeId}`,
-    advertiserId: 'a',
-    campaignEpoch: 0,
-    assetUrl: '/a.svg',
-    mime: 'image/svg+xml',
-    width: 300,
-    height: 250,
-    category: 'sport',
-    cpmMicros,
-    floorMicros: 0,
-    categoryScore: 0.5,
-    classifiedAtMs: 0,
-    landingUrl: '/l',
-    ...more,
+describe('an auction', () => {
+  const slot = { slotId: 'top', width: 300, height: 250 }
+  const page = {
+    url: '/',
+    weight: 1,
+    categoryScores: { a: 0.9, b: 0.8, c: 0.7, d: 0.1 },
+    slots: [slot],
   }
-}
-const ids = (bids: readonly Candidate[]): string[] => bids.map(({ creativeId }) => creativeId)
-const floors: Floors = {
-  siteMicros: 500_000,
-  byCategory: new Map([['sport', 800_000]]),
-  bySlot: new Map([['top', 100_000]]),
-}
-
-describe('categories', () => {
-  it('are the three a page fits best, in a fixed order', () => {
-    const scores: [string, number][] = [
-      ['b', 0.5],
-      ['a', 0.5],
-      ['low', 0.1],
-      ['top', 0.9],
-      ['none', -1],
-    ]
-
-    expect(topCategories(scores).map(({ category }) => category)).toEqual(['top', 'a', 'b'])
+  const site = { siteId: 's', floorCpmMicros: 5_000, pages: [page] }
+  const bid = (
+    campaignId: string,
+    cpmMicros: number,
+    { category = 'a', length = 1, width = 300 } = {},
+  ) => ({
+    type: 'CampaignBidResponse' as const,
+    campaignId,
+    advertiserId: 'a',
+    epoch: 1,
+    bids: [{ category, cpmMicros }],
+    creatives: Array.from({ length }, (_, i) => ({
+      creativeId: campaignId + i,
+      assetUrl: '/',
+      mime: 'image/png',
+      landingUrl: '/',
+      width,
+      height: 250,
+    })),
   })
-})
-
-describe('floors', () => {
-  it.each([
-    ['top', 'sport', 100_000],
-    ['side', 'sport', 800_000],
-    ['side', 'news', 500_000],
-  ])('of slot %s and category %s is %d', (slot, category, floor) => {
-    expect(floorMicrosOf(floors, slot, category)).toBe(floor)
-  })
-
-  it('keep a bid that equals them', () => {
-    expect(ids(runAuction([bid('a', 800_000), bid('b', 799_999)], 'side', floors))).toEqual(['a'])
-  })
-})
-
-describe('the filter by distance from the best', () => {
-  it('keeps exactly 2.40 of 3 dollars at 20 %, where floating point would drop it', () => {
-    expect(
-      ids(nearTheTop([bid('a', 3_000_000), bid('b', 2_400_000), bid('c', 2_399_999)], 0.2)),
-    ).toEqual(['a', 'b'])
-  })
-
-  it('drops what is below a fifth of the best by default', () => {
-    const kept = runAuction(
-      [bid('a', 10_000_000), bid('b', 2_000_000), bid('c', 1_999_999)],
-      'top',
-      floors,
+  const winners = (bids: ReturnType<typeof bid>[], more = {}) =>
+    runAuction(site, page, { ...slot, ...more }, bids, () => ({ impressions: 0, clicks: 0 })).map(
+      (each) => each.campaignId,
     )
 
-    expect(ids(kept)).toEqual(['a', 'b'])
-  })
-})
-
-describe('the shortlist', () => {
-  const bids = [
-    bid('x1', 9e6, { campaignId: 'x' }),
-    bid('x2', 8e6, { campaignId: 'x' }),
-    bid('y', 3e6),
-  ]
-
-  it('puts the best of each campaign in front of everybody’s second', () => {
-    expect(ids(shortlist(bids, defaultAuctionSettings))).toEqual(['x1', 'y', 'x2'])
+  it('applies the floor of the slot, or else of the site', () => {
+    const bids = [bid('at', 5_000), bid('below', 4_999)]
+    expect(winners(bids)).toEqual(['at'])
+    expect(winners(bids, { floorCpmMicros: 0 })).toEqual(['at', 'below'])
   })
 
-  it('keeps one of each campaign, or so many in all, when told to', () => {
-    expect(ids(shortlist(bids, { ...defaultAuctionSettings, onePerCampaign: true }))).toEqual([
-      'x1',
-      'y',
-    ])
-    expect(ids(shortlist(bids, { ...defaultAuctionSettings, keepMax: 1 }))).toEqual(['x1'])
+  it('takes creatives of the right size in the three best categories', () => {
+    expect(
+      winners([
+        bid('third', 9_000, { category: 'c' }),
+        bid('fourth', 9_000, { category: 'd' }),
+        bid('wide', 9_000, { width: 728 }),
+      ]),
+    ).toEqual(['third'])
   })
 
-  it('has each creative once, at its best price', () => {
-    const kept = shortlist([bid('a', 1e6), bid('a', 2e6)], defaultAuctionSettings)
-
-    expect(kept.map(({ cpmMicros }) => cpmMicros)).toEqual([2_000_000])
-  })
-
-  it('looks at the fifty best and no further', () => {
-    const many = Array.from({ length: 60 }, (_, i) => bid(`c${i}`, 1_000_000 + i))
-
-    expect(shortlist(many, defaultAuctionSettings)).toHaveLength(50)
+  it('keeps a low bidder beside a high one with many creatives', () => {
+    const found = winners([bid('high', 9_000_000, { length: 60 }), bid('low', 5_000)])
+    expect(found).toHaveLength(50)
+    expect(found).toContain('low')
   })
 })
 

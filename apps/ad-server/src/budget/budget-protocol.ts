@@ -7,11 +7,18 @@ export interface BudgetState {
   readonly day: number
   readonly budgetMicros: number
   readonly spentMicros: number
-  readonly isExhausted: boolean
+
   readonly leasesGranted: number
   readonly leases: readonly LeaseState[]
   /** Ids reserved or charged lately, oldest first. */
   readonly recentIds: readonly string[]
+  /** Earlier days with spend, oldest first. Absent in state of release 0.1.0. */
+  readonly history?: readonly DaySpend[]
+}
+
+export interface DaySpend {
+  readonly day: number
+  readonly spentMicros: number
 }
 
 /** A block of spending rights a node holds. */
@@ -23,8 +30,8 @@ export interface LeaseState {
   readonly grantedMicros: number
   /** What the node says it has spent of it; already part of the campaign's spending. */
   readonly reportedMicros: number
-  /** What beacons prove of it. Counts only when the node dies. */
-  readonly beaconedMicros: number
+  /** Spend that release 0.1.0 had recorded but not yet charged. */
+  readonly beaconedMicros?: number
 }
 
 export interface LeaseRequest {
@@ -56,6 +63,8 @@ export interface SpendReport {
 export type ReserveReply =
   | { readonly type: 'Reserved'; readonly remainingMicros: number }
   | { readonly type: 'InsufficientBudget' }
+  /** `idsMax` reservations are remembered already; retry later, or use a lease. */
+  | { readonly type: 'TooManyReservations' }
 
 export interface SpendRecorded {
   readonly type: 'SpendRecorded'
@@ -102,11 +111,6 @@ export type BudgetReply =
   | { readonly type: 'BudgetChanged'; readonly budgetMicros: number }
   | { readonly type: 'BudgetRejected'; readonly leastMicros: number }
 
-/** Published once per crossing, in both directions. */
-export interface BudgetEvent {
-  readonly type: 'CampaignBudgetExhausted' | 'CampaignBudgetReset'
-}
-
 /**
  * What a step of the budget asks of its driver. `BeforeReply`: the state must be written before the
  * reply leaves, and dropped together with the reply when writing fails. `Later`: with the next batch; a
@@ -115,16 +119,13 @@ export interface BudgetEvent {
 export interface BudgetOutcome<R> {
   readonly reply: R
   readonly write: 'BeforeReply' | 'Later' | 'None'
-  readonly events: readonly BudgetEvent[]
 }
 
 export interface BudgetSettings {
   /** How long a node may spend from a lease. Longer means fewer renewals and a later recovery. */
   readonly leaseTtlMs: number
-  /** How long after a lease's end beacons of its impressions may still come: longer than tokens are good. */
-  readonly beaconWindowMs: number
-  /** The cheapest impression: a rest below it counts as nothing left. */
-  readonly smallestSpendMicros: number
+  /** How long an expired lease of a lost node stays reserved, so that its durable journal can arrive. */
+  readonly recoveryDelayMs: number
   /** How long a request id is remembered. */
   readonly idWindowMs: number
   /** Most request ids remembered; they are part of the written state. */
@@ -133,8 +134,7 @@ export interface BudgetSettings {
 
 export const defaultBudgetSettings: BudgetSettings = {
   leaseTtlMs: 30_000,
-  beaconWindowMs: 300_000,
-  smallestSpendMicros: 1,
+  recoveryDelayMs: 300_000,
   idWindowMs: 300_000,
-  idsMax: 500,
+  idsMax: 5_000,
 }

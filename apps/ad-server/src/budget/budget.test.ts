@@ -4,7 +4,7 @@ import type { BudgetState, LeaseRequest } from './budget-protocol.ts'
 import { defaultBudgetSettings } from './budget-protocol.ts'
 
 const PRICE = 5_000
-const { leaseTtlMs, beaconWindowMs } = defaultBudgetSettings
+const { leaseTtlMs, recoveryDelayMs } = defaultBudgetSettings
 const nobodyLives = (): boolean => false
 
 /** A dollar: 200 impressions at a CPM of 5 dollars. */
@@ -45,7 +45,6 @@ describe('reserving by message', () => {
     expect(again).toEqual({
       reply: { type: 'Reserved', remainingMicros: 995_000 },
       write: 'None',
-      events: [],
     })
     expect(budget.spentMicros).toBe(PRICE)
   })
@@ -58,18 +57,6 @@ describe('reserving by message', () => {
     next.tryReserve('r1', PRICE, 60)
 
     expect(next.spentMicros).toBe(PRICE)
-  })
-
-  it('says once that the money is gone, and once that it is back', () => {
-    const budget = budgetOf(2 * PRICE)
-    const events = [
-      budget.tryReserve('a', PRICE, 0),
-      budget.tryReserve('b', PRICE, 0),
-      budget.tryReserve('c', PRICE, 0),
-      budget.rollDay(101),
-    ].map((outcome) => outcome.events.map((event) => event.type))
-
-    expect(events).toEqual([[], ['CampaignBudgetExhausted'], [], ['CampaignBudgetReset']])
   })
 
   it.each([0, -1, 0.5, NaN, Infinity])('refuses the amount %s as a bug of the caller', (amount) => {
@@ -212,17 +199,16 @@ describe('leases', () => {
     const budget = budgetOf()
     granted(budget, wish())
 
-    const { reply } = budget.recoverLeases(10 * (leaseTtlMs + beaconWindowMs), () => true)
+    const { reply } = budget.recoverLeases(10 * (leaseTtlMs + recoveryDelayMs), () => true)
 
     expect(reply.leases).toBe(0)
   })
 
-  it('recovers the rights of a dead node once lease and tokens are over, less what beacons prove', () => {
+  it('recovers the rights of a dead node after its lease and the recovery delay, less its journaled spend', () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
-    for (const k of [1, 2, 2])
-      budget.recordSpend({ requestId: `${leaseId}.${k}`, amountMicros: PRICE, day: 100 }, 1)
-    const end = leaseTtlMs + beaconWindowMs
+    for (const k of [1, 2, 2, 0]) budget.chargeLeases((id) => (id === leaseId ? k * PRICE : 0))
+    const end = leaseTtlMs + recoveryDelayMs
 
     expect(budget.recoverLeases(end - 1, nobodyLives).reply.leases).toBe(0)
     expect(budget.recoverLeases(end, nobodyLives).reply).toMatchObject({
@@ -238,10 +224,10 @@ describe('leases', () => {
     const next = afterCrash(budget, 1_000_000)
 
     expect(
-      next.recoverLeases(1_000_000 + leaseTtlMs + beaconWindowMs - 1, nobodyLives).reply.leases,
+      next.recoverLeases(1_000_000 + leaseTtlMs + recoveryDelayMs - 1, nobodyLives).reply.leases,
     ).toBe(0)
     expect(
-      next.recoverLeases(1_000_000 + leaseTtlMs + beaconWindowMs, nobodyLives).reply.leases,
+      next.recoverLeases(1_000_000 + leaseTtlMs + recoveryDelayMs, nobodyLives).reply.leases,
     ).toBe(1)
   })
 
@@ -350,4 +336,29 @@ describe('the budget itself', () => {
     }
     expect(leases.length).toBeGreaterThan(100)
   })
+})
+
+it('refuses reservations that it could not remember, and charges none twice', () => {
+  const budget = budgetOf()
+  const ids = Array.from({ length: defaultBudgetSettings.idsMax }, (_, i) => `r${i}`)
+  for (const id of ids) budget.tryReserve(id, 1, 0)
+  expect(budget.tryReserve('more', 1, 0).reply.type).toBe('TooManyReservations')
+  const next = afterCrash(budget, 0)
+  for (const requestId of ['unknown', ...ids])
+    next.recordSpend({ requestId, amountMicros: 1, day: 100 }, 1)
+  expect(next.spentMicros).toBe(ids.length)
+  expect(next.tryReserve('more', 1, 300_000).reply.type).toBe('Reserved')
+})
+
+it('charges the beacons that release 0.1.0 stored in an open lease', () => {
+  const lease = {
+    leaseId: 'inc~1',
+    nodeId: 'n',
+    requestId: 'r',
+    grantedMicros: 900,
+    reportedMicros: 0,
+    beaconedMicros: 300,
+  }
+  const budget = new Budget({ ...freshBudget('a|b', 'inc', 1_000, 1), leases: [lease] }, 0)
+  expect([budget.spentMicros, budget.outstandingMicros]).toEqual([300, 600])
 })

@@ -1,5 +1,5 @@
 import type {
-  BudgetEvent,
+  DaySpend,
   BudgetOutcome,
   BudgetReply,
   BudgetSettings,
@@ -25,9 +25,7 @@ import { RecentIds } from './recent-ids.ts'
  * and spend from them alone; a block is recorded as outstanding before it is granted, so that after
  * any crash the rights that are abroad are still known. Who has no lease reserves by message.
  *
- * The rights of a dead node come back when they can do no harm any more: its lease has expired, and so
- * have the tokens of all it served. What was shown has been reported by a beacon by then, and is
- * charged; the rest was never seen by anyone.
+ * The lease of a lost node is charged from the spend journal. The rest is freed after it has expired.
  *
  * Invariant, at every step and in every state written: spent + outstanding <= budget. The one clock
  * used is monotonic; days come as numbers.
@@ -42,7 +40,7 @@ export class Budget {
   #budgetMicros: number
   #spentMicros: number
   #outstandingMicros = 0
-  #isExhausted: boolean
+  #history: readonly DaySpend[]
   #leasesGranted: number
   #uncollectedMicros = 0
 
@@ -54,11 +52,11 @@ export class Budget {
     this.#day = state.day
     this.#budgetMicros = state.budgetMicros
     this.#spentMicros = state.spentMicros
-    this.#isExhausted = state.isExhausted
+    this.#history = state.history ?? []
     this.#leasesGranted = state.leasesGranted
     this.#recent = new RecentIds(settings.idWindowMs, settings.idsMax)
     for (const id of state.recentIds) this.#recent.add(id, now)
-    for (const lease of state.leases) this.#open(lease, now)
+    for (const lease of state.leases) this.#book(this.#open(lease, now), lease.beaconedMicros ?? 0)
     this.#assertCovered()
   }
 
@@ -90,8 +88,8 @@ export class Budget {
     return this.#uncollectedMicros
   }
 
-  get isExhausted(): boolean {
-    return this.#isExhausted
+  get history(): readonly DaySpend[] {
+    return this.#history
   }
 
   /** Everything that must survive a crash. */
@@ -102,7 +100,7 @@ export class Budget {
       day: this.#day,
       budgetMicros: this.#budgetMicros,
       spentMicros: this.#spentMicros,
-      isExhausted: this.#isExhausted,
+      history: this.#history,
       leasesGranted: this.#leasesGranted,
       leases: Array.from(this.#leases.values(), (lease) => ({
         leaseId: lease.leaseId,
@@ -110,7 +108,6 @@ export class Budget {
         requestId: lease.requestId,
         grantedMicros: lease.grantedMicros,
         reportedMicros: lease.reportedMicros,
-        beaconedMicros: lease.beaconedMicros,
       })),
       recentIds: this.#recent.list(),
     }
@@ -121,6 +118,8 @@ export class Budget {
     assertAmount(amountMicros)
     if (this.#recent.has(requestId, now)) return unchanged(this.#reservedReply())
     if (amountMicros > this.freeMicros) return unchanged({ type: 'InsufficientBudget' })
+    // Forgetting an id early would charge its impression a second time.
+    if (this.#recent.isFull(now)) return unchanged({ type: 'TooManyReservations' })
     this.#recent.add(requestId, now)
     this.#spentMicros += amountMicros
     return this.#written(this.#reservedReply())
@@ -128,25 +127,21 @@ export class Budget {
 
   /**
    * An impression was shown. Nothing happens when its id was reserved; an unknown id is charged, so
-   * far as there is money. An id from a lease is the node's to report; it only proves a dead node's spending.
+   * far as there is money. An id from a lease is the node's to report.
    */
   recordSpend(spend: SpendReport, now: number): BudgetOutcome<SpendRecorded> {
     assertAmount(spend.amountMicros)
-    const events: BudgetEvent[] = []
     // Only forward: a late beacon says nothing of the calendar, and a day begun twice is paid twice.
-    if (spend.day > this.#day) this.#roll(spend.day, events)
-    if (this.#isLeased(spend.requestId)) {
-      this.#beaconed(spend)
-      return { reply: this.#recordedReply(0), write: 'Later', events }
-    }
-    if (this.#recent.has(spend.requestId, now))
-      return { reply: this.#recordedReply(0), write: events.length > 0 ? 'Later' : 'None', events }
+    if (this.#isLeased(spend.requestId) || this.#recent.has(spend.requestId, now))
+      return unchanged(this.#recordedReply(0))
+    if (spend.day > this.#day) this.#roll(spend.day)
+    const isFull = this.#recent.isFull(now)
     const isLate = spend.day < this.#day
-    const chargedMicros = isLate ? 0 : Math.min(spend.amountMicros, this.freeMicros)
-    this.#recent.add(spend.requestId, now)
+    const chargedMicros = isLate || isFull ? 0 : Math.min(spend.amountMicros, this.freeMicros)
+    if (!isFull) this.#recent.add(spend.requestId, now)
     this.#spentMicros += chargedMicros
     this.#uncollectedMicros += spend.amountMicros - chargedMicros
-    return this.#written(this.#recordedReply(chargedMicros), events)
+    return this.#written(this.#recordedReply(chargedMicros))
   }
 
   /**
@@ -175,7 +170,6 @@ export class Budget {
         requestId,
         grantedMicros,
         reportedMicros: 0,
-        beaconedMicros: 0,
       },
       now,
     )
@@ -194,16 +188,23 @@ export class Budget {
     if (report.isFinal) this.#close(lease)
     const outcome = this.#written(reply)
     // Money moved from outstanding to spent: forgetting it loses no right and grants none.
-    return report.isFinal ? outcome : { reply, write: 'Later', events: outcome.events }
+    return report.isFinal ? outcome : { reply, write: 'Later' }
+  }
+
+  /** Charges what the spend journal shows of the open leases. Returns whether that was anything new. */
+  chargeLeases(spentOf: (leaseId: string) => number): boolean {
+    const before = this.#spentMicros
+    for (const lease of this.#leases.values()) this.#book(lease, spentOf(lease.leaseId))
+    return this.#spentMicros > before
   }
 
   /** Takes back what nodes that are gone can no longer have shown. Call it every few seconds. */
   recoverLeases(now: number, isLive: (nodeId: string) => boolean): BudgetOutcome<LeasesRecovered> {
+    this.#recent.expire(now)
     let recoveredMicros = 0
     let leases = 0
     for (const lease of this.#leases.values()) {
-      if (now < lease.expiresAt + this.#settings.beaconWindowMs || isLive(lease.nodeId)) continue
-      this.#book(lease, lease.beaconedMicros)
+      if (now < lease.expiresAt + this.#settings.recoveryDelayMs || isLive(lease.nodeId)) continue
       recoveredMicros += lease.grantedMicros - lease.reportedMicros
       leases++
       this.#close(lease)
@@ -214,11 +215,10 @@ export class Budget {
 
   /** The advertiser's calendar says it is `day`. A later day starts with nothing spent; rights abroad stay abroad. */
   rollDay(day: number): BudgetOutcome<DayRolled> {
-    const events: BudgetEvent[] = []
     const before = this.#day
-    this.#roll(day, events)
+    this.#roll(day)
     const reply: DayRolled = { type: 'DayRolled', day: this.#day, isNew: this.#day > before }
-    return { reply, write: this.#day === before ? 'None' : 'BeforeReply', events }
+    return { reply, write: this.#day === before ? 'None' : 'BeforeReply' }
   }
 
   /** Refused when less than what is spent and abroad: rights already granted cannot be called back. */
@@ -237,9 +237,7 @@ export class Budget {
       requestId: state.requestId,
       grantedMicros: state.grantedMicros,
       reportedMicros: state.reportedMicros,
-      beaconedMicros: state.beaconedMicros,
       expiresAt: now + this.#settings.leaseTtlMs,
-      beacons: new Set(),
     }
     this.#leases.set(lease.leaseId, lease)
     this.#outstandingMicros += lease.grantedMicros - lease.reportedMicros
@@ -260,11 +258,15 @@ export class Budget {
     this.#leases.delete(lease.leaseId)
   }
 
-  #roll(day: number, events: BudgetEvent[]): void {
+  #roll(day: number): void {
     if (day > this.#day) {
+      if (this.#spentMicros > 0)
+        this.#history = [
+          ...this.#history,
+          { day: this.#day, spentMicros: this.#spentMicros },
+        ].slice(-HISTORY_DAYS)
       this.#day = day
       this.#spentMicros = 0
-      this.#cross(events)
     } else if (day < this.#day - 1) {
       // A clock that had jumped days ahead is back: without this no midnight would count until it gets there.
       this.#day = day
@@ -276,26 +278,9 @@ export class Budget {
     return requestId.startsWith(`${this.#incarnation}~`)
   }
 
-  #beaconed(spend: SpendReport): void {
-    const dot = spend.requestId.lastIndexOf('.')
-    const lease = this.#leases.get(spend.requestId.slice(0, dot))
-    if (lease === undefined || lease.beacons.has(spend.requestId)) return
-    lease.beacons.add(spend.requestId)
-    lease.beaconedMicros = Math.min(lease.grantedMicros, lease.beaconedMicros + spend.amountMicros)
-  }
-
-  #cross(events: BudgetEvent[]): void {
-    const left = this.#budgetMicros - this.#spentMicros
-    const isExhausted = left < this.#settings.smallestSpendMicros
-    if (isExhausted === this.#isExhausted) return
-    this.#isExhausted = isExhausted
-    events.push({ type: isExhausted ? 'CampaignBudgetExhausted' : 'CampaignBudgetReset' })
-  }
-
-  #written<R>(reply: R, events: BudgetEvent[] = []): BudgetOutcome<R> {
-    this.#cross(events)
+  #written<R>(reply: R): BudgetOutcome<R> {
     this.#assertCovered()
-    return { reply, write: 'BeforeReply', events }
+    return { reply, write: 'BeforeReply' }
   }
 
   #reservedReply(): ReserveReply {
@@ -339,7 +324,6 @@ export function freshBudget(
     day,
     budgetMicros,
     spentMicros: 0,
-    isExhausted: false,
     leasesGranted: 0,
     leases: [],
     recentIds: [],
@@ -347,7 +331,7 @@ export function freshBudget(
 }
 
 function unchanged<R>(reply: R): BudgetOutcome<R> {
-  return { reply, write: 'None', events: [] }
+  return { reply, write: 'None' }
 }
 
 function assertAmount(amountMicros: number): void {
@@ -357,8 +341,8 @@ function assertAmount(amountMicros: number): void {
 
 interface Lease extends LeaseState {
   reportedMicros: number
-  beaconedMicros: number
   /** When the node stops spending from it at the latest. */
   readonly expiresAt: number
-  readonly beacons: Set<string>
 }
+
+const HISTORY_DAYS = 90

@@ -54,11 +54,10 @@ describe('asking for blocks', () => {
     const leases = purseWith(4)
     leases.spend('c', PRICE, 20)
     leases.spend('c', PRICE, 20)
-    expect([leases.isDue, asked(leases.tick(20))]).toEqual([false, ''])
+    expect(asked(leases.tick(20))).toBe('')
 
     leases.spend('c', PRICE, 20)
 
-    expect(leases.isDue).toBe(true)
     expect(asked(leases.tick(20))).toBe('n1#2')
   })
 
@@ -68,7 +67,6 @@ describe('asking for blocks', () => {
     leases.refused('c', asked(leases.tick(0)), 5)
     leases.spend('c', PRICE, 6)
 
-    expect(leases.isDue).toBe(false)
     expect(leases.isWaiting('c')).toBe(false)
     expect(leases.tick(5 + settings.retryAfterMs - 1)).toEqual([])
     expect(asked(leases.tick(5 + settings.retryAfterMs))).toBe('n1#2')

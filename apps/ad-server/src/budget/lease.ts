@@ -14,18 +14,12 @@ export class Leases {
   readonly #settings: LeaseSettings
   readonly #purses = new Map<string, Purse>()
   #requests = 0
-  #isDue = false
   #isLeaving = false
 
   /** `nodeId`: this incarnation of the node. */
   constructor(nodeId: string, settings: LeaseSettings = defaultLeaseSettings) {
     this.#nodeId = nodeId
     this.#settings = settings
-  }
-
-  /** True when a block runs low: `tick` should not wait for its timer. */
-  get isDue(): boolean {
-    return this.#isDue
   }
 
   /** The new impression's request id, or undefined when no block can pay it now. Never waits. */
@@ -36,23 +30,20 @@ export class Leases {
       if (block.expiresAt <= now || block.leftMicros < amountMicros) continue
       block.leftMicros -= amountMicros
       block.impressions++
-      if (this.#isLow(purse, now)) this.#isDue = true
       return `${block.leaseId}.${block.impressions}`
     }
     purse.askedMicros = Math.max(purse.askedMicros, amountMicros)
-    if (this.#isLow(purse, now)) this.#isDue = true
     return undefined
   }
 
-  /** Asks for a first block before anybody spends, for a campaign that has just got candidates. */
+  /** Keeps a block ready, so that the first request after a quiet time gets an ad. */
   prepare(campaignId: string, amountMicros: number, now: number): void {
     // `amountMicros` is a guess at the size: what an impression really costs shows when one is paid.
     const wantMicros = amountMicros * this.#settings.impressionsFirst
     const purse = this.#purses.get(campaignId) ?? newPurse(campaignId, wantMicros, 1)
     this.#purses.set(campaignId, purse)
-    if (purse.blocks.length > 0) return
+    purse.wantMicros = Math.max(purse.wantMicros, wantMicros)
     purse.lastUsedAt = now
-    this.#isDue = true
   }
 
   /** True unless the campaign's last word was that it has no money: rights may be on their way. */
@@ -71,9 +62,17 @@ export class Leases {
     return leftOf(this.#purses.get(campaignId)?.blocks ?? [])
   }
 
-  /** To be called every 100 ms or so, and soon when `isDue`. */
+  /** The spend of each lease that is not settled yet. */
+  spentByLease(): Map<string, number> {
+    const spent = new Map<string, number>()
+    for (const { blocks, closing } of this.#purses.values())
+      for (const block of [...blocks, ...closing])
+        if (block.impressions > 0) spent.set(block.leaseId, spentOf(block))
+    return spent
+  }
+
+  /** To be called every 50 ms while ads are served, and once a second otherwise. */
   tick(now: number): LeaseEffect[] {
-    this.#isDue = false
     const effects: LeaseEffect[] = []
     for (const purse of this.#purses.values()) {
       this.#closeUseless(purse, now)

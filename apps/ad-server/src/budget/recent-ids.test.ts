@@ -15,11 +15,11 @@ it('forgets the oldest when there are too many', () => {
   expect(ids.list()).toEqual(['b', 'c'])
 })
 
-it('counts an id that comes again as new', () => {
+it('keeps the place of a repeated id', () => {
   const ids = new RecentIds(100, 2)
   for (const id of ['a', 'b', 'a', 'c']) ids.add(id, 0)
 
-  expect(ids.list()).toEqual(['a', 'c'])
+  expect(ids.list()).toEqual(['b', 'c'])
 })
 
 it('forgets what is over while it adds', () => {

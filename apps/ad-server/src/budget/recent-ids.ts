@@ -1,13 +1,11 @@
-/**
- * Remembers ids for a while: at least the newest `idsMax`, as long as they are younger than `windowMs`.
- *
- * Forgetting goes from the oldest, and only while adding: no timer, and no walk through all.
- */
+/** Remembers up to `idsMax` ids for `windowMs` each, at a constant cost for each id. */
 export class RecentIds {
   readonly #windowMs: number
   readonly #idsMax: number
-  /** In order of arrival, with the time of it. */
-  readonly #ids = new Map<string, number>()
+  readonly #addedAt = new Map<string, number>()
+  /** Oldest first, from `#head` on. Iterating the map instead would step over its deleted entries. */
+  #queue: string[] = []
+  #head = 0
 
   constructor(windowMs: number, idsMax: number) {
     this.#windowMs = windowMs
@@ -15,25 +13,42 @@ export class RecentIds {
   }
 
   get size(): number {
-    return this.#ids.size
+    return this.#addedAt.size
   }
 
   has(id: string, now: number): boolean {
-    const at = this.#ids.get(id)
+    const at = this.#addedAt.get(id)
     return at !== undefined && now - at < this.#windowMs
   }
 
-  add(id: string, now: number): void {
-    this.#ids.delete(id)
-    this.#ids.set(id, now)
-    for (const [oldest, at] of this.#ids) {
-      if (this.#ids.size <= this.#idsMax && now - at < this.#windowMs) return
-      this.#ids.delete(oldest)
-    }
+  /** Whether `add` would evict an id before its time. */
+  isFull(now: number): boolean {
+    this.expire(now)
+    return this.size >= this.#idsMax
+  }
+
+  /** Returns false for an id that is already known. Evicts the oldest id when full. */
+  add(id: string, now: number): boolean {
+    if (this.has(id, now)) return false
+    if (this.isFull(now)) this.#evict()
+    this.#addedAt.set(id, now)
+    this.#queue.push(id)
+    return true
+  }
+
+  expire(now: number): void {
+    while (this.size > 0 && !this.has(this.#queue[this.#head] as string, now)) this.#evict()
   }
 
   /** Oldest first. */
   list(): string[] {
-    return [...this.#ids.keys()]
+    return this.#queue.slice(this.#head)
+  }
+
+  #evict(): void {
+    this.#addedAt.delete(this.#queue[this.#head++] as string)
+    if (this.#head * 2 < this.#queue.length) return
+    this.#queue = this.list()
+    this.#head = 0
   }
 }

@@ -1,15 +1,8 @@
-import type { ServeView } from '../serve-index/serve-view.ts'
 import { isNewer, type CampaignRecord } from './campaign-record.ts'
 
-/**
- * All campaigns as this node knows them, and the fence the serve path asks.
- *
- * A candidate is served only while its campaign is active, was not taken down since the auction, and
- * still has the creative. The answer depends on epochs, not on clocks; and what this node has once
- * learned of a takedown it does not unlearn, in whatever order publications arrive.
- */
+/** The latest record of each campaign that this node has seen, in whatever order they arrive. */
 export class CampaignDirectory {
-  readonly #entries = new Map<string, Entry>()
+  readonly #entries = new Map<string, CampaignRecord>()
   readonly #listeners = new Set<(change: CampaignChange) => void>()
 
   get size(): number {
@@ -17,25 +10,18 @@ export class CampaignDirectory {
   }
 
   recordOf(campaignId: string): CampaignRecord | undefined {
-    return this.#entries.get(campaignId)?.record
+    return this.#entries.get(campaignId)
   }
 
-  *records(): Generator<CampaignRecord> {
-    for (const { record } of this.#entries.values()) yield record
-  }
-
-  /** Whether a candidate may be shown now. One of a campaign nobody has heard of may not. */
-  isServable(view: ServeView): boolean {
-    const entry = this.#entries.get(view.campaignId)
-    if (entry === undefined || entry.record.status !== 'Active') return false
-    return view.campaignEpoch >= entry.record.epoch && !entry.blocked.has(view.creativeId)
+  records(): Iterable<CampaignRecord> {
+    return this.#entries.values()
   }
 
   /** Takes in a publication and tells the listeners what it means. Older ones are ignored. */
   observe(record: CampaignRecord): void {
-    const before = this.#entries.get(record.campaignId)?.record
+    const before = this.#entries.get(record.campaignId)
     if (!isNewer(record, before)) return
-    this.#entries.set(record.campaignId, { record, blocked: new Set(record.blockedCreatives) })
+    this.#entries.set(record.campaignId, record)
     for (const change of changesBetween(before, record))
       for (const listener of this.#listeners) listener(change)
   }
@@ -52,14 +38,8 @@ export type CampaignChange =
   | { readonly type: 'CampaignStarted'; readonly campaignId: string }
   /** Paused, ended or deleted. */
   | { readonly type: 'CampaignStopped'; readonly campaignId: string }
-  | { readonly type: 'CampaignBudgetExhausted'; readonly campaignId: string }
-  | { readonly type: 'CampaignBudgetReset'; readonly campaignId: string }
-  | {
-      readonly type: 'CreativesRemoved'
-      readonly campaignId: string
-      readonly creativeIds: readonly string[]
-    }
-  | { readonly type: 'CreativesChanged'; readonly campaignId: string }
+  /** Its configuration changed, or it ran out of money, or it has money again. */
+  | { readonly type: 'BidsChanged'; readonly campaignId: string }
   | { readonly type: 'CpmUpdated'; readonly campaignId: string; readonly cpmMicros: number }
 
 export function changesBetween(
@@ -76,21 +56,9 @@ export function changesBetween(
   if (before === undefined) return changes
   if (isActive && wasActive && before.epoch < after.epoch)
     changes.push({ type: 'CampaignStarted', campaignId })
-  if (before.isExhausted !== after.isExhausted)
-    changes.push({
-      type: after.isExhausted ? 'CampaignBudgetExhausted' : 'CampaignBudgetReset',
-      campaignId,
-    })
-  const creativeIds = after.blockedCreatives.filter((id) => !before.blockedCreatives.includes(id))
-  if (creativeIds.length > 0) changes.push({ type: 'CreativesRemoved', campaignId, creativeIds })
-  else if (before.creatives !== after.creatives)
-    changes.push({ type: 'CreativesChanged', campaignId })
-  if (before.maxCpmMicros !== after.maxCpmMicros)
+  if (before.isExhausted !== after.isExhausted || before.configHash !== after.configHash)
+    changes.push({ type: 'BidsChanged', campaignId })
+  if (isActive && before.maxCpmMicros !== after.maxCpmMicros)
     changes.push({ type: 'CpmUpdated', campaignId, cpmMicros: after.maxCpmMicros })
   return changes
-}
-
-interface Entry {
-  readonly record: CampaignRecord
-  readonly blocked: ReadonlySet<string>
 }

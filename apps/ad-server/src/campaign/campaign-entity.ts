@@ -1,25 +1,32 @@
-import { type ActorContext, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { DurableState, Effect } from '@troupe/persistence'
-import { type EntityContext, EntityType } from '@troupe/sharding'
-import type { BudgetOutcome, BudgetSettings } from '../budget/budget-protocol.ts'
-import type { Catalog } from '../node/catalog.ts'
-import { isMoney } from '../money.ts'
-import type { ScenarioClock } from '../pacing/scenario-clock.ts'
-import { BLOCKED_MAX, Campaign, type CampaignState, freshCampaign } from './campaign.ts'
+import { type ActorContext, type Behavior, Behaviors, SupervisorStrategy } from 'troupe/actor'
+import { DurableState, Effect } from 'troupe/persistence'
+import type { EntityContext } from 'troupe/sharding'
+import { type BudgetOutcome, defaultBudgetSettings } from '../budget/budget-protocol.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+import { impressionMicros, isMoney } from '../money.ts'
+import { DAY_MS, type ScenarioClock } from '../pacing/scenario-clock.ts'
+import { Campaign, type CampaignState, freshCampaign } from './campaign.ts'
 import type { CampaignDirectory } from './campaign-directory.ts'
-import type { CampaignCommand, CampaignUpdated, LeaseAnswer } from './campaign-protocol.ts'
+import type { CampaignCommand, LeaseAnswer } from './campaign-protocol.ts'
 import type { CampaignRecord } from './campaign-record.ts'
 
 export interface CampaignEntityParts {
   readonly catalog: Catalog
   readonly directory: CampaignDirectory
   readonly clock: ScenarioClock
-  /** Tells every node of the campaign. Resolves to true once one of them has it, or most of them have. */
-  publish(record: CampaignRecord, to: 'One' | 'Most'): Promise<boolean>
+  readonly journal: { spentOf(leaseId: string): number }
+  /** Replicates the record to all nodes. */
+  publish(record: CampaignRecord): void
+  countClick(creativeId: string): void
   /** Whether the node of that uid may still run: only the rights of others are taken back. */
-  isLive(nodeId: string): boolean
-  readonly budget?: BudgetSettings
+  isMember(nodeId: string): boolean
 }
+
+type Message = CampaignCommand | { readonly type: 'Tick' }
+
+/** Null: nobody has ever stored one. */
+type Stored = CampaignState | null
+type Next = Effect<Stored, Stored>
 
 /**
  * The owner of one campaign: status, takedown fence and money. Id: `advertiser|campaign`.
@@ -28,31 +35,13 @@ export interface CampaignEntityParts {
  * others. Two nodes may believe for a while that the campaign is theirs: what the older owner wants to
  * store is refused, and nothing more leaves it.
  */
-export function campaignEntityType(parts: CampaignEntityParts): EntityType<CampaignCommand> {
-  return EntityType.create<CampaignCommand>('campaign', (entity) => campaignEntity(entity, parts))
-}
-
-type Message =
-  | CampaignCommand
-  | { readonly type: 'Tick' }
-  /** Most nodes know of `record`, or nobody can tell. */
-  | {
-      readonly type: 'Published'
-      readonly record: CampaignRecord
-      readonly isKnown: boolean
-      readonly answer: Answer
-    }
-type Answer = (() => void) | undefined
-/** Null: nobody has ever stored one. */
-type Stored = CampaignState | null
-type Next = Effect<Stored, Stored>
-
 export function campaignEntity(
-  { id, epoch }: EntityContext,
+  entity: EntityContext,
   parts: CampaignEntityParts,
 ): Behavior<CampaignCommand> {
+  const { id, epoch } = entity
   const campaign = Behaviors.setup<Message>((context) => {
-    const owner = new CampaignOwner({ id, epoch }, parts, context)
+    const owner = new CampaignOwner(entity, parts, context)
     context.timers.startTimerWithFixedDelay('tick', { type: 'Tick' }, TICK_MS)
     return DurableState.behavior<Message, Stored>({
       id: `campaign|${id}`,
@@ -67,35 +56,39 @@ export function campaignEntity(
 
 class CampaignOwner {
   readonly #id: string
-  /** Tells it from all other owners of the campaign. */
-  readonly #epoch: number
+  readonly #entity: EntityContext
   readonly #parts: CampaignEntityParts
   readonly #context: ActorContext<Message>
   #campaign: Campaign | undefined
   #revision = 0
-  /** The last record that has reached whom it had to reach. */
+  /** The last record that was published. */
   #published: CampaignRecord | undefined
   /** Whether the next tick has something to store and publish, such as what the last owner has left. */
   #isDue = true
   /** Whether there is spending that is not stored: it is published soon, and stored now and then. */
   #hasSettled = false
   #storedAt = 0
+  #unlistedMs = 0
+  /** Clicks are counted and confirmed after the next write. */
+  #afterWrite: (() => void)[] = []
 
-  constructor(
-    { id, epoch }: Pick<EntityContext, 'id' | 'epoch'>,
-    parts: CampaignEntityParts,
-    context: ActorContext<Message>,
-  ) {
-    this.#id = id
-    this.#epoch = epoch
+  constructor(entity: EntityContext, parts: CampaignEntityParts, context: ActorContext<Message>) {
+    this.#id = entity.id
+    this.#entity = entity
     this.#parts = parts
     this.#context = context
   }
 
   handle(stored: Stored, message: Message): Next {
+    const entry = this.#parts.catalog.campaign(this.#id)
+    if (message.type === 'Tick') {
+      this.#unlistedMs = entry === undefined ? this.#unlistedMs + TICK_MS : 0
+      if (this.#unlistedMs >= LINGER_MS) this.#entity.passivate()
+    }
     // Without a configuration nothing can be answered yet: who asks will ask again.
     const campaign = (this.#campaign ??= this.#begin(stored))
-    if (campaign === undefined) return message.type === 'Tick' ? Effect.none : Effect.unhandled
+    if (campaign === undefined) return 'replyTo' in message ? Effect.unhandled : Effect.none
+    if (campaign.configure(entry)) this.#isDue = true
     const { budget } = campaign
     switch (message.type) {
       case 'TryReserve': {
@@ -114,39 +107,43 @@ class CampaignOwner {
         const { request, replyTo } = message
         const { leastMicros, wantMicros, servingNodes } = request
         if (![leastMicros, wantMicros, servingNodes].every(isAmount)) return Effect.unhandled
-        const outcome = budget.grantLease(request, this.#now())
+        const bidMicros = impressionMicros(campaign.cpmMicrosAt(this.#scenarioNow()))
+        const most = Math.max(
+          leastMicros,
+          20 * bidMicros,
+          Math.floor(budget.budgetMicros * LEASE_SHARE_MAX),
+        )
+        const outcome = budget.grantLease(
+          { ...request, wantMicros: Math.min(wantMicros, most) },
+          this.#now(),
+        )
         return this.#settle(campaign, outcome, (answer) => replyTo.tell(this.#answer(answer)))
       }
       case 'ReportLease': {
         const { report, replyTo } = message
         if (!isMoney(report.spentMicros)) return Effect.unhandled
         const outcome = budget.settleLease(report)
-        return this.#settle(campaign, outcome, (answer) => replyTo.tell(this.#answer(answer)))
+        // The node would mistake a late reply to an interim report for that to its final one.
+        return this.#settle(campaign, outcome, (answer) => {
+          if (report.isFinal) replyTo.tell(this.#answer(answer))
+        })
       }
       case 'CampaignBidRequest':
         return Effect.reply(message.replyTo, campaign.bid(message, this.#scenarioNow()))
       case 'GetSpendInfo':
         return Effect.reply(message.replyTo, campaign.spendInfo())
-      case 'UpdateStatus':
-      case 'AssignCreatives':
-      case 'UnassignCreatives':
-      case 'ReplenishBudget': {
-        const reason = update(campaign, message)
-        if (reason !== undefined)
-          return Effect.reply(message.replyTo, { type: 'CampaignUpdateRejected', reason })
-        return this.#store(campaign, () =>
-          message.replyTo.tell({ type: 'CampaignUpdated', epoch: campaign.epoch }),
-        )
+      case 'RecordClick': {
+        const isFirst = campaign.clicked.add(message.requestId, this.#now())
+        this.#isDue = true
+        this.#afterWrite.push(() => {
+          if (isFirst) this.#parts.countClick(message.creativeId)
+          message.replyTo.tell('Recorded')
+        })
+        return Effect.none
       }
       case 'Wake':
       case 'Tick':
         return this.#tick(campaign)
-      case 'Published':
-        if (message.isKnown) {
-          this.#published = message.record
-          message.answer?.()
-        } else this.#isDue = true
-        return Effect.none
       default:
         return message satisfies never
     }
@@ -154,41 +151,40 @@ class CampaignOwner {
 
   /** Goes on where the last owner has stopped. Undefined as long as this node does not know the campaign. */
   #begin(stored: Stored): Campaign | undefined {
-    const known = this.#parts.catalog.campaign(this.#id)
-    if (known === undefined) return undefined
+    const { catalog, clock } = this.#parts
+    if (!(stored === null ? catalog.campaign(this.#id) : catalog.scenario)) return undefined
     const { platform } = this.#context.system
     const day = Math.floor(this.#scenarioNow() / DAY_MS)
-    const state = stored ?? freshCampaign(known.campaign, known.hash, platform.random.id(), day)
+    const state = stored ?? freshCampaign(this.#id, platform.random.id(), day)
     this.#revision = Math.max(
       state.revision,
       this.#parts.directory.recordOf(this.#id)?.revision ?? 0,
     )
-    return new Campaign(known.campaign, state, this.#now(), this.#parts.budget)
+    const recoveryDelayMs = clock.realDurationOf(defaultBudgetSettings.recoveryDelayMs)
+    return new Campaign(state, this.#now(), { ...defaultBudgetSettings, recoveryDelayMs })
   }
 
   /** The clockwork: days roll, rights of dead nodes return, figures are published. */
   #tick(campaign: Campaign): Next {
     const { budget } = campaign
     const scenarioNow = this.#scenarioNow()
-    const known = this.#parts.catalog.campaign(this.#id)
-    // A campaign the scenario no longer has must not go on serving.
-    const isChanged =
-      known === undefined
-        ? campaign.updateStatus('Ended')
-        : campaign.configure(known.campaign, known.hash)
-    const rolled = budget.rollDay(campaign.dayAt(scenarioNow))
-    const recovered = budget.recoverLeases(this.#now(), (nodeId) => this.#parts.isLive(nodeId))
+    campaign.clicked.expire(this.#now())
+    if (budget.chargeLeases((leaseId) => this.#parts.journal.spentOf(leaseId)))
+      this.#hasSettled = true
+    const rolled = budget.rollDay(Math.floor(scenarioNow / DAY_MS))
+    const recovered = budget.recoverLeases(this.#now(), (nodeId) => this.#parts.isMember(nodeId))
     if (recovered.reply.leases > 0)
       this.#context.log.info(
         { leases: recovered.reply.leases, micros: recovered.reply.recoveredMicros },
-        'spending rights of lost nodes recovered',
+        'recovered the budget leases of lost nodes',
       )
-    const isStale = isChanged || rolled.write !== 'None' || recovered.write !== 'None'
+    const isStale = rolled.write !== 'None' || recovered.write !== 'None'
     const { maxCpmMicros } = this.#published ?? {}
     const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
     const isLate = this.#hasSettled && this.#now() - this.#storedAt >= STORE_MS
     if (this.#isDue || isStale || isRepriced || isLate) return this.#store(campaign)
-    if (this.#hasSettled) this.#publish(campaign.record(scenarioNow, this.#epoch, ++this.#revision))
+    if (budget.spentMicros !== this.#published?.spentMicros)
+      this.#publish(campaign.record(scenarioNow, this.#entity.epoch, ++this.#revision))
     return Effect.none
   }
 
@@ -200,31 +196,23 @@ class CampaignOwner {
     return Effect.none
   }
 
-  #store(campaign: Campaign, answer?: Answer): Next {
-    const record = campaign.record(this.#scenarioNow(), this.#epoch, ++this.#revision)
+  #store(campaign: Campaign, answer?: () => void): Next {
+    const record = campaign.record(this.#scenarioNow(), this.#entity.epoch, ++this.#revision)
     this.#isDue = false
     this.#hasSettled = false
     this.#storedAt = this.#now()
-    return Effect.persist<Stored, Stored>(campaign.state(record.revision), () =>
-      this.#publish(record, answer),
-    )
+    const waiting = this.#afterWrite
+    this.#afterWrite = []
+    return Effect.persist<Stored, Stored>(campaign.state(record.revision), () => {
+      this.#publish(record)
+      answer?.()
+      for (const then of waiting) then()
+    })
   }
 
-  /** A takedown is answered when most nodes know of it; anything else when it has left. */
-  #publish(record: CampaignRecord, answer?: Answer): void {
-    if (!isFenceRaised(this.#published, record)) {
-      this.#published = record
-      void this.#parts.publish(record, 'One')
-      answer?.()
-      return
-    }
-    const published = (isKnown: boolean): Message => ({
-      type: 'Published',
-      record,
-      isKnown,
-      answer,
-    })
-    this.#context.pipeToSelf(this.#parts.publish(record, 'Most'), published, () => published(false))
+  #publish(record: CampaignRecord): void {
+    this.#published = record
+    this.#parts.publish(record)
   }
 
   #answer(answer: LeaseAnswer['answer']): LeaseAnswer {
@@ -240,40 +228,6 @@ class CampaignOwner {
   }
 }
 
-/** Does what a command asks for. Returns why not, or undefined when it is done. */
-function update(
-  campaign: Campaign,
-  command: Extract<CampaignCommand, { replyTo: { tell(reply: CampaignUpdated): void } }>,
-): string | undefined {
-  switch (command.type) {
-    case 'UpdateStatus':
-      campaign.updateStatus(command.status)
-      return undefined
-    case 'AssignCreatives':
-      campaign.assign(command.creativeIds)
-      return undefined
-    case 'UnassignCreatives':
-      if (campaign.unassign(command.creativeIds)) return undefined
-      return `more than ${BLOCKED_MAX} creatives would be taken out; end the campaign instead`
-    case 'ReplenishBudget': {
-      const { reply } = campaign.budget.setBudget(command.budgetMicros)
-      if (reply.type === 'BudgetChanged') return undefined
-      return `${reply.leastMicros} micros are spent or granted already`
-    }
-    default:
-      return undefined
-  }
-}
-
-/** True when the record takes something down that the published one still lets through. */
-function isFenceRaised(published: CampaignRecord | undefined, record: CampaignRecord): boolean {
-  if (published === undefined) return true
-  const isMoreBlocked = record.blockedCreatives.some(
-    (id) => !published.blockedCreatives.includes(id),
-  )
-  return record.epoch > published.epoch || record.status !== published.status || isMoreBlocked
-}
-
 function isRequestId(text: string): boolean {
   return text.length > 0 && text.length <= REQUEST_ID_LENGTH_MAX
 }
@@ -285,7 +239,10 @@ function isAmount(amountMicros: number): boolean {
 const TICK_MS = 500
 /** A disk is asked for no more than it has to be: while it writes, the node does nothing else. */
 const STORE_MS = 5_000
-const DAY_MS = 86_400_000
+/** How long the entity of a removed campaign stays, to settle its leases. */
+const LINGER_MS = 600_000
+/** A crash locks a lease until it is recovered, so each is a small share of the budget. */
+const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }
 /** Ids are part of the stored state. */
 const REQUEST_ID_LENGTH_MAX = 100

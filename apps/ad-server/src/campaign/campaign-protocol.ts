@@ -1,6 +1,6 @@
-import type { ActorRef } from '@troupe/actor'
-import type { BidRejection } from '../auction/bid.ts'
+import type { ActorRef } from 'troupe/actor'
 import type {
+  DaySpend,
   LeaseReply,
   LeaseReport,
   LeaseRequest,
@@ -44,28 +44,12 @@ export type CampaignCommand =
       readonly replyTo: ActorRef<CampaignBidResponse>
     }
   | { readonly type: 'GetSpendInfo'; readonly replyTo: ActorRef<SpendInfo> }
-  /** Answered when the takedown, if it is one, is on most nodes. */
+  /** Counts a click once, whichever nodes receive it. */
   | {
-      readonly type: 'UpdateStatus'
-      readonly status: CampaignRecord['status']
-      readonly replyTo: ActorRef<CampaignUpdated>
-    }
-  /** Takes creatives out of the campaign, or back in. Answered when it is on most nodes. */
-  | {
-      readonly type: 'UnassignCreatives'
-      readonly creativeIds: readonly string[]
-      readonly replyTo: ActorRef<CampaignUpdated>
-    }
-  | {
-      readonly type: 'AssignCreatives'
-      readonly creativeIds: readonly string[]
-      readonly replyTo: ActorRef<CampaignUpdated>
-    }
-  /** A new budget for the day; refused when less than what is spent and granted. */
-  | {
-      readonly type: 'ReplenishBudget'
-      readonly budgetMicros: number
-      readonly replyTo: ActorRef<CampaignUpdated>
+      readonly type: 'RecordClick'
+      readonly requestId: string
+      readonly creativeId: string
+      readonly replyTo: ActorRef<'Recorded'>
     }
   /** Starts the entity if it is not running, and has it look at its configuration. */
   | { readonly type: 'Wake' }
@@ -83,8 +67,6 @@ export interface CampaignBidResponse {
   readonly advertiserId: string
   readonly epoch: number
   readonly bids: readonly { readonly category: string; readonly cpmMicros: number }[]
-  /** Why not, for the other categories. */
-  readonly rejections: readonly { readonly category: string; readonly reason: BidRejection }[]
   readonly creatives: readonly BidCreative[]
 }
 
@@ -107,8 +89,5 @@ export interface SpendInfo {
   readonly outstandingMicros: number
   /** Shown and never paid, for lack of money. */
   readonly uncollectedMicros: number
+  readonly history: readonly DaySpend[]
 }
-
-export type CampaignUpdated =
-  | { readonly type: 'CampaignUpdated'; readonly epoch: number }
-  | { readonly type: 'CampaignUpdateRejected'; readonly reason: string }

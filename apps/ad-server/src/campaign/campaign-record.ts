@@ -1,6 +1,3 @@
-import type { CampaignTerms } from '../auction/bid.ts'
-import type { CampaignSpend } from '../pacing/spend-ratio.ts'
-
 /**
  * What a campaign tells everybody about itself: the fence that takes it down, the price and the
  * audience it bids for, and where its money stands. Written by the campaign's entity only.
@@ -9,24 +6,21 @@ export interface CampaignRecord {
   /** Id of the entity: `advertiser|campaign`. */
   readonly campaignId: string
   readonly advertiserId: string
-  readonly status: CampaignTerms['status']
+  readonly status: 'Active' | 'Paused' | 'Ended'
   /** Raised by each takedown: candidates of a lower epoch are never served. */
   readonly epoch: number
-  /** Creatives taken out of the campaign: never served, whatever the index says. */
-  readonly blockedCreatives: readonly string[]
+  /** Changes with the campaign's entry in the catalog. */
+  readonly configHash: number
   readonly maxCpmMicros: number
   readonly categories: readonly string[]
   readonly siteAllowlist: readonly string[]
-  readonly creatives: number
   readonly budgetMicros: number
   readonly spentMicros: number
   /** Granted to nodes and not yet reported as spent. */
   readonly outstandingMicros: number
   readonly isExhausted: boolean
-  /** Number of the campaign's day, and its window in scenario time. */
+  /** Number of the campaign's day. */
   readonly day: number
-  readonly dayStartMs: number
-  readonly dayEndMs: number
   /** Who published it: the epoch of the campaign's entity, higher for each that runs. */
   readonly owner: number
   /** Grows with each publication of one owner. */
@@ -37,17 +31,14 @@ export function campaignEntityId(advertiserId: string, campaignId: string): stri
   return `${advertiserId}|${campaignId}`
 }
 
-/** The same figures as pacing wants them. */
-export function spendOf(record: CampaignRecord): CampaignSpend {
-  return {
-    campaignId: record.campaignId,
-    budgetMicros: record.budgetMicros,
-    spentMicros: record.spentMicros,
-    pendingMicros: 0,
-    cpmMicros: record.maxCpmMicros,
-    dayStartMs: record.dayStartMs,
-    dayEndMs: record.dayEndMs,
-  }
+/** Whether a campaign wants a site, and one of `categories` if they are given. An empty list means any. */
+export function targets(
+  { siteAllowlist, categories: wanted }: Pick<CampaignRecord, 'siteAllowlist' | 'categories'>,
+  site: string,
+  categories?: readonly string[],
+): boolean {
+  if (siteAllowlist.length > 0 && !siteAllowlist.includes(site)) return false
+  return !categories || wanted.length === 0 || wanted.some((each) => categories.includes(each))
 }
 
 /** True when `later` replaces `earlier`: a takedown is never undone by what was published before it. */

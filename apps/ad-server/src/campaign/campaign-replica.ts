@@ -1,11 +1,5 @@
-import {
-  type DistributedData,
-  type Key,
-  LWWMapKey,
-  writeLocal,
-  writeMajority,
-} from '@troupe/replicator'
-import type { LWWMap, ReadonlyLWWMap } from '@troupe/crdt'
+import { type DistributedData, type Key, LWWMapKey } from 'troupe/replicator'
+import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
 import type { CampaignDirectory } from './campaign-directory.ts'
 import type { CampaignRecord } from './campaign-record.ts'
 
@@ -35,15 +29,10 @@ export class CampaignReplica {
     })
   }
 
-  /** Tells every node. Resolves to true once this one has it, or most of them have. */
-  async publish(record: CampaignRecord, to: 'One' | 'Most'): Promise<boolean> {
-    const consistency = to === 'One' ? writeLocal : writeMajority({ timeoutMs: PUBLISH_TIMEOUT_MS })
-    const { type } = await this.#data.update(
-      CampaignsKey,
-      (records) => records.put(`${record.campaignId}|${record.owner}`, record),
-      { consistency },
+  publish(record: CampaignRecord): void {
+    void this.#data.update(CampaignsKey, (records) =>
+      records.put(`${record.campaignId}|${record.owner}`, record),
     )
-    return type === 'UpdateSuccess'
   }
 
   /** Removes what earlier owners have written. For one node to call. */
@@ -65,4 +54,3 @@ const CampaignsKey: Key<CampaignRecords, ReadonlyLWWMap<string, CampaignRecord>>
   string,
   CampaignRecord
 >('campaigns')
-const PUBLISH_TIMEOUT_MS = 800

@@ -1,53 +1,65 @@
-import type { ServeAnswer, ServedAd } from '../node-protocol.ts'
-import type { Decision } from '../serving/serve-path.ts'
-import type { BeaconTokens } from './beacon-token.ts'
+import type { ServeView } from '../serve-index/serve-view.ts'
+import type { AdRequest, ServedAd } from '../serving/serve-path.ts'
+import { type BeaconTokens, describeAd } from './beacon-token.ts'
 
-/**
- * The body of a 200: a `ServeAnswer`. `impUrl` is to be fetched when the ad was seen, and a click goes to
- * `clickUrl`, which leads on to the landing page.
- */
-export function adAnswer(
-  request: { readonly site: string; readonly slots: readonly string[] },
-  decision: Extract<Decision, { readonly type: 'Served' }>,
-  signing: {
-    readonly tokens: BeaconTokens
-    readonly now: number
-    dayOf(campaignId: string): number
-  },
-): string {
-  const ads = decision.ads.map((ad, i) =>
-    ad === undefined ? null : placeOf(request.site, request.slots[i] ?? '', ad, signing),
-  )
-  const answer: ServeAnswer = { site: request.site, ads }
-  return JSON.stringify(answer)
+/** The body of a 200 from `/v1/serve`: one ad or null for each slot, in the order of the request. */
+export interface ServeAnswer {
+  readonly site: string
+  readonly ads: readonly (AdInAnswer | null)[]
 }
 
-type Chosen = NonNullable<Extract<Decision, { readonly type: 'Served' }>['ads'][number]>
+/** `cpmMicros` is the clearing price. */
+export type AdInAnswer = Record<'slot' | 'impUrl' | 'clickUrl', string> &
+  Pick<
+    ServeView,
+    'campaignId' | 'creativeId' | 'version' | 'assetUrl' | 'mime' | 'width' | 'height' | 'cpmMicros'
+  >
 
-function placeOf(
-  site: string,
-  slot: string,
-  ad: Chosen,
-  signing: Parameters<typeof adAnswer>[2],
-): ServedAd {
-  const { view, requestId, amountMicros, clearingCpmMicros } = ad
-  const { creativeId, campaignId, landingUrl } = view
-  const day = signing.dayOf(campaignId)
-  const { impression, click } = signing.tokens.sign(
-    { site, slot, creativeId, campaignId, requestId, amountMicros, day, landingUrl },
-    signing.now,
-  )
-  return {
-    slot,
-    campaignId,
-    creativeId,
-    version: view.version,
-    assetUrl: view.assetUrl,
-    mime: view.mime,
-    width: view.width,
-    height: view.height,
-    impUrl: `/v1/imp?t=${impression}`,
-    clickUrl: `/v1/click?t=${click}`,
-    cpmMicros: clearingCpmMicros,
+/** Serializes a `ServeAnswer`. The fields that belong to an index entry are serialized once. */
+export class AdAnswers {
+  readonly #tokens: BeaconTokens
+  readonly #prepared = new WeakMap<ServeView, { json: string; payload: string; digest: string }>()
+
+  constructor(tokens: BeaconTokens) {
+    this.#tokens = tokens
+  }
+
+  body({ site, slots }: AdRequest, ads: readonly (ServedAd | undefined)[], now: number): string {
+    const parts = ads.map((ad, i) => ad && this.#prepare(ad.view, slots[i] as string))
+    const digests = parts.reduce((all, part) => all + (part?.digest ?? ''), '')
+    const { impression, click } = this.#tokens.sign(
+      (ads.find(Boolean) as ServedAd).requestId,
+      digests,
+      now,
+    )
+    let list = ''
+    for (let i = 0; i < ads.length; i++) {
+      const part = parts[i]
+      if (i > 0) list += ','
+      list += part
+        ? `${part.json},"impUrl":"/v1/imp?t=${impression}${part.digest}","clickUrl":"/v1/click?t=${click}${part.payload}","cpmMicros":${ads[i]?.clearingCpmMicros}}`
+        : 'null'
+    }
+    return `{"site":${JSON.stringify(site)},"ads":[${list}]}`
+  }
+
+  #prepare(view: ServeView, slot: string) {
+    let part = this.#prepared.get(view)
+    if (part === undefined) {
+      const { campaignId, creativeId, version, assetUrl, mime, width, height } = view
+      const json = JSON.stringify({
+        slot,
+        campaignId,
+        creativeId,
+        version,
+        assetUrl,
+        mime,
+        width,
+        height,
+      })
+      const { payload, digest } = describeAd(view)
+      this.#prepared.set(view, (part = { json: json.slice(0, -1), payload, digest }))
+    }
+    return part
   }
 }

@@ -1,164 +1,9 @@
 import { RecentIds } from '../budget/recent-ids.ts'
+import { identifierFault } from '../identifier.ts'
 import { LatencyHistogram } from '../latency-histogram.ts'
-import type { NodeStats } from '../node-protocol.ts'
-import type { AdRequest, Decision, Moment } from '../serving/serve-path.ts'
-import { adAnswer } from './ad-answer.ts'
-import type { BeaconAd, BeaconEvent, BeaconTokens } from './beacon-token.ts'
-import { TOKEN_TTL_MS } from './beacon-token.ts'
-import type { RequestHead } from './http-router.ts'
-import { routeOf } from './http-router.ts'
-
-/**
- * The ad server's HTTP interface without its sockets: a head goes in, an answer comes out, and every
- * figure about it is counted here.
- *
- * `GET /v1/serve?site=S&slot=A&slot=B` answers 200 with ads, or 204 with the reason in `x-ad-reason`.
- * `GET /v1/imp?t=…` and `/v1/click?t=…` take beacons: 204, or 302 to the landing page for a click; 403
- * for a token that is forged or too old, 409 for one that was used before. `/healthz` says that the
- * process lives, `/readyz` that it is a member of its cluster.
- */
-export class AdHttp {
-  readonly #node: AdHttpNode
-  readonly #tokens: BeaconTokens
-  readonly #used = new RecentIds(2 * TOKEN_TTL_MS, USED_TOKENS_MAX)
-  readonly #noContent = new Map<string, number>()
-  readonly #errors = new Map<string, number>()
-  readonly #beaconsRefused = new Map<string, number>()
-  readonly #decisionMs = new LatencyHistogram()
-  readonly #handlingMs = new LatencyHistogram()
-  #dropped = 0
-  #requests = 0
-  #served = 0
-  #ads = 0
-  #impressions = 0
-  #clicks = 0
-
-  constructor(node: AdHttpNode, tokens: BeaconTokens) {
-    this.#node = node
-    this.#tokens = tokens
-  }
-
-  /** Never throws: a fault of ours costs the request that met it, not the node. */
-  answer(head: RequestHead): HttpAnswer {
-    try {
-      return this.#answer(head)
-    } catch (error) {
-      this.#node.failed(error)
-      return this.refused(500, 'this server failed; the failure was noted')
-    }
-  }
-
-  #answer(head: RequestHead): HttpAnswer {
-    const route = routeOf(head)
-    switch (route.type) {
-      case 'Serve':
-        return this.#serve(route)
-      case 'Impression':
-        return this.#beacon('impression', route.token)
-      case 'Click':
-        return this.#beacon('click', route.token)
-      case 'Health':
-        return json(200, { status: 'alive' })
-      case 'Ready':
-        return this.#node.isReady
-          ? json(200, { status: 'ready' })
-          : json(503, { status: 'not ready', reason: 'this node is no member of its cluster yet' })
-      case 'Refused':
-        return this.refused(route.status, route.reason)
-      default:
-        return route satisfies never
-    }
-  }
-
-  refused(status: number, reason: string): HttpAnswer {
-    count(this.#errors, String(status))
-    const { body, headers } = json(status, { error: reason })
-    return { status, body, headers: status === 405 ? { ...headers, allow: 'GET' } : headers }
-  }
-
-  dropped(): void {
-    this.#dropped++
-  }
-
-  /** Connections closed unanswered because there were too many. */
-  get connectionsDropped(): number {
-    return this.#dropped
-  }
-
-  handled(ms: number): void {
-    this.#handlingMs.record(ms)
-  }
-
-  get figures(): HttpFigures {
-    return {
-      requests: this.#requests,
-      served: this.#served,
-      ads: this.#ads,
-      noContent: Object.fromEntries(this.#noContent),
-      httpErrors: Object.fromEntries(this.#errors),
-      impressions: this.#impressions,
-      clicks: this.#clicks,
-      beaconsRefused: Object.fromEntries(this.#beaconsRefused),
-      decisionMs: this.#decisionMs.snapshot(),
-      handlingMs: this.#handlingMs.snapshot(),
-    }
-  }
-
-  #serve(request: AdRequest): HttpAnswer {
-    const at = this.#node.moment()
-    this.#requests++
-    const decision = this.#node.decide(request, at)
-    this.#decisionMs.record(this.#node.moment().monotonicMs - at.monotonicMs)
-    if (decision.type === 'NoContent') {
-      count(this.#noContent, decision.reason)
-      return { status: 204, headers: { ...OPEN, 'x-ad-reason': decision.reason }, body: '' }
-    }
-    this.#served++
-    for (const ad of decision.ads) if (ad !== undefined) this.#ads++
-    const dayOf = (campaignId: string): number => this.#node.dayOf(campaignId)
-    const body = adAnswer(request, decision, { tokens: this.#tokens, now: at.wallMs, dayOf })
-    return { status: 200, headers: JSON_HEADERS, body }
-  }
-
-  #beacon(event: BeaconEvent, token: string): HttpAnswer {
-    const at = this.#node.moment()
-    const verdict = this.#tokens.verify(event, token, at.wallMs)
-    if (verdict.type !== 'Good') {
-      count(this.#beaconsRefused, verdict.type === 'Expired' ? 'expired' : 'forged')
-      return this.refused(
-        403,
-        verdict.type === 'Expired' ? 'the token is too old' : 'the token is not ours',
-      )
-    }
-    const { ad } = verdict
-    const useId = `${event}|${ad.requestId}`
-    if (this.#used.has(useId, at.monotonicMs)) {
-      count(this.#beaconsRefused, 'replayed')
-      return this.refused(409, 'the token was used before')
-    }
-    this.#used.add(useId, at.monotonicMs)
-    this.#node.beacon(event, ad, at)
-    if (event === 'impression') {
-      this.#impressions++
-      return { status: 204, headers: OPEN, body: '' }
-    }
-    this.#clicks++
-    return { status: 302, headers: { ...OPEN, location: asciiOf(ad.landingUrl) }, body: '' }
-  }
-}
-
-/** What the interface needs of the node behind it. */
-export interface AdHttpNode {
-  readonly isReady: boolean
-  moment(): Moment
-  decide(request: AdRequest, at: Moment): Decision
-  /** Number of the campaign's present day. */
-  dayOf(campaignId: string): number
-  /** A genuine beacon, the first of its kind for this impression here. */
-  beacon(event: BeaconEvent, ad: BeaconAd, at: Moment): void
-  /** A request met a fault of ours. */
-  failed(error: unknown): void
-}
+import type { AdNode } from '../node/ad-node.ts'
+import { AdAnswers } from './ad-answer.ts'
+import { type BeaconEvent, type BeaconTokens, TOKEN_TTL_MS } from './beacon-token.ts'
 
 export interface HttpAnswer {
   readonly status: number
@@ -166,41 +11,130 @@ export interface HttpAnswer {
   readonly body: string
 }
 
-export type HttpFigures = Pick<
-  NodeStats,
-  | 'requests'
-  | 'served'
-  | 'ads'
-  | 'noContent'
-  | 'httpErrors'
-  | 'impressions'
-  | 'clicks'
-  | 'beaconsRefused'
-  | 'decisionMs'
-  | 'handlingMs'
->
+/** The three routes that every page view uses: `/v1/serve`, `/v1/imp` and `/v1/click`. They never wait. */
+export class AdHttp {
+  readonly counts = {
+    requests: 0,
+    served: 0,
+    ads: 0,
+    impressions: 0,
+    clicks: 0,
+    noContent: {} as Record<string, number>,
+    httpErrors: {} as Record<string, number>,
+    beaconsRefused: {} as Record<string, number>,
+  }
+  readonly decisionMs = new LatencyHistogram()
+  /** Of ad requests, from the parsed request to the written response. */
+  readonly handlingMs = new LatencyHistogram()
+  readonly #node: AdNode
+  readonly #tokens: BeaconTokens
+  readonly #answers: AdAnswers
+  readonly #used = {
+    impression: new RecentIds(2 * TOKEN_TTL_MS, 200_000),
+    click: new RecentIds(2 * TOKEN_TTL_MS, 200_000),
+  }
 
-function json(status: number, content: object): HttpAnswer {
-  return { status, headers: JSON_HEADERS, body: JSON.stringify(content) }
+  constructor(node: AdNode, tokens: BeaconTokens) {
+    this.#node = node
+    this.#tokens = tokens
+    this.#answers = new AdAnswers(tokens)
+  }
+
+  /** Undefined for any other route. */
+  answer({
+    method,
+    target,
+  }: {
+    readonly method: string
+    readonly target: string
+  }): HttpAnswer | undefined {
+    const match = /^\/v1\/(serve|imp|click)(?:\?|$)/.exec(target)
+    if (match === null) return undefined
+    if (method !== 'GET') return this.#refuse(405, 'this route accepts only GET')
+    if (target.length > URL_LENGTH_MAX)
+      return this.#refuse(414, `the URL is longer than ${URL_LENGTH_MAX} characters`)
+    const query = new URLSearchParams(target.slice(match[0].length))
+    return match[1] === 'serve'
+      ? this.#serve(query)
+      : this.#beacon(match[1] === 'imp' ? 'impression' : 'click', query.getAll('t'))
+  }
+
+  #serve(query: URLSearchParams): HttpAnswer {
+    const sites = query.getAll('site').concat(query.getAll('pub'))
+    const request = { site: sites[0] ?? '', slots: query.getAll('slot') }
+    const fault =
+      parameterFault('site', sites, 1) ?? parameterFault('slot', request.slots, SLOTS_MAX)
+    if (fault !== undefined) return this.#refuse(400, fault)
+    const { counts } = this
+    const at = this.#node.moment()
+    const decision = this.#node.decide(request, at)
+    this.decisionMs.record(this.#node.system.platform.clock.monotonicMs() - at.monotonicMs)
+    counts.requests++
+    if (decision.type === 'NoContent') {
+      count(counts.noContent, decision.reason)
+      const headers = {
+        ...OPEN,
+        'access-control-expose-headers': 'x-ad-reason',
+        'x-ad-reason': decision.reason,
+      }
+      return { status: 204, headers, body: '' }
+    }
+    counts.served++
+    for (const ad of decision.ads) if (ad !== undefined) counts.ads++
+    return {
+      status: 200,
+      headers: JSON_HEADERS,
+      body: this.#answers.body(request, decision.ads, at.wallMs),
+    }
+  }
+
+  #beacon(event: BeaconEvent, tokens: readonly string[]): HttpAnswer {
+    if (tokens.length !== 1) return this.#refuse(400, 'the parameter t is required exactly once')
+    const at = this.#node.moment()
+    const beacon = this.#tokens.verify(event, tokens[0] as string, at.wallMs)
+    if (beacon === undefined) {
+      count(this.counts.beaconsRefused, 'forged')
+      return this.#refuse(403, 'the token has an invalid signature')
+    }
+    const { requestId, isExpired, target } = beacon
+    const isNew = !isExpired && this.#used[event].add(requestId, at.monotonicMs)
+    if (isNew) this.counts[target ? 'clicks' : 'impressions']++
+    else count(this.counts.beaconsRefused, isExpired ? 'expired' : 'replayed')
+    if (target !== undefined) {
+      if (isNew) this.#node.beacon(event, { ...target, requestId })
+      // The reader reaches the landing page even if the click does not count. Headers are ASCII.
+      const location = target.landingUrl.replaceAll(/[^!-~]+/gu, encodeURIComponent)
+      return { status: 302, headers: { ...OPEN, location }, body: '' }
+    }
+    if (isNew) return { status: 204, headers: OPEN, body: '' }
+    return isExpired
+      ? this.#refuse(403, 'the token has expired')
+      : this.#refuse(409, 'the token was already used')
+  }
+
+  #refuse(status: number, error: string): HttpAnswer {
+    count(this.counts.httpErrors, String(status))
+    return { status, headers: { ...JSON_HEADERS, allow: 'GET' }, body: JSON.stringify({ error }) }
+  }
 }
 
-/** Header values are ASCII: what is not is percent-encoded, and what is encoded already stays as it is. */
-function asciiOf(url: string): string {
-  // oxlint-disable-next-line no-control-regex -- all but printable ASCII
-  return url.replaceAll(/[^\x21-\x7e]+/gu, (part) => encodeURIComponent(part))
+function parameterFault(name: string, values: readonly string[], most: number): string | undefined {
+  if (values.length === 0) return `the parameter ${name} is required`
+  if (values.length > most) return `too many ${name} parameters; the limit is ${most}`
+  for (let i = 0; i < values.length; i++) {
+    const value = values[i] as string
+    const fault = values.indexOf(value) < i ? 'is given twice' : identifierFault(value)
+    if (fault !== undefined) return `a ${name} ${fault}`
+  }
+  return undefined
 }
 
-function count(counts: Map<string, number>, key: string): void {
-  counts.set(key, (counts.get(key) ?? 0) + 1)
+function count(counts: Record<string, number>, key: string): void {
+  counts[key] = (counts[key] ?? 0) + 1
 }
 
-/** Pages of other hosts ask for ads, and may see why they got none. */
-const OPEN = {
-  'access-control-allow-origin': '*',
-  'access-control-expose-headers': 'x-ad-reason',
-  'cache-control': 'no-store',
-} as const
-const JSON_HEADERS = { ...OPEN, 'content-type': 'application/json; charset=utf-8' } as const
-
-/** Beacons remembered against replay, per node: about ten minutes of a busy one. */
-const USED_TOKENS_MAX = 200_000
+/** Pages of any origin may request ads. */
+const OPEN = { 'access-control-allow-origin': '*', 'cache-control': 'no-store' }
+const JSON_HEADERS = { ...OPEN, 'content-type': 'application/json; charset=utf-8' }
+const URL_LENGTH_MAX = 8_000
+export const SLOTS_MAX = 20

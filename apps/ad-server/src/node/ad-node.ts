@@ -1,126 +1,140 @@
 import {
-  Behaviors,
-  SupervisorStrategy,
   type ActorRef,
   type ActorSystem,
+  askAgain,
   type Behavior,
-} from '@troupe/actor'
-import { Cluster } from '@troupe/cluster'
-import { DistributedData } from '@troupe/replicator'
-import { ClusterSharding, type EntityRef, type Shards } from '@troupe/sharding'
-import { auctioneerEntityType, type AuctioneerCommand } from '../auction/auctioneer-entity.ts'
+  Behaviors,
+  SupervisorStrategy,
+} from 'troupe/actor'
+import { Cluster, ClusterSingleton } from 'troupe/cluster'
+import { DistributedData } from 'troupe/replicator'
+import { ClusterSharding, type EntityRef, EntityType } from 'troupe/sharding'
+import { type AuctioneerCommand, auctioneerEntity } from '../auction/auctioneer-entity.ts'
 import { Leases } from '../budget/lease.ts'
+import { SpendJournal } from '../budget/spend-journal.ts'
 import { CampaignDirectory } from '../campaign/campaign-directory.ts'
-import { campaignEntityType } from '../campaign/campaign-entity.ts'
+import { campaignEntity } from '../campaign/campaign-entity.ts'
 import type { CampaignCommand } from '../campaign/campaign-protocol.ts'
+import type { CampaignRecord } from '../campaign/campaign-record.ts'
 import { CampaignReplica } from '../campaign/campaign-replica.ts'
-import type { AdHttpNode } from '../http/ad-http.ts'
-import type { BeaconAd, BeaconEvent } from '../http/beacon-token.ts'
-import type { PacingSettings } from '../pacing/pacing.ts'
-import { ScenarioClock, type ScenarioOrigin } from '../pacing/scenario-clock.ts'
+import { CatalogSync } from '../catalog/catalog-sync.ts'
+import { Catalog } from '../catalog/catalog.ts'
+import type { BeaconEvent } from '../http/beacon-token.ts'
+import { Pacing } from '../pacing/pacing.ts'
+import { ScenarioClock } from '../pacing/scenario-clock.ts'
 import { CreativeStats } from '../sampling/creative-stats.ts'
 import type { Scenario } from '../scenario.ts'
 import { FlatIndex } from '../serve-index/flat-index.ts'
 import { IndexReplica } from '../serve-index/index-replica.ts'
-import { VersionClock } from '../serve-index/serve-index.ts'
 import { serveIndexActor, type ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
-import { PacingGates } from '../serving/pacing-gates.ts'
-import type { AdRequest, Decision, Moment } from '../serving/serve-path.ts'
-import { ServePath } from '../serving/serve-path.ts'
-import { Catalog } from './catalog.ts'
+import { VersionClock } from '../serve-index/serve-index.ts'
+import type { CreativeCounts } from '../serve-index/serve-view.ts'
+import { type AdRequest, type Decision, type Moment, ServePath } from '../serving/serve-path.ts'
+import type { Settings } from '../settings-file.ts'
 import { keeperActor } from './keeper-actor.ts'
 import { servingActor, type ServingCommand } from './serving-actor.ts'
 import { StatsReplica } from './stats-replica.ts'
 
+export const campaignType: EntityType<CampaignCommand> = EntityType.create('campaign', (entity) =>
+  Behaviors.setup(({ system }) => campaignEntity(entity, AdNode.get(system))),
+)
+
+export const auctioneerType: EntityType<AuctioneerCommand> = EntityType.create(
+  'auctioneer',
+  (entity) => Behaviors.setup(({ system }) => auctioneerEntity(entity, AdNode.get(system))),
+)
+
+const nodes = new WeakMap<ActorSystem, AdNode>()
+
 /**
- * An ad server on one node of a cluster, without its sockets: everything that decides and remembers,
- * put together. The system must be in a cluster already, and have its `Persistence`.
- *
- * Requests are decided synchronously, outside of any actor, from what the actors keep up to date: an
- * answer never waits for another node.
+ * What one node keeps in memory, and the actors that keep it current. Requests are decided
+ * synchronously from it, outside of any actor.
  */
-export class AdNode implements AdHttpNode {
+export class AdNode {
+  readonly name: string
   readonly system: ActorSystem
   readonly cluster: Cluster
   readonly data: DistributedData
   readonly clock: ScenarioClock
-  readonly catalog: Catalog = new Catalog()
-  readonly directory: CampaignDirectory = new CampaignDirectory()
-  readonly flat: FlatIndex = new FlatIndex()
-  /** The serve index of this node. */
+  readonly catalog = new Catalog()
+  readonly sync: CatalogSync = new CatalogSync(this)
+  readonly directory = new CampaignDirectory()
+  readonly flat = new FlatIndex()
+  readonly pacing: Pacing
+  readonly journal: SpendJournal
   readonly index: ActorRef<ServeIndexCommand>
-  readonly campaigns: Shards<CampaignCommand>
-  readonly auctioneers: Shards<AuctioneerCommand>
-  readonly #leases: Leases
+  readonly campaigns = this.#entitiesOf(campaignType)
+  readonly auctioneers = this.#entitiesOf(auctioneerType)
+  /** Clicks that their campaign did not confirm. */
+  lostClicks = 0
   readonly #stats = new CreativeStats()
-  readonly #versions = new VersionClock()
+  readonly #statsReplica: StatsReplica
   readonly #records: CampaignReplica
-  readonly #replica: IndexReplica
-  readonly #gates: PacingGates
   readonly #path: ServePath
   readonly #serving: ActorRef<ServingCommand>
-  readonly #missedAt = new Map<string, number>()
-  #isLeaseTickSent = false
+  #hasActivity = false
+  #isServingAwake = false
+  #openClicks = 0
 
-  private constructor(system: ActorSystem, { origin, pacing }: AdNodeOptions) {
+  constructor(system: ActorSystem, name: string, settings: Settings) {
+    nodes.set(system, this)
+    this.name = name
     this.system = system
     this.cluster = Cluster.get(system)
     this.data = DistributedData.get(system)
-    this.clock = new ScenarioClock(origin)
-    this.#leases = new Leases(this.cluster.self.uid)
-    this.#gates = new PacingGates(this.clock, pacing)
-    const { data, directory, catalog, flat, clock } = this
+    this.clock = new ScenarioClock(settings.origin)
+    this.pacing = new Pacing(settings.pacing)
+    const { cluster, data, directory, catalog, flat, pacing } = this
+    this.journal = new SpendJournal(data)
     this.#records = new CampaignReplica(data, directory)
     this.#records.follow()
-    this.#replica = new IndexReplica(data, flat, this.#versions)
+    this.#statsReplica = new StatsReplica(data, this.#stats, cluster.self.uid)
+    this.#statsReplica.follow(() => this.moment().wallMs)
     this.index = this.#startIndex()
-    const sharding = ClusterSharding.get(system)
-    // Each keeps the world informed of itself: it has to run on though nobody writes to it.
-    const options = { rememberEntities: true }
-    const isLive = (nodeId: string): boolean => this.#isMember(nodeId)
-    const records = this.#records
-    this.campaigns = sharding.start(
-      campaignEntityType({
-        catalog,
-        directory,
-        clock,
-        publish: (record, to) => records.publish(record, to),
-        isLive,
-      }),
-      options,
-    )
-    const campaign = (id: string): EntityRef<CampaignCommand> => this.campaigns.entityRef(id)
-    this.auctioneers = sharding.start(
-      auctioneerEntityType({ catalog, directory, index: this.index, flat, clock, campaign }),
-      options,
-    )
+    const leases = new Leases(cluster.self.uid)
+    const random = system.platform.random.fork('serving')
     this.#path = new ServePath({
       index: flat,
+      catalog,
       directory,
-      leases: this.#leases,
+      leases,
       stats: this.#stats,
-      gates: this.#gates,
-      random: system.platform.random.fork('serving'),
-      knowsSite: (site) => catalog.hasSite(site),
+      pacing,
+      random,
     })
-    this.#serving = this.#startServing(campaign)
+    this.#serving = this.#startServing(leases)
+    ClusterSingleton.get(system).init({
+      name: 'keeper',
+      behavior: () => restarted(keeperActor(this)),
+    })
   }
 
-  static start(system: ActorSystem, options: AdNodeOptions): AdNode {
-    const node = new AdNode(system, options)
-    if (options.scenario !== undefined) node.load(options.scenario)
+  /** The node that the app's `setup` created. */
+  static get(system: ActorSystem): AdNode {
+    return nodes.get(system) as AdNode
+  }
+
+  /** A node with a fixed catalog, on a system that has its cluster and persistence. For simulations. */
+  static start(system: ActorSystem, settings: Settings & { readonly scenario: Scenario }): AdNode {
+    for (const type of [campaignType, auctioneerType])
+      ClusterSharding.get(system).start<never>(type, { rememberEntities: true })
+    const node = new AdNode(system, system.uid, settings)
+    node.load(settings.scenario)
     return node
   }
 
-  /** Replaces the scenario on this node; the entities that live here take it up at once. */
   load(scenario: Scenario): void {
-    this.#gates.expect(scenario.trafficByHour)
+    this.pacing.expect(scenario.trafficByHour)
     this.catalog.load(scenario)
   }
 
-  /** True once this node is a member, and has got all there was when it joined. */
+  /** Whether this node is a member, has received the replicated data, and is not shutting down. */
   get isReady(): boolean {
-    return this.cluster.selfMember?.status === 'Up' && this.data.isComplete
+    return (
+      this.cluster.selfMember?.status === 'Up' &&
+      this.data.isComplete &&
+      !this.system.coordinatedShutdown.reason
+    )
   }
 
   moment(): Moment {
@@ -131,40 +145,35 @@ export class AdNode implements AdHttpNode {
 
   decide(request: AdRequest, at: Moment = this.moment()): Decision {
     const decision = this.#path.decide(request, at)
-    if (this.#leases.isDue && !this.#isLeaseTickSent) {
-      this.#isLeaseTickSent = true
-      this.#serving.tell({ type: 'LeasesDue' })
-    }
-    if (decision.type === 'NoContent' && decision.reason === 'noCandidates')
-      this.#missed(request.site, at)
+    this.#hasActivity = true
+    if (!this.#isServingAwake) this.#serving.tell({ type: 'Spent' })
+    this.#isServingAwake = true
     return decision
   }
 
-  failed(error: unknown): void {
-    this.system.log.error({ err: error }, 'request failed')
+  /** A click goes to its campaign, which counts it once. An impression was charged when it was served. */
+  beacon(
+    event: BeaconEvent,
+    {
+      campaignId,
+      creativeId,
+      requestId,
+    }: Record<'campaignId' | 'creativeId' | 'requestId', string>,
+  ): void {
+    if (event !== 'click' || this.catalog.campaign(campaignId) === undefined) return
+    if (this.#openClicks >= OPEN_CLICKS_MAX) return void this.lostClicks++
+    this.#openClicks++
+    void askAgain<CampaignCommand, 'Recorded'>(
+      this.campaign(campaignId),
+      (replyTo) => ({ type: 'RecordClick', creativeId, requestId, replyTo }),
+      { attempts: 20, timeoutMs: 5_000 },
+    )
+      .catch(() => this.lostClicks++)
+      .finally(() => this.#openClicks--)
   }
 
-  dayOf(campaignId: string): number {
-    return this.directory.recordOf(campaignId)?.day ?? 0
-  }
-
-  beacon(event: BeaconEvent, ad: BeaconAd, at: Moment): void {
-    if (event === 'click') {
-      this.#stats.click(ad.creativeId, at.wallMs)
-      return
-    }
-    const { campaignId, requestId, amountMicros, day } = ad
-    if (this.catalog.campaign(campaignId) === undefined) return
-    this.campaigns.entityRef(campaignId).tell({ type: 'RecordSpend', requestId, amountMicros, day })
-  }
-
-  /** Index entries of other nodes that were not fit to be served, and are not. */
-  get unfitEntries(): number {
-    return this.#replica.refused
-  }
-
-  /** Impressions and clicks of the last hour, over all nodes as far as this one has heard. */
-  countsOf(creativeId: string): { readonly impressions: number; readonly clicks: number } {
+  /** Impressions and clicks of the last hour, on all nodes. */
+  countsOf(creativeId: string): CreativeCounts {
     const { impressions, clicks } = this.#stats.countsOf(
       creativeId,
       this.system.platform.clock.wallMs(),
@@ -172,98 +181,85 @@ export class AdNode implements AdHttpNode {
     return { impressions, clicks }
   }
 
+  countClick(creativeId: string): void {
+    this.#stats.click(creativeId, this.moment().wallMs)
+  }
+
+  campaign(entityId: string): EntityRef<CampaignCommand> {
+    return this.campaigns.entityRef(entityId)
+  }
+
+  publish(record: CampaignRecord): void {
+    this.#records.publish(record)
+  }
+
+  isMember(uid: string): boolean {
+    return this.cluster.state.members.some(
+      ({ node, status }) => node.uid === uid && status !== 'Down',
+    )
+  }
+
+  forgetDeparted(): void {
+    this.#statsReplica.forgetGone((uid) => this.isMember(uid), this.moment().wallMs)
+    this.#records.forgetOutdated()
+  }
+
+  #entitiesOf<M>(type: EntityType<M>): { entityRef(id: string): EntityRef<M> } {
+    return { entityRef: (id) => ClusterSharding.get(this.system).entityRef(type, id) }
+  }
+
   #startIndex(): ActorRef<ServeIndexCommand> {
+    const { catalog, data, flat } = this
+    const versions = new VersionClock()
+    const replica = new IndexReplica(data, flat, versions)
     const index = serveIndexActor({
-      replica: this.#replica,
-      flat: this.flat,
-      versions: this.#versions,
+      catalog,
+      replica,
+      flat,
+      versions,
       now: () => this.moment().scenarioMs,
-      sweepIntervalMs: this.clock.realDurationOf(SWEEP_MS, 1_000),
+      sweepIntervalMs: SWEEP_MS,
     })
     return this.system.systemActorOf(restarted(index), 'serve-index')
   }
 
-  #startServing(campaign: (id: string) => EntityRef<CampaignCommand>): ActorRef<ServingCommand> {
-    const { system, cluster, directory, catalog } = this
-    const statsReplica = new StatsReplica(this.data, this.#stats, cluster.self.uid)
-    statsReplica.follow(() => system.platform.clock.wallMs())
-    const refresh = (): void => {
-      this.#gates.servedBy(this.#upMembers())
-      this.#gates.refresh(this.flat, directory)
-      statsReplica.share(system.platform.clock.wallMs())
-    }
-    const tidy = (): void => {
-      const wallMs = system.platform.clock.wallMs()
-      statsReplica.forgetGone((nodeId) => this.#isMember(nodeId), wallMs)
-      this.#records.forgetOutdated()
-    }
+  #startServing(leases: Leases): ActorRef<ServingCommand> {
+    const { system, cluster, directory, journal, pacing } = this
+    const servingNodes = (): number =>
+      Math.max(1, cluster.state.members.filter(({ status }) => status === 'Up').length)
     const serving = servingActor({
       nodeId: cluster.self.uid,
-      leases: this.#leases,
+      leases,
+      journal,
       directory,
-      campaign,
-      servingNodes: () => this.#upMembers(),
-      ticked: () => {
-        this.#isLeaseTickSent = false
+      servingNodes,
+      campaign: (id) => this.campaign(id),
+      takeActivity: () => {
+        this.#isServingAwake = this.#hasActivity
+        this.#hasActivity = false
+        return this.#isServingAwake
       },
-      refresh,
+      refresh: () => {
+        pacing.servingNodes = servingNodes()
+        this.#statsReplica.share(this.moment().wallMs)
+      },
     })
     const ref = system.systemActorOf(restarted(serving), 'serving')
-    system.coordinatedShutdown.addTask(
-      'service-requests-done',
-      'return spending rights',
-      async () => {
-        // Nobody listens to a node that its cluster has written off.
-        if (cluster.isShutDown) return
+    system.coordinatedShutdown.addTask('service-stop', 'return budget leases', async () => {
+      // A downed node cannot reach any campaign.
+      if (!cluster.isShutDown)
         await ref.ask<'Returned'>((replyTo) => ({ type: 'ReturnLeases', replyTo }), {
-          timeoutMs: RETURN_TIMEOUT_MS,
+          timeoutMs: 2_000,
         })
-      },
-    )
-    const keeper = keeperActor({
-      catalog,
-      isChosen: () => cluster.state.leader?.uid === cluster.self.uid && this.isReady,
-      wakeCampaign: (id) => campaign(id).tell({ type: 'Wake' }),
-      wakeSite: (id) => this.auctioneers.entityRef(id).tell({ type: 'Wake' }),
-      tidy,
     })
-    system.systemActorOf(restarted(keeper), 'entity-keeper')
     return ref
   }
-
-  /** A reader met an empty slot of a site we know: tells its auctioneer, now and then. */
-  #missed(site: string, at: Moment): void {
-    if (!this.catalog.hasSite(site)) return
-    if (at.monotonicMs - (this.#missedAt.get(site) ?? -Infinity) < MISS_GAP_MS) return
-    this.#missedAt.set(site, at.monotonicMs)
-    this.auctioneers.entityRef(site).tell({ type: 'ServeMissed' })
-  }
-
-  #isMember(nodeId: string): boolean {
-    return this.cluster.state.members.some(
-      ({ node, status }) => node.uid === nodeId && status !== 'Down',
-    )
-  }
-
-  #upMembers(): number {
-    return Math.max(1, this.cluster.state.members.filter(({ status }) => status === 'Up').length)
-  }
 }
 
-export interface AdNodeOptions {
-  /** How scenario time runs; the same on all nodes. */
-  readonly origin: ScenarioOrigin
-  readonly scenario?: Scenario
-  /** Of the gates of all sites. `fixedThrottle: 0` leaves them open. */
-  readonly pacing?: PacingSettings
-}
-
-/** What these actors do begins anew without harm: their state is in the replica, or built again from it. */
+/** These actors can restart safely, since their state is in the node or the replica. */
 function restarted<M>(behavior: Behavior<M>): Behavior<M> {
   return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart())
 }
 
-/** Scenario time. */
 const SWEEP_MS = 120_000
-const MISS_GAP_MS = 15_000
-const RETURN_TIMEOUT_MS = 2_000
+const OPEN_CLICKS_MAX = 10_000

@@ -1,73 +1,90 @@
+import { getHeapStatistics } from 'node:v8'
+import { Counter, Gauge, register } from 'prom-client'
 import type { AdHttp } from '../http/ad-http.ts'
-import type { CampaignFigures, NodeMember, NodeStats } from '../node-protocol.ts'
 import type { AdNode } from './ad-node.ts'
 
-/** All figures of one node at this moment. Reading them costs about a millisecond: a few times a second is fine. */
-export function nodeStats(name: string, node: AdNode, http: AdHttp, heapBytes: number): NodeStats {
-  const { cluster, data, flat } = node
-  const links = cluster.metrics
+export type NodeStats = ReturnType<typeof nodeStats>
+
+/** The body of `GET /v1/admin/stats`. Counters start with the process. */
+export function nodeStats(node: AdNode, http: AdHttp) {
+  const { cluster, data, system } = node
   const replication = data.metrics
+  const dropped = new Map<string, number>([
+    ...cluster.metrics.dropped,
+    ...system.deadLetters.counts,
+  ])
+  // Most messages on a link that broke have arrived.
+  dropped.delete('LinkBroken')
+  if (node.lostClicks > 0) dropped.set('ClickNotRecorded', node.lostClicks)
   return {
-    name,
+    name: node.name,
     uid: cluster.self.uid,
-    clusterAddress: cluster.self.address,
-    members: membersOf(node),
-    ...http.figures,
-    indexEntries: flat.size,
-    indexSlots: flat.slots,
+    ...http.counts,
+    decisionMs: http.decisionMs.snapshot(),
+    handlingMs: http.handlingMs.snapshot(),
+    indexEntries: node.flat.size,
     replicaDigest: data.digest(),
     replicationLagMs: Math.max(0, ...replication.peers.map(({ oldestMs }) => oldestMs)),
-    campaigns: [...campaignsOf(node)],
-    dropped: droppedOf(node, http),
-    sentBytes: links.bytesSent,
-    receivedBytes: links.bytesReceived,
+    campaigns: [...node.directory.records()]
+      .filter(({ status }) => status !== 'Ended')
+      .map(({ campaignId, advertiserId, revision, budgetMicros, spentMicros }) => ({
+        campaignId,
+        advertiserId,
+        revision,
+        budgetMicros,
+        spentMicros,
+      })),
+    dropped: Object.fromEntries(dropped),
     gossipBytes: replication.bytesSent,
-    shards: node.campaigns.state.shards.length + node.auctioneers.state.shards.length,
-    entities: {
-      campaign: node.campaigns.state.entities,
-      auctioneer: node.auctioneers.state.entities,
-    },
-    heapBytes,
-    scenarioNowMs: node.moment().scenarioMs,
+    heapBytes: getHeapStatistics().used_heap_size,
   }
 }
 
-function membersOf({ cluster }: AdNode): NodeMember[] {
-  const { members, unreachable } = cluster.state
-  const away = new Set(unreachable.map(({ node }) => node.uid))
-  return members.map(({ node, status }) => ({
-    address: node.address,
-    uid: node.uid,
-    status,
-    isReachable: !away.has(node.uid),
-  }))
+/** Adds the app's series to `/_troupe/metrics`. */
+export function addMetrics(node: AdNode, { counts }: AdHttp): void {
+  series(
+    'ad_requests_total',
+    'Valid ad requests.',
+    () => ({ served: counts.served, ...counts.noContent }),
+    'outcome',
+  )
+  series(
+    'ad_beacons_total',
+    'Beacons received.',
+    () => ({ impression: counts.impressions, click: counts.clicks, ...counts.beaconsRefused }),
+    'outcome',
+  )
+  series(
+    'ad_clicks_lost_total',
+    'Clicks that their campaign did not confirm.',
+    () => node.lostClicks,
+  )
+  series('ad_index_entries', 'Entries in the ServeIndex.', () => node.flat.size)
+  series(
+    'ad_spent_micros',
+    "Today's spend on all nodes.",
+    () =>
+      Object.fromEntries(
+        Array.from(node.directory.records(), (each) => [each.campaignId, each.spentMicros]),
+      ),
+    'campaign',
+  )
 }
 
-function* campaignsOf({ directory }: AdNode): Generator<CampaignFigures> {
-  for (const record of directory.records())
-    yield {
-      campaignId: record.campaignId,
-      advertiserId: record.advertiserId,
-      status: record.status,
-      revision: record.revision,
-      budgetMicros: record.budgetMicros,
-      spentMicros: record.spentMicros,
-      outstandingMicros: record.outstandingMicros,
-      day: record.day,
-    }
-}
-
-/** Dead letters, what links lost of the framework's own messages, and what this node turned away. */
-function droppedOf(
-  { system, cluster, unfitEntries }: AdNode,
-  http: AdHttp,
-): Record<string, number> {
-  const dropped = new Map(system.deadLetters.counts)
-  for (const [reason, count] of cluster.metrics.dropped)
-    if (!dropped.has(reason)) dropped.set(reason, count)
-  // Whether these were lost nobody knows, and nearly all of them have arrived.
-  dropped.delete('LinkBroken')
-  if (unfitEntries > 0) dropped.set('UnfitIndexEntry', unfitEntries)
-  if (http.connectionsDropped > 0) dropped.set('TooManyConnections', http.connectionsDropped)
-  return Object.fromEntries(dropped)
+/** Reads its values at each scrape, so the serve path pays nothing. */
+function series(
+  name: string,
+  help: string,
+  read: () => number | Record<string, number>,
+  label = '',
+): void {
+  const collect = (): void => {
+    const values = read()
+    metric.reset()
+    if (typeof values === 'number') metric.inc(values)
+    else for (const [key, value] of Object.entries(values)) metric.labels(key).inc(value)
+  }
+  const options = { name, help, labelNames: label ? [label] : [], collect }
+  register.removeSingleMetric(name)
+  const metric = name.endsWith('_total') ? new Counter(options) : new Gauge(options)
 }

@@ -1,5 +1,6 @@
-import { Behaviors, type ActorContext, type ActorRef, type Behavior } from '@troupe/actor'
+import { Behaviors, type ActorContext, type ActorRef, type Behavior } from 'troupe/actor'
 import type { LeaseEffect, Leases } from '../budget/lease.ts'
+import type { SpendJournal } from '../budget/spend-journal.ts'
 import type { CampaignChange, CampaignDirectory } from '../campaign/campaign-directory.ts'
 import type { CampaignCommand, LeaseAnswer } from '../campaign/campaign-protocol.ts'
 import { impressionMicros } from '../money.ts'
@@ -9,19 +10,20 @@ export interface ServingParts {
   /** This incarnation of the node. */
   readonly nodeId: string
   readonly leases: Leases
+  readonly journal: SpendJournal
   readonly directory: CampaignDirectory
   campaign(campaignId: string): { tell(command: CampaignCommand): void }
   /** Live nodes that serve, this one included. */
   servingNodes(): number
-  /** The purse was looked at: the next block that runs low is news again. */
-  ticked(): void
-  /** Brings gates and statistics up to date. Called a few times a second. */
+  /** Whether requests were decided since the last call. After a false, the next one sends `Spent`. */
+  takeActivity(): boolean
+  /** Shares statistics. Called once a second. */
   refresh(): void
 }
 
 export type ServingCommand =
-  /** A block runs low: do not wait for the timer. */
-  | { readonly type: 'LeasesDue' }
+  /** Ads were served, or a lease runs low. */
+  | { readonly type: 'Spent' }
   /** Gives back all spending rights; answered when every campaign has booked them. */
   | { readonly type: 'ReturnLeases'; readonly replyTo: ActorRef<'Returned'> }
 
@@ -38,8 +40,9 @@ export function servingActor(parts: ServingParts): Behavior<ServingCommand> {
     const release = parts.directory.onChange((change) =>
       context.self.tell({ type: 'CampaignChanged', change }),
     )
-    context.timers.startTimerWithFixedDelay('tick', { type: 'Tick' }, TICK_MS)
+
     context.timers.startTimerWithFixedDelay('refresh', { type: 'Refresh' }, REFRESH_MS)
+    context.self.tell({ type: 'Tick' })
     const serving = new ServingDriver(parts, context)
     return Behaviors.receive(
       (message) => {
@@ -62,19 +65,24 @@ class ServingDriver {
   constructor(parts: ServingParts, context: ActorContext<Message>) {
     this.#parts = parts
     this.#context = context
-    for (const record of parts.directory.records())
-      if (record.status === 'Active') this.#prepare(record.campaignId)
   }
 
   handle(message: Message): void {
-    const { leases } = this.#parts
+    const { leases, journal } = this.#parts
     switch (message.type) {
-      case 'Tick':
-      case 'LeasesDue':
-        this.#parts.ticked()
+      case 'Spent':
+      case 'Tick': {
+        // The first ad after a pause is journaled at once, and further ones once in each tick.
+        const isBusy = this.#parts.takeActivity()
+        if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
+        journal.write('memory', leases.spentByLease())
         this.#perform(leases.tick(this.#now()))
         break
+      }
       case 'Refresh':
+        for (const { campaignId } of this.#parts.directory.records()) this.#prepare(campaignId)
+        this.#perform(leases.tick(this.#now()))
+        for (const to of ['memory', 'durable'] as const) journal.write(to, leases.spentByLease())
         this.#parts.refresh()
         break
       case 'LeaseAnswer':
@@ -82,9 +90,11 @@ class ServingDriver {
         break
       case 'CampaignChanged':
         this.#campaignChanged(message.change)
+        this.#perform(leases.tick(this.#now()))
         break
       case 'ReturnLeases':
         this.#leaving = message.replyTo
+        journal.write('durable', leases.spentByLease())
         this.#perform(leases.returnAll(this.#now()))
         break
       default:
@@ -118,7 +128,7 @@ class ServingDriver {
   /** A first block before the first reader comes. */
   #prepare(campaignId: string): void {
     const record = this.#parts.directory.recordOf(campaignId)
-    if (record === undefined) return
+    if (record?.status !== 'Active' || record.isExhausted) return
     this.#parts.leases.prepare(campaignId, impressionMicros(record.maxCpmMicros), this.#now())
   }
 
@@ -151,5 +161,5 @@ class ServingDriver {
   }
 }
 
-const TICK_MS = 100
-const REFRESH_MS = 250
+const TICK_MS = 50
+const REFRESH_MS = 1_000

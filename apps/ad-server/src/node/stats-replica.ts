@@ -1,5 +1,5 @@
-import type { LWWMap, ReadonlyLWWMap } from '@troupe/crdt'
-import { LWWMapKey, type DistributedData, type Key } from '@troupe/replicator'
+import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
+import { LWWMapKey, type DistributedData, type Key } from 'troupe/replicator'
 import { minuteOf, type CreativeStats } from '../sampling/creative-stats.ts'
 import { placeOf, SharedCounts, type MinuteCounts } from '../sampling/shared-counts.ts'
 

@@ -5,7 +5,6 @@ it('runs as much faster as its speed says, from a common origin', () => {
   const clock = new ScenarioClock({ realStartMs: 1_000, scenarioStartMs: 500_000, speed: 60 })
 
   expect([clock.at(1_000), clock.at(2_000), clock.at(0)]).toEqual([500_000, 560_000, 440_000])
-  expect(clock.daySeconds).toBe(1_440)
 })
 
 it('shortens durations, but not below what was asked for', () => {

@@ -26,11 +26,6 @@ export class ScenarioClock {
   realDurationOf(scenarioMs: number, leastMs: number = 0): number {
     return Math.max(leastMs, scenarioMs / this.speed)
   }
-
-  /** Length of a scenario day in real seconds. */
-  get daySeconds(): number {
-    return 86_400 / this.speed
-  }
 }
 
 export interface ScenarioOrigin {
@@ -42,3 +37,5 @@ export interface ScenarioOrigin {
 
 /** Scenario time is real time. */
 export const realTime: ScenarioOrigin = { realStartMs: 0, scenarioStartMs: 0, speed: 1 }
+
+export const DAY_MS = 86_400_000

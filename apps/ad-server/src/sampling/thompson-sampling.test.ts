@@ -22,7 +22,7 @@ function view(
     cpmMicros,
     floorMicros: 0,
     categoryScore: 0.5,
-    classifiedAtMs: 0,
+    ctrStats: { impressions: 0, clicks: 0 },
     landingUrl: '/l',
     expiresAtMs: 1,
     version: 1,

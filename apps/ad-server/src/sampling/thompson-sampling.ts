@@ -39,7 +39,7 @@ export class ThompsonSampling {
       const view = candidates[i]
       if (view === undefined) continue
       const seen = counts.countsOf(view.creativeId, now)
-      const known = seen.impressions > 0 ? seen : (view.ctrStats ?? seen)
+      const known = seen.impressions > 0 ? seen : view.ctrStats
       const weight = this.#settings.formula.weightOf(view.cpmMicros)
       this.#weights[i] = weight
       this.#means[i] = meanRate(known, view.categoryScore)

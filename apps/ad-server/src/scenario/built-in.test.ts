@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
-import { parseScenario } from '../scenario.ts'
+import { catalogSchema } from '../catalog/schema.ts'
 import { builtInDrive } from './built-in.ts'
 
 const drive = builtInDrive({ slotsPerDay: 86_400 })
 
 describe('the built-in scenario', () => {
   it('is a good scenario', () => {
-    expect(parseScenario(drive.scenario)).toEqual({ ok: true, scenario: drive.scenario })
+    expect(catalogSchema.safeParse(drive.scenario)).toEqual({ success: true, data: drive.scenario })
   })
 
   it('names the source of its figures', () => {
@@ -44,7 +44,7 @@ describe('the built-in scenario', () => {
       ({ dailyBudgetMicros, maxCpmMicros }) => dailyBudgetMicros / (maxCpmMicros / 1_000),
     )
 
-    expect(paid.reduce((sum, slots) => sum + slots, 0) / 86_400).toBeCloseTo(0.6, 2)
+    expect(paid.reduce((sum, slots) => sum + slots, 0) / 86_400).toBeCloseTo(0.45, 2)
   })
 
   it('draws pages as often as they were viewed', () => {

@@ -17,6 +17,25 @@ export function builtInDrive(demand: Demand): Drive {
   return { scenario, scenarioOn: () => scenario, traffic: trafficOf(places), rows: [], remarks: [] }
 }
 
+/** Visitors for the pages of a user's catalog. */
+export function catalogDrive(scenario: Scenario): Drive {
+  const pages = scenario.sites.flatMap((each, site) =>
+    each.pages.flatMap(({ weight, slots }, page) =>
+      slots.length > 0 ? { site, page, weight } : [],
+    ),
+  )
+  const hours = scenario.trafficByHour
+  const traffic: Traffic = {
+    ...trafficOf(
+      pages,
+      pages.map(({ weight }) => weight),
+    ),
+    volumeAt: (at) =>
+      pages.length === 0 ? 0 : hours ? (hours[hourOf(at)] ?? 0) / meanOf(hours) : 1,
+  }
+  return { scenario, scenarioOn: () => scenario, traffic, rows: [], remarks: [] }
+}
+
 type ExchangeFigures = (typeof EXCHANGES)[number]
 
 function advertiserOf({ id, cpmByHour, clickRateByHour }: ExchangeFigures): AdvertiserFigures {
@@ -29,8 +48,11 @@ function advertiserOf({ id, cpmByHour, clickRateByHour }: ExchangeFigures): Adve
   }
 }
 
-function trafficOf(places: readonly PagePlace[]): Traffic {
-  const before = runningSums(PAGE_VIEWS.map((page) => page.views))
+function trafficOf(
+  places: readonly PagePlace[],
+  weights = PAGE_VIEWS.map((page): number => page.views),
+): Traffic {
+  const before = runningSums(weights)
   const all = before.at(-1) ?? 0
   const clickFactors = new Map(
     EXCHANGES.map(({ id, clickRateByHour }) => {

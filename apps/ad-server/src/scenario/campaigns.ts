@@ -36,7 +36,9 @@ export function campaignsOf(
       if (product === undefined) return []
       const suffix = 2 * i >= PRODUCTS.length ? `-${Math.floor((2 * i) / PRODUCTS.length) + 1}` : ''
       const campaignId = `${product.name}${suffix}`
-      const slotsMicros = (slots / products.length) * (advertiser.meanCpmMicros / 1_000)
+      // A targeted campaign can appear on at most about half of the pages.
+      const reach = product.categories.length > 0 ? 0.5 : 1
+      const slotsMicros = reach * (slots / products.length) * (advertiser.meanCpmMicros / 1_000)
       return [campaignOf(campaignId, product, advertiser, Math.round(slotsMicros))]
     })
   })

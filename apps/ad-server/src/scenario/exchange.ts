@@ -23,13 +23,13 @@ export function readExchange(
   cpc: { readonly text: string; readonly tally: RowTally },
 ): Exchange | undefined {
   const prices = readValueRows(cpm.text, HOUR_MS, cpm.tally, ({ value }) => {
-    if (microsOfDollars(value) < CPM_MICROS_MIN) return 'cheaper than a tenth of a cent'
-    return microsOfDollars(value) > CPM_MICROS_MAX ? 'dearer than 1000 dollars' : undefined
+    if (microsOfDollars(value) < CPM_MICROS_MIN) return 'CPM below $0.001'
+    return microsOfDollars(value) > CPM_MICROS_MAX ? 'CPM above $1000' : undefined
   })
   const cpmOfHour = new Map(prices.map(({ at, value }) => [hourOf(at), value]))
   const rateOf = (at: number, cpc: number) => (cpmOfHour.get(hourOf(at)) ?? NaN) / (1_000 * cpc)
   const perClick = readValueRows(cpc.text, HOUR_MS, cpc.tally, ({ at, value }) => {
-    if (!cpmOfHour.has(hourOf(at))) return 'no price of impressions for this hour'
+    if (!cpmOfHour.has(hourOf(at))) return 'no CPM for this hour'
     return rateOf(at, value) <= 1 ? undefined : 'more clicks than impressions'
   })
   if (prices.length === 0 || perClick.length === 0) return undefined

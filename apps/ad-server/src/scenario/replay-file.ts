@@ -1,6 +1,7 @@
-import { readdir, readFile } from 'node:fs/promises'
+import { readdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AdServerError } from '../errors.ts'
+import { readText } from '../text-file.ts'
 import type { RecordedFile, Recordings } from './replay.ts'
 
 /** Reads the recordings of a folder. Throws `REPLAY_UNREADABLE`, in one sentence, when files are missing. */
@@ -26,7 +27,7 @@ export async function readRecordings(folder: string): Promise<Recordings> {
 
 async function read(folder: string, file: string): Promise<RecordedFile> {
   try {
-    return { file, text: await readFile(join(folder, file), 'utf8') }
+    return { file, text: await readText(join(folder, file)) }
   } catch (cause) {
     throw unreadable(folder, file, cause)
   }
@@ -53,7 +54,8 @@ async function list(
 function unreadable(folder: string, file: string, cause: unknown): AdServerError {
   const code = (cause as NodeJS.ErrnoException).code ?? String(cause)
   const why =
-    { ENOENT: 'is missing', EACCES: 'may not be read' }[code] ?? `cannot be read (${code})`
+    { ENOENT: 'is missing', EACCES: 'is not readable (permission denied)' }[code] ??
+    `cannot be read (${code})`
   return new AdServerError('REPLAY_UNREADABLE', `--replay ${folder}: ${file} ${why}; ${LAYOUT}`, {
     cause,
   })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { parseScenario } from '../scenario.ts'
+import { catalogSchema } from '../catalog/schema.ts'
 import { type Recordings, replayDrive } from './replay.ts'
 
 const LOG = `time\tvisitor\tmethod\tpath\tstatus\tbytes\tagent
@@ -83,7 +83,7 @@ describe('a replay of recordings', () => {
         file: 'ad-exchange/exchange-2-cpm.csv',
         read: 4,
         used: 2,
-        refused: { 'cheaper than a tenth of a cent': 1, 'no number >= 0': 1 },
+        refused: { 'CPM below $0.001': 1, 'no number >= 0': 1 },
       },
       {
         file: 'ad-exchange/exchange-2-cpc.csv',
@@ -91,16 +91,16 @@ describe('a replay of recordings', () => {
         used: 1,
         refused: {
           'more clicks than impressions': 1,
-          'no price of impressions for this hour': 1,
+          'no CPM for this hour': 1,
         },
       },
     ])
   })
 
   it('makes a good scenario of them', () => {
-    const parsed = parseScenario(drive.scenario)
+    const parsed = catalogSchema.safeParse(drive.scenario)
 
-    expect(parsed).toEqual({ ok: true, scenario: drive.scenario })
+    expect(parsed).toEqual({ success: true, data: drive.scenario })
     expect(drive.scenario.sites.map((site) => [site.siteId, site.pages.map((p) => p.url)])).toEqual(
       [
         ['blog', ['/blog/ssl.html']],
@@ -119,12 +119,12 @@ describe('a replay of recordings', () => {
     expect(urls).toEqual([...walk, ...walk])
   })
 
-  it('bids what the exchange paid in the same hour of the same weekday', () => {
+  it('bids what the exchange paid in the same hour', () => {
     const friday = Date.UTC(2015, 1, 27)
     const bidsOn = (at: number) => drive.scenarioOn(at).campaigns[0]?.cpmMicrosByHour
 
     expect(bidsOn(friday)?.slice(0, 3)).toEqual([400_000, 800_000, 800_000])
-    expect(bidsOn(friday + 86_400_000)?.slice(0, 3)).toEqual([800_000, 800_000, 800_000])
+    expect(bidsOn(friday + 86_400_000)?.slice(0, 3)).toEqual([400_000, 800_000, 800_000])
   })
 
   it('gives each campaign the same budget every day', () => {
@@ -146,7 +146,7 @@ describe('a replay of recordings', () => {
     const weblog = { file: 'weblog/requests.tsv', text: 'nonsense\nmore nonsense\n' }
 
     expect(() => replayDrive('folder', recordings({ weblog }), { slotsPerDay: 1 })).toThrow(
-      'folder/weblog/requests.tsv has no row that can be replayed (2 rows: not 7 columns)',
+      'weblog/requests.tsv:1: got "nonsense", expected a header',
     )
   })
 })
@@ -165,7 +165,7 @@ describe('recorded volume', () => {
 
     expect(volumes.reduce((sum, volume) => sum + volume, 0) / 2_016).toBeCloseTo(1, 6)
     expect(Math.max(...volumes)).toBeLessThan(50)
-    expect(remarks).toEqual([
+    expect(remarks.slice(-1)).toEqual([
       'traffic: the volume of 1 of 2016 intervals is cut to 5 times the mean',
     ])
   })

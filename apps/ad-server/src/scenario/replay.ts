@@ -49,12 +49,18 @@ export function replayDrive(folder: string, recordings: Recordings, demand: Dema
     readExchange(id, withTally(cpm), withTally(cpc)),
   )
   const rows = [...tallies.values()].map((tally) => tally.counts())
-  const useless = rows.find(({ used }) => used === 0)
-  if (useless !== undefined) throw nothingUsable(folder, useless.file, useless.refused)
+  for (const { file, used, problems } of tallies.values()) {
+    if (used > 0) continue
+    const reasons = Object.keys(rows.find((each) => each.file === file)?.refused ?? {}).join('; ')
+    throw new AdServerError(
+      'REPLAY_UNREADABLE',
+      `${folder}/${file} has no usable rows: ${problems[0] ?? (reasons || 'it is empty')}`,
+    )
+  }
   const found = exchanges.filter((exchange) => exchange !== undefined)
-  if (traffic === undefined) throw nothingUsable(folder, 'traffic', {})
+  if (traffic === undefined)
+    throw new AdServerError('REPLAY_UNREADABLE', `${folder}/traffic has no volume file`)
   const { sites, places } = sitesOf(weblog.pages)
-  const volumeByHour = hoursOf(traffic.volume, traffic.volume.firstMidnightMs)
   const scenarioOn = (at: number): Scenario => ({
     name: `replay of ${folder}`,
     source: `recordings in ${folder}`,
@@ -63,7 +69,7 @@ export function replayDrive(folder: string, recordings: Recordings, demand: Dema
       demand,
     ),
     sites,
-    trafficByHour: volumeByHour,
+    trafficByHour: hoursOf(traffic.volume, at),
   })
   const byAdvertiser = new Map(
     found.map(({ id, clickRate }) => [id, { clickRate, mean: clickRate.mean || 1 }]),
@@ -85,14 +91,21 @@ export function replayDrive(folder: string, recordings: Recordings, demand: Dema
       },
     },
     rows,
-    remarks: remarksOn(traffic),
+    remarks: [...[...tallies.values()].flatMap(({ problems }) => problems), ...remarksOn(traffic)],
   }
 }
 
 function remarksOn({ volume, capped }: RecordedVolume): string[] {
-  if (capped === 0) return []
+  const days = volume.length / 288
   return [
-    `traffic: the volume of ${capped} of ${volume.length} intervals is cut to ${VOLUME_MAX} times the mean`,
+    ...(days < 7
+      ? [`traffic: the recording is shorter than a week and repeats every ${24 * days} hours`]
+      : []),
+    ...(capped > 0
+      ? [
+          `traffic: the volume of ${capped} of ${volume.length} intervals is cut to ${VOLUME_MAX} times the mean`,
+        ]
+      : []),
   ]
 }
 
@@ -106,25 +119,15 @@ function advertiserOn({ id, cpmMicros, clickRate }: Exchange, at: number): Adver
   }
 }
 
-/** The 24 figures of a day, each at least a little more than nothing. */
+/** The mean of each hour of a day, always above 0. */
 function hoursOf(series: TimeSeries, at: number): number[] {
   const midnight = Math.floor(at / DAY_MS) * DAY_MS
-  return Array.from({ length: 24 }, (_, hour) =>
-    Math.max(Number.MIN_VALUE, series.at(midnight + hour * HOUR_MS)),
-  )
-}
-
-function nothingUsable(
-  folder: string,
-  file: string,
-  refused: Readonly<Record<string, number>>,
-): AdServerError {
-  const reasons = Object.entries(refused).map(([reason, count]) => `${count} rows: ${reason}`)
-  const why = reasons.length === 0 ? 'it is empty' : reasons.join(', ')
-  return new AdServerError(
-    'REPLAY_UNREADABLE',
-    `${folder}/${file} has no row that can be replayed (${why}); replace it, or start without --replay`,
-  )
+  return Array.from({ length: 24 }, (_, hour) => {
+    let sum = 0
+    for (let step = 0; step < 12; step++)
+      sum += series.at(midnight + (12 * hour + step) * (HOUR_MS / 12))
+    return Math.max(1e-9, sum / 12)
+  })
 }
 
 const HOUR_MS = 3_600_000

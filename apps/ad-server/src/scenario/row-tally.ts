@@ -2,12 +2,14 @@ import type { RowCounts } from './traffic.ts'
 
 /** Counts what becomes of each row of one recorded file. A row ends in exactly one of the two ways. */
 export class RowTally {
-  readonly #file: string
+  readonly file: string
   readonly #refused = new Map<string, number>()
   #used = 0
+  /** The first malformed row for each reason, as `file:line: problem`. */
+  readonly problems: string[] = []
 
   constructor(file: string) {
-    this.#file = file
+    this.file = file
   }
 
   get used(): number {
@@ -23,26 +25,15 @@ export class RowTally {
     this.#refused.set(reason, (this.#refused.get(reason) ?? 0) + 1)
   }
 
+  /** Refuses a row that is malformed, as opposed to one that is no page view. */
+  malformed(line: number, reason: string, detail: string): undefined {
+    if (!this.#refused.has(reason)) this.problems.push(`${this.file}:${line}: ${reason}: ${detail}`)
+    this.refuse(reason)
+  }
+
   counts(): RowCounts {
     const refused = Object.fromEntries([...this.#refused].sort(([, a], [, b]) => b - a))
     const read = [...this.#refused.values()].reduce((sum, count) => sum + count, this.#used)
-    return { file: this.#file, read, used: this.#used, refused }
+    return { file: this.file, read, used: this.#used, refused }
   }
-}
-
-/** The lines of a file without its header; a file may lack it. Blank lines are no rows. */
-export function rowsOf(text: string, header: string): string[] {
-  const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '')
-  if (lines[0]?.replace(/^\uFEFF/, '') === header) lines.shift()
-  return lines
-}
-
-/** Reads `2011-07-01 00:00:01`, which is UTC, or the same in ISO form. */
-export function timeOf(text: string): number | undefined {
-  if (!/^\d{4}-\d\d-\d\d[ T]\d\d:\d\d:\d\d(?:Z|\+00:00)?$/.test(text)) return undefined
-  const ms = Date.parse(`${text.slice(0, 10)}T${text.slice(11, 19)}Z`)
-  // `Date.parse` takes the 30th of February for the 2nd of March; a round trip shows it.
-  return Number.isFinite(ms) && new Date(ms).toISOString().startsWith(text.slice(0, 10))
-    ? ms
-    : undefined
 }

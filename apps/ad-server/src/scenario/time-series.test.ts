@@ -24,7 +24,7 @@ describe('TimeSeries', () => {
 
   it('lets a sample last until the next one', () => {
     expect(series.at(START + 2 * HOUR)).toBe(1)
-    expect(series.at(START + 100 * HOUR)).toBe(5)
+    expect(series.at(START + 20 * HOUR)).toBe(5)
   })
 
   it('repeats itself in whole weeks, forwards and backwards', () => {

@@ -7,8 +7,8 @@ export interface Sample {
 /**
  * Recorded figures at even distances, repeated for ever.
  *
- * The period is a whole number of weeks, so that a Monday morning is always answered by a Monday
- * morning; every sample has its place in it. Where a sample is missing the one before it lasts longer.
+ * A recording of up to six days repeats in whole days, and a longer one in whole weeks, so that weekdays
+ * match. A gap holds the previous value. The end is padded from the previous week or day.
  */
 export class TimeSeries {
   readonly #firstMs: number
@@ -21,13 +21,14 @@ export class TimeSeries {
     // Begins at a full step, so that the hour of a sample is the hour it answers for.
     this.#firstMs = Math.floor(least(times) / stepMs) * stepMs
     this.#stepMs = stepMs
-    const weeks = Math.floor((most(times) - this.#firstMs) / WEEK_MS) + 1
-    this.#values = new Float64Array((weeks * WEEK_MS) / stepMs).fill(NaN)
+    const days = Math.floor((most(times) - this.#firstMs) / DAY_MS) + 1
+    const periodMs = (days < 7 ? days : 7 * Math.ceil(days / 7)) * DAY_MS
+    this.#values = new Float64Array(periodMs / stepMs).fill(NaN)
     for (const { at, value } of samples) {
       const place = this.#placeOf(at)
       if (Number.isNaN(this.#values[place])) this.#values[place] = value
     }
-    this.#fillGaps()
+    this.#fillGaps(this.#placeOf(most(times)))
   }
 
   /** The figure at a moment of any year. */
@@ -64,9 +65,12 @@ export class TimeSeries {
   }
 
   /** The first value is a sample, because the series begins with it. */
-  #fillGaps(): void {
+  #fillGaps(last: number): void {
     for (let place = 1; place < this.#values.length; place++) {
-      if (Number.isNaN(this.#values[place])) this.#values[place] = this.#values[place - 1] ?? 0
+      if (!Number.isNaN(this.#values[place])) continue
+      const before = (ms: number): number | undefined => this.#values[place - ms / this.#stepMs]
+      const repeated = place > last ? (before(WEEK_MS) ?? before(DAY_MS)) : undefined
+      this.#values[place] = repeated ?? before(this.#stepMs) ?? 0
     }
   }
 }

@@ -1,4 +1,5 @@
-import { rowsOf, type RowTally, timeOf } from './row-tally.ts'
+import type { RowTally } from './row-tally.ts'
+import { got, numberReader, readTable, TIME_FORM, TIME_NAMES, timeOf } from './table.ts'
 import type { Sample } from './time-series.ts'
 
 /**
@@ -13,13 +14,29 @@ export function readValueRows(
 ): Sample[] {
   const samples: Sample[] = []
   const steps = new Set<number>()
-  for (const row of rowsOf(text, 'timestamp,value')) {
-    const sample = sampleOf(row, tally)
-    if (sample === undefined) continue
+  const rows = readTable(text, COLUMNS, tally)
+  const numberOf = numberReader(rows, 1, tally.file)
+  for (const {
+    line,
+    cells: [time = '', figure = ''],
+  } of rows) {
+    const sample = { at: timeOf(time) ?? NaN, value: numberOf(figure) }
+    if (Number.isNaN(sample.at)) {
+      tally.malformed(line, 'no time', got(time, TIME_FORM))
+      continue
+    }
+    if (!Number.isFinite(sample.value)) {
+      tally.malformed(line, 'no number >= 0', got(figure, 'a number such as 1234.5'))
+      continue
+    }
     const step = Math.floor(sample.at / stepMs)
     const fault = steps.has(step) ? 'a second row for the same time' : check(sample)
     if (fault !== undefined) {
-      tally.refuse(fault)
+      tally.malformed(
+        line,
+        fault,
+        got(`${time}, ${figure}`, `one plausible value every ${stepMs / 60_000} minutes`),
+      )
       continue
     }
     steps.add(step)
@@ -29,13 +46,7 @@ export function readValueRows(
   return samples
 }
 
-function sampleOf(row: string, tally: RowTally): Sample | undefined {
-  const columns = row.split(',')
-  const [time, value] = columns
-  if (columns.length !== 2) return tally.refuse('not 2 columns')
-  const at = timeOf(time ?? '')
-  if (at === undefined) return tally.refuse('no time')
-  if (!/^\d+(?:\.\d+)?(?:e-?\d+)?$/i.test(value ?? '')) return tally.refuse('no number >= 0')
-  const number = Number(value)
-  return Number.isFinite(number) ? { at, value: number } : tally.refuse('no number >= 0')
-}
+const COLUMNS = [
+  { names: TIME_NAMES },
+  { names: ['value', 'cpm', 'cpc', 'price', 'volume', 'count', 'views', 'requests'] },
+]

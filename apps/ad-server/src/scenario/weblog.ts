@@ -1,5 +1,7 @@
+import { isbot } from 'isbot'
 import { urlFault } from '../identifier.ts'
-import { rowsOf, type RowTally, timeOf } from './row-tally.ts'
+import type { RowTally } from './row-tally.ts'
+import { got, readTable, type Row, TIME_FORM, TIME_NAMES, timeOf } from './table.ts'
 
 /** The page views of a web site's log. */
 export interface Weblog {
@@ -15,13 +17,13 @@ export interface PageViews {
 }
 
 /**
- * Reads `time visitor method path status bytes agent`, separated by tabs. Used are the views of pages
+ * Reads `time visitor method path status bytes agent`. Used are the views of pages
  * by people: that is where ads are shown. Each other row counts as refused with its reason.
  */
 export function readWeblog(text: string, tally: RowTally): Weblog {
   const views = new Map<string, number>()
   const paths: string[] = []
-  for (const row of rowsOf(text, HEADER)) {
+  for (const row of readTable(text, COLUMNS, tally)) {
     const path = pageOf(row, tally)
     if (path === undefined) continue
     if (!views.has(path) && views.size >= PAGES_MAX) {
@@ -39,22 +41,37 @@ export function readWeblog(text: string, tally: RowTally): Weblog {
   return { pages, visits: paths.map((path) => places.get(path) ?? 0) }
 }
 
-function pageOf(row: string, tally: RowTally): string | undefined {
-  const columns = row.split('\t')
-  const [time, , method, path, status, , agent] = columns
-  if (columns.length !== 7) return tally.refuse('not 7 columns')
-  if (time === undefined || timeOf(time) === undefined) return tally.refuse('no time')
-  if (path === undefined || urlFault(path) !== undefined) return tally.refuse('no path')
-  if (!/^\d{3}$/.test(status ?? '')) return tally.refuse('no status')
-  if (method !== 'GET') return tally.refuse('not a GET')
-  if (status !== '200' && status !== '304') return tally.refuse('no page was shown (status)')
+function pageOf({ line, cells }: Row, tally: RowTally): string | undefined {
+  const [time = '', , method = 'GET', url = '', code = '200', , agent = 'browser'] = cells
+  const path = url.replace(/^https?:\/\/[^/?#]+\/?/i, '/').replace(/[?#].*/s, '')
+  const status = Number(code)
+  if (timeOf(time) === undefined) return tally.malformed(line, 'no time', got(time, TIME_FORM))
+  if (urlFault(path) !== undefined)
+    return tally.malformed(line, 'no path', got(url, 'a path such as /news/'))
+  if (!(status >= 100 && status < 1_000))
+    return tally.malformed(line, 'no status', got(code, 'an HTTP status such as 200'))
+  if (method.toUpperCase() !== 'GET') return tally.refuse('not a GET')
+  if (status !== 200 && status !== 304) return tally.refuse('no page was shown (status)')
   if (OTHER_FILE.test(path)) return tally.refuse('not a page (image, style, download)')
-  if (agent === 'bot') return tally.refuse('a bot, not a visitor')
+  if (isBot(agent)) return tally.refuse('a bot, not a visitor')
   return path
 }
 
+/** An anonymized log has a label such as `browser` or `mobile`, and isbot takes any single word for a bot. */
+function isBot(agent: string): boolean {
+  return /^[a-z -]*$/i.test(agent) ? /bot|crawl|spider|curl|wget/i.test(agent) : isbot(agent)
+}
+
 /** A path that ends like a file, except those of pages. */
-const OTHER_FILE = /\.(?!x?html?$|php$)[a-z0-9]{1,6}$/i
-const HEADER = 'time\tvisitor\tmethod\tpath\tstatus\tbytes\tagent'
+const OTHER_FILE = /\.(?!x?html?$|php$|aspx?$|jsp$)[a-z0-9]{1,6}$/i
+const COLUMNS = [
+  { names: ['time', ...TIME_NAMES] },
+  { names: ['visitor'], isOptional: true },
+  { names: ['method', 'requestmethod', 'httpmethod', 'verb'], isOptional: true },
+  { names: ['path', 'url', 'uri', 'requesturi', 'page'] },
+  { names: ['status', 'statuscode', 'httpstatus'], isOptional: true },
+  { names: ['bytes'], isOptional: true },
+  { names: ['agent', 'useragent', 'httpuseragent', 'ua'], isOptional: true },
+]
 /** Each page brings three slots, and each of these a handful of index entries on every node. */
 const PAGES_MAX = 10_000

@@ -17,7 +17,7 @@ function view(creativeId: string, expiresAtMs: number = 1_000): ServeView {
     cpmMicros: 2_000_000,
     floorMicros: 0,
     categoryScore: 0.5,
-    classifiedAtMs: 0,
+    ctrStats: { impressions: 0, clicks: 0 },
     landingUrl: '/l',
     expiresAtMs,
     version: 1,

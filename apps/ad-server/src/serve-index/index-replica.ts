@@ -1,16 +1,16 @@
-import type { LWWMap, ReadonlyLWWMap } from '@troupe/crdt'
+import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
 import {
   LWWMapKey,
   writeLocal,
   type DistributedData,
   type Key,
   type WriteConsistency,
-} from '@troupe/replicator'
+} from 'troupe/replicator'
 import type { FlatIndex } from './flat-index.ts'
 import type { BucketEdit, Buckets, VersionClock } from './serve-index.ts'
 import { bucketOf, mapKey, parseMapKey } from './serve-index.ts'
 import type { ServeView } from './serve-view.ts'
-import { parseServeView } from './serve-view.ts'
+import { serveView } from './serve-view.ts'
 
 /** One bucket of one slot. */
 export interface BucketName {
@@ -35,17 +35,11 @@ export class IndexReplica {
   readonly #data: DistributedData
   readonly #flat: FlatIndex
   readonly #versions: VersionClock
-  #refused = 0
 
   constructor(data: DistributedData, flat: FlatIndex, versions: VersionClock) {
     this.#data = data
     this.#flat = flat
     this.#versions = versions
-  }
-
-  /** Entries of other nodes that were not fit to be served, and are not. */
-  get refused(): number {
-    return this.#refused
   }
 
   /** Begins to follow the replica. Returns how to end it. */
@@ -85,12 +79,20 @@ export class IndexReplica {
     return replies.includes('UpdateTimeout') ? 'Unknown' : 'Written'
   }
 
-  /** Buckets of a slot that show something, and those the given creatives belong to. */
-  bucketsOf(namespace: string, creativeIds: Iterable<string> = []): BucketName[] {
-    const buckets = new Set<number>()
-    for (const creativeId of creativeIds) buckets.add(bucketOf(creativeId))
-    for (const { creativeId } of this.#flat.viewsOf(namespace)) buckets.add(bucketOf(creativeId))
-    return Array.from(buckets, (bucket) => ({ namespace, bucket }))
+  /** The buckets of a slot that `plan` would change. Most auctions change none. */
+  bucketsChangedBy(
+    namespace: string,
+    plan: (current: Buckets) => readonly BucketEdit[],
+  ): BucketName[] {
+    const current = new Map<number, Map<string, ServeView>>()
+    for (const view of this.#flat.viewsOf(namespace)) {
+      const bucket = bucketOf(view.creativeId)
+      current.set(
+        bucket,
+        (current.get(bucket) ?? new Map<string, ServeView>()).set(view.creativeId, view),
+      )
+    }
+    return plan(current).map(({ bucket }) => ({ namespace, bucket }))
   }
 
   /** Buckets of the given slots with a view that `isMeant`. */
@@ -100,13 +102,15 @@ export class IndexReplica {
 
   /** The versions in which the given slots show what `isMeant`: by bucket, and there by creative. */
   versionsOf(
-    isMeant: (view: ServeView) => boolean,
+    isMeant: (view: ServeView, namespace: string) => boolean,
     namespaces: Iterable<string>,
   ): ReadonlyMap<BucketName, ReadonlyMap<string, number>> {
     const found = new Map<BucketName, Map<string, number>>()
     for (const namespace of namespaces) {
       const names = new Map<number, BucketName>()
-      for (const { creativeId, version } of this.#flat.viewsOf(namespace).filter(isMeant)) {
+      for (const { creativeId, version } of this.#flat
+        .viewsOf(namespace)
+        .filter((view) => isMeant(view, namespace))) {
         const bucket = bucketOf(creativeId)
         const name = names.get(bucket) ?? { namespace, bucket }
         names.set(bucket, name)
@@ -138,13 +142,10 @@ export class IndexReplica {
     const removed: string[] = []
     for (const creativeId of changed) {
       const view = value.get(creativeId)
-      const parsed = view === undefined ? undefined : parseServeView(view)
-      if (parsed?.ok === true) {
-        updated.push(parsed.value)
-        this.#versions.observe(parsed.value.version)
-      } else {
-        if (parsed !== undefined) this.#refused++
-        removed.push(creativeId)
+      if (view === undefined) removed.push(creativeId)
+      else {
+        updated.push(serveView(view, view.expiresAtMs, view.version))
+        this.#versions.observe(view.version)
       }
     }
     this.#flat.apply(name, updated, removed)

@@ -1,5 +1,6 @@
-import { Behaviors, type ActorContext, type ActorRef, type Behavior } from '@troupe/actor'
-import { writeMajority } from '@troupe/replicator'
+import { Behaviors, type ActorContext, type ActorRef, type Behavior } from 'troupe/actor'
+import { writeMajority } from 'troupe/replicator'
+import type { Catalog } from '../catalog/catalog.ts'
 import type { FlatIndex } from './flat-index.ts'
 import type { BucketName, IndexReplica, PlanFor, WriteOutcome } from './index-replica.ts'
 import type { RemoveEffect } from './remove-retry.ts'
@@ -10,19 +11,17 @@ import {
   namespaceOf,
   planAppend,
   planPut,
-  planRefreshTtl,
+  bucketOf,
+  siteOf,
   planRemove,
   planSweep,
   planUpdateCpm,
 } from './serve-index.ts'
 import type { Candidate, ServeView } from './serve-view.ts'
-import { matches, type ViewFilter } from './view-filter.ts'
 
-/** Which slots an operation means: one, all of a site, or all there are. */
+/** Which slots an operation means: those of one site, or all. */
 export interface IndexScope {
   readonly site?: string
-  /** Only together with `site`. */
-  readonly slot?: string
 }
 
 export type ServeIndexCommand =
@@ -47,25 +46,11 @@ export type ServeIndexCommand =
       readonly scope: IndexScope
       readonly cpmMicrosByCampaign: ReadonlyMap<string, number>
     }
-  /** What matches lives `ttlMs` from now. WriteLocal. */
-  | {
-      readonly type: 'RefreshTTL'
-      readonly scope: IndexScope
-      readonly filter: ViewFilter
-      readonly ttlMs: number
-    }
-  /** Every removal. WriteMajority, tried again a few times; `replyTo` hears how it ended. */
+  /** Removes what the catalog no longer allows. WriteMajority, with retries. */
   | {
       readonly type: 'Remove'
       readonly scope: IndexScope
-      readonly filter: ViewFilter
       readonly replyTo?: ActorRef<RemoveReply>
-    }
-  | {
-      readonly type: 'Get'
-      readonly site: string
-      readonly slot: string
-      readonly replyTo: ActorRef<readonly ServeView[]>
     }
   /** Takes out what has expired. WriteLocal. Comes by itself every two minutes of scenario time. */
   | { readonly type: 'Sweep' }
@@ -76,6 +61,7 @@ export type RemoveReply =
   | { readonly type: 'RemoveFailed'; readonly attempts: number }
 
 export interface ServeIndexParts {
+  readonly catalog: Catalog
   readonly replica: IndexReplica
   readonly flat: FlatIndex
   readonly versions: VersionClock
@@ -136,15 +122,16 @@ class ServeIndexDriver {
   }
 
   handle(message: Message): void {
-    const { replica, flat } = this.#parts
+    const { replica } = this.#parts
     const now = this.#parts.now()
     switch (message.type) {
       case 'Put': {
         const { site, slot, candidates, keepCreativeIds } = message
         if (candidates.length === 0) return
         const options = { ...this.#putOptions(now), ...(keepCreativeIds && { keepCreativeIds }) }
-        const ids = candidates.map(({ creativeId }) => creativeId)
-        const buckets = replica.bucketsOf(namespaceOf(site, slot), ids)
+        const buckets = replica.bucketsChangedBy(namespaceOf(site, slot), (current) =>
+          planPut(current, candidates, options),
+        )
         return this.#write(buckets, (current, { bucket }) =>
           planPut(current, candidates, { ...options, bucket }),
         )
@@ -152,7 +139,9 @@ class ServeIndexDriver {
       case 'Append': {
         const { site, slot, candidate } = message
         const options = this.#putOptions(now)
-        const buckets = replica.bucketsOf(namespaceOf(site, slot), [candidate.creativeId])
+        const buckets = [
+          { namespace: namespaceOf(site, slot), bucket: bucketOf(candidate.creativeId) },
+        ]
         return this.#write(buckets, (current) => planAppend(current, candidate, options))
       }
       case 'UpdateCpm': {
@@ -160,12 +149,6 @@ class ServeIndexDriver {
         const isMeant = (view: ServeView): boolean => cpmMicrosByCampaign.has(view.campaignId)
         const buckets = replica.bucketsWith(isMeant, this.#namespacesIn(scope))
         return this.#write(buckets, (current) => planUpdateCpm(current, cpmMicrosByCampaign))
-      }
-      case 'RefreshTTL': {
-        const { scope, filter, ttlMs } = message
-        const isMeant = (view: ServeView): boolean => matches(view, filter)
-        const buckets = replica.bucketsWith(isMeant, this.#namespacesIn(scope))
-        return this.#write(buckets, (current) => planRefreshTtl(current, filter, ttlMs, now))
       }
       case 'Remove':
         return this.#remove(message)
@@ -177,9 +160,6 @@ class ServeIndexDriver {
           this.#perform(message.operation, removal, removal.retry.pauseOver())
         return
       }
-      case 'Get':
-        message.replyTo.tell([...flat.read(message.site, message.slot, now)])
-        return
       case 'Sweep':
         return this.#write([...replica.bucketsToSweep(now)], (current) => planSweep(current, now))
       default:
@@ -187,11 +167,11 @@ class ServeIndexDriver {
     }
   }
 
-  #remove({ scope, filter, replyTo }: Extract<ServeIndexCommand, { type: 'Remove' }>): void {
-    const versionsSeen = this.#parts.replica.versionsOf(
-      (view) => matches(view, filter),
-      this.#namespacesIn(scope),
-    )
+  #remove({ scope, replyTo }: Extract<ServeIndexCommand, { type: 'Remove' }>): void {
+    const versionsSeen = this.#parts.replica.versionsOf((view, namespace) => {
+      const site = siteOf(namespace)
+      return !this.#parts.catalog.allows(site, namespace.slice(site.length + 1), view)
+    }, this.#namespacesIn(scope))
     let entries = 0
     for (const versions of versionsSeen.values()) entries += versions.size
     if (entries === 0) {
@@ -280,8 +260,8 @@ class ServeIndexDriver {
     return { now, ttlMs, version: this.#parts.versions.next(now) }
   }
 
-  #namespacesIn({ site, slot }: IndexScope): Iterable<string> {
+  #namespacesIn({ site }: IndexScope): Iterable<string> {
     if (site === undefined) return this.#parts.flat.namespaces()
-    return slot === undefined ? this.#parts.flat.namespacesOf(site) : [namespaceOf(site, slot)]
+    return this.#parts.flat.namespacesOf(site)
   }
 }

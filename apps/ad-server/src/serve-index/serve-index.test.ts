@@ -7,11 +7,9 @@ import {
   parseMapKey,
   planAppend,
   planPut,
-  planRefreshTtl,
   planRemove,
   planSweep,
   planUpdateCpm,
-  refreshTtlMs,
   siteOf,
   VersionClock,
 } from './serve-index.ts'
@@ -31,7 +29,7 @@ function candidate(creativeId: string, more: Partial<Candidate> = {}): Candidate
     cpmMicros: 2_000_000,
     floorMicros: 500_000,
     categoryScore: 0.5,
-    classifiedAtMs: 0,
+    ctrStats: { impressions: 0, clicks: 0 },
     landingUrl: '/l',
     ...more,
   }
@@ -158,7 +156,7 @@ describe('Put', () => {
       { cpmMicros: 3_000_000 },
       { floorMicros: 1 },
       { campaignEpoch: 2 },
-      { classifiedAtMs: 9 },
+      { ctrStats: { impressions: 9, clicks: 0 } },
     ])
       expect(planPut(fresh, [candidate('a', change)], options)[0]?.upserts).toMatchObject([change])
   })
@@ -204,17 +202,6 @@ describe('Append and UpdateCpm and RefreshTTL', () => {
     expect(edits[0]?.upserts).toEqual([view('a', { cpmMicros: 3_000_000 })])
     expect(planUpdateCpm(current, new Map([['shoes|spring', 2_000_000]]))).toEqual([])
     expect(planUpdateCpm(current, new Map())).toEqual([])
-  })
-
-  it('lets entries live longer, but does not wake the dead', () => {
-    const current = bucketsOf(view('a'), view('b', { expiresAtMs: 100 }))
-    const edits = planRefreshTtl(current, { type: 'All' }, 2_000, 100)
-
-    expect(edits.flatMap(({ upserts }) => upserts)).toEqual([view('a', { expiresAtMs: 2_100 })])
-  })
-
-  it('refreshes for a tenth longer than a day', () => {
-    expect([refreshTtlMs(86_400), refreshTtlMs(600)]).toEqual([95_040_000, 660_000])
   })
 })
 

@@ -1,7 +1,5 @@
 import { fnv1a32 } from './fnv-1a.ts'
-import type { Candidate, ServeView } from './serve-view.ts'
-import type { ViewFilter } from './view-filter.ts'
-import { matches } from './view-filter.ts'
+import { type Candidate, type ServeView, serveView } from './serve-view.ts'
 
 /**
  * The ServeIndex: which creatives may be shown in which slot.
@@ -77,11 +75,6 @@ export function bucketOf(creativeId: string): number {
   return fnv1a32(creativeId) & (BUCKETS - 1)
 }
 
-/** How long RefreshTTL lets entries live: a tenth longer than the day in which the budget returns. */
-export function refreshTtlMs(daySeconds: number): number {
-  return Math.trunc(daySeconds * 1_100)
-}
-
 /**
  * Put: `candidates` replace what the slot showed so far. `current` holds all buckets of the slot.
  *
@@ -136,27 +129,7 @@ export function planUpdateCpm(
     for (const view of entries.values()) {
       const cpmMicros = cpmMicrosByCampaign.get(view.campaignId)
       if (cpmMicros !== undefined && cpmMicros !== view.cpmMicros)
-        plan.upsert({ ...view, cpmMicros })
-    }
-  }
-  return plan.edits()
-}
-
-/**
- * RefreshTTL: what matches lives `ttlMs` from now. Neither this nor a new price makes an entry newer
- * than a removal under way, so the version stays; and what has expired stays expired.
- */
-export function planRefreshTtl(
-  current: Buckets,
-  filter: ViewFilter,
-  ttlMs: number,
-  now: number,
-): BucketEdit[] {
-  const plan = new Plan()
-  for (const entries of current.values()) {
-    for (const view of entries.values()) {
-      if (view.expiresAtMs <= now || !matches(view, filter)) continue
-      plan.upsert({ ...view, expiresAtMs: now + ttlMs })
+        plan.upsert(serveView({ ...view, cpmMicros }, view.expiresAtMs, view.version))
     }
   }
   return plan.edits()
@@ -237,13 +210,15 @@ class Plan {
 }
 
 function viewOf(candidate: Candidate, options: PutOptions): ServeView {
-  return { ...candidate, expiresAtMs: options.now + options.ttlMs, version: options.version }
+  return serveView(candidate, options.now + options.ttlMs, options.version)
 }
 
 /** True when the entry says the same already, and will for a while. */
 function isConfirmed(current: Buckets, candidate: Candidate, options: PutOptions): boolean {
   const entry = current.get(bucketOf(candidate.creativeId))?.get(candidate.creativeId)
   if (entry === undefined || entry.expiresAtMs - options.now <= options.ttlMs / 2) return false
+  // The first counts are worth a write. Later ones are refreshed with the entry's lifetime.
+  if (entry.ctrStats.impressions === 0 && candidate.ctrStats.impressions > 0) return false
   return COMPARED.every((field) => entry[field] === candidate[field])
 }
 
@@ -259,9 +234,8 @@ const COMPARED = [
   'cpmMicros',
   'floorMicros',
   'categoryScore',
-  'classifiedAtMs',
+
   'landingUrl',
-  'adProductCategory',
 ] as const satisfies readonly (keyof Candidate)[]
 
 function isOutdated(current: Buckets, candidate: Candidate): boolean {

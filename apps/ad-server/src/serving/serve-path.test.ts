@@ -2,13 +2,12 @@ import { describe, expect, it } from 'vitest'
 import { Leases } from '../budget/lease.ts'
 import { CampaignDirectory } from '../campaign/campaign-directory.ts'
 import type { CampaignRecord } from '../campaign/campaign-record.ts'
-import { realTime, ScenarioClock } from '../pacing/scenario-clock.ts'
+import { Pacing } from '../pacing/pacing.ts'
 import { SeededRandom } from '../random.ts'
 import { CreativeStats } from '../sampling/creative-stats.ts'
 import { FlatIndex } from '../serve-index/flat-index.ts'
 import { bucketOf, mapKey, namespaceOf } from '../serve-index/serve-index.ts'
 import type { ServeView } from '../serve-index/serve-view.ts'
-import { PacingGates } from './pacing-gates.ts'
 import type { Decision, Moment, ServeSettings } from './serve-path.ts'
 import { defaultServeSettings, ServePath } from './serve-path.ts'
 
@@ -30,7 +29,7 @@ function view(creativeId: string, more: Partial<ServeView> = {}): ServeView {
     cpmMicros: 5_000_000,
     floorMicros: 1_000_000,
     categoryScore: 0.5,
-    classifiedAtMs: NOW - HOUR,
+    ctrStats: { impressions: 0, clicks: 0 },
     landingUrl: '/l',
     expiresAtMs: NOW + HOUR,
     version: 1,
@@ -44,18 +43,15 @@ function record(campaignId: string, more: Partial<CampaignRecord> = {}): Campaig
     advertiserId: 'adv',
     status: 'Active',
     epoch: 1,
-    blockedCreatives: [],
+    configHash: 1,
     maxCpmMicros: 5_000_000,
     categories: [],
     siteAllowlist: [],
-    creatives: 1,
     budgetMicros: 1_000_000_000,
     spentMicros: 0,
     outstandingMicros: 0,
     isExhausted: false,
     day: 0,
-    dayStartMs: 0,
-    dayEndMs: 86_400_000,
     owner: 1,
     revision: 1,
     ...more,
@@ -68,16 +64,16 @@ class Fixture {
   readonly directory = new CampaignDirectory()
   readonly leases = new Leases('n1')
   readonly stats = new CreativeStats()
-  readonly gates = new PacingGates(new ScenarioClock(realTime))
+  readonly pacing = new Pacing()
   readonly path: ServePath
   #grants = 0
 
   constructor(settings: Partial<ServeSettings> = {}) {
-    const knowsSite = (site: string): boolean => site === 's'
+    const catalog = { allows: () => true }
     const random = new SeededRandom(4)
-    const { index, directory, leases, stats, gates } = this
+    const { index, directory, leases, stats, pacing } = this
     this.path = new ServePath(
-      { index, directory, leases, stats, gates, random, knowsSite },
+      { index, directory, leases, stats, pacing, random, catalog },
       { ...defaultServeSettings, ...settings },
     )
   }
@@ -151,30 +147,6 @@ describe('a decision', () => {
     const node = new Fixture().show('top', view('a', { expiresAtMs: NOW })).pay('adv|a', 100_000)
 
     expect(shown(node.decide())).toBe('noCandidates')
-  })
-
-  it('shows what was classified exactly 48 hours ago, and nothing older', () => {
-    const edge = new Fixture()
-      .show('top', view('a', { classifiedAtMs: NOW - 48 * HOUR }))
-      .pay('adv|a', 100_000)
-    const older = new Fixture()
-      .show('top', view('a', { classifiedAtMs: NOW - 48 * HOUR - 1 }))
-      .pay('adv|a', 100_000)
-
-    expect([shown(edge.decide()), shown(older.decide())]).toEqual([['a'], 'stale'])
-  })
-
-  it('leaves out stale candidates beside fresh ones', () => {
-    const node = new Fixture()
-      .show(
-        'top',
-        view('old', { classifiedAtMs: NOW - 49 * HOUR, cpmMicros: 500_000_000 }),
-        view('new'),
-      )
-      .pay('adv|old', 10_000_000)
-      .pay('adv|new', 100_000)
-
-    for (let i = 0; i < 20; i++) expect(shown(node.decide())).toEqual(['new'])
   })
 })
 
@@ -294,38 +266,21 @@ describe('several slots', () => {
   })
 })
 
-describe('pacing', () => {
-  it('stops when the pool has spent everything', () => {
-    const node = new Fixture().show('top', view('a')).pay('adv|a', 1_000_000)
-    node.directory.observe(record('adv|a', { spentMicros: 1_000_000_000, revision: 2 }))
-    node.decide()
-    node.gates.refresh(node.index, node.directory)
+it('does not let a campaign set its own price', () => {
+  const node = new Fixture()
+    .show('top', view('a'), view('a2', { campaignId: 'adv|a' }))
+    .pay('adv|a', 100_000)
+  expect(node.decide()).toMatchObject({ ads: [{ clearingCpmMicros: 1_000_000 }] })
+})
 
-    expect(shown(node.decide())).toBe('budget')
-  })
-
-  it('refuses a share of the requests while spending is ahead of the day', () => {
-    const node = new Fixture().show('top', view('a')).pay('adv|a', 1_000_000_000)
-    node.directory.observe(record('adv|a', { spentMicros: 500_000_000, revision: 2 }))
-    node.decide()
-    node.gates.refresh(node.index, node.directory)
-
-    const answers = Array.from({ length: 200 }, (_, i) => shown(node.decide(['top'], NOW + i * 20)))
-
-    expect(answers.filter((answer) => answer === 'paced').length).toBeGreaterThan(120)
-  })
-
-  it('counts requests that are refused later', () => {
-    const node = new Fixture()
-    for (let i = 0; i <= 20; i++) node.decide(['top', 'side'], NOW + i * 100)
-
-    expect(node.gates.of('s').ratePerSecond).toBeGreaterThan(5)
-  })
-
-  it('keeps no gate for sites nobody knows', () => {
-    const node = new Fixture()
-    for (let i = 0; i < 50; i++) node.decide(['top'], NOW, `random-${i}`)
-
-    expect(node.gates.size).toBe(0)
+it.each([
+  ['paced', { spentMicros: 500_000_000 }],
+  ['budget', { isExhausted: true }],
+])('leaves the slot and the price to others when a campaign sits out (%s)', (reason, state) => {
+  const node = new Fixture().show('top', view('a', { cpmMicros: 90_000_000 })).pay('adv|a', 100_000)
+  node.directory.observe(record('adv|a', { ...state, revision: 2 }))
+  expect(shown(node.decide())).toBe(reason)
+  expect(node.show('top', view('b')).pay('adv|b', 100_000).decide()).toMatchObject({
+    ads: [{ view: { creativeId: 'b' }, clearingCpmMicros: 1_000_000 }],
   })
 })

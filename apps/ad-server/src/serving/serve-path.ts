@@ -1,6 +1,9 @@
 import { clearingPrice } from '../auction/auction.ts'
 import type { Leases } from '../budget/lease.ts'
 import type { CampaignDirectory } from '../campaign/campaign-directory.ts'
+import type { CampaignRecord } from '../campaign/campaign-record.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+import type { Pacing } from '../pacing/pacing.ts'
 import { CPM_MICROS_MIN, impressionMicros } from '../money.ts'
 import type { Random } from '../random.ts'
 import type { CreativeStats } from '../sampling/creative-stats.ts'
@@ -9,26 +12,19 @@ import { powerScore } from '../sampling/score-formula.ts'
 import { ThompsonSampling, defaultSamplingSettings } from '../sampling/thompson-sampling.ts'
 import type { FlatIndex } from '../serve-index/flat-index.ts'
 import type { ServeView } from '../serve-index/serve-view.ts'
-import type { PacingGates } from './pacing-gates.ts'
 
 /**
- * Decides what a page shows, from what this node has in memory: the index, the fence, the purse.
- *
- * Nothing here waits, and nothing leaves the process: a decision is a few microseconds. The order of the
- * steps is fixed: count the request, look up its slots, drop what is too old, draw once against the
- * pacing gate, then for each slot sample, price and pay, going on to the next candidate when a
- * campaign cannot pay. A campaign is shown once per page, and one that could not pay is left out for
- * the rest of it.
+ * Decides what a page shows, synchronously and from this node's memory. For each slot: read the index,
+ * drop what is taken down or paced, sample, price, and pay from a lease. When a campaign cannot pay, the
+ * next candidate is tried. A campaign is shown once on a page.
  */
 export class ServePath {
   readonly #parts: ServeParts
   readonly #settings: ServeSettings
   readonly #sampling: ThompsonSampling
-  readonly #views: (readonly ServeView[])[] = []
-  readonly #left = new Set<string>()
-  #denials = 0
-  #waits = 0
-  #refusedByFloor = 0
+  /** For the current request: the record of each campaign that takes part, or null. */
+  #bidders = new Map<string, CampaignRecord | null>()
+  #reason: NoContentReason = 'noCandidates'
 
   constructor(parts: ServeParts, settings: ServeSettings = defaultServeSettings) {
     this.#parts = parts
@@ -39,101 +35,75 @@ export class ServePath {
     })
   }
 
-  decide(request: AdRequest, at: Moment): Decision {
-    const { site, slots } = request
-    const { gates, random } = this.#parts
-    // A gate costs memory: sites nobody knows get none.
-    if (!this.#parts.knowsSite(site)) return noContent('noCandidates')
-    const gate = gates.of(site)
-    gate.arrived(at.wallMs, slots.length)
-    const missing = this.#lookUp(site, slots, at)
-    if (missing !== undefined) return noContent(missing)
-    const throttle = gate.throttle(at.wallMs)
-    if (throttle >= 1) return noContent('budget')
-    if (throttle > 0 && random.next() < throttle) return noContent('paced')
-    const ads = this.#fillAll(slots.length, at)
-    if (ads === undefined) return noContent(this.#reasonForNothing())
-    for (const ad of ads) {
-      if (ad === undefined) continue
-      this.#parts.stats.impression(ad.view.creativeId, at.wallMs)
-      gate.reserved(ad.view.campaignId, ad.amountMicros)
-    }
-    return { type: 'Served', ads }
-  }
-
-  /** Reads all slots. Says why nothing can be shown when none has a view that is fresh enough. */
-  #lookUp(site: string, slots: readonly string[], at: Moment): NoContentReason | undefined {
-    const oldest = at.scenarioMs - this.#settings.freshnessMs
-    let [any, fresh] = [false, false]
+  decide({ site, slots }: AdRequest, at: Moment): Decision {
+    this.#bidders = new Map()
+    this.#reason = 'noCandidates'
+    const ads = slots.map((): ServedAd | undefined => undefined)
+    // The slot that is filled first has the widest choice, so it is picked at random.
+    const first = Math.floor(this.#parts.random.next() * slots.length)
     for (let i = 0; i < slots.length; i++) {
-      const views = this.#parts.index.read(site, slots[i] ?? '', at.scenarioMs)
-      this.#views[i] = views
-      if (views.length === 0) continue
-      any = true
-      fresh ||= views.some((view) => view.classifiedAtMs >= oldest)
+      const position = (first + i) % slots.length
+      ads[position] = this.#fill(this.#eligible(site, slots[position] as string, at), at)
     }
-    return fresh ? undefined : any ? 'stale' : 'noCandidates'
+    return ads.some(Boolean) ? { type: 'Served', ads } : { type: 'NoContent', reason: this.#reason }
   }
 
-  /** One place per slot; undefined when all stay empty. Who comes first is drawn: the first slot has the choice. */
-  #fillAll(count: number, at: Moment): (ServedAd | undefined)[] | undefined {
-    this.#left.clear()
-    this.#denials = this.#waits = this.#refusedByFloor = 0
-    const ads: (ServedAd | undefined)[] = Array.from({ length: count })
-    const first = count > 1 ? this.#parts.random.below(count) : 0
-    let filled = 0
-    for (let i = 0; i < count; i++) {
-      const slot = (first + i) % count
-      const ad = this.#fill(this.#views[slot] ?? [], at)
-      if (ad === undefined) continue
-      ads[slot] = ad
-      filled++
+  #eligible(site: string, slot: string, at: Moment): ServeView[] {
+    const { index, catalog } = this.#parts
+    const eligible: ServeView[] = []
+    for (const view of index.read(site, slot, at.scenarioMs)) {
+      let record = this.#bidders.get(view.campaignId)
+      if (record === null) continue
+      if (view.cpmMicros < view.floorMicros) this.#note('floor')
+      else if (catalog.allows(site, slot, view)) {
+        if (record === undefined)
+          this.#bidders.set(view.campaignId, (record = this.#admit(view.campaignId, at)))
+        if (record !== null && view.campaignEpoch >= record.epoch) eligible.push(view)
+      }
     }
-    return filled > 0 ? ads : undefined
+    return eligible
+  }
+
+  /** The pacing gate, drawn once for each campaign and request. */
+  #admit(campaignId: string, at: Moment): CampaignRecord | null {
+    const { directory, pacing, random } = this.#parts
+    const record = directory.recordOf(campaignId)
+    if (record?.status !== 'Active') return null
+    if (record.isExhausted) return this.#note('budget')
+    const probability = pacing.participation(record, pacing.plannedShare(at.scenarioMs))
+    return probability >= 1 || random.next() < probability ? record : this.#note('paced')
   }
 
   #fill(views: readonly ServeView[], at: Moment): ServedAd | undefined {
-    if (views.length === 0) return undefined
-    this.#sampling.draw(views, this.#parts.stats, at.wallMs)
-    this.#excludeUnfit(views, at)
-    for (let best = this.#sampling.best(); best >= 0; best = this.#sampling.best()) {
-      const view = views[best]
-      if (view === undefined) return undefined
+    const { leases, pacing, stats } = this.#parts
+    const sampling = this.#sampling
+    sampling.draw(views, stats, at.wallMs)
+    for (let best = sampling.best(); best >= 0; best = sampling.best()) {
+      const view = views[best] as ServeView
+      const { campaignId } = view
+      const record = this.#bidders.get(campaignId) as CampaignRecord
+      this.#bidders.set(campaignId, null)
+      // Before pricing, so that the runner-up belongs to another campaign.
+      for (let i = 0; i < views.length; i++)
+        if (views[i]?.campaignId === campaignId) sampling.exclude(i)
       const clearingCpmMicros = this.#price(view, best, views.length)
       const amountMicros = impressionMicros(clearingCpmMicros)
-      const requestId = this.#parts.leases.spend(view.campaignId, amountMicros, at.monotonicMs)
-      this.#left.add(view.campaignId)
-      if (requestId !== undefined) return { view, requestId, clearingCpmMicros, amountMicros }
-      this.#denials++
-      if (this.#parts.leases.isWaiting(view.campaignId)) this.#waits++
-      for (let i = 0; i < views.length; i++)
-        if (views[i]?.campaignId === view.campaignId) this.#sampling.exclude(i)
+      const requestId = leases.spend(campaignId, amountMicros, at.monotonicMs)
+      if (requestId !== undefined) {
+        stats.impression(view.creativeId, at.wallMs)
+        pacing.spent(record, amountMicros)
+        return { view, requestId, clearingCpmMicros, amountMicros }
+      }
+      this.#note(leases.isWaiting(campaignId) ? 'warmup' : 'budget')
     }
     return undefined
-  }
-
-  #excludeUnfit(views: readonly ServeView[], at: Moment): void {
-    const oldest = at.scenarioMs - this.#settings.freshnessMs
-    for (let i = 0; i < views.length; i++) {
-      const view = views[i]
-      if (view === undefined) continue
-      const isBelowFloor = view.cpmMicros < view.floorMicros
-      if (isBelowFloor) this.#refusedByFloor++
-      const isFit =
-        !isBelowFloor &&
-        view.classifiedAtMs >= oldest &&
-        !this.#left.has(view.campaignId) &&
-        this.#parts.directory.isServable(view)
-      if (!isFit) this.#sampling.exclude(i)
-    }
   }
 
   #price(view: ServeView, position: number, count: number): number {
     if (this.#settings.isFirstPrice) return view.cpmMicros
     let runnerUpMeanScore = 0
     for (let i = 0; i < count; i++)
-      if (i !== position)
-        runnerUpMeanScore = Math.max(runnerUpMeanScore, this.#sampling.meanScore(i))
+      runnerUpMeanScore = Math.max(runnerUpMeanScore, this.#sampling.meanScore(i))
     return clearingPrice({
       formula: this.#settings.formula,
       runnerUpMeanScore,
@@ -144,9 +114,9 @@ export class ServePath {
     })
   }
 
-  #reasonForNothing(): NoContentReason {
-    if (this.#denials > 0) return this.#waits === this.#denials ? 'warmup' : 'budget'
-    return this.#refusedByFloor > 0 ? 'floor' : 'noCandidates'
+  #note(reason: NoContentReason): null {
+    if (REASONS.indexOf(reason) > REASONS.indexOf(this.#reason)) this.#reason = reason
+    return null
   }
 }
 
@@ -176,51 +146,28 @@ export type Decision =
   | { readonly type: 'Served'; readonly ads: readonly (ServedAd | undefined)[] }
   | { readonly type: 'NoContent'; readonly reason: NoContentReason }
 
-export const NO_CONTENT_REASONS = [
-  /** The slots have nothing to show, or the site is unknown. */
-  'noCandidates',
-  /** All there is was classified too long ago. */
-  'stale',
-  /** The pacing gate refused: the money has to last. */
-  'paced',
-  /** Nobody who fits can pay. */
-  'budget',
-  /** All candidates are below the slot's floor. */
-  'floor',
-  /** Spending rights are on their way: the node has just started, or spends faster than they come. */
-  'warmup',
-] as const
-export type NoContentReason = (typeof NO_CONTENT_REASONS)[number]
+/** Why a request got no ad. When several apply, the last one is reported. */
+const REASONS = ['noCandidates', 'floor', 'budget', 'paced', 'warmup'] as const
+
+export type NoContentReason = (typeof REASONS)[number]
 
 export interface ServeParts {
   readonly index: FlatIndex
   readonly directory: CampaignDirectory
   readonly leases: Leases
   readonly stats: CreativeStats
-  readonly gates: PacingGates
+  readonly pacing: Pacing
   readonly random: Random
-  knowsSite(site: string): boolean
+  readonly catalog: Pick<Catalog, 'allows'>
 }
 
 export interface ServeSettings {
-  /** Candidates classified longer ago, in scenario time, are not shown. Default 48 hours. */
-  readonly freshnessMs: number
   readonly formula: ScoreFormula
   /** True charges the bid instead of the second price. */
   readonly isFirstPrice: boolean
 }
 
 export const defaultServeSettings: ServeSettings = {
-  freshnessMs: 172_800_000,
   formula: powerScore(0.5),
   isFirstPrice: false,
-}
-
-/** Made once: a decision for nothing allocates nothing. */
-const NOTHING: ReadonlyMap<NoContentReason, Decision> = new Map(
-  NO_CONTENT_REASONS.map((reason) => [reason, { type: 'NoContent', reason } as const]),
-)
-
-function noContent(reason: NoContentReason): Decision {
-  return NOTHING.get(reason) ?? { type: 'NoContent', reason }
 }

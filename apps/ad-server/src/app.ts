@@ -1,0 +1,44 @@
+import { defineApp, entity } from 'troupe'
+import { catalogEntity } from './catalog/catalog-entity.ts'
+import { httpService, newSecret } from './http/http-service.ts'
+import { AdNode, auctioneerType, campaignType } from './node/ad-node.ts'
+
+import { readSettings } from './settings-file.ts'
+
+/** The first proposal is kept, so all nodes agree on a secret, and it survives restarts. */
+const secret = entity('secret', {
+  state: '',
+  methods: { agree: (self, proposal: string) => (self.state ||= proposal) },
+})
+
+export default defineApp({
+  name: 'ads',
+  entities: {
+    // Entities with methods: each call is a stored transaction.
+    catalog: catalogEntity,
+    secret,
+    // Entities with behaviors: they run timers, and restart on another node without being called.
+    campaign: { type: campaignType, rememberEntities: true },
+    auctioneer: { type: auctioneerType, rememberEntities: true },
+  },
+  // The ServeIndex is not durable: auctions rebuild it.
+  durableKeys: ['shard-*', 'takedowns', 'lease-spend-durable'],
+  deps: { settings: readSettings },
+
+  setup({ system, name, client, deps }) {
+    new AdNode(system, name, deps.settings).sync.start(client.catalog)
+  },
+
+  async http({ system, client, deps: { settings } }) {
+    const node = AdNode.get(system)
+    await (settings.catalog ? node.sync.import(settings.catalog, '2m') : node.sync.pull('2m'))
+    const signingSecret = await client.secret('signing').agree(newSecret())
+    const adminToken = settings.adminToken ?? (await client.secret('admin').agree(newSecret()))
+    if (settings.adminToken === undefined)
+      system.log.warn(
+        { adminToken },
+        'using a generated admin token; set --admin-token to choose one',
+      )
+    return httpService(node, signingSecret, adminToken)
+  },
+})

@@ -1,0 +1,37 @@
+import { existsSync, readFileSync, renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { AdServerError } from '../errors.ts'
+
+/**
+ * Release 0.1.0 named its store `campaigns.mdb`; the framework expects `state.mdb`. One atomic rename
+ * migrates the folder. Throws DATA_FOLDER_UNUSABLE while a launcher of either release uses it.
+ */
+export function migrateFolder(folder: string): void {
+  const [from, to, lock] = [
+    join(folder, 'campaigns.mdb'),
+    join(folder, 'state.mdb'),
+    join(folder, 'in-use-by'),
+  ]
+  const pid = existsSync(lock) ? Number(readFileSync(lock, 'utf8')) : 0
+  if (pid > 0 && pid !== process.pid && isAlive(pid))
+    throw new AdServerError(
+      'DATA_FOLDER_UNUSABLE',
+      `the data folder ${folder} is in use by process ${pid}; stop it, or choose another folder with --data`,
+    )
+  if (!existsSync(from)) return
+  if (existsSync(to))
+    throw new AdServerError(
+      'DATA_FOLDER_UNUSABLE',
+      `the data folder ${folder} holds both campaigns.mdb (release 0.1.0) and state.mdb; move away the one that you do not want`,
+    )
+  renameSync(from, to)
+  for (const suffix of ['-lock', '-gate', '-gate-lock']) rmSync(from + suffix, { force: true })
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0)
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code === 'EPERM'
+  }
+}

@@ -1,0 +1,47 @@
+import { readFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { parseArgs } from 'node:util'
+import { AdServerError } from '../errors.ts'
+import { readSettings } from '../settings-file.ts'
+import { migrateFolder } from './migrate-folder.ts'
+
+const VARIABLES = {
+  'admin-token': 'AD_ADMIN_TOKEN',
+  catalog: 'AD_CATALOG',
+  store: 'TROUPE_STORE',
+  data: 'TROUPE_STORE',
+}
+
+/** Runs `troupe start` on the app, after moving the app's own flags into the environment. */
+export async function runNode(args: string[]): Promise<void> {
+  const options = Object.fromEntries(
+    Object.keys(VARIABLES).map((name) => [name, { type: 'string' } as const]),
+  )
+  const taken = new Set<number>()
+  for (const token of parseArgs({ args, options, strict: false, tokens: true }).tokens) {
+    if (token.kind !== 'option') continue
+    if (token.name === 'help' || token.name === 'h') process.stdout.write(HELP)
+    if (!Object.hasOwn(VARIABLES, token.name)) continue
+    if (!token.value || token.value.startsWith('--'))
+      throw new AdServerError('NODE_FAILED', `${token.rawName} needs a value`)
+    process.env[VARIABLES[token.name as keyof typeof VARIABLES]] = token.value
+    taken.add(token.index).add(token.inlineValue ? token.index : token.index + 1)
+  }
+  // A bad catalog is refused before the node joins its cluster.
+  await readSettings()
+  migrateFolder(process.env['TROUPE_STORE'] ?? '.troupe')
+  const manifest = new URL(import.meta.resolve('troupe/package.json'))
+  const { bin } = JSON.parse(readFileSync(manifest, 'utf8')) as { bin: { troupe: string } }
+  const app = fileURLToPath(new URL('../../dist/app.js', import.meta.url))
+  process.argv.splice(2, Infinity, 'start', app, ...args.filter((_, i) => !taken.has(i)))
+  await import(new URL(bin.troupe, manifest).href)
+}
+
+const HELP = `troupe-ad-server node [options] runs one node in real time, without simulated traffic.
+
+  --admin-token TOKEN  protects /v1/admin (default: generated and logged; env: AD_ADMIN_TOKEN)
+  --catalog FILE       imports campaigns and sites from JSON or YAML (env: AD_CATALOG)
+
+It also takes the options of troupe start:
+
+`

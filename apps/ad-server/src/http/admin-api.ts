@@ -1,0 +1,225 @@
+import type { Hono } from 'hono'
+import * as z from 'zod'
+import type { SpendInfo } from '../campaign/campaign-protocol.ts'
+import { campaignEntityId } from '../campaign/campaign-record.ts'
+import { type Item, itemOf, itemsOf, type Target } from '../catalog/changes.ts'
+import { catalogSchema, importSchema, type Kind, KINDS } from '../catalog/schema.ts'
+import type { AdNode } from '../node/ad-node.ts'
+import { nodeStats } from '../node/node-stats.ts'
+import { DAY_MS } from '../pacing/scenario-clock.ts'
+import { meanRate } from '../sampling/thompson-sampling.ts'
+import type { ScenarioCampaign, ScenarioPage } from '../scenario.ts'
+import type { AdHttp } from './ad-http.ts'
+import { AdminRouter } from './admin-router.ts'
+
+const COLLECTIONS: readonly [Kind, string][] = [
+  ['campaign', '/campaigns'],
+  ['creative', '/campaigns/:parent/creatives'],
+  ['site', '/sites'],
+  ['page', '/sites/:parent/pages'],
+  ['slot', '/sites/:parent/slots'],
+]
+
+/** The routes under `/v1/admin`. */
+export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
+  const { sync } = node
+  const api = new AdminRouter(token, node.system.log)
+  api.on(
+    'GET',
+    '/stats',
+    { summary: "This node's counters and latency histograms", returns: z.looseObject({}) },
+    () => nodeStats(node, ads),
+  )
+  api.on(
+    'GET',
+    '/nodes',
+    { summary: 'What each node holds', returns: z.array(nodeCopy) },
+    () => sync.copies,
+  )
+  api.hono.use((_, next) => sync.refresh().then(next))
+
+  // A served ad names its campaign as `advertiser|campaign`. That form is accepted too.
+  const short = (id = ''): string => node.catalog.campaign(id)?.campaign.campaignId ?? id
+  const targetOf = (kind: Kind, { parent, id }: Record<string, string>): Target => ({
+    kind,
+    parent: short(parent),
+    id: short(id),
+  })
+  const show = (target: Target): Item => withSlots(itemOf(sync.current, target))
+  const update = async (target: Target, value: Item): Promise<Item> => {
+    const isPause = value['status'] === 'Paused'
+    if (!isPause || Object.keys(value).length > 1)
+      await sync.change({ op: 'update', ...target, value })
+    if (isPause) await sync.takeDown({ op: 'update', ...target, value: { status: 'Paused' } })
+    return show(target)
+  }
+
+  for (const [kind, path] of COLLECTIONS) {
+    const { key, create: returns, update: patch } = KINDS[kind]
+    api.on('GET', path, { summary: `List ${kind}s`, returns: z.array(returns) }, (params) =>
+      itemsOf(sync.current, targetOf(kind, params)).map(withSlots),
+    )
+    api.on<Item>(
+      'POST',
+      path,
+      { summary: `Create a ${kind}`, body: returns, returns, status: 201 },
+      async (params, value) => {
+        const target = targetOf(kind, { ...params, id: value[key] as string })
+        await sync.change({ op: 'create', ...target, value })
+        return show(target)
+      },
+    )
+    api.on('GET', `${path}/:id`, { summary: `Get a ${kind} by its ${key}`, returns }, (params) =>
+      show(targetOf(kind, params)),
+    )
+    api.on(
+      'PATCH',
+      `${path}/:id`,
+      { summary: `Change a ${kind}`, body: patch, returns },
+      (params, value) => update(targetOf(kind, params), value),
+    )
+    api.on(
+      'DELETE',
+      `${path}/:id`,
+      { summary: `Remove a ${kind} (a takedown)`, returns: z.object({ removed: z.string() }) },
+      async (params) => {
+        await sync.takeDown({ op: 'remove', ...targetOf(kind, params) })
+        return { removed: params['id'] }
+      },
+    )
+  }
+
+  const returns = KINDS.campaign.create
+  api.on(
+    'POST',
+    '/campaigns/:id/pause',
+    { summary: 'Pause a campaign (a takedown)', returns },
+    (params) => update(targetOf('campaign', params), { status: 'Paused' }),
+  )
+  api.on('POST', '/campaigns/:id/resume', { summary: 'Resume a campaign', returns }, (params) =>
+    update(targetOf('campaign', params), { status: 'Active' }),
+  )
+  api.on(
+    'POST',
+    '/sites/:id/auction',
+    { summary: "Auction a site's slots now", returns: z.object({ bidders: z.int() }) },
+    async (params) => {
+      const auctioneer = node.auctioneers.entityRef(
+        show(targetOf('site', params))['siteId'] as string,
+      )
+      return {
+        bidders: await auctioneer.ask<number>((replyTo) => ({ type: 'RunAuction', replyTo }), ASK),
+      }
+    },
+  )
+
+  api.on(
+    'GET',
+    '/spend',
+    { summary: "Today's spend against plan, and learned click rates", returns: z.array(spend) },
+    () => sync.current.campaigns.map((campaign) => spendOf(node, campaign)),
+  )
+  api.on(
+    'GET',
+    '/campaigns/:id/spend',
+    {
+      summary: "A campaign's spend, with earlier days",
+      returns: spend.extend({ history: z.array(daySpend) }),
+    },
+    async (params) => {
+      const campaign = show(targetOf('campaign', params)) as unknown as ScenarioCampaign
+      const { day, spentMicros, history } = await node
+        .campaign(campaignEntityId(campaign.advertiserId, campaign.campaignId))
+        .ask<SpendInfo>((replyTo) => ({ type: 'GetSpendInfo', replyTo }), ASK)
+      const days = history.map((each) => ({
+        date: dateOf(each.day),
+        spentMicros: each.spentMicros,
+      }))
+      return { ...spendOf(node, campaign), date: dateOf(day), spentMicros, history: days }
+    },
+  )
+
+  api.on(
+    'GET',
+    '/catalog',
+    { summary: 'Export the catalog', returns: catalogSchema },
+    () => sync.current,
+  )
+  api.on(
+    'PUT',
+    '/catalog',
+    {
+      summary: 'Import a catalog, as --catalog does',
+      body: importSchema,
+      returns: catalogSchema,
+      bytesMax: 16 * 1024 * 1024,
+    },
+    async (_, catalog) => {
+      await sync.import(catalog)
+      return sync.current
+    },
+  )
+  return api.hono
+}
+
+/** A site also lists the slots of all its pages. */
+function withSlots(item: Item): Item {
+  const pages = item['pages'] as ScenarioPage[] | undefined
+  return {
+    ...item,
+    ...(pages && {
+      slots: pages.flatMap(({ url, slots }) => slots.map((slot) => ({ ...slot, pageUrl: url }))),
+    }),
+  }
+}
+
+function spendOf(node: AdNode, campaign: ScenarioCampaign): z.output<typeof spend> {
+  const { campaignId, advertiserId, dailyBudgetMicros: budgetMicros } = campaign
+  const record = node.directory.recordOf(campaignEntityId(advertiserId, campaignId))
+  const { scenarioMs } = node.moment()
+  return {
+    campaignId,
+    date: dateOf(record?.day ?? scenarioMs / DAY_MS),
+    budgetMicros,
+    spentMicros: record?.spentMicros ?? 0,
+    plannedMicros: Math.round(budgetMicros * node.pacing.plannedShare(scenarioMs)),
+    creatives: campaign.creatives.map(({ creativeId }) => {
+      const counts = node.countsOf(creativeId)
+      const clickRate = meanRate(counts, 0.5)
+      const deviation = Math.sqrt((clickRate * (1 - clickRate)) / (counts.impressions + 3))
+      return { creativeId, ...counts, clickRate, deviation }
+    }),
+  }
+}
+
+function dateOf(day: number): string {
+  return new Date(day * DAY_MS).toISOString().slice(0, 10)
+}
+
+const ASK = { timeoutMs: 5_000 }
+const daySpend = z.object({ date: z.iso.date(), spentMicros: z.int() })
+const spend = daySpend.extend({
+  campaignId: z.string(),
+  budgetMicros: z.int(),
+  plannedMicros: z.int(),
+  creatives: z
+    .array(
+      z.object({
+        creativeId: z.string(),
+        impressions: z.int(),
+        clicks: z.int(),
+        clickRate: z.number(),
+        deviation: z.number(),
+      }),
+    )
+    .describe(
+      'counts of the last hour, with the mean and standard deviation of the Beta posterior',
+    ),
+})
+const nodeCopy = z.object({
+  name: z.string(),
+  isReachable: z.boolean(),
+  revision: z.int(),
+  pendingTakedowns: z.int(),
+  entries: z.record(z.string(), z.int()).describe('index entries by advertiser|campaign'),
+})

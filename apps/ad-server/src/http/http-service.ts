@@ -1,0 +1,60 @@
+import { getRequestListener } from '@hono/node-server'
+import { randomBytes } from 'node:crypto'
+import type { HttpListener } from 'troupe'
+import type { AdNode } from '../node/ad-node.ts'
+import { addMetrics } from '../node/node-stats.ts'
+import { AdHttp } from './ad-http.ts'
+import { adminApi } from './admin-api.ts'
+import { BeaconTokens } from './beacon-token.ts'
+import { creativeImage } from './creative-image.ts'
+import { PAGE_HEADERS, pageRoutes } from './page-file.ts'
+
+export function newSecret(): string {
+  return randomBytes(24).toString('hex')
+}
+
+/** All routes of a node. The framework adds its own under `/_troupe/`. */
+export function httpService(node: AdNode, signingSecret: string, adminToken: string): HttpListener {
+  const ads = new AdHttp(node, new BeaconTokens(signingSecret))
+  addMetrics(node, ads)
+  const routes = pageRoutes()
+    .route('/v1/admin', adminApi(node, ads, adminToken))
+    .on('GET', ['/v1/creatives/:file', '/creatives/:file'], (c) => {
+      const ad = node.catalog.creative(c.req.param('file').replace(/\.svg$/, ''))
+      if (ad === undefined) return c.json({ error: 'there is no such creative' }, 404)
+      return c.body(creativeImage(ad.campaign, ad.creative), 200, {
+        ...PAGE_HEADERS,
+        'content-type': 'image/svg+xml',
+      })
+    })
+    // The probes of release 0.1.0.
+    .get('/healthz', (c) => c.json({ status: 'alive' }))
+    .get('/readyz', (c) =>
+      node.isReady
+        ? c.json({ status: 'ready' })
+        : c.json(
+            { status: 'not ready', reason: 'the node is joining or leaving its cluster' },
+            503,
+          ),
+    )
+    // Tells the page that there is no traffic simulator.
+    .get('/events', (c) => c.body(null, 204))
+    .notFound((c) =>
+      c.json({ error: 'no such route; see /v1/serve and /v1/admin/openapi.json' }, 404),
+    )
+  const others = getRequestListener(routes.fetch, { overrideGlobalObjects: false })
+
+  // Ad requests and beacons skip the router, which would cost more than the decision.
+  return (request, response) => {
+    const startedAt = performance.now()
+    const decided = ads.counts.requests
+    const answer = ads.answer({ method: request.method ?? '', target: request.url ?? '' })
+    if (answer === undefined) return others(request, response)
+    const headers: string[] = []
+    for (const name in answer.headers) headers.push(name, answer.headers[name] as string)
+    if (answer.status !== 204) headers.push('content-length', `${Buffer.byteLength(answer.body)}`)
+    response.writeHead(answer.status, headers).end(answer.body)
+    if (ads.counts.requests > decided) ads.handlingMs.record(performance.now() - startedAt)
+    return undefined
+  }
+}

@@ -1,0 +1,22 @@
+import { realTime, type ScenarioOrigin } from './pacing/scenario-clock.ts'
+import type { PacingSettings } from './pacing/pacing.ts'
+import type { Scenario } from './scenario.ts'
+
+export interface Settings {
+  /** Default: one that the cluster generates, stores and logs. */
+  readonly adminToken?: string | undefined
+  /** Imported when the node starts. */
+  readonly catalog?: Scenario | undefined
+  readonly origin: ScenarioOrigin
+  readonly pacing?: PacingSettings
+}
+
+/** From `AD_ADMIN_TOKEN` and `AD_CATALOG`. Only the traffic simulator sets `AD_CLOCK`. */
+export async function readSettings(): Promise<Settings> {
+  const { AD_ADMIN_TOKEN: token, AD_CATALOG: file, AD_CLOCK: clock } = process.env
+  return {
+    adminToken: token?.trim() || undefined,
+    catalog: file ? await (await import('./catalog/catalog-file.ts')).readCatalog(file) : undefined,
+    origin: clock ? (JSON.parse(clock) as ScenarioOrigin) : realTime,
+  }
+}

@@ -1,0 +1,70 @@
+import { HELP, parseArguments } from '../config.ts'
+import { consoleDisplay, jsonDisplay } from '../report/console-display.ts'
+import { SHOW_CURSOR } from '../report/terminal.ts'
+import { runAdServer } from './run-process.ts'
+
+/** Runs the simulator, and returns the exit code. */
+export async function runMain(): Promise<number> {
+  // A closed pipe must not prevent a graceful shutdown.
+  for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined)
+  const asked = parseArguments(process.argv.slice(2))
+  if (asked.type === 'Help') {
+    process.stdout.write(HELP)
+    return 0
+  }
+  if (asked.type === 'Refused') {
+    process.stderr.write(`${asked.reason}\n`)
+    return 2
+  }
+  const { config } = asked
+  // However it ends: a terminal whose cursor was hidden gets it back.
+  if (process.stdout.isTTY) process.on('exit', () => process.stdout.write(SHOW_CURSOR))
+  const display = config.json
+    ? jsonDisplay(printLine(process.stdout), printLine(process.stderr))
+    : consoleDisplay(outputOf(process.stdout))
+  await runAdServer(config, display, signalled())
+  return 0
+}
+
+/**
+ * Aborted by the first signal to end. Others may follow by themselves (npm and the scripts hand them
+ * on); only a second Ctrl-C of somebody who has waited means: at once.
+ */
+function signalled(): AbortSignal {
+  const controller = new AbortController()
+  let firstAt = 0
+  const stop = (signal: NodeJS.Signals): void => {
+    const isImpatient = signal === 'SIGINT' && Date.now() - firstAt > IMPATIENT_AFTER_MS
+    if (controller.signal.aborted && isImpatient) process.exit(130)
+    if (!controller.signal.aborted) firstAt = Date.now()
+    controller.abort()
+  }
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop)
+  // Nobody reads any more (`npm start | head`).
+  process.stdout.on('error', () => controller.abort())
+  // The shell through which npx runs a command does not pass signals on.
+  const parent = process.ppid
+  if (process.env['npm_command'])
+    setInterval(() => process.ppid === parent || controller.abort(), 500).unref()
+  return controller.signal
+}
+
+function outputOf(stream: NodeJS.WriteStream): Parameters<typeof consoleDisplay>[0] {
+  return {
+    isTerminal: stream.isTTY && process.env['TERM'] !== 'dumb',
+    hasColours: stream.isTTY && process.env['NO_COLOR'] === undefined,
+    get columns() {
+      return stream.columns || 80
+    },
+    get rows() {
+      return stream.rows || 24
+    },
+    write: (text) => void stream.write(text),
+  }
+}
+
+function printLine(stream: NodeJS.WriteStream): (line: string) => void {
+  return (line) => void stream.write(`${line}\n`)
+}
+
+const IMPATIENT_AFTER_MS = 1_000

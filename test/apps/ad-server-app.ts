@@ -1,0 +1,55 @@
+import { localClusterSettings } from '@troupe/cluster'
+import { testApp } from 'troupe/test'
+import { onTestFinished } from 'vitest'
+import app from '../../apps/ad-server/src/app.ts'
+import { AdHttp } from '../../apps/ad-server/src/http/ad-http.ts'
+import { adminApi } from '../../apps/ad-server/src/http/admin-api.ts'
+import { BeaconTokens } from '../../apps/ad-server/src/http/beacon-token.ts'
+import { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
+import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
+
+/** The whole app on three simulated nodes, with its routes but without sockets. */
+export async function startAds(
+  catalog: Scenario,
+  { speed = 1, isPaced = false, seed = 1, stableAfterMs = 3_000 } = {},
+) {
+  const settings = {
+    origin: { ...realTime, speed },
+    ...(!isPaced && { pacing: { lead: 0.02, fixedThrottle: 0 } }),
+  }
+  const cluster = await testApp(app, {
+    seed,
+    deps: { settings },
+    cluster: { ...localClusterSettings(), stableAfterMs },
+  })
+  onTestFinished(() => cluster.stop())
+  const node = (i = 0) => AdNode.get(cluster.nodes[i as 0].system)
+  const served = new Map<AdNode, AdHttp>()
+  const http = (i: number) =>
+    served.get(node(i)) ??
+    served.set(node(i), new AdHttp(node(i), new BeaconTokens('secret'))).get(node(i))!
+  const get = (target: string, i = 0) => http(i).answer({ method: 'GET', target })!
+  const serve = (i = 0, query = 'site=site-1&slot=top') =>
+    JSON.parse(get(`/v1/serve?${query}`, i).body || '{}').ads?.[0]
+  const admin = async (route: string, input?: unknown, i = 0, token = 'token') => {
+    const [method = '', path = ''] = route.split(' ')
+    const body = typeof input === 'string' ? input : JSON.stringify(input)
+    const reply = adminApi(node(i), http(i), 'token').request(path, {
+      method,
+      body,
+      headers: { authorization: `Bearer ${token}` },
+    })
+    const response = await cluster.run(Promise.resolve(reply))
+    return { status: response.status, body: JSON.parse(await response.text()) }
+  }
+  const wait = async (seconds = 2) => {
+    for (let left = seconds; left > 0; left -= 60)
+      await cluster.clock.advance(1_000 * Math.min(left, 60))
+  }
+  await cluster.run(node().sync.import(catalog))
+  await wait()
+  /** The creative that each node serves. */
+  const shown = (query?: string) => [0, 1, 2].map((i) => serve(i, query)?.creativeId ?? '-').join()
+  return { cluster, node, get, serve, shown, admin, wait }
+}
