@@ -258,20 +258,12 @@ function checkGlobals(program: ReturnType<typeof parseSync>['program'], report: 
   }
 }
 
-/**
- * The mutually recursive core of `actor`, in two groups: the public types, and the cell with what runs it.
- * Type imports may close a cycle within a group.
- */
-const RECURSIVE_TYPES = [
-  /^packages\/actor\/src\/(actor-context|actor-system|extension|metrics)\.ts$/,
-  /^packages\/actor\/src\/(cell\/|system\/|timers\/|mailbox\/mailbox\.ts|refs\/(function|ignore|promise)-ref\.ts)/,
-]
+/** The mutually recursive core of `actor`: the system, the context, the cell and what runs it. */
+const ACTOR_CORE =
+  /^packages\/actor\/src\/((cell|system|timers)\/.*|actor-context|actor-system|behaviors|extension|interceptor|metrics|mailbox\/(mailbox|bounded-queue)|refs\/(function|ignore|promise)-ref)\.ts$/
 
 function mayTypesCycle(from: string, to: string): boolean {
-  return (
-    !from.startsWith('packages/') ||
-    RECURSIVE_TYPES.some((group) => group.test(from) && group.test(to))
-  )
+  return !from.startsWith('packages/') || (ACTOR_CORE.test(from) && ACTOR_CORE.test(to))
 }
 
 /** Import cycles between files. In packages, type imports count too. */

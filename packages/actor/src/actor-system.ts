@@ -1,15 +1,21 @@
+import { pino } from 'pino'
 import type { SpawnOptions } from './actor-context.ts'
 import type { ActorRef } from './actor-ref.ts'
 import type { Behavior } from './behavior.ts'
+import { kindOf } from './cell/behavior-kind.ts'
 import type { CoordinatedShutdown } from './coordinated-shutdown.ts'
 import type { DeadLetters } from './dead-letters.ts'
 import type { EventStream } from './event-stream.ts'
 import type { Extension } from './extension.ts'
 import type { Logger } from './logger.ts'
 import type { SystemMetrics } from './metrics.ts'
-import type { Observer } from './telemetry/observer.ts'
+import { nodePlatform } from './node/node-platform.ts'
 import type { Platform } from './platform.ts'
-import type { ActorSettings } from './settings.ts'
+import { checkName } from './refs/actor-path.ts'
+import { type ActorSettings, actorSettings } from './settings.ts'
+import { SystemCore } from './system/system-core.ts'
+import { checkNames } from './system/unknown-name.ts'
+import type { Observer } from './telemetry/observer.ts'
 
 /** What a system is made with; everything has a default. */
 export interface ActorSystemOptions {
@@ -70,4 +76,30 @@ export interface ActorSystem<in M = never> extends ActorRef<M> {
   terminate(reason?: string): Promise<void>
   /** Resolves when no actor is left, whoever ended the system. Never rejects. */
   readonly whenTerminated: Promise<void>
+}
+
+/** Starts systems. */
+export const ActorSystem: {
+  /** Starts a system whose guardian is `guardian`. `name`: letters, digits, `-` and `_`. */
+  create<M>(guardian: Behavior<M>, name: string, options?: ActorSystemOptions): ActorSystem<M>
+} = {
+  create: (guardian, name, options = {}) => {
+    checkName(name)
+    checkNames(options, OPTIONS)
+    return new SystemCore(kindOf(guardian), name, {
+      platform: options.platform ?? nodePlatform(),
+      logger: options.logger ?? pino({ level: 'info', base: { system: name } }),
+      settings: actorSettings(options.settings),
+      observer: options.observer,
+      messageCheck: options.messageCheck,
+    })
+  },
+}
+
+const OPTIONS: Readonly<Record<keyof ActorSystemOptions, true>> = {
+  platform: true,
+  logger: true,
+  settings: true,
+  observer: true,
+  messageCheck: true,
 }

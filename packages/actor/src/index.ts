@@ -1,7 +1,6 @@
 export { ActorError, type ActorErrorCode, reasonOf } from './errors.ts'
 export { type ActorRef, type AskOptions } from './actor-ref.ts'
-export type { ActorSystemOptions } from './actor-system.ts'
-export { ActorSystem } from './system/create-system.ts'
+export { ActorSystem, type ActorSystemOptions } from './actor-system.ts'
 export type { ActorContext, Askable, ReceiveTimeoutOptions, SpawnOptions } from './actor-context.ts'
 export {
   type ActorFailed,
