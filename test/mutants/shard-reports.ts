@@ -144,7 +144,7 @@ export const shardReportMutants: readonly Mutant[] = [
     file: at('daemon/generation'),
     search: 'shard < count() % shards',
     replacement: 'shard < count() % shards || count() < shards',
-    tests: ['test/sharding/daemon-process.test'],
+    tests: ['src/daemon/generation.test'],
   },
   {
     name: 'two persistent actors write over each other',

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { correct, workerId, workerOf } from './generation.ts'
+import { correct, workerAllocation, workerId, workerOf } from './generation.ts'
 
 const three = { revision: 0, count: 3 }
 const two = { revision: 1, count: 2 }
@@ -18,4 +18,11 @@ describe('the workers of a daemon process', () => {
     expect(correct(two, new Set(['0|3|2', '1|2|0']))).toEqual({ end: ['0|3|2'], begin: [] })
     expect(correct(two, new Set())).toEqual({ end: [], begin: ['1|2|0', '1|2|1'] })
   })
+})
+
+it('allocates a worker to the node with the fewest workers, ignoring empty shards (actor-ts #951)', () => {
+  const busy = { node: { address: 'a:1', uid: 'A' }, appVersion: '1', shards: [0] }
+  const idle = { node: { address: 'b:1', uid: 'B' }, appVersion: '1', shards: [5, 6, 7] }
+
+  expect(workerAllocation(() => 2, 8).allocate(1, [busy, idle])?.node).toBe(idle.node)
 })
