@@ -68,8 +68,7 @@ export class Persistence {
     })
     this.#health = new StoreHealth({
       system,
-      store: store.name,
-      place: store.place,
+      store,
       breaker: this.#breaker,
       look: () =>
         this.ids({ after: LAST_ID, limit: 1 }).catch((error: unknown) => {

@@ -18,12 +18,9 @@ export interface PersistenceHealth {
   readonly reason?: string
 }
 
-export interface StoreHealthParts {
+interface StoreHealthParts {
   readonly system: ActorSystem
-  /** Name of the store, for logs. */
-  readonly store: string
-  /** Where that one keeps what it has. */
-  readonly place: string | undefined
+  readonly store: { readonly name: string; readonly place?: string | undefined }
   readonly breaker: CircuitBreaker
   /** Asks the store for something small, through the breaker. */
   readonly look: () => Promise<unknown>
@@ -91,10 +88,10 @@ export class StoreHealth {
     if (this.#isFailing) return
     this.#isFailing = true
     this.#failures = 0
-    const { system, store, place } = this.#parts
+    const { system, store } = this.#parts
     const reason = reasonOf(this.#lastFailure)
     system.log.error(
-      { store, place, reason },
+      { store: store.name, place: store.place, reason },
       'store unavailable; loads and writes fail until it recovers. Check the reason field',
     )
     // Actors that waited for the same connection have the same error.
@@ -107,7 +104,7 @@ export class StoreHealth {
     // One that was under way when too many others had failed is no sign of anything.
     if (!this.#isFailing || this.#parts.breaker.state !== 'Closed') return
     this.#isFailing = false
-    this.#parts.system.log.info({ store: this.#parts.store }, 'store available again')
+    this.#parts.system.log.info({ store: this.#parts.store.name }, 'store available again')
   }
 
   /** A call has failed. */
