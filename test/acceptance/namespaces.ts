@@ -58,6 +58,6 @@ export function drop(host: Host, target: string): () => void {
 }
 
 function ip({ enter }: Host, ...commands: string[]): void {
-  const [program = '', ...args] = [...enter, 'ip', '-batch', '-']
+  const [program, ...args] = [...enter, 'ip', '-batch', '-']
   execFileSync(program, args, { input: `${commands.join('\n')}\n` })
 }

@@ -82,7 +82,7 @@ const succeeds = (work: Promise<unknown>) =>
 async function startNode() {
   const host = await network.addHost()
   const log = openSync(join(folder, `${host.ip}.log`), 'w')
-  const [program = '', ...args] = [
+  const [program, ...args] = [
     ...host.enter,
     process.execPath,
     join(root, 'packages/troupe/bin/troupe.js'),

@@ -20,7 +20,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
     name: 'arbiter',
     proves:
       'With an arbiter, no entity or singleton has two owners under overlapping faults of nodes, links and the store, and one cluster serves afterwards.',
-    minutes: 4,
+    minutes: 6,
     parts: 1_000,
     play: arbiterUnderFaults,
     figure: ({ seeds, faults }) =>

@@ -6,7 +6,7 @@ import type app from '../acceptance/production-sample.ts'
 import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
 import { sampleFolder, troupeStart } from '../processes/troupe-command.ts'
 import { root } from '../repo/repository.ts'
-import type { Suite } from './harness/bench-case.ts'
+import type { Figure, Suite } from './harness/bench-case.ts'
 import { valueAtMost } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
 
@@ -23,7 +23,7 @@ export const suite: Suite = () =>
   }))
 
 /** From kill -9 until each of 300 entities has acknowledged a write on top of its earlier state. */
-async function failoverMs(victim: number): Promise<number> {
+async function failoverMs(victim: number): Promise<Figure> {
   const folder = sampleFolder()
   copyFileSync(join(root, 'test/acceptance/production-sample.ts'), join(folder, 'app.ts'))
   const database = programs === undefined ? undefined : await startPostgres(programs, 'on')
@@ -41,17 +41,18 @@ async function failoverMs(victim: number): Promise<number> {
     const owners = async () =>
       new Set(await Promise.all(counters.map((counter) => counter.owner()))).size
     verify('nodes with entities', await owners(), 3)
-    const killedAt = performance.now()
+    const killedAt = Date.now()
     await nodes[victim]!.stop('SIGKILL')
     const counts = await Promise.all(counters.map((counter) => counter.add(1)))
-    const tookMs = performance.now() - killedAt
+    const tookMs = Date.now() - killedAt
     verify(
       'entities with both writes',
       counts.filter((count) => count === 2).length,
       counters.length,
     )
     verify('nodes with entities', await owners(), 2)
-    return tookMs
+    const removedAt = JSON.parse(await nodes[1]!.line('member removed')).time
+    return { value: tookMs, also: { removedMs: removedAt - killedAt } }
   } finally {
     await Promise.all(nodes.map((node) => node.stop('SIGKILL')))
     await database?.stop()

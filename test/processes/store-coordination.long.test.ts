@@ -42,7 +42,11 @@ afterAll(async () => {
 async function sql(url: string, text: string) {
   const client = new pg.Client(url)
   await client.connect()
-  return (await client.query(text).finally(() => client.end())).rows
+  try {
+    return (await client.query(text)).rows
+  } finally {
+    await client.end()
+  }
 }
 
 async function newDatabase() {

@@ -57,7 +57,7 @@ async function node(folder: string, variables: Record<string, string> = {}) {
       30_000,
     )
   const addToAll = () =>
-    Promise.all([...'abcdefghijkl'].map((id) => started.client.counter(id).add(1)))
+    Promise.all('abcdefghijkl'.split('').map((id) => started.client.counter(id).add(1)))
   return { ...started, sees, addToAll }
 }
 

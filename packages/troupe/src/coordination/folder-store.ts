@@ -93,7 +93,11 @@ async function flush(folder: string): Promise<void> {
   // Windows cannot sync a directory.
   if (process.platform === 'win32') return
   const handle = await open(folder)
-  await handle.sync().finally(() => handle.close())
+  try {
+    await handle.sync()
+  } finally {
+    await handle.close()
+  }
 }
 
 function ignoring(...codes: readonly string[]): (error: unknown) => undefined {

@@ -134,11 +134,11 @@ async function isolateTheOldest() {
 
 it('an isolated node stops before its successor starts, and would not with a longer lease', async () => {
   await isolateTheOldest()
-  const { get } = Object.getOwnPropertyDescriptor(Arbitration.prototype, 'leaseUntil')!
+  const original = Object.getOwnPropertyDescriptor(Arbitration.prototype, 'leaseUntil')!
   using _ = vi.spyOn(Arbitration.prototype, 'leaseUntil', 'get').mockImplementation(function (
     this: Arbitration,
   ) {
-    return get!.call(this) + 3_000
+    return original.get!.call(this) + 3_000
   })
   await expect(isolateTheOldest()).rejects.toMatchObject({
     actual: expect.arrayContaining([expect.stringContaining('two owners')]),
