@@ -82,7 +82,7 @@ describe('updates of an edge replica', () => {
     edge.disconnect()
     const id = edge.replicaId
     field.cluster.nodes[0].data.retire(id)
-    for (let minute = 0; minute < 12; minute++) await field.cluster.clock.advance('1m')
+    for (let step = 0; step < 10; step++) await field.cluster.clock.advance('6h')
     await expectCounted(field, 10, edge)
     expect(edge.read(Views)?.value).toBe(10)
     await view(edge)

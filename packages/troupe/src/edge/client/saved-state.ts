@@ -13,6 +13,7 @@ export class SavedState {
   readonly #platform: EdgePlatform
   readonly #unsaved = new Map<string, Cached>()
   #ledger: LedgerRecord | undefined
+  #encoded: { readonly record: LedgerRecord; readonly bytes: Uint8Array } | undefined
   #tail: Promise<unknown> = Promise.resolve()
   #batch: { readonly steps: ((ledger: Ledger) => void)[]; readonly done: Promise<void> } | undefined
   #nextCacheWrite: Promise<void> | undefined
@@ -101,21 +102,32 @@ export class SavedState {
       : decodeRecord(cacheCodec, stored, `"cache" in ${this.#place}`)
   }
 
+  /** Usually the storage still holds what this client wrote last, which needs no checksum. */
+  #readLedger(stored: Uint8Array): LedgerRecord {
+    const last = this.#encoded
+    if (
+      last &&
+      last.bytes.length === stored.length &&
+      last.bytes.every((byte, i) => stored[i] === byte)
+    )
+      return last.record
+    return decodeRecord(ledgerCodec, stored, `"counts" in ${this.#place}`)
+  }
+
   async #commit(): Promise<void> {
     const steps = this.#batch?.steps ?? []
     this.#batch = undefined
     let next: LedgerRecord | undefined
     await this.storage.update('counts', (bytes, isCopy) => {
-      const stored =
-        bytes === undefined
-          ? undefined
-          : decodeRecord(ledgerCodec, bytes, `"counts" in ${this.#place}`)
+      const stored = bytes === undefined ? undefined : this.#readLedger(bytes)
       const ledger = new Ledger(stored, () => this.#platform.secret())
       if (this.#ledger) ledger.recover(this.#ledger)
       else if (isCopy) ledger.rotate()
       for (const step of steps) step(ledger)
       next = ledger.toRecord()
-      return next === stored ? undefined : encodeRecord(ledgerCodec, next)
+      if (next === stored) return undefined
+      this.#encoded = { record: next, bytes: encodeRecord(ledgerCodec, next) }
+      return this.#encoded.bytes
     })
     this.#ledger = next
   }

@@ -14,7 +14,10 @@ export async function hostPlatform(): Promise<EdgePlatform> {
     random: () => Math.random(),
     secret: () => bytesToHex(crypto.getRandomValues(new Uint8Array(16))),
     connect(url, events) {
-      const socket = new Socket(url)
+      // Nodes never accept compression, so `ws` need not offer it.
+      const socket = host.WebSocket
+        ? new Socket(url)
+        : new Socket(url, { perMessageDeflate: false })
       socket.binaryType = 'arraybuffer'
       socket.addEventListener('open', () => events.open())
       socket.addEventListener('message', ({ data }) =>
