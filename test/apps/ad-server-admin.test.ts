@@ -141,7 +141,7 @@ describe('a takedown', () => {
   it('is not undone by new bids in the catalog file', async () => {
     const file = (maxCpmMicros: number) =>
       scenarioOf(...['shoes', 'hats', 'socks'].map((id) => campaignOf(id, { maxCpmMicros })))
-    const { admin } = await startAds(file(5e6))
+    const { admin, cluster, node } = await startAds(file(5e6))
     for (const route of [
       'POST /campaigns/shoes/pause',
       'DELETE /campaigns/hats',
@@ -149,7 +149,8 @@ describe('a takedown', () => {
     ])
       await admin(route)
     await admin('POST /campaigns', campaignOf('own'))
-    expect((await admin('PUT /catalog', file(6e6))).body.campaigns).toMatchObject([
+    await cluster.run(node().sync.import(file(6e6)))
+    expect((await admin('GET /catalog')).body.campaigns).toMatchObject([
       { campaignId: 'shoes', status: 'Paused', maxCpmMicros: 6e6 },
       { campaignId: 'socks', creatives: [] },
       { campaignId: 'own' },

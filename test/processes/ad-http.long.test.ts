@@ -68,7 +68,16 @@ it.for(['LMDB', 'PostgreSQL'])(
 
     const { url } = await startNode()
     const get = async (path: string) => (await fetch(`${url}/v1/admin${path}`, { headers })).json()
-    expect(await get('/campaigns')).toMatchObject([{ status: 'Paused' }])
+    for (const [maxCpmMicros, status] of [
+      [6e6, 200],
+      [-1, 400],
+    ] as const) {
+      writeFileSync(catalog, JSON.stringify(scenarioOf(campaignOf('shoes', { maxCpmMicros }))))
+      expect(
+        (await fetch(`${url}/v1/admin/catalog/reload`, { method: 'POST', headers })).status,
+      ).toBe(status)
+    }
+    expect(await get('/campaigns')).toMatchObject([{ status: 'Paused', maxCpmMicros: 6e6 }])
     expect(JSON.stringify(await get('/campaigns/shoes/spend'))).toContain('"spentMicros":1000')
     expect((await fetch(url + ad.clickUrl, { redirect: 'manual' })).status).toBe(302)
   },

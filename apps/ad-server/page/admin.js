@@ -231,7 +231,7 @@ function readToken() {
 }
 
 function poll() {
-  void refresh().then(() => setTimeout(poll, 500))
+  void refresh().then(() => window.setTimeout(poll, 500))
 }
 
 addEventListener('hashchange', readToken)

@@ -37,9 +37,9 @@ export class Leases {
   }
 
   /** Keeps a block ready, so that the first request after a quiet time gets an ad. */
-  prepare(campaignId: string, amountMicros: number, now: number): void {
+  prepare(campaignId: string, amountMicros: number, now: number, leastMicros = 0): void {
     // `amountMicros` is a guess at the size: what an impression really costs shows when one is paid.
-    const wantMicros = amountMicros * this.#settings.impressionsFirst
+    const wantMicros = Math.max(leastMicros, amountMicros * this.#settings.impressionsFirst)
     const purse = this.#purses.get(campaignId) ?? newPurse(campaignId, wantMicros, 1)
     this.#purses.set(campaignId, purse)
     purse.wantMicros = Math.max(purse.wantMicros, wantMicros)

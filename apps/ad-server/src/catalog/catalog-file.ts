@@ -13,6 +13,12 @@ export async function readCatalog(file: string): Promise<Scenario> {
       { cause },
     )
   })
+  // A large file is generated JSON, which the YAML parser would take seconds to read.
+  try {
+    if (text.length > 100_000) return importSchema.parse(JSON.parse(text))
+  } catch {
+    // The YAML parser finds the line.
+  }
   return parseCatalog(file, text)
 }
 

@@ -6,6 +6,7 @@ import type { Scenario } from '../scenario.ts'
 function checked(faultOf: (text: string) => string | undefined, description: string) {
   return z
     .string(`expected ${description}`)
+    .trim()
     .superRefine((text, context) => {
       const fault = faultOf(text)
       if (fault !== undefined) context.addIssue(`${fault}; expected ${description}`)

@@ -1,14 +1,16 @@
 import type { Hono } from 'hono'
+import { UserError } from 'troupe'
 import * as z from 'zod'
 import type { SpendInfo } from '../campaign/campaign-protocol.ts'
 import { campaignEntityId } from '../campaign/campaign-record.ts'
 import { type Item, itemOf, itemsOf, type Target } from '../catalog/changes.ts'
-import { catalogSchema, importSchema, type Kind, KINDS } from '../catalog/schema.ts'
+import { catalogSchema, type Kind, KINDS } from '../catalog/schema.ts'
 import type { AdNode } from '../node/ad-node.ts'
 import { nodeStats } from '../node/node-stats.ts'
 import { DAY_MS } from '../pacing/scenario-clock.ts'
 import { meanRate } from '../sampling/thompson-sampling.ts'
 import type { ScenarioCampaign, ScenarioPage } from '../scenario.ts'
+import { readSettings } from '../settings-file.ts'
 import type { AdHttp } from './ad-http.ts'
 import { AdminRouter } from './admin-router.ts'
 
@@ -36,7 +38,10 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
     { summary: 'What each node holds', returns: z.array(nodeCopy) },
     () => sync.copies,
   )
-  api.hono.use((_, next) => sync.refresh().then(next))
+  api.hono.use(async (_, next) => {
+    await sync.refresh()
+    await next()
+  })
 
   // A served ad names its campaign as `advertiser|campaign`. That form is accepted too.
   const short = (id = ''): string => node.catalog.campaign(id)?.campaign.campaignId ?? id
@@ -146,15 +151,15 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
     () => sync.current,
   )
   api.on(
-    'PUT',
-    '/catalog',
-    {
-      summary: 'Import a catalog, as --catalog does',
-      body: importSchema,
-      returns: catalogSchema,
-      bytesMax: 16 * 1024 * 1024,
-    },
-    async (_, catalog) => {
+    'POST',
+    '/catalog/reload',
+    { summary: "Import this node's --catalog file again", returns: catalogSchema },
+    async () => {
+      const { catalog } = await readSettings().catch(({ message }: Error) => {
+        throw new UserError('INVALID', message)
+      })
+      if (catalog === undefined)
+        throw new UserError('NOT_FOUND', 'this node was started without --catalog')
       await sync.import(catalog)
       return sync.current
     },

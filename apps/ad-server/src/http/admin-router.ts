@@ -11,7 +11,6 @@ interface Operation<Body> {
   readonly body?: z.ZodType<Body>
   readonly returns: z.ZodType
   readonly status?: 201
-  readonly bytesMax?: number
 }
 
 /** A Hono app with a bearer token. One declaration gives a route its validation and its OpenAPI entry. */
@@ -54,7 +53,7 @@ export class AdminRouter {
   ): void {
     this.#operations.push([method, path, operation])
     this.hono.on(method, path, async (c) => {
-      const text = await readBody(c, operation.bytesMax ?? 512 * 1024)
+      const text = await readBody(c, 512 * 1024)
       const body = operation.body && parse(operation.body, text)
       return c.json(await handle(c.req.param(), body as Body), operation.status ?? 200)
     })

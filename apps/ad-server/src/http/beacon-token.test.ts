@@ -1,5 +1,6 @@
+import { createHmac } from 'node:crypto'
 import { expect, it } from 'vitest'
-import { BeaconTokens, describeAd, TOKEN_TTL_MS } from './beacon-token.ts'
+import { BeaconTokens, describeAd, hmacSha256, TOKEN_TTL_MS } from './beacon-token.ts'
 
 const tokens = new BeaconTokens('secret')
 const target = (creativeId: string) => ({
@@ -46,4 +47,11 @@ it('refuses a token with any character changed', () => {
           0,
         ),
       ).toBeUndefined()
+})
+
+it('computes the standard HMAC-SHA256', () => {
+  const key = '0123456789abcdef'.repeat(4)
+  const mac = hmacSha256(key)
+  for (let text = ''; text.length < 300; text += String.fromCharCode(text.length))
+    expect(mac(text)).toBe(createHmac('sha256', key).update(text).digest('base64url'))
 })

@@ -1,4 +1,4 @@
-import { createHmac, createSecretKey, hash, type KeyObject, timingSafeEqual } from 'node:crypto'
+import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 
 export type BeaconEvent = 'impression' | 'click'
 
@@ -26,11 +26,11 @@ export interface Beacon {
  * its digest in an impression, and its payload in a click.
  */
 export class BeaconTokens {
-  readonly #key: KeyObject
+  readonly #mac: (text: string) => string
 
   constructor(secret: string) {
-    this.#key = createSecretKey(
-      createHmac('sha256', secret).update('ad beacon tokens, version 2').digest(),
+    this.#mac = hmacSha256(
+      createHmac('sha256', secret).update('ad beacon tokens, version 2').digest('hex'),
     )
   }
 
@@ -61,9 +61,19 @@ export class BeaconTokens {
       target: event === 'click' ? targetOf(ad) : undefined,
     }
   }
+}
 
-  #mac(signed: string): string {
-    return createHmac('sha256', this.#key).update(signed).digest('base64url')
+/**
+ * HMAC (RFC 2104) for a key of 64 hex digits, in base64url. It equals `createHmac`, which allocates a
+ * native object for each call and is slower.
+ */
+export function hmacSha256(hexKey: string): (text: string) => string {
+  const padded = (pad: number): Buffer => Buffer.from(Buffer.from(hexKey).map((byte) => byte ^ pad))
+  const inner = padded(0x36).toString()
+  const outer = Buffer.concat([padded(0x5c), Buffer.alloc(32)])
+  return (text) => {
+    outer.write(hash('sha256', inner + text, 'binary'), 64, 'binary')
+    return hash('sha256', outer, 'base64url')
   }
 }
 

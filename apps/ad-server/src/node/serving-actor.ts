@@ -129,7 +129,13 @@ class ServingDriver {
   #prepare(campaignId: string): void {
     const record = this.#parts.directory.recordOf(campaignId)
     if (record?.status !== 'Active' || record.isExhausted) return
-    this.#parts.leases.prepare(campaignId, impressionMicros(record.maxCpmMicros), this.#now())
+    // A lease that starts at 0.1 % of the budget absorbs a sudden rise in traffic.
+    this.#parts.leases.prepare(
+      campaignId,
+      impressionMicros(record.maxCpmMicros),
+      this.#now(),
+      Math.floor(record.budgetMicros / 1_000),
+    )
   }
 
   #perform(effects: readonly LeaseEffect[]): void {

@@ -23,7 +23,12 @@ export interface PageViews {
 export function readWeblog(text: string, tally: RowTally): Weblog {
   const views = new Map<string, number>()
   const paths: string[] = []
-  for (const row of readTable(text, COLUMNS, tally)) {
+  const rows = readTable(text, COLUMNS, tally)
+  if (rows.length > 0 && !rows.some(({ cells }) => cells.at(-1)))
+    tally.problems.push(
+      `${tally.file}: the column "agent" is missing or empty, so bots count as visitors`,
+    )
+  for (const row of rows) {
     const path = pageOf(row, tally)
     if (path === undefined) continue
     if (!views.has(path) && views.size >= PAGES_MAX) {

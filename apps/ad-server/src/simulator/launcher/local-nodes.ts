@@ -32,7 +32,7 @@ export class LocalNodes {
   cluster: LocalCluster | undefined
   readonly #settings: Settings
   readonly #seen = new Map<string, Seen>()
-  readonly #agent = new Agent({ headersTimeout: 15_000, bodyTimeout: 15_000 })
+  readonly #agent = new Agent({ bodyTimeout: 15_000 })
   #polls = 0
 
   constructor(settings: Settings) {
@@ -89,7 +89,7 @@ export class LocalNodes {
   /** Replaces the catalog, also for nodes that restart later. */
   async load(scenario: Scenario): Promise<void> {
     this.#write(scenario)
-    await this.#request(`${this.cluster?.url}/v1/admin/catalog`, JSON.stringify(scenario))
+    await this.#request(`${this.cluster?.url}/v1/admin/catalog/reload`, 'POST')
   }
 
   async killAndRestart(name: string): Promise<void> {
@@ -132,11 +132,12 @@ export class LocalNodes {
       })
   }
 
-  async #request(url: string, put?: string): Promise<unknown> {
+  async #request(url: string, method = 'GET'): Promise<unknown> {
     const { statusCode, body } = await request(url, {
       dispatcher: this.#agent,
       headers: { authorization: `Bearer ${this.#settings.adminToken}` },
-      ...(put === undefined ? { headersTimeout: 2_000 } : { method: 'PUT', body: put }),
+      method,
+      headersTimeout: method === 'GET' ? 2_000 : 15_000,
     })
     if (statusCode !== 200) throw new Error(await body.text())
     return body.json()

@@ -1,5 +1,6 @@
+import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Pool } from 'undici'
+import { buildConnector, Client } from 'undici'
 import type { AdInAnswer, ServeAnswer } from '../../http/ad-answer.ts'
 import { SLOTS_MAX } from '../../http/ad-http.ts'
 import type { Random } from '../../random.ts'
@@ -34,7 +35,7 @@ export class HttpLoad {
   readonly tally = new LoadTally()
   readonly #settings: LoadSettings
   /** Separate connections, so that an ad request never queues behind beacons. */
-  readonly #pools = new Map<string, { ads: Pool; beacons: Pool }>()
+  readonly #connections = new Map<string, { ads: Connection; beacons: Connection }>()
   readonly #paths: string[][]
   readonly #clickRates: ReadonlyMap<string, number | undefined>
   #timer: NodeJS.Timeout | undefined
@@ -83,7 +84,10 @@ export class HttpLoad {
     while (this.#openViews > 0 && performance.now() < deadline) await sleep(TICK_MS)
     this.#isOver = true
     await Promise.all(
-      [...this.#pools.values()].flatMap(({ ads, beacons }) => [ads.destroy(), beacons.destroy()]),
+      [...this.#connections.values()].flatMap(({ ads, beacons }) => [
+        ads.client.destroy(),
+        beacons.client.destroy(),
+      ]),
     )
   }
 
@@ -147,22 +151,18 @@ export class HttpLoad {
   }
 
   #get(from: string, path: string): Promise<Answer> {
-    let pools = this.#pools.get(from)
-    if (pools === undefined) {
-      const options = { headersTimeout: TIMEOUT_MS, bodyTimeout: TIMEOUT_MS, connections: 1 }
-      pools = {
-        ads: new Pool(from, { ...options, pipelining: 64 }),
-        beacons: new Pool(from, { ...options, pipelining: 32 }),
-      }
-      this.#pools.set(from, pools)
+    let connections = this.#connections.get(from)
+    if (connections === undefined) {
+      connections = { ads: new Connection(from), beacons: new Connection(from) }
+      this.#connections.set(from, connections)
     }
-    const pool = path.startsWith('/v1/serve') ? pools.ads : pools.beacons
+    const connection = path.startsWith('/v1/serve') ? connections.ads : connections.beacons
     // `dispatch` needs no stream for each response. The simulator shares the machine with the nodes.
     return new Promise((resolve, reject) => {
       const chunks: Buffer[] = []
       let status = 0
       let reason: string | undefined
-      pool.dispatch(
+      connection.batched().dispatch(
         { method: 'GET', path, blocking: false },
         {
           onRequestStart() {},
@@ -182,6 +182,35 @@ export class HttpLoad {
         },
       )
     })
+  }
+}
+
+/** A pipelined connection that sends the requests of one event loop turn in one write. */
+class Connection {
+  readonly client: Client
+  #socket: Socket | null = null
+
+  constructor(origin: string) {
+    const connect = buildConnector({ timeout: TIMEOUT_MS })
+    this.client = new Client(origin, {
+      pipelining: 256,
+      headersTimeout: TIMEOUT_MS,
+      bodyTimeout: TIMEOUT_MS,
+      connect: (options, done) =>
+        connect(options, (...result) => {
+          this.#socket = result[1]
+          done(...result)
+        }),
+    })
+  }
+
+  batched(): Client {
+    const socket = this.#socket
+    if (socket?.writableCorked === 0) {
+      socket.cork()
+      setImmediate(() => socket.uncork())
+    }
+    return this.client
   }
 }
 
