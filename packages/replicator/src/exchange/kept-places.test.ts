@@ -53,6 +53,13 @@ describe('the place of a member', () => {
     },
   )
 
+  it('is given up after a graceful leave whose Exiting state this node never saw', () => {
+    const leaving = [a, member('b:1', 'Leaving')]
+
+    expect(placesAfter(leaving, [a]).at(0)).toEqual([])
+    expect(placesAfter(leaving, [a, replaced('b:1')], [a]).at(0)).toEqual(['b:1'])
+  })
+
   it('is given up when the successor is downed before it was Up', () => {
     const places = placesAfter([a, member('b:1', 'Up')], [a, successor('Joining')])
     places.update([a, successor('Down')], 0)

@@ -274,6 +274,7 @@ const STILL_REFUSED_MS = 30_000
 export class KeptPlaces {
   /** Addresses of members that count. */
   #filled: ReadonlySet<string> = new Set()
+  #leaving: readonly string[] = []
   /** Since when there has been no sign of a successor; Infinity while there is one. */
   readonly #emptySince = new Map<string, number>()
 
@@ -281,7 +282,11 @@ export class KeptPlaces {
   update(members: readonly Member[], now: number): void {
     const filled = new Set<string>()
     const awaited = new Set<string>()
-    const ended = new Set<string>()
+    // A graceful leave can end before this node has seen the member as Exiting.
+    const ended = new Set(this.#leaving)
+    this.#leaving = members.flatMap(({ status, node }) =>
+      status === 'Leaving' ? node.address : [],
+    )
     for (const member of members) {
       const { address } = member.node
       if (isVoting(member)) filled.add(address)
