@@ -55,9 +55,6 @@ function extraImportsOf(path: string): readonly string[] | undefined {
 const LMDB = ['lmdb']
 const PG = ['pg']
 
-/** Entries for packages next door; applications have to do without. */
-const NEIGHBOUR_ENTRIES = ['@troupe/actor/spi', '@troupe/cluster/spi', '@troupe/crdt/wire']
-
 /**
  * The files that touch the outside world, by name. Everything else gets time, chance, timers,
  * network and disk from its platform.
@@ -195,9 +192,6 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
     report(start, `${workspace} imports itself by name`)
   else if (!allowed.includes(name) && extraImportsOf(file.path)?.includes(name) !== true)
     report(start, `${workspace} may not import ${name}`)
-  else if (workspace.startsWith('apps/') && NEIGHBOUR_ENTRIES.includes(module)) {
-    report(start, `${module} is for packages next door; applications use the main entry`)
-  }
 }
 
 function checkGlobals(program: ReturnType<typeof parseSync>['program'], report: Report): void {

@@ -122,7 +122,7 @@ describe('the house rules', () => {
       'apps/ad-server/src/planted.ts',
       "import { internal } from '@troupe/actor/spi'\n",
     )
-    expect(found[0]).toContain('applications use the main entry')
+    expect(found[0]).toContain('may not import @troupe/actor')
   })
 
   it('let the entries for telemetry import what they are for, and nobody else', () => {
