@@ -116,6 +116,9 @@ describe('troupe dev', () => {
         output: expect.stringMatching(`^.*${text}.*$`),
       })
     }
+    expect((await troupe(folder, ['start', '--port', '0']).ended).output).toContain(
+      'in use by another local cluster',
+    )
     expect(existsSync(join(folder, 'other/state.mdb'))).toBe(false)
   })
 
@@ -141,6 +144,9 @@ describe('troupe start', () => {
       200, 200, 200, 404, 404,
     ])
     await expect(node.client.counter('a').add(1)).rejects.toThrow('set TROUPE_TOKEN')
+    expect(
+      (await troupe(folder, ['dev', '--port', '0', '--data', 'closed']).ended).output,
+    ).toContain('in use by another local cluster')
     expect((await node.stop()).code).toBe(0)
   })
 

@@ -6,8 +6,9 @@ import type { PersistenceStore } from '@troupe/persistence'
 import type { ShardingSettings } from '@troupe/sharding'
 import { type App, type AppNode, checkApp } from './app.ts'
 import type { Records } from './coordination/records.ts'
+import { lockFolder } from './coordination/lock-file.ts'
 import { TroupeError } from './errors.ts'
-import { keyStoreOf, openAppStore } from './node/open-store.ts'
+import { isPostgres, keyStoreOf, openAppStore } from './node/open-store.ts'
 import { durableKeysOf, LINK_SETTINGS, RunningNode } from './node/running-node.ts'
 
 /** Options of `start`. */
@@ -73,6 +74,9 @@ export async function startNode(app: unknown, options: StartOptions): Promise<Ru
     const opened = await step(opening)
     const { store } = opened
     records = opened.records
+    if (isArbitrated && !isPostgres(setting)) {
+      void system.whenTerminated.then(await lockFolder(setting, 'nodes'))
+    }
     const member = await Cluster.start(system, settings)
     const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'
     const keyStore = hasKeys ? await keyStoreOf(setting, slot) : undefined

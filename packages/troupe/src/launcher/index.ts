@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path'
 import { TroupeError } from '../errors.ts'
 import { listen } from '../gateway/http-listen.ts'
 import { compile } from './compile.ts'
-import { lockFolder } from './data-lock.ts'
+import { lockFolder } from '../coordination/lock-file.ts'
 import { explain } from './explain.ts'
 import { Fleet, NODES_MAX } from './fleet.ts'
 import { frontServer } from './front.ts'
@@ -55,7 +55,7 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
     // Two files take turns: the last good version, and the next one.
     const bundle = join(bundles, `app-${version % 2}.mjs`)
     await compile(file, bundle, (path) => watcher?.add(path))
-    unlock ??= await lockFolder(data)
+    unlock ??= await lockFolder(data, 'launcher')
     await fleet.deploy(bundle)
     version++
     if (watcher) watcher.isBroken = false
