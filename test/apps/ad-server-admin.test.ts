@@ -250,3 +250,12 @@ it.each([
   await wait(20)
   expect((await admin('GET /campaigns/shoes/spend')).body.spentMicros).toBe(15_000)
 })
+
+it('escapes ids and URLs that are not ASCII', async () => {
+  const { get, serve } = await startAds(
+    scenarioOf(campaignOf('thé', { creatives: [{ ...creativeOf('茶"🍵'), landingUrl: '/ü' }] })),
+  )
+  expect(get('/v1/serve?site=site-1&slot=top').body).toMatch(/^[ -~]+$/)
+  expect(serve().creativeId).toBe('茶"🍵')
+  expect(get(serve().clickUrl).headers['location']).toBe('/%C3%BC')
+})

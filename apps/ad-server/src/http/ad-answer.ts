@@ -15,7 +15,7 @@ export type AdInAnswer = Record<'slot' | 'impUrl' | 'clickUrl', string> &
     'campaignId' | 'creativeId' | 'version' | 'assetUrl' | 'mime' | 'width' | 'height' | 'cpmMicros'
   >
 
-/** Serializes a `ServeAnswer`. The fields that belong to an index entry are serialized once. */
+/** Serializes a `ServeAnswer`, in ASCII. The fields that belong to an index entry are serialized once. */
 export class AdAnswers {
   readonly #tokens: BeaconTokens
   readonly #prepared = new WeakMap<ServeView, { json: string; payload: string; digest: string }>()
@@ -40,14 +40,14 @@ export class AdAnswers {
         ? `${part.json},"impUrl":"/v1/imp?t=${impression}${part.digest}","clickUrl":"/v1/click?t=${click}${part.payload}","cpmMicros":${ads[i]?.clearingCpmMicros}}`
         : 'null'
     }
-    return `{"site":${JSON.stringify(site)},"ads":[${list}]}`
+    return `{"site":${asciiJson(site)},"ads":[${list}]}`
   }
 
   #prepare(view: ServeView, slot: string) {
     let part = this.#prepared.get(view)
     if (part === undefined) {
       const { campaignId, creativeId, version, assetUrl, mime, width, height } = view
-      const json = JSON.stringify({
+      const json = asciiJson({
         slot,
         campaignId,
         creativeId,
@@ -62,4 +62,11 @@ export class AdAnswers {
     }
     return part
   }
+}
+
+function asciiJson(value: unknown): string {
+  return JSON.stringify(value).replace(
+    /[^ -~]/g,
+    (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
 }

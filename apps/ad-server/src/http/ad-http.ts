@@ -2,12 +2,14 @@ import { RecentIds } from '../budget/recent-ids.ts'
 import { identifierFault } from '../identifier.ts'
 import { LatencyHistogram } from '../latency-histogram.ts'
 import type { AdNode } from '../node/ad-node.ts'
+import type { AdRequest } from '../serving/serve-path.ts'
 import { AdAnswers } from './ad-answer.ts'
 import { type BeaconEvent, type BeaconTokens, TOKEN_TTL_MS } from './beacon-token.ts'
 
 export interface HttpAnswer {
   readonly status: number
   readonly headers: Readonly<Record<string, string>>
+  /** ASCII, so that it needs no encoding pass. */
   readonly body: string
 }
 
@@ -29,6 +31,8 @@ export class AdHttp {
   readonly #node: AdNode
   readonly #tokens: BeaconTokens
   readonly #answers: AdAnswers
+  /** Valid ad requests by URL. Each view of a page sends the same one. */
+  readonly #parsed = new Map<string, AdRequest>()
   readonly #used = {
     impression: new RecentIds(2 * TOKEN_TTL_MS, 200_000),
     click: new RecentIds(2 * TOKEN_TTL_MS, 200_000),
@@ -53,18 +57,22 @@ export class AdHttp {
     if (method !== 'GET') return this.#refuse(405, 'this route accepts only GET')
     if (target.length > URL_LENGTH_MAX)
       return this.#refuse(414, `the URL is longer than ${URL_LENGTH_MAX} characters`)
+    const known = match[1] === 'serve' && this.#parsed.get(target)
+    if (known) return this.#serve(known)
     const query = new URLSearchParams(target.slice(match[0].length))
-    return match[1] === 'serve'
-      ? this.#serve(query)
-      : this.#beacon(match[1] === 'imp' ? 'impression' : 'click', query.getAll('t'))
-  }
-
-  #serve(query: URLSearchParams): HttpAnswer {
+    if (match[1] !== 'serve')
+      return this.#beacon(match[1] === 'imp' ? 'impression' : 'click', query.getAll('t'))
     const sites = query.getAll('site').concat(query.getAll('pub'))
     const request = { site: sites[0] ?? '', slots: query.getAll('slot') }
     const fault =
       parameterFault('site', sites, 1) ?? parameterFault('slot', request.slots, SLOTS_MAX)
     if (fault !== undefined) return this.#refuse(400, fault)
+    if (this.#parsed.size >= 2_000) this.#parsed.clear()
+    this.#parsed.set(target, request)
+    return this.#serve(request)
+  }
+
+  #serve(request: AdRequest): HttpAnswer {
     const { counts } = this
     const at = this.#node.moment()
     const decision = this.#node.decide(request, at)

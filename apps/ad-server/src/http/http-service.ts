@@ -1,9 +1,10 @@
 import { getRequestListener } from '@hono/node-server'
 import { randomBytes } from 'node:crypto'
+import type { ServerResponse } from 'node:http'
 import type { HttpListener } from 'troupe'
 import type { AdNode } from '../node/ad-node.ts'
 import { addMetrics } from '../node/node-stats.ts'
-import { AdHttp } from './ad-http.ts'
+import { AdHttp, type HttpAnswer } from './ad-http.ts'
 import { adminApi } from './admin-api.ts'
 import { BeaconTokens } from './beacon-token.ts'
 import { creativeImage } from './creative-image.ts'
@@ -44,17 +45,32 @@ export function httpService(node: AdNode, signingSecret: string, adminToken: str
     )
   const others = getRequestListener(routes.fetch, { overrideGlobalObjects: false })
 
+  // The responses of one event loop turn are written together, which costs less CPU time under load.
+  const unsent: {
+    response: ServerResponse
+    answer: HttpAnswer
+    startedAt: number
+    isAd: boolean
+  }[] = []
+  const flush = (): void => {
+    for (const { response, answer, startedAt, isAd } of unsent.splice(0)) {
+      const headers: string[] = []
+      for (const name in answer.headers) headers.push(name, answer.headers[name] as string)
+      if (answer.status !== 204) headers.push('content-length', `${answer.body.length}`)
+      response.writeHead(answer.status, headers).end(answer.body, 'latin1')
+      if (isAd) ads.handlingMs.record(performance.now() - startedAt)
+    }
+  }
+
   // Ad requests and beacons skip the router, which would cost more than the decision.
   return (request, response) => {
     const startedAt = performance.now()
     const decided = ads.counts.requests
+    if (unsent.length === 0) setImmediate(flush)
     const answer = ads.answer({ method: request.method ?? '', target: request.url ?? '' })
     if (answer === undefined) return others(request, response)
-    const headers: string[] = []
-    for (const name in answer.headers) headers.push(name, answer.headers[name] as string)
-    if (answer.status !== 204) headers.push('content-length', `${Buffer.byteLength(answer.body)}`)
-    response.writeHead(answer.status, headers).end(answer.body)
-    if (ads.counts.requests > decided) ads.handlingMs.record(performance.now() - startedAt)
+    if (unsent.push({ response, answer, startedAt, isAd: ads.counts.requests > decided }) >= 64)
+      flush()
     return undefined
   }
 }

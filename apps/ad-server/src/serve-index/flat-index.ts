@@ -14,6 +14,8 @@ import type { ServeView } from './serve-view.ts'
 export class FlatIndex {
   readonly #slots = new Map<string, Slot>()
   readonly #campaigns = new Map<string, Map<string, number>>()
+  /** Slots that were read, by site and slot: a read then builds and hashes no key. */
+  readonly #lookedUp = new Map<string, Map<string, Slot>>()
   #size = 0
 
   /** Views held, the expired ones nobody has read since included. */
@@ -31,10 +33,17 @@ export class FlatIndex {
    * copied, must not be changed, and is good until the current turn ends.
    */
   read(site: string, slot: string, now: number): readonly ServeView[] {
-    const namespace = namespaceOf(site, slot)
-    const held = this.#slots.get(namespace)
-    if (held === undefined) return NOTHING
-    if (held.soonestExpiryMs <= now) this.#dropExpired(namespace, held, now)
+    let held = this.#lookedUp.get(site)?.get(slot)
+    // A slot that became empty has left `#slots`, and may have a successor there.
+    if (held === undefined || held.views.length === 0) {
+      held = this.#slots.get(namespaceOf(site, slot))
+      if (held === undefined) return NOTHING
+      this.#lookedUp.set(
+        site,
+        (this.#lookedUp.get(site) ?? new Map<string, Slot>()).set(slot, held),
+      )
+    }
+    if (held.soonestExpiryMs <= now) this.#dropExpired(namespaceOf(site, slot), held, now)
     return held.views
   }
 

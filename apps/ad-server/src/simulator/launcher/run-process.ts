@@ -176,6 +176,7 @@ class Run {
     this.#notice(
       `all nodes are up after ${((Date.now() - this.#origin.realStartMs) / 1_000).toFixed(1)} s`,
     )
+    if (config.rate > COLD_RATE_MAX) await this.#warmUp()
     this.#loadStartedAt = performance.now()
     this.#overall.observe(this.#observation())
     const plan = new KillPlan(new SeededRandom(config.seed + 1), this.#loadStartedAt)
@@ -204,6 +205,32 @@ class Run {
     })
     this.#loadEndedAt = performance.now()
     return plan.kills
+  }
+
+  /** Until their code is compiled, the processes cannot take a high rate, and requests would queue. */
+  async #warmUp(): Promise<void> {
+    const { config, drive } = this.#settings
+    const startedAt = performance.now()
+    const volumeAt = (): number => Math.min(1, (2 * (performance.now() - startedAt)) / WARM_UP_MS)
+    const load = new HttpLoad({
+      ...drive,
+      traffic: { ...drive.traffic, volumeAt },
+      random: new SeededRandom(config.seed + 2),
+      rate: config.rate,
+      scenarioNow: () => this.#scenarioNow(),
+      targets: () => this.#nodes.urls,
+    })
+    load.start()
+    await this.#until('starting', WARM_UP_MS, () => false)
+    await load.stop()
+    await this.#nodes.poll()
+    const { requests, httpMs } = new Summaries().observe({
+      ...this.#observation(),
+      load: load.tally.figures(),
+    })
+    this.#notice(
+      `warm-up: ${requests} page views at p99 ${httpMs.p99} ms, charged but not in the other figures`,
+    )
   }
 
   async #until(
@@ -264,3 +291,6 @@ class Run {
     return Math.min(this.#settings.config.forMs ?? Infinity, end - (this.#loadStartedAt ?? end))
   }
 }
+
+const COLD_RATE_MAX = 300
+const WARM_UP_MS = 6_000
