@@ -1,47 +1,25 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, it } from 'vitest'
-import { root } from './repository.ts'
+import { expect, it } from 'vitest'
+import { root, sourcesIn } from './repository.ts'
 
-/** The heading of each section, and the folder whose codes it explains. */
-const SECTIONS = [
-  ...['actor', 'cluster', 'crdt', 'persistence', 'replicator', 'sharding', 'testkit'].map(
-    (name) => ({
-      heading: `@troupe/${name}`,
-      folder: `packages/${name}`,
-    }),
-  ),
-  { heading: 'apps/ad-server', folder: 'apps/ad-server' },
-]
-
-describe('docs/errors.md', () => {
-  const page = readFileSync(join(root, 'docs/errors.md'), 'utf8')
-
-  it.each(SECTIONS)('explains every code of $heading, and no other', ({ heading, folder }) => {
-    const section = page.split(/^## /m).find((each) => each.startsWith(`${heading}\n`)) ?? ''
-    const explained = [...section.matchAll(/^\| `([A-Z_]+)` \|/gm)].map(([, code = '']) => code)
-
-    expect(explained.toSorted()).toEqual(codesOf(folder))
-    expect(new Set(explained).size).toBe(explained.length)
-  })
-
-  it('says for every code what happened and what to do', () => {
-    const rows = [...page.matchAll(/^\| `[A-Z_]+` \|(.*)\|(.*)\|$/gm)]
-
-    expect(rows.length).toBeGreaterThan(20)
-    for (const [row, what, todo] of rows) {
-      expect(what?.trim().length, row).toBeGreaterThan(15)
-      expect(todo?.trim().length, row).toBeGreaterThan(10)
-    }
-  })
+const sections = readFileSync(join(root, 'docs/reference/errors.md'), 'utf8').split(/^## /m)
+const unions = sourcesIn(['packages', 'apps']).flatMap(({ path, text }) => {
+  const union = /export type \w+ErrorCode =(.*(?:\n\s+\|.*)*)/.exec(text)?.[1]
+  const heading = path.replace(/^packages(\/troupe)?/, 'troupe').replace(/\/src|\/[^/]+$/g, '')
+  return union === undefined ? [] : { heading, codes: union.match(/[A-Z_]+/g) ?? [] }
 })
 
-/** The members of the union type `…ErrorCode` of a package or application. */
-function codesOf(folder: string): string[] {
-  const file = join(root, folder, 'src/errors.ts')
-  if (!existsSync(file)) return []
-  const union = /export type \w+ErrorCode =([^\n]*(?:\n\s+\|[^\n]*)*)/.exec(
-    readFileSync(file, 'utf8'),
-  )
-  return [...(union?.[1] ?? '').matchAll(/'([A-Z_]+)'/g)].map(([, code]) => code ?? '').toSorted()
-}
+it('has one section for each error class', () => {
+  expect(sections.slice(1)).toHaveLength(unions.length)
+})
+
+it.each(unions)(
+  'gives cause and action for exactly the codes of $heading',
+  ({ heading, codes }) => {
+    const section = sections.find((each) => each.startsWith(`${heading}\n`)) ?? ''
+    const explained = section.match(/(?<=^\| `)[A-Z_]+(?=` \| .{16,} \| .{11,} \|$)/gm)
+
+    expect(explained?.toSorted()).toEqual(codes.toSorted())
+  },
+)

@@ -3,21 +3,30 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { root, sourcesIn } from './repository.ts'
 
-it('docs/operations.md says what to do about every warning and error in the log of a cluster', () => {
-  const page = readFileSync(join(root, 'docs/operations.md'), 'utf8')
-  const sources = sourcesIn(['packages/cluster/src']).filter(({ path }) => !path.includes('.test'))
+const page = readFileSync(join(root, 'docs/troubleshooting.md'), 'utf8')
+const sources = sourcesIn(['packages']).filter(({ path }) => !path.includes('.test'))
+const quoted = (page.match(/^\| `[^|]+/gm) ?? []).flatMap((cell) => cell.slice(3, -2).split('`, `'))
 
+it('docs/troubleshooting.md explains the warnings and errors that the packages log', () => {
   const lines = sources.flatMap(({ text }) => warningsIn(text))
 
-  expect(lines.length).toBeGreaterThan(20)
-  expect(lines.filter((line) => !page.includes(`\`${line}\``))).toEqual([])
+  expect(lines.length).toBeGreaterThan(80)
+  expect(lines.filter((line) => !quoted.some((start) => line.startsWith(start)))).toEqual([])
 })
 
-/** The phrase is the last text of each call of `warn` or `error`. */
+it('docs/troubleshooting.md quotes only phrases and reasons that exist', () => {
+  const code = sources.map(({ text }) => text.replaceAll('"', "'")).join('\n')
+
+  expect(quoted.filter((start) => !code.includes(`'${start}`))).toEqual([])
+})
+
+/** The phrase is the last argument: a string literal, or a constant of the same file. */
 function warningsIn(text: string): readonly string[] {
-  return [...text.matchAll(/\b(?:warn|error)\(\s*[{a-z]/g)].flatMap(({ index }) => {
-    const phrases = callAt(text, index).match(/'[a-z][^'\n]* [^'\n]*'/g)
-    return phrases === null ? [] : [(phrases.at(-1) as string).slice(1, -1)]
+  const calls = text.matchAll(/\b(?:warn|error|logError|logQuietly)\(\s*[{a-z]/g)
+  return [...calls].flatMap(({ index }) => {
+    const last = /(?:(['"])([^\n]*?)\1|([A-Z_]+)),?\s*\)$/
+    const [, , literal, name] = last.exec(callAt(text, index).replace(/'\w+'/g, '')) ?? []
+    return literal ?? new RegExp(`const ${name} =\\s*'(.*)'`).exec(text)?.[1] ?? []
   })
 }
 

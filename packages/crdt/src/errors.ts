@@ -1,4 +1,4 @@
-/** Each is explained in docs/errors.md. */
+/** Each is explained in docs/reference/errors.md. */
 export type CrdtErrorCode =
   | 'INVALID_CLOCK'
   | 'INVALID_INCREMENT'

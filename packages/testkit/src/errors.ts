@@ -1,4 +1,4 @@
-/** Every failure this package throws or rejects with. Each code is explained in docs/errors.md. */
+/** Every failure this package throws or rejects with. Each code is explained in docs/reference/errors.md. */
 export type TestKitErrorCode =
   | 'ACTOR_STOPPED'
   | 'ASYNC_HANDLER'

@@ -1,0 +1,136 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { defaultActorSettings } from '@troupe/actor'
+import {
+  defaultConsumerControllerSettings,
+  defaultProducerControllerSettings,
+} from '@troupe/actor/delivery'
+import { defaultClusterSettings } from '@troupe/cluster'
+import { defaultPersistenceSettings } from '@troupe/persistence'
+import { defaultReplicatorSettings } from '@troupe/replicator'
+import { defaultShardingSettings } from '@troupe/sharding'
+import { defaultShardingProducerSettings } from '@troupe/sharding/delivery'
+import { describe, expect, it } from 'vitest'
+import { root, sourcesIn } from './repository.ts'
+
+const DEFAULTS: Record<string, object> = {
+  ActorSettings: defaultActorSettings,
+  ClusterSettings: defaultClusterSettings,
+  ConsumerControllerSettings: defaultConsumerControllerSettings,
+  LinkSettings: defaultClusterSettings,
+  PersistenceSettings: defaultPersistenceSettings,
+  ProducerControllerSettings: defaultProducerControllerSettings,
+  ReplicatorSettings: defaultReplicatorSettings,
+  SecuritySettings: defaultClusterSettings,
+  ShardingProducerSettings: defaultShardingProducerSettings,
+  ShardingSettings: defaultShardingSettings,
+}
+const UNITS: Record<string, number> = { s: 1e3, min: 6e4, h: 36e5, KiB: 2 ** 10, MiB: 2 ** 20 }
+const sources = sourcesIn(['packages']).filter(({ path }) => !path.includes('.test'))
+
+describe('settings.md', () => {
+  // A comment before each table names its package and interfaces.
+  const tables = page('settings')
+    .split('<!-- ')
+    .slice(1)
+    .map((text) => {
+      const [folder = '', ...types] = text.slice(0, text.indexOf(' -->')).split(' ')
+      return { folder, types, rows: new Map(rowsOf(text).map(([name, value]) => [name, value])) }
+    })
+
+  it('covers every exported options type', () => {
+    const covered = new Set(tables.flatMap(({ types }) => types))
+    const exported = sources
+      .filter(({ path }) => path.endsWith('/index.ts') && !path.includes('/spi/'))
+      .flatMap(({ text }) => text.match(/\b[A-Z]\w+(Options|Settings)\b/g) ?? [])
+
+    expect(exported.filter((type) => !covered.has(type))).toEqual([])
+  })
+
+  it.each(tables)('has the names and defaults of $folder $types', ({ folder, types, rows }) => {
+    const fields = types.flatMap((type) => fieldsOf(folder, type))
+    const known = fields.filter(({ value }) => value !== undefined)
+
+    expect(new Set(rows.keys())).toEqual(new Set(fields.map(({ name }) => name)))
+    expect(known.map(({ name }) => ({ name, value: normalized(rows.get(name) ?? '') }))).toEqual(
+      known,
+    )
+  })
+})
+
+it('metrics.md has every metric with its help text', () => {
+  const metrics = sources.flatMap(({ text }) => [
+    ...text.matchAll(/\[\s*'([a-z_]+)',\s*'([^'\n]+\.)',/g),
+  ])
+
+  expect(new Map(rowsOf(page('metrics')).map(([name, , help]) => [name, help]))).toEqual(
+    new Map(metrics.map(([, name, help]) => [`troupe_${name}`, help])),
+  )
+})
+
+it('commands.md has every command, and every flag with its variable and default', () => {
+  const main = readFileSync(join(root, 'packages/troupe/src/cli/main.ts'), 'utf8')
+  const flags = main.split(/\.(?=option\(|addOption\(|action\()/).flatMap((call) => {
+    const [, flag, name = ''] = /'(--([\w-]+)[^']*)'/.exec(call) ?? []
+    if (flag === undefined) return []
+    const variable = `TROUPE_${name.toUpperCase().replaceAll('-', '_')}`
+    const [, value = ''] =
+      /\.default\(\s*'?([^')]+)/.exec(call) ?? /, '?([\w.]+)'?\)\s*$/.exec(call) ?? []
+    return [[flag, call.includes('fromEnv') ? variable : '', value.replaceAll('_', '')]]
+  })
+  const rows = page('commands').match(/^\| `.*/gm) ?? []
+  const literals = rows.map((row) =>
+    row
+      .split('|')
+      .slice(1, 4)
+      .map((cell) => cell.split('`')[1] ?? ''),
+  )
+
+  expect(literals).toEqual(flags)
+  expect(page('commands').match(/(?<=^## `troupe )\w+/gm)).toEqual(
+    main.match(/(?<=(?:command|remote)\(')\w+/g),
+  )
+})
+
+function page(name: string): string {
+  return readFileSync(join(root, `docs/reference/${name}.md`), 'utf8')
+}
+
+function rowsOf(text: string): string[][] {
+  return (text.match(/^\| `.*/gm) ?? []).map((row) =>
+    row
+      .replaceAll('`', '')
+      .split('|')
+      .slice(1)
+      .map((cell) => cell.trim()),
+  )
+}
+
+/** A default comes from the exported defaults, or else from a literal in the field's doc comment. */
+function fieldsOf(folder: string, type: string): { name: string; value: string | undefined }[] {
+  const declaration = new RegExp(`^export interface ${type}\\b.*?^}`, 'ms')
+  const [body = ''] = sources
+    .filter(({ path }) => path.startsWith(`packages/${folder}/`))
+    .flatMap(({ text }) => declaration.exec(text) ?? [])
+  const defaults = DEFAULTS[type]
+  return [...body.matchAll(/(.*?)^ {2}(?:readonly )?(\w+)\??[:(]/gms)].map(
+    ([, doc = '', name = '']) => {
+      if (defaults !== undefined) {
+        const json = JSON.stringify(Reflect.get(defaults, name) ?? [])
+        return { name, value: json.replace(/^(\[\]|\{\})$/, 'none').replace(/^"|"$/g, '') }
+      }
+      const stated = /default (?:`([^`]+)`\.|(true|false|\d[\d,.]*(?: (?:s|min|h|MiB))?))/i.exec(
+        doc,
+      )
+      return { name, value: stated === null ? undefined : normalized(stated[1] ?? stated[2] ?? '') }
+    },
+  )
+}
+
+/** Converts a quantity to milliseconds or bytes. */
+function normalized(text: string): string {
+  const [, number, unit = ''] = /^([\d,]+(?:\.\d+)?)\.?(?: (\w+))?$/.exec(text) ?? []
+  return number === undefined
+    ? text
+    : String(Number(number.replaceAll(',', '')) * (UNITS[unit] ?? 1))
+}
