@@ -9,9 +9,9 @@ import { setUp } from './setup.mjs'
 const USAGE = `npm run acceptance -- NAME... [--all] [--scale N] [--part N[-M]]
   NAME       the tests to run; without any, all are listed
   --all      run them all
-  --scale N  only so much of each run: 0.01 for a hundredth. Default 1
+  --scale N  the fraction of each test to run, such as 0.01. Default 1
   --part N   only part N: the one that has failed
-  --part N-M only these: to share a long run among machines or nights`
+  --part N-M only parts N to M, to split a long run`
 
 const { names, isAll, scale, parts } = optionsOf(process.argv.slice(2))
 await setUp()
@@ -47,7 +47,7 @@ async function prove(test) {
   if (process.stderr.isTTY) process.stderr.write('\r\u001b[K')
   for (const failure of failures) console.error(`${failure}\n`)
   const took = ((performance.now() - startedAt) / 60_000).toFixed(1)
-  const share = scale === 1 && parts === undefined ? '' : ', a part of it'
+  const share = scale === 1 && parts === undefined ? '' : ', partial run'
   console.log(`${isMet ? 'holds ' : 'FAILED'}  ${test.name}: ${figure} (${took} min${share})`)
   if (!isMet) process.exitCode = 1
 }

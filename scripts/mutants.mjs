@@ -13,7 +13,7 @@ const { mutants } = await import('../test/mutants/index.ts')
 const USAGE = `npm run mutants -- [--only NAME] [--simulated] [--seeds N] [--list] [--keep]
   --only NAME   only mutants whose name contains NAME, or that 'akka #21906' is about; may be given several times
   --simulated   only those that a simulation has to find
-  --seeds N     how many seeds a simulation has for that. Default 1000
+  --seeds N     the most seeds to try for each mutant. Default 1000
   --list        print their names and what should find them, and run nothing
   --keep        leave the copy of the work tree where it is, and say where`
 
@@ -107,7 +107,7 @@ function report(results) {
   const [survived, lost, late, unproven] = ['SURVIVED', 'LOST', 'TOO LONG', 'NO PROOF'].map(
     (each) => having(each).length,
   )
-  const inTime = late === 0 ? '' : ` (${late} by running for ever)`
+  const inTime = late === 0 ? '' : ` (${late} by timeout)`
   const doubt = unproven === 0 ? '' : `, ${unproven} without proof`
   console.log(`${found.length} killed${inTime}, ${survived} survived, ${lost} not found${doubt}`)
   return found.length < results.length ? 1 : 0

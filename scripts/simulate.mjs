@@ -9,12 +9,12 @@ import { setUp } from './setup.mjs'
 
 const USAGE = `npm run simulate -- [--suite NAME] [--seed N] [--seeds N] [--test NAME] [--replay FILE] [--trace] [--twice]
   --suite NAME  only the simulations of test/simulation/NAME*.test.ts
-  --seed N      play seed N; with --seeds, begin with it
-  --seeds N     play so many seeds, from 1 on or from --seed on
+  --seed N      run seed N; with --seeds, start from it
+  --seeds N     run N seeds, starting from 1 or --seed
   --test NAME   only simulations whose name contains NAME
-  --replay FILE play what a failing simulation has kept in FILE
+  --replay FILE rerun the failure recorded in FILE
   --trace       print what happens, event by event
-  --twice       play each seed twice, and fail when the second run takes other steps`
+  --twice       run each seed twice, and fail if the traces differ`
 
 const options = optionsOf(process.argv.slice(2))
 if (options.help) {
@@ -78,7 +78,7 @@ function wholeNumber(name, text) {
 }
 
 function misused(what) {
-  console.error(`${what}; npm run simulate -- --help shows what there is.`)
+  console.error(`${what}; npm run simulate -- --help lists the options.`)
   process.exit(2)
 }
 

@@ -7,7 +7,7 @@ export const linkTests: readonly AcceptanceTest[] = [
   played({
     name: 'remote-order',
     proves:
-      '10,000,000 numbered messages over links that break several times a second: none overtaken, none twice, gaps only where a link broke',
+      '10,000,000 messages over links that break several times a second are never reordered or duplicated, and are lost only at a break.',
     minutes: 10,
     parts: 1_000,
     play: async (seed) => {
@@ -25,13 +25,13 @@ export const linkTests: readonly AcceptanceTest[] = [
   played({
     name: 'watches',
     proves:
-      '100,000 watched actors end while links break: each end is heard once, and nothing after it',
+      '100,000 watched actors stop while links break. Each termination is delivered once, after all messages of its actor.',
     minutes: 5,
     parts: 1_000,
     play: async (seed) => {
       await playSeed(seed, LINK_WORLD, eachEndOnce(100))
       return { ends: 100 }
     },
-    figure: ({ ends }) => `${grouped(ends)} ends, each heard once and last`,
+    figure: ({ ends }) => `${grouped(ends)} terminations, each delivered once and last`,
   }),
 ]

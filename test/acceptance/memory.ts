@@ -21,14 +21,14 @@ export const memoryTests: readonly AcceptanceTest[] = [
   played({
     name: 'memory',
     proves:
-      'after 1,000,000 dead letters, 100,000 replicas that departed, 10,000 new links, a dead peer and one that reads nothing the heap is within 10 % of what it was before',
+      'The heap stays within 10% after 1,000,000 dead letters, 100,000 departed replicas, 10,000 reconnections, a dead peer and a peer that does not read.',
     minutes: 5,
     parts: 5,
     // Two stories in one heap could not be told apart.
     atOnce: 1,
     play: async (part) => {
       const begin = STORIES[part - 1]
-      if (begin === undefined) throw new RangeError(`there are ${STORIES.length} stories`)
+      if (begin === undefined) throw new RangeError(`there are ${STORIES.length} scenarios`)
       const { what, times, tell, end } = await begin()
       // Code and tables stay, once.
       await tell(times / 10)
@@ -40,7 +40,7 @@ export const memoryTests: readonly AcceptanceTest[] = [
       throw new Error(`the heap has changed by ${percent(change)} after ${grouped(times)} ${what}`)
     },
     figure: ({ changes }) =>
-      `after ${changes.length} of 5 stories the heap had changed by ${changes.map(percent).join(', ')}`,
+      `after ${changes.length} of 5 scenarios the heap had changed by ${changes.map(percent).join(', ')}`,
   }),
 ]
 
@@ -132,7 +132,8 @@ async function deadPeer(): Promise<Story> {
         if (i % 100 === 0) await cluster.clock.advance('100ms')
       }
       await cluster.clock.advance('2m')
-      if (a.system.deadLetters.total === before) throw new Error('somebody took the messages')
+      if (a.system.deadLetters.total === before)
+        throw new Error('the messages were unexpectedly delivered')
     },
     end: () => cluster[Symbol.asyncDispose](),
   }
@@ -153,7 +154,7 @@ async function pausedReader(): Promise<Story> {
       }
       goOn()
       await cluster.clock.advance('10s')
-      if (heard.count === before) throw new Error('what waited has not arrived')
+      if (heard.count === before) throw new Error('the buffered messages have not arrived')
     },
     end: () => cluster[Symbol.asyncDispose](),
   }

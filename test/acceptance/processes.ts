@@ -8,7 +8,7 @@ export const processTests: readonly AcceptanceTest[] = [
   played({
     name: 'standstill',
     proves:
-      '500 times a process is stopped for 1 to 120 s: its entities do nothing before it is known to be a member still, and no entity has two owners',
+      'After 500 process pauses of 1 to 120 s, entities stay fenced until membership is confirmed, and none has two owners.',
     minutes: 90,
     parts: 500,
     // They sleep most of the time.
@@ -19,12 +19,12 @@ export const processTests: readonly AcceptanceTest[] = [
       return { stops: 1, ended: Number(hasEnded) }
     },
     figure: ({ stops, ended }) =>
-      `${grouped(stops)} stops, after ${grouped(ended)} of which the node had been removed; no work in doubt, no second owner`,
+      `${grouped(stops)} stops, after ${grouped(ended)} of which the node had been removed; no work while fenced, no second owner`,
   }),
   played({
     name: 'rolling-restart',
     proves:
-      'five processes are restarted one after the other, 20 times, at 500 asks a second: none fails, and 99 of 100 take less than 500 ms while a node hands over',
+      'In 20 rolling restarts of five processes at 500 asks a second, no ask fails and p99 latency during handoff is below 500 ms.',
     minutes: 12,
     parts: 20,
     atOnce: 1,
@@ -39,16 +39,15 @@ export const processTests: readonly AcceptanceTest[] = [
       )
       const longest = Math.max(quantile(leavingMs, 1), quantile(otherMs, 1)).toFixed(0)
       const figure =
-        `${endedMs.length} restarts, ${grouped(asks)} asks, none failed; 99 of 100 took less than ` +
-        `${leaving} ms during a hand-over and ${other} ms else, the longest ${longest} ms; a node had ended after ${ended} ms`
+        `${endedMs.length} restarts, ${grouped(asks)} asks, none failed; p99 below ` +
+        `${leaving} ms during handoff and ${other} ms otherwise, the longest ${longest} ms; a node stopped after ${ended} ms`
       if (!(quantile(leavingMs, 0.99) <= HAND_OVER_MS)) throw new Error(figure)
       return figure
     },
   }),
   played({
     name: 'crowd',
-    proves:
-      '1,000,000 entities start on three processes, and a fourth one that joins takes over its share of them',
+    proves: '1,000,000 entities start on three processes, and are rebalanced when a fourth joins.',
     minutes: 5,
     parts: 2,
     atOnce: 1,

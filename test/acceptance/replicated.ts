@@ -14,7 +14,7 @@ export const replicatedTests: readonly AcceptanceTest[] = [
   played({
     name: 'convergence',
     proves:
-      'in 10,000 worlds of five nodes all replicas are equal within 10 s after the last fault',
+      'In 10,000 simulations of five nodes, all replicas converge within 10 s of the last fault.',
     minutes: 60,
     parts: 10_000,
     play: async (seed) => {
@@ -24,7 +24,7 @@ export const replicatedTests: readonly AcceptanceTest[] = [
     },
     figure: ({ seeds, healedMs }) => {
       const slowest = quantile(healedMs, 1)
-      const figure = `${grouped(seeds)} worlds, equal after ${grouped(Math.ceil(slowest))} ms at the latest`
+      const figure = `${grouped(seeds)} simulations, equal after ${grouped(Math.ceil(slowest))} ms at the latest`
       if (!(slowest <= 10_000)) throw new Error(figure)
       return figure
     },
@@ -32,7 +32,7 @@ export const replicatedTests: readonly AcceptanceTest[] = [
   played({
     name: 'offline-counters',
     proves:
-      'of ten million impressions on 1,024 clients that crash and are offline most of the time none is lost, and none counted twice',
+      '10,000,000 impressions on 1,024 crashing, mostly offline clients are each counted once.',
     minutes: 3,
     parts: 10,
     play: async (seed) => offlineClients(seed),
@@ -42,7 +42,7 @@ export const replicatedTests: readonly AcceptanceTest[] = [
   played({
     name: 'takedowns',
     proves:
-      'of 100,000 removals that a majority acknowledged none is undone by an older put, and as few while the clocks of the nodes are up to 5 s off',
+      'None of 100,000 majority-acknowledged removals is undone by an older put, even with 5 s of clock skew.',
     minutes: 60,
     parts: 9_000,
     play: async (seed) => {
@@ -59,12 +59,12 @@ export const replicatedTests: readonly AcceptanceTest[] = [
       return removals
     },
     figure: ({ withGoodClocks, withClocksOff }) =>
-      `${grouped(withGoodClocks)} removals, and ${grouped(withClocksOff)} with clocks up to 5 s off, none undone`,
+      `${grouped(withGoodClocks)} removals, and ${grouped(withClocksOff)} with up to 5 s of clock skew, none undone`,
   }),
   played({
     name: 'majority-writes',
     proves:
-      'of 100,000 writes that a majority acknowledged none is lost while minorities crash with all they had',
+      'None of 100,000 majority-acknowledged writes is lost when minorities crash and lose their data.',
     minutes: 60,
     parts: 600,
     play: async (seed) => {

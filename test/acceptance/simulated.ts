@@ -28,7 +28,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
   }),
   played({
     name: 'determinism',
-    proves: '1,000 seeds take the same steps and send the same bytes in two processes each',
+    proves: '1,000 seeds each produce the same trace and bytes in two processes.',
     minutes: 10,
     parts: 250,
     atOnce: 1,
@@ -39,15 +39,14 @@ export const simulatedTests: readonly AcceptanceTest[] = [
         hashesElsewhere(seeds, ['--hash-seed=2'], { TZ: 'Asia/Tokyo' }),
       ])
       const unequal = seeds.filter((_, i) => here[i] !== there[i])
-      if (unequal.length > 0) throw new Error(`other steps the second time: seed ${unequal.join()}`)
+      if (unequal.length > 0) throw new Error(`the second trace differs: seed ${unequal.join()}`)
       return { seeds: seeds.length }
     },
-    figure: ({ seeds }) => `${grouped(seeds)} seeds played twice, each with one trace hash`,
+    figure: ({ seeds }) => `${grouped(seeds)} seeds run twice, each with one trace hash`,
   }),
   played({
     name: 'split-brain',
-    proves:
-      'in 10,000 worlds with cuts of all kinds there are never two clusters for longer than it may take to decide',
+    proves: 'In 10,000 simulated partitions, no split brain outlasts the downing deadline.',
     minutes: 40,
     parts: 10_000,
     play: (seed) => playSeed(seed, { nodes: 5 }, anySplit),
@@ -57,7 +56,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
   played({
     name: 'one-instance',
     proves:
-      'in 10,000 worlds with 50 entities and at least 5 faults each, no entity ever has two live instances, and all answer soon afterwards',
+      'In 10,000 simulations with 50 entities and at least 5 faults, no entity has two live instances, and all recover.',
     minutes: 240,
     parts: 10_000,
     play: async (seed) => {
@@ -69,31 +68,32 @@ export const simulatedTests: readonly AcceptanceTest[] = [
       return { worlds: 1, ...counts, fewest: [counts.faults] }
     },
     figure: ({ worlds, faults, instances, fewest }) =>
-      `${grouped(worlds)} worlds with ${grouped(faults)} faults, at least ${Math.min(...fewest)} each; ` +
-      `of ${grouped(instances)} lives of entities no two of one at the same time`,
+      `${grouped(worlds)} simulations with ${grouped(faults)} faults, at least ${Math.min(...fewest)} each; ` +
+      `of ${grouped(instances)} entity incarnations, none overlapped`,
   }),
   played({
     name: 'false-suspicion',
     proves:
-      'in 24 hours with a fifth of all packets lost, pauses of two seconds and clocks that jump by an hour nobody is called unreachable',
+      'No node is marked unreachable in 24 hours with 20% packet loss, 2 s pauses and one-hour clock jumps.',
     minutes: 4,
     parts: 240,
     play: (seed) => playSeed(seed, { nodes: 5 }, quietHours(0.1)),
-    figure: ({ virtualMs }) => `${hours(virtualMs)}, nobody called unreachable`,
+    figure: ({ virtualMs }) => `${hours(virtualMs)}, no node marked unreachable`,
   }),
   played({
     name: 'starved-node',
-    proves: 'a node with twenty times too much to do has no healthy node of ten called unreachable',
+    proves:
+      'A twentyfold overload of one node in ten causes no healthy node to be marked unreachable.',
     minutes: 2,
     parts: 250,
     play: (seed) => playSeed(seed, { nodes: 10 }, starvedNode),
     figure: ({ seeds, virtualMs }) =>
-      `${grouped(seeds)} clusters in ${hours(virtualMs)}, no healthy node called unreachable`,
+      `${grouped(seeds)} clusters in ${hours(virtualMs)}, no healthy node marked unreachable`,
   }),
   played({
     name: 'removal',
     proves:
-      'of 1,000 nodes that are killed, 99 of 100 are removed everywhere within 22 s after all call them unreachable, and their entities answer 22 s later',
+      'Of 1,000 killed nodes, 99% are removed within 22 s of detection by all members, and their entities reply within another 22 s.',
     minutes: 4,
     parts: 1_000,
     play: async (seed) => {
@@ -113,7 +113,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
       const all = [detectedMs, removedMs, answeredMs].map((each) => quantile(each, 0.99))
       const [detected, removed, answered] = all
       const figure =
-        `${grouped(removedMs.length)} kills: 99 of 100 unreachable for all after ${seconds(detected)}, ` +
+        `${grouped(removedMs.length)} kills: 99% detected by all members after ${seconds(detected)}, ` +
         `removed everywhere ${seconds(removed)} later, its entities back ${seconds(answered)} after that`
       const isInTime = (ms = NaN): boolean => ms <= STABLE_AFTER_MS + 2_000
       if (!isInTime(removed) || !isInTime(answered)) throw new Error(figure)
@@ -123,7 +123,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
   played({
     name: 'scale',
     proves:
-      '1,000 nodes that start at once are all Up for all within 180 virtual seconds, which take 120 s to compute, and rid of 100 that die at once within 60',
+      '1,000 nodes join within 180 virtual seconds (120 s to compute), and remove 100 crashed nodes within 60.',
     minutes: 6,
     // A small cluster first, to see at once when something is wrong.
     parts: 2,
@@ -136,7 +136,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
     figure: ({ nodes, upMs, cpuMs, removedMs }) => {
       const figure =
         `${grouped(nodes.at(-1) ?? 0)} nodes: all Up after ${seconds(upMs.at(-1))}, computed in ` +
-        `${seconds(cpuMs.at(-1))}; rid of a tenth that died ${seconds(removedMs.at(-1))} later`
+        `${seconds(cpuMs.at(-1))}; the crashed 10% removed ${seconds(removedMs.at(-1))} later`
       if (!(Math.max(...cpuMs) <= 120_000)) throw new Error(figure)
       return figure
     },
@@ -144,7 +144,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
   played({
     name: 'power-cuts',
     proves:
-      'in 10,000 power cuts no acknowledged write of a durable key is lost, and with write-behind none that is older than its interval',
+      '10,000 power failures lose no acknowledged write of a durable key; with write-behind, none older than its interval.',
     minutes: 3,
     parts: 500,
     play: async (seed) => {
@@ -152,7 +152,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
       await playSeed(seed, { nodes: 1 }, powerCuts(10, { writeBehindMs: 20, safeAfterMs: 30 }))
       return { cuts: 20 }
     },
-    figure: ({ cuts }) => `${grouped(cuts)} power cuts, nothing lost that was promised to be kept`,
+    figure: ({ cuts }) => `${grouped(cuts)} power cuts, no durable write lost`,
   }),
 ]
 

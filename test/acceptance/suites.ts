@@ -4,16 +4,14 @@ import type { AcceptanceTest } from './acceptance-test.ts'
 export const suites: readonly AcceptanceTest[] = [
   {
     name: 'split-brain-table',
-    proves:
-      'of every cluster of up to seven members, cut in every way, at most one side stays, with every strategy',
+    proves: 'At most one side survives any partition of up to seven members, with every strategy.',
     minutes: 10,
     files: ['src/downing/table'],
     env: (scale) => (scale < 1 ? {} : { TROUPE_EXHAUSTIVE: '1' }),
   },
   {
     name: 'crdt-laws',
-    proves:
-      'every type of replicated values keeps its laws in 110,000 random histories of three replicas',
+    proves: 'Every CRDT satisfies its laws in 110,000 random histories of three replicas.',
     minutes: 20,
     files: ['test/crdt/laws', 'test/crdt/oracles'],
     env: (scale) => ({ TROUPE_LAW_RUNS: `${Math.max(100, 10_000 * scale)}` }),
@@ -21,14 +19,14 @@ export const suites: readonly AcceptanceTest[] = [
   {
     name: 'conservation',
     proves:
-      '10,000,000 messages to actors that stop, restart, stash and drop: each is processed once or reported as lost once',
+      'Each of 10,000,000 messages to actors that stop, restart, stash and drop is either processed or reported lost, once.',
     minutes: 2,
     files: ['test/actor/conservation'],
     env: (scale) => ({ TROUPE_CONSERVATION_TELLS: `${Math.max(100_000, 10_000_000 * scale)}` }),
   },
   {
     name: 'ask-races',
-    proves: '1,000,000 asks whose reply and timeout race settle once each, with one of the two',
+    proves: '1,000,000 asks whose reply races their timeout each settle once.',
     minutes: 1,
     files: ['test/actor/ask.test'],
     // Whole batches of 10,000.
@@ -37,7 +35,7 @@ export const suites: readonly AcceptanceTest[] = [
   {
     name: 'durable-keys',
     proves:
-      'a process that is killed 200 times while it writes loses none of 120,000 acknowledged writes, and one whose disk is full 100 times neither dies nor lies',
+      '200 process kills lose none of 120,000 acknowledged writes, and 100 full disks cause no crash or false acknowledgement.',
     minutes: 15,
     files: ['test/processes/durable-keys'],
     env: (scale) => ({
@@ -48,7 +46,7 @@ export const suites: readonly AcceptanceTest[] = [
   {
     name: 'persistent-state',
     proves:
-      'actors whose process is killed 200 times lose none of 120,000 confirmed changes, and a disk that is full 100 times costs no process and no confirmed change',
+      'Persistent actors lose none of 120,000 confirmed changes in 200 process kills, and survive 100 full disks without loss.',
     minutes: 15,
     files: ['test/processes/persistent-state'],
     env: (scale) => ({
@@ -58,21 +56,20 @@ export const suites: readonly AcceptanceTest[] = [
   },
   {
     name: 'newcomer',
-    proves: 'a node that joins four others has their 100,000 keys within a minute',
+    proves: 'A node that joins four others receives their 100,000 keys within a minute.',
     minutes: 4,
     files: ['test/simulation/replicator-scale'],
     env: (scale) => ({ TROUPE_REPLICATED_KEYS: `${Math.max(1_000, 100_000 * scale)}` }),
   },
   {
     name: 'hostile-input',
-    proves: 'whatever a stranger sends to the port of a cluster gets its good answer',
+    proves: 'The cluster port correctly rejects invalid input from unauthenticated peers.',
     minutes: 2,
     files: ['test/processes/hostile.test', 'test/processes/links.test'],
   },
   {
     name: 'hostile-frames',
-    proves:
-      '1,000,000 frames that are nearly good, from somebody who knows the secret, harm nobody',
+    proves: 'Nodes survive 1,000,000 fuzzed frames from an authenticated peer.',
     minutes: 5,
     files: ['test/cluster/hostile-frames'],
     env: (scale) => ({ TROUPE_FUZZ_FRAMES: `${Math.max(10_000, 1_000_000 * scale)}` }),
@@ -80,7 +77,7 @@ export const suites: readonly AcceptanceTest[] = [
   {
     name: 'authentication',
     proves:
-      'credentials that are missing, wrong, overheard, reflected or of another cluster open no link, plain or with TLS',
+      'Missing, wrong, replayed, reflected or foreign credentials open no link, with or without TLS.',
     minutes: 1,
     files: ['test/processes/hostile-secrets', 'test/processes/hostile-tls'],
   },

@@ -104,7 +104,7 @@ describe('the check of a message for its way to another node', () => {
       [new Overdrawn('no')],
       ['[0]: an instance of Overdrawn would arrive without its class'],
     ],
-    ['a circle', circle, ['self: refers to what it is a part of: a circle']],
+    ['a circle', circle, ['self: is a circular reference']],
     [
       'an address',
       { url: new URL('http://a/') },

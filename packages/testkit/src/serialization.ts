@@ -42,7 +42,7 @@ class Scan {
     if (typeof value !== 'object' || value === null) return
     if (isWireValue(value)) return
     if (isRef(value)) return void this.refs.add(value)
-    if (within.includes(value)) return report('refers to what it is a part of: a circle')
+    if (within.includes(value)) return report('is a circular reference')
     if (!isKnown(value)) {
       return report(`an instance of ${classOf(value)} would arrive without its class`)
     }

@@ -159,7 +159,7 @@ export class ProducerWindow<A> {
    * confirmation.
    */
   accept(payloads: readonly Payload<A>[], ack: boolean): ProducerEffect<A>[] {
-    assert(this.#isAsked, 'nobody asked for this message')
+    assert(this.#isAsked, 'the message was sent without demand')
     this.#isAsked = false
     const entries = payloads.map((payload, i): Entry<A> => ({
       seqNr: this.#last + 1 + i,

@@ -119,7 +119,7 @@ export class WorkDistribution<A> {
 
   /** Takes the one message that was asked for, in one or many parts. */
   accept(payloads: readonly Payload<A>[]): WorkEffect<A>[] {
-    assert(this.#isAsked, 'nobody asked for this message')
+    assert(this.#isAsked, 'the message was sent without demand')
     this.#isAsked = false
     const before = this.#last
     this.#last += payloads.length

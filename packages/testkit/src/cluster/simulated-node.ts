@@ -243,7 +243,7 @@ export class SimulatedNode implements Machine {
 
   /** The wall clock stands still; returns how to have it go on from what it shows. */
   freezeWall(): Undo {
-    this.#world.trace.note(`wall clock of ${this.name} stands still`)
+    this.#world.trace.note(`wall clock of ${this.name} is frozen`)
     this.wall.freeze(true, this.#world.now)
     return () => this.wall.freeze(false, this.#world.now)
   }
