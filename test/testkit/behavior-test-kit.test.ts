@@ -106,7 +106,7 @@ describe('a behavior that is run by itself', () => {
     expect(() => kit.run('stop')).toThrow(
       expect.objectContaining({
         code: 'ACTOR_STOPPED',
-        message: '/user/test has stopped and handles nothing any more',
+        message: '/user/test has stopped and handles no more messages',
       }),
     )
   })

@@ -269,6 +269,6 @@ describe('npm run simulate', () => {
     const { status, stderr } = spawnSync(process.execPath, [script, ...args], { encoding: 'utf8' })
 
     expect(status).toBe(2)
-    expect(stderr.trim()).toBe(`${sentence}; npm run simulate -- --help shows what there is.`)
+    expect(stderr.trim()).toBe(`${sentence}; npm run simulate -- --help lists the options.`)
   })
 })

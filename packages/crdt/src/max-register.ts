@@ -79,7 +79,8 @@ export class MaxRegister implements Crdt, ReadonlyMaxRegister {
     if (kind === NOTHING) return false
     if (kind !== SET) throw malformed(`unknown content kind ${kind}`)
     const value = reader.float()
-    if (!Number.isFinite(value) || Object.is(value, -0)) throw malformed(`${value} is no maximum`)
+    if (!Number.isFinite(value) || Object.is(value, -0))
+      throw malformed(`${value} is not a valid maximum`)
     return this.#raise(value)
   }
 

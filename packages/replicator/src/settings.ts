@@ -111,7 +111,7 @@ export function replicatorSettings(
   if (valueBytesMax < VALUE_BYTES_LEAST || valueBytesMax > VALUE_BYTES_LIMIT) {
     throw new ReplicatorError(
       'INVALID_SETTING',
-      `valueBytesMax must be from ${VALUE_BYTES_LEAST} to ${VALUE_BYTES_LIMIT}, got ${valueBytesMax}; put what is larger into several entries`,
+      `valueBytesMax must be from ${VALUE_BYTES_LEAST} to ${VALUE_BYTES_LIMIT}, got ${valueBytesMax}; split larger values into several entries`,
     )
   }
   if (settings.windowBytes < settings.messageBytesMax) {

@@ -24,7 +24,7 @@ export class Recorder<in out E> implements ActorRef<E> {
 
   ask<Reply>(_create: (replyTo: ActorRef<Reply>) => E, _options: AskOptions): Promise<Reply> {
     return Promise.reject(
-      new ActorError('INTERNAL_ERROR', `${this.path} records events and answers nothing`),
+      new ActorError('INTERNAL_ERROR', `${this.path} records events and never replies`),
     )
   }
 

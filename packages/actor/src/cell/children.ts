@@ -106,7 +106,7 @@ function cannotStart({ path, system }: ActorCell): ActorError {
       )
     : new ActorError(
         'ACTOR_STOPPING',
-        `${path} is stopping and cannot start children any more; start them before it is told to stop`,
+        `${path} is stopping and cannot start children; spawn them before it stops`,
       )
 }
 

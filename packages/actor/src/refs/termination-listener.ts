@@ -30,9 +30,7 @@ export class TerminationListener implements LocalRef {
   publish(): void {}
 
   ask<Reply>(_create: (replyTo: ActorRef<Reply>) => unknown, _options: AskOptions): Promise<Reply> {
-    return Promise.reject(
-      new ActorError('INTERNAL_ERROR', 'a termination listener answers nothing'),
-    )
+    return Promise.reject(new ActorError('INTERNAL_ERROR', 'a termination listener never replies'))
   }
 
   get identity(): unknown {

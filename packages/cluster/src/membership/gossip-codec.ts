@@ -91,7 +91,7 @@ function readMap<T>(reader: ByteReader, roster: Roster, value: () => T): Readonl
   const entries = new Map<string, T>()
   for (let left = readCount(reader); left > 0; left--) {
     const key = readKey(reader, roster)
-    if (entries.has(key)) throw malformed('a key comes twice')
+    if (entries.has(key)) throw malformed('duplicate key')
     entries.set(key, value())
   }
   return entries

@@ -97,7 +97,7 @@ export class Slots extends Indexed<Slot> {
     for (let kind = reader.byte(); kind !== END; kind = reader.byte()) {
       if (kind === SLOT) {
         const replica = readReplicaId(reader)
-        if (slots.has(replica)) throw malformed('a slot comes twice')
+        if (slots.has(replica)) throw malformed('duplicate slot')
         slots.set(replica, this.#readCounts(reader))
       } else if (kind === TRANSFER) {
         const [from, to] = [readReplicaId(reader), readReplicaId(reader)]

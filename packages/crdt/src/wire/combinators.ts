@@ -99,7 +99,7 @@ export function map<K, V>(
       const entries = new Map<K, V>()
       for (let count = countOf(reader, bounds.max); count > 0; count--) {
         const each = key.read(reader)
-        if (entries.has(each)) throw malformed('a key comes twice')
+        if (entries.has(each)) throw malformed('duplicate key')
         entries.set(each, value.read(reader))
       }
       return entries
@@ -129,7 +129,7 @@ export function oneOf<const S extends string>(texts: readonly S[]): Codec<S> {
     },
     read: (reader) => {
       const text = texts[reader.uint()]
-      if (text === undefined) throw malformed(`expected one of ${texts.length} texts`)
+      if (text === undefined) throw malformed(`expected one of ${texts.length} strings`)
       return text
     },
   }

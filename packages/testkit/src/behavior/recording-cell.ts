@@ -123,7 +123,7 @@ export class RecordingCell extends ActorCell {
     if (this.isTerminated) {
       throw new TestKitError(
         'ACTOR_STOPPED',
-        `${this.path} has stopped and handles nothing any more`,
+        `${this.path} has stopped and handles no more messages`,
       )
     }
     if (this.isAwaiting) {
