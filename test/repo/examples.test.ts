@@ -13,7 +13,7 @@ describe('the examples of README and docs', () => {
     const config = {
       extends: '../tsconfig.json',
       compilerOptions: { rootDir: '../..', incremental: false, tsBuildInfoFile: null },
-      include: ['*.ts'],
+      include: ['*/*.ts'],
       references: [],
     }
     writeFileSync(join(examplesFolder, 'tsconfig.json'), JSON.stringify(config))
@@ -27,8 +27,8 @@ describe('the examples of README and docs', () => {
     expect(stdout).toBe('')
   }, 120_000)
 
-  const programs = examples.filter(({ isTest }) => !isTest)
-  const tests = examples.filter(({ isTest }) => isTest)
+  const programs = examples.filter(({ kind }) => kind === 'program')
+  const tests = examples.filter(({ kind }) => kind === 'test')
 
   it('are there', () => {
     expect(programs.length).toBeGreaterThanOrEqual(2)

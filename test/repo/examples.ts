@@ -14,7 +14,8 @@ export interface Example {
   readonly code: string
   /** What it says it prints: the texts after `// prints`. */
   readonly prints: readonly string[]
-  readonly isTest: boolean
+  /** A module starts with `// app.ts`. The page's other examples import it as `./app.ts`. */
+  readonly kind: 'program' | 'test' | 'module'
 }
 
 export const examplesFolder: string = join(root, 'test/.examples')
@@ -26,12 +27,10 @@ export function writeExamples(): Example[] {
 }
 
 function pages(): string[] {
-  const docs = ['docs', 'docs/guide'].flatMap((folder) =>
-    readdirSync(join(root, folder))
-      .filter((name) => name.endsWith('.md'))
-      .map((name) => `${folder}/${name}`)
-      .toSorted(),
-  )
+  const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
+    .filter((name) => name.endsWith('.md'))
+    .map((name) => `docs/${name}`)
+    .toSorted()
   const packages = readdirSync(join(root, 'packages')).map((name) => `packages/${name}/README.md`)
   return ['README.md', ...docs, ...packages.toSorted()]
 }
@@ -39,11 +38,14 @@ function pages(): string[] {
 function examplesOf(page: string): Example[] {
   const text = readFileSync(join(root, page), 'utf8')
   return [...text.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code = ''], index) => {
-    const name = `${page.replace(/^docs\/|\.md$/g, '').replaceAll('/', '-')}-${index + 1}`
-    const isTest = /from 'vitest'|from '@troupe\/testkit\/(simulation|vitest)'/.test(code)
-    const file = join(examplesFolder, `${name}.ts`)
+    const folder = page.replace(/^docs\/|\.md$/g, '').replaceAll('/', '-')
+    const name = `${folder}-${index + 1}`
+    const isTest = /from 'vitest'|from '@?troupe\/testkit\/(simulation|vitest)'/.test(code)
+    const kind = code.startsWith('// app.ts') ? 'module' : isTest ? 'test' : 'program'
+    const file = join(examplesFolder, folder, kind === 'module' ? 'app.ts' : `${name}.ts`)
+    mkdirSync(join(examplesFolder, folder), { recursive: true })
     writeFileSync(file, code)
     const prints = [...code.matchAll(/\/\/ prints (.*)$/gm)].map(([, line = '']) => line)
-    return { name, file, code, prints, isTest }
+    return { name, file, code, prints, kind }
   })
 }

@@ -5,12 +5,12 @@ import { root } from './repository.ts'
 
 /** A row of the table: the promise, and the tests as `path` "words of the test's name". */
 const rows = [
-  ...readFileSync(join(root, 'docs/guarantees.md'), 'utf8').matchAll(
+  ...readFileSync(join(root, 'test/guarantees.md'), 'utf8').matchAll(
     /^\| ([A-Z]\d+) \| (.+) \| (.+) \|$/gm,
   ),
 ].map(([, id = '', promise = '', tests = '']) => ({ id, promise, tests }))
 
-describe('docs/guarantees.md', () => {
+describe('test/guarantees.md', () => {
   it('numbers every promise once', () => {
     const ids = rows.map(({ id }) => id)
 

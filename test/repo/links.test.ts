@@ -6,7 +6,15 @@ import { root } from './repository.ts'
 const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.md'))
   .map((name) => join('docs', name))
-const pages = ['README.md', 'CONTRIBUTING.md', ...docs]
+const packages = readdirSync(join(root, 'packages')).map((name) => `packages/${name}/README.md`)
+const pages = [
+  'README.md',
+  'CONTRIBUTING.md',
+  'SECURITY.md',
+  'test/guarantees.md',
+  ...docs,
+  ...packages,
+]
 
 describe('the pages', () => {
   it('have no broken links', () => {
