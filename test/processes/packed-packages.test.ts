@@ -31,10 +31,9 @@ const NEEDS_ANOTHER_PACKAGE: ReadonlySet<string> = new Set([
 
 describe('the packed packages', () => {
   const project = mkdtempSync(join(tmpdir(), 'troupe-consumer-'))
-  const readme = readFileSync(join(root, 'README.md'), 'utf8')
-  const [example = '', entityExample = ''] = [...readme.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(
-    ([, code]) => code,
-  )
+  const readme = readmeOf('sharding')
+  const example = exampleOf(readmeOf('actor'))
+  const entityExample = exampleOf(readme)
   const prints = printsOf(example)
 
   let packed: { readonly name: string; readonly files: readonly { path: string }[] }[] = []
@@ -54,7 +53,7 @@ describe('the packed packages', () => {
 
   afterAll(() => rmSync(project, { recursive: true, force: true }))
 
-  it('run the first example of the README from JavaScript', () => {
+  it('run the example of the actor README from JavaScript', () => {
     const { code } = transformSync('example.ts', example, {})
     writeFileSync(join(project, 'example.js'), code)
 
@@ -93,7 +92,7 @@ describe('the packed packages', () => {
     expect(printed(run(process.execPath, ['out/example.js'], project))).toEqual(prints)
   })
 
-  it('can be installed from their folders, as the README says', () => {
+  it('can be installed from their folders, as the sharding README says', () => {
     const own = join(project, 'own')
     mkdirSync(own)
     writeFileSync(join(own, 'package.json'), JSON.stringify({ name: 'own', type: 'module' }))
@@ -212,4 +211,12 @@ function isInstalled(name: string): boolean {
   return readdirSync(
     join(root, 'node_modules', name.startsWith('@') ? (name.split('/')[0] ?? '') : '.'),
   ).includes(name.split('/').at(-1) ?? '')
+}
+
+function readmeOf(name: string): string {
+  return readFileSync(join(root, 'packages', name, 'README.md'), 'utf8')
+}
+
+function exampleOf(readme: string): string {
+  return /^```ts\n([\s\S]*?)^```$/m.exec(readme)?.[1] ?? ''
 }

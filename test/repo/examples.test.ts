@@ -40,7 +40,7 @@ describe('the examples of README and docs', () => {
     const bundle = await rolldown({
       input: Object.fromEntries(programs.map(({ name, file }) => [name, file])),
       platform: 'node',
-      external: /^(?!@troupe\/|[./])/,
+      external: /^(?!@?troupe(\/|$)|[./])/,
       resolve: { conditionNames: ['@troupe/source', 'node', 'import'] },
     })
     await bundle.write({ dir: builtFolder })

@@ -2,8 +2,6 @@ import { runSimulation, shrink, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
 import { carefulAccount, carelessAccount, everyTransferCountsOnce } from './bank.ts'
 
-// The example of docs/broken-network.md.
-
 const BANK = { nodes: ['branch', 'headoffice'] }
 
 simulation(

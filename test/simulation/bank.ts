@@ -3,7 +3,7 @@ import type { Simulation } from '@troupe/testkit/simulation'
 import { faults } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
 
-// The bank of docs/broken-network.md: accounts on two nodes, and transfers between them over a network
+// A bank: accounts on two nodes, and transfers between them over a network
 // that breaks.
 
 export type Account = Deposit | GetBalance

@@ -5,7 +5,7 @@ import { ClusterSharding, EntityType, type Shards } from '@troupe/sharding'
 import { faults, type Simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
 
-// The bank of docs/durable-state.md: accounts that outlive the nodes they live on.
+// A bank: accounts that outlive the nodes they live on.
 
 export interface Deposit {
   /** The same for every attempt to make this deposit. */

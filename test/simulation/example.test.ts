@@ -2,8 +2,6 @@ import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import { faults, simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
 
-// The example of the documentation: see docs/testing.md.
-
 type Count = { readonly type: 'Count'; readonly replyTo: ActorRef<number> }
 
 const counter = (count = 0): Behavior<Count> =>
