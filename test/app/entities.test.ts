@@ -46,6 +46,12 @@ const box = entity('box', {
       await sleep(100)
       return next === undefined ? 0 : (await self.call(box, next).relay(rest)) + 1
     },
+    async addTo(self, to: string, n: number): Promise<number> {
+      const count = await self.call(box, to).add(n)
+      if (n > 100) throw new UserError('TOO_MUCH')
+      return count
+    },
+    remindAt: (self, when: number | Date) => self.remind('tick', when),
     forward(self, to: string, items: number[]) {
       for (const item of items) self.send(box, to).push(item)
     },
@@ -204,6 +210,16 @@ describe('a call', () => {
     expect([await a.addChecked('2' as never), await a.addLater(3)]).toEqual([2, 5])
   })
 
+  it('explains a schema for one argument that is not in an array', async () => {
+    const note = entity('note', {
+      state: '',
+      schemas: { set: z.string() },
+      methods: { set: (self, text: string) => (self.state = text) },
+    })
+    await using t = await testApp(defineApp({ name: 'notes', entities: { note } }), { nodes: 1 })
+    await expect(t.client.note('a').set('x')).rejects.toThrow('write [schema]')
+  })
+
   it('is refused with an unknown method, a bad id or a misspelled option', async () => {
     await using t = await testApp(app)
     for (const name of ['missing', 'constructor', '__proto__', 'toString']) {
@@ -265,6 +281,22 @@ describe('an idempotency key', () => {
     ])
     await t.clock.advance('2h')
     expect(await t.client.box('a', options).add(5)).toBe(6)
+  })
+
+  it('is refused with other arguments when the first call changed only another entity', async () => {
+    await using t = await testApp(app)
+    const keyed = t.client.box('a', { idempotencyKey: 'k' })
+    expect([await keyed.addTo('b', 5), await keyed.addTo('b', 5)]).toEqual([5, 5])
+    for (const to of ['b', 'c']) {
+      await expect(keyed.addTo(to, 7)).rejects.toMatchObject(code('IDEMPOTENCY_KEY_REUSED'))
+    }
+  })
+
+  it('is refused with other arguments when the first call failed after a nested change', async () => {
+    await using t = await testApp(app)
+    const keyed = t.client.box('a', { idempotencyKey: 'k' })
+    await expect(keyed.addTo('b', 500)).rejects.toMatchObject(code('TOO_MUCH'))
+    await expect(keyed.addTo('b', 7)).rejects.toMatchObject(code('IDEMPOTENCY_KEY_REUSED'))
   })
 
   it('does not make later writes larger, nor keep expired call ids in the store', async () => {
@@ -366,6 +398,19 @@ describe('a reminder', () => {
     await t.client.box('a').remove()
     await t.clock.advance('2h')
     expect(await store.ids({ limit: 9 })).toEqual([])
+  })
+
+  it('refuses a timestamp in place of a delay, and accepts any date', async () => {
+    await using t = await testApp(app)
+    await expect(t.client.box('a').remindAt(t.clock.now() + 1_000)).rejects.toThrow('new Date(')
+    await t.client.box('a').remindAt(new Date('2100-01-01'))
+    expect((await t.inspect('box', 'a')).reminders).toHaveLength(1)
+  })
+
+  it('runs at once when its delay is negative', async () => {
+    await using t = await testApp(app)
+    await t.client.box('a').remindAt(-5)
+    expect((await t.client.box('a').get()).count).toBe(1)
   })
 
   it('is retried with backoff', async () => {

@@ -11,6 +11,7 @@ import {
   CLIENT_KEY,
   type Command,
   fromStored,
+  IDEMPOTENCY_KEY,
   type Reply,
   toStored,
   UNTIL_RELEASED,
@@ -157,7 +158,11 @@ class EntityActor implements Owner {
       const label = `${this.definition.name}.${name}`
       return validate(schemas, args, label).then((checked) => method(self, ...checked))
     })
-    const finish = (run: Run): undefined => conclude(entity, call, run, now)
+    const finish = (run: Run): undefined => {
+      // Nested calls may have changed other entities, and a second run could choose different ones.
+      const isFinal = self.hasCalled && run.reply.type === 'Result' && key?.id.startsWith(IDEMPOTENCY_KEY)
+      conclude(entity, call, isFinal ? { ...run, hasChanged: true } : run, now)
+    }
     // The change and its call id must enter the same write, so nothing is awaited between them.
     return outcome instanceof Promise
       ? outcome.then((settle) => finish(settle()))

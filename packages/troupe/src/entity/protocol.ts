@@ -65,6 +65,8 @@ export interface Request {
 export const SKEW_MS = 30_000
 /** Starts the keys of clients outside the cluster, each of which stands for exactly one call. */
 export const CLIENT_KEY = 'client:'
+/** Starts the keys that the application chose. */
+export const IDEMPOTENCY_KEY = 'key:'
 /** How long idempotency keys are remembered. */
 export const KEY_RETENTION_MS: number = 24 * 3_600_000
 /** `CallKey.until` of a send, which is remembered until its sender releases it. */

@@ -56,6 +56,10 @@ export class Transaction implements Self<unknown> {
     return digest(`${this.#entity.storeId}\0${cause.key.id}`)
   }
 
+  get hasCalled(): boolean {
+    return this.#callCounts !== undefined
+  }
+
   get log(): Logger {
     return this.#entity.log
   }
@@ -89,8 +93,13 @@ export class Transaction implements Self<unknown> {
       throw new TroupeError('INVALID_SETTING', message)
     }
     const now = this.now()
-    const delay = typeof when === 'object' ? Math.max(when?.getTime?.() - now, 0) : when
-    const at = now + durationMs(delay, `the delay of reminder ${name}`)
+    const setting = `the delay of reminder ${name}`
+    if (typeof when === 'number' && when >= TIMESTAMP_MIN) {
+      const message = `${setting} is ${when} ms, which looks like a timestamp; for a point in time pass new Date(timestamp)`
+      throw new TroupeError('INVALID_SETTING', message)
+    }
+    const delay = typeof when === 'object' ? when?.getTime?.() - now : when
+    const at = now + durationMs(typeof delay === 'number' ? Math.max(delay, 0) : delay, setting)
     const everyMs = every === undefined ? undefined : durationMs(every, 'every', 1)
     const reminder = { name, key, callId: this.#newId(), at, dueAt: at, everyMs }
     this.#reminders ??= new Map()
@@ -195,6 +204,8 @@ export class Transaction implements Self<unknown> {
     const key = request.key ?? {
       id: `${this.callId}/${method}/${count}`,
       until: this.#retriedUntil,
+      // A reused idempotency key must not get the result of a nested call with other arguments.
+      fingerprint: 'at' in this.#cause ? undefined : this.#cause.key?.fingerprint,
     }
     this.openCalls++
     try {
@@ -244,4 +255,6 @@ export class Transaction implements Self<unknown> {
 }
 
 const UNREAD = Symbol('unread')
+/** The year 2001 as a timestamp, and 31 years as a delay. */
+const TIMESTAMP_MIN = 1e12
 const REMINDERS_MAX = 10_000

@@ -16,6 +16,9 @@ export async function validate(
       const keys = path.map((step) => String(typeof step === 'object' ? step.key : step))
       return `${[name, ...keys].join('.')}: ${message}`
     })
+    if (value === args && args.length === 1 && result.issues.some(({ path }) => !path?.length)) {
+      problems.push('this schema checks the whole argument list; for one argument write [schema]')
+    }
     throw invalid(problems.join('; '))
   }
   if ('~standard' in schemas) {

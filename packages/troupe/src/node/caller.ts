@@ -8,6 +8,7 @@ import {
   type CallKey,
   type Command,
   digest,
+  IDEMPOTENCY_KEY,
   KEY_RETENTION_MS,
   type Reply,
   type Request,
@@ -221,7 +222,7 @@ export class Caller {
       )
     }
     const until = this.#timers.now() + KEY_RETENTION_MS
-    return { id: `key:${JSON.stringify(name)}`, until, fingerprint: digest(content) }
+    return { id: IDEMPOTENCY_KEY + JSON.stringify(name), until, fingerprint: digest(content) }
   }
 }
 
