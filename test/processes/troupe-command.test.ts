@@ -143,6 +143,7 @@ describe('troupe start', () => {
     expect(await statuses(node.url, ['alive', 'ready', 'metrics', '', 'status'])).toEqual([
       200, 200, 200, 404, 404,
     ])
+    expect((await fetch(node.url)).headers.get('keep-alive')).toBe('timeout=75')
     await expect(node.client.counter('a').add(1)).rejects.toThrow('set TROUPE_TOKEN')
     expect(
       (await troupe(folder, ['dev', '--port', '0', '--data', 'closed']).ended).output,

@@ -47,7 +47,7 @@ export async function serveNode(
     logError: (fields, phrase) => served?.node.system.log.error(fields, phrase),
   }
   const ownRoutes = gateway(backend, http.access)
-  const server = createServer({ requestTimeout: 60_000 }, (request, response) => {
+  const server = createServer(TIMEOUTS, (request, response) => {
     const fail = (err: unknown): void => {
       const logId = randomUUID()
       backend.logError({ logId, err }, 'HTTP listener of the app failed')
@@ -101,4 +101,6 @@ const noRoutes: HttpListener = ({ url }, response) => {
   else refuse(response, 404, 'NOT_FOUND', 'this app has no routes; add http(node) to defineApp')
 }
 
+/** Load balancers commonly reuse an idle connection for 60 s, and return 502 if it closes meanwhile. */
+const TIMEOUTS = { requestTimeout: 60_000, keepAliveTimeout: 75_000 }
 const STARTING = 'the node is starting; retry in a moment'
