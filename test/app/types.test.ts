@@ -1,4 +1,5 @@
 import { type Client, defineApp, entity } from 'troupe'
+import { testApp } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
 
 const order = entity('order', {
@@ -43,6 +44,17 @@ it('infers the methods of entities that call each other', () => {
   defineApp({ name: 'shop', entities: { order } })
   // @ts-expect-error mail has another type
   defineApp({ name: 'shop', entities: { order }, deps: { mail: () => 5 } })
+})
+
+it('accepts a replacement that has only the declared type of a dependency', async () => {
+  const mail = () => Object.assign((_to: string) => {}, { connections: 5 })
+  const app = defineApp({ name: 'shop', entities: { order, customer }, deps: { mail } })
+  const sent: string[] = []
+  await using t = await testApp(app, { nodes: 1, deps: { mail: (to: string) => sent.push(to) } })
+  await t.client.order('o').place(1)
+  expect(sent).toEqual(['c'])
+  // @ts-expect-error mail has another type
+  void (() => testApp(app, { deps: { mail: 5 } }))
 })
 
 it('refuses a wrong definition and names the mistake', () => {

@@ -12,7 +12,7 @@ import {
   type PlayOptions,
   type Simulation,
 } from '@troupe/testkit/simulator'
-import { type App, checkApp } from '../app.ts'
+import { type App, checkApp, type RequiredDeps } from '../app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../node/open-store.ts'
@@ -24,10 +24,15 @@ import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 export type { Inspection, PendingWork } from '../entity/inspection.ts'
 export type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions, TestNode } from './types.ts'
 
+/** A replacement has to fit the type that the entities declare, not the class that the factory returns. */
+export type TestDeps<E, Deps> = {
+  [K in keyof Deps]: Deps[K] | (K extends keyof RequiredDeps<E> ? RequiredDeps<E>[K] : never)
+}
+
 /** Starts `app` on three nodes, on virtual time unless `real` is set. Resolves when it serves calls. */
 export async function testApp<E, Deps>(
   app: App<E, Deps>,
-  options: TestAppOptions<NoInfer<Deps>> = {},
+  options: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
 ): Promise<TestApp<E, Deps>> {
   const definition = checked(app, options, { seed: true, real: true, store: true })
   const { real = false, store = memoryStore() } = options
@@ -83,7 +88,7 @@ export interface SimulateAppOptions<Deps = unknown>
  */
 export async function simulateApp<E, Deps>(
   app: App<E, Deps>,
-  options: SimulateAppOptions<NoInfer<Deps>>,
+  options: SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>,
   scenario: (app: SimulatedApp<E, Deps>) => Promise<void>,
 ): Promise<void> {
   const definition = checked(app, options, {
