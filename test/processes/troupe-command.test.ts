@@ -151,6 +151,13 @@ describe('troupe start', () => {
     expect((await node.stop()).code).toBe(0)
   })
 
+  it('logs a rejection that a method did not await, and keeps running', async () => {
+    await using node = await troupeStart(folder, { TROUPE_STORE: 'await', TROUPE_TOKEN: 'right' })
+    expect(await node.client.counter('a').forgetAwait()).toBe(1)
+    expect(await node.line('unhandled promise rejection')).toContain('bad address')
+    expect((await node.stop()).code).toBe(0)
+  })
+
   it('requires the token, hides unexpected errors and has no fault controls', async () => {
     await using node = await troupeStart(folder, { TROUPE_STORE: 'open', TROUPE_TOKEN: 'right' })
     await expect(

@@ -33,6 +33,10 @@ const counter = entity('counter', {
     crash() {
       throw new TypeError('private detail')
     },
+    forgetAwait(self) {
+      void Promise.reject(new Error('bad address'))
+      return ++self.state.count
+    },
     spin() {
       console.log('spinning')
       for (;;);

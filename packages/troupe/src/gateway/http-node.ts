@@ -1,4 +1,4 @@
-import { closeWithSystem } from '@troupe/actor'
+import { closeWithSystem, type Logger } from '@troupe/actor'
 import { randomUUID } from 'node:crypto'
 import { createServer } from 'node:http'
 import type { HttpListener } from '../app.ts'
@@ -28,9 +28,14 @@ export interface ServedNode {
 /** Starts a node with its HTTP port. The port opens first, so liveness probes pass while the node joins. */
 export async function serveNode(
   app: unknown,
-  options: StartOptions,
+  options: StartOptions & { readonly logger: Logger },
   http: HttpOptions,
 ): Promise<ServedNode> {
+  // Calls and reminders are retried on other nodes, so one missing `await` would end each node in turn.
+  const { logger } = options
+  process.on('unhandledRejection', (err) =>
+    logger.error({ err }, 'unhandled promise rejection; look for a missing await'),
+  )
   let served: ServedNode | undefined
   let appRoutes: HttpListener = (_, response) => refuse(response, 503, 'NODE_STOPPED', STARTING)
   const started = (): ServedNode => {
