@@ -246,6 +246,14 @@ describe('a call', () => {
     await expect(call).rejects.toThrow('gone')
   })
 
+  it("is limited by the node's mailboxCapacity when its type sets none", async () => {
+    await using t = await testApp(app, { nodes: 1, sharding: { mailboxCapacity: 2 } })
+    const handle = t.nodes[0].client.box('a')
+    await handle.get()
+    const outcomes = await Promise.allSettled(Array.from({ length: 6 }, () => handle.wait(100)))
+    expect(outcomes.at(-1)).toMatchObject({ reason: code('MAILBOX_FULL') })
+  })
+
   it('fails at once when the mailbox is full', async () => {
     const small = entity('small', {
       state: 0,

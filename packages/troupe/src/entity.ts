@@ -141,7 +141,7 @@ export class Definition implements Entity<never, never> {
   readonly tags: AnyOptions['tags']
   readonly version: number
   readonly migrate: AnyOptions['migrate']
-  readonly mailboxCapacity: number
+  readonly mailboxCapacity: number | undefined
   readonly methodTimeoutMs: number
 
   constructor(name: string, options: AnyOptions) {
@@ -156,11 +156,12 @@ export class Definition implements Entity<never, never> {
     this.tags = options.tags
     this.version = options.version ?? 1
     this.migrate = options.migrate
-    this.mailboxCapacity = options.mailboxCapacity ?? 10_000
+    this.mailboxCapacity = options.mailboxCapacity
     this.methodTimeoutMs = durationMs(options.methodTimeout ?? '30s', 'methodTimeout', 1)
     for (const key of ['version', 'mailboxCapacity'] as const) {
-      const isValid = Number.isInteger(this[key]) && this[key] >= 1 && this[key] < 2 ** 31
-      this.#require(isValid, `${key} must be a positive 32-bit integer, got ${this[key]}`)
+      const value = this[key] ?? 1
+      const isValid = Number.isInteger(value) && value >= 1 && value < 2 ** 31
+      this.#require(isValid, `${key} must be a positive 32-bit integer, got ${value}`)
     }
     this.#require(
       this.version === 1 || typeof this.migrate === 'function',

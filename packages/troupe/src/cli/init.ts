@@ -16,7 +16,12 @@ import { TroupeError } from '../errors.ts'
 import { installation } from './installation.ts'
 
 const TEMPLATE = fileURLToPath(new URL('../../template', import.meta.url))
-const SCRIPTS = { dev: 'troupe dev', start: 'troupe start', test: 'vitest run --testTimeout 30000', types: 'tsc' }
+const SCRIPTS = {
+  dev: 'troupe dev',
+  start: 'troupe start',
+  test: 'vitest run --testTimeout 30000',
+  types: 'tsc',
+}
 const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0' }
 
 export function init(folder: string): void {

@@ -160,7 +160,8 @@ class EntityActor implements Owner {
     })
     const finish = (run: Run): undefined => {
       // Nested calls may have changed other entities, and a second run could choose different ones.
-      const isFinal = self.hasCalled && run.reply.type === 'Result' && key?.id.startsWith(IDEMPOTENCY_KEY)
+      const isFinal =
+        self.hasCalled && run.reply.type === 'Result' && key?.id.startsWith(IDEMPOTENCY_KEY)
       conclude(entity, call, isFinal ? { ...run, hasChanged: true } : run, now)
     }
     // The change and its call id must enter the same write, so nothing is awaited between them.

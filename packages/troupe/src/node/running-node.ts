@@ -181,8 +181,9 @@ export class RunningNode implements AppNode, Environment, Transport {
     const client = this.client as Record<string, unknown>
     for (const [key, entry] of Object.entries(this.app.entities)) {
       if (entry instanceof Definition) {
+        const mailboxCapacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
         const shards = sharding.start(entityType(this, entry), {
-          settings: { ...settings, mailboxCapacity: entry.mailboxCapacity },
+          settings: { ...settings, mailboxCapacity },
         })
         for (const name of [key, entry.name])
           this.caller.types.set(name, { definition: entry, shards })
