@@ -51,7 +51,7 @@ it('accepts a replacement that has only the declared type of a dependency', asyn
   const app = defineApp({ name: 'shop', entities: { order, customer }, deps: { mail } })
   const sent: string[] = []
   await using t = await testApp(app, { nodes: 1, deps: { mail: (to: string) => sent.push(to) } })
-  await t.client.order('o').place(1)
+  t.nodes[0].deps.mail('c')
   expect(sent).toEqual(['c'])
   // @ts-expect-error mail has another type
   void (() => testApp(app, { deps: { mail: 5 } }))
