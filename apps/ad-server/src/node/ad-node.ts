@@ -27,7 +27,7 @@ import type { Scenario } from '../scenario.ts'
 import { FlatIndex } from '../serve-index/flat-index.ts'
 import { IndexReplica } from '../serve-index/index-replica.ts'
 import { serveIndexActor, type ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
-import { VersionClock } from '../serve-index/serve-index.ts'
+import { CANDIDATE_TTL_MS, VersionClock } from '../serve-index/serve-index.ts'
 import type { CreativeCounts } from '../serve-index/serve-view.ts'
 import { type AdRequest, type Decision, type Moment, ServePath } from '../serving/serve-path.ts'
 import type { Settings } from '../settings-file.ts'
@@ -219,6 +219,8 @@ export class AdNode {
       versions,
       now: () => this.moment().scenarioMs,
       sweepIntervalMs: SWEEP_MS,
+      // At a high simulated speed, candidates must still outlive the real time between auctions.
+      candidateTtlMs: Math.max(CANDIDATE_TTL_MS, 60_000 * this.clock.speed),
     })
     return this.system.systemActorOf(restarted(index), 'serve-index')
   }
