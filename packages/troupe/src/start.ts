@@ -113,7 +113,9 @@ export async function whenReady(node: RunningNode): Promise<void> {
   while (!node.isReady) {
     if (timers.isStopped || timers.elapsed() > deadline) {
       const reason =
-        node.persistence.health.reason ?? node.data.health.reason ?? 'no shard coordinator replied'
+        node.persistence.health.reason ??
+        node.data.health.reason ??
+        (node.data.isComplete ? 'no shard coordinator replied' : 'replicated data has not arrived')
       throw new TroupeError('START_FAILED', `the node joined but cannot serve calls: ${reason}`)
     }
     await timers.sleep(10)

@@ -52,7 +52,7 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
   }
   const backend: Backend = {
     isReady: () => usable().length > 0,
-    call: (type, id, method, args, options, callId = randomUUID(), wasRetried = false) =>
+    call: (type, id, method, args, options, callId = randomUUID(), wasRetried) =>
       onAnyNode(
         (child, timeout, isRetry) =>
           child.request(

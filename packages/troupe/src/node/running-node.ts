@@ -97,6 +97,7 @@ export class RunningNode implements AppNode, Environment, Transport {
       (status === 'Up' || status === 'WeaklyUp') &&
       this.system.coordinatedShutdown.reason === undefined &&
       this.persistence.isReady &&
+      this.data.isComplete &&
       [...this.shards.values()].every(({ isReady }) => isReady)
     )
   }
@@ -113,7 +114,8 @@ export class RunningNode implements AppNode, Environment, Transport {
   ): Promise<unknown> {
     try {
       const request = this.caller.prepare(type, id, method, args, options)
-      if (callId === undefined || request.key !== undefined) return this.caller.send(request)
+      if (callId === undefined || request.key !== undefined)
+        return this.caller.send(isRetry ? { ...request, isRetry } : request)
       const until = this.timers.now() + request.timeoutMs + 2 * SKEW_MS
       return this.caller.send({ ...request, isRetry, key: { id: CLIENT_KEY + callId, until } })
     } catch (error) {
