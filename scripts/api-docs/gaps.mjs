@@ -9,7 +9,9 @@ import { Converter, ReferenceType, ReflectionKind } from 'typedoc'
 /** Parts of unions and base types, shown where they are used; and what only the runtime hands over. `typeof` needs no page. */
 const NOT_EXPORTED = new Set(
   `ByteReader ByteWriter ClassOf Codec FindCommand Lasting Machine NetworkHost Numbered PlatformHost
-  RegistrationCommand Remoting SimulatedPlatform SubscriptionCommand Timeout Trace`.split(/\s+/),
+  PostgresPool RegistrationCommand Remoting SimulatedPlatform SubscriptionCommand Timeout Trace`.split(
+    /\s+/,
+  ),
 )
 
 export function load(app) {
@@ -28,7 +30,7 @@ export function load(app) {
 
     const packages = app.options.getValue('packagesRequiringDocumentation')
     for (const [name, owner] of mentioned(project, packages)) {
-      if (name === 'any' || NOT_EXPORTED.has(name)) continue
+      if ((name === 'any' && owner.includes('.MethodTable.')) || NOT_EXPORTED.has(name)) continue
       app.logger.validationWarning(`${name} is mentioned by ${owner}, and has no page: export it`)
     }
   })

@@ -26,14 +26,12 @@ export type ActorErrorCode =
   | 'OUTSIDE_OF_TURN'
   | 'QUEUE_DAMAGED'
   | 'QUEUE_FAILED'
-  | 'REVISION_CONFLICT'
   | 'SHUTDOWN_ABORTED'
   | 'STASH_OVERFLOW'
   | 'STATUS_ERROR'
   | 'SYSTEM_TERMINATED'
   | 'TARGET_TERMINATED'
   | 'WATCHED_OTHERWISE'
-  | 'WRITE_FAILED'
 
 /** A failure of the actor runtime. `code` is stable; the text says what was expected and what to do. */
 export class ActorError extends Error {

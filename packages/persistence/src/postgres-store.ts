@@ -40,14 +40,16 @@ export interface PostgresStoreOptions {
   readonly schema?: string
 }
 
-type Options = PostgresStoreOptions | { readonly pool: PostgresPool; readonly schema?: string }
+type Options = Parameters<typeof postgresStore>[0]
 
 /**
  * Keeps entities in PostgreSQL, directly or through PgBouncer, and migrates its tables when it is opened.
  * Concurrent writes share one statement, each with its own outcome. Instead of `url` it takes the
  * application's `pg.Pool` as `pool`, which it never closes.
  */
-export function postgresStore(options: Options): PersistenceStore {
+export function postgresStore(
+  options: PostgresStoreOptions | { readonly pool: PostgresPool; readonly schema?: string },
+): PersistenceStore {
   return new PostgresStore(options)
 }
 

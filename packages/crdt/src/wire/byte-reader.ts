@@ -1,6 +1,5 @@
 import { malformed } from './wire-error.ts'
 
-
 /**
  * Reads what a `ByteWriter` wrote, from bytes of anybody. No length is believed before it is compared
  * with what is there, nothing is allocated on its word, and each number has exactly one spelling, so

@@ -3,7 +3,6 @@ import { type ByteWriter, isWellFormed } from './byte-writer.ts'
 import { OBJECT } from './value-kinds.ts'
 import { malformed, notEncodable } from './wire-error.ts'
 
-
 /** The names of an object, in the order in which it has them, and what follows from them. */
 export class ObjectNames {
   readonly own: readonly string[]
