@@ -34,6 +34,7 @@ export class Fleet {
   readonly #children = new Set<Child>()
   /** The addresses of ended processes, for nodes that were starting at the time. */
   readonly #ended = new Set<string>()
+  readonly #spares = new Map<Slot, Child>()
   #bundle: string | undefined
   #isStopped = false
 
@@ -46,7 +47,7 @@ export class Fleet {
 
   /** Replaces all nodes with ones that run `bundle`, and ends all faults. If that fails, the previous version runs. */
   async deploy(bundle: string): Promise<void> {
-    const fresh = this.slots.map((slot) => ({ slot, child: this.#fork(slot) }))
+    const fresh = this.slots.map((slot) => ({ slot, child: this.#takeSpare(slot) }))
     try {
       await Promise.all(
         fresh.map(({ child }) => child.request(LOAD_MS, 'load', bundle, this.#source)),
@@ -72,6 +73,12 @@ export class Fleet {
     } finally {
       this.isDeploying = false
     }
+  }
+
+  /** Starts the processes of the next reload now, because loading the runtime is half of a reload's time. */
+  prepareReload(): void {
+    if (this.#isStopped) return
+    for (const slot of this.slots) this.#spares.set(slot, this.#takeSpare(slot))
   }
 
   async fault(fault: Fault, name: string | undefined): Promise<string | undefined> {
@@ -159,6 +166,12 @@ export class Fleet {
     }
     this.slots.push(slot)
     return slot
+  }
+
+  #takeSpare(slot: Slot): Child {
+    const spare = this.#spares.get(slot)
+    this.#spares.delete(slot)
+    return spare !== undefined && this.#children.has(spare) ? spare : this.#fork(slot)
   }
 
   #fork({ name }: Slot): Child {

@@ -58,7 +58,11 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
     unlock ??= await lockFolder(data, 'launcher')
     await fleet.deploy(bundle)
     version++
-    if (watcher) watcher.isBroken = false
+    if (watcher) {
+      watcher.isBroken = false
+      // After the requests that have been waiting.
+      setTimeout(() => fleet.prepareReload(), 800).unref()
+    }
     onEvent?.({ event: 'ready', url, nodes: nodes() })
   }
   const report = (error: unknown): void => {
