@@ -21,7 +21,10 @@ export function copyTree() {
   mkdirSync(join(copy, 'node_modules/@troupe'), { recursive: true })
   for (const each of readdirSync(installed)) {
     if (each === '@troupe' || each === '.vite') continue
-    symlinkSync(join(installed, each), join(copy, 'node_modules', each))
+    symlinkSync(
+      each === 'troupe' ? '../packages/troupe' : join(installed, each),
+      join(copy, 'node_modules', each),
+    )
   }
   for (const each of readdirSync(join(installed, '@troupe'))) {
     const target = readlinkSync(join(installed, '@troupe', each))

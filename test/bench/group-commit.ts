@@ -67,7 +67,7 @@ function deposits(
     const startedAt = performance.now()
     let count = 0
     await Promise.all(
-      Array.from({ length: IN_FLIGHT }, async () => {
+      Array.from({ length: Math.max(entities, IN_FLIGHT) }, async () => {
         do await deposit(count++)
         while (performance.now() - startedAt < ms)
       }),
