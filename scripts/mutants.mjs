@@ -39,6 +39,7 @@ if (list) {
 }
 
 async function runAll() {
+  process.env.TROUPE_MUTANTS = '1'
   const copy = copyTree()
   process.once('SIGINT', () => {
     rmSync(copy, { recursive: true, force: true })

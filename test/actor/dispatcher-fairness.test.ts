@@ -4,7 +4,7 @@ import { createServer, connect, type AddressInfo } from 'node:net'
 import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
 
-// DispatcherSelectorSpec and what issue 3 asks of the event loop: no actor starves another, none the world.
+// DispatcherSelectorSpec and fairness on the event loop: no actor starves another, none the world.
 
 /** Tells itself the next number for ever, until it is told to stop. */
 const restless = (turn: (count: number) => void = () => {}): Behavior<number | 'stop'> =>

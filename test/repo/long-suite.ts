@@ -5,4 +5,4 @@ export function isLong(file: string) {
 
 /** Trial runs of benchmarks and acceptance tests, installs, and faults in real time. */
 const SLOW =
-  /^test\/(acceptance|processes)\/(acceptance|bench|links-under-load|membership|packed-packages|private-net)\.test\.ts$/
+  /^test\/(acceptance|processes)\/(acceptance|actor-process|app-real|bench|hostile-\w+|links-under-load|membership|packed-packages|private-net|threads)\.test\.ts$/
