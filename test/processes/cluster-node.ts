@@ -1,6 +1,5 @@
 /** One node in a process of its own: `cluster-node.ts OPTIONS`. Tells its parent its members whenever they change. */
-import { Agent } from 'node:http'
-import { createConnection, type NetConnectOpts } from 'node:net'
+import net, { createConnection, type NetConnectOpts } from 'node:net'
 import { ActorSystem, Behaviors, terminateOnSignals } from '@troupe/actor'
 import { Cluster, type ClusterEvent, localClusterSettings } from '@troupe/cluster'
 import { CapturedLogs } from '@troupe/testkit'
@@ -9,9 +8,7 @@ import type { NodeProcessOptions } from './node-process.ts'
 const options = JSON.parse(process.argv[2] ?? '') as NodeProcessOptions
 const { host = '127.0.0.1' } = options
 // On loopback every connection comes from 127.0.0.1, unless it says otherwise: so packets tell whose they are.
-const agent = Agent.prototype as unknown as { createConnection: typeof createConnection }
-agent.createConnection = ((to: NetConnectOpts) =>
-  createConnection({ ...to, localAddress: host })) as never
+net.connect = ((to: NetConnectOpts) => createConnection({ ...to, localAddress: host })) as never
 
 const system = ActorSystem.create(Behaviors.empty, 'test', { logger: new CapturedLogs().logger })
 terminateOnSignals(system)

@@ -44,6 +44,7 @@ export class TroupeError extends Error {
 
 /** An expected failure of a method. Code, message and details reach the caller, also over HTTP. */
 export class UserError extends Error {
+  /** A subclass may set its own; callers always see `UserError`. */
   override readonly name: string = 'UserError'
   /** Chosen by the application. */
   readonly code: string
