@@ -127,7 +127,7 @@ describe('a link is closed', () => {
     ],
     ['99 MiB that are promised', () => [frame(empty, { length: 99n * 2n ** 20n })], 1009],
     [
-      'the start of a large frame',
+      'the start of a large frame (akka #32791)',
       () => [frame(Buffer.alloc(20_000), { length: 2n ** 21n })],
       1009,
     ],
