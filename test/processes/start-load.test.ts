@@ -138,12 +138,12 @@ describe('the visitors', () => {
     const target = await serverThat((path, socket) => {
       if (path.startsWith('/v1/serve?')) socket.write(AD_ANSWER)
       // The first try is counted and its connection breaks; the second is told so.
-      else if (beacons++ % 2 === 0) socket.destroy()
+      else if (beacons++ === 0) socket.destroy()
       else socket.write('HTTP/1.1 409 Conflict\r\nContent-Length: 0\r\n\r\n')
     })
     const figures = await drive([target], 1)
 
-    expect(figures.impressions + sumOf(figures.httpErrors)).toBe(figures.ads)
+    expect([figures.impressions, figures.httpErrors]).toEqual([figures.ads, {}])
     expect(figures.impressions).toBeGreaterThan(0)
   })
 })
