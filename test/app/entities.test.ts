@@ -1,6 +1,7 @@
 import { defineApp, entity, UserError } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import { memoryStore, type PersistenceStore, type Write } from 'troupe/persistence'
+import { LWWMapKey } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -491,6 +492,15 @@ describe('an app', () => {
       deps: { db: { name: 'fake', [Symbol.dispose]: () => 0 } },
     })
     expect(await fake.client.user('1').db()).toBe('fake')
+  })
+
+  it('is ready on a restarted node only when the replicated data has arrived', async () => {
+    await using t = await testApp(app, { sharding: { retryMs: 10 } })
+    const key = LWWMapKey.create<string, string>('large')
+    for (let i = 0; i < 100; i++)
+      await t.run(t.nodes[0].data.update(key, (map) => map.put(`${i}`, 'x'.repeat(100_000))))
+    await t.nodes[2].restart()
+    expect([t.nodes[2].data.isComplete, t.nodes[2].data.read(key)?.size]).toEqual([true, 100])
   })
 
   it('hosts behavior-based entity types', async () => {

@@ -55,6 +55,16 @@ describe('troupe dev', () => {
     expect(requests).toBe(3)
   })
 
+  it('does not apply a delayed first attempt after its retry has changed nothing', async () => {
+    const id = { 'troupe-call-id': 'delayed-first-attempt' }
+    const retry = await post('counter/late/take', '[]', { ...id, 'troupe-retry': '1' })
+    await dev.client.counter('late').add(1)
+    const first = await post('counter/late/take', '[]', id)
+    expect([retry.status, first.status, (await dev.client.counter('late').get()).count]).toEqual([
+      422, 422, 1,
+    ])
+  })
+
   it('refuses bad requests and changes nothing', async () => {
     for (const [path, body, status, code] of [
       ['nothing/bad/add', '[1]', 404, 'UNKNOWN_ENTITY'],

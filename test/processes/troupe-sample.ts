@@ -18,6 +18,10 @@ const counter = entity('counter', {
   methods: {
     add: (self, n: number) => (self.state.count += n),
     get: (self) => self.state,
+    take(self) {
+      if (self.state.count === 0) throw new UserError('EMPTY')
+      self.state.count--
+    },
     note(self, note: unknown) {
       self.state.note = note
       self.remind('forget', '1h')
