@@ -7,7 +7,7 @@ function sparingLog() {
   const lines: object[] = []
   const write = (fields: object): void => void lines.push(fields)
   const log = { warn: write, info: write } as unknown as Logger
-  return { time, lines, log: new SparingLog(log, { monotonicMs: () => time.now, wallMs: () => 0 }) }
+  return { time, lines, log: new SparingLog(log, { monotonicMs: () => time.now }) }
 }
 
 it('writes the first ten lines of a phrase and minute and counts the others', () => {
@@ -44,4 +44,15 @@ it('cuts texts that others have made long', () => {
   )
 
   expect(lines).toEqual([{ protocol: `${'x'.repeat(256)}…`, from: 'b:1', bytes: 7 }])
+})
+
+it.each(['error', 'warn', 'info'] as const)('limits lines at level %s', (level) => {
+  const lines: object[] = []
+  const logger = { [level]: (fields: object) => void lines.push(fields) } as unknown as Logger
+  const log = new SparingLog(logger, { monotonicMs: () => 0 })
+  const err = new Error('disk is full')
+
+  for (let count = 1; count <= 25; count++) log[level]({ err, count }, 'not stored')
+
+  expect(lines.at(-1)).toEqual({ err, count: 10 })
 })

@@ -7,31 +7,33 @@ export function isWorthALine(count: number): boolean {
 }
 
 /**
- * Warns of what others do wrong, but not without end: whoever floods a node with it would else flood
- * the log as well. The first ten lines of each phrase and minute are written, the others counted into
- * the next one. Texts are cut after 256 characters: names come from others as well.
+ * The log rate limiter, for failures that can repeat. Writes the first ten lines per phrase and minute;
+ * the next line written reports the skipped ones as `unwritten`. String fields are cut after 256
+ * characters, because peers supply some of them. Phrases must be constants.
  */
 export class SparingLog {
   readonly #log: Logger
-  readonly #clock: Clock
+  readonly #clock: Pick<Clock, 'monotonicMs'>
   readonly #phrases = new Map<string, Written>()
 
-  constructor(log: Logger, clock: Clock) {
+  constructor(log: Logger, clock: Pick<Clock, 'monotonicMs'>) {
     this.#log = log
     this.#clock = clock
   }
 
-  /** `phrase` is one of few constants. */
+  error(fields: object, phrase: string): void {
+    this.#write('error', fields, phrase)
+  }
+
   warn(fields: object, phrase: string): void {
     this.#write('warn', fields, phrase)
   }
 
-  /** The same for what is worth knowing and nobody's mistake. */
   info(fields: object, phrase: string): void {
     this.#write('info', fields, phrase)
   }
 
-  #write(level: 'warn' | 'info', fields: object, phrase: string): void {
+  #write(level: 'error' | 'warn' | 'info', fields: object, phrase: string): void {
     const now = this.#clock.monotonicMs()
     let written = this.#phrases.get(phrase)
     if (written === undefined || now - written.minuteBegan >= MINUTE_MS) {
