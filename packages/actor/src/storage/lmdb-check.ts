@@ -5,10 +5,18 @@ import { endianness } from 'node:os'
  * Throws if the LMDB file at `path` is damaged; a missing or empty file passes. LMDB maps its file and
  * trusts it, so that damage would kill the process with a signal. Must not run during a commit.
  *
- * Checks the header, and the structure of every reachable page if the file is small or looks truncated.
+ * Checks the header, and the structure of every reachable page.
  * LMDB has no checksums: a changed byte inside a value is not found.
  */
 export function checkLmdbFile(path: string): void {
+  Array.from(lmdbCheckSteps(path))
+}
+
+/**
+ * `checkLmdbFile` in short steps. The first covers all but the named tables, so that LMDB can open the file.
+ * Commits may run during the other steps if the caller holds a read transaction on the checked commit.
+ */
+export function* lmdbCheckSteps(path: string): Generator<void, void> {
   const stats = statSync(path, { throwIfNoEntry: false })
   if (stats?.isDirectory() === true) throw new Error('it is a directory; set path to a file')
   // The offsets below are those of 64-bit little-endian builds.
@@ -16,7 +24,7 @@ export function checkLmdbFile(path: string): void {
   // Opening for writing reports missing permissions. Nothing is written.
   const file = openSync(path, 'r+')
   try {
-    const damage = damageIn(file)
+    const damage = yield* damageIn(file)
     if (damage === undefined) return
     throw new Error(`${damage}; the file was left unchanged: check the path, or restore a backup`)
   } finally {
@@ -24,7 +32,7 @@ export function checkLmdbFile(path: string): void {
   }
 }
 
-function damageIn(file: number): string | undefined {
+function* damageIn(file: number): Generator<void, string | undefined> {
   const { size } = fstatSync(file)
   const metaAt = (position: number): Buffer => {
     const meta = Buffer.alloc(META.bytes)
@@ -41,30 +49,28 @@ function damageIn(file: number): string | undefined {
   if (!isPair) return 'its header is damaged'
   const commitOf = (meta: Buffer): number => numberAt(meta, META.commit)
   const newest = commitOf(first) >= commitOf(second) ? first : second
-  // A sound file may also end early: free pages at the end need not be written.
-  const isComplete = size >= (numberAt(newest, META.lastPage) + 1) * pageBytes
-  if (isComplete && size > FULL_CHECK_BYTES) return undefined
-  const damage = damageBelow(newest, file, pageBytes, size)
+  const damage = yield* damageBelow(newest, file, pageBytes, size)
   if (damage === undefined) return undefined
   // With overlappingSync, LMDB returns to the last flushed commit after a power cut.
   const flushed = metaAt(pageBytes / 2)
   const canReturn = commitOf(flushed) > 0 && commitOf(flushed) < commitOf(newest)
-  return canReturn ? damageBelow(flushed, file, pageBytes, size) : damage
+  return canReturn ? yield* damageBelow(flushed, file, pageBytes, size) : damage
 }
 
-/** Walks the B-trees of one commit. */
-function damageBelow(
+/** Walks the B-trees of one commit, each level in file order, so that the disk can read ahead. */
+function* damageBelow(
   meta: Buffer,
   file: number,
   pageBytes: number,
   size: number,
-): string | undefined {
+): Generator<void, string | undefined> {
   const pages = Math.floor(size / pageBytes)
   const page = Buffer.alloc(pageBytes)
   const pending = [numberAt(meta, META.freeRoot), numberAt(meta, META.mainRoot)]
-  for (let visited = 0; pending.length > 0;) {
-    const number = pending.pop() as number
-    if (number === NO_PAGE) continue
+  const tables: number[] = []
+  let visited = 0
+  const damageAt = (number: number): string | undefined => {
+    if (number === NO_PAGE) return undefined
     if (number < 0 || number >= pages) return 'it is truncated'
     readSync(file, page, 0, pageBytes, number * pageBytes)
     const damaged = `page ${number} is damaged`
@@ -86,8 +92,18 @@ function damageBelow(
       } else if (data + length > pageBytes) return damaged
       else if (flags & SUBTREE) {
         if (length !== TREE.bytes) return damaged
-        pending.push(numberAt(page, data + TREE.root))
+        tables.push(numberAt(page, data + TREE.root))
       }
+    }
+    return undefined
+  }
+  for (let isFirstStep = true; pending.length + tables.length > 0;) {
+    if (pending.length === 0) isFirstStep = false
+    const level = (pending.length > 0 ? pending : tables).splice(0)
+    for (const number of Float64Array.from(level).toSorted()) {
+      const damage = damageAt(number)
+      if (damage !== undefined) return damage
+      if (!isFirstStep && visited % STEP_PAGES === 0) yield
     }
   }
   return undefined
@@ -114,7 +130,6 @@ const META = {
   pageBytes: 48,
   freeRoot: 88,
   mainRoot: 136,
-  lastPage: 144,
   commit: 152,
   bytes: 160,
 }
@@ -126,4 +141,4 @@ const META_PAGE = 8
 const OVERFLOW = 1
 const SUBTREE = 2
 const NO_PAGE = -1
-const FULL_CHECK_BYTES = 256 * 1_024 * 1_024
+const STEP_PAGES = 256
