@@ -62,6 +62,8 @@ interface PayloadOptions {
  * the link (mine, yours, somebody else's) and always names an incarnation.
  */
 export class PayloadCodec implements Codec<unknown> {
+  /** Where encoding stops for a message inside one of the framework, such as a request to an entity. */
+  nestedBytesMax: number = FRAME_BYTES_MAX
   readonly #refs: RefTranslator
   readonly #options: PayloadOptions
   readonly #context: WriteContext
@@ -122,7 +124,7 @@ export class PayloadCodec implements Codec<unknown> {
   // As a codec, for messages of users inside messages of the framework.
 
   write(writer: ByteWriter, message: unknown): void {
-    writer.bytes(this.pack(message))
+    writer.bytes(this.pack(message, this.nestedBytesMax))
   }
 
   read(reader: ByteReader): unknown {
