@@ -1,4 +1,5 @@
 import { reasonOf } from '@troupe/actor'
+import { SparingLog } from '@troupe/actor/spi'
 import type { Due } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
 import type { Reply } from '../entity/protocol.ts'
@@ -16,10 +17,11 @@ export class Scheduler {
   readonly #waking = new Set<string>()
   /** Entries that were woken lately, and when they may be woken again. Oldest first. */
   readonly #recent = new Map<string, number>()
-  #warnedAt = -Infinity
+  readonly #log: SparingLog
 
   constructor(environment: Environment) {
     this.#environment = environment
+    this.#log = new SparingLog(environment.system.log, environment.system.platform.clock)
   }
 
   /** Polls until the node stops. */
@@ -67,7 +69,7 @@ export class Scheduler {
   }
 
   async #wake(id: string): Promise<void> {
-    const { caller, metrics, system, timers } = this.#environment
+    const { caller, metrics, system } = this.#environment
     const bar = id.indexOf('|')
     this.#waking.add(id)
     try {
@@ -78,13 +80,9 @@ export class Scheduler {
         throw new Error(reply.type === 'Retry' ? reply.reason : reply.message)
     } catch (error) {
       metrics.wakeFailures++
-      if (timers.elapsed() - this.#warnedAt < 60_000 || system.coordinatedShutdown.reason) return
-      this.#warnedAt = timers.elapsed()
+      if (system.coordinatedShutdown.reason) return
       const fields = { id, reason: reasonOf(error), failures: metrics.wakeFailures }
-      system.log.warn(
-        fields,
-        'due reminder or send is delayed; it stays stored and will be retried',
-      )
+      this.#log.warn(fields, 'due reminder or send is delayed; it stays stored and will be retried')
     } finally {
       this.#waking.delete(id)
     }
