@@ -274,7 +274,7 @@ export const supervisionMutants: readonly Mutant[] = [
   },
   {
     name: 'an observer that throws stops a stop',
-    file: 'packages/actor/src/cell/actor-log.ts',
+    file: 'packages/actor/src/cell/lifecycle.ts',
     search: '    report(error)\n',
     replacement: '    throw error\n',
     tests: ['test/actor/tap'],

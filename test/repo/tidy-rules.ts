@@ -252,12 +252,21 @@ function checkGlobals(program: ReturnType<typeof parseSync>['program'], report: 
   }
 }
 
-/** The mutually recursive core of `actor`: the system, the context, the cell and what runs it. */
-const ACTOR_CORE =
-  /^packages\/actor\/src\/((cell|system|timers)\/.*|actor-context|actor-system|behaviors|extension|interceptor|metrics|mailbox\/(mailbox|bounded-queue)|refs\/(function|ignore|promise)-ref)\.ts$/
+/** The mutually recursive runtime of `actor`: the cell, the system, and what they own. No public type is here. */
+const ACTOR_CORE = new Set(
+  Object.entries({
+    cell: 'actor-cell around cell-extras child-table children death-watch interpreter lifecycle or-else turn',
+    mailbox: 'mailbox',
+    refs: 'function-ref ignore-ref promise-ref',
+    system: 'dispatcher print-tree system-core tap',
+    timers: 'actor-timers silence',
+  }).flatMap(([folder, names]) =>
+    names.split(' ').map((name) => `packages/actor/src/${folder}/${name}.ts`),
+  ),
+)
 
 function mayTypesCycle(from: string, to: string): boolean {
-  return !from.startsWith('packages/') || (ACTOR_CORE.test(from) && ACTOR_CORE.test(to))
+  return !from.startsWith('packages/') || (ACTOR_CORE.has(from) && ACTOR_CORE.has(to))
 }
 
 /** Import cycles between files. In packages, type imports count too. */

@@ -1,24 +1,9 @@
 import type { ActorRef, AskOptions } from './actor-ref.ts'
 import type { ActorSystem } from './actor-system.ts'
-import type { Behavior, Next } from './behavior.ts'
+import type { Behavior, Next, SpawnOptions } from './behavior.ts'
 import type { Logger } from './logger.ts'
 import type { StashBuffer } from './stash.ts'
 import type { TimerScheduler } from './timers.ts'
-
-/** How one actor is run. */
-export interface SpawnOptions<in M = unknown> {
-  /** Most messages waiting at once, >= 1; one too many becomes a dead letter (MailboxFull). Default: no limit. */
-  readonly mailboxCapacity?: number
-  /** Which message goes when the mailbox is full: the one that arrives (default), or the one that waits longest. */
-  readonly overflow?: 'DropNew' | 'DropOldest'
-  /**
-   * Makes the mailbox a priority queue: messages with a lower number first, equal ones in order. What
-   * is not a message as told (timers, adapted replies, terminations) counts as 0. Default: in order.
-   */
-  readonly priority?: (message: M) => number
-  /** How long an async handler may keep its promise open, in milliseconds, > 0. Default: the system's setting. */
-  readonly handlerTimeoutMs?: number
-}
 
 /**
  * An actor's view of itself and its surroundings. Belongs to the actor: it may be used while one of

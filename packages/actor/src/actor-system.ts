@@ -1,20 +1,11 @@
-import { pino } from 'pino'
-import type { SpawnOptions } from './actor-context.ts'
 import type { ActorRef } from './actor-ref.ts'
-import type { Behavior } from './behavior.ts'
-import { kindOf } from './cell/behavior-kind.ts'
+import type { Behavior, SpawnOptions } from './behavior.ts'
 import type { CoordinatedShutdown } from './coordinated-shutdown.ts'
 import type { DeadLetters } from './dead-letters.ts'
 import type { EventStream } from './event-stream.ts'
-import type { Extension } from './extension.ts'
 import type { Logger } from './logger.ts'
-import type { SystemMetrics } from './metrics.ts'
-import { nodePlatform } from './node/node-platform.ts'
 import type { Platform } from './platform.ts'
-import { checkName } from './refs/actor-path.ts'
-import { type ActorSettings, actorSettings } from './settings.ts'
-import { SystemCore } from './system/system-core.ts'
-import { checkNames } from './system/unknown-name.ts'
+import type { ActorSettings } from './settings.ts'
 import type { Observer } from './telemetry/observer.ts'
 
 /** What a system is made with; everything has a default. */
@@ -78,28 +69,32 @@ export interface ActorSystem<in M = never> extends ActorRef<M> {
   readonly whenTerminated: Promise<void>
 }
 
-/** Starts systems. */
-export const ActorSystem: {
-  /** Starts a system whose guardian is `guardian`. `name`: letters, digits, `-` and `_`. */
-  create<M>(guardian: Behavior<M>, name: string, options?: ActorSystemOptions): ActorSystem<M>
-} = {
-  create: (guardian, name, options = {}) => {
-    checkName(name)
-    checkNames(options, OPTIONS)
-    return new SystemCore(kindOf(guardian), name, {
-      platform: options.platform ?? nodePlatform(),
-      logger: options.logger ?? pino({ level: 'info', base: { system: name } }),
-      settings: actorSettings(options.settings),
-      observer: options.observer,
-      messageCheck: options.messageCheck,
-    })
-  },
+/** Something a system has at most one of: the cluster, the replicator. Found again by its name. */
+export interface Extension<T> {
+  /** Two extensions of the same name are one. */
+  readonly name: string
+  /** Makes the instance at first use. May throw EXTENSION_MISSING when it has to be started explicitly. */
+  create(system: ActorSystem): T
 }
 
-const OPTIONS: Readonly<Record<keyof ActorSystemOptions, true>> = {
-  platform: true,
-  logger: true,
-  settings: true,
-  observer: true,
-  messageCheck: true,
+/** What a system has counted since it started. */
+export interface SystemMetrics {
+  /** Messages that were handled, by actors of packages too; signals do not count. */
+  readonly messagesProcessed: number
+  /** Those of packages, under `/system`, included. */
+  readonly actorsStarted: number
+  /** How many of them have stopped. */
+  readonly actorsStopped: number
+  /** What handlers threw, whatever supervision made of it. */
+  readonly failures: number
+  /** Restarts by supervision, those after a pause included. */
+  readonly restarts: number
+  /** Questions to which no reply came in time. */
+  readonly asksTimedOut: number
+  /** Messages whose receivers did not know what to do with them. */
+  readonly unhandled: number
+  /** The most messages that ever waited for one actor when its turn came. */
+  readonly mailboxHighWater: number
+  /** Messages that reached nobody, by reason. */
+  readonly deadLetters: ReadonlyMap<string, number>
 }

@@ -1,7 +1,8 @@
 export { ActorError, type ActorErrorCode, reasonOf } from './errors.ts'
 export { type ActorRef, type AskOptions } from './actor-ref.ts'
-export { ActorSystem, type ActorSystemOptions } from './actor-system.ts'
-export type { ActorContext, Askable, ReceiveTimeoutOptions, SpawnOptions } from './actor-context.ts'
+export { ActorSystem } from './system/create-system.ts'
+export { type ActorSystemOptions, type Extension, type SystemMetrics } from './actor-system.ts'
+export type { ActorContext, Askable, ReceiveTimeoutOptions } from './actor-context.ts'
 export {
   type ActorFailed,
   ActorFailedEvents,
@@ -9,7 +10,7 @@ export {
 } from './telemetry/actor-failed.ts'
 export { askAgain, type AskAgainOptions } from './patterns/retry.ts'
 export { assert } from './errors.ts'
-export { type Behavior, type Next } from './behavior.ts'
+export { type Behavior, type Next, type SpawnOptions } from './behavior.ts'
 export {
   Behaviors,
   type LogFieldsOptions,
@@ -38,7 +39,6 @@ export {
   UnhandledMessageEvents,
 } from './dead-letters.ts'
 export { type AnyKind, type EventKind, eventKind, EventStream } from './event-stream.ts'
-export { type Extension } from './extension.ts'
 export { type Interceptor } from './interceptor.ts'
 export { terminateOnSignals } from './node/host-process.ts'
 export {
@@ -50,7 +50,6 @@ export {
   type UpgradeRequest,
 } from './node/http-shutdown.ts'
 export { type ErrorClass } from './cell/behavior-kind.ts'
-export { type SystemMetrics } from './metrics.ts'
 export { type Logger } from './logger.ts'
 export { nodePlatform, type NodePlatformOptions } from './node/node-platform.ts'
 export type {

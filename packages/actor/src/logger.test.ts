@@ -1,7 +1,7 @@
 import { Writable } from 'node:stream'
 import { pino } from 'pino'
 import { describe, expect, it } from 'vitest'
-import { ActorSystem } from './actor-system.ts'
+import { ActorSystem } from './system/create-system.ts'
 import { Behaviors } from './behaviors.ts'
 
 describe('the log of a system', () => {

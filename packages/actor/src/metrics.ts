@@ -1,27 +1,4 @@
-import type { ActorSystem } from './actor-system.ts'
-import type { Extension } from './extension.ts'
-
-/** What a system has counted since it started. */
-export interface SystemMetrics {
-  /** Messages that were handled, by actors of packages too; signals do not count. */
-  readonly messagesProcessed: number
-  /** Those of packages, under `/system`, included. */
-  readonly actorsStarted: number
-  /** How many of them have stopped. */
-  readonly actorsStopped: number
-  /** What handlers threw, whatever supervision made of it. */
-  readonly failures: number
-  /** Restarts by supervision, those after a pause included. */
-  readonly restarts: number
-  /** Questions to which no reply came in time. */
-  readonly asksTimedOut: number
-  /** Messages whose receivers did not know what to do with them. */
-  readonly unhandled: number
-  /** The most messages that ever waited for one actor when its turn came. */
-  readonly mailboxHighWater: number
-  /** Messages that reached nobody, by reason. */
-  readonly deadLetters: ReadonlyMap<string, number>
-}
+import type { ActorSystem, Extension } from './actor-system.ts'
 
 /**
  * A figure: its name without the prefix (counters end in `_total`), a sentence about it, and how it is

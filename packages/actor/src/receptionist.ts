@@ -1,6 +1,5 @@
 import type { ActorRef, AskOptions } from './actor-ref.ts'
-import type { ActorSystem } from './actor-system.ts'
-import type { Extension } from './extension.ts'
+import type { ActorSystem, Extension } from './actor-system.ts'
 import {
   type Deregistered,
   type Listing,

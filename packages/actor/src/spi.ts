@@ -8,8 +8,14 @@ export { type EpochRefused, EpochRefusedEvents } from './storage/epoch-refused.t
 export { typeOf } from './dead-letters.ts'
 export { QueueClient, type QueueEvent } from './delivery/queue-client.ts'
 export { ActorCell } from './cell/actor-cell.ts'
-export { gated, type Gatekeeper } from './cell/gatekeeper.ts'
-export { asBehavior, isUnknownMessage, type Kind, kindOf } from './cell/behavior-kind.ts'
+export {
+  asBehavior,
+  gated,
+  type Gatekeeper,
+  isUnknownMessage,
+  type Kind,
+  kindOf,
+} from './cell/behavior-kind.ts'
 export { FunctionRef } from './refs/function-ref.ts'
 export { IgnoreRef } from './refs/ignore-ref.ts'
 export { printAsText } from './refs/inspect.ts'

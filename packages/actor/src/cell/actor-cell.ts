@@ -1,16 +1,10 @@
-import type {
-  ActorContext,
-  Askable,
-  ReceiveTimeoutOptions,
-  SpawnOptions,
-} from '../actor-context.ts'
+import type { ActorContext, Askable, ReceiveTimeoutOptions } from '../actor-context.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
-import type { Behavior, Next } from '../behavior.ts'
+import type { Behavior, Next, SpawnOptions } from '../behavior.ts'
 import { ActorError, outOfRange, wrongType } from '../errors.ts'
 import type { Logger } from '../logger.ts'
-import type { MailboxQueue } from '../mailbox/mailbox-queue.ts'
 import { putBack } from '../mailbox/mailbox.ts'
-import { Ring } from '../mailbox/ring.ts'
+import { type MailboxQueue, Ring } from '../mailbox/ring.ts'
 import { type Gate, isTold, Special } from '../mailbox/special.ts'
 import { checkName } from '../refs/actor-path.ts'
 import { FunctionRef } from '../refs/function-ref.ts'
@@ -24,7 +18,6 @@ import type { Tap } from '../system/tap.ts'
 import type { TimerScheduler } from '../timers.ts'
 import { CellTimers, ScheduledMessage } from '../timers/actor-timers.ts'
 import { Silence } from '../timers/silence.ts'
-import { logOf, nameLogger } from './actor-log.ts'
 import { surroundAgain } from './around.ts'
 import { type Handler, type Kind, kindOf } from './behavior-kind.ts'
 import { CellExtras } from './cell-extras.ts'
@@ -34,6 +27,7 @@ import { unwatch, watch } from './death-watch.ts'
 import { delegate, install } from './interpreter.ts'
 import { handleSystemMessage } from './lifecycle.ts'
 import { become, runTurn } from './turn.ts'
+import type { LogScope } from './interceptors.ts'
 
 /**
  * One running actor: its mailbox, its behavior, its ref and its context in one object, because a
@@ -48,7 +42,7 @@ import { become, runTurn } from './turn.ts'
  *
  * Invariant: `status` is READY or HELD_READY exactly while the cell is in the dispatcher's queue or running.
  */
-export class ActorCell implements ActorContext<unknown>, LocalRef, Runnable {
+export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Runnable {
   handler: Handler = NOT_STARTED
   status: number = IDLE
   signals: SystemMessage | null = null
@@ -240,11 +234,28 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, Runnable {
   }
 
   get log(): Logger {
-    return logOf(this)
+    const extras = this.extra()
+    if (extras.log === undefined) {
+      const name = extras.loggerName === undefined ? {} : { logger: extras.loggerName }
+      extras.log = this.system.log.child({ actor: this.path, ...name, ...extras.logFields })
+    }
+    return extras.log
   }
 
   setLoggerName(name: string): void {
-    nameLogger(this, name)
+    const extras = this.extra()
+    extras.loggerName = name
+    extras.log = undefined
+  }
+
+  get logFields(): object | undefined {
+    return this.extras?.logFields
+  }
+
+  set logFields(fields: object | undefined) {
+    const extras = this.extra()
+    extras.logFields = fields
+    extras.log = undefined
   }
 
   spawn<C>(behavior: Behavior<C>, name?: string, options?: SpawnOptions<C>): ActorRef<C> {

@@ -2,10 +2,9 @@ import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
 import type { Interceptor } from '../interceptor.ts'
 import type { ActorCell } from './actor-cell.ts'
-import type { Handler, InterceptedKind, SignalHandler } from './behavior-kind.ts'
+import type { Gatekeeper, Handler, InterceptedKind, SignalHandler } from './behavior-kind.ts'
 import type { Bare, CellExtras, InterceptorLayer } from './cell-extras.ts'
 import { NOT_STARTED } from './cell-status.ts'
-import { handleBy } from './gatekeeper.ts'
 
 /**
  * What stands around a behavior: interceptors, and the watch over its silence. The cell runs one
@@ -128,4 +127,29 @@ export function* fromInnermost(cell: ActorCell): Generator<Interceptor<unknown>>
     const layer = layers[i]
     if (layer?.type === 'Interceptor') yield layer.interceptor
   }
+}
+
+/** Has the cell handle its messages by `handler`, past its gatekeeper if it has one. */
+function handleBy(cell: ActorCell, extras: CellExtras, handler: Handler): void {
+  if (extras.gatekeeper === undefined) cell.handler = handler
+  else {
+    extras.gated = handler
+    cell.handler = pastGatekeeper
+  }
+}
+
+/**
+ * One function for all cells. With one for each, as other interceptors have it, a message to one of thousands of
+ * entities needs so much more memory that it no longer comes from the caches.
+ */
+const pastGatekeeper: Handler = (message, context) => {
+  const extras = (context as ActorCell).extras as GatedExtras
+  if (extras.gatekeeper.letsPass(context)) return extras.gated(message, context)
+  const receive = (each: unknown): never => extras.gated(each, context) as never
+  return extras.gatekeeper.keep(message, context, receive)
+}
+
+interface GatedExtras extends CellExtras {
+  gatekeeper: Gatekeeper<unknown>
+  gated: Handler
 }

@@ -1,10 +1,9 @@
 import type { ActorContext } from '../actor-context.ts'
-import type { Behavior } from '../behavior.ts'
+import type { Behavior, Next } from '../behavior.ts'
 import { ActorError } from '../errors.ts'
 import type { Interceptor } from '../interceptor.ts'
 import type { Signal } from '../signal.ts'
 import type { SupervisorStrategy } from '../supervision.ts'
-import type { Gatekeeper } from './gatekeeper.ts'
 
 /** How the runtime sees a behavior. Types of messages are gone here: the compiler has done its part. */
 export type Kind =
@@ -121,4 +120,18 @@ export function kindOf(behavior: unknown): Kind {
 function describe(value: unknown): string {
   if (value === null || value === undefined) return String(value)
   return typeof value === 'object' ? 'an object not created by Behaviors' : typeof value
+}
+
+/** Stands outside of everything else around a behavior, and has to do with few of its messages. */
+export interface Gatekeeper<M> {
+  /** Asked before each message. */
+  letsPass(context: ActorContext<M>): boolean
+  /** Called with one that does not pass; `receive` hands it over, also later. */
+  keep(message: M, context: ActorContext<M>, receive: (message: M) => Next<M>): Next<M>
+}
+
+/** A behavior with a gatekeeper, for as long as its actor lives. */
+export function gated<M>(behavior: Behavior<M>, gatekeeper: Gatekeeper<M>): Behavior<M> {
+  const inner = kindOf(behavior)
+  return asBehavior({ tag: 'gated', inner, gatekeeper: gatekeeper as never }) as Behavior<M>
 }

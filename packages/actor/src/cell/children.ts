@@ -1,4 +1,3 @@
-import type { SpawnOptions } from '../actor-context.ts'
 import { generatedName } from '../refs/actor-path.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
@@ -10,11 +9,12 @@ import { DEAD } from './cell-status.ts'
 import { ChildTable } from './child-table.ts'
 import { dropFull } from '../mailbox/mailbox.ts'
 import { PriorityQueue } from '../mailbox/priority-queue.ts'
-import { logQuietly, tellQuietly } from './actor-log.ts'
 import { Ring } from '../mailbox/ring.ts'
 import { Special, untold } from '../mailbox/special.ts'
 import { SystemMessage } from '../refs/internal-ref.ts'
 import { checkNames } from '../system/unknown-name.ts'
+import type { SpawnOptions } from '../behavior.ts'
+import { logQuietly, tellQuietly } from './lifecycle.ts'
 
 /** Starts a child of `parent`. Its name was checked. */
 export function spawnChild(

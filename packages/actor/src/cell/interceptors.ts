@@ -2,8 +2,6 @@ import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
 import type { Interceptor } from '../interceptor.ts'
-import type { ActorCell } from './actor-cell.ts'
-import { bindLog } from './actor-log.ts'
 
 /**
  * The interceptors that come with the runtime. Those made with the same settings are the same, and
@@ -32,20 +30,25 @@ export function logMessages(level: 'trace' | 'debug' | 'info'): Interceptor<unkn
   })
 }
 
+/** A context whose logger adds `logFields` to each line. */
+export interface LogScope {
+  logFields?: object | undefined
+}
+
 /** The fields hold while the behavior runs, and for async handlers until their promise has settled. */
 export function logFields(
   fixed: object,
   perMessage: ((message: unknown) => object) | undefined,
 ): Interceptor<unknown> {
   const within = <T>(context: ActorContext<unknown>, more: object | undefined, run: () => T): T => {
-    const cell = context as ActorCell
-    const before = cell.extra().logFields
+    const cell = context as LogScope
+    const before = cell.logFields
     const fields = { ...before, ...fixed, ...more }
     // A handler that nobody waits for any more has nothing to take back.
     const restore = (): void => {
-      if (cell.extras?.logFields === fields) bindLog(cell, before)
+      if (cell.logFields === fields) cell.logFields = before
     }
-    bindLog(cell, fields)
+    cell.logFields = fields
     let result: T | undefined
     try {
       return (result = run())

@@ -12,9 +12,8 @@ import { asBehavior, type Kind, kindOf, type StartedKind } from './behavior-kind
 import type { Watched } from './cell-extras.ts'
 import { NOT_STARTED } from './cell-status.ts'
 import { deliverTermination } from './death-watch.ts'
-import { adaptionFailed, addLayer, beginStop } from './lifecycle.ts'
+import { adaptionFailed, addLayer, beginStop, logQuietly } from './lifecycle.ts'
 import { orElse } from './or-else.ts'
-import { logQuietly } from './actor-log.ts'
 
 /**
  * What a behavior means for its cell. The cell itself knows only the handler of messages; here is

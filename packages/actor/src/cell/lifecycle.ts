@@ -11,7 +11,6 @@ import { tellAsker } from '../refs/undelivered.ts'
 import { ActorFailedEvents } from '../telemetry/actor-failed.ts'
 import { endTimers } from '../timers/actor-timers.ts'
 import type { ActorCell } from './actor-cell.ts'
-import { bindLog, logQuietly, tellQuietly } from './actor-log.ts'
 import { type Kind, kindOf, type SupervisedKind } from './behavior-kind.ts'
 import type { CellExtras, Layer, SupervisionLayer } from './cell-extras.ts'
 import { DEAD, HELD_READY, NOT_STARTED, READY } from './cell-status.ts'
@@ -145,7 +144,7 @@ function release(cell: ActorCell, extras: CellExtras): void {
   extras.held = undefined
   extras.awaited = undefined
   // Of a handler whose time was up: its promise may stay open for ever.
-  if (extras.logFields !== undefined) bindLog(cell, undefined)
+  if (extras.logFields !== undefined) cell.logFields = undefined
   cell.status = READY
 }
 
@@ -399,4 +398,24 @@ function forgetBehavior(cell: ActorCell): void {
   cell.extras.onSignal = undefined
   cell.extras.bare = undefined
   cell.extras.gated = undefined
+}
+
+/** Logs with the actor's path, without creating the actor's own logger. */
+export function logQuietly(
+  cell: ActorCell,
+  level: 'debug' | 'error' | 'info' | 'warn',
+  fields: object,
+  phrase: string,
+): void {
+  cell.system.log[level]({ actor: cell.path, ...fields }, phrase)
+}
+
+/** Calls an observer, whose failure must not leave an actor half started or stopped. */
+export function tellQuietly(cell: ActorCell, tell: () => void): void {
+  const report = (err: unknown): void => logQuietly(cell, 'error', { err }, 'observer failed')
+  try {
+    onRejection(tell(), report)
+  } catch (error) {
+    report(error)
+  }
 }

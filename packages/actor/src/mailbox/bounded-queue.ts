@@ -1,6 +1,6 @@
-import type { SpawnOptions } from '../actor-context.ts'
-import type { MailboxQueue } from './mailbox-queue.ts'
 import { isTold } from './special.ts'
+import type { SpawnOptions } from '../behavior.ts'
+import type { MailboxQueue } from './ring.ts'
 
 /**
  * Holds no more than so many messages, and hands those that do not fit to `drop`. What the runtime

@@ -1,4 +1,4 @@
-import type { MailboxQueue } from './mailbox-queue.ts'
+import type { MailboxQueue } from './ring.ts'
 
 /**
  * A queue that hands out what matters most first, and of equal things the one that came first. Takes

@@ -1,7 +1,7 @@
-import type { ActorContext, Askable, SpawnOptions } from '../actor-context.ts'
+import type { ActorContext, Askable } from '../actor-context.ts'
 import { checkName } from '../refs/actor-path.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
-import type { Behavior } from '../behavior.ts'
+import type { Behavior, SpawnOptions } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { reasonOf } from '../errors.ts'
 

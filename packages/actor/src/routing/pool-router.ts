@@ -1,5 +1,4 @@
-import type { SpawnOptions } from '../actor-context.ts'
-import type { Behavior } from '../behavior.ts'
+import type { Behavior, SpawnOptions } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
 import { checkNames } from '../system/unknown-name.ts'

@@ -1,18 +1,15 @@
-import type { SpawnOptions } from '../actor-context.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
-import type { ActorSystem } from '../actor-system.ts'
-import type { Behavior } from '../behavior.ts'
+import type { ActorSystem, Extension, SystemMetrics } from '../actor-system.ts'
+import type { Behavior, SpawnOptions } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { ActorCell, TappedCell } from '../cell/actor-cell.ts'
 import { type Kind, kindOf } from '../cell/behavior-kind.ts'
 import { watch } from '../cell/death-watch.ts'
 import { CoordinatedShutdown } from '../coordinated-shutdown.ts'
 import { DeadLetters } from '../dead-letters.ts'
-import { reasonOf } from '../errors.ts'
+import { ActorError, reasonOf } from '../errors.ts'
 import { EventStream } from '../event-stream.ts'
-import { type Extension, Extensions } from '../extension.ts'
 import { guardedLogger, type Logger } from '../logger.ts'
-import type { SystemMetrics } from '../metrics.ts'
 import type { Platform } from '../platform.ts'
 import { IgnoreRef } from '../refs/ignore-ref.ts'
 import { printAsText } from '../refs/inspect.ts'
@@ -68,7 +65,7 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly #root: ActorCell
   readonly #guardian: ActorCell
   readonly #systemGuardian: ActorCell
-  readonly #extensions: Extensions = new Extensions(this)
+  readonly #extensions = new Map<string, unknown>()
   readonly #published = new Map<string, LocalRef>()
   #hasLoggerFailed = false
   #uids = 0
@@ -196,12 +193,30 @@ export class SystemCore implements ActorSystem<unknown> {
     return this.#guardian.spawnChild(kindOf(behavior), name, options)
   }
 
+  /** If `create` throws, the next call tries again. */
   extension<T>(extension: Extension<T>): T {
-    return this.#extensions.get(extension)
+    const { name } = extension
+    const known = this.#extensions.get(name)
+    if (known === BEING_MADE) {
+      throw new ActorError(
+        'EXTENSION_RECURSION',
+        `the extension ${name} depends on itself; remove the circular reference from its create function`,
+      )
+    }
+    if (this.#extensions.has(name)) return known as T
+    this.#extensions.set(name, BEING_MADE)
+    try {
+      const made = extension.create(this)
+      // Its making may have registered an instance; that one is known to others already.
+      if (this.#extensions.get(name) === BEING_MADE) this.#extensions.set(name, made)
+      return this.#extensions.get(name) as T
+    } finally {
+      if (this.#extensions.get(name) === BEING_MADE) this.#extensions.delete(name)
+    }
   }
 
   registerExtension<T>(extension: Extension<T>, instance: T): void {
-    this.#extensions.register(extension, instance)
+    this.#extensions.set(extension.name, instance)
   }
 
   get metrics(): SystemMetrics {
@@ -270,6 +285,7 @@ export class SystemCore implements ActorSystem<unknown> {
   }
 }
 
+const BEING_MADE = Symbol('being made')
 const PUBLISHED = '/temp/'
 
 printAsText(SystemCore)

@@ -3,7 +3,7 @@ import type { ActorCell } from '../cell/actor-cell.ts'
 import { outOfRange } from '../errors.ts'
 import { Special } from '../mailbox/special.ts'
 import type { TimerTask } from '../platform.ts'
-import type { SystemCore } from '../system/system-core.ts'
+import type { ActorSystem } from '../actor-system.ts'
 import type { TimerScheduler } from '../timers.ts'
 import type { SystemTimer } from './system-timer.ts'
 
@@ -234,7 +234,7 @@ function forget({ extras }: ActorCell, key: string): void {
 
 /** Sends one message later; belongs to nobody, cannot be cancelled. */
 export class ScheduledMessage<T> implements SystemTimer {
-  readonly system: SystemCore
+  readonly system: ActorSystem
   readonly #target: ActorRef<T>
   readonly #message: T
   deadlineMs = 0
@@ -242,7 +242,7 @@ export class ScheduledMessage<T> implements SystemTimer {
   next: TimerTask | null = null
   slot = -1
 
-  constructor(system: SystemCore, target: ActorRef<T>, message: T) {
+  constructor(system: ActorSystem, target: ActorRef<T>, message: T) {
     this.system = system
     this.#target = target
     this.#message = message
