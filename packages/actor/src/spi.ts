@@ -43,7 +43,7 @@ export { captureCarried, withCarried } from './system/tap.ts'
 export { ActorTimer, pendingTimers } from './timers/actor-timers.ts'
 export { livenessMs, timerTask } from './platform.ts'
 export { isPlainJsonObject, jsonProblem } from './storage/json-check.ts'
-export { checkLmdbFile } from './storage/lmdb-check.ts'
+export { checkLmdbFile, lmdbCheckSteps } from './storage/lmdb-check.ts'
 export { PostgresDatabase, type PostgresPool } from './storage/postgres-database.ts'
 export {
   postgresFunction,
