@@ -15,6 +15,7 @@ export class MessageEncoder {
   readonly payload: PayloadCodec
   readonly #host: StreamHost
   readonly #messageBytesMax: number
+  readonly #postBytesMax: number
   readonly #codecs = new Map<Protocol<unknown>, Codec<unknown>>()
 
   /** `messageBytesMax`: for messages of users; services cut their own, and may fill a frame. */
@@ -22,6 +23,8 @@ export class MessageEncoder {
     this.#host = host
     this.payload = payload
     this.#messageBytesMax = messageBytesMax
+    this.#postBytesMax = FRAME_BYTES_MAX - host.settings.batchBytes - ROOM_FOR_NAMES
+    payload.nestedBytesMax = this.#postBytesMax
   }
 
   /** The bytes are good until the next call; undefined when the message was dropped. */
@@ -43,7 +46,7 @@ export class MessageEncoder {
   /** The same for a message of a service. */
   post(post: Post): Uint8Array | undefined {
     const { protocol, message } = post
-    const bytesMax = FRAME_BYTES_MAX - this.#host.settings.batchBytes - ROOM_FOR_NAMES
+    const bytesMax = this.#postBytesMax
     try {
       const bytes = encode(this.#codecOf(protocol), message)
       if (bytes.length > bytesMax) throw new MessageTooLarge(bytes.length, bytesMax)
@@ -89,6 +92,7 @@ export class LinkEncoder {
   readonly batch: BatchWriter = new BatchWriter()
   readonly #messages: MessageEncoder
   readonly #payload: PayloadCodec
+  readonly #features: number
   readonly #hasContext: boolean
   /** How protocols are named in a batch: made once, for a new text has to be read to be looked up. */
   readonly #targets = new Map<Protocol<unknown>, string>()
@@ -102,6 +106,7 @@ export class LinkEncoder {
   ) {
     this.#payload = new PayloadCodec(refs)
     this.#messages = new MessageEncoder(host, this.#payload, messageBytesMax)
+    this.#features = features
     this.#hasContext = (features & FEATURES.MessageContext) !== 0
   }
 
@@ -135,7 +140,10 @@ export class LinkEncoder {
   addPosted({ protocol, context }: Post, bytes: Uint8Array): void {
     let target = this.#targets.get(protocol)
     if (target === undefined) this.#targets.set(protocol, (target = `p${protocol.name}`))
-    this.batch.add(target, bytes, this.#hasContext ? context : undefined)
+    const { fallback } = protocol
+    const isLacking = fallback !== undefined && (this.#features & FEATURES[fallback.feature]) === 0
+    const sent = isLacking ? fallback.rewrite(bytes) : bytes
+    this.batch.add(target, sent, this.#hasContext ? context : undefined)
   }
 
   #addRecords(): void {

@@ -33,6 +33,8 @@ export interface Protocol<T> {
    * messages that are of use only now, like heartbeats. Needs `expiresAfterMs`. Default: false.
    */
   readonly isUrgent?: boolean
+  /** Rewrites each encoded message for a link that lacks `feature`. */
+  readonly fallback?: { readonly feature: FeatureName; rewrite(bytes: Uint8Array): Uint8Array }
 }
 
 /** Each is a link of its own, so that what is slow on one delays nothing on another. */
@@ -44,7 +46,7 @@ export const STREAM_NAMES: readonly StreamName[] = ['control', 'ordinary', 'larg
  * Optional abilities of the protocol; a node offers them as bits of one number in its handshake, and a
  * link uses those that both its ends have. Bits are never used again for something else.
  */
-export type FeatureName = 'MessageContext' | 'FrameMac' | 'Receipts'
+export type FeatureName = 'MessageContext' | 'FrameMac' | 'Receipts' | 'ValueLayouts'
 export const FEATURES: Readonly<Record<FeatureName, number>> = {
   /** Frames may carry context (of tracing) beside a message. */
   MessageContext: 0b1,
@@ -52,6 +54,8 @@ export const FEATURES: Readonly<Record<FeatureName, number>> = {
   FrameMac: 0b10,
   /** The accepting end says every few seconds how many messages have come. See LinkPulse. */
   Receipts: 0b100,
+  /** Replicated changes may end in the layout of their values: Buffers, property order. */
+  ValueLayouts: 0b1000,
 }
 
 /** All that this version can do, but those. */
