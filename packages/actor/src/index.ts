@@ -1,7 +1,13 @@
 export { ActorError, type ActorErrorCode, reasonOf } from './errors.ts'
 export { type ActorRef, type AskOptions } from './actor-ref.ts'
 export { ActorSystem } from './system/create-system.ts'
-export { type ActorSystemOptions, type Extension, type SystemMetrics } from './actor-system.ts'
+export {
+  // The type of `context.system`: without a name here, users' declaration files could not infer it.
+  type ActorSystem as ActorSystemBase,
+  type ActorSystemOptions,
+  type Extension,
+  type SystemMetrics,
+} from './actor-system.ts'
 export type { ActorContext, Askable, ReceiveTimeoutOptions } from './actor-context.ts'
 export {
   type ActorFailed,
