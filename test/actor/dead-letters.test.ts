@@ -10,7 +10,7 @@ import {
   SuppressedDeadLetterEvents,
 } from '@troupe/actor'
 import { ActorTestKit, CapturedLogs, manualPlatform } from '@troupe/testkit'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 
 describe('dead letters', () => {
   it('are published, and counted by their reason', async () => {
@@ -228,6 +228,7 @@ describe('dead letters', () => {
   })
 
   it('never make tell throw: not by what the message is, nor by a log that is broken', async () => {
+using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const logs = new CapturedLogs()
     const broken: Logger = {
       ...logs.logger,
@@ -259,6 +260,7 @@ describe('dead letters', () => {
 
     expect(system.deadLetters.total).toBe(7)
     await system.terminate()
+expect(warning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('disk full'), { code: 'TROUPE_LOGGER_FAILED' })
   })
 
   it('name the type of a message and nothing else of it, and not more than 100 characters', async () => {

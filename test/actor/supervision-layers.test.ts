@@ -6,7 +6,7 @@ import {
   SupervisorStrategy,
 } from '@troupe/actor'
 import { ActorTestKit, manualPlatform } from '@troupe/testkit'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 
 // SupervisionSpec: several strategies around one behavior, behaviors that wrap themselves again, budgets.
 
@@ -316,6 +316,7 @@ describe('a window of restarts', () => {
 
 describe('a logger that throws', () => {
   it('does not decide what becomes of an actor that fails, restarts or stops', async () => {
+using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const platform = manualPlatform()
     const broken = (): never => {
       throw new Error('the disk is full')
@@ -361,5 +362,6 @@ describe('a logger that throws', () => {
     await platform.clock.advance('1m')
     await end
     await system.whenTerminated
+expect(warning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('the disk is full'), { code: 'TROUPE_LOGGER_FAILED' })
   })
 })
