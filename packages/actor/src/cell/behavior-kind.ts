@@ -128,6 +128,8 @@ export interface Gatekeeper<M> {
   letsPass(context: ActorContext<M>): boolean
   /** Called with one that does not pass; `receive` hands it over, also later. */
   keep(message: M, context: ActorContext<M>, receive: (message: M) => Next<M>): Next<M>
+  /** Called when the actor begins to stop, while it still has its mailbox, stash and timers. */
+  stopping?(context: ActorContext<M>): void
 }
 
 /** A behavior with a gatekeeper, for as long as its actor lives. */

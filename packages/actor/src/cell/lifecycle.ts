@@ -325,6 +325,7 @@ export function beginStop(cell: ActorCell, failure: Failure | undefined): void {
   const extras = cell.extras
   beginHold(cell, 'Stopping')
   extras.failure = failure
+  extras.gatekeeper?.stopping?.(cell)
   endAllTimers(cell, extras)
   for (const child of extras.children?.values() ?? []) child.tellSystem(new SystemMessage('Stop'))
   goOn(cell)

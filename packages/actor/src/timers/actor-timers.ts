@@ -6,6 +6,7 @@ import type { TimerTask } from '../platform.ts'
 import type { ActorSystem } from '../actor-system.ts'
 import type { TimerScheduler } from '../timers.ts'
 import type { SystemTimer } from './system-timer.ts'
+import { TimerWheel } from './timer-wheel.ts'
 
 /**
  * The timers of one actor. Most have none or one, and a million of those should fit: so there is no
@@ -176,6 +177,21 @@ export function pendingTimers(cell: ActorCell): { single: string[]; periodic: st
     else single.push(key)
   }
   return { single, periodic }
+}
+
+/** The single timers of an actor whose message has not been handled yet. */
+export function singleTimers(cell: ActorCell): ActorTimer[] {
+  const timers = cell.extras?.timers
+  const all = timers instanceof ActorTimer ? [timers] : [...(timers?.values() ?? [])]
+  return all.filter((timer) => timer.constructor === ActorTimer)
+}
+
+/** The time until `timer` is due; 0 once it has fired. */
+export function remainingMs(timer: ActorTimer): number {
+  if (timer.slot < 0) return 0
+  const { clock, timers } = timer.cell.system.platform
+  if (timers instanceof TimerWheel) return Math.max(0, timers.remainingMs(timer))
+  return Math.max(0, timer.deadlineMs - clock.monotonicMs())
 }
 
 /** Cancels all timers of an actor. */

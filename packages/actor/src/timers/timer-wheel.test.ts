@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { TimerTask } from '../platform.ts'
+import { type TimerTask, timerTask } from '../platform.ts'
 import { TimerWheel } from './timer-wheel.ts'
 
 describe('the timer wheel', () => {
@@ -374,3 +374,22 @@ class Host {
     this.runUntil(until)
   }
 }
+
+it.each([50, 5_000, 2 ** 33])(
+  'knows what remains of %i ms, also after 32 bits of uptime',
+  (delayMs) => {
+    let now = 7
+    const ticks: (() => void)[] = []
+    const wheel = new TimerWheel({ monotonicMs: () => now, wallMs: () => 0 }, (_, fire) => {
+      ticks.push(fire)
+      return () => {}
+    })
+    const task = timerTask(() => {})
+    now += 2 ** 32
+    wheel.start(task, delayMs)
+    expect(wheel.remainingMs(task)).toBe(delayMs)
+    ticks.shift()?.()
+    now += 20
+    expect(wheel.remainingMs(task)).toBe(delayMs - 20)
+  },
+)

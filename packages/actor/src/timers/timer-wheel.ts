@@ -95,6 +95,14 @@ export class TimerWheel implements TimerService {
     return running
   }
 
+  /** The time until a running task is due; negative if it is overdue. */
+  remainingMs(task: TimerTask): number {
+    if (task.slot !== LINKED) return task.deadlineMs
+    const now = Math.floor(this.#now())
+    const farDue = this.#far.get(task)
+    return farDue === undefined ? (task.deadlineMs - now) | 0 : farDue - now
+  }
+
   #stampSoon(): void {
     this.#willStamp = true
     this.#hostTimer(TICK_MS, () => {
