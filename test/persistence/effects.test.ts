@@ -159,7 +159,9 @@ describe('what commands lead to', () => {
           'effect was created but not returned, so it does nothing. Return it from the handler',
         )
         .map((line) => line.fields)
-      expect(fields).toMatchObject([1, 2, 4].map((count) => ({ id: 'counter', effect, count })))
+      expect(fields).toMatchObject(
+        [1, 2, 3, 4, 5].map((count) => ({ id: 'counter', effect, count })),
+      )
     },
   )
 

@@ -41,19 +41,20 @@ const stateCodec = {
 }
 
 describe.each([false, true])('with pipelining %s', (pipelining) => {
-  it.each([{ empty: { items: new Set() } }, { empty: new CartClass(), stateCodec }])(
-    'a change in place never reaches the shared empty state %#',
-    async (options) => {
-      await using f = persistentKit()
-      const ann = f.kit.spawn(cart('ann', { ...options, pipelining }))
+  it.each([
+    { empty: { items: new Set() } },
+    { empty: new CartClass() },
+    { empty: new CartClass(), stateCodec },
+  ])('a change in place never reaches the shared empty state %#', async (options) => {
+    await using f = persistentKit()
+    const ann = f.kit.spawn(cart('ann', { ...options, pipelining }))
 
-      expect(await Promise.all(['a', 'b', null, 'c'].map((item) => add(ann, item)))).toEqual([
-        1, 2, 0, 1,
-      ])
-      expect(await add(f.kit.spawn(cart('bob', options)), 'd')).toBe(1)
-      expect(options.empty.items.size).toBe(0)
-    },
-  )
+    expect(await Promise.all(['a', 'b', null, 'c'].map((item) => add(ann, item)))).toEqual([
+      1, 2, 0, 1,
+    ])
+    expect(await add(f.kit.spawn(cart('bob', options)), 'd')).toBe(1)
+    expect(options.empty.items.size).toBe(0)
+  })
 
   it('a refused change fails its ask with the cause, and is undone in memory', async () => {
     await using f = persistentKit()
@@ -103,6 +104,57 @@ describe.each([false, true])('with pipelining %s', (pipelining) => {
       expect(f.persistence.snapshotsSkipped).toBe(2)
     },
   )
+})
+
+class PrivateCart {
+  readonly #items = new Set<unknown>()
+  get items() {
+    return this.#items
+  }
+}
+const lowered = new WeakMap<object, Set<unknown>>()
+class LoweredCart {
+  constructor() {
+    lowered.set(this, new Set())
+  }
+  get items() {
+    return lowered.get(this) as Set<unknown>
+  }
+}
+class DerivedCart extends PrivateCart {}
+class SetCart extends Set {
+  get items() {
+    return this
+  }
+}
+
+it.each([PrivateCart, LoweredCart, DerivedCart, SetCart])(
+  'an empty state with hidden fields works, and its second use is logged: %o',
+  async (Class) => {
+    await using f = persistentKit()
+    const empty = new Class()
+    const warnings = () =>
+      f.kit.logs.records.filter(({ phrase }) => phrase.startsWith('empty holds'))
+
+    expect(await add(f.kit.spawn(cart('ann', { empty })), 'a')).toBe(1)
+    expect(warnings()).toEqual([])
+    await add(f.kit.spawn(cart('bob', { empty })), 'a')
+    expect(warnings()).toMatchObject([{ fields: { id: 'bob', type: Class.name } }])
+  },
+)
+
+it('constants and refs in the empty state keep their identity', async () => {
+  class Status {
+    static readonly NEW = new Status()
+    readonly name = 'new'
+  }
+  await using f = persistentKit()
+  const empty = { items: new Set(), status: Status.NEW, audit: f.replies.ref }
+  let seen: Partial<typeof empty> = {}
+  await add(f.kit.spawn(cart('ann', { empty, onRecovered: (state) => void (seen = state) })), 'a')
+
+  expect(seen.status).toBe(Status.NEW)
+  expect(seen.audit).toBe(f.replies.ref)
 })
 
 it('an invalid query is rejected without opening the circuit', async () => {

@@ -2,7 +2,8 @@ import { migrationSql, postgresStore } from '@troupe/persistence/postgres'
 import { migrationSql as keysSql, postgresStore as keyStore } from '@troupe/replicator/postgres'
 import pg from 'pg'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
-import { postgresPrograms, startPostgres } from './postgres-server.ts'
+import { persistentKit } from '../persistence/account.ts'
+import { pgBouncer, postgresPrograms, startPostgres } from './postgres-server.ts'
 
 const programs = postgresPrograms()
 const server = programs === undefined ? undefined : await startPostgres(programs)
@@ -99,6 +100,48 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     await expectBothWork({ pool, schema: 'pooled' })
 
     expect(left).toEqual([])
+  })
+
+  it.skipIf(pgBouncer() === undefined).each([
+    ['session', 20],
+    ['transaction', 1],
+  ] as const)(
+    'keep three services apart behind PgBouncer in %s mode',
+    async (mode, connections) => {
+      const pooled = (await server?.pooled(mode, connections)) ?? ''
+      const schemas = ['shop', 'bank', 'mail'].map((name) => `${name}_${mode}`)
+      await Promise.all(schemas.map((schema) => expectBothWork({ url: pooled, schema })))
+
+      for (const schema of schemas) {
+        const { rows } = await admin.query(`select id, revision from ${schema}.entities`)
+        expect(rows).toEqual([{ id: 'a', revision: '1' }])
+      }
+    },
+  )
+
+  it('persistence: a failed batch is one failure for the circuit breaker', async () => {
+    let failures = 0
+    const pool = intercepted((client, text, values) =>
+      failures-- > 0
+        ? Promise.reject(new Error('Connection terminated'))
+        : client.query(text, values),
+    )
+    await using f = persistentKit({
+      store: postgresStore({ pool, schema: 'breaker' }),
+      failuresMax: 2,
+    })
+    const failBatch = async () => {
+      failures = 1
+      const writes = ['x', 'y', 'z'].map((id) => f.persistence.write({ ...write, id }))
+      await Promise.all(writes.map((each) => expect(each).rejects.toThrow('not confirmed')))
+    }
+    await expect.poll(() => f.persistence.isReady, { timeout: 60_000 }).toBe(true)
+
+    await failBatch()
+    expect(await f.persistence.write(write)).toEqual(WRITTEN)
+    await failBatch()
+    await failBatch()
+    await expect(f.persistence.load('a', 0)).rejects.toMatchObject({ code: 'CIRCUIT_OPEN' })
   })
 
   it('work for a role that owns only its schema', async () => {

@@ -51,11 +51,15 @@ export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off
     async restart(): Promise<void> {
       stop = await run()
     },
-    /** Starts PgBouncer in transaction mode, and returns its URL. */
-    async pooled(): Promise<string> {
+    /** Starts PgBouncer in place of an earlier one, and returns its URL. */
+    async pooled(
+      mode: 'session' | 'transaction' = 'transaction',
+      connections = 20,
+    ): Promise<string> {
+      await stopPooler?.('SIGKILL')
       const lines = [
         `[databases]\npostgres = host=${folder} user=postgres`,
-        `[pgbouncer]\nlisten_addr = ${host}\nunix_socket_dir = ${folder}\nauth_type = any\npool_mode = transaction\n`,
+        `[pgbouncer]\nlisten_addr = ${host}\nunix_socket_dir = ${folder}\nauth_type = any\npool_mode = ${mode}\ndefault_pool_size = ${connections}\n`,
       ]
       writeFileSync(join(folder, 'pgbouncer.ini'), lines.join('\n'))
       stopPooler = await serve(pgBouncer() ?? 'pgbouncer', ['pgbouncer.ini'], folder, 'process up')

@@ -1,6 +1,6 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { nodePlatform } from '@troupe/actor'
@@ -9,6 +9,7 @@ import { lmdbStore } from '@troupe/persistence/lmdb'
 import { lmdbStore as keyStore } from '@troupe/replicator/lmdb'
 import { open } from 'lmdb'
 import { afterAll, describe, expect, it } from 'vitest'
+import { persistentKit } from '../persistence/account.ts'
 import { root } from '../repo/repository.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'troupe-files-'))
@@ -58,6 +59,66 @@ describe.each(['persistence', 'keys'] as const)('an LMDB file of %s', (kind) => 
     writeFileSync(path, damage(readFileSync(path)))
 
     await expectRefused(path, fill[kind], reason)
+  })
+
+  it('is checked whatever its size', async () => {
+    const path = newPath()
+    await fill[kind](path)
+    const file = readFileSync(path)
+    writeFileSync(path, file.fill(0xab, 2 * file.readUInt32LE(48)))
+    truncateSync(path, 2 ** 30)
+    const { mtimeMs } = statSync(path)
+
+    await expect(fill[kind](path)).rejects.toThrow('damaged')
+    expect(statSync(path).mtimeMs).toBe(mtimeMs)
+  })
+})
+
+describe('a persistence file whose check takes many turns of the event loop', () => {
+  function large() {
+    const path = newPath()
+    const file = open({ path, overlappingSync: false })
+    const table = file.openDB({ name: 'states', encoding: 'binary' })
+    const rewrite = (length: number) =>
+      file.transactionSync(() => {
+        for (let i = 0; i < 6_000; i++) table.putSync(`e${i}`, bytes.subarray(0, length))
+      })
+    rewrite(1_500)
+    return { path, file, rewrite }
+  }
+
+  it('is refused and left unchanged when a late page is damaged', async () => {
+    const { path, file } = large()
+    await file.close()
+    const content = readFileSync(path)
+    const start = Math.floor(content.length * 0.9)
+    writeFileSync(path, content.fill(0xab, start, start + 2 * content.readUInt32LE(48)))
+
+    await expectRefused(path, (at) => fill.persistence(at), 'damaged')
+  })
+
+  it('opens while another writer replaces all its pages', async () => {
+    const { path, file, rewrite } = large()
+    const store = lmdbStore({ path })
+    const opening = store.open()
+    expect(store.identity).toBeUndefined()
+    for (const length of [1, 2, 3, 3_000]) rewrite(length)
+    await opening
+
+    expect(await store.write(write)).toEqual({ type: 'Written' })
+    await Promise.all([store.close(), file.close()])
+  })
+
+  it('can be closed meanwhile, and makes no call time out', async () => {
+    const { path, file } = large()
+    await file.close()
+    const store = lmdbStore({ path })
+    await Promise.all([expect(store.open()).rejects.toThrow('closed'), store.close()])
+
+    await using f = persistentKit({ store, callTimeoutMs: 1 })
+    const loading = f.persistence.load('a', 0)
+    await f.kit.clock.advance(2)
+    expect(await loading).toMatchObject({ type: 'Loaded' })
   })
 })
 

@@ -113,8 +113,9 @@ function fieldsOf(folder: string, type: string): { name: string; value: string |
     .filter(({ path }) => path.startsWith(`packages/${folder}/`))
     .flatMap(({ text }) => declaration.exec(text) ?? [])
   const defaults = DEFAULTS[type]
-  return [...body.matchAll(/(.*?)^ {2}(?:readonly )?(\w+)\??[:(]/gms)].map(
-    ([, doc = '', name = '']) => {
+  return [...body.matchAll(/(.*?)^ {2}(?:readonly )?(\w+)\??[:(]/gms)]
+    .filter(([, doc]) => !doc?.includes('@internal'))
+    .map(([, doc = '', name = '']) => {
       if (defaults !== undefined) {
         const json = JSON.stringify(Reflect.get(defaults, name) ?? [])
         return { name, value: json.replace(/^(\[\]|\{\})$/, 'none').replace(/^"|"$/g, '') }
@@ -123,8 +124,7 @@ function fieldsOf(folder: string, type: string): { name: string; value: string |
         doc,
       )
       return { name, value: stated === null ? undefined : normalized(stated[1] ?? stated[2] ?? '') }
-    },
-  )
+    })
 }
 
 /** Converts a quantity to milliseconds or bytes. */

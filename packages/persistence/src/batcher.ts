@@ -94,10 +94,20 @@ export class Batcher<Item, Result> {
       const results = await this.#options.run(calls.map(({ item }) => item))
       calls.forEach(({ resolve }, i) => resolve(results[i] as Result))
     } catch (error) {
+      if (error instanceof Error) batchFailures.set(error, false)
       for (const { reject } of calls) reject(error)
     }
   }
 }
+
+/** All calls of a failed batch reject with one error. True for each of them but the first that is checked. */
+export function isRepeatedFailure(error: unknown): boolean {
+  const wasSeen = batchFailures.get(error as Error)
+  if (wasSeen === false) batchFailures.set(error as Error, true)
+  return wasSeen === true
+}
+
+const batchFailures = new WeakMap<Error, boolean>()
 
 interface Batch<Item, Result> {
   readonly calls: Call<Item, Result>[]

@@ -1,27 +1,79 @@
 import { isDeepStrictEqual, types } from 'node:util'
 import { isPlainJsonObject } from '@troupe/actor/spi'
 import type { Codec } from './codec.ts'
+import type { Persistence } from './persistence.ts'
+
+interface Options<State> {
+  readonly id: string
+  readonly empty: State
+  readonly stateCodec?: Codec<State>
+}
 
 /**
  * A private copy of an entity's `empty`, so that a change in place reaches no other entity and no later
- * recovery. Class instances may have private fields: they are copied only if `codec` reproduces them.
+ * recovery. An instance with hidden state is copied only if the codec reproduces it; otherwise its second
+ * use is logged.
  */
-export function copyOfEmpty<State>(empty: State, codec: Codec<State> | undefined): State {
+export function copyOfEmpty<State>(
+  { id, empty, stateCodec }: Options<State>,
+  persistence: Persistence,
+): State {
   if (typeof empty !== 'object' || empty === null) return empty
   const copier = new Copier()
   const copy = copier.copy(empty) as State
-  if (!copier.hasInstances || codec === undefined) return copy
+  if (!copier.hasInstances) return copy
   try {
-    const decoded = codec.decode(codec.encode(empty))
-    return isDeepStrictEqual(decoded, empty) ? decoded : copy
+    const decoded = stateCodec?.decode(stateCodec.encode(empty))
+    if (isDeepStrictEqual(decoded, empty)) return decoded as State
   } catch {
     // `empty` is never stored, so the codec need not support it.
-    return copy
   }
+  for (const instance of copier.shared) {
+    const count = (uses.get(instance) ?? 0) + 1
+    uses.set(instance, count)
+    if (count === 2) persistence.emptyShared(id, instance.constructor?.name)
+  }
+  return copy
+}
+
+const uses = new WeakMap<object, number>()
+
+/** Actor refs, enum-like constants such as `Status.NEW`, and frozen values keep their identity. */
+function isConstant(instance: object): boolean {
+  const statics = Object.values(Object.getOwnPropertyDescriptors(instance.constructor ?? {}))
+  const isFlat = Object.values(instance).every((field) => Object(field) !== field)
+  return (
+    'tell' in instance ||
+    (isFlat && (Object.isFrozen(instance) || statics.some(({ value }) => value === instance)))
+  )
+}
+
+/**
+ * Whether a copy of its properties would miss state: in closures, a built-in base class, private fields,
+ * or a WeakMap keyed by `this`, to which compilers lower them. Only the class's source shows the last two.
+ */
+function hasHiddenState(instance: object): boolean {
+  const properties = Object.values(Object.getOwnPropertyDescriptors(instance))
+  if (properties.some((each) => !('value' in each) || typeof each.value === 'function')) return true
+  for (
+    let at = Reflect.getPrototypeOf(instance);
+    at && Reflect.getPrototypeOf(at);
+    at = Reflect.getPrototypeOf(at)
+  ) {
+    if (typeof at.constructor !== 'function') return true
+    const source = Function.prototype.toString.call(at.constructor)
+    if (
+      !source.startsWith('class') ||
+      /\.#|(?<!Object\.\w+|__publicField)\(\s*this\s*[,)]/.test(source)
+    )
+      return true
+  }
+  return types.isProxy(instance)
 }
 
 class Copier {
   readonly #copies = new Map<object, unknown>()
+  readonly shared = new Set<object>()
   hasInstances = false
 
   copy(value: unknown): unknown {
@@ -48,6 +100,10 @@ class Copier {
     if (Buffer.isBuffer(value)) return Buffer.from(value)
     if (types.isTypedArray(value)) return value.slice()
     this.hasInstances = true
+    if (isConstant(value)) return value
+    if (!hasHiddenState(value))
+      return this.#fill(Object.create(Reflect.getPrototypeOf(value)) as object, value)
+    this.shared.add(value)
     return value
   }
 

@@ -45,7 +45,7 @@ function recipe<Command, State>(
   options: DurableStateOptions<Command, State>,
 ): Recipe<Command, State, State> {
   checkNames(options, OPTIONS, PersistenceError)
-  const { id, epoch = 0, empty, stateCodec = jsonCodec<State>() } = options
+  const { id, epoch = 0, stateCodec = jsonCodec<State>() } = options
   return {
     ...options,
     async recover(persistence) {
@@ -59,7 +59,7 @@ function recipe<Command, State>(
       return {
         type: 'Recovered',
         revision,
-        state: state ? stateCodec.decode(state) : copyOfEmpty(empty, options.stateCodec),
+        state: state ? stateCodec.decode(state) : copyOfEmpty(options, persistence),
       }
     },
     next(_, values) {

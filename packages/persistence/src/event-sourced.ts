@@ -61,7 +61,6 @@ function recipe<Command, Event, State>(
   const {
     id,
     epoch = 0,
-    empty,
     onEvent,
     eventCodec = jsonCodec<Event>(),
     stateCodec = jsonCodec<State>(),
@@ -82,7 +81,7 @@ function recipe<Command, Event, State>(
           'its snapshot is outdated, and eventsKept has deleted earlier events; make stateCodec decode the snapshot',
         )
       }
-      let state = known === undefined ? copyOfEmpty(empty, options.stateCodec) : known
+      let state = known === undefined ? copyOfEmpty(options, persistence) : known
       let readUpTo = known === undefined ? 0 : (snapshot?.revision ?? 0)
       let ahead: { readonly after: number; readonly page: Promise<readonly Stored[]> } | undefined
       while (readUpTo < revision) {

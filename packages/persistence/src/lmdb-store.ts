@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
 import { reasonOf } from '@troupe/actor'
-import { checkLmdbFile, checkNames, detached } from '@troupe/actor/spi'
+import { checkLmdbFile, checkNames, detached, lmdbCheckSteps } from '@troupe/actor/spi'
 import { open, type RootDatabase } from 'lmdb'
 import { Batcher } from './batcher.ts'
 import { PersistenceError } from './errors.ts'
@@ -48,6 +48,7 @@ export function lmdbStore(options: LmdbStoreOptions): PersistenceStore {
 class LmdbStore implements PersistenceStore {
   readonly name = 'lmdb'
   readonly place: string
+  readonly scansOnOpen = true
   readonly #path: string
   readonly #writer: LmdbWriter
   readonly #commits = new Batcher<Write | Claim, WriteOutcome>({
@@ -59,6 +60,7 @@ class LmdbStore implements PersistenceStore {
   })
   #gate: RootDatabase | undefined
   #tables: Tables | undefined
+  #opening: Promise<void> | undefined
   #closing: Promise<void> | undefined
   #timeoutMs = defaultPersistenceSettings.callTimeoutMs
   identity: string | undefined
@@ -87,20 +89,39 @@ class LmdbStore implements PersistenceStore {
     this.#timeoutMs = settings?.callTimeoutMs ?? this.#timeoutMs
     if (this.#closing !== undefined) await this.#closing
     if (this.#tables !== undefined) return
+    this.#closing = undefined
+    await (this.#opening ??= this.#open().finally(() => (this.#opening = undefined)))
+  }
+
+  async #open(): Promise<void> {
+    const steps = lmdbCheckSteps(this.#path)
     let gate: RootDatabase | undefined
     let root: RootDatabase | undefined
     try {
       checkLmdbFile(`${this.#path}-gate`)
       gate = open({ path: `${this.#path}-gate`, ...MODE })
-      this.#tables = gate.transactionSync(() => {
-        checkLmdbFile(this.#path)
+      const { file, snapshot } = gate.transactionSync(() => {
+        steps.next()
         root = open({ path: this.#path, ...MODE })
-        this.identity = migrate(root).identity
-        return openTables(root)
+        return { file: root, snapshot: root.useReadTransaction() }
+      })
+      // The snapshot keeps its pages from reuse, so the check blocks neither other writers nor the event loop.
+      try {
+        while (steps.next().done !== true) {
+          await new Promise((proceed) => setImmediate(proceed))
+          if (this.#closing !== undefined) throw new Error('the store was closed meanwhile')
+        }
+      } finally {
+        snapshot.done()
+      }
+      this.#tables = gate.transactionSync(() => {
+        file.resetReadTxn()
+        this.identity = migrate(file).identity
+        return openTables(file)
       })
       this.#gate = gate
-      this.#closing = undefined
     } catch (cause) {
+      steps.return()
       await root?.close()
       await gate?.close()
       const file = gate === undefined ? `the lock file ${this.place}-gate` : this.place
@@ -187,6 +208,7 @@ class LmdbStore implements PersistenceStore {
   async #close(): Promise<void> {
     const tables = this.#tables
     this.#tables = undefined
+    await this.#opening?.catch(() => {})
     await this.#commits.drain()
     await this.#writer.close()
     await tables?.root.close()

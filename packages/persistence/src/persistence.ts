@@ -1,5 +1,6 @@
 import { type ActorSystem, CircuitBreaker, type Extension } from '@troupe/actor'
-import { checkNames, EpochRefusedEvents, MetricSources } from '@troupe/actor/spi'
+import { checkNames, EpochRefusedEvents, MetricSources, SparingLog } from '@troupe/actor/spi'
+import { isRepeatedFailure } from './batcher.ts'
 import { PersistenceError } from './errors.ts'
 import { newCounts, PERSISTENCE_FIGURES, type PersistenceMetrics, took } from './metrics.ts'
 import { Permits } from './permits.ts'
@@ -39,6 +40,7 @@ export class Persistence {
   readonly #breaker: CircuitBreaker
   readonly #permits: Permits
   readonly #health: StoreHealth
+  readonly #log: SparingLog
   readonly #counts = newCounts()
   readonly #sharing: StoreSharing
   #opening: Promise<void> | undefined
@@ -58,6 +60,7 @@ export class Persistence {
     const { callTimeoutMs, failuresMax, restMs, recoveriesMax } = this.settings
     this.#system = system
     this.#store = store
+    this.#log = new SparingLog(system.log, system.platform.clock)
     this.#sharing = new StoreSharing(system, store, callTimeoutMs)
     this.#permits = new Permits(recoveriesMax)
     this.#breaker = new CircuitBreaker(system, `persistence-${store.name}`, {
@@ -65,20 +68,16 @@ export class Persistence {
       callTimeoutMs,
       resetTimeoutMs: restMs,
       isFailure: (error) => !isBadQuery(error),
+      isRepeat: isRepeatedFailure,
     })
-    this.#health = new StoreHealth({
-      system,
-      store,
-      breaker: this.#breaker,
-      look: () =>
-        this.ids({ after: LAST_ID, limit: 1 }).catch((error: unknown) => {
-          // A database that is not in UTF-8 rejects that id.
-          if (!isBadQuery(error)) throw error
-          return this.ids({ limit: 1 })
-        }),
-      everyMs: restMs,
-    })
-    this.#health.watch()
+    this.#health = new StoreHealth(system, store, this.#breaker)
+    this.#health.watch(restMs, () =>
+      this.ids({ after: LAST_ID, limit: 1 }).catch((error: unknown) => {
+        // A database that is not in UTF-8 rejects that id.
+        if (!isBadQuery(error)) throw error
+        return this.ids({ limit: 1 })
+      }),
+    )
     // Not before the last actor is gone: until then there may be something to write.
     void system.whenTerminated
       .then(() => store.close())
@@ -247,8 +246,7 @@ export class Persistence {
   /** A snapshot cannot be stored; its events are. @internal */
   snapshotSkipped(id: string, reason: string): void {
     const count = ++this.#snapshotsSkipped
-    if (!Number.isInteger(Math.log2(count))) return
-    this.#system.log.warn(
+    this.#log.warn(
       { id, reason, count },
       'snapshot skipped; recovery replays more events. Set a stateCodec that can store this state',
     )
@@ -262,16 +260,23 @@ export class Persistence {
   /** A handler made an effect and did not return it. @internal */
   notReturned(id: string, effect: string): void {
     const count = ++this.#notReturned
-    // Rarer and rarer: it is the same mistake each time.
-    if (!Number.isInteger(Math.log2(count))) return
-    this.#system.log.warn(
+    this.#log.warn(
       { id, effect, count },
       'effect was created but not returned, so it does nothing. Return it from the handler',
     )
   }
 
+  /** An object in `empty` cannot be copied, and an earlier recovery has used it. @internal */
+  emptyShared(id: string, type: string): void {
+    this.#log.warn(
+      { id, type },
+      'empty holds an instance that cannot be copied; a change in place would reach other entities. Create it in Behaviors.setup, or set a stateCodec',
+    )
+  }
+
   async #call<T>(act: () => Promise<T>): Promise<T> {
     try {
+      if (!this.#isOpen && this.#store.scansOnOpen === true) await this.#opened()
       const result = await this.#breaker.call(this.#isOpen ? act : () => this.#opened().then(act))
       this.#health.succeeded()
       return result

@@ -370,9 +370,14 @@ class PersistentActor<Command, Persisted, State> {
     current: State,
     effect: Persist<Persisted, State> | Delete<Persisted, State>,
   ): Change<State> {
-    const { empty, stateCodec, tags } = this.#recipe
+    const { tags } = this.#recipe
     if (effect.type === 'Delete')
-      return { next: copyOfEmpty(empty, stateCodec), events: [], state: null, tags: [] }
+      return {
+        next: copyOfEmpty(this.#recipe, this.#persistence),
+        events: [],
+        state: null,
+        tags: [],
+      }
     const { next, events, state } = this.#recipe.next(current, effect.values)
     return { next, events, state, tags: tags?.(next) || [] }
   }

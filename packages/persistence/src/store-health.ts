@@ -6,6 +6,7 @@ import {
   type TimerTask,
 } from '@troupe/actor'
 import { markReported, timerTask } from '@troupe/actor/spi'
+import type { PersistenceStore } from './store.ts'
 
 /** Whether the store can be used now. */
 export interface PersistenceHealth {
@@ -18,16 +19,6 @@ export interface PersistenceHealth {
   readonly reason?: string
 }
 
-interface StoreHealthParts {
-  readonly system: ActorSystem
-  readonly store: { readonly name: string; readonly place?: string | undefined }
-  readonly breaker: CircuitBreaker
-  /** Asks the store for something small, through the breaker. */
-  readonly look: () => Promise<unknown>
-  /** How long to wait between two looks, in milliseconds. */
-  readonly everyMs: number
-}
-
 /**
  * Knows whether a store can be used, also while no actor needs it: has a look at it now and then, one at a time.
  *
@@ -35,15 +26,19 @@ interface StoreHealthParts {
  * actor; any that succeeds shows that the store can be used.
  */
 export class StoreHealth {
-  readonly #parts: StoreHealthParts
+  readonly #system: ActorSystem
+  readonly #store: PersistenceStore
+  readonly #breaker: CircuitBreaker
   #wasReached = false
   #isFailing = false
   /** Failures since then. */
   #failures = 0
   #lastFailure: unknown = 'it was not reached yet'
 
-  constructor(parts: StoreHealthParts) {
-    this.#parts = parts
+  constructor(system: ActorSystem, store: PersistenceStore, breaker: CircuitBreaker) {
+    this.#system = system
+    this.#store = store
+    this.#breaker = breaker
   }
 
   /** At least once since the start. */
@@ -57,15 +52,17 @@ export class StoreHealth {
       : { isHealthy: false, reason: reasonOf(this.#lastFailure) }
   }
 
-  /** Looks now, and again and again until the system has ended. */
-  watch(): void {
-    const { system, everyMs } = this.#parts
+  /** Runs `probe`, a cheap call through the breaker, now and periodically until the system terminates. */
+  watch(everyMs: number, probe: () => Promise<unknown>): void {
+    const system = this.#system
     const { timers } = system.platform
     const timer: TimerTask = timerTask(
       () =>
-        void this.#look().then(() => {
-          if (!isOver) timers.start(timer, everyMs)
-        }),
+        void probe()
+          .catch(() => this.#fails())
+          .then(() => {
+            if (!isOver) timers.start(timer, everyMs)
+          }),
       'FireOnce',
     )
     let isOver = false
@@ -76,22 +73,13 @@ export class StoreHealth {
     timer.fire()
   }
 
-  async #look(): Promise<void> {
-    try {
-      await this.#parts.look()
-    } catch {
-      this.#fails()
-    }
-  }
-
   #fails(): void {
     if (this.#isFailing) return
     this.#isFailing = true
     this.#failures = 0
-    const { system, store } = this.#parts
     const reason = reasonOf(this.#lastFailure)
-    system.log.error(
-      { store: store.name, place: store.place, reason },
+    this.#system.log.error(
+      { store: this.#store.name, place: this.#store.place, reason },
       'store unavailable; loads and writes fail until it recovers. Check the reason field',
     )
     // Actors that waited for the same connection have the same error.
@@ -102,16 +90,16 @@ export class StoreHealth {
   succeeded(): void {
     this.#wasReached = true
     // One that was under way when too many others had failed is no sign of anything.
-    if (!this.#isFailing || this.#parts.breaker.state !== 'Closed') return
+    if (!this.#isFailing || this.#breaker.state !== 'Closed') return
     this.#isFailing = false
-    this.#parts.system.log.info({ store: this.#parts.store.name }, 'store available again')
+    this.#system.log.info({ store: this.#store.name }, 'store available again')
   }
 
   /** A call has failed. */
   failed(error: unknown): void {
     const wasTried = !(error instanceof ActorError && error.code === 'CIRCUIT_OPEN')
     if (wasTried) this.#lastFailure = error
-    if (this.#parts.breaker.state !== 'Closed') this.#fails()
+    if (this.#breaker.state !== 'Closed') this.#fails()
     // Without supervision an entity ends, and begins anew with each message, only to fail again.
     if (this.#isFailing) markReported(error, ++this.#failures > LOGGED_MAX ? 'All' : 'Restarts')
   }

@@ -99,6 +99,8 @@ export interface PersistenceStore {
    * nodes with separate stores. Default: no check.
    */
   readonly identity?: string | undefined
+  /** `open` takes time in proportion to the data, so `callTimeoutMs` does not apply to it. @internal */
+  readonly scansOnOpen?: boolean
   /** Opens it, and brings its tables up to date. Called before anything else, until it succeeds. */
   open(settings?: { readonly callTimeoutMs: number }): Promise<void>
   /** The newest state of an entity. From now on writers with an epoch lower than `epoch` are refused. */

@@ -20,6 +20,8 @@ export interface CircuitBreakerSettings {
   readonly randomFactor?: number
   /** Whether an error counts as a failure of the service. Default: every error. Others count as success. */
   readonly isFailure?: (error: unknown) => boolean
+  /** Whether another call has reported this same failure, so that it does not count again. @internal */
+  readonly isRepeat?: (error: unknown) => boolean
 }
 
 /** What a circuit breaker does with calls: all pass; none; a single one to see how it goes. */
@@ -76,6 +78,7 @@ export class CircuitBreaker {
   readonly #machine: BreakerMachine
   readonly #callTimeoutMs: number
   readonly #isFailure: (error: unknown) => boolean
+  readonly #isRepeat: (error: unknown) => boolean
   #succeeded = 0
   #failed = 0
   #timedOut = 0
@@ -89,6 +92,7 @@ export class CircuitBreaker {
     this.#machine = new BreakerMachine(limitsOf(name, settings))
     this.#callTimeoutMs = settings.callTimeoutMs
     this.#isFailure = settings.isFailure ?? (() => true)
+    this.#isRepeat = settings.isRepeat ?? (() => false)
   }
 
   /** What it does with the next call. */
@@ -185,7 +189,7 @@ export class CircuitBreaker {
         const isFailure = this.#judge(error)
         if (isFailure) this.#failed++
         else this.#succeeded++
-        this.#settle(permit, !isFailure)
+        if (!this.#isRepeat(error) || this.state !== 'Closed') this.#settle(permit, !isFailure)
         reject(error)
       }
       try {
