@@ -4,8 +4,23 @@
  */
 export function jsonProblem(value: unknown, name: string): string | undefined {
   const problem = problemIn(value, 0)
-  return problem === undefined ? undefined : name + problem
+  if (problem !== undefined) return name + problem
+  observer?.(value)
+  return undefined
 }
+
+/** Calls `accepted` with each value that passes the check while `encode` runs: codecs have no logger. */
+export function observeJson<T>(accepted: (value: unknown) => void, encode: () => T): T {
+  const outer = observer
+  observer = accepted
+  try {
+    return encode()
+  } finally {
+    observer = outer
+  }
+}
+
+let observer: ((value: unknown) => void) | undefined
 
 /** True for object literals of any realm (`node:vm`, Jest), and for objects without a prototype. */
 export function isPlainJsonObject(value: object): boolean {
@@ -22,8 +37,6 @@ function problemIn(value: unknown, depth: number): string | undefined {
   if (depth > DEPTH_MAX) return lossy('is nested too deeply, or contains itself')
   const record = value as Record<string, unknown>
   if (Array.isArray(value)) {
-    // Of all prototypes of arrays, only Array.prototype is itself an array.
-    if (!Array.isArray(Object.getPrototypeOf(value))) return lossy('is a subclass of Array')
     for (let i = 0; i < value.length; i++) {
       const problem = problemIn(value[i], depth + 1)
       if (problem !== undefined) return `[${i}]${problem}`

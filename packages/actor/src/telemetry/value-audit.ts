@@ -1,0 +1,172 @@
+import { isDeepStrictEqual, types } from 'node:util'
+import type { ActorSystem } from '../actor-system.ts'
+import { typeOf } from '../dead-letters.ts'
+import { observeJson } from '../storage/json-check.ts'
+import { SparingLog } from './log-limit.ts'
+import { MetricSources } from './metrics.ts'
+
+type Channel = 'message' | 'replicated' | 'stored' | 'queue'
+
+/** The check budget and the log limit of one message type or replicated key. */
+interface Account {
+  /** How many more objects and fields may be inspected. */
+  credit: number
+  refilledAt: number
+  skipped: number
+  readonly log: SparingLog
+}
+
+/**
+ * Warns the sender of a value that is accepted but arrives without one of its parts.
+ *
+ * Looking for symbol keys and extra properties costs more than encoding does. So each subject has a token
+ * bucket: all of its values are checked at ordinary rates, and a sample of them under load.
+ */
+export class ValueAudit {
+  readonly #system: ActorSystem
+  readonly #accounts = new Map<string, Account>()
+  /** Values that lost a part, by channel. */
+  readonly incomplete: Record<string, number> = {}
+
+  private constructor(system: ActorSystem) {
+    this.#system = system
+    const help = 'Values sent or stored without a part, such as their class; sampled under load.'
+    MetricSources.get(system).add({
+      counts: () => this.incomplete,
+      figures: [['values_incomplete_total', help, (counts) => counts, 'channel']],
+    })
+  }
+
+  static get(system: ActorSystem): ValueAudit {
+    return system.extension({ name: 'value audit', create: () => new ValueAudit(system) })
+  }
+
+  /** Inspects a value that an encoder has accepted. `isSuspect` bypasses the budget. */
+  check(
+    channel: Channel,
+    subject: string,
+    value: unknown,
+    isCarried?: Walk['isCarried'],
+    isSuspect = false,
+  ): void {
+    if (typeof value !== 'object') return
+    const account = this.#accountOf(subject)
+    if (account.credit <= 0 && !isSuspect && !this.#refill(account)) return
+    const walk: Walk = { steps: 0, seen: new Set(), isCarried }
+    const loss = firstLoss(value, walk)
+    if (!isSuspect) account.credit -= walk.steps
+    if (loss !== undefined) this.report(channel, subject, `value${loss}`)
+  }
+
+  /** Inspects what JSON codecs accept while `encode` runs. Other codecs define their own format. */
+  json<T>(channel: Channel, encode: () => T): T {
+    return observeJson((value) => this.check(channel, typeOf(value), value), encode)
+  }
+
+  report(channel: Channel, subject: string, lost: string): void {
+    const count = (this.incomplete[channel] = (this.incomplete[channel] ?? 0) + 1)
+    this.#accountOf(subject).log.warn(
+      { channel, [channel === 'replicated' ? 'key' : 'messageType']: subject, lost, count },
+      'part of a value is not sent or stored',
+    )
+  }
+
+  #refill(account: Account): boolean {
+    if (++account.skipped % SKIPS_PER_CLOCK_READ !== 0) return false
+    const now = this.#system.platform.clock.monotonicMs()
+    const earned = (now - account.refilledAt) * CREDIT_PER_MS
+    account.credit = Math.min(CREDIT_MAX, account.credit + earned)
+    account.refilledAt = now
+    // With credit, the next empty bucket is refilled at once, so a slow sender is never sampled.
+    if (account.credit > 0) account.skipped = -1
+    return account.credit > 0
+  }
+
+  #accountOf(subject: string): Account {
+    const known = this.#accounts.get(subject)
+    if (known !== undefined) return known
+    if (this.#accounts.size >= ACCOUNTS_MAX && subject !== '') return this.#accountOf('')
+    const { clock } = this.#system.platform
+    const log = new SparingLog(this.#system.log, clock)
+    const account = { credit: CREDIT_MAX, refilledAt: clock.monotonicMs(), skipped: -1, log }
+    this.#accounts.set(subject, account)
+    return account
+  }
+}
+
+interface Walk {
+  steps: number
+  readonly seen: Set<object>
+  /** True for instances that have their own encoding, such as refs. */
+  readonly isCarried: ((value: object) => boolean) | undefined
+}
+
+/** The path of the first part that no encoding carries, what is lost there, and what to do. */
+export function lossIn(value: unknown, isCarried?: Walk['isCarried']): string | undefined {
+  return firstLoss(value, { steps: 0, seen: new Set(), isCarried })
+}
+
+function firstLoss(value: unknown, walk: Walk): string | undefined {
+  walk.steps++
+  if (typeof value !== 'object' || value === null || walk.seen.has(value)) return undefined
+  walk.seen.add(value)
+  const prototype = Object.getPrototypeOf(value) as object | null
+  if (prototype !== null && !isBuiltIn(prototype)) {
+    if (walk.isCarried?.(value) === true) return undefined
+    const name = prototype.constructor?.name || '(anonymous)'
+    return value instanceof Error
+      ? ` loses its class ${name}; identify the error by its name or code, not with instanceof`
+      : ` loses its class ${name}, with methods and private fields; convert it to plain data`
+  }
+  for (const key of Object.getOwnPropertySymbols(value)) {
+    if (Object.prototype.propertyIsEnumerable.call(value, key))
+      return `[${String(key)}] is dropped; use a string key`
+  }
+  // The keys of a typed array would be a string for each element.
+  if (types.isTypedArray(value)) {
+    const isBare = value.length === 0 || isDeepStrictEqual(value, value.subarray())
+    return isBare ? undefined : ` has a property that ${EXTRA}`
+  }
+  const keys = Object.keys(value)
+  const isError = types.isNativeError(value)
+  if (isError || prototype === null || Object.getPrototypeOf(prototype) === null) {
+    for (const key of isError ? [...keys, 'cause', 'errors'] : keys) {
+      // Getters have run for the encoder, and may have effects.
+      const loss = firstLoss(Object.getOwnPropertyDescriptor(value, key)?.value, walk)
+      if (loss !== undefined) return `.${key}${loss}`
+    }
+    return undefined
+  }
+  const length = Array.isArray(value) ? value.length : 0
+  if (length > 0 && keys[length - 1] !== String(length - 1))
+    return ' has empty slots, which become undefined; fill them'
+  if (keys.length > length) return `.${keys[length]} ${EXTRA}`
+  let index = 0
+  for (const item of Symbol.iterator in value ? (value as Iterable<unknown>) : []) {
+    const loss = firstLoss(item, walk)
+    if (loss !== undefined) return `[${index}]${loss}`
+    index++
+  }
+  return undefined
+}
+
+/** Whether this is the prototype of a supported built-in class, in any realm. */
+function isBuiltIn(prototype: object): boolean {
+  let isKnown = builtIns.get(prototype)
+  if (isKnown === undefined) {
+    const Class: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value
+    isKnown = typeof Class === 'function' && BUILT_IN.test(Function.prototype.toString.call(Class))
+    builtIns.set(prototype, isKnown)
+  }
+  return isKnown
+}
+
+const builtIns = new WeakMap<object, boolean>([[Buffer.prototype as object, true]])
+const BUILT_IN =
+  /^function (?:Object|\w*Array|Map|Set|Date|RegExp|\w*Error|ArrayBuffer|DataView)\(\) \{ \[native code\]/
+const EXTRA = 'is dropped; put it in an object beside the array or collection'
+const CREDIT_MAX = 20_000
+const CREDIT_PER_MS = 5
+const SKIPS_PER_CLOCK_READ = 17
+/** Further subjects share one account. */
+const ACCOUNTS_MAX = 64
