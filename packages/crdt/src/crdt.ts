@@ -30,6 +30,8 @@ export interface Replica {
   stamp(): Stamp
   /** Learns of a stamp from elsewhere. False when it is too far ahead of this clock: refuse what bears it. */
   observe(stamp: Stamp): boolean
+  /** Called with each object that the application writes, before it is copied. */
+  written?(value: object): void
 }
 
 /** 64 bits, as two unsigned numbers of 32, that tell whether two replicas hold the same. */
@@ -155,7 +157,10 @@ export interface CrdtType<T extends Crdt> {
   create(replica: Replica): T
 }
 
-/** The canonical bytes of a value: equal for equal states, and good to be merged. */
+/**
+ * The canonical bytes of a value: equal for equal states, and good to be merged. To keep Buffers, undefined
+ * properties and property order too, call `writeState` with a `LayoutWriter`.
+ */
 export function encodeState(value: Crdt): Uint8Array {
   const writer = new ByteWriter()
   value.writeState(writer)

@@ -2,7 +2,7 @@ import { type Crdt, type Digest, type Replica, VALUE_BYTES_MAX } from './crdt.ts
 import { ChangeIndex, type Tracked } from './internal/change-index.ts'
 import { elementKey } from './internal/element-key.ts'
 import { Indexed } from './internal/indexed.ts'
-import { checkUserValue, valueCodec } from './internal/stamped.ts'
+import { checkUserValue, keptCopy, valueCodec } from './internal/stamped.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
 import { malformed } from './wire/wire-error.ts'
@@ -25,7 +25,7 @@ export interface ReadonlyGSet<E> {
 
 /**
  * A set that only grows: the cheapest one, for what is never taken back. Elements are plain data,
- * compared by content, and must not be changed after they were added.
+ * compared by content; `add` copies them, and readers must not change them.
  * Source: G-Set (Shapiro, Preguiça, Baquero, Zawirski: "A comprehensive study of convergent and
  * commutative replicated data types", 2011).
  */
@@ -33,7 +33,7 @@ export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E
   /** What nodes call the type. */
   static readonly typeName = 'GSet'
   readonly #elements = new Map<string, Element<E>>()
-  readonly #valueBytesMax: number
+  readonly #replica: Replica | undefined
   protected readonly index: ChangeIndex<Element<E>> = new ChangeIndex(
     (element, hash) => {
       hash.text(element.key)
@@ -42,14 +42,14 @@ export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E
     ({ key }) => key,
   )
 
-  private constructor(valueBytesMax: number) {
+  private constructor(replica: Replica | undefined) {
     super()
-    this.#valueBytesMax = valueBytesMax
+    this.#replica = replica
   }
 
   /** A value in which nothing was written yet. */
   static create<E>(replica?: Replica): GSet<E> {
-    return new GSet<E>(replica?.valueBytesMax ?? VALUE_BYTES_MAX)
+    return new GSet<E>(replica)
   }
 
   /** That of the class. */
@@ -71,9 +71,10 @@ export class GSet<E> extends Indexed<Element<E>> implements Crdt, ReadonlyGSet<E
 
   /** Throws `INVALID_VALUE` unless the element is plain data and not too large. */
   add(element: E): void {
-    const key = elementKey(element, this.#valueBytesMax)
-    if (key === element) checkUserValue(element, this.#valueBytesMax)
-    this.#insert(key, element)
+    const bytesMax = this.#replica?.valueBytesMax ?? VALUE_BYTES_MAX
+    const key = elementKey(element, bytesMax)
+    if (key === element) checkUserValue(element, bytesMax)
+    this.#insert(key, keptCopy(element, this.#replica))
   }
 
   writeChanges(writer: ByteWriter, since: number, bytesMax: number): number {

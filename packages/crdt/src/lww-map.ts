@@ -9,6 +9,7 @@ import {
   checkUserValue,
   hashStamped,
   isLater,
+  keptCopy,
   type Stamped,
   type StampedEntry,
   valueCodec,
@@ -43,7 +44,7 @@ export interface ReadonlyLWWMap<K extends string, V> {
 /**
  * A map in which the last writer of each key wins, by the stamps of hybrid clocks. A removal is a
  * write too: it leaves a tombstone that beats older puts, those included that arrive later, until
- * `forgetTombstones`. Values are plain data and must not be changed after they were put.
+ * `forgetTombstones`. Values are plain data; `put` copies them, and readers must not change them.
  * Source: LWW-element-Set (Shapiro et al., 2011), for the keys of a map.
  */
 export class LWWMap<K extends string, V>
@@ -123,7 +124,7 @@ export class LWWMap<K extends string, V>
     // What is in the map has been looked at before.
     if (known === undefined) checkMapKey(key)
     checkUserValue(value, this.#replica.valueBytesMax ?? VALUE_BYTES_MAX)
-    this.#write(known, key, value, false)
+    this.#write(known, key, keptCopy(value, this.#replica), false)
   }
 
   /** Removes the key here and from all who have not put it later, whether this replica has it or not. */

@@ -5,6 +5,7 @@ import {
   checkUserValue,
   hashStamped,
   isLater,
+  keptCopy,
   type StampedEntry,
   valueCodec,
   writeValueOf,
@@ -68,7 +69,7 @@ export class LWWRegister<V> implements Crdt, ReadonlyLWWRegister<V> {
   /** Throws `INVALID_VALUE` unless the value is plain data and not too large. */
   set(value: V): void {
     checkUserValue(value, this.#replica.valueBytesMax ?? VALUE_BYTES_MAX)
-    this.#write(value, this.#replica.stamp())
+    this.#write(keptCopy(value, this.#replica), this.#replica.stamp())
   }
 
   writeChanges(writer: ByteWriter, since: number, _bytesMax: number): number {

@@ -4,7 +4,7 @@ import type { Dot } from './internal/author.ts'
 import { DotList } from './internal/dot-list.ts'
 import type { Path } from './internal/dot-wire.ts'
 import { elementKey } from './internal/element-key.ts'
-import { checkUserValue } from './internal/stamped.ts'
+import { checkUserValue, keptCopy } from './internal/stamped.ts'
 
 /** A register as readers see it. */
 export interface ReadonlyMVRegister<V> {
@@ -54,7 +54,7 @@ export class MVRegister<V> extends Dotted implements ReadonlyMVRegister<V> {
   set(value: V): void {
     this.checkOpen()
     checkUserValue(value, this.store.valueBytesMax)
-    this.#dots.replaceAll(this.path, value)
+    this.#dots.replaceAll(this.path, keptCopy(value, this.store.replica))
   }
 
   /** Yields once when something was set after number `since`. */

@@ -3,7 +3,7 @@ import { Dotted } from './dotted.ts'
 import type { Dot } from './internal/author.ts'
 import type { Path } from './internal/dot-wire.ts'
 import { elementKey } from './internal/element-key.ts'
-import { checkUserValue } from './internal/stamped.ts'
+import { checkUserValue, keptCopy } from './internal/stamped.ts'
 
 /** A set as readers see it. Do not change it while you go through it. */
 export interface ReadonlyORSet<E> {
@@ -27,7 +27,7 @@ export interface ReadonlyORSet<E> {
  * Source: optimized observed-remove sets (Bieniusa et al., 2012) with causal contexts of delta-state
  * CRDTs (Almeida, Shoker, Baquero, 2018).
  *
- * Elements are plain data, compared by content, and must not be changed after they were added.
+ * Elements are plain data, compared by content; `add` copies them, and readers must not change them.
  */
 export class ORSet<E> extends Dotted implements ReadonlyORSet<E> {
   /** What nodes call the type. */
@@ -74,7 +74,7 @@ export class ORSet<E> extends Dotted implements ReadonlyORSet<E> {
     // Nobody can remove what nobody else has seen.
     if (superseded !== undefined && this.store.isUnseen(superseded)) return
     // First the addition, then what it supersedes: told in this order, nobody misses it in between.
-    this.#elements.set(key, this.store.add(this.path, value))
+    this.#elements.set(key, this.store.add(this.path, keptCopy(value, this.store.replica)))
     if (superseded !== undefined) this.#removeDots(superseded)
   }
 

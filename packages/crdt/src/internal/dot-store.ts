@@ -52,10 +52,12 @@ export class DotStore {
 
   /** See `Replica`. */
   readonly valueBytesMax: number
+  readonly replica: Replica
 
-  constructor({ id, valueBytesMax = VALUE_BYTES_MAX }: Replica, reader: DotReader) {
-    this.#me = this.#authorOf(id)
-    this.valueBytesMax = valueBytesMax
+  constructor(replica: Replica, reader: DotReader) {
+    this.#me = this.#authorOf(replica.id)
+    this.replica = replica
+    this.valueBytesMax = replica.valueBytesMax ?? VALUE_BYTES_MAX
     this.#reader = reader
   }
 

@@ -1,12 +1,11 @@
-import { type Stamp, VALUE_BYTES_LIMIT } from '../crdt.ts'
+import { type Replica, type Stamp, VALUE_BYTES_LIMIT } from '../crdt.ts'
 import { CrdtError } from '../errors.ts'
 import { compareStamps } from '../hybrid-clock.ts'
 import { ByteWriter } from '../wire/byte-writer.ts'
 import { encode } from '../wire/codec.ts'
-import { checkValue, compareBytes, fitsInto, value } from '../wire/value.ts'
+import { checkValue, compareBytes, copyValue, value } from '../wire/value.ts'
 import { WireError } from '../wire/wire-error.ts'
 import { type EntryHash, hashBytes } from './hash.ts'
-import { WrittenValues } from './written-values.ts'
 
 /** Data of users with the stamp of who wrote it; `isRemoved`: that there is none is what was written. */
 export interface Stamped {
@@ -31,16 +30,20 @@ export function isLater(a: Stamped, b: Stamped): boolean {
 /** Throws `INVALID_VALUE` when `data` could not be sent to others, or takes more than `bytesMax` bytes. */
 export function checkUserValue(data: unknown, bytesMax: number): void {
   try {
-    if (typeof data !== 'object' || data === null) checkValue(data, { bytesMax })
-    else if (!fitsInto(data, LOOKED_AT_BYTES)) written.write(data, bytesMax)
-    // It may have been larger when it was put before.
-    else written.forget(data)
+    checkValue(data, { bytesMax })
   } catch (error) {
     if (!(error instanceof WireError)) throw error
     throw new CrdtError('INVALID_VALUE', `a replicated value cannot hold this: ${error.message}`, {
       cause: error,
     })
   }
+}
+
+/** The copy of checked data that a CRDT keeps, so that the caller's later changes reach no replica. */
+export function keptCopy<T>(data: T, replica: Replica | undefined): T {
+  if (typeof data !== 'object' || data === null) return data
+  replica?.written?.(data)
+  return copyValue(data) as T
 }
 
 /** An entry of which replicas compare a hash. That of its value is taken when its bytes are at hand anyway. */
@@ -51,11 +54,8 @@ export interface StampedEntry extends Stamped {
 
 /** Writes the value of an entry. */
 export function writeValueOf(writer: ByteWriter, entry: StampedEntry): void {
-  const { value } = entry
   const start = writer.length
-  if (typeof value !== 'object' || value === null || !written.copyTo(writer, value)) {
-    valueCodec.write(writer, value)
-  }
+  valueCodec.write(writer, entry.value)
   if (entry.valueHash === 0) entry.valueHash = hashBytes(writer.dataView, start, writer.length)
 }
 
@@ -74,8 +74,5 @@ export function hashStamped(entry: StampedEntry, hash: EntryHash): void {
     .number(entry.valueHash >>> 0)
 }
 
-// Space to write in for the moment of hashing, and what need not be written twice: nothing depends on it.
+// Space to write in for the moment of hashing: nothing depends on it.
 const scratch = new ByteWriter()
-const written = new WrittenValues(valueCodec)
-/** Values that may take more are written when they are put. */
-const LOOKED_AT_BYTES = 200

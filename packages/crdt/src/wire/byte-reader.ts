@@ -86,7 +86,8 @@ export class ByteReader {
 
   /** A copy of bytes that carry their length. */
   bytes(maxBytes: number = Number.MAX_SAFE_INTEGER): Uint8Array {
-    return this.raw(this.#length(maxBytes)).slice()
+    // Not `slice`: that of a Buffer shares its memory.
+    return new Uint8Array(this.raw(this.#length(maxBytes)))
   }
 
   /** Bytes that carry their length, without copying: good as long as the bytes this reads from. */

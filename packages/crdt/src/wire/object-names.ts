@@ -70,11 +70,22 @@ interface WrittenNames {
   readonly inOrder: readonly string[]
   /** Where each of them stands among the object's own. */
   readonly places: readonly number[]
+  /** For the layout; undefined if the object's own order is the written one. */
+  readonly order: string | undefined
 }
 
 function written(own: readonly string[]): WrittenNames {
   const entries = [...own.entries()].sort(([, a], [, b]) => (a < b ? -1 : 1))
-  return { inOrder: entries.map(([, name]) => name), places: entries.map(([place]) => place) }
+  const places = entries.map(([place]) => place)
+  return { inOrder: entries.map(([, name]) => name), places, order: orderOf(places) }
+}
+
+/** The `Order`, as JSON, that moves sorted entries back to `places`; undefined if none moves. */
+export function orderOf(places: readonly number[]): string | undefined {
+  if (places.every((place, index) => place === index)) return undefined
+  const order = [...places]
+  for (const [index, place] of places.entries()) order[place] = index
+  return JSON.stringify(order)
 }
 
 /**
@@ -82,8 +93,7 @@ function written(own: readonly string[]): WrittenNames {
  * the same order: those seen last are remembered, because sorting names takes longer than writing what
  * they name.
  */
-export function namesOf(data: object): ObjectNames {
-  const own = Object.keys(data)
+export function namesOf(own: readonly string[]): ObjectNames {
   const length = own.length
   if (length === 0 || length > REMEMBERED_MAX) return new ObjectNames(own)
   const first = own[0] as string

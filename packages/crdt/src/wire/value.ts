@@ -1,8 +1,8 @@
 import { ByteReader } from './byte-reader.ts'
 import { ByteWriter, isWellFormed } from './byte-writer.ts'
 import type { Codec } from './codec.ts'
-import { writeFlatRecord } from './flat-record.ts'
-import { KINDS_MAX, NamesBefore, namesOf, type ObjectNames, readNames } from './object-names.ts'
+import { LayoutReader, LayoutWriter, type Order } from './layout.ts'
+import { KINDS_MAX, NamesBefore, namesOf, type ObjectNames, orderOf, readNames } from './object-names.ts'
 import { BIGINT_DIGITS_MAX, notPlain, writeBigint, writeScalar } from './scalar.ts'
 import {
   ARRAY,
@@ -32,7 +32,8 @@ export interface ValueBounds {
 
 /**
  * Plain data of users: null, boolean, number, bigint, string, Uint8Array, Date, and arrays, plain
- * objects, Maps and Sets of these. Properties that are undefined are left out, as in JSON.
+ * objects, Maps and Sets of these. Properties that are undefined are left out, as in JSON, unless a
+ * `LayoutWriter` and a `LayoutReader` are used; these also keep Buffers and the order of entries.
  *
  * Equal data has equal bytes: objects are written by the order of their names, Maps and Sets by that
  * of their bytes, numbers in one spelling, and bytes in any other form are refused. Objects with the same
@@ -62,16 +63,54 @@ export function value(bounds: ValueBounds): Codec<unknown> {
 
 /** Throws `NOT_ENCODABLE` when `data` is not plain data within the bounds. Cheaper than writing it. */
 export function checkValue(data: unknown, bounds: ValueBounds): void {
-  if (!fitsInto(data, bounds.bytesMax)) value(bounds).write(new ByteWriter(), data)
+  const { bytesMax } = bounds
+  // The estimate counts three bytes for each character; only what might be too large is measured.
+  if (bytesAtMost(data, 0, bytesMax) > bytesMax) value(bounds).write(new ByteWriter(), data)
 }
 
-/**
- * True when `data` is plain data that surely takes at most `bytes` bytes; false when it might take more, and
- * then not all of it was looked at. Throws `NOT_ENCODABLE` for what it saw that is not plain data.
- */
-export function fitsInto(data: unknown, bytes: number): boolean {
-  // The estimate counts three bytes for each character; only what might be too large is measured.
-  return bytesAtMost(data, 0, bytes) <= bytes
+/** A deep copy of data that has passed `checkValue`. An instance of a subclass cannot be rebuilt, and is kept. */
+export function copyValue(data: unknown): unknown {
+  if (typeof data !== 'object' || data === null) return data
+  const prototype: unknown = Object.getPrototypeOf(data)
+  if (prototype === Array.prototype) return (data as unknown[]).map(copyValue)
+  if (prototype === Object.prototype || isPlain(data)) {
+    const copy: Record<string, unknown> = { ...data }
+    for (const name in copy) {
+      const item = copy[name]
+      if (typeof item === 'object') copy[name] = copyValue(item)
+    }
+    return prototype === null ? Object.setPrototypeOf(copy, null) : copy
+  }
+  // By name, to include other realms.
+  switch (data.constructor?.name) {
+    case 'Array':
+      return Array.from(data as unknown[], copyValue)
+    case 'Map':
+      return new Map(Array.from(data as Map<unknown, unknown>, copyValue) as [unknown, unknown][])
+    case 'Set':
+      return new Set(Array.from(data as Set<unknown>, copyValue))
+    case 'Date':
+      return new Date(data as Date)
+    case 'Uint8Array':
+      return new Uint8Array(data as Uint8Array)
+    case 'Buffer':
+      return asBuffer(new Uint8Array(data as Uint8Array))
+    default:
+      return data
+  }
+}
+
+/** `bytes` must own all of their memory. Browsers have no Buffer. */
+function asBuffer(bytes: Uint8Array): Uint8Array {
+  return globalThis.Buffer?.from(bytes.buffer) ?? bytes
+}
+
+function note(writer: ByteWriter, order: string | undefined): void {
+  if (order !== undefined && writer instanceof LayoutWriter) writer.note(order)
+}
+
+function orderAt(reader: ByteReader, position: number, count: number): Order | undefined {
+  return reader instanceof LayoutReader ? reader.orderAt(position, count) : undefined
 }
 
 /** Stops as soon as the writer's length passes `end`. */
@@ -104,6 +143,7 @@ function writeObject(
     writeRecord(writer, data, depth, before, end)
   } else if (isBuiltIn(data, Uint8Array)) {
     if (writer.length + data.length > end) throw TOO_LARGE
+    if (globalThis.Buffer?.isBuffer(data)) note(writer, '[]')
     writer.byte(BYTES)
     writer.bytes(data)
   } else if (isBuiltIn(data, Date)) {
@@ -112,9 +152,9 @@ function writeObject(
     writer.byte(DATE)
     writer.float(wallMs)
   } else if (isBuiltIn(data, Map)) {
-    writeSorted(writer, MAP, data.size, data, depth, before, end)
+    writeSorted(writer, MAP, data, depth, before, end)
   } else if (isBuiltIn(data, Set)) {
-    writeSorted(writer, SET, data.size, data, depth, before, end)
+    writeSorted(writer, SET, data, depth, before, end)
   } else throw notPlain(data)
 }
 
@@ -125,23 +165,30 @@ function writeRecord(
   before: ObjectNames[],
   end: number,
 ): void {
+  const hasPrototype = data instanceof Object || Object.getPrototypeOf(data) !== null
   // Most objects are like the one whose names came last.
-  for (let place = before.length - 1; place >= 0; place--) {
+  for (let place = hasPrototype ? before.length - 1 : -1; place >= 0; place--) {
     const names = before[place] as ObjectNames
-    if (writeFlatRecord(writer, data, names, place, end)) return
     const values = names.valuesOf(data)
     if (values === undefined) continue
+    note(writer, names.written.order)
     writer.byteAndSmallUint(OBJECT_LIKE, place)
     writeProperties(writer, names, values, depth, before, end)
     return
   }
-  const values: readonly unknown[] = Object.values(data)
-  if (values.includes(undefined)) {
-    const defined = Object.entries(data).filter(([, item]) => item !== undefined)
-    writeRecord(writer, Object.fromEntries(defined), depth, before, end)
-    return
+  let values: readonly unknown[] = Object.values(data)
+  let names: ObjectNames
+  if (hasPrototype && !values.includes(undefined)) {
+    names = namesOf(Object.keys(data))
+    note(writer, names.written.order)
+  } else {
+    const all = Object.keys(data)
+    names = namesOf(all.filter((_, place) => values[place] !== undefined))
+    values = values.filter((item) => item !== undefined)
+    const places = new Map(names.written.inOrder.map((name, place) => [name, place]))
+    const order = all.map((name) => places.get(name) ?? name)
+    note(writer, JSON.stringify(hasPrototype ? order : [null, ...order]))
   }
-  const names = namesOf(data)
   // It can have the names of one before in another order.
   const place = before.findIndex((each) => each.isSameSet(names))
   if (place >= 0) writer.byteAndSmallUint(OBJECT_LIKE, place)
@@ -166,19 +213,16 @@ function writeProperties(
   }
 }
 
-/** Maps and Sets have an order that says nothing: their entries go by the bytes that keys have on their own. */
+/** The entries of Maps and Sets are sorted by the bytes that keys have on their own. */
 function writeSorted(
   writer: ByteWriter,
   kind: typeof MAP | typeof SET,
-  size: number,
   entries: Iterable<unknown>,
   depth: number,
   before: ObjectNames[],
   end: number,
 ): void {
-  writer.byte(kind)
-  writer.uint(size)
-  const written: { readonly key: Uint8Array; readonly item: unknown }[] = []
+  const written: { bytes: Uint8Array; key: unknown; item: unknown; place: number }[] = []
   const scratch = new ByteWriter()
   let room = end - writer.length
   for (const entry of entries) {
@@ -186,15 +230,20 @@ function writeSorted(
     scratch.reset()
     writeValue(scratch, key, depth + 1, [], room)
     room -= scratch.length
-    written.push({ key: scratch.finish(), item })
+    written.push({ bytes: scratch.finish(), key, item, place: written.length })
   }
-  written.sort((a, b) => compareBytes(a.key, b.key))
-  for (const [index, { key, item }] of written.entries()) {
+  written.sort((a, b) => compareBytes(a.bytes, b.bytes))
+  note(writer, orderOf(written.map(({ place }) => place)))
+  writer.byte(kind)
+  writer.uint(written.length)
+  for (const [index, { bytes, key, item }] of written.entries()) {
     const last = written[index - 1]
-    if (last !== undefined && compareBytes(last.key, key) === 0) {
+    if (last !== undefined && compareBytes(last.bytes, bytes) === 0) {
       throw notEncodable('a Map or Set with two equal keys')
     }
-    writer.raw(key)
+    // The same bytes again, for the notes of the key.
+    if (typeof key === 'object' && writer instanceof LayoutWriter) writeValue(writer, key, depth + 1, [], end)
+    else writer.raw(bytes)
     if (kind === MAP) writeValue(writer, item, depth + 1, before, end)
   }
 }
@@ -227,7 +276,7 @@ function readValue(reader: ByteReader, depth: number, before: NamesBefore): unkn
     case STRING:
       return reader.string()
     case BYTES:
-      return reader.bytes()
+      return orderAt(reader, reader.position - 1, 0) ? asBuffer(reader.bytes()) : reader.bytes()
     case BIGINT:
     case NEGATIVE_BIGINT:
       return readBigint(reader, kind === NEGATIVE_BIGINT)
@@ -255,10 +304,11 @@ function readBigint(reader: ByteReader, isNegative: boolean): bigint {
 function readNested(reader: ByteReader, kind: number, depth: number, before: NamesBefore): unknown {
   if (kind < ARRAY || kind > OBJECT_LIKE) throw malformed(`unknown value kind ${kind}`)
   if (depth >= DEPTH_MAX) throw malformed(`data nested deeper than ${DEPTH_MAX}`)
+  const start = reader.position - 1
   if (kind === OBJECT_LIKE) {
     const names = before.at(reader.uint())
     if (names === undefined) throw malformed('no object before has such names')
-    return readProperties(reader, names, depth, before)
+    return readProperties(reader, names, orderAt(reader, start, names.length), depth, before)
   }
   // Each entry takes at least a byte, so a count beyond what is left is a lie.
   const count = reader.uint(reader.remaining)
@@ -267,40 +317,47 @@ function readNested(reader: ByteReader, kind: number, depth: number, before: Nam
     for (let index = 0; index < count; index++) items.push(readValue(reader, depth + 1, before))
     return items
   }
+  const order = orderAt(reader, start, count)
   if (kind === OBJECT)
-    return readProperties(reader, readNames(reader, count, before), depth, before)
-  return readSorted(reader, kind, count, depth, before)
+    return readProperties(reader, readNames(reader, count, before), order, depth, before)
+  return readSorted(reader, kind, count, order, depth, before)
 }
 
 function readProperties(
   reader: ByteReader,
   names: readonly string[],
+  order: Order | undefined,
   depth: number,
   before: NamesBefore,
 ): Record<string, unknown> {
   const data: Record<string, unknown> = {}
-  for (const name of names) {
-    const item = readValue(reader, depth + 1, before)
-    if (name === '__proto__') {
-      Object.defineProperty(data, name, {
-        value: item,
-        enumerable: true,
-        configurable: true,
-        writable: true,
-      })
-    } else data[name] = item
+  if (order === undefined) {
+    for (const name of names) define(data, name, readValue(reader, depth + 1, before))
+    return data
+  }
+  const items = names.map(() => readValue(reader, depth + 1, before))
+  for (const each of order) {
+    if (typeof each === 'number') define(data, names[each] as string, items[each])
+    else if (each === null) Object.setPrototypeOf(data, null)
+    else if (!Object.hasOwn(data, each)) define(data, each, undefined)
   }
   return data
+}
+
+function define(data: Record<string, unknown>, name: string, item: unknown): void {
+  if (name !== '__proto__') data[name] = item
+  else Object.defineProperty(data, name, { value: item, ...ORDINARY_PROPERTY })
 }
 
 function readSorted(
   reader: ByteReader,
   kind: number,
   count: number,
+  order: Order | undefined,
   depth: number,
   before: NamesBefore,
 ): unknown {
-  const entries = new Map<unknown, unknown>()
+  let entries: (readonly [unknown, unknown])[] = []
   let last: Uint8Array | undefined
   for (let index = 0; index < count; index++) {
     const start = reader.position
@@ -310,9 +367,10 @@ function readSorted(
       throw malformed('the entries of a Map or Set out of order')
     }
     last = keyBytes
-    entries.set(key, kind === MAP ? readValue(reader, depth + 1, before) : undefined)
+    entries.push([key, kind === MAP ? readValue(reader, depth + 1, before) : undefined])
   }
-  return kind === MAP ? entries : new Set(entries.keys())
+  if (order?.length === count) entries = order.map((place) => entries[place as number] as [unknown, unknown])
+  return kind === MAP ? new Map(entries) : new Set(entries.map(([key]) => key))
 }
 
 /** Most bytes the data can take, not counted on beyond `enough`. Throws where writing would. */
@@ -407,6 +465,7 @@ const namesLookedAt: string[] = []
 const NAMES_LOOKED_AT = 32
 /** Never leaves this file. */
 const TOO_LARGE = new RangeError('too large')
+const ORDINARY_PROPERTY = { enumerable: true, configurable: true, writable: true }
 const DEPTH_MAX = 32
 const DATE_MAX = 8.64e15
 /** Kind and length of anything, or the whole of a number. */
