@@ -4,6 +4,8 @@ import {
   boolean,
   bytes,
   type Codec,
+  decode,
+  encode,
   float,
   list,
   literal,
@@ -38,6 +40,8 @@ export type ReplicatorMessage =
       readonly valueType: string
       readonly pieces: number
       readonly state: Uint8Array
+      /** Of the whole state, with its pieces. */
+      readonly layout?: Uint8Array | undefined
     }
   /** Part of the state of the delta with this number, which is too large for one message. */
   | { readonly type: 'Piece'; readonly number: number; readonly state: Uint8Array }
@@ -118,6 +122,7 @@ export type ReplicatorMessage =
       readonly parts: number
       readonly valueType: string
       readonly state: Uint8Array
+      readonly layout?: Uint8Array | undefined
     }
   /** The whole answer, where no state has to be sent. `Same`: but for the oldest removals, perhaps. */
   | {
@@ -151,7 +156,7 @@ const words: Codec<readonly number[]> = {
   },
 }
 
-const messageCodec: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
+const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
   Delta: record({
     type: literal('Delta'),
     number: uint(),
@@ -209,6 +214,19 @@ const messageCodec: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
   }),
 })
 
+/** The layout of a state is the rest of its message. */
+const messageCodec: Codec<ReplicatorMessage> = {
+  write: (writer, message) => {
+    withoutLayout.write(writer, message)
+    if ('layout' in message && message.layout !== undefined) writer.bytes(message.layout)
+  },
+  read: (reader) => {
+    const message = withoutLayout.read(reader)
+    const hasLayout = reader.remaining > 0 && 'valueType' in message
+    return hasLayout ? Object.assign(message, { layout: reader.bytes() }) : message
+  },
+}
+
 /**
  * What waits this long for a link is of no use: whatever is not acknowledged or answered is sent again
  * anyway, and in a better version.
@@ -217,6 +235,8 @@ export const replicatorProtocol: Protocol<ReplicatorMessage> = {
   name: 'replicator',
   stream: 'ordinary',
   codec: () => messageCodec,
+  fallback: {
+ feature: 'ValueLayouts', rewrite: (sent) => encode(withoutLayout, decode(messageCodec, sent)) },
   expiresAfterMs: 2_000,
   isRepeated: true,
 }

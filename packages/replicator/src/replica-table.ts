@@ -8,7 +8,7 @@ import {
   isSameDigest,
   type Replica,
 } from '@troupe/crdt'
-import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
+import { ByteReader, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
 import { ReplicatorError } from './errors.ts'
 import type { AnyKey } from './key.ts'
 
@@ -82,6 +82,13 @@ export type UpdateOutcome =
   | { readonly type: 'Unchanged'; readonly entry: Entry | undefined }
   | { readonly type: 'Deleted' }
 
+export interface Changes {
+  readonly state: Uint8Array
+  /** See `LayoutWriter`. */
+  readonly layout?: Uint8Array | undefined
+  readonly upTo: number
+}
+
 export interface TableSettings {
   readonly messageBytesMax: number
   readonly valueBytesMax: number
@@ -109,7 +116,7 @@ export class ReplicaTable {
   readonly #onChange: (entry: Entry, since: number) => void
   readonly #bytesMax: number
   readonly #keysMax: number
-  readonly #writer = new ByteWriter(4_096)
+  readonly #writer = new LayoutWriter(4_096)
   /** When changes from elsewhere last came in, on the monotonic clock. */
   mergedAt: number = -Infinity
   #refusedStamps = 0
@@ -254,7 +261,7 @@ export class ReplicaTable {
   }
 
   /** Takes changes that another replica sent. Bad ones change nothing, or as little as the value's type allows. */
-  merge(name: string, typeName: string, state: Uint8Array, now: number): MergeOutcome {
+  merge(name: string, typeName: string, state: Uint8Array, now: number, layout?: Uint8Array): MergeOutcome {
     let entry = this.#entries.get(name)
     if (entry?.isDeleted === true) return 'Deleted'
     const isNew = entry === undefined
@@ -267,7 +274,7 @@ export class ReplicaTable {
     const refusedStamps = this.#refusedStamps
     let isFine = true
     try {
-      const reader = new ByteReader(state)
+      const reader = new LayoutReader(state, layout)
       entry.value?.merge(reader)
       isFine = reader.remaining === 0
     } catch {
@@ -298,14 +305,14 @@ export class ReplicaTable {
   }
 
   /** The changes after `from`, oldest first, as many as fit into a message; `upTo`: how far they go. */
-  changesOf(entry: Entry, from: number): { readonly state: Uint8Array; readonly upTo: number } {
+  changesOf(entry: Entry, from: number): Changes {
     const { value } = entry
     if (value === undefined) return { state: NO_BYTES, upTo: entry.changes }
     const writer = this.#writer
     writer.reset()
     const upTo = value.writeChanges(writer, from, this.#bytesMax)
     // What stands still though there is something left would be sent for ever.
-    return { state: writer.finish(), upTo: upTo > from ? upTo : value.changes }
+    return { state: writer.finish(), layout: writer.layout(), upTo: upTo > from ? upTo : value.changes }
   }
 
   /** See `Crdt`. */

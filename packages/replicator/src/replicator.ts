@@ -405,9 +405,9 @@ export class Replicator {
   }
 
   /** `source`: the node it came from; undefined when several have answered. */
-  #merge(name: string, valueType: string, state: Uint8Array, source?: string): MergeOutcome {
+  #merge(name: string, valueType: string, state: Uint8Array, layout?: Uint8Array, source?: string): MergeOutcome {
     const outcome = this.#taking(name, source, () =>
-      this.table.merge(name, valueType, state, this.#env.now()),
+      this.table.merge(name, valueType, state, this.#env.now(), layout),
     )
     if (isRefusal(outcome)) this.counters.refuse(outcome)
     return outcome
@@ -446,13 +446,13 @@ export class Replicator {
   }
 
   #deltaReceived(from: UniqueAddress, node: string, message: MessageOf<'Delta'>): void {
-    const { name, number, valueType, pieces } = message
+    const { name, number, valueType, pieces, layout } = message
     const state = this.#pieces.end(node, number, pieces, message.state)
     // Something was lost on the way: it is not acknowledged, and comes again.
     if (state === undefined) return
     this.counters.deltasReceived++
-    this.counters.bytesReceived += state.length + name.length
-    const outcome = this.#merge(name, valueType, state, node)
+    this.counters.bytesReceived += state.length + (layout?.length ?? 0) + name.length
+    const outcome = this.#merge(name, valueType, state, layout, node)
     if (isRefusal(outcome)) {
       if (outcome === 'StampTooFarAhead') this.members.refusedStampOf(node, this.#env.now())
       this.#env.post(from, { type: 'Refused', number, reason: outcome })

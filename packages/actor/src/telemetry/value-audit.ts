@@ -1,9 +1,9 @@
 import { isDeepStrictEqual, types } from 'node:util'
 import type { ActorSystem } from '../actor-system.ts'
 import { typeOf } from '../dead-letters.ts'
+import { MetricSources } from '../metrics.ts'
 import { observeJson } from '../storage/json-check.ts'
 import { SparingLog } from './log-limit.ts'
-import { MetricSources } from './metrics.ts'
 
 type Channel = 'message' | 'replicated' | 'stored' | 'queue'
 
@@ -33,7 +33,7 @@ export class ValueAudit {
     const help = 'Values sent or stored without a part, such as their class; sampled under load.'
     MetricSources.get(system).add({
       counts: () => this.incomplete,
-      figures: [['values_incomplete_total', help, (counts) => counts, 'channel']],
+      figures: [['values_incomplete_total', help, Object.entries<number>, 'channel']],
     })
   }
 

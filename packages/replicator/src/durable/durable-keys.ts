@@ -272,8 +272,8 @@ export class DurableKeys {
     }
     const valueType = entry.type?.typeName ?? ''
     for (let from = isWhole ? 0 : kept.upTo; from < page.upTo;) {
-      const { state, upTo } = this.#table.changesOf(entry, from)
-      add({ type: 'State', isWhole, name, valueType, state })
+      const { state, layout, upTo } = this.#table.changesOf(entry, from)
+      add({ type: 'State', isWhole, name, valueType, state, layout })
       page.bytes += state.length
       from = upTo
     }

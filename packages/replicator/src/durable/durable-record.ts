@@ -10,6 +10,8 @@ export type DurableRecord =
       readonly name: string
       readonly valueType: string
       readonly state: Uint8Array
+      /** The rest of the record. Release 0.1.0 ignores it, so it needs no new version. */
+      readonly layout?: Uint8Array | undefined
     }
   | {
       readonly type: 'Deletion'
@@ -48,6 +50,7 @@ export function encodeRecord(record: DurableRecord): Uint8Array {
   if (record.type === 'State') {
     writer.string(record.valueType)
     writer.bytes(record.state)
+    if (record.layout !== undefined) writer.bytes(record.layout)
   } else writer.uint(record.deletedAt)
   return writer.finish()
 }
@@ -61,7 +64,10 @@ export function decodeRecord(bytes: Uint8Array): DurableRecord {
   if (kind === DELETION_OF_VERSION_1) return { type: 'Deletion', name, deletedAt: 0 }
   if (kind !== WHOLE && kind !== CHANGES) throw new Error(`no kind of record has number ${kind}`)
   const isWhole = kind === WHOLE
-  return { type: 'State', isWhole, name, valueType: reader.string(200), state: reader.bytes() }
+  const valueType = reader.string(200)
+  const state = reader.bytes()
+  const layout = reader.remaining > 0 ? reader.bytes() : undefined
+  return { type: 'State', isWhole, name, valueType, state, layout }
 }
 
 const WHOLE = 1

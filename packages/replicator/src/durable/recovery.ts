@@ -90,7 +90,7 @@ export class Recovery {
       this.#hasFailed = true
       throw new ReplicatorError(
         'STORE_NOT_LOADED',
-        `durable this.#keys could not be loaded, and the store was left unchanged: ${reasonOf(cause)}. Fix the cause; ` +
+        `durable keys could not be loaded, and the store was left unchanged: ${reasonOf(cause)}. Fix the cause; ` +
           'if the store is damaged and other members are up, stop this node, remove its store and restart it',
         { cause },
       )
@@ -191,7 +191,7 @@ export class Recovery {
     const now = this.#env.now()
     if (record.type === 'Deletion') this.#table.delete(name, now, record.deletedAt)
     else {
-      const outcome = this.#table.merge(name, record.valueType, record.state, now)
+      const outcome = this.#table.merge(name, record.valueType, record.state, now, record.layout)
       if (isRefusal(outcome)) throw new Error(`${name} (${record.valueType}): ${outcome}`)
     }
     this.#keys.holds(ids, record)
@@ -234,11 +234,11 @@ function* recordsOf(
   for (const { ids, entry } of taken) {
     const { name, type } = entry
     for (let from = 0; from < entry.changes;) {
-      const { state, upTo } = table.changesOf(entry, from)
+      const { state, layout, upTo } = table.changesOf(entry, from)
       const valueType = type?.typeName ?? ''
       yield {
         ids: from === 0 ? ids : [],
-        record: { type: 'State', isWhole: true, name, valueType, state },
+        record: { type: 'State', isWhole: true, name, valueType, state, layout },
       }
       from = upTo
     }

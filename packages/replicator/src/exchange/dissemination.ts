@@ -2,7 +2,7 @@ import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import { type Environment, notEncodable } from '../environment.ts'
 import type { RemovalMemory } from '../housekeeping/removal-memory.ts'
-import type { Entry, ReplicaTable } from '../replica-table.ts'
+import type { Changes, Entry, ReplicaTable } from '../replica-table.ts'
 import { MESSAGE_BYTES_LIMIT } from '../settings.ts'
 import {
   CommonSettings,
@@ -283,19 +283,19 @@ export class Dissemination {
     }
   }
 
-  #send(peer: Peer, entry: Entry, { from, upTo, state }: Encoded, now: number): void {
+  #send(peer: Peer, entry: Entry, { from, upTo, state, layout }: Encoded, now: number): void {
     const { name, type, deletedAt } = entry
-    const bytes = state.length + name.length + OVERHEAD_BYTES
-    const number = peer.sent(name, from, upTo, bytes, now)
+    const bytes = state.length + (layout?.length ?? 0) + name.length
+    const number = peer.sent(name, from, upTo, bytes + OVERHEAD_BYTES, now)
     this.#env.counters.deltasSent++
-    this.#env.counters.bytesSent += state.length + name.length
+    this.#env.counters.bytesSent += bytes
     if (entry.isDeleted) this.#env.post(peer.node, { type: 'Deletion', number, name, deletedAt })
     else {
       const valueType = type?.typeName ?? ''
       const pieces = this.#sendPieces(peer, number, state)
       const last =
         pieces === 0 ? state : state.subarray(pieces * this.#env.settings.messageBytesMax)
-      this.#env.post(peer.node, { type: 'Delta', number, name, valueType, pieces, state: last })
+      this.#env.post(peer.node, { type: 'Delta', number, name, valueType, pieces, state: last, layout })
     }
   }
 
@@ -362,10 +362,8 @@ function told(entry: Entry, from: number): void {
   if (entry.toldUpTo === from) entry.toldUpTo = entry.changes
 }
 
-interface Encoded {
+interface Encoded extends Changes {
   readonly from: number
-  readonly upTo: number
-  readonly state: Uint8Array
 }
 
 const OVERHEAD_BYTES = 24

@@ -10,7 +10,7 @@ type ReadPart = Extract<ReplicatorMessage, { readonly type: 'ReadPart' }>
 type ReadAnswer = Extract<ReplicatorMessage, { readonly type: 'ReadAnswer' }>
 
 /** Merges the state of another node into this replica (read repair). */
-type Merge = (name: string, valueType: string, state: Uint8Array) => MergeOutcome
+type Merge = (name: string, valueType: string, state: Uint8Array, layout?: Uint8Array) => MergeOutcome
 
 /** A read that is done when enough other nodes have told what they have. */
 export interface ReadPlan {
@@ -87,7 +87,7 @@ export class PendingReads {
     const question = this.#questions.get(message.id)
     if (question === undefined) return
     const { read, parts } = question
-    const outcome = this.#merge(read.name, message.valueType, message.state)
+    const outcome = this.#merge(read.name, message.valueType, message.state, message.layout)
     if (outcome !== 'Changed' && outcome !== 'Same' && outcome !== 'Deleted') {
       read.quorum.refused(node)
       return
@@ -129,8 +129,8 @@ export function answersTo(
     const changes = table.changesOf(entry, upTo)
     upTo = changes.upTo
     const parts = upTo < entry.changes ? 0 : part + 1
-    const { state } = changes
-    answers.push({ type: 'ReadPart', id, part, parts, valueType, state })
+    const { state, layout } = changes
+    answers.push({ type: 'ReadPart', id, part, parts, valueType, state, layout })
   }
   return answers
 }
