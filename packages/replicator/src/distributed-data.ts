@@ -109,6 +109,11 @@ export class DistributedData {
     return this.#replicator.isDurable(name)
   }
 
+  /** @internal Stores the keys with this prefix too, if the node has a durable store. */
+  makeDurable(prefix: string): void {
+    this.#replicator.makeDurable(prefix)
+  }
+
   // ---- reading ----
 
   /**

@@ -236,7 +236,9 @@ export const replicatorProtocol: Protocol<ReplicatorMessage> = {
   stream: 'ordinary',
   codec: () => messageCodec,
   fallback: {
- feature: 'ValueLayouts', rewrite: (sent) => encode(withoutLayout, decode(messageCodec, sent)) },
+    feature: 'ValueLayouts',
+    rewrite: (sent) => encode(withoutLayout, decode(messageCodec, sent)),
+  },
   expiresAfterMs: 2_000,
   isRepeated: true,
 }

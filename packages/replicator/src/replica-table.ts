@@ -261,7 +261,13 @@ export class ReplicaTable {
   }
 
   /** Takes changes that another replica sent. Bad ones change nothing, or as little as the value's type allows. */
-  merge(name: string, typeName: string, state: Uint8Array, now: number, layout?: Uint8Array): MergeOutcome {
+  merge(
+    name: string,
+    typeName: string,
+    state: Uint8Array,
+    now: number,
+    layout?: Uint8Array,
+  ): MergeOutcome {
     let entry = this.#entries.get(name)
     if (entry?.isDeleted === true) return 'Deleted'
     const isNew = entry === undefined
@@ -312,7 +318,11 @@ export class ReplicaTable {
     writer.reset()
     const upTo = value.writeChanges(writer, from, this.#bytesMax)
     // What stands still though there is something left would be sent for ever.
-    return { state: writer.finish(), layout: writer.layout(), upTo: upTo > from ? upTo : value.changes }
+    return {
+      state: writer.finish(),
+      layout: writer.layout(),
+      upTo: upTo > from ? upTo : value.changes,
+    }
   }
 
   /** See `Crdt`. */

@@ -405,7 +405,13 @@ export class Replicator {
   }
 
   /** `source`: the node it came from; undefined when several have answered. */
-  #merge(name: string, valueType: string, state: Uint8Array, layout?: Uint8Array, source?: string): MergeOutcome {
+  #merge(
+    name: string,
+    valueType: string,
+    state: Uint8Array,
+    layout?: Uint8Array,
+    source?: string,
+  ): MergeOutcome {
     const outcome = this.#taking(name, source, () =>
       this.table.merge(name, valueType, state, this.#env.now(), layout),
     )
@@ -592,6 +598,10 @@ export class Replicator {
     for (const value of this.#uncompacted) {
       if (value.compactRemovals?.() !== true) this.#uncompacted.delete(value)
     }
+  }
+
+  makeDurable(prefix: string): void {
+    this.#durable?.addPrefix(prefix)
   }
 
   isDurable(name: string): boolean {

@@ -2,7 +2,14 @@ import { ByteReader } from './byte-reader.ts'
 import { ByteWriter, isWellFormed } from './byte-writer.ts'
 import type { Codec } from './codec.ts'
 import { LayoutReader, LayoutWriter, type Order } from './layout.ts'
-import { KINDS_MAX, NamesBefore, namesOf, type ObjectNames, orderOf, readNames } from './object-names.ts'
+import {
+  KINDS_MAX,
+  NamesBefore,
+  namesOf,
+  type ObjectNames,
+  orderOf,
+  readNames,
+} from './object-names.ts'
 import { BIGINT_DIGITS_MAX, notPlain, writeBigint, writeScalar } from './scalar.ts'
 import {
   ARRAY,
@@ -242,7 +249,8 @@ function writeSorted(
       throw notEncodable('a Map or Set with two equal keys')
     }
     // The same bytes again, for the notes of the key.
-    if (typeof key === 'object' && writer instanceof LayoutWriter) writeValue(writer, key, depth + 1, [], end)
+    if (typeof key === 'object' && writer instanceof LayoutWriter)
+      writeValue(writer, key, depth + 1, [], end)
     else writer.raw(bytes)
     if (kind === MAP) writeValue(writer, item, depth + 1, before, end)
   }
@@ -369,7 +377,8 @@ function readSorted(
     last = keyBytes
     entries.push([key, kind === MAP ? readValue(reader, depth + 1, before) : undefined])
   }
-  if (order?.length === count) entries = order.map((place) => entries[place as number] as [unknown, unknown])
+  if (order?.length === count)
+    entries = order.map((place) => entries[place as number] as [unknown, unknown])
   return kind === MAP ? new Map(entries) : new Set(entries.map(([key]) => key))
 }
 

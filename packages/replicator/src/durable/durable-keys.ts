@@ -22,6 +22,7 @@ export class DurableKeys {
   readonly store: DurableStore
   readonly #writeBehindMs: number
   readonly #keys: KeyPatterns<true>
+  readonly #prefixes: string[] = []
   readonly #kept = new Map<string, Kept>()
   /** Keys with changes that the store has not got. */
   readonly #dirty = new Map<string, Entry>()
@@ -67,7 +68,18 @@ export class DurableKeys {
   }
 
   isDurable(name: string): boolean {
-    return this.#keys.find(name) === true
+    return this.#keys.find(name) === true || this.#prefixes.some((each) => name.startsWith(each))
+  }
+
+  /** Stores the keys with this prefix too, including those that exist already. */
+  addPrefix(prefix: string): void {
+    if (this.#prefixes.includes(prefix)) return
+    const added = [...this.#table.entries].filter(
+      ({ name }) => name.startsWith(prefix) && !this.isDurable(name),
+    )
+    this.#prefixes.push(prefix)
+    for (const entry of added)
+      if (entry.changes !== this.#kept.get(entry.name)?.upTo) this.changed(entry)
   }
 
   // ---- what the store has already ----

@@ -295,7 +295,15 @@ export class Dissemination {
       const pieces = this.#sendPieces(peer, number, state)
       const last =
         pieces === 0 ? state : state.subarray(pieces * this.#env.settings.messageBytesMax)
-      this.#env.post(peer.node, { type: 'Delta', number, name, valueType, pieces, state: last, layout })
+      this.#env.post(peer.node, {
+        type: 'Delta',
+        number,
+        name,
+        valueType,
+        pieces,
+        state: last,
+        layout,
+      })
     }
   }
 

@@ -10,7 +10,12 @@ type ReadPart = Extract<ReplicatorMessage, { readonly type: 'ReadPart' }>
 type ReadAnswer = Extract<ReplicatorMessage, { readonly type: 'ReadAnswer' }>
 
 /** Merges the state of another node into this replica (read repair). */
-type Merge = (name: string, valueType: string, state: Uint8Array, layout?: Uint8Array) => MergeOutcome
+type Merge = (
+  name: string,
+  valueType: string,
+  state: Uint8Array,
+  layout?: Uint8Array,
+) => MergeOutcome
 
 /** A read that is done when enough other nodes have told what they have. */
 export interface ReadPlan {
