@@ -1,4 +1,5 @@
 import type { Logger, TimerService, TimerTask } from '@troupe/actor'
+import { SparingLog } from '@troupe/actor/spi'
 import type { Member, MemberStatus, UniqueAddress } from '@troupe/cluster'
 import { type Crdt, HybridClock } from '@troupe/crdt'
 import {
@@ -60,6 +61,7 @@ export class Node implements TimerService {
       settings: replicatorSettings(settings),
       counters: new Counters(),
       log,
+      limitedLog: new SparingLog(log, { monotonicMs: () => this.now }),
     })
   }
 

@@ -1,4 +1,5 @@
 import type { Logger, TimerService } from '@troupe/actor'
+import type { SparingLog } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { Replica } from '@troupe/crdt'
 import type { ReplicatorMessage } from './protocol.ts'
@@ -11,6 +12,8 @@ export interface Environment {
   readonly settings: ReplicatorSettings
   readonly timers: TimerService
   readonly log: Logger
+  /** For failures that can repeat. */
+  readonly limitedLog: SparingLog
   readonly counters: Counters
   /** Milliseconds on the monotonic clock. */
   now(): number

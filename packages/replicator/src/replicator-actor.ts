@@ -8,7 +8,7 @@ import {
   SupervisorStrategy,
   type TimerService,
 } from '@troupe/actor'
-import { internal, isWorthALine } from '@troupe/actor/spi'
+import { internal, SparingLog } from '@troupe/actor/spi'
 import { Cluster, type ClusterEvent } from '@troupe/cluster'
 import { sameNode } from '@troupe/cluster/spi'
 import { type Crdt, HybridClock } from '@troupe/crdt'
@@ -102,6 +102,7 @@ export class ReplicatorActor {
       next: (act) => platform.executor.soon(act),
       settings,
       log,
+      limitedLog: new SparingLog(log, platform.clock),
       counters: new Counters(),
     })
     this.replicator = replicator
@@ -137,7 +138,8 @@ export class ReplicatorActor {
 
   /** Tries until it works: what is wrong may be mended, and others need this node. */
   async #load(): Promise<void> {
-    const { log } = this.#system
+    const { log, platform } = this.#system
+    const limitedLog = new SparingLog(log, platform.clock)
     const node = this.#cluster.self.address
     let attempt = (this.#firstLoad = this.replicator.load())
     for (let count = 1, isLoaded = false; !isLoaded; count++) {
@@ -146,7 +148,7 @@ export class ReplicatorActor {
         isLoaded = true
       } catch (error) {
         this.#notLoaded = error
-        if (isWorthALine(count)) log.error({ node, err: error, count }, NOT_LOADED)
+        limitedLog.error({ node, err: error, count }, NOT_LOADED)
         attempt = this.replicator.load()
       }
     }

@@ -1,4 +1,4 @@
-import { isWorthALine, timerTask } from '@troupe/actor/spi'
+import { timerTask } from '@troupe/actor/spi'
 import type { Member, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import type { Crdt, Digest, LWWRegister } from '@troupe/crdt'
@@ -41,8 +41,7 @@ export class Replicator {
   /** Counts and logs an exception from an application callback. */
   readonly functionFailed = (error: unknown): void => {
     const count = this.counters.refuse('FunctionFailed')
-    if (isWorthALine(count))
-      this.#env.log.error({ err: error, count }, 'replicated data callback failed')
+    this.#env.limitedLog.error({ err: error, count }, 'replicated data callback failed')
   }
   readonly #env: Environment
   readonly #derivations: Derivations
@@ -464,7 +463,7 @@ export class Replicator {
       this.#env.post(from, { type: 'Refused', number, reason: outcome })
       const count = this.counters.refused.get(outcome) ?? 0
       const fields = { from: from.address, key: name, reason: outcome, count }
-      if (isWorthALine(count)) this.#env.log.warn(fields, 'replicated changes refused')
+      this.#env.limitedLog.warn(fields, 'replicated changes refused')
       return
     }
     const deleted = outcome === 'Deleted' && this.table.find(name)

@@ -1,5 +1,5 @@
 import type { TimerTask } from '@troupe/actor'
-import { isWorthALine, timerTask } from '@troupe/actor/spi'
+import { timerTask } from '@troupe/actor/spi'
 import { type Environment, notEncodable } from '../environment.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { KeyPatterns } from '../settings.ts'
@@ -342,7 +342,7 @@ export class DurableKeys {
   #refused(error: unknown): void {
     this.trouble = error
     const count = ++this.failures
-    if (isWorthALine(count)) this.#env.log.error({ err: error, count }, 'durable keys not stored')
+    this.#env.limitedLog.error({ err: error, count }, 'durable keys not stored')
   }
 
   #settled(): void {
