@@ -39,9 +39,9 @@ export class Replicator {
   readonly members: MemberView
   readonly counters: Counters
   /** Counts and logs an exception from an application callback. */
-  readonly functionFailed = (error: unknown): void => {
+  readonly functionFailed = (error: unknown, derived?: string): void => {
     const count = this.counters.refuse('FunctionFailed')
-    this.#env.limitedLog.error({ err: error, count }, 'replicated data callback failed')
+    this.#env.limitedLog.error({ err: error, derived, count }, 'replicated data callback failed')
   }
   readonly #env: Environment
   readonly #derivations: Derivations
@@ -100,7 +100,7 @@ export class Replicator {
     this.#derivations = new Derivations({
       find: (key) => this.find(key),
       subscriptions,
-      failed: this.functionFailed,
+      failed: (name, error) => this.functionFailed(error, name),
     })
     this.#probe = new ConvergenceProbe(
       (done) => this.#writeProbe(done),
