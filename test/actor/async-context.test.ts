@@ -1,6 +1,17 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type ActorRef, type Behavior, Behaviors, Routers } from '@troupe/actor'
+import {
+  ConsumerController,
+  type Delivery,
+  DiskProducerQueue,
+  jsonCodec,
+  ProducerController,
+  type ProducerControllerCommand,
+  type RequestNext,
+  WorkPullingProducerController,
+} from '@troupe/actor/delivery'
 import { captureCarried, withCarried } from '@troupe/actor/spi'
+import { MemoryDisk, TestProbe } from '@troupe/testkit'
 import { afterAll, describe, expect, it } from 'vitest'
 import { realSystem } from './real-system.ts'
 
@@ -67,4 +78,56 @@ it('sends a buffered message in the context captured with it', async () => {
     ask(ref),
   ])
   expect(await Promise.all(replies)).toEqual(['sender', 'none', 'flusher'])
+})
+
+it('does not keep the context of a request that first imports the package', async () => {
+  const freshCopy = '../../packages/actor/src/node/detached.ts?in-request'
+  const { detached } = await tenant.run('importer', () => import(freshCopy))
+  const turn = () => Promise.resolve().then(() => tenant.getStore())
+  expect(await tenant.run('caller', () => detached(turn))).toBeUndefined()
+})
+
+describe.each(['point to point', 'work pulling'])('reliable delivery, %s', (kind) => {
+  it.each(['plain', 'chunked', 'durable'])(
+    'delivers each buffered %s message in the context of its sender',
+    async (mode) => {
+      const { system } = realSystem({ observer })
+      const codec = jsonCodec<string>()
+      const options = {
+        ...(mode === 'chunked' && { chunking: { codec, bytesMax: 2 } }),
+        ...(mode === 'durable' && {
+          durableQueue: new DiskProducerQueue(new MemoryDisk(), 'queue', codec),
+        }),
+      }
+      const demand = new TestProbe<RequestNext<string>>(system, 'demand', { waitMs: 50_000 })
+      const seen = new TestProbe<string>(system, 'seen', { waitMs: 50_000 })
+      const consumer = system.systemActorOf(ConsumerController.create({ codec }), 'consumer')
+      const producer = system.systemActorOf<ProducerControllerCommand<string>>(
+        kind === 'point to point'
+          ? ProducerController.create('p', options)
+          : WorkPullingProducerController.create<string>(
+              'p',
+              (listener) => listener.tell({ type: 'Workers', workers: [consumer] }),
+              options,
+            ),
+        'producer',
+      )
+      producer.tell({ type: 'RegisterConsumer', consumer })
+      producer.tell({ type: 'Start', producer: demand.ref })
+      const senders = ['a', 'b', undefined, 'c']
+      for (const name of senders) {
+        const { sendNextTo } = await demand.receiveMessage()
+        tenant.run(name, () => sendNextTo.tell(`from ${name}`))
+      }
+      const worker = Behaviors.receive<Delivery<string>>(({ message, seqNr, confirmTo }) => {
+        seen.ref.tell(`${message} in ${tenant.getStore()}`)
+        confirmTo.tell({ type: 'Confirmed', seqNr })
+        return Behaviors.same
+      })
+      const deliverTo = system.systemActorOf(worker, 'worker')
+      tenant.run('starter', () => consumer.tell({ type: 'Start', deliverTo }))
+
+      for (const name of senders) await seen.expectMessage(`from ${name} in ${name}`)
+    },
+  )
 })

@@ -228,7 +228,7 @@ describe('dead letters', () => {
   })
 
   it('never make tell throw: not by what the message is, nor by a log that is broken', async () => {
-using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const logs = new CapturedLogs()
     const broken: Logger = {
       ...logs.logger,
@@ -260,7 +260,9 @@ using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
 
     expect(system.deadLetters.total).toBe(7)
     await system.terminate()
-expect(warning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('disk full'), { code: 'TROUPE_LOGGER_FAILED' })
+    expect(warning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('disk full'), {
+      code: 'TROUPE_LOGGER_FAILED',
+    })
   })
 
   it('name the type of a message and nothing else of it, and not more than 100 characters', async () => {

@@ -316,7 +316,7 @@ describe('a window of restarts', () => {
 
 describe('a logger that throws', () => {
   it('does not decide what becomes of an actor that fails, restarts or stops', async () => {
-using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     const platform = manualPlatform()
     const broken = (): never => {
       throw new Error('the disk is full')
@@ -362,6 +362,8 @@ using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
     await platform.clock.advance('1m')
     await end
     await system.whenTerminated
-expect(warning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('the disk is full'), { code: 'TROUPE_LOGGER_FAILED' })
+    expect(warning).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('the disk is full'), {
+      code: 'TROUPE_LOGGER_FAILED',
+    })
   })
 })

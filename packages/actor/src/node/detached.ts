@@ -1,7 +1,14 @@
 import { AsyncResource } from 'node:async_hooks'
 
-/** The async context in which this module was loaded, before any request. */
+/** An empty async context. */
 const root = new AsyncResource('Troupe', { requireManualDestroy: true })
+
+// If a request imported this module, `root` has inherited its stores. Node.js has no call that leaves
+// all of them, so they are cleared on this object. Under other names, the import's context remains.
+for (const key of Object.getOwnPropertySymbols(root)) {
+  if (key.description === 'kResourceStore' || key.description === 'context_frame')
+    Reflect.set(root, key, undefined)
+}
 
 /**
  * Calls `start` outside the caller's `AsyncLocalStorage` context. Use it to create a timer, promise or
