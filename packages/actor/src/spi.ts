@@ -52,3 +52,4 @@ export {
 } from './storage/postgres-schema.ts'
 export { isWorthALine, SparingLog } from './telemetry/log-limit.ts'
 export { mailboxSize } from './mailbox/mailbox.ts'
+export { lossIn, ValueAudit } from './telemetry/value-audit.ts'

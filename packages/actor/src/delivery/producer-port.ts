@@ -7,6 +7,7 @@ import type { DurableProducerQueue } from './durable-producer-queue.ts'
 import { type Chunking, payloadsOf } from './message-codec.ts'
 import type { MessageWithConfirmation, RequestNext } from './messages.ts'
 import type { Payload } from './producer-window.ts'
+import { ValueAudit } from '../telemetry/value-audit.ts'
 
 /** A message of the producer, as a message of its controller. */
 export interface Accept<A> {
@@ -112,8 +113,11 @@ export class ProducerPort<A> {
     const { chunking, partsMax, durableQueue } = this.#options
     let payloads: readonly Payload<A>[]
     try {
-      payloads = payloadsOf(message, chunking)
-      if (payloads.length === 1) durableQueue?.check?.(message)
+      payloads = ValueAudit.get(this.#context.system).json('queue', () => {
+        const parts = payloadsOf(message, chunking)
+        if (parts.length === 1) durableQueue?.check?.(message)
+        return parts
+      })
     } catch (error) {
       failAsk(replyTo, {
         code: 'NOT_ENCODABLE',
