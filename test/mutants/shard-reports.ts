@@ -117,8 +117,8 @@ export const shardReportMutants: readonly Mutant[] = [
     name: 'a region keeps any number of messages',
     report: 'actor-ts #849',
     file: at('region/envelope-router'),
-    search: 'this.keptMessages >= this.#parts.bufferMax',
-    replacement: 'this.keptMessages >= this.#parts.bufferMax + 1e9',
+    search: 'this.keptMessages >= this.#env.settings.bufferMax',
+    replacement: 'this.keptMessages >= this.#env.settings.bufferMax + 1e9',
     tests: handOff,
   },
   {
@@ -135,7 +135,7 @@ export const shardReportMutants: readonly Mutant[] = [
     file: at('remembering/remembering'),
     search: '    this.#open.delete(shard)\n',
     replacement:
-      '    this.#open.delete(shard)\n    void this.#parts.data.update(this.#keys.of(shard), (ids) => {\n      for (const id of [...ids.values()]) ids.remove(id)\n    })\n',
+      '    this.#open.delete(shard)\n    void this.#env.data.update(this.#keys.of(shard), (ids) => {\n      for (const id of [...ids.values()]) ids.remove(id)\n    })\n',
     tests: remembering,
   },
   {

@@ -1,15 +1,10 @@
-import type { ActorRef, ActorSystem, Extension } from '@troupe/actor'
+import type { ActorSystem, Extension } from '@troupe/actor'
 import { checkNames, MetricSources } from '@troupe/actor/spi'
 import { Cluster, type Lease, type UniqueAddress } from '@troupe/cluster'
 import { DeadRef, differingOptions, registerWireValue } from '@troupe/cluster/spi'
 import { DistributedData } from '@troupe/replicator'
 import { leastShards } from './allocation/least-shards.ts'
 import type { AllocationStrategy } from './allocation/shard-allocation.ts'
-import {
-  coordinatorActor,
-  type CoordinatorCommand,
-  type CoordinatorStatus,
-} from './coordinator/coordinator-actor.ts'
 import { entityPath, EntityRef } from './entity-ref.ts'
 import type { EntityType } from './entity-type.ts'
 import type { Environment } from './environment.ts'
@@ -17,8 +12,6 @@ import { ShardingError } from './errors.ts'
 import { ShardingLinks } from './links.ts'
 import { SHARDING_FIGURES } from './metrics.ts'
 import { shardingProtocols } from './protocol.ts'
-import { type RegionCommand, ShardRegion } from './region/region-actor.ts'
-import { statsActor } from './region/stats-actor.ts'
 import { commonOptions, type ShardingSettings, shardingSettings } from './settings.ts'
 import type { ShardId } from './shard-id.ts'
 import { type Shards, StartedShards } from './shards.ts'
@@ -148,28 +141,13 @@ export class ClusterSharding {
       leases: lease && Array.from({ length: settings.shards }, (_, i) => lease(cluster.self, i)),
       memory: rememberEntities && isHosting ? data : undefined,
     }
-    const region = new ShardRegion(env)
-    const status: CoordinatorStatus = {
-      isUnanswered: () => region.isUnanswered,
-      waiting: () => new Map(),
-    }
-    const coordinator = isCoordinating
-      ? system.systemActorOf(coordinatorActor(env, status), `sharding-coordinator-${type.name}`)
-      : undefined
-    const actor = region.start()
-    if (isHosting || isCoordinating) {
-      leaveInOrder(system, type.name, actor, coordinator, settings)
-    }
-    const stats = system.systemActorOf(
-      statsActor(env, () => ({ entities: region.entityCounts, waiting: status.waiting() })),
-      `sharding-stats-${type.name}`,
-    )
+    const shards = new StartedShards(env, isCoordinating)
     MetricSources.get(system).add({
-      counts: () => region.state,
+      counts: () => shards.state,
       figures: SHARDING_FIGURES,
       labels: { type: type.name },
     })
-    return new StartedShards(env, region, actor, stats)
+    return shards
   }
 }
 
@@ -203,31 +181,6 @@ function inFull({ settings, ...options }: StartOptions): object {
   return { ...all, ...shardingSettings(settings) }
 }
 
-/**
- * Has a node that goes down in order move its shards away, and then leave the decisions to somebody else,
- * before it leaves the cluster.
- */
-function leaveInOrder(
-  system: ActorSystem,
-  typeName: string,
-  region: ActorRef<RegionCommand>,
-  coordinator: ActorRef<CoordinatorCommand> | undefined,
-  { leaveTimeoutMs, retryMs }: ShardingSettings,
-): void {
-  const handOverMs = leaveTimeoutMs + STOP_MS
-  const resignMs = retryMs * 2 + STOP_MS
-  const { coordinatedShutdown } = system
-  coordinatedShutdown.phaseTimeout(PHASE, handOverMs + resignMs)
-  coordinatedShutdown.addTask(PHASE, `hand over ${typeName}`, async () => {
-    await region.ask<'Done'>((replyTo) => ({ type: 'HandOverAll', replyTo }), {
-      timeoutMs: handOverMs,
-    })
-    await coordinator?.ask<'Done'>((replyTo) => ({ type: 'Resign', replyTo }), {
-      timeoutMs: resignMs,
-    })
-  })
-}
-
 const shardingExtension: Extension<ClusterSharding> = {
   name: 'sharding',
   create: (system) => ClusterSharding.create(system),
@@ -256,6 +209,3 @@ const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   lease: true,
 }
 const TYPE_NAME_MAX = 200
-const PHASE = 'cluster-sharding-shutdown-region'
-/** What entities get to stop in once the time to hand over is up. */
-const STOP_MS = 1_000

@@ -1,5 +1,10 @@
 import type { ActorRef } from '@troupe/actor'
-import { EntityRef } from './entity-ref.ts'
+import {
+  coordinatorActor,
+  type CoordinatorCommand,
+  type CoordinatorStatus,
+} from './coordinator/coordinator-actor.ts'
+import { EntityRef, regionName } from './entity-ref.ts'
 import type { Environment } from './environment.ts'
 import { ShardingError } from './errors.ts'
 import {
@@ -8,8 +13,11 @@ import {
   type ShardRegionState,
   withoutOwner,
 } from './metrics.ts'
-import type { RegionCommand, ShardRegion } from './region/region-actor.ts'
-import type { GetClusterStats } from './region/stats-actor.ts'
+import { EnvelopeRouter } from './region/envelope-router.ts'
+import { regionActor, type RegionCommand } from './region/region-actor.ts'
+import { Region } from './region/region.ts'
+import { CoordinatorTalk } from './region/registration.ts'
+import { type GetClusterStats, statsActor } from './region/stats-actor.ts'
 import type { ShardId } from './shard-id.ts'
 
 /** How long a question to other nodes may take. */
@@ -50,23 +58,66 @@ export interface Shards<in M> {
   stopShards(shards: Iterable<ShardId>, options: { readonly timeoutMs: number }): Promise<void>
 }
 
-/** What a node has started for a type. */
+/** Starts the actors of a type on this node, and is their facade. */
 export class StartedShards<M> implements Shards<M> {
   readonly #env: Environment<M>
-  readonly #region: ShardRegion<M>
+  readonly #region: Region
+  readonly #router: EnvelopeRouter
+  readonly #registration: CoordinatorTalk
   readonly #actor: ActorRef<RegionCommand>
   readonly #stats: ActorRef<GetClusterStats>
 
-  constructor(
-    env: Environment<M>,
-    region: ShardRegion<M>,
-    actor: ActorRef<RegionCommand>,
-    stats: ActorRef<GetClusterStats>,
-  ) {
+  constructor(env: Environment<M>, isCoordinating: boolean) {
+    const { cluster, settings, isHosting, type, options } = env
+    const { system, self } = cluster
+    const needsLeases = env.leases !== undefined
+    const region = new Region({ self, shards: settings.shards, isHosting, needsLeases })
     this.#env = env
     this.#region = region
-    this.#actor = actor
-    this.#stats = stats
+    this.#router = new EnvelopeRouter(env, region, (route) => this.#actor.tell(route))
+    this.#registration = new CoordinatorTalk(env, (term) => ({ ...region.register(term), options }))
+    const status: CoordinatorStatus = {
+      isUnanswered: () => this.#registration.isUnanswered,
+      waiting: () => new Map(),
+    }
+    const coordinator = isCoordinating
+      ? system.systemActorOf(coordinatorActor(env, status), `sharding-coordinator-${type.name}`)
+      : undefined
+    this.#actor = system.systemActorOf(
+      regionActor(env, region, this.#router, this.#registration),
+      regionName(type.name),
+    )
+    if (isHosting || isCoordinating) this.#handOverAtShutdown(coordinator)
+    this.#stats = system.systemActorOf(
+      statsActor(env, () => ({ entities: this.#entityCounts(), waiting: status.waiting() })),
+      `sharding-stats-${type.name}`,
+    )
+  }
+
+  /** Before the node leaves the cluster, it hands off its shards and then the coordinator. */
+  #handOverAtShutdown(coordinator: ActorRef<CoordinatorCommand> | undefined): void {
+    const { settings, cluster, type } = this.#env
+    const handOverMs = settings.leaveTimeoutMs + STOP_MS
+    const resignMs = settings.retryMs * 2 + STOP_MS
+    const { coordinatedShutdown } = cluster.system
+    coordinatedShutdown.phaseTimeout(PHASE, handOverMs + resignMs)
+    coordinatedShutdown.addTask(PHASE, `hand over ${type.name}`, async () => {
+      await this.#actor.ask<'Done'>((replyTo) => ({ type: 'HandOverAll', replyTo }), {
+        timeoutMs: handOverMs,
+      })
+      await coordinator?.ask<'Done'>((replyTo) => ({ type: 'Resign', replyTo }), {
+        timeoutMs: resignMs,
+      })
+    })
+  }
+
+  /** Running entities by shard, including open shards that have none. */
+  #entityCounts(): ReadonlyMap<ShardId, number> {
+    const open = this.#region.hostedShards.filter((shard) => this.#region.isOpen(shard))
+    return new Map([
+      ...open.map((shard): [ShardId, number] => [shard, 0]),
+      ...(this.#router.entities?.counts ?? []),
+    ])
   }
 
   get typeName(): string {
@@ -74,15 +125,24 @@ export class StartedShards<M> implements Shards<M> {
   }
 
   entityRef(entityId: string): EntityRef<M> {
-    return new EntityRef(this.#env.cluster.system, this.#env.type.name, entityId, this.#region)
+    return new EntityRef(this.#env.cluster.system, this.#env.type.name, entityId, this.#router)
   }
 
   get state(): ShardRegionState {
-    return this.#region.state
+    const { entities, keptMessages } = this.#router
+    return {
+      entities: entities?.size ?? 0,
+      shards: this.#region.hostedShards,
+      keptMessages,
+      keptTotal: this.#region.keptTotal + (entities?.waitedTotal ?? 0),
+      dropped: new Map(this.#env.links.dropped),
+      coordinator: this.#registration.node,
+      isRegistered: this.#registration.isRegistered,
+    }
   }
 
   get isReady(): boolean {
-    return this.#region.isReady
+    return this.#registration.wasRegistered && !this.#router.isClosed && !this.#region.isPaused
   }
 
   clusterStats({ timeoutMs }: QueryOptions): Promise<ClusterShardingStats> {
@@ -100,8 +160,8 @@ export class StartedShards<M> implements Shards<M> {
     const missing = await this.#missing(0, timeoutMs / 2)
     const again = missing.length === 0 ? [] : await this.#missing(timeoutMs / 4, timeoutMs / 4)
     const shardsWithoutOwner = missing.filter((shard) => again.includes(shard))
-    const { isRegistered } = this.#region.state
-    const reason = isRegistered ? undefined : (this.#env.data.health.reason ?? this.#region.trouble)
+    const { isRegistered, trouble } = this.#registration
+    const reason = isRegistered ? undefined : (this.#env.data.health.reason ?? trouble)
     return {
       isHealthy: isRegistered && shardsWithoutOwner.length === 0,
       isRegistered,
@@ -146,3 +206,6 @@ export class StartedShards<M> implements Shards<M> {
 
 /** The actor answers by itself when the time is up; this is for its turn to come. */
 const ANSWER_MS = 1_000
+const PHASE = 'cluster-sharding-shutdown-region'
+/** What entities get to stop in once the time to hand over is up. */
+const STOP_MS = 1_000

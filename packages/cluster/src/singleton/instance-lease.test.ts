@@ -1,5 +1,16 @@
 import { describe, expect, it } from 'vitest'
-import { InstanceLease } from './instance-lease.ts'
+import { InstanceLease, type LeaseAnswered } from './instance-lease.ts'
+
+function contextWith(
+  timers: (() => void)[],
+  pipe: (request: Promise<boolean>, then: (isYes: boolean) => void) => void,
+) {
+  return {
+    pipeToSelf: (request: Promise<boolean>, adapt: (isYes: boolean) => LeaseAnswered) =>
+      pipe(request, (isYes) => adapt(isYes).resume()),
+    timers: { startSingleTimer: (_: string, { resume }: LeaseAnswered) => timers.push(resume) },
+  } as never
+}
 
 /** A lease whose answers come when the test says so. */
 function slowLease() {
@@ -12,7 +23,8 @@ function slowLease() {
   }
   const lease = new InstanceLease(
     { acquire: ask('acquire'), release: ask('release'), check: () => true },
-    { answer: (_, then) => open.push(then), later: (_, then) => timers.push(then) },
+    contextWith(timers, (_, then) => open.push(then)),
+    'lease',
   )
   return { lease, open, timers, asked }
 }
@@ -72,10 +84,8 @@ describe('the lease of an instance', () => {
         },
         check: () => true,
       },
-      {
-        answer: (question, then) => void question.then(then),
-        later: (_, then) => timers.push(then),
-      },
+      contextWith(timers, (request, then) => void request.then(then)),
+      'lease',
     )
     const acquired = (): Promise<boolean> => new Promise((resolve) => lease.acquire(resolve))
     await acquired()

@@ -1,12 +1,14 @@
+import type { ActorContext } from '@troupe/actor'
 import { isLeaseHeld, type Lease, leaseAnswer } from '../lease.ts'
 
-/** What a lease needs of the actor it lives in. */
-export interface LeaseHost {
-  /** Calls back in the actor's turn with the outcome, false when the question fails. */
-  answer(question: Promise<boolean>, then: (isYes: boolean) => void): void
-  /** Calls back in the actor's turn after so many milliseconds. */
-  later(ms: number, then: () => void): void
+/** A reply of the lease store, or its timeout. The actor that owns the lease calls `resume` in its turn. */
+export interface LeaseAnswered {
+  readonly type: 'LeaseAnswered'
+  readonly resume: () => void
 }
+
+/** The actor that owns a lease. */
+export type LeaseHost = ActorContext<LeaseAnswered>
 
 /**
  * The lease of a singleton, or of a shard, on one node: asked for before each instance, given back after it.
@@ -17,15 +19,17 @@ export interface LeaseHost {
  */
 export class InstanceLease {
   readonly #lease: Lease
-  readonly #host: LeaseHost
+  readonly #context: ActorContext<LeaseAnswered>
+  readonly #timerKey: string
   #state: 'Free' | 'Asked' | 'Held' = 'Free'
   #questions = 0
   /** There while we do not know whether it was taken back. */
   #return: Promise<boolean> | undefined
 
-  constructor(lease: Lease, host: LeaseHost) {
+  constructor(lease: Lease, context: ActorContext<LeaseAnswered>, timerKey: string) {
     this.#lease = lease
-    this.#host = host
+    this.#context = context
+    this.#timerKey = timerKey
   }
 
   /** False once the lease that an instance runs under belongs to somebody else. */
@@ -52,8 +56,8 @@ export class InstanceLease {
       return isOurs
     }
     const given = this.#return
-    this.#host.answer(given === undefined ? ask() : given.then(ask, ask), settle)
-    this.#host.later(ANSWER_MS, () => {
+    this.#onReply(given === undefined ? ask() : given.then(ask, ask), settle)
+    this.#onTimeout(() => {
       // Who never answers that it was taken back holds up one question, not all.
       if (this.#return === given) this.#return = undefined
       settle(false)
@@ -73,9 +77,26 @@ export class InstanceLease {
       if (this.#return === given) this.#return = undefined
     }
     this.#return = given
-    this.#host.answer(given, isOver)
+    this.#onReply(given, isOver)
     // Who never answers holds up what is asked for meanwhile, and nothing later.
-    this.#host.later(ANSWER_MS, isOver)
+    this.#onTimeout(isOver)
+  }
+
+  /** A failed request counts as a refusal. */
+  #onReply(request: Promise<boolean>, then: (isYes: boolean) => void): void {
+    const answered = (isYes: boolean): LeaseAnswered => ({
+      type: 'LeaseAnswered',
+      resume: () => then(isYes),
+    })
+    this.#context.pipeToSelf(request, answered, () => answered(false))
+  }
+
+  #onTimeout(resume: () => void): void {
+    this.#context.timers.startSingleTimer(
+      this.#timerKey,
+      { type: 'LeaseAnswered', resume },
+      ANSWER_MS,
+    )
   }
 }
 

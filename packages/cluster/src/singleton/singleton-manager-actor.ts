@@ -6,7 +6,7 @@ import type { Lease } from '../lease.ts'
 import { HeldMessages } from '../fencing/held-messages.ts'
 import { type Isolated, Isolation } from '../fencing/isolation.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import { InstanceLease } from './instance-lease.ts'
+import { InstanceLease, type LeaseAnswered } from './instance-lease.ts'
 import type { HandOverMessage, LocationMessage, SingletonMessage } from './messages.ts'
 import { type ManagerEffect, SingletonManager } from './singleton-manager.ts'
 
@@ -37,7 +37,7 @@ type Message =
   | { readonly type: 'ClusterChanged'; readonly event: ClusterEvent }
   | { readonly type: 'Tick' }
   | { readonly type: 'StopTimedOut' }
-  | { readonly type: 'LeaseAnswered'; readonly resume: () => void }
+  | LeaseAnswered
 
 /** Runs the instance of a singleton while this node is the one to do so. */
 export function singletonManagerActor<M>(
@@ -90,7 +90,7 @@ class Driver<M> {
       retriesMax: Math.max(RETRIES_MIN, Math.ceil(removalMarginMs / RETRY_MS) + 3),
     })
     const { lease } = singleton
-    this.#lease = lease && this.#leaseOf(lease)
+    this.#lease = lease && new InstanceLease(lease, context, 'lease')
     cluster.subscribe(
       context.messageAdapter((event: ClusterEvent): Message => ({ type: 'ClusterChanged', event })),
     )
@@ -229,20 +229,6 @@ class Driver<M> {
   }
 
   // ---- the lease ----
-
-  #leaseOf(lease: Lease): InstanceLease {
-    const { timers } = this.#context
-    return new InstanceLease(lease, {
-      answer: (question, then) =>
-        this.#context.pipeToSelf(
-          question,
-          (isYes): Message => ({ type: 'LeaseAnswered', resume: () => then(isYes) }),
-          (): Message => ({ type: 'LeaseAnswered', resume: () => then(false) }),
-        ),
-      later: (ms, resume) =>
-        timers.startSingleTimer('lease', { type: 'LeaseAnswered', resume }, ms),
-    })
-  }
 
   /** For the manager an instance runs from now on; without the lease it ends at once, and is started again. */
   #startWith(lease: InstanceLease): void {

@@ -1,6 +1,7 @@
 import { type Behavior, Behaviors } from '@troupe/actor'
 import { type DistributedData, type Key, readMajority, writeMajority } from '@troupe/replicator'
 import type { LWWRegister, ReadonlyLWWRegister } from '@troupe/crdt'
+import type { ShardingSettings } from '../settings.ts'
 import type { Shards } from '../shards.ts'
 import { MemoryKeys } from '../remembering/memory-keys.ts'
 import { correct, type Generation } from './generation.ts'
@@ -13,16 +14,6 @@ export interface Order {
   readonly daemon: 'Begin' | 'End'
 }
 
-export interface KeeperParts {
-  readonly data: DistributedData
-  readonly key: GenerationKey
-  /** How many workers there are if nobody has ever said otherwise. */
-  readonly count: number
-  readonly workers: Shards<Order>
-  readonly shards: number
-  readonly everyMs: number
-}
-
 type Message = { readonly type: 'Check' }
 
 /**
@@ -30,58 +21,63 @@ type Message = { readonly type: 'Check' }
  * entities, so they stay alive by themselves; the keeper only compares who is remembered with who should
  * be, and has them begin or end. It keeps nothing in mind, so its successor goes on where it stopped.
  */
-export function keeper(parts: KeeperParts): Behavior<Message> {
+export function keeper(
+  data: DistributedData,
+  key: GenerationKey,
+  initialCount: number,
+  workers: Shards<Order>,
+  { shards, retryMs }: ShardingSettings,
+): Behavior<Message> {
+  const keys = new MemoryKeys(workers.typeName, shards)
+
+  async function check(): Promise<void> {
+    const wanted = data.read(key)?.value ?? (await firstGeneration())
+    if (wanted === undefined) return
+    const { end, begin } = correct(wanted, remembered())
+    for (const id of end) workers.entityRef(id).tell({ daemon: 'End' })
+    if (begin.length === 0 || !(await isUpToDate())) return
+    // What this node did not know yet may change who has to begin.
+    for (const id of correct(data.read(key)?.value ?? wanted, remembered()).begin) {
+      workers.entityRef(id).tell({ daemon: 'Begin' })
+    }
+  }
+
+  /** What was decided earlier, or the beginning; undefined while no majority answers. */
+  async function firstGeneration(): Promise<Generation | undefined> {
+    const known = await data.get(key, { consistency: readMajority({ timeoutMs: TIMEOUT_MS }) })
+    if (known.type === 'GetSuccess' && known.value.value !== undefined) return known.value.value
+    if (known.type !== 'GetSuccess' && known.type !== 'NotFound') return undefined
+    const first = { revision: 0, count: initialCount }
+    const consistency = writeMajority({ timeoutMs: TIMEOUT_MS })
+    const written = await data.update(key, (register) => register.set(first), { consistency })
+    return written.type === 'UpdateSuccess' ? first : undefined
+  }
+
+  function remembered(): ReadonlySet<string> {
+    const ids = new Set<string>()
+    for (let shard = 0; shard < shards; shard++) {
+      for (const id of data.read(keys.of(shard))?.values() ?? []) ids.add(id)
+    }
+    return ids
+  }
+
+  /** Reads from a majority who is remembered: nobody who still runs may be overlooked. */
+  async function isUpToDate(): Promise<boolean> {
+    const consistency = readMajority({ timeoutMs: TIMEOUT_MS })
+    const reads = Array.from({ length: shards }, (_, shard) =>
+      data.get(keys.of(shard), { consistency }),
+    )
+    const replies = await Promise.all(reads)
+    return replies.every(({ type }) => type === 'GetSuccess' || type === 'NotFound')
+  }
+
   return Behaviors.setup<Message>((context) => {
-    context.timers.startTimerWithFixedDelay('check', { type: 'Check' }, parts.everyMs)
+    context.timers.startTimerWithFixedDelay('check', { type: 'Check' }, retryMs)
     return Behaviors.receive(async () => {
-      await check(parts)
+      await check()
       return Behaviors.same
     })
   })
-}
-
-async function check(parts: KeeperParts): Promise<void> {
-  const { data, key, workers } = parts
-  const wanted = data.read(key)?.value ?? (await firstGeneration(parts))
-  if (wanted === undefined) return
-  const { end, begin } = correct(wanted, remembered(parts))
-  for (const id of end) workers.entityRef(id).tell({ daemon: 'End' })
-  if (begin.length === 0 || !(await isUpToDate(parts))) return
-  // What this node did not know yet may change who has to begin.
-  for (const id of correct(data.read(key)?.value ?? wanted, remembered(parts)).begin) {
-    workers.entityRef(id).tell({ daemon: 'Begin' })
-  }
-}
-
-/** What was decided earlier, or the beginning; undefined while no majority answers. */
-async function firstGeneration({ data, key, count }: KeeperParts): Promise<Generation | undefined> {
-  const known = await data.get(key, { consistency: readMajority({ timeoutMs: TIMEOUT_MS }) })
-  if (known.type === 'GetSuccess' && known.value.value !== undefined) return known.value.value
-  if (known.type !== 'GetSuccess' && known.type !== 'NotFound') return undefined
-  const first = { revision: 0, count }
-  const consistency = writeMajority({ timeoutMs: TIMEOUT_MS })
-  const written = await data.update(key, (register) => register.set(first), { consistency })
-  return written.type === 'UpdateSuccess' ? first : undefined
-}
-
-function remembered({ data, workers, shards }: KeeperParts): ReadonlySet<string> {
-  const keys = new MemoryKeys(workers.typeName, shards)
-  const ids = new Set<string>()
-  for (let shard = 0; shard < shards; shard++) {
-    for (const id of data.read(keys.of(shard))?.values() ?? []) ids.add(id)
-  }
-  return ids
-}
-
-/** Reads from a majority who is remembered: nobody who still runs may be overlooked. */
-async function isUpToDate({ data, workers, shards }: KeeperParts): Promise<boolean> {
-  const keys = new MemoryKeys(workers.typeName, shards)
-  const consistency = readMajority({ timeoutMs: TIMEOUT_MS })
-  const reads = Array.from({ length: shards }, (_, shard) =>
-    data.get(keys.of(shard), { consistency }),
-  )
-  const replies = await Promise.all(reads)
-  return replies.every(({ type }) => type === 'GetSuccess' || type === 'NotFound')
 }
 
 const TIMEOUT_MS = 2_000

@@ -5,7 +5,7 @@ import { DistributedData, LWWRegisterKey, writeMajority } from '@troupe/replicat
 import { ClusterSharding } from '../cluster-sharding.ts'
 import type { EntityContext, EntityType } from '../entity-type.ts'
 import { ShardingError } from '../errors.ts'
-import { defaultShardingSettings, type ShardingSettings } from '../settings.ts'
+import { shardingSettings, type ShardingSettings } from '../settings.ts'
 import { type Generation, isOf, workerAllocation, workerOf } from './generation.ts'
 import { type GenerationKey, keeper, type Order } from './keeper.ts'
 
@@ -65,10 +65,9 @@ export class ShardedDaemonProcess {
       ...(settings === undefined ? {} : { settings }),
       ...(role === undefined ? {} : { role }),
     })
-    const { shards, retryMs } = { ...defaultShardingSettings, ...settings }
     ClusterSingleton.get(system).init({
       name: `daemon-${name}`,
-      behavior: () => keeper({ data, key, count, workers, shards, everyMs: retryMs }),
+      behavior: () => keeper(data, key, count, workers, shardingSettings(settings)),
       ...(role === undefined ? {} : { role }),
     })
     return new ShardedDaemonProcess(data, name, key)

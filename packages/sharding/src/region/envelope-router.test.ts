@@ -16,6 +16,9 @@ class Entities implements Recipients {
   readonly got: unknown[] = []
   readonly runningIds = new Set<string>()
   readonly ending = new Set<string>()
+  readonly counts = new Map<number, number>()
+  size = 0
+  waitedTotal = 0
   waitingCount = 0
 
   running(id: string): Entity | undefined {
@@ -62,14 +65,12 @@ function fixture(bufferMax = 10): {
   }
   const router = new EnvelopeRouter(
     {
-      region,
       links,
-      shards: SHARDS,
-      shardOf,
-      bufferMax,
-      tracker: new AskTracker(),
-      capture: () => undefined,
-    },
+      type: { shardOf },
+      settings: { shards: SHARDS, bufferMax },
+      cluster: { system: { tap: null, extension: () => new AskTracker() } },
+    } as never,
+    region,
     (route) => mailbox.push(route),
   )
   const entities = new Entities()

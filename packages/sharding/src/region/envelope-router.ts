@@ -1,8 +1,11 @@
+import type { SystemCore } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
-import type { AskTracker } from './ask-tracker.ts'
+import { DeadRef } from '@troupe/cluster/spi'
+import { entityPath, type EntityRoutes } from '../entity-ref.ts'
+import { AskTracker } from './ask-tracker.ts'
 import type { Entity } from './entities.ts'
 import type { EntityHost } from './entity-host.ts'
-import type { ShardingLinks } from '../links.ts'
+import type { Environment } from '../environment.ts'
 import type { Envelope, RegionEffect, RegionTraffic } from '../messages.ts'
 import type { Region } from './region.ts'
 import { type ShardId, tryShardOf } from '../shard-id.ts'
@@ -17,22 +20,17 @@ export interface Route {
 /** Where messages for entities of this node end up. */
 export type Recipients = Pick<
   EntityHost<never>,
-  'deliver' | 'isRunning' | 'running' | 'tell' | 'mustWait' | 'stopAll' | 'waitingCount'
+  | 'deliver'
+  | 'isRunning'
+  | 'running'
+  | 'tell'
+  | 'mustWait'
+  | 'stopAll'
+  | 'waitingCount'
+  | 'waitedTotal'
+  | 'size'
+  | 'counts'
 >
-
-export interface RouterParts {
-  readonly region: Region
-  readonly links: Pick<
-    ShardingLinks,
-    'toPeer' | 'drop' | 'misplaced' | 'unroutable' | 'hasBacklog' | 'backlogSize' | 'dropBacklog'
-  >
-  /** The trace of the code that is sending `message`. */
-  readonly capture: (entityId: string, message: unknown) => unknown
-  readonly tracker: AskTracker
-  readonly shards: number
-  readonly shardOf: (entityId: string, shards: number) => ShardId
-  readonly bufferMax: number
-}
 
 /**
  * The way of a message to its entity.
@@ -43,23 +41,31 @@ export interface RouterParts {
  *
  * Open → closed, for good: then everything is dropped with the reason of the closing.
  */
-export class EnvelopeRouter {
-  readonly #parts: RouterParts
+export class EnvelopeRouter implements EntityRoutes {
+  readonly #env: Environment
+  readonly #region: Region
+  readonly #tracker: AskTracker
   readonly #tellRegion: (route: Route) => void
   /** Commands waiting in the region's mailbox, by shard. */
   readonly #queued: Int32Array
   #entities: Recipients | undefined
   #closedBecause: string | undefined
 
-  constructor(parts: RouterParts, tellRegion: (route: Route) => void) {
-    this.#parts = parts
+  constructor(env: Environment, region: Region, tellRegion: (route: Route) => void) {
+    this.#env = env
+    this.#region = region
+    this.#tracker = AskTracker.get(env.cluster.system)
     this.#tellRegion = tellRegion
-    this.#queued = new Int32Array(parts.shards)
+    this.#queued = new Int32Array(env.settings.shards)
   }
 
   /** The region has started: from now on entities run here. */
   open(entities: Recipients): void {
     this.#entities = entities
+  }
+
+  get entities(): Recipients | undefined {
+    return this.#entities
   }
 
   get isClosed(): boolean {
@@ -68,31 +74,44 @@ export class EnvelopeRouter {
 
   /** Messages that wait for an owner, for room on a link, or for the end of an entity's predecessor. */
   get keptMessages(): number {
-    const { region, links } = this.#parts
-    return region.keptCount + links.backlogSize + (this.#entities?.waitingCount ?? 0)
+    const { links } = this.#env
+    return this.#region.keptCount + links.backlogSize + (this.#entities?.waitingCount ?? 0)
   }
 
   /** From an entity ref of this node; see `EntityRoutes`. */
   route(entityId: string, message: unknown, last?: Entity): Entity | undefined {
     const entity = this.#deliveredTo(entityId, message, last)
     if (entity !== undefined) return entity
-    const { region, links, shards } = this.#parts
+    const { links, type, settings } = this.#env
     let shard: ShardId
     try {
-      shard = this.#parts.shardOf(entityId, shards)
+      shard = type.shardOf(entityId, settings.shards)
     } catch (error) {
       links.unroutable(entityId, message, error)
       return undefined
     }
-    const carried = this.#parts.capture(entityId, message)
-    const where = this.#isNext(shard) ? region.destination(shard) : 'Keep'
+    const carried = this.#capture(entityId, message)
+    const where = this.#isNext(shard) ? this.#region.destination(shard) : 'Keep'
     if (where === 'Here' || where === 'Keep' || links.hasBacklog(where)) {
       this.#enqueue(
-        { shard, entityId, message, carried, ask: this.#parts.tracker.originOf(message) },
+        { shard, entityId, message, carried, ask: this.#tracker.originOf(message) },
         undefined,
       )
     } else links.toPeer(where, { type: 'Envelope', shard, entityId, message, carried })
     return undefined
+  }
+
+  nodeOf(entityId: string): UniqueAddress | undefined {
+    const { type, settings } = this.#env
+    const shard = tryShardOf(type, entityId, settings.shards)
+    const where = shard === undefined ? undefined : this.#region.destination(shard)
+    return typeof where === 'string' ? undefined : where
+  }
+
+  /** The trace of the code that is sending `message`. */
+  #capture(entityId: string, message: unknown): unknown {
+    const system = this.#env.cluster.system as SystemCore
+    return system.tap?.told(new DeadRef(system, entityPath(this.#env.type.name, entityId)), message)
   }
 
   /** From the region of another node. */
@@ -101,13 +120,10 @@ export class EnvelopeRouter {
     { shard, entityId, message }: RegionTraffic & { readonly type: 'Envelope' },
   ): void {
     if (this.#deliveredTo(entityId, message, undefined) !== undefined) return
-    const { links, shards } = this.#parts
-    if (tryShardOf(this.#parts, entityId, shards) !== shard) links.misplaced(from, entityId)
-    const carried = this.#parts.capture(entityId, message)
-    this.#enqueue(
-      { shard, entityId, message, carried, ask: this.#parts.tracker.originOf(message) },
-      from,
-    )
+    const { links, type, settings } = this.#env
+    if (tryShardOf(type, entityId, settings.shards) !== shard) links.misplaced(from, entityId)
+    const carried = this.#capture(entityId, message)
+    this.#enqueue({ shard, entityId, message, carried, ask: this.#tracker.originOf(message) }, from)
   }
 
   /**
@@ -131,7 +147,7 @@ export class EnvelopeRouter {
 
   #enqueue(envelope: Envelope, from: UniqueAddress | undefined): void {
     if (this.#closedBecause !== undefined) {
-      this.#parts.links.drop(envelope, this.#closedBecause)
+      this.#env.links.drop(envelope, this.#closedBecause)
       return
     }
     this.#count(envelope.shard, 1)
@@ -150,13 +166,13 @@ export class EnvelopeRouter {
 
   /** Where to with a message, in the region's turn. */
   dispatch(envelope: Envelope, from: UniqueAddress | undefined): readonly RegionEffect[] {
-    const { region, links } = this.#parts
+    const { links } = this.#env
     if (this.#closedBecause !== undefined) {
       links.drop(envelope, this.#closedBecause)
       return []
     }
     const { shard, entityId } = envelope
-    const where = region.destination(shard)
+    const where = this.#region.destination(shard)
     if (where === 'Here') {
       const isFull = this.#entities?.mustWait(entityId) === true && this.#isFull
       if (isFull) links.drop(envelope, BUFFER_FULL)
@@ -168,27 +184,27 @@ export class EnvelopeRouter {
     }
     // One node sent it here because it believes the shard is here. Sending it on by what we believe
     // could go round in circles; the coordinator knows.
-    if (!this.#isFull) return region.keep(envelope, from)
+    if (!this.#isFull) return this.#region.keep(envelope, from)
     links.drop(envelope, BUFFER_FULL)
     return []
   }
 
   get #isFull(): boolean {
-    return this.keptMessages >= this.#parts.bufferMax
+    return this.keptMessages >= this.#env.settings.bufferMax
   }
 
   deliver(envelope: Envelope): void {
-    this.#entities?.deliver(envelope, this.#parts.region.epochOf(envelope.shard) ?? 0)
+    this.#entities?.deliver(envelope, this.#region.epochOf(envelope.shard) ?? 0)
   }
 
   /** Drops what is kept and all that comes, and stops all entities. */
   close(reason: string): void {
     if (this.#closedBecause !== undefined) return
     this.#closedBecause = reason
-    this.#parts.links.dropBacklog(reason)
+    this.#env.links.dropBacklog(reason)
     const waiting = this.#entities?.stopAll() ?? []
-    for (const envelope of [...waiting, ...this.#parts.region.takeAllKept()]) {
-      this.#parts.links.drop(envelope, reason)
+    for (const envelope of [...waiting, ...this.#region.takeAllKept()]) {
+      this.#env.links.drop(envelope, reason)
     }
   }
 }

@@ -1,15 +1,15 @@
 import {
   type ActorContext,
   type ActorRef,
+  type Behavior,
   Behaviors,
   type Logger,
   type Signal,
 } from '@troupe/actor'
-import { type EpochRefused, EpochRefusedEvents, type SystemCore } from '@troupe/actor/spi'
+import { type EpochRefused, EpochRefusedEvents } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import { DeadRef, type Isolated, Isolation } from '@troupe/cluster/spi'
+import { type Isolated, Isolation } from '@troupe/cluster/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
-import { entityPath, type EntityRoutes, regionName } from '../entity-ref.ts'
 import type { Environment } from '../environment.ts'
 import { hasSuccessor } from '../hosting-members.ts'
 import type {
@@ -19,20 +19,19 @@ import type {
   RegionEffect,
   StoppingShards,
 } from '../messages.ts'
-import type { ShardRegionState } from '../metrics.ts'
 import { BUSY_IDS_MAX } from '../protocol.ts'
-import { type ShardId, tryShardOf } from '../shard-id.ts'
+import type { ShardId } from '../shard-id.ts'
 import { AskTracker } from './ask-tracker.ts'
-import type { Entity } from './entities.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
-import { EnvelopeRouter, type Route } from './envelope-router.ts'
+import type { EnvelopeRouter, Route } from './envelope-router.ts'
 import { admits, HandOffAsks } from './hand-off-asks.ts'
-import { Region } from './region.ts'
-import { CoordinatorTalk } from './registration.ts'
+import type { Region } from './region.ts'
+import type { CoordinatorTalk } from './registration.ts'
 import { type LeaseAnswered, ShardLeases } from './shard-leases.ts'
 
 /** What others may tell the region of their node. */
 export type RegionCommand =
+  | Route
   | HostCommand
   | StopShardsCommand
   /** Hand over all shards, and stop what is left after the timeout; answered when none is left. */
@@ -41,7 +40,6 @@ export type RegionCommand =
 /** All that a region hears. */
 type RegionActorMessage =
   | RegionCommand
-  | Route
   | {
       readonly type: 'Drained'
       readonly by: UniqueAddress
@@ -87,127 +85,29 @@ interface StopRequest {
   readonly replyTo: ActorRef<readonly ShardId[]>
 }
 
-/**
- * The entities of one type on one node, and the way to those on others, for all who are no actors: messages
- * find their way through here in the turn of whoever sends them. Everything else is up to the actor.
- */
-export class ShardRegion<M> implements EntityRoutes {
-  readonly #env: Environment<M>
-  readonly #region: Region
-  readonly #router: EnvelopeRouter
-  readonly #coordinator: CoordinatorTalk
-  #entities: EntityHost<M> | undefined
-  #actor: ActorRef<RegionActorMessage> | undefined
-
-  constructor(env: Environment<M>) {
-    const { cluster, settings, isHosting, type, leases, links } = env
-    const { shards, bufferMax } = settings
-    const { shardOf } = type
-    const needsLeases = leases !== undefined
-    const system = cluster.system as SystemCore
-    const capture = (entityId: string, message: unknown): unknown =>
-      system.tap?.told(new DeadRef(system, entityPath(type.name, entityId)), message)
-    this.#env = env
-    this.#region = new Region({ self: cluster.self, shards, isHosting, needsLeases })
-    this.#router = new EnvelopeRouter(
-      {
-        region: this.#region,
-        links,
-        shards,
-        bufferMax,
-        shardOf,
-        capture,
-        tracker: AskTracker.get(system),
+/** The parent of a type's entities on this node. It handles what the router cannot do in the sender's turn. */
+export function regionActor<M>(
+  env: Environment<M>,
+  region: Region,
+  router: EnvelopeRouter,
+  coordinator: CoordinatorTalk,
+): Behavior<RegionCommand> {
+  return Behaviors.setup<RegionActorMessage>((context) => {
+    const driver = new RegionDriver(context, env, region, router, coordinator)
+    driver.start()
+    return Behaviors.receive(
+      (message) => {
+        driver.handle(message)
+        driver.pollWhileStopping()
+        return Behaviors.same
       },
-      (route) => this.#actor?.tell(route),
+      (signal) => {
+        driver.signal(signal)
+        driver.pollWhileStopping()
+        return Behaviors.same
+      },
     )
-    this.#coordinator = new CoordinatorTalk(env, (term) => ({
-      ...this.#region.register(term),
-      options: env.options,
-    }))
-  }
-
-  /** Starts the actor. Messages can be routed from now on. */
-  start(): ActorRef<RegionCommand> {
-    const { cluster, type } = this.#env
-    const behavior = Behaviors.setup<RegionActorMessage>((context) => {
-      const driver = new RegionDriver(
-        context,
-        this.#env,
-        this.#region,
-        this.#router,
-        this.#coordinator,
-      )
-      this.#entities = driver.entities
-      driver.start()
-      return Behaviors.receive(
-        (message) => {
-          driver.handle(message)
-          driver.pollWhileStopping()
-          return Behaviors.same
-        },
-        (signal) => {
-          driver.signal(signal)
-          driver.pollWhileStopping()
-          return Behaviors.same
-        },
-      )
-    })
-    const actor = cluster.system.systemActorOf(behavior, regionName(type.name))
-    this.#actor = actor
-    return actor
-  }
-
-  get state(): ShardRegionState {
-    return {
-      entities: this.#entities?.size ?? 0,
-      shards: this.#region.hostedShards,
-      keptMessages: this.#router.keptMessages,
-      keptTotal: this.#region.keptTotal + (this.#entities?.waitedTotal ?? 0),
-      dropped: new Map(this.#env.links.dropped),
-      coordinator: this.#coordinator.node,
-      isRegistered: this.#coordinator.isRegistered,
-    }
-  }
-
-  /** Why the node is not registered; undefined when it is, or is no member. */
-  get trouble(): string | undefined {
-    return this.#coordinator.trouble
-  }
-
-  /** The presumed coordinator has not replied at all. */
-  get isUnanswered(): boolean {
-    return this.#coordinator.isUnanswered
-  }
-
-  /** Knows the way to all entities, and hosts its share. */
-  get isReady(): boolean {
-    return this.#coordinator.wasRegistered && !this.#router.isClosed && !this.#region.isPaused
-  }
-
-  /** How many entities run here, by shard; shards that live here without any are in it, if they may have some. */
-  get entityCounts(): ReadonlyMap<ShardId, number> {
-    const open = this.#region.hostedShards.filter((shard) => this.#region.isOpen(shard))
-    return new Map([
-      ...open.map((shard): [ShardId, number] => [shard, 0]),
-      ...(this.#entities?.counts ?? []),
-    ])
-  }
-
-  get shardsInUse(): ReadonlySet<ShardId> {
-    return this.#region.shardsInUse
-  }
-
-  route(entityId: string, message: unknown, last: Entity | undefined): Entity | undefined {
-    return this.#router.route(entityId, message, last)
-  }
-
-  nodeOf(entityId: string): UniqueAddress | undefined {
-    const { type, settings } = this.#env
-    const shard = tryShardOf(type, entityId, settings.shards)
-    const where = shard === undefined ? undefined : this.#region.destination(shard)
-    return typeof where === 'string' ? undefined : where
-  }
+  })
 }
 
 /**
@@ -261,8 +161,7 @@ class RegionDriver<M> {
       region.leasesReached(isReached)
       coordinator.register()
     }
-    const typeName = type.name
-    this.#leases = leases && new ShardLeases({ leases, context, typeName, acquired, reached })
+    this.#leases = leases && new ShardLeases(context, env, acquired, reached)
   }
 
   start(): void {

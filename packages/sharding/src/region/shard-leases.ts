@@ -1,23 +1,12 @@
 import type { ActorContext } from '@troupe/actor'
-import type { Lease } from '@troupe/cluster'
 import { InstanceLease } from '@troupe/cluster/spi'
+import type { Environment } from '../environment.ts'
 import type { ShardId } from '../shard-id.ts'
 
 /** The outcome of a question to a lease, for the region's turn. */
 export interface LeaseAnswered {
   readonly type: 'LeaseAnswered'
   readonly resume: () => void
-}
-
-export interface ShardLeasesParts {
-  /** By shard. */
-  readonly leases: readonly Lease[]
-  readonly context: ActorContext<LeaseAnswered>
-  readonly typeName: string
-  /** The shard has its lease: its entities may start. */
-  readonly acquired: (shard: ShardId) => void
-  /** Whether this node gets answers from whoever keeps the leases; at first it is taken to. */
-  readonly reached: (isReached: boolean) => void
 }
 
 /**
@@ -28,7 +17,12 @@ export interface ShardLeasesParts {
  * whoever keeps the leases is silent, shards that wait for theirs are given up, for other nodes may reach him.
  */
 export class ShardLeases {
-  readonly #parts: ShardLeasesParts
+  readonly #context: ActorContext<LeaseAnswered>
+  readonly #env: Environment
+  /** The shard has its lease: its entities may start. */
+  readonly #acquired: (shard: ShardId) => void
+  /** Whether the lease store responds; at first it is assumed to. */
+  readonly #reached: (isReached: boolean) => void
   /** Of all shards that have ever lived here: what a lease was last asked decides when it may be asked again. */
   readonly #leases = new Map<ShardId, InstanceLease>()
   /** Of the shards that live here now. */
@@ -39,8 +33,16 @@ export class ShardLeases {
   /** While there is silence: the shard whose lease is asked for now and again to hear whether it is over. */
   #probe: { readonly shard: ShardId; isAsked: boolean } | undefined
 
-  constructor(parts: ShardLeasesParts) {
-    this.#parts = parts
+  constructor(
+    context: ActorContext<LeaseAnswered>,
+    env: Environment,
+    acquired: (shard: ShardId) => void,
+    reached: (isReached: boolean) => void,
+  ) {
+    this.#context = context
+    this.#env = env
+    this.#acquired = acquired
+    this.#reached = reached
   }
 
   acquire(shard: ShardId): void {
@@ -49,7 +51,7 @@ export class ShardLeases {
     if (this.#probe?.shard === shard) this.#probe.isAsked = false
     this.#ask(shard, (isOurs) => {
       this.#states.set(shard, isOurs ? 'Held' : 'Refused')
-      if (isOurs) this.#parts.acquired(shard)
+      if (isOurs) this.#acquired(shard)
     })
   }
 
@@ -66,26 +68,15 @@ export class ShardLeases {
     this.#silentSince = undefined
     if (this.#probe === undefined) return
     this.#probe = undefined
-    const { context, typeName, reached } = this.#parts
-    context.log.info({ entityType: typeName }, 'lease store is responding again')
-    reached(true)
+    this.#context.log.info({ entityType: this.#env.type.name }, 'lease store is responding again')
+    this.#reached(true)
   }
 
   #leaseOf(shard: ShardId): InstanceLease | undefined {
     const known = this.#leases.get(shard)
-    const lease = this.#parts.leases[shard]
+    const lease = this.#env.leases?.[shard]
     if (known !== undefined || lease === undefined) return known
-    const { context } = this.#parts
-    const answered = (resume: () => void): LeaseAnswered => ({ type: 'LeaseAnswered', resume })
-    const created = new InstanceLease(lease, {
-      answer: (question, then) =>
-        context.pipeToSelf(
-          question,
-          (isYes) => answered(() => then(isYes)),
-          () => answered(() => then(false)),
-        ),
-      later: (ms, then) => context.timers.startSingleTimer(`lease ${shard}`, answered(then), ms),
-    })
+    const created = new InstanceLease(lease, this.#context, `lease ${shard}`)
     this.#leases.set(shard, created)
     return created
   }
@@ -117,8 +108,8 @@ export class ShardLeases {
 
   #askAgain(refused: readonly ShardId[], isWaiting: boolean): void {
     if (refused.length > 0 && !this.#isWaitReported) {
-      this.#parts.context.log.warn(
-        { entityType: this.#parts.typeName, shards: refused },
+      this.#context.log.warn(
+        { entityType: this.#env.type.name, shards: refused },
         'shards are waiting for their leases; their messages are buffered. If this persists, check the lease store',
       )
       this.#isWaitReported = true
@@ -133,10 +124,9 @@ export class ShardLeases {
     const [first] = waiting
     if (probe === undefined) {
       if (first === undefined) return
-      const { context, typeName, reached } = this.#parts
-      context.log.warn({ entityType: typeName, shards: waiting }, SILENT)
+      this.#context.log.warn({ entityType: this.#env.type.name, shards: waiting }, SILENT)
       this.#probe = { shard: first, isAsked: false }
-      reached(false)
+      this.#reached(false)
       return
     }
     if (probe.isAsked || this.#states.has(probe.shard)) return
@@ -151,7 +141,7 @@ export class ShardLeases {
     const lost = this.#shards('Held').filter((shard) => this.#leases.get(shard)?.isHeld !== true)
     if (lost.length > 0) {
       const phrase = 'shard leases lost; stopping their entities. Check the lease store'
-      this.#parts.context.log.error({ entityType: this.#parts.typeName, shards: lost }, phrase)
+      this.#context.log.error({ entityType: this.#env.type.name, shards: lost }, phrase)
     }
     return lost
   }
@@ -161,7 +151,7 @@ export class ShardLeases {
   }
 
   #now(): number {
-    return this.#parts.context.system.platform.clock.monotonicMs()
+    return this.#context.system.platform.clock.monotonicMs()
   }
 }
 
