@@ -1,4 +1,4 @@
-import { failAsk, isWorthALine, type SystemCore, withCarried } from '@troupe/actor/spi'
+import { failAsk, SparingLog, type SystemCore, withCarried } from '@troupe/actor/spi'
 import type { Cluster, UniqueAddress } from '@troupe/cluster'
 import { DeadRef, PacedSender, type Protocol } from '@troupe/cluster/spi'
 import { entityPath } from './entity-ref.ts'
@@ -19,6 +19,7 @@ type Handler<T> = (from: UniqueAddress, message: T) => void
  */
 export class ShardingLinks {
   readonly #cluster: Cluster
+  readonly #log: SparingLog
   readonly #typeName: string
   readonly #protocols: ShardingProtocols
   /** Messages for entities that were not delivered, by reason. */
@@ -33,6 +34,7 @@ export class ShardingLinks {
 
   constructor(cluster: Cluster, typeName: string, protocols: ShardingProtocols) {
     this.#cluster = cluster
+    this.#log = new SparingLog(cluster.system.log, cluster.system.platform.clock)
     this.#typeName = typeName
     this.#protocols = protocols
   }
@@ -131,29 +133,24 @@ export class ShardingLinks {
     }
   }
 
-  /** Drops a message because `shardBy` threw for its entity. The 1st, 2nd, 4th, 8th, … time is logged. */
+  /** Drops a message because `shardBy` threw for its entity. */
   unroutable(entityId: string, message: unknown, err: unknown): void {
     const path = entityPath(this.#typeName, entityId)
     const cause = err instanceof Error ? `: ${err.message}` : ''
     failAsk(message, { code: 'INVALID_ENTITY_ID', message: `shardBy failed for ${path}${cause}` })
     this.drop({ entityId, message }, 'ShardByFailed')
     const count = ++this.#unroutable
-    if (!isWorthALine(count)) return
-    this.#cluster.system.log.error(
+    this.#log.error(
       { entityType: this.#typeName, entity: entityId, err, count },
       'shardBy failed; the message is dropped. Make it return a string for every entity id',
     )
   }
 
-  /**
-   * Reports that a message of `from` came in another shard than its entity has here. That happens often or
-   * never: the 1st, 2nd, 4th, 8th, … time is logged.
-   */
+  /** Reports that a message of `from` came in another shard than its entity has here. */
   misplaced(from: UniqueAddress, entity: string): void {
     const count = ++this.#misplaced
-    if (!isWorthALine(count)) return
     const fields = { entityType: this.#typeName, node: from.address, entity, count }
-    this.#cluster.system.log.warn(
+    this.#log.warn(
       fields,
       'another node mapped an entity to a different shard, so it may run twice. Use the same shardBy and spread on all nodes',
     )

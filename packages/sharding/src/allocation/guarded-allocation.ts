@@ -1,4 +1,4 @@
-import { isWorthALine } from '@troupe/actor/spi'
+import { SparingLog } from '@troupe/actor/spi'
 import { leastLoaded, leastShards } from './least-shards.ts'
 import type { AllocationContext, AllocationStrategy, ShardAllocation } from './shard-allocation.ts'
 
@@ -10,6 +10,7 @@ export function guardedAllocation(
   strategy: AllocationStrategy,
   context: AllocationContext,
 ): ShardAllocation {
+  const log = new SparingLog(context.system.log, context.system.platform.clock)
   let count = 0
   function attempt<T>(what: string, call: () => T, fallback: () => T): T {
     try {
@@ -17,7 +18,7 @@ export function guardedAllocation(
     } catch (err) {
       count++
       const fields = { entityType: context.typeName, what, err, count }
-      if (isWorthALine(count)) context.system.log.warn(fields, ALLOCATION_FAILED)
+      log.warn(fields, ALLOCATION_FAILED)
       return fallback()
     }
   }

@@ -5,7 +5,7 @@ import {
   type Gatekeeper,
   internal,
   isBusy,
-  isWorthALine,
+  SparingLog,
   nameFor,
   pendingTimers,
   withCarried,
@@ -53,6 +53,7 @@ export interface Ended {
  */
 export class EntityHost<M> {
   readonly #type: EntityType<M>
+  readonly #log: SparingLog
   readonly #context: ActorContext<HostCommand>
   readonly #entities: Entities
   readonly #endTimeoutMs: number
@@ -70,6 +71,7 @@ export class EntityHost<M> {
   constructor(context: ActorContext<HostCommand>, env: Environment<M>) {
     const { type, cluster: permission, settings, memory } = env
     this.#type = type
+    this.#log = new SparingLog(context.log, context.system.platform.clock)
     this.#context = context
     this.#endTimeoutMs = settings.handOffTimeoutMs
     const { entitiesMax, passivateFirst, mailboxCapacity } = settings
@@ -299,7 +301,7 @@ export class EntityHost<M> {
       if (ending === undefined || ending.isStopped || this.#hasStopped(entity)) continue
       const isStuck = ending.poll(now) >= this.#endTimeoutMs
       if (!isStuck && now < this.#leaveDeadline) continue
-      this.#context.log.warn(
+      this.#log.warn(
         { entity: entity.id, setting: isStuck ? 'handOffTimeoutMs' : 'leaveTimeoutMs' },
         'entity did not stop in time and is stopped by force; its queued messages become dead letters. Raise the named sharding setting if it needs longer',
       )
@@ -307,13 +309,12 @@ export class EntityHost<M> {
     }
   }
 
-  /** Logs the 1st, 2nd, 4th, 8th, … loss. Remembered entities restart and can start their timers again. */
+  /** Remembered entities restart and can start their timers again. */
   readonly #reportTimers = (cell: ActorCell): void => {
     const timers = pendingTimers(cell).single
     if (timers.length === 0 || this.#remembering !== undefined) return
     const count = ++this.#timersLost
-    if (!isWorthALine(count)) return
-    this.#context.log.warn(
+    this.#log.warn(
       { entityType: this.#type.name, entity: cell.name, timers: timers.slice(0, 10), count },
       'entity stopped with pending timers, which will not fire; timers do not survive a rebalance, a shutdown or entitiesMax. Store deadlines that must not be lost',
     )

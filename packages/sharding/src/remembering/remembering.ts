@@ -1,5 +1,5 @@
 import type { ActorContext } from '@troupe/actor'
-import { isWorthALine } from '@troupe/actor/spi'
+import { SparingLog } from '@troupe/actor/spi'
 import { readMajority, writeMajority } from '@troupe/replicator'
 import type { Environment } from '../environment.ts'
 import { type ShardId, tryShardOf } from '../shard-id.ts'
@@ -74,6 +74,7 @@ interface OpenShard {
  * from elsewhere, this is put right.
  */
 export class Remembering {
+  readonly #log: SparingLog
   readonly #context: ActorContext<ToRemembering>
   readonly #env: Environment
   readonly #host: Rememberer
@@ -87,6 +88,7 @@ export class Remembering {
 
   constructor(context: ActorContext<ToRemembering>, env: Environment, host: Rememberer) {
     const { type, settings, data } = env
+    this.#log = new SparingLog(context.log, context.system.platform.clock)
     this.#context = context
     this.#env = env
     this.#host = host
@@ -335,13 +337,11 @@ export class Remembering {
     this.#context.timers.startSingleTimer(timer, wrap(message), settings.retryMs)
   }
 
-  /** What fails tends to fail often: the 1st, 2nd, 4th, 8th, … time is logged. */
   #failed(phrase: string, reply: Reply): void {
     const failures = ++this.#failures
-    if (!isWorthALine(failures)) return
     const { type } = this.#env
     const { reason = reply.type, cause } = reply
-    this.#context.log.warn({ entityType: type.name, failures, reason, err: cause }, phrase)
+    this.#log.warn({ entityType: type.name, failures, reason, err: cause }, phrase)
   }
 
   #shardOf(id: string): ShardId | undefined {
