@@ -15,10 +15,16 @@ import { builtins, type VirtualGlobals, VirtualTimeout } from './virtual-process
 export class HostGuard {
   readonly #report: (error: Error) => void
   readonly #virtual: VirtualGlobals | undefined
+  readonly #isServerBusy: () => boolean
   #isSuspended = false
 
   /** With `virtual`, simulated code gets its replacements instead of an error. */
-  constructor(report: (error: Error) => void, virtual?: VirtualGlobals) {
+  constructor(
+    report: (error: Error) => void,
+    virtual?: VirtualGlobals,
+    isServerBusy: () => boolean = () => false,
+  ) {
+    this.#isServerBusy = isServerBusy
     this.#virtual = virtual
     this.#report = report
   }
@@ -100,6 +106,8 @@ export class HostGuard {
   /** Returns the replacements if the call is to use them, undefined if it is to be real; or throws. */
   #check(what: string): VirtualGlobals | undefined {
     if (this.#isSuspended) return undefined
+    // A mock server in this process needs real timers to reply.
+    if (this.#virtual?.isOnNode !== true && this.#isServerBusy()) return undefined
     const error = new TestKitError(
       'REAL_WORLD_IN_SIMULATION',
       `${what} was called in a simulation, which makes it nondeterministic; take time, randomness and timers from system.platform ` +

@@ -64,6 +64,10 @@ export class VirtualGlobals {
     return currentNode.getStore() ?? this.#world
   }
 
+  get isOnNode(): boolean {
+    return currentNode.getStore() !== undefined
+  }
+
   wallMs(): number {
     return this.#time.clock.wallMs()
   }

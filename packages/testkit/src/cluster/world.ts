@@ -7,6 +7,7 @@ import { KeyedRandom } from '../keyed-random.ts'
 import { settled } from '../real-time.ts'
 import { HostGuard } from './host-guard.ts'
 import { HttpRequests } from './http-requests.ts'
+import { ClientSockets } from './http-sockets.ts'
 import { SimulatedNetwork } from './simulated-network.ts'
 import {
   type Machine,
@@ -45,6 +46,7 @@ export class World implements PlatformHost {
   readonly #guard: HostGuard
   readonly #asks: AwaitedAsks
   readonly #requests = new HttpRequests()
+  readonly #sockets: ClientSockets
   #now = 0
   #skippedMs = 0
   #turns: (() => void)[] = []
@@ -82,7 +84,12 @@ export class World implements PlatformHost {
       options.virtualGlobals === true
         ? new VirtualGlobals(time, this.random.fork('globals'))
         : undefined
-    this.#guard = new HostGuard((error) => (this.#failure ??= { error }), this.#globals)
+    this.#sockets = new ClientSockets(options.waitMs)
+    this.#guard = new HostGuard(
+      (error) => (this.#failure ??= { error }),
+      this.#globals,
+      () => this.#sockets.isServerBusy,
+    )
     this.#asks = new AwaitedAsks({
       timers: this.#timers,
       moves: () => this.#steps,
@@ -168,7 +175,7 @@ export class World implements PlatformHost {
    * @internal
    */
   skip(until: number, ruleOf: (task: TimerTask) => TimerTask['whenSkipped']): number {
-    if (this.#turns.length > 0 || this.#requests.hasPending) return 0
+    if (this.#turns.length > 0 || this.#requests.hasPending || this.#sockets.hasPending) return 0
     const postponed: TimerTask[] = []
     let to = until
     for (const task of this.#timers.running()) {
@@ -241,6 +248,7 @@ export class World implements PlatformHost {
     this.#driver = new Promise<void>((resolve) => (stopped = resolve))
     const release = this.#guard.enter()
     const restoreFetch = this.#requests.intercept()
+    const restoreSockets = this.#sockets.intercept()
     try {
       return await this.#drive(isDone, until)
     } catch (error) {
@@ -248,6 +256,7 @@ export class World implements PlatformHost {
       this.#failure ??= { error }
       throw error
     } finally {
+      restoreSockets()
       restoreFetch()
       release()
       this.#driver = undefined
@@ -301,9 +310,11 @@ export class World implements PlatformHost {
         for (const turn of this.drawsTurns ? this.#shuffled(turns) : turns) turn()
       }
       await settled()
-      while (this.#turns.length === 0 && this.#requests.hasPending) {
-        const resume = await this.#guard.suspendFor(this.#requests.next())
-        resume()
+      while (this.#turns.length === 0 && (this.#requests.hasPending || this.#sockets.hasPending)) {
+        if (this.#requests.hasPending) {
+          const resume = await this.#guard.suspendFor(this.#requests.next())
+          resume()
+        } else await this.#sockets.poll()
         await settled()
       }
       if (this.#failure !== undefined) throw this.#failure.error

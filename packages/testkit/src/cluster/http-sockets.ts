@@ -1,0 +1,185 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { ClientRequest, IncomingMessage } from 'node:http'
+import { Socket } from 'node:net'
+import { TestKitError } from '../errors.ts'
+import { pause } from '../real-time.ts'
+
+/** A connect or write whose reply is outstanding. Times are real, and counted in polls. */
+interface Exchange {
+  bytesRead: number
+  waitedMs: number
+  /** Includes earlier exchanges that this one followed without a pause. */
+  totalMs: number
+  /** Undefined until the first bytes of the reply. */
+  quietMs?: number
+  readonly isNew: boolean
+  isHttp?: boolean
+  response?: IncomingMessage
+}
+
+/** The ports of accepted connections identify the server side of a mock, also under TLS. */
+const accepted = new Set<string>()
+subscribe('net.server.socket', (message) => {
+  const { socket } = message as { socket: Socket }
+  const ports = portsOf(socket)
+  accepted.add(ports)
+  socket.once('close', () => accepted.delete(ports))
+})
+
+/**
+ * The client sockets of simulated code: `node:http`, `node:https` and database drivers. Virtual time
+ * stops until an HTTP response is complete. Other protocols have no visible end of a reply, so there
+ * it stops until bytes have arrived and the socket has gone quiet.
+ */
+export class ClientSockets {
+  readonly #pending = new Map<Socket, Exchange>()
+  readonly #dialled = new WeakSet<Socket>()
+  readonly #ignored = new WeakSet<Socket>()
+  readonly #waitMs: number
+
+  constructor(waitMs = 3_000) {
+    this.#waitMs = waitMs
+  }
+
+  get hasPending(): boolean {
+    return this.#pending.size > 0
+  }
+
+  /** True while a server, possibly in this process, has yet to reply. */
+  get isServerBusy(): boolean {
+    return [...this.#pending].some(
+      ([socket, { isHttp, response, quietMs, bytesRead }]) =>
+        !socket.destroyed &&
+        (isHttp ? !response?.complete : quietMs === undefined && socket.bytesRead === bytesRead),
+    )
+  }
+
+  /** Observes sockets until the result is called. */
+  intercept(): () => void {
+    const undo = [
+      observe('connect', (socket) => {
+        this.#dialled.add(socket)
+        this.#expectReply(socket, true)
+      }),
+      observe('write', (socket) => {
+        // Standard output and the pipes of child processes are sockets without a port.
+        const isClient = socket.remotePort !== undefined && !accepted.has(portsOf(socket))
+        if (isClient || this.#dialled.has(socket)) this.#expectReply(socket, false)
+      }),
+      listen('http.client.request.start', (message) => this.#markHttp(message)),
+      // Despite its name, this is published once the headers have arrived.
+      listen('http.client.response.finish', (message) => this.#markHttp(message)),
+      // `HttpRequests` waits for `fetch`.
+      listen('undici:client:connected', ({ socket }) => this.#ignore(socket)),
+      listen('undici:client:sendHeaders', ({ socket }) => this.#ignore(socket)),
+    ]
+    return () => undo.forEach((each) => each())
+  }
+
+  #expectReply(socket: Socket, isNew: boolean): void {
+    const last = this.#pending.get(socket)
+    if (this.#ignored.has(socket) || (last?.isHttp && !last.response?.complete)) return
+    const { bytesRead } = socket
+    const waitedMs =
+      last?.quietMs === undefined && last?.bytesRead === bytesRead ? last.waitedMs : 0
+    this.#pending.set(socket, {
+      bytesRead,
+      waitedMs,
+      totalMs: last?.totalMs ?? 0,
+      isNew: last?.isNew ?? isNew,
+    })
+  }
+
+  #markHttp({ request, response }: ChannelMessage): void {
+    // After an upgrade, such as to WebSocket, or a CONNECT, the socket carries another protocol.
+    const isHttp = !request.hasHeader('upgrade') && request.method !== 'CONNECT'
+    const exchange = request.socket && this.#pending.get(request.socket)
+    if (exchange) Object.assign(exchange, { isHttp }, response && { response })
+  }
+
+  #ignore(socket: Socket): void {
+    this.#ignored.add(socket)
+    this.#pending.delete(socket)
+  }
+
+  /** Lets a moment of real time pass, and forgets the exchanges that are over. */
+  async poll(): Promise<void> {
+    await pause(1)
+    for (const [socket, exchange] of this.#pending) {
+      if (socket.bytesRead !== exchange.bytesRead) exchange.quietMs = 0
+      else if (exchange.quietMs !== undefined) exchange.quietMs++
+      exchange.bytesRead = socket.bytesRead
+      if (socket.destroyed || isOver(socket, exchange)) this.#pending.delete(socket)
+      else if (
+        ++exchange.waitedMs > (exchange.isHttp ? WAIT_MS_MAX : this.#waitMs) ||
+        (!exchange.isHttp && ++exchange.totalMs > WAIT_MS_MAX)
+      )
+        this.#giveUp(socket, exchange)
+    }
+  }
+
+  #giveUp(socket: Socket, { isHttp, totalMs }: Exchange): void {
+    this.#ignore(socket)
+    const peer = socket.remotePort ? `${socket.remoteAddress}:${socket.remotePort}` : 'a server'
+    if (isHttp) {
+      throw new TestKitError(
+        'REAL_WORLD_IN_SIMULATION',
+        `${peer} sent no complete HTTP response within ${WAIT_MS_MAX} ms of real time. Virtual time stops ` +
+          'during a request, so the server must not stream endlessly or wait for the cluster; stub the client instead',
+      )
+    }
+    // Not an error: a one-way protocol, such as log shipping, never replies.
+    process.emitWarning(
+      `${peer} sent no complete reply within ${totalMs} ms of real time, so virtual time no longer waits for this socket; stub the client if the test depends on it`,
+      { code: 'TROUPE_SOCKET_NOT_AWAITED' },
+    )
+  }
+}
+
+function isOver(socket: Socket, { isHttp, response, quietMs = 0, isNew }: Exchange): boolean {
+  if (!isHttp) return quietMs >= (isNew ? LOGIN_QUIET_MS : QUIET_MS)
+  // A large body that the caller does not read never completes.
+  return response?.complete === true || (socket.isPaused() && quietMs >= QUIET_MS)
+}
+
+function portsOf({ localPort, remotePort }: Socket): string {
+  return `${localPort} ${remotePort}`
+}
+
+/** Each channel fills some of these. */
+interface ChannelMessage {
+  readonly socket: Socket
+  readonly request: ClientRequest
+  readonly response?: IncomingMessage
+}
+
+function listen(channel: string, onMessage: (message: ChannelMessage) => void): () => void {
+  const listener = onMessage as (message: unknown) => void
+  subscribe(channel, listener)
+  return () => void unsubscribe(channel, listener)
+}
+
+const observed = new Set<string>()
+
+/** Node.js has no channel for writes, or for `new Socket().connect()`. Only one world observes at a time. */
+function observe(method: 'connect' | 'write', onCall: (socket: Socket) => void): () => void {
+  if (observed.has(method)) return () => {}
+  observed.add(method)
+  const { prototype } = Socket
+  const real = prototype[method]
+  const isInherited = !Object.hasOwn(prototype, method)
+  Reflect.set(prototype, method, function (this: Socket, ...args: unknown[]): unknown {
+    onCall(this)
+    return Reflect.apply(real, this, args)
+  })
+  return () => {
+    observed.delete(method)
+    if (isInherited) Reflect.deleteProperty(prototype, method)
+    else Reflect.set(prototype, method, real)
+  }
+}
+
+const QUIET_MS = 25
+/** During a login, a driver may hash the password on another thread before it writes again. */
+const LOGIN_QUIET_MS = 250
+const WAIT_MS_MAX = 30_000

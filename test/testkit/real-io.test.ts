@@ -1,0 +1,128 @@
+import { once } from 'node:events'
+import http from 'node:http'
+import https from 'node:https'
+import net from 'node:net'
+import { text } from 'node:stream/consumers'
+import tls from 'node:tls'
+import { Behaviors } from '@troupe/actor'
+import { World } from '@troupe/testkit/cluster'
+import { checkSimulation } from '@troupe/testkit/simulator'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { certificateAuthority } from '../processes/test-certificates.ts'
+
+const host = '127.0.0.1'
+const certificates = certificateAuthority().issue([host])
+
+async function listen(server: net.Server) {
+  const sockets: net.Socket[] = []
+  server.on('connection', (socket) => sockets.push(socket))
+  await once(server.listen(0, host), 'listening')
+  onTestFinished(() => {
+    for (const socket of sockets) socket.destroy()
+    server.close()
+  })
+  return { host, port: (server.address() as net.AddressInfo).port, ca: certificates.ca }
+}
+
+const slowBody: http.RequestListener = (_, response) => {
+  response.write('po')
+  setTimeout(() => response.end('ng'), 50)
+}
+const slowReply = (socket: net.Socket) =>
+  socket.on('data', () => setTimeout(() => socket.write('pong'), 50))
+const bodyOf = async (request: http.ClientRequest) => text((await once(request, 'response'))[0])
+async function ping(socket: net.Socket) {
+  socket.write('ping')
+  return String(await once(socket, 'data'))
+}
+
+const CLIENTS: Record<string, () => Promise<() => Promise<string>>> = {
+  async fetch() {
+    const { port } = await listen(http.createServer(slowBody))
+    return async () => (await fetch(`http://${host}:${port}`)).text()
+  },
+  async http() {
+    const address = await listen(http.createServer(slowBody))
+    return () => bodyOf(http.get(address))
+  },
+  async https() {
+    const address = await listen(https.createServer(certificates, slowBody))
+    return () => bodyOf(https.get(address))
+  },
+  async 'an upgraded socket'() {
+    const server = http.createServer().on('upgrade', (_, socket: net.Socket) => {
+      slowReply(socket).write('HTTP/1.1 101 OK\r\nConnection: upgrade\r\nUpgrade: ping\r\n\r\n')
+    })
+    const options = {
+      ...(await listen(server)),
+      headers: { connection: 'upgrade', upgrade: 'ping' },
+    }
+    return async () => ping((await once(http.get(options), 'upgrade'))[1])
+  },
+  async 'a new socket'() {
+    const address = await listen(net.createServer(slowReply))
+    let socket: net.Socket | undefined
+    return async () => {
+      if (!socket) await once((socket = new net.Socket().connect(address)), 'connect')
+      return ping(socket)
+    }
+  },
+  async 'a pooled TLS socket'() {
+    const socket = tls.connect(await listen(tls.createServer(certificates, slowReply)))
+    await once(socket, 'secureConnect')
+    return () => ping(socket)
+  },
+}
+
+describe.each([false, true])('with virtualGlobals: %s', (virtualGlobals) => {
+  it.each(Object.entries(CLIENTS))(
+    'requests through %s take no virtual time',
+    async (name, connect) => {
+      using warning = vi.spyOn(process, 'emitWarning')
+      const request = await connect()
+      await checkSimulation(
+        name,
+        { nodes: 1, seeds: 1, virtualGlobals },
+        async ({ nodes: [{ system }], clock }) => {
+          const now = () => (virtualGlobals ? Date.now() : clock.now)
+          const replies: unknown[] = []
+          const client = Behaviors.receive(async () => {
+            const start = now()
+            replies.push(await request(), await request(), now() - start)
+            return Behaviors.same
+          })
+          system.systemActorOf(client, 'client').tell('start')
+          await clock.advance(1)
+          expect(replies).toEqual(['pong', 'pong', 0])
+        },
+      )
+      expect(warning).not.toHaveBeenCalled()
+    },
+  )
+})
+
+it('reports a reset connection at the virtual time of the request', async () => {
+  const address = await listen(
+    http.createServer(({ socket }) => setTimeout(() => socket.destroy(), 50)),
+  )
+  const world = new World(1)
+  let failedAt: number | undefined
+  world.after(1, () => http.get(address).on('error', () => (failedAt = world.now)))
+  await world.sleep(2)
+  expect(failedAt).toBe(1)
+})
+
+it('warns once about a socket that gets no reply, and continues', async () => {
+  using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  const socket = net.connect(await listen(net.createServer((peer) => peer.resume())))
+  await once(socket, 'connect')
+  const before = Object.getOwnPropertyDescriptors(net.Socket.prototype)
+  const world = new World(1, { waitMs: 10 })
+  for (const at of [1, 2]) world.after(at, () => socket.write('log line'))
+  await world.sleep(3)
+  expect(warning).toHaveBeenCalledExactlyOnceWith(
+    expect.stringContaining(`${host}:${socket.remotePort}`),
+    { code: 'TROUPE_SOCKET_NOT_AWAITED' },
+  )
+  expect(Object.getOwnPropertyDescriptors(net.Socket.prototype)).toEqual(before)
+})
