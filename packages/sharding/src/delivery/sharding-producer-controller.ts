@@ -58,7 +58,13 @@ export const ShardingProducerController: {
     checkNames(options, { settings: true, durableQueue: true }, ShardingError)
     const settings = shardingProducerSettings(options.settings)
     return Behaviors.setup<Message<A>>((context) => {
-      const driver = new ProducerDriver(context, { ...options, producerId, entities, settings })
+      const driver = new ProducerDriver(
+        context,
+        producerId,
+        entities,
+        settings,
+        options.durableQueue,
+      )
       return Behaviors.receive<Message<A>>(
         (message) => driver.handle(message),
         (signal) => driver.signalled(signal),
@@ -76,16 +82,12 @@ type Message<A> =
   | { readonly type: 'Drain'; readonly replyTo: ActorRef<'Done'> }
   | QueueEvent<Addressed<A>>
 
-interface DriverParts<A> {
-  readonly producerId: string
-  readonly entities: Shards<Deliverable<A>>
-  readonly settings: ShardingProducerSettings
-  readonly durableQueue?: DurableProducerQueue<Addressed<A>>
-}
-
 class ProducerDriver<A> {
   readonly #context: ActorContext<Message<A>>
-  readonly #parts: DriverParts<A>
+  readonly #producerId: string
+  readonly #entities: Shards<Deliverable<A>>
+  readonly #bufferMax: number
+  readonly #durableQueue: DurableProducerQueue<Addressed<A>> | undefined
   readonly #incarnation: string
   readonly #outbox: Outbox<A>
   readonly #tally: DeliveryTally
@@ -104,11 +106,19 @@ class ProducerDriver<A> {
   #drained: ActorRef<'Done'> | undefined
   readonly #endTask: () => boolean
 
-  constructor(context: ActorContext<Message<A>>, parts: DriverParts<A>) {
+  constructor(
+    context: ActorContext<Message<A>>,
+    producerId: string,
+    entities: Shards<Deliverable<A>>,
+    settings: ShardingProducerSettings,
+    durableQueue: DurableProducerQueue<Addressed<A>> | undefined,
+  ) {
     const { system, timers } = context
-    const { durableQueue, settings, entities } = parts
     this.#context = context
-    this.#parts = parts
+    this.#producerId = producerId
+    this.#entities = entities
+    this.#bufferMax = settings.bufferMax
+    this.#durableQueue = durableQueue
     this.#incarnation = system.platform.random.id()
     this.#outbox = new Outbox(settings, durableQueue !== undefined)
     this.#tally = DeliveryTally.of(system, entities.typeName)
@@ -118,7 +128,7 @@ class ProducerDriver<A> {
     const { self } = context
     this.#endTask = system.coordinatedShutdown.addTask(
       'service-stop',
-      `have entities confirm what ${parts.producerId} has sent`,
+      `have entities confirm what ${producerId} has sent`,
       async ({ timeoutMs }) => {
         // No entity answers a node that its cluster has written off.
         const isOut = Cluster.get(system).isShutDown
@@ -128,7 +138,7 @@ class ProducerDriver<A> {
           })
           .catch(() => {
             // What is left is on disk, or will be reported.
-            const fields = { producerId: parts.producerId, messages: this.#outbox.size }
+            const fields = { producerId, messages: this.#outbox.size }
             system.log.warn(fields, 'node leaves before entities have confirmed all messages')
           })
       },
@@ -217,7 +227,7 @@ class ProducerDriver<A> {
   #requestNext(): void {
     const { size, open, busy } = this.#outbox
     if (this.#producer === undefined || this.#isAsked || this.#isLeaving) return
-    if (this.#early !== undefined || size >= this.#parts.settings.bufferMax) return
+    if (this.#early !== undefined || size >= this.#bufferMax) return
     this.#isAsked = true
     this.#producer.tell({
       type: 'RequestNext',
@@ -238,9 +248,9 @@ class ProducerDriver<A> {
   /** `isRoomKept`: the last place belongs to the producer that was asked. */
   #deliver(command: Deliver<A>, isRoomKept: boolean): void {
     const { entityId, replyTo } = command
-    const { bufferMax } = this.#parts.settings
+    const bufferMax = this.#bufferMax
     try {
-      this.#parts.durableQueue?.check?.({ entityId, message: command.message })
+      this.#durableQueue?.check?.({ entityId, message: command.message })
     } catch (error) {
       this.#refuse(command, 'NotEncodable', error instanceof Error ? error.message : String(error))
       return
@@ -289,12 +299,11 @@ class ProducerDriver<A> {
     letter: { entityId, message, seqNr },
     previousSeqNr,
   }: OutboxEffect<A> & { type: 'Send' }): void {
-    const { entities, producerId } = this.#parts
-    entities.entityRef(entityId).tell({
+    this.#entities.entityRef(entityId).tell({
       type: 'Dispatch',
       entityId,
       message,
-      producerId,
+      producerId: this.#producerId,
       incarnation: this.#incarnation,
       seqNr,
       previousSeqNr,
@@ -303,7 +312,7 @@ class ProducerDriver<A> {
   }
 
   #remind({ entityId, seqNr }: OutboxEffect<A> & { type: 'Remind' }): void {
-    this.#parts.entities.entityRef(entityId).tell({
+    this.#entities.entityRef(entityId).tell({
       type: 'DeliveryReminder',
       entityId,
       incarnation: this.#incarnation,
@@ -347,7 +356,7 @@ class ProducerDriver<A> {
 
   #drop({ entityId, message }: Addressed<A>, reason: string): void {
     const { system } = this.#context
-    const recipient = new DeadRef(system, entityPath(this.#parts.entities.typeName, entityId))
+    const recipient = new DeadRef(system, entityPath(this.#entities.typeName, entityId))
     system.deadLetters.drop(message, recipient, reason)
   }
 
