@@ -9,7 +9,7 @@ import {
   SUPPRESS_DEAD_LETTER,
 } from '@troupe/actor'
 import type { Confirmed, Delivery } from '@troupe/actor/delivery'
-import { type ActorCell, FunctionRef } from '@troupe/actor/spi'
+import { type ActorCell, captureCarried, FunctionRef } from '@troupe/actor/spi'
 import { Inbox, type InboxEffect } from './inbox.ts'
 import type { Deliverable, Dispatch, Reminder } from './messages.ts'
 
@@ -40,6 +40,9 @@ interface NextDelivery {
   readonly [SUPPRESS_DEAD_LETTER]: true
 }
 
+/** The trace in which each buffered message arrived. */
+const traces = new WeakMap<Dispatch<unknown>, unknown>()
+
 /** Stands around an entity and turns what arrives into deliveries. */
 class DeliveryInterceptor implements Interceptor<unknown> {
   readonly #cell: ActorCell
@@ -65,7 +68,9 @@ class DeliveryInterceptor implements Interceptor<unknown> {
   ): Next<unknown> {
     if (isOf<Dispatch<unknown>>(message, 'Dispatch')) {
       const sender = this.#senderOf(message)
-      return this.#perform(sender, sender.inbox.received(message), receive)
+      const carried = captureCarried(this.#cell.system, this.#cell, message)
+      if (carried !== undefined) traces.set(message, carried)
+      return this.#perform(sender, sender.inbox.received(message), receive, message)
     }
     if (isOf<Reminder>(message, 'DeliveryReminder')) {
       const sender = this.#senderOf(message)
@@ -95,10 +100,17 @@ class DeliveryInterceptor implements Interceptor<unknown> {
     sender: Sender,
     effects: readonly InboxEffect<Dispatch<unknown>>[],
     receive: (message: unknown) => Next<unknown>,
+    arrived?: Dispatch<unknown>,
   ): Next<unknown> {
     tellProducer(sender, effects)
     for (const effect of effects) {
-      if (effect.type === 'Deliver') return this.#deliver(sender, effect.message, receive)
+      if (effect.type !== 'Deliver') continue
+      const { message } = effect
+      const { observer } = this.#cell.system
+      const deliver = (): Next<unknown> => this.#deliver(sender, message, receive)
+      if (message === arrived || observer?.handling === undefined) return deliver()
+      // A buffered message is delivered in the turn of another one, whose trace is not its own.
+      return observer.handling(message, this.#cell, traces.get(message), deliver) as Next<unknown>
     }
     return Behaviors.same
   }

@@ -8,7 +8,13 @@ import {
   StatusReply,
 } from '@troupe/actor'
 import type { DurableProducerQueue, DurableState, Entry } from '@troupe/actor/delivery'
-import { checkNames, QueueClient, type QueueEvent } from '@troupe/actor/spi'
+import {
+  captureCarried,
+  checkNames,
+  QueueClient,
+  type QueueEvent,
+  withCarried,
+} from '@troupe/actor/spi'
 import { Cluster } from '@troupe/cluster'
 import { DeadRef } from '@troupe/cluster/spi'
 import { entityPath } from '../entity-ref.ts'
@@ -95,11 +101,13 @@ class ProducerDriver<A> {
   readonly #sendNextTo: ActorRef<Deliver<A>>
   /** Who waits to hear of which number. */
   readonly #receipts = new Map<number, ActorRef<StatusReply<number>>>()
+  /** The trace in which each unconfirmed message was accepted. */
+  readonly #traces = new Map<number, unknown>()
   #producer: ActorRef<EntityRequestNext<A>> | undefined
   /** The producer may send one message, for which there is room. */
   #isAsked = false
   /** What came before the durable queue was loaded. Undefined: it is, or there is none. */
-  #early: Deliver<A>[] | undefined
+  #early: (Deliver<A> & { readonly carried: unknown })[] | undefined
   /** The node leaves: its producer is not asked any more. */
   #isLeaving = false
   /** Waits until everything is confirmed. */
@@ -255,6 +263,7 @@ class ProducerDriver<A> {
       this.#refuse(command, 'NotEncodable', error instanceof Error ? error.message : String(error))
       return
     }
+    const carried = captureCarried(this.#context.system, this.#context.self, command)
     const size = this.#early?.length ?? this.#outbox.size
     if (size + (isRoomKept ? 1 : 0) >= bufferMax) {
       this.#refuse(command, 'DeliveryBufferFull', `${bufferMax} messages are not confirmed yet`)
@@ -262,9 +271,10 @@ class ProducerDriver<A> {
       this.#refuse(command, 'InvalidEntityId', 'the entity id is invalid')
     } else if (this.#early === undefined) {
       const { seqNr, effects } = this.#outbox.accept(command, this.#now())
+      if (carried !== undefined) this.#traces.set(seqNr, carried)
       if (replyTo !== undefined) this.#receipts.set(seqNr, replyTo)
       this.#perform(effects)
-    } else this.#early.push(command)
+    } else this.#early.push({ ...command, carried })
   }
 
   #refuse({ entityId, message, replyTo }: Deliver<A>, reason: string, why: string): void {
@@ -277,7 +287,9 @@ class ProducerDriver<A> {
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          this.#send(effect)
+          withCarried(this.#context.system, this.#traces.get(effect.letter.seqNr), () =>
+            this.#send(effect),
+          )
           break
         case 'Remind':
           this.#tally.reminders++
@@ -323,6 +335,7 @@ class ProducerDriver<A> {
 
   #confirmed(letters: readonly Letter<A>[]): void {
     this.#tally.confirmed += letters.length
+    for (const { seqNr } of letters) this.#traces.delete(seqNr)
     if (this.#queue !== undefined) this.#queue.storeConfirmed(letters.map(({ seqNr }) => seqNr))
     else for (const { seqNr } of letters) this.#reply(seqNr)
   }
@@ -337,7 +350,8 @@ class ProducerDriver<A> {
     this.#perform(this.#outbox.restore({ currentSeqNr, unconfirmed: letters }, this.#now()))
     const early = this.#early ?? []
     this.#early = undefined
-    for (const command of early) this.#deliver(command, false)
+    for (const { carried, ...command } of early)
+      withCarried(this.#context.system, carried, () => this.#deliver(command, false))
   }
 
   #end(): void {
