@@ -57,8 +57,9 @@ export const membershipMutants: readonly Mutant[] = [
   {
     name: 'two incarnations are Up at one address',
     file: at('leader-steps'),
-    search: '  return members.atAddress(node.address).length > 1\n',
-    replacement: '  return members.atAddress(node.address).length > 2\n',
+    search: '  return members.filter((each) => each.node.address === node.address).length > 1\n',
+    replacement:
+      '  return members.filter((each) => each.node.address === node.address).length > 2\n',
     tests,
     simulation: twice,
   },

@@ -130,8 +130,8 @@ export const reportMutants: readonly Mutant[] = [
     name: 'what was said of a removed member comes back with a merge',
     report: 'akka #25950',
     file: at('membership/gossip'),
-    search: '  if (!isSame) reachability = reachability.retain((key) => members.has(key))\n',
-    replacement: '',
+    search: '.merge(b.reachability).retain((key) => members.has(key))',
+    replacement: '.merge(b.reachability)',
     tests: gossip,
   },
   {
@@ -207,8 +207,8 @@ export const reportMutants: readonly Mutant[] = [
     name: 'chance may miss the only one there is to tell',
     report: 'memberlist #350',
     file: at('membership/gossip-targets'),
-    search: 'for (let i = 0; i < list.length; i++) {',
-    replacement: 'for (let i = 0; i < 1; i++) {',
+    search: '[...keys.slice(start), ...keys.slice(0, start)]',
+    replacement: 'keys.slice(start, start + 1)',
     tests: ['src/membership/membership-gossip'],
   },
   {
@@ -277,7 +277,7 @@ export const reportMutants: readonly Mutant[] = [
   {
     name: 'a status may be any number',
     report: 'actor-ts #563',
-    file: at('membership/members-codec'),
+    file: at('membership/gossip-codec'),
     search: "    if (status === undefined) throw malformed('an unknown status')\n",
     replacement: '',
     tests: ['src/membership/messages'],
@@ -297,7 +297,7 @@ export const reportMutants: readonly Mutant[] = [
     report: 'actor-ts #940',
     file: at('membership/admission'),
     search: '  const known = view.members.get(key)\n  if (known',
-    replacement: '  const [known] = membersOf(view).atAddress(from.address)\n  if (known',
+    replacement: '  const [known] = membersAt(view, from.address)\n  if (known',
     tests: ['test/cluster/membership.test'],
   },
   {

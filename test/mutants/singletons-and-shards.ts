@@ -160,9 +160,8 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'the age of a member that is gone is given again',
     file: 'packages/cluster/src/membership/membership.ts',
-    search: '      this.#leadership.saw(membersOf(after))\n',
-    replacement:
-      '      this.#leadership = new Leadership(this.#self, this.#rules)\n      this.#leadership.saw(membersOf(after))\n',
+    search: '      this.#digest = digestOf(after)\n',
+    replacement: '      this.#youngest = 0\n      this.#digest = digestOf(after)\n',
     tests: ['packages/cluster/src/membership/membership.test', 'test/cluster/singleton.test'],
   },
   {

@@ -101,7 +101,7 @@ export class Crowd {
     const { alive } = this
     return alive.every(({ membership }) => {
       const members = membersOf(membership.gossip)
-      return members.size === alive.length && members.count('Up') === alive.length
+      return members.length === alive.length && members.every(({ status }) => status === 'Up')
     })
   }
 
@@ -121,11 +121,9 @@ export class Crowd {
   }
 
   /** Heartbeats there and back: one event for all, for they are answered at once. */
-  beat(from: CrowdNode, to: readonly UniqueAddress[], processes: readonly CrowdNode[]): void {
+  beat(from: CrowdNode, to: readonly UniqueAddress[]): void {
     this.after(2 * this.#delay(), () => {
-      for (let i = 0; i < to.length; i++) {
-        if (processes[i]?.isRunning === true) from.answered(to[i] as UniqueAddress)
-      }
+      for (const node of to) if (this.at(node)?.isRunning === true) from.answered(node)
     })
   }
 
@@ -147,9 +145,6 @@ export class CrowdNode {
   readonly #downing: Downing | undefined
   isRunning = false
   isDead = false
-  /** Whom we send heartbeats, and the processes at those addresses: the links there are open already. */
-  #watched: readonly UniqueAddress[] = []
-  #partners: readonly CrowdNode[] = []
   #isRingStale = false
   #isHasty = false
   /** When the next round of gossip is due; a hastier one replaces it. */
@@ -250,15 +245,11 @@ export class CrowdNode {
     if (this.#isRingStale) {
       this.#isRingStale = false
       const { gossip } = this.membership
-      const { roster } = membersOf(gossip)
-      this.#heartbeats.membersChanged(roster, unreachableOf(gossip, this.self), now)
+      const nodes = membersOf(gossip).map(({ node }) => node)
+      this.#heartbeats.membersChanged(nodes, unreachableOf(gossip, this.self), now)
     }
     const { to } = this.#heartbeats.tick(now)
-    if (to !== this.#watched) {
-      this.#watched = to
-      this.#partners = to.flatMap((node) => this.#crowd.at(node) ?? [])
-    }
-    this.#crowd.beat(this, to, this.#partners)
+    this.#crowd.beat(this, to)
     this.#perform(this.membership.observedAll(this.#heartbeats.check(now)))
   }
 

@@ -3,12 +3,12 @@ import {
   emptyGossip,
   type Gossip,
   leaderOf,
+  membersAt,
   membersOf,
   roleLeadersOf,
   unreachableOf,
 } from './membership/gossip.ts'
 import type { Member, MemberStatus } from './membership/member.ts'
-import type { Members } from './membership/members.ts'
 import { sameNode, type UniqueAddress } from './node-address.ts'
 
 /** The cluster as this node sees it. */
@@ -61,14 +61,10 @@ export type ClusterEvent =
   | { readonly type: 'ClusterShuttingDown'; readonly reason: string }
 
 export function stateOf(gossip: Gossip, self: UniqueAddress): ClusterState {
-  const { list, roster } = membersOf(gossip)
   const unreachable = unreachableOf(gossip, self)
   return {
-    members: list,
-    unreachable:
-      unreachable.size === 0
-        ? []
-        : list.filter((_, place) => unreachable.has(roster.keys[place] ?? '')),
+    members: membersOf(gossip),
+    unreachable: [...unreachable].sort().flatMap((key) => gossip.members.get(key) ?? []),
     leader: leaderOf(gossip, self),
     roleLeaders: roleLeadersOf(gossip, self),
   }
@@ -80,11 +76,9 @@ export function eventsBetween(
   after: Gossip,
   self: UniqueAddress,
 ): readonly ClusterEvent[] {
-  const isSame = before.members === after.members
   // Who has seen what is nobody's business but the leader's.
-  if (isSame && before.reachability === after.reachability) return []
-  const [old, now] = [membersOf(before), membersOf(after)]
-  const events = isSame ? [] : [...removals(old, now), ...steps(old, now)]
+  if (before.members === after.members && before.reachability === after.reachability) return []
+  const events = [...removals(before, after), ...steps(before, after)]
   events.push(...reachabilityEvents(before, after, self))
   const leader = leaderOf(after, self)
   if (leader?.uid !== leaderOf(before, self)?.uid) events.push({ type: 'LeaderChanged', leader })
@@ -97,12 +91,11 @@ export function eventsUntil(gossip: Gossip, self: UniqueAddress): readonly Clust
   return eventsBetween(emptyGossip, gossip, self)
 }
 
-function removals(before: Members, after: Members): readonly ClusterEvent[] {
-  if (before.roster === after.roster) return []
+function removals(before: Gossip, after: Gossip): readonly ClusterEvent[] {
   const events: ClusterEvent[] = []
-  for (const [key, member] of before) {
-    if (after.has(key)) continue
-    const isReplaced = member.isReplaced || after.atAddress(member.node.address).length > 0
+  for (const [key, member] of before.members) {
+    if (after.members.has(key)) continue
+    const isReplaced = member.isReplaced || membersAt(after, member.node.address).length > 0
     events.push({
       type: 'MemberRemoved',
       member: { ...member, status: 'Removed' },
@@ -113,12 +106,10 @@ function removals(before: Members, after: Members): readonly ClusterEvent[] {
   return events
 }
 
-function steps(before: Members, after: Members): readonly ClusterEvent[] {
+function steps(before: Gossip, after: Gossip): readonly ClusterEvent[] {
   const events: ClusterEvent[] = []
-  const isSameRoster = before.roster === after.roster
-  for (const [place, member] of after.list.entries()) {
-    const old = isSameRoster ? before.list[place] : before.get(after.roster.keys[place] as string)
-    if (old !== member && old?.status !== member.status) events.push(memberEvent(member))
+  for (const [key, member] of after.members) {
+    if (before.members.get(key)?.status !== member.status) events.push(memberEvent(member))
   }
   return events
 }
@@ -130,12 +121,9 @@ function reachabilityEvents(
 ): readonly ClusterEvent[] {
   const now = unreachableOf(after, self)
   const was = unreachableOf(before, self)
-  const { list, roster } = membersOf(after)
   const away: ClusterEvent[] = []
   const back: ClusterEvent[] = []
-  if (now.size + was.size === 0) return away
-  for (const [place, member] of list.entries()) {
-    const key = roster.keys[place] as string
+  for (const [key, member] of after.members) {
     if (now.has(key) === was.has(key)) continue
     if (now.has(key)) away.push({ type: 'UnreachableMember', member })
     else back.push({ type: 'ReachableMember', member })

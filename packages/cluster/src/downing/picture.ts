@@ -1,5 +1,5 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import { type Gossip, membersOf } from '../membership/gossip.ts'
+import type { Gossip } from '../membership/gossip.ts'
 import { isLeavingForGood, isNotUpYet, type Member } from '../membership/member.ts'
 
 /**
@@ -57,10 +57,7 @@ export function pictureOf(
   const there: Member[] = []
   const indirect: Member[] = []
   const downed: Member[] = []
-  const { list, roster } = membersOf(gossip)
-  for (const [place, key] of roster.keys.entries()) {
-    const member = list[place]
-    if (member === undefined) continue
+  for (const [key, member] of gossip.members) {
     if (member.status === 'Down' && !member.isReplaced && !confirmed.has(key)) downed.push(member)
     if (!isUndecided(member, confirmed)) continue
     if (unheard.has(key)) there.push(member)

@@ -1,7 +1,5 @@
-import { type Gossip, membersOf, seenOf } from '../membership/gossip.ts'
+import { type Gossip, withSeen } from '../membership/gossip.ts'
 import { isLeavingForGood, isNotUpYet, isVoting, type Member } from '../membership/member.ts'
-import { Members } from '../membership/members.ts'
-import { Seen } from '../membership/seen.ts'
 
 /**
  * Since when the picture has been the same, and who has seen it.
@@ -13,7 +11,7 @@ import { Seen } from '../membership/seen.ts'
 export class Stability {
   /** The last view; undefined when everybody was reachable in it. */
   #gossip: Gossip | undefined
-  #heard: Seen = NOBODY
+  #heard: ReadonlySet<string> = NOBODY
   #since = 0
   #firstChange: number | undefined
   #lastChange = 0
@@ -55,17 +53,8 @@ export class Stability {
       this.#since = now
       this.#heard = NOBODY
     }
-    this.#heard = joined(this.#heard, gossip)
+    this.#heard = withSeen(gossip, this.#heard).seen
   }
-}
-
-/** Who had heard, and who has seen `gossip`. */
-function joined(heard: Seen, gossip: Gossip): Seen {
-  const seen = seenOf(gossip)
-  if (heard.size === 0) return seen
-  const { roster } = membersOf(gossip)
-  const isSameRoster = heard.isOf(roster) && seen.isOf(roster)
-  return isSameRoster ? heard.union(seen) : Seen.of(gossip.members, [...heard, ...seen])
 }
 
 /** Whether a member has become Up, Exiting or Down. Others come, leave and are removed without notice. */
@@ -127,4 +116,4 @@ function isOfInterest({ members }: Gossip, key: string): boolean {
   return member !== undefined && !isLeavingForGood(member)
 }
 
-const NOBODY: Seen = Seen.of(Members.none, [])
+const NOBODY: ReadonlySet<string> = new Set()

@@ -41,13 +41,6 @@ export class FailureDetector {
     this.#lastAt = Math.min(now, this.#lastAt + lostMs)
   }
 
-  /** Until then it is available without any calculation, even if no heartbeat comes. */
-  get calmUntil(): number {
-    const { acceptablePauseMs, phiThreshold } = this.#settings
-    // Below the mean and the pause phi is at most 0.31, which is below any sensible threshold.
-    return phiThreshold >= 1 ? this.#lastAt + acceptablePauseMs : -Infinity
-  }
-
   /** How long nothing has come, in milliseconds. */
   silenceMs(now: number): number {
     return now - this.#lastAt
@@ -59,7 +52,7 @@ export class FailureDetector {
     // would decide about the first of them alone, and take itself for the larger one.
     const silenceMaxMs = acceptablePauseMs + MISSED_MAX * heartbeatIntervalMs
     if (now - this.#lastAt > silenceMaxMs) return false
-    return now <= this.calmUntil || this.phi(now) < phiThreshold
+    return this.phi(now) < phiThreshold
   }
 
   phi(now: number): number {

@@ -52,7 +52,7 @@ export class HeartbeatsDriver {
 
   /** When this node last had contact with the cluster; see `Heartbeats.heardAt`. */
   heardAt(gossip: Gossip): number {
-    const voters = membersOf(gossip).list.filter(isVoting)
+    const voters = membersOf(gossip).filter(isVoting)
     return this.#heartbeats.heardAt(voters.map(({ node }) => node))
   }
 
@@ -67,7 +67,11 @@ export class HeartbeatsDriver {
     if (this.#isRingStale) {
       this.#isRingStale = false
       const unreachable = unreachableOf(gossip, this.#remoting.self)
-      this.#heartbeats.membersChanged(membersOf(gossip).roster, unreachable, now)
+      this.#heartbeats.membersChanged(
+        membersOf(gossip).map(({ node }) => node),
+        unreachable,
+        now,
+      )
     }
     const { sequence, to, lateMs } = this.#heartbeats.tick(now)
     if (lateMs > 2 * this.#settings.heartbeatIntervalMs) {

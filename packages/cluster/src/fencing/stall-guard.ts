@@ -45,7 +45,7 @@ export class StallGuard {
     const isAlone =
       own !== undefined &&
       isVoting(own) &&
-      !membersOf(gossip).list.some((each) => isVoting(each) && !sameNode(each.node, this.#self))
+      !membersOf(gossip).some((each) => isVoting(each) && !sameNode(each.node, this.#self))
     // The others have been let in by this node, in this turn.
     if (this.#isAlone && !isAlone) this.#lastTurnAt = now
     this.#isAlone = isAlone
@@ -87,7 +87,7 @@ export class StallGuard {
     this.#askedBy.add(nodeKey(peer))
     const silent = this.questions({ gossip }).to.filter((node) => !this.#askedBy.has(nodeKey(node)))
     if (silent.length === 0) return true
-    const voters = membersOf(gossip).list.filter(isVoting).length
+    const voters = membersOf(gossip).filter(isVoting).length
     return majorityDecides && this.#ticksFenced > OBJECTION_TICKS && 2 * silent.length < voters
   }
 
@@ -99,7 +99,7 @@ export class StallGuard {
     const confirmedBy = this.#confirmedBy
     if (confirmedBy === undefined) return { round: this.#round, to: [] }
     const to = membersOf(gossip)
-      .list.filter((member) => isVoting(member) && !sameNode(member.node, this.#self))
+      .filter((member) => isVoting(member) && !sameNode(member.node, this.#self))
       .map(({ node }) => node)
       .filter((node) => !confirmedBy.has(nodeKey(node)))
     return { round: this.#round, to }
@@ -115,7 +115,7 @@ export class StallGuard {
     const confirmedBy = this.#confirmedBy
     if (confirmedBy === undefined) return false
     let [voters, confirmed] = [0, 0]
-    for (const member of membersOf(gossip).list) {
+    for (const member of membersOf(gossip)) {
       if (!isVoting(member)) continue
       voters++
       const key = nodeKey(member.node)

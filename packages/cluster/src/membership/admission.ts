@@ -3,12 +3,12 @@ import {
   changed,
   type Gossip,
   isPreparingForShutdown,
+  membersAt,
   membersOf,
-  withMember,
+  withMembers,
   withStatus,
 } from './gossip.ts'
 import { isLeavingForGood, isNotUpYet, type Member, UP_NUMBER_NONE } from './member.ts'
-import type { Members } from './members.ts'
 
 /** What a node says of itself when it wants to become a member. */
 export interface Applicant {
@@ -42,12 +42,12 @@ export function admit(
   if (owner !== undefined && owner !== from.address) return { type: 'UidTaken', owner }
   const known = view.members.get(key)
   if (known !== undefined) return isLeavingForGood(known) ? IGNORED : { type: 'IsMember' }
-  const [predecessor] = membersOf(view).atAddress(from.address)
+  const [predecessor] = membersAt(view, from.address)
   if (predecessor !== undefined) return replace(view, self, predecessor)
   // What is about to end as a whole takes in nobody.
   if (isPreparingForShutdown(view)) return IGNORED
   const member = newMember(from, applicant)
-  return { type: 'Admitted', view: changed(view, self, { members: withMember(view, member) }) }
+  return { type: 'Admitted', view: changed(view, self, { members: withMembers(view, member) }) }
 }
 
 /**
@@ -55,8 +55,8 @@ export function admit(
  * may have been copied after that; replicas and watches would take both copies for one. Who is Up keeps
  * it; of several that were let in at the same time the first one.
  */
-export function ownerOf(members: Members, uid: string): string | undefined {
-  const owners = members.list.filter(({ node }) => node.uid === uid)
+export function ownerOf(members: readonly Member[], uid: string): string | undefined {
+  const owners = members.filter(({ node }) => node.uid === uid)
   return (owners.find((member) => !isNotUpYet(member)) ?? owners[0])?.node.address
 }
 
@@ -76,7 +76,7 @@ function replace(view: Gossip, self: UniqueAddress, predecessor: Member): Admiss
   return {
     type: 'Replaces',
     view: changed(view, self, {
-      members: withMember(view, down),
+      members: withMembers(view, down),
       reachability: view.reachability.terminated(selfKey, key),
     }),
   }
@@ -88,9 +88,8 @@ function replace(view: Gossip, self: UniqueAddress, predecessor: Member): Admiss
  */
 export function withoutPredecessors(view: Gossip, self: UniqueAddress): Gossip {
   const selfKey = nodeKey(self)
-  const members = membersOf(view)
-  const there = members.atAddress(self.address)
-  const own = members.get(selfKey)
+  const there = membersAt(view, self.address)
+  const own = view.members.get(selfKey)
   if (there.length < 2 || own === undefined || isLeavingForGood(own)) return view
   const ended: Member[] = []
   let { reachability } = view
@@ -100,7 +99,7 @@ export function withoutPredecessors(view: Gossip, self: UniqueAddress): Gossip {
     reachability = reachability.terminated(selfKey, nodeKey(member.node))
   }
   if (ended.length === 0) return view
-  return changed(view, self, { members: members.with(...ended), reachability })
+  return changed(view, self, { members: withMembers(view, ...ended), reachability })
 }
 
 export function newMember(node: UniqueAddress, { roles, appVersion }: Applicant): Member {

@@ -1,10 +1,15 @@
 import { VersionVector } from '@troupe/crdt'
-import type { ByteReader, ByteWriter, Codec } from '@troupe/crdt/wire'
-import { type Gossip, membersOf, seenOf } from './gossip.ts'
-import { malformed, readCount, readMembers, writeCount, writeMembers } from './members-codec.ts'
-import type { Roster } from './members.ts'
+import { type ByteReader, type ByteWriter, type Codec, WireError } from '@troupe/crdt/wire'
+import { nodeKey, uniqueAddressCodec } from '../node-address.ts'
+import { type Gossip, type Members, MEMBERS_MAX, membersOf } from './gossip.ts'
+import {
+  APP_VERSION_NONE,
+  type Member,
+  MEMBER_STATUSES,
+  statusRank,
+  UP_NUMBER_NONE,
+} from './member.ts'
 import { type Observations, Reachability } from './reachability.ts'
-import { Seen } from './seen.ts'
 
 /**
  * A whole view in bytes. Members come once, in order; everywhere else they are named by their place,
@@ -13,11 +18,10 @@ import { Seen } from './seen.ts'
  */
 export const gossipCodec: Codec<Gossip> = {
   write: (writer, gossip) => {
-    const members = membersOf(gossip)
-    const { places } = members.roster
+    const places = new Map([...gossip.members.keys()].map((key, i) => [key, i]))
     const place = (key: string): number => places.get(key) ?? -1
-    writeMembers(writer, members)
-    writer.raw(seenOf(gossip).bits)
+    writeMembers(writer, membersOf(gossip))
+    writer.raw(seenBits(gossip))
     writeCount(writer, gossip.version.size)
     for (const [key, steps] of gossip.version.entries()) {
       writeKey(writer, key, place)
@@ -38,8 +42,8 @@ export const gossipCodec: Codec<Gossip> = {
   },
   read: (reader) => {
     const members = readMembers(reader)
-    const { roster } = members
-    const seen = Seen.from(roster, reader.raw((roster.keys.length + 7) >>> 3).slice())
+    const roster = [...members.keys()]
+    const seen = seenFromBits(roster, reader.raw(Math.ceil(members.size / 8)))
     if (seen === undefined) throw malformed('seen by an unknown member')
     const version = VersionVector.of(readMap(reader, roster, () => reader.uint()))
     const reachability = new Reachability(
@@ -53,7 +57,89 @@ export const gossipCodec: Codec<Gossip> = {
   },
 }
 
+// ---- members ----
+
+/** Roles and application versions, of which there are few, come first; members name them by their place. */
+function writeMembers(writer: ByteWriter, list: readonly Member[]): void {
+  const words = new Map<string, number>()
+  for (const { roles, appVersion = APP_VERSION_NONE } of list) {
+    for (const role of roles) if (!words.has(role)) words.set(role, words.size)
+    if (!words.has(appVersion)) words.set(appVersion, words.size)
+  }
+  writeCount(writer, words.size)
+  for (const word of words.keys()) writer.string(word)
+  writeCount(writer, list.length)
+  for (const { node, status, roles, upNumber, isReplaced, appVersion } of list) {
+    uniqueAddressCodec.write(writer, node)
+    writer.byte(2 * statusRank(status) + Number(isReplaced))
+    writer.uint(upNumber === UP_NUMBER_NONE ? 0 : upNumber)
+    writer.uint(words.get(appVersion ?? APP_VERSION_NONE) ?? 0)
+    writer.uint(roles.length)
+    for (const role of roles) writer.uint(words.get(role) ?? 0)
+  }
+}
+
+function readMembers(reader: ByteReader): Members {
+  const words: string[] = []
+  for (let count = readCount(reader); count > 0; count--) words.push(reader.string(WORD_BYTES_MAX))
+  const readWord = (): string => {
+    const word = words[reader.uint()]
+    if (word === undefined) throw malformed('a role that is not in the list')
+    return word
+  }
+  const members = new Map<string, Member>()
+  let previous = ''
+  for (let count = readCount(reader); count > 0; count--) {
+    const node = uniqueAddressCodec.read(reader)
+    const key = nodeKey(node)
+    if (key <= previous) throw malformed('members out of order')
+    previous = key
+    const state = reader.byte()
+    const status = MEMBER_STATUSES[state >>> 1]
+    if (status === undefined) throw malformed('an unknown status')
+    const isReplaced = (state & 1) === 1
+    const upNumber = reader.uint() || UP_NUMBER_NONE
+    const appVersion = readWord()
+    const roles: string[] = []
+    for (let left = reader.uint(ROLES_MAX); left > 0; left--) roles.push(readWord())
+    members.set(key, { node, status, roles, appVersion, upNumber, isReplaced })
+  }
+  return members
+}
+
+// ---- seen ----
+
+/** `seen` as it travels with a digest: a bit for each member, or nothing once all have seen the view. */
+export function briefSeen(gossip: Gossip): Uint8Array {
+  return gossip.seen.size === gossip.members.size ? new Uint8Array() : seenBits(gossip)
+}
+
+/** The inverse of `briefSeen`; undefined if the bits do not fit the members of the view. */
+export function seenFromBrief(
+  { members }: Gossip,
+  brief: Uint8Array,
+): ReadonlySet<string> | undefined {
+  return brief.length === 0 ? new Set(members.keys()) : seenFromBits([...members.keys()], brief)
+}
+
+function seenBits({ members, seen }: Gossip): Uint8Array {
+  const bits = new Uint8Array(Math.ceil(members.size / 8))
+  for (const [place, key] of [...members.keys()].entries()) {
+    if (seen.has(key)) bits[place >>> 3] = (bits[place >>> 3] ?? 0) | (1 << (place & 7))
+  }
+  return bits
+}
+
+function seenFromBits(roster: Roster, bits: Uint8Array): ReadonlySet<string> | undefined {
+  const unused = 8 * bits.length - roster.length
+  if (unused < 0 || unused > 7 || (bits.at(-1) ?? 0) >>> (8 - unused) !== 0) return undefined
+  return new Set(roster.filter((_, place) => ((bits[place >>> 3] ?? 0) & (1 << (place & 7))) !== 0))
+}
+
 // ---- keys ----
+
+/** The keys of the members, in order. */
+type Roster = readonly string[]
 
 /** The place of a member and one, or 0 and the key of somebody who is none. */
 function writeKey(writer: ByteWriter, key: string, placeOf: (key: string) => number): void {
@@ -62,10 +148,10 @@ function writeKey(writer: ByteWriter, key: string, placeOf: (key: string) => num
   if (place < 0) writer.string(key)
 }
 
-function readKey(reader: ByteReader, { keys }: Roster): string {
+function readKey(reader: ByteReader, roster: Roster): string {
   const place = reader.uint()
   if (place === 0) return reader.string(KEY_BYTES_MAX)
-  const key = keys[place - 1]
+  const key = roster[place - 1]
   if (key === undefined) throw malformed('a member that is not in the list')
   return key
 }
@@ -105,5 +191,23 @@ function readTombstones(reader: ByteReader): ReadonlyMap<string, number> {
   return tombstones
 }
 
+// ---- bounds ----
+
+function writeCount(writer: ByteWriter, count: number): void {
+  if (count > MEMBERS_MAX) throw new WireError('NOT_ENCODABLE', `more than ${MEMBERS_MAX} members`)
+  writer.uint(count)
+}
+
+function readCount(reader: ByteReader): number {
+  return reader.uint(Math.min(MEMBERS_MAX, reader.remaining))
+}
+
+function malformed(message: string): WireError {
+  return new WireError('MALFORMED', message)
+}
+
+/** Bytes of a role or of an application version. */
+export const WORD_BYTES_MAX = 100
+export const ROLES_MAX = 100
 const NOBODY: ReadonlySet<string> = new Set()
 const KEY_BYTES_MAX = 400

@@ -1,18 +1,7 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import {
-  type Digest,
-  digestOf,
-  type Gossip,
-  isSameDigest,
-  joined,
-  looksNewer,
-  membersOf,
-  sameSeen,
-  seenBy,
-  seenOf,
-  withSeen,
-} from './gossip.ts'
-import { Seen } from './seen.ts'
+import { type Digest, digestOf, isSameDigest, looksNewer } from './digest.ts'
+import { seenFromBrief } from './gossip-codec.ts'
+import { type Gossip, joined, seenBy, withSeen } from './gossip.ts'
 
 /**
  * What a node believes after a message from another one, and what it answers.
@@ -30,8 +19,8 @@ export interface Learned {
 /** The other side has a view with this digest, and these bits say who has seen it. `own`: the digest of ours. */
 export function afterStatus(ours: Gossip, own: Digest, digest: Digest, seen: Uint8Array): Learned {
   if (isSameDigest(digest, own)) {
-    if (seen.length === 0 && seenOf(ours).isEverybody) return { view: ours }
-    const theirs = Seen.fromBrief(membersOf(ours).roster, seen)
+    if (seen.length === 0 && ours.seen.size === ours.members.size) return { view: ours }
+    const theirs = seenFromBrief(ours, seen)
     if (theirs !== undefined) return afterSame(ours, theirs)
   }
   return { view: ours, answer: looksNewer(digest, own) ? 'Status' : 'Gossip' }
@@ -45,8 +34,7 @@ export function afterGossip(ours: Gossip, theirs: Gossip, self: UniqueAddress): 
   const marked = (view: Gossip): Gossip => (isExiting ? view : seenBy(view, self))
   switch (theirs.version.compareTo(ours.version)) {
     case 'Same':
-      if (isSameDigest(digestOf(theirs), digestOf(ours)))
-        return afterSame(ours, sameSeen(ours, theirs))
+      if (isSameDigest(digestOf(theirs), digestOf(ours))) return afterSame(ours, theirs.seen)
       return { view: marked(joined(ours, theirs)), answer: 'Gossip' }
     case 'Before':
       return { view: ours, answer: 'Gossip' }
@@ -63,9 +51,7 @@ export function afterGossip(ours: Gossip, theirs: Gossip, self: UniqueAddress): 
  * Both have the same view. What we know of who has seen it may be news to the other side: it would go
  * on to send us what we have, as long as we are the one of whom it does not know.
  */
-function afterSame(ours: Gossip, theirs: Seen): Learned {
-  const seen = seenOf(ours)
-  const union = seen.union(theirs)
-  const view = union === seen ? ours : withSeen(ours, union)
-  return theirs.covers(union) ? { view } : { view, answer: 'Status' }
+function afterSame(ours: Gossip, theirs: ReadonlySet<string>): Learned {
+  const view = withSeen(ours, theirs)
+  return theirs.size === view.seen.size ? { view } : { view, answer: 'Status' }
 }

@@ -1,42 +1,29 @@
-import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import { byAge, type Gossip, membersOf, seenOf, unreachableOf } from './gossip.ts'
+import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
+import { byAge, type Gossip, membersOf, unreachableOf } from './gossip.ts'
 import type { LeaderSteps } from './leader-steps.ts'
 import { compareMembers, isLeavingForGood, isVoting, type Member } from './member.ts'
-import type { NodeName } from './members.ts'
 
 /**
- * One other member than the one at `selfPlace`: the first that will do from a place on that `random` in
+ * One other member than `selfKey`: the first that will do from a place on that `random` in
  * [0, 1) says. One that has not seen the view and that nobody calls unreachable, if there is any; else
- * anybody that `selfPlace` itself does not call unreachable.
+ * anybody that `selfKey` itself does not call unreachable.
  *
  * Those that others call unreachable get no preference: after the death of many, everybody would go on
  * to tell the dead, who never become aware, and the living would not hear how far the news has come.
  */
 export function gossipTarget(
-  gossip: Gossip,
-  selfPlace: number,
+  { members, reachability, seen }: Gossip,
+  selfKey: string,
   random: number,
 ): UniqueAddress | undefined {
-  const { roster, list } = membersOf(gossip)
-  const { reachability } = gossip
-  const seen = seenOf(gossip)
-  const keyAt = (place: number): string => (roster.names[place] as NodeName).key
-  const first = (willDo: (place: number) => boolean): UniqueAddress | undefined => {
-    const start = Math.floor(random * list.length)
-    for (let i = 0; i < list.length; i++) {
-      const place = (start + i) % list.length
-      if (place !== selfPlace && willDo(place)) return list[place]?.node
-    }
-    return undefined
-  }
+  const keys = [...members.keys()]
+  const start = Math.floor(random * keys.length)
+  const others = [...keys.slice(start), ...keys.slice(0, start)].filter((key) => key !== selfKey)
   const suspected = reachability.unreachable()
-  const isSuspected = (place: number): boolean => suspected.size > 0 && suspected.has(keyAt(place))
-  const unaware = seen.isEverybody
-    ? undefined
-    : first((place) => !seen.hasPlace(place) && !isSuspected(place))
-  if (unaware !== undefined) return unaware
-  const mute = suspected.size === 0 ? undefined : reachability.rows.get(keyAt(selfPlace))
-  return first((place) => mute?.unreachable.has(keyAt(place)) !== true)
+  const target =
+    others.find((key) => !seen.has(key) && !suspected.has(key)) ??
+    others.find((key) => !reachability.saysUnreachable(selfKey, key))
+  return target === undefined ? undefined : members.get(target)?.node
 }
 
 /**
@@ -65,16 +52,12 @@ export function toldAtOnce(
  * is not done until somebody knows of it. Nobody who is unreachable.
  */
 export function survivorsOf(gossip: Gossip, self: UniqueAddress): readonly UniqueAddress[] {
-  const { list, roster } = membersOf(gossip)
   const unreachable = unreachableOf(gossip, self)
-  const selfPlace = roster.placeOf(nodeKey(self))
-  return list
-    .filter((member, place) => {
-      if (place === selfPlace || isLeavingForGood(member)) return false
-      return !unreachable.has(roster.keys[place] ?? '')
-    })
-    .slice(0, TOLD_AT_ONCE)
+  return membersOf(gossip)
+    .filter((member) => !isLeavingForGood(member))
     .map(({ node }) => node)
+    .filter((node) => !sameNode(node, self) && !unreachable.has(nodeKey(node)))
+    .slice(0, TOLD_AT_ONCE)
 }
 
 /** The two oldest of all, and of those with each of the roles of `exiting`: singletons move to them. */
@@ -91,7 +74,7 @@ export function successorsOf(gossip: Gossip, self: UniqueAddress): readonly Uniq
   const unreachable = unreachableOf(gossip, self)
   const isAway = ({ node }: Member): number => Number(unreachable.has(nodeKey(node)))
   return membersOf(gossip)
-    .list.filter((member) => isVoting(member) && nodeKey(member.node) !== nodeKey(self))
+    .filter((member) => isVoting(member) && nodeKey(member.node) !== nodeKey(self))
     .sort((a, b) => isAway(a) - isAway(b) || compareMembers(a, b))
     .slice(0, SUCCESSORS)
     .map(({ node }) => node)
@@ -102,7 +85,7 @@ export function unawareOfTheirEnd(gossip: Gossip, self: UniqueAddress): readonly
   const selfKey = nodeKey(self)
   const mute = gossip.reachability.rows.get(selfKey)?.unreachable
   return membersOf(gossip)
-    .list.filter(({ node, status, isReplaced }) => {
+    .filter(({ node, status, isReplaced }) => {
       const key = nodeKey(node)
       if (status !== 'Down' || isReplaced || key === selfKey) return false
       return !gossip.seen.has(key) && mute?.has(key) !== true

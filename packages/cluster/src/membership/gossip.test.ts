@@ -3,17 +3,15 @@ import { decode, encode } from '@troupe/crdt/wire'
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { compareText, nodeKey } from '../node-address.ts'
+import { digestOf, isSameDigest, looksNewer } from './digest.ts'
 import {
   byAge,
   changed,
-  digestOf,
   emptyGossip,
   type Gossip,
   isConverged,
-  isSameDigest,
   leaderOf,
-  looksNewer,
-  membersOf,
+  memberTable,
   mergeGossip,
   seenBy,
   unreachableOf,
@@ -22,7 +20,6 @@ import {
 } from './gossip.ts'
 import { gossipCodec } from './gossip-codec.ts'
 import { type Member, MEMBER_STATUSES, type MemberStatus, UP_NUMBER_NONE } from './member.ts'
-import { Members } from './members.ts'
 import { type Observations, Reachability } from './reachability.ts'
 
 const NAMES = ['a', 'b', 'c', 'd']
@@ -36,7 +33,7 @@ function member(name: string, status: MemberStatus = 'Up', upNumber = 1): Member
 function gossip(members: readonly Member[], seen: readonly string[] = []): Gossip {
   return {
     ...emptyGossip,
-    members: new Map(members.map((each) => [nodeKey(each.node), each])),
+    members: memberTable(members.map((each) => [nodeKey(each.node), each])),
     seen: new Set(seen.map(key)),
   }
 }
@@ -343,23 +340,6 @@ describe('a digest', () => {
         expect.fail(`after ${step} steps: ${old.join()} and ${now.join()}`)
       before = after
     }
-  })
-
-  it('of what comes of a merge or a step is the one of the same members counted anew', () => {
-    fc.assert(
-      fc.property(views, views, fc.constantFrom(...NAMES, 'e'), (a, b, name) => {
-        const merged = membersOf(mergeGossip(a, b))
-        for (const table of [merged, merged.with(member(name, 'Down', 7))]) {
-          const anew = Members.of(new Map(table))
-          expect(table.digest).toEqual(anew.digest)
-          expect(MEMBER_STATUSES.map((status) => table.count(status))).toEqual(
-            MEMBER_STATUSES.map((status) => anew.count(status)),
-          )
-          expect(table.youngest).toBeGreaterThanOrEqual(anew.youngest)
-        }
-      }),
-      { seed: 1, numRuns: 500 },
-    )
   })
 })
 

@@ -6,15 +6,13 @@ import {
   isLeavingForGood,
   isNotUpYet,
   isVoting,
-  type Member,
+  laterOf,
   mayBecome,
+  type Member,
   type MemberStatus,
   UP_NUMBER_NONE,
 } from './member.ts'
-import { MEMBERS_MAX } from './members-codec.ts'
-import { HASH_HIGH, HASH_LOW, Members, mixed, textHash } from './members.ts'
 import { Reachability } from './reachability.ts'
-import { Seen } from './seen.ts'
 
 /**
  * One node's view of the cluster, as it is gossiped.
@@ -23,13 +21,10 @@ import { Seen } from './seen.ts'
  * times. `version` tells which of two views knows more; `seen` who has this very view. When all who
  * count have seen it, the view has *converged*, and only then may the leader move members on.
  * Immutable. Source: Pekko/Akka cluster membership, in the words of its specification.
- *
- * Any map and set will do; those that come from here are compact (`Members`, `Seen`). Wherever one is made, its
- * parts come in the same order: the host reads them with every message, and most quickly if all are alike.
  */
 export interface Gossip {
-  /** By node key. */
-  readonly members: ReadonlyMap<string, Member>
+  readonly members: Members
+  /** The keys of the members that have seen this view. */
   readonly seen: ReadonlySet<string>
   readonly reachability: Reachability
   readonly version: VersionVector
@@ -37,30 +32,30 @@ export interface Gossip {
   readonly tombstones: ReadonlyMap<string, number>
 }
 
+/** By node key, in ascending order: leader choice and the wire format depend on it. Built by `memberTable`. */
+export type Members = ReadonlyMap<string, Member>
+
 export const emptyGossip: Gossip = {
-  members: Members.none,
-  seen: Seen.of(Members.none, []),
+  members: new Map(),
+  seen: new Set(),
   reachability: Reachability.none,
   version: VersionVector.empty,
   tombstones: new Map(),
 }
 
-/** The members as a table. */
-export function membersOf({ members }: Gossip): Members {
-  return Members.of(members)
+/** Of two entries with the same key, the last one counts. */
+export function memberTable(entries: Iterable<readonly [string, Member]>): Members {
+  return new Map([...entries].sort((a, b) => compareText(a[0], b[0])))
 }
 
-/** Who has seen the view, as bits. */
-export function seenOf({ members, seen }: Gossip): Seen {
-  const table = Members.of(members)
-  return seen instanceof Seen && seen.isOf(table.roster) ? seen : Seen.of(table, seen)
+/** In address order. */
+export function membersOf({ members }: Gossip): readonly Member[] {
+  return [...members.values()]
 }
 
-/** Who has seen `theirs`, as bits of `ours`, which has the same members. */
-export function sameSeen(ours: Gossip, theirs: Gossip): Seen {
-  const { roster } = membersOf(ours)
-  const bits = theirs.seen instanceof Seen ? Seen.from(roster, theirs.seen.bits) : undefined
-  return bits ?? Seen.of(membersOf(ours), theirs.seen)
+/** The incarnations at one address. */
+export function membersAt(gossip: Gossip, address: string): readonly Member[] {
+  return membersOf(gossip).filter(({ node }) => node.address === address)
 }
 
 /** A local change: `changes` applied, one step of `by`'s clock, seen by nobody else yet. */
@@ -70,10 +65,10 @@ export function changed(
   changes: Partial<Pick<Gossip, 'members' | 'reachability' | 'tombstones'>>,
 ): Gossip {
   const key = nodeKey(by)
-  const members = Members.of(changes.members ?? gossip.members)
+  const members = changes.members ?? gossip.members
   return {
     members,
-    seen: Seen.of(members, [key]),
+    seen: new Set(members.has(key) ? [key] : []),
     reachability: changes.reachability ?? gossip.reachability,
     version: gossip.version.increment(key),
     tombstones: changes.tombstones ?? gossip.tombstones,
@@ -81,19 +76,21 @@ export function changed(
 }
 
 export function seenBy(gossip: Gossip, node: UniqueAddress): Gossip {
-  const seen = seenOf(gossip)
-  const more = seen.with(nodeKey(node))
-  return more === gossip.seen ? gossip : withSeen(gossip, more)
+  return withSeen(gossip, [nodeKey(node)])
 }
 
-/** Written out: it happens with most messages, and a copy of whatever is there takes ten times as long. */
-export function withSeen(view: Gossip, seen: Seen): Gossip {
-  const { members, reachability, version, tombstones } = view
-  return { members, seen, reachability, version, tombstones }
+/** Adds the members among `keys` to `seen`. Returns `gossip` itself if that changes nothing. */
+export function withSeen(gossip: Gossip, keys: Iterable<string>): Gossip {
+  const added = [...keys].filter((key) => !gossip.seen.has(key) && gossip.members.has(key))
+  return added.length === 0 ? gossip : { ...gossip, seen: new Set([...gossip.seen, ...added]) }
 }
 
-export function withMember(gossip: Gossip, member: Member): Members {
-  return membersOf(gossip).with(member)
+/** The members of `gossip`, with `members` added or replacing their earlier states. */
+export function withMembers(gossip: Gossip, ...members: readonly Member[]): Members {
+  return memberTable([
+    ...gossip.members,
+    ...members.map((each) => [nodeKey(each.node), each] as const),
+  ])
 }
 
 /** Moves a member on. Going backward is a bug of ours, never a state of the world. */
@@ -120,7 +117,7 @@ export function without(
     tombstones.set(key, wallMs)
     version = version.without(key)
   }
-  const members = membersOf(gossip).without(keys)
+  const members = new Map([...gossip.members].filter(([key]) => !keys.has(key)))
   const reachability = gossip.reachability.retain((key) => members.has(key))
   return changed({ ...gossip, version }, by, {
     members,
@@ -132,19 +129,16 @@ export function without(
 /** Joins two views of which neither knows all the other knows. Nobody has seen the result. */
 export function mergeGossip(a: Gossip, b: Gossip): Gossip {
   const tombstones = mergeTombstones(a.tombstones, b.tombstones)
-  const members = membersOf(a).merge(membersOf(b), tombstones)
+  const members = new Map(a.members)
+  for (const [key, theirs] of b.members)
+    members.set(key, laterOf(members.get(key) ?? theirs, theirs))
+  for (const key of tombstones.keys()) members.delete(key)
   let version = a.version.merge(b.version)
   for (const key of tombstones.keys()) version = version.without(key)
-  let reachability = a.reachability.merge(b.reachability)
-  if (reachability.rows.size > 0) {
-    const isSame = [a, b].every((view) => members.roster.equals(membersOf(view).roster))
-    // With a thousand members it is worth not to look up each of them.
-    if (!isSame) reachability = reachability.retain((key) => members.has(key))
-  }
   return {
-    members,
-    seen: Seen.of(members, []),
-    reachability,
+    members: memberTable(members),
+    seen: NOBODY,
+    reachability: a.reachability.merge(b.reachability).retain((key) => members.has(key)),
     version,
     tombstones: latestOf(tombstones),
   }
@@ -158,9 +152,7 @@ export function joined(ours: Gossip, theirs: Gossip): Gossip {
 /** `view`, whose clock forgets those it holds for Down or Exiting and `other` has removed already. */
 function forgetting(view: Gossip, other: Gossip): Gossip {
   let { version } = view
-  const members = membersOf(view)
-  if (!members.isSomebodyOut) return view
-  for (const [key, member] of members) {
+  for (const [key, member] of view.members) {
     if (isLeavingForGood(member) && !other.members.has(key)) version = version.without(key)
   }
   return version === view.version ? view : { ...view, version }
@@ -184,61 +176,6 @@ function latestOf(tombstones: Gossip['tombstones']): Gossip['tombstones'] {
 }
 
 /**
- * A view in 64 bit: equal for views with the same version and the same members in the same states, and
- * otherwise hardly ever. Nodes compare it instead of sending each other all they know. The first bits
- * count the steps that were made, so it also shows who probably knows more.
- */
-export function digestOf(gossip: Gossip): Digest {
-  const [high, low] = membersOf(gossip).digest
-  const version = versionDigest(gossip.version)
-  const hash = (high ^ version.high) & (STEPS_UNIT - 1)
-  return [(version.steps % STEPS_MAX) * STEPS_UNIT + hash, (low ^ version.low) >>> 0]
-}
-
-/** Two numbers of 32 bit. */
-export type Digest = readonly [number, number]
-
-export function isSameDigest(a: Digest, b: Digest): boolean {
-  return a[0] === b[0] && a[1] === b[1]
-}
-
-/** Whether more steps led to `a` than to `b`. A hint: steps of removed members are not counted any more. */
-export function looksNewer(a: Digest, b: Digest): boolean {
-  const more = Math.floor(a[0] / STEPS_UNIT) - Math.floor(b[0] / STEPS_UNIT)
-  const ahead = (more + STEPS_MAX) % STEPS_MAX
-  return ahead > 0 && ahead < STEPS_MAX / 2
-}
-
-/** Steps are counted up to here, and then from 0 on again. */
-const STEPS_MAX = 2 ** 12
-const STEPS_UNIT = 2 ** 20
-
-interface VersionDigest {
-  readonly high: number
-  readonly low: number
-  readonly steps: number
-}
-
-function versionDigest(version: VersionVector): VersionDigest {
-  let digest = versionDigests.get(version)
-  if (digest === undefined) {
-    let [high, low, total] = [0, 0, 0]
-    for (const [writer, steps] of version.entries()) {
-      const hash = textHash(writer, HASH_HIGH)
-      high ^= mixed(hash, steps)
-      low ^= mixed(hash ^ HASH_LOW, steps)
-      total += steps
-    }
-    digest = { high, low, steps: total }
-    versionDigests.set(version, digest)
-  }
-  return digest
-}
-
-/** What was computed once, of values that do not change: nobody can tell that it is there. */
-const versionDigests = new WeakMap<VersionVector, VersionDigest>()
-
-/**
  * Unreachable members, not counting opinions of other members that are Down, nor ours about ourselves. Ours
  * of others count to the end: who stops because it was cut off must not say that all are back.
  */
@@ -246,11 +183,8 @@ export function unreachableOf(gossip: Gossip, self: UniqueAddress): ReadonlySet<
   const { reachability } = gossip
   if (reachability.isAllReachable) return NOBODY
   const down = new Set<string>()
-  const members = membersOf(gossip)
-  if (members.count('Down') > 0) {
-    for (const { node, status } of members.list) if (status === 'Down') down.add(nodeKey(node))
-    down.delete(nodeKey(self))
-  }
+  for (const [key, { status }] of gossip.members) if (status === 'Down') down.add(key)
+  down.delete(nodeKey(self))
   const unreachable = new Set(reachability.unreachable(down))
   unreachable.delete(nodeKey(self))
   return unreachable
@@ -265,11 +199,8 @@ export function isConverged(
   self: UniqueAddress,
   confirmed: ReadonlySet<string>,
 ): boolean {
-  const { list, roster } = membersOf(gossip)
-  const seen = seenOf(gossip)
-  for (const [place, member] of list.entries()) {
-    if (!isVoting(member) || seen.hasPlace(place)) continue
-    if (!confirmed.has(roster.keys[place] ?? '')) return false
+  for (const [key, member] of gossip.members) {
+    if (isVoting(member) && !gossip.seen.has(key) && !confirmed.has(key)) return false
   }
   for (const key of unreachableOf(gossip, self)) {
     const member = gossip.members.get(key)
@@ -289,13 +220,12 @@ export function leaderOf(
   role?: string,
 ): UniqueAddress | undefined {
   const unreachable = unreachableOf(gossip, self)
-  const { list, roster } = membersOf(gossip)
   let leader: Member | undefined
-  for (const [place, member] of list.entries()) {
+  for (const [key, member] of gossip.members) {
     const rank = leaderRank(member)
     if (leader !== undefined && rank >= leaderRank(leader)) continue
     if (member.status === 'Down' || (role !== undefined && !member.roles.includes(role))) continue
-    if (unreachable.size > 0 && unreachable.has(roster.keys[place] ?? '')) continue
+    if (unreachable.has(key)) continue
     leader = member
     if (rank === 0) break
   }
@@ -308,7 +238,9 @@ export function roleLeadersOf(
   self: UniqueAddress,
 ): ReadonlyMap<string, UniqueAddress> {
   const leaders = new Map<string, UniqueAddress>()
-  for (const role of membersOf(gossip).roles) {
+  const roles = new Set<string>()
+  for (const member of gossip.members.values()) for (const role of member.roles) roles.add(role)
+  for (const role of [...roles].sort()) {
     const leader = leaderOf(gossip, self, role)
     if (leader !== undefined) leaders.set(role, leader)
   }
@@ -324,8 +256,9 @@ function leaderRank(member: Member): number {
 
 /** Whether the cluster is about to be shut down as a whole. */
 export function isPreparingForShutdown(gossip: Gossip): boolean {
-  const members = membersOf(gossip)
-  return members.count('PreparingForShutdown') + members.count('ReadyForShutdown') > 0
+  return membersOf(gossip).some(
+    ({ status }) => status === 'PreparingForShutdown' || status === 'ReadyForShutdown',
+  )
 }
 
 /** Members by age, oldest first; those that were never Up are not among them. */
@@ -336,3 +269,5 @@ export function byAge(members: Iterable<Member>): readonly Member[] {
 }
 
 const NOBODY: ReadonlySet<string> = new Set()
+/** Nodes that a cluster can have. */
+export const MEMBERS_MAX = 10_000

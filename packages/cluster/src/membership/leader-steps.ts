@@ -6,11 +6,18 @@ import {
   isPreparingForShutdown,
   membersOf,
   unreachableOf,
+  withMembers,
   without,
   withStatus,
 } from './gossip.ts'
-import { isLeavingForGood, isNotUpYet, type Member, UP_NUMBER_NONE } from './member.ts'
-import type { Members } from './members.ts'
+import {
+  isFounder,
+  isLeavingForGood,
+  isNotUpYet,
+  isVoting,
+  type Member,
+  UP_NUMBER_NONE,
+} from './member.ts'
 
 /** What the leader goes by. */
 export interface LeaderRules {
@@ -42,6 +49,21 @@ export interface LeaderSteps {
 }
 
 /**
+ * Who is not Up yet never leads, but for the one who founded the cluster: nobody waits for Joining ones to
+ * have seen a view, so two of them could lead at once.
+ */
+export function mayLead(self: Member): boolean {
+  return !isNotUpYet(self) || isFounder(self)
+}
+
+/** Whether there is anybody who can take a step for the others, now or soon. */
+export function canAnybodyLead(gossip: Gossip): boolean {
+  return membersOf(gossip).some(
+    (member) => isVoting(member) || member.status === 'Exiting' || isFounder(member),
+  )
+}
+
+/**
  * The step that the leader takes for everybody once all have seen the same view: Joining and WeaklyUp
  * become Up if there are enough, Leaving becomes Exiting, PreparingForShutdown ReadyForShutdown, and
  * who is out and gone is removed. `after` is `gossip` when there is none.
@@ -58,7 +80,7 @@ export function leaderSteps(
   const members = membersOf(gossip)
   const mayBecomeUp = isEnough(members, rules) && !isPreparingForShutdown(gossip)
   let upNumber = youngest
-  for (const member of members.list) {
+  for (const member of members) {
     if (member.status === 'Up') continue
     const key = nodeKey(member.node)
     const isGone = unreachable.has(key) || confirmedExits.has(key)
@@ -75,7 +97,7 @@ export function leaderSteps(
   }
   let after = withoutOldTombstones(gossip, self, wallMs - rules.tombstoneMs)
   if (removed.length > 0) after = without(after, self, removed, wallMs)
-  if (moved.length > 0) after = changed(after, self, { members: membersOf(after).with(...moved) })
+  if (moved.length > 0) after = changed(after, self, { members: withMembers(after, ...moved) })
   return { after, moved, removed }
 }
 
@@ -92,22 +114,24 @@ export function weaklyUpSteps(
   const unreachable = unreachableOf(gossip, self)
   const moved: Member[] = []
   if (isEnough(members, rules) && !isPreparingForShutdown(gossip)) {
-    for (const member of members.list) {
+    for (const member of members) {
       if (member.status !== 'Joining' || hasDouble(members, member)) continue
       if (isCopy(members, member)) continue
       if (!unreachable.has(nodeKey(member.node))) moved.push(withStatus(member, 'WeaklyUp'))
     }
   }
   const after =
-    moved.length === 0 ? gossip : changed(gossip, self, { members: members.with(...moved) })
+    moved.length === 0 ? gossip : changed(gossip, self, { members: withMembers(gossip, ...moved) })
   return { after, moved, removed: [] }
 }
 
 /** Whether there are as many members as there should be before anybody starts to work. */
-function isEnough({ list }: Members, { minMembers, minMembersByRole }: LeaderRules): boolean {
+function isEnough(
+  members: readonly Member[],
+  { minMembers, minMembersByRole }: LeaderRules,
+): boolean {
   const roles = Object.entries(minMembersByRole)
-  if (minMembers <= 1 && roles.length === 0) return true
-  const present = list.filter((member) => !isLeavingForGood(member))
+  const present = members.filter((member) => !isLeavingForGood(member))
   return (
     present.length >= minMembers &&
     roles.every(
@@ -117,19 +141,17 @@ function isEnough({ list }: Members, { minMembers, minMembersByRole }: LeaderRul
 }
 
 /** Whether another incarnation is a member at the same address. */
-function hasDouble(members: Members, { node }: Member): boolean {
-  return members.atAddress(node.address).length > 1
+function hasDouble(members: readonly Member[], { node }: Member): boolean {
+  return members.filter((each) => each.node.address === node.address).length > 1
 }
 
 /** Whether the uid of a member is that of another node. It is told so when it asks again. */
-function isCopy(members: Members, { node }: Member): boolean {
-  return members.hasCopies && ownerOf(members, node.uid) !== node.address
+function isCopy(members: readonly Member[], { node }: Member): boolean {
+  return ownerOf(members, node.uid) !== node.address
 }
 
 function withoutOldTombstones(gossip: Gossip, self: UniqueAddress, olderThan: number): Gossip {
-  let hasOld = false
-  for (const at of gossip.tombstones.values()) hasOld ||= at <= olderThan
-  if (!hasOld) return gossip
   const kept = [...gossip.tombstones].filter(([, at]) => at > olderThan)
+  if (kept.length === gossip.tombstones.size) return gossip
   return changed(gossip, self, { tombstones: new Map(kept) })
 }

@@ -16,7 +16,7 @@ import { type ClusterSettings, joinConfigOf } from '../settings.ts'
 import { logEvent } from './event-log.ts'
 import { quarantineRemoved } from './farewells.ts'
 import { survivorsOf } from './gossip-targets.ts'
-import { emptyGossip, type Gossip, membersOf, unreachableOf } from './gossip.ts'
+import { emptyGossip, type Gossip, membersAt, unreachableOf } from './gossip.ts'
 import { JoiningDriver } from './joining-driver.ts'
 import type { MemberStatus } from './member.ts'
 import { Membership, type MembershipEffect } from './membership.ts'
@@ -415,7 +415,7 @@ class MembershipDriver {
       now: () => this.#now(),
       status: () => this.#membership.selfMember?.status,
       hasMember: (address) => {
-        return membersOf(this.#membership.gossip).atAddress(address).length > 0
+        return membersAt(this.#membership.gossip, address).length > 0
       },
       startCluster: () => this.#perform(this.#membership.startCluster(this.#wallMs())),
       refused: (reason) => this.#hooks.onShutDown(reason),

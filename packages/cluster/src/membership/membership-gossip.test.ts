@@ -1,8 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
+import { briefSeen, seenFromBrief } from './gossip-codec.ts'
+import { emptyGossip } from './gossip.ts'
+import type { Member } from './member.ts'
 import { three, town } from './membership-town.test-support.ts'
-import { Members, NodeName, Roster } from './members.ts'
-import { Seen } from './seen.ts'
 
 describe('gossip', () => {
   it('of strangers, of those we call unreachable, and without us in it is not listened to', () => {
@@ -131,12 +132,12 @@ describe('who has seen a view', () => {
   it('comes back from the few bytes it travels as, and takes none when it is everybody', () => {
     for (let count = 1; count <= 17; count++) {
       const keys = Array.from({ length: count }, (_, i) => `${String(i).padStart(2, '0')}:1#uid`)
-      const roster = new Roster(keys.map((key) => new NodeName(key)))
-      const members = new Members(roster, [])
-      for (const seen of [keys, keys.slice(1), []].map((each) => Seen.of(members, each))) {
-        expect([...(Seen.fromBrief(roster, seen.brief) ?? ['refused'])]).toEqual([...seen])
+      const members = new Map(keys.map((key) => [key, {} as Member]))
+      for (const seen of [keys, keys.slice(1), []].map((each) => new Set(each))) {
+        const view = { ...emptyGossip, members, seen }
+        expect(seenFromBrief(view, briefSeen(view))).toEqual(seen)
+        expect(briefSeen(view)).toHaveLength(seen.size === count ? 0 : Math.ceil(count / 8))
       }
-      expect(Seen.of(members, keys).brief).toHaveLength(0)
     }
   })
 })

@@ -1,5 +1,7 @@
-import { nodeKey, type UniqueAddress } from '../node-address.ts'
+import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import { admit, type Applicant, newMember, withoutPredecessors } from './admission.ts'
+import { type Digest, digestOf } from './digest.ts'
+import { briefSeen } from './gossip-codec.ts'
 import { afterGossip, afterStatus, type Learned } from './gossip-exchange.ts'
 import {
   gossipTarget,
@@ -10,21 +12,24 @@ import {
 } from './gossip-targets.ts'
 import {
   changed,
-  type Digest,
-  digestOf,
   emptyGossip,
   type Gossip,
   isConverged,
-  isSameDigest,
+  leaderOf,
   membersOf,
   seenBy,
-  seenOf,
-  withMember,
+  withMembers,
 } from './gossip.ts'
 import { configDifferences, type JoinConfig } from './join-config.ts'
-import type { LeaderRules } from './leader-steps.ts'
-import { canAnybodyLead, Leadership, mayLead } from './leadership.ts'
-import { isNotUpYet, type Member } from './member.ts'
+import {
+  canAnybodyLead,
+  type LeaderRules,
+  leaderSteps,
+  type LeaderSteps,
+  mayLead,
+  weaklyUpSteps,
+} from './leader-steps.ts'
+import { isLeavingForGood, isNotUpYet, type Member, UP_NUMBER_NONE } from './member.ts'
 import type { MembershipMessage } from './messages.ts'
 import { type Downed, downing, exited, leaving, preparing, stopped } from './requests.ts'
 
@@ -32,13 +37,6 @@ import { type Downed, downing, exited, leaving, preparing, stopped } from './req
 export interface MembershipRules extends Applicant, LeaderRules {
   /** What who wants to join must have set alike. */
   readonly joinConfig: JoinConfig
-}
-
-/** What follows from the members and the version of our view: most new ones differ only in who has seen them. */
-interface Standing extends Pick<Gossip, 'members' | 'version'> {
-  /** Where we stand among the members; below 0 if we do not. */
-  readonly place: number
-  readonly digest: Digest
 }
 
 /**
@@ -55,17 +53,22 @@ export class Membership {
   readonly #self: UniqueAddress
   readonly #selfKey: string
   readonly #rules: MembershipRules
-  readonly #leadership: Leadership
   readonly #confirmedExits = new Set<string>()
   #gossip: Gossip = emptyGossip
-  #standing: Standing | undefined
+  #digest: Digest = digestOf(emptyGossip)
+  /** Consecutive ticks in which this node led without convergence. */
+  #stuckTicks = 0
+  /**
+   * The highest age that a member has had. An age is never given twice, not even when its member is gone:
+   * epochs of singletons begin with the age of their node.
+   */
+  #youngest = 0
   #isShutDown = false
 
   constructor(self: UniqueAddress, rules: MembershipRules) {
     this.#self = self
     this.#selfKey = nodeKey(self)
     this.#rules = rules
-    this.#leadership = new Leadership(self, rules)
   }
 
   get gossip(): Gossip {
@@ -73,21 +76,12 @@ export class Membership {
   }
 
   get selfMember(): Member | undefined {
-    return membersOf(this.#gossip).list[this.#own.place]
-  }
-
-  get #own(): Standing {
-    const { members, version } = this.#gossip
-    if (this.#standing?.members !== members || this.#standing.version !== version) {
-      const place = membersOf(this.#gossip).roster.placeOf(this.#selfKey)
-      this.#standing = { members, version, place, digest: digestOf(this.#gossip) }
-    }
-    return this.#standing
+    return this.#gossip.members.get(this.#selfKey)
   }
 
   /** Member of a cluster; false before joining and after the end. */
   get isMember(): boolean {
-    return !this.#isShutDown && this.#own.place >= 0
+    return !this.#isShutDown && this.selfMember !== undefined
   }
 
   /** Members that have said that they have finished leaving. */
@@ -96,7 +90,12 @@ export class Membership {
   }
 
   get leader(): UniqueAddress | undefined {
-    return this.#leadership.leaderOf(this.#gossip)
+    return leaderOf(this.#gossip, this.#self)
+  }
+
+  get #isLeader(): boolean {
+    const { leader } = this
+    return leader !== undefined && sameNode(leader, this.#self)
   }
 
   get isConverged(): boolean {
@@ -113,7 +112,7 @@ export class Membership {
   startCluster(wallMs: number): readonly MembershipEffect[] {
     const upNumber = Math.max(1, Math.floor(wallMs / 1_000))
     const member = { ...newMember(this.#self, this.#rules), upNumber }
-    const alone = changed(emptyGossip, this.#self, { members: withMember(emptyGossip, member) })
+    const alone = changed(emptyGossip, this.#self, { members: withMembers(emptyGossip, member) })
     return [...this.#become(alone), ...this.#lead(wallMs)]
   }
 
@@ -195,11 +194,8 @@ export class Membership {
     from: UniqueAddress,
     { digest, seen }: MembershipMessage & { readonly type: 'Status' },
   ): readonly MembershipEffect[] {
-    const own = this.#own.digest
-    // Who has our very view is a member in it, and need not be looked up.
-    const isKnown = isSameDigest(digest, own) && this.#gossip.reachability.isAllReachable
-    if (!isKnown && !this.#listensTo(from)) return []
-    return this.#learned(from, afterStatus(this.#gossip, own, digest, seen))
+    if (!this.#listensTo(from)) return []
+    return this.#learned(from, afterStatus(this.#gossip, this.#digest, digest, seen))
   }
 
   #gossiped(from: UniqueAddress, theirs: Gossip): readonly MembershipEffect[] {
@@ -216,7 +212,7 @@ export class Membership {
       ...effects,
       answer === 'Gossip'
         ? sendGossip(from, this.#gossip)
-        : sendStatus(from, this.#gossip, this.#own.digest),
+        : sendStatus(from, this.#gossip, this.#digest),
     ]
   }
 
@@ -298,16 +294,19 @@ export class Membership {
 
   /** Few have seen our view, or somebody is Down: gossip is worth more haste than usual. */
   get isUrgent(): boolean {
-    const members = membersOf(this.#gossip)
+    const { members, seen } = this.#gossip
     if (!this.isMember || members.size < 2) return false
-    return members.count('Down') > 0 || seenOf(this.#gossip).size < members.size / 2
+    return (
+      seen.size < members.size / 2 ||
+      membersOf(this.#gossip).some(({ status }) => status === 'Down')
+    )
   }
 
   /** Tells one other node, chosen by `random` in [0, 1): rather one that has not seen our view. */
   gossipTick(random: number): readonly MembershipEffect[] {
     if (!this.isMember) return []
-    const target = gossipTarget(this.#gossip, this.#own.place, random)
-    return target === undefined ? [] : [sendStatus(target, this.#gossip, this.#own.digest)]
+    const target = gossipTarget(this.#gossip, this.#selfKey, random)
+    return target === undefined ? [] : [sendStatus(target, this.#gossip, this.#digest)]
   }
 
   /**
@@ -327,27 +326,34 @@ export class Membership {
    * they did. Otherwise who joins or leaves waits for the tick: many do so together, and get one new view.
    */
   leadIfConverged(wallMs: number): readonly MembershipEffect[] {
-    if (!membersOf(this.#gossip).isSomebodyOut) return []
+    if (!membersOf(this.#gossip).some(isLeavingForGood)) return []
     const self = this.selfMember
     if (self === undefined || !mayLead(self)) return []
-    return this.#leadership.isOurs(this.#gossip) && this.isConverged ? this.#lead(wallMs) : []
+    return this.#isLeader && this.isConverged ? this.#lead(wallMs) : []
   }
 
   #lead(wallMs: number): readonly MembershipEffect[] {
-    if (!this.isMember || !this.#leadership.isOurs(this.#gossip)) {
-      this.#leadership.rest()
+    if (!this.isMember || !this.#isLeader) {
+      this.#stuckTicks = 0
       return []
     }
-    const steps = this.#leadership.tick(
-      this.#gossip,
-      this.isConverged,
-      this.#confirmedExits,
-      wallMs,
-    )
-    if (steps.after === this.#gossip) return []
+    const steps = this.#steps(wallMs)
+    if (steps === undefined || steps.after === this.#gossip) return []
     const effects = this.#become(steps.after)
     const told = toldAtOnce(this.#gossip, this.#self, steps)
     return [...effects, ...told.map((node) => sendGossip(node, this.#gossip))]
+  }
+
+  /** Without convergence, a leader can only make joining members WeaklyUp. */
+  #steps(wallMs: number): LeaderSteps | undefined {
+    if (this.isConverged) {
+      this.#stuckTicks = 0
+      const moment = { confirmedExits: this.#confirmedExits, wallMs, youngest: this.#youngest }
+      return leaderSteps(this.#gossip, this.#self, moment, this.#rules)
+    }
+    const { weaklyUpTicks } = this.#rules
+    if (weaklyUpTicks === 0 || ++this.#stuckTicks < weaklyUpTicks) return undefined
+    return weaklyUpSteps(this.#gossip, this.#self, this.#rules)
   }
 
   // ---- the end ----
@@ -380,12 +386,13 @@ export class Membership {
 
   #become(view: Gossip): readonly MembershipEffect[] {
     const before = this.#gossip
-    // Only among others than before can there be another one at our address.
-    const isSameRoster = membersOf(view).roster === membersOf(before).roster
-    const after = isSameRoster ? view : withoutPredecessors(view, this.#self)
+    const after = withoutPredecessors(view, this.#self)
     this.#gossip = after
-    if (after.members !== before.members) {
-      this.#leadership.saw(membersOf(after))
+    if (after.members !== before.members || after.version !== before.version) {
+      this.#digest = digestOf(after)
+      for (const { upNumber } of after.members.values()) {
+        if (upNumber !== UP_NUMBER_NONE) this.#youngest = Math.max(this.#youngest, upNumber)
+      }
       for (const key of this.#confirmedExits) {
         if (!after.members.has(key)) this.#confirmedExits.delete(key)
       }
@@ -408,16 +415,16 @@ export type MembershipEffect =
   /** We are no member any more and must stop serving. */
   | { readonly type: 'ShutDown'; readonly reason: 'downed' | 'removed' }
 
-export function send(to: UniqueAddress, message: MembershipMessage): MembershipEffect {
+function send(to: UniqueAddress, message: MembershipMessage): MembershipEffect {
   return { type: 'Send', to, message }
 }
 
 /** The whole view. */
-export function sendGossip(to: UniqueAddress, gossip: Gossip): MembershipEffect {
+function sendGossip(to: UniqueAddress, gossip: Gossip): MembershipEffect {
   return send(to, { type: 'Gossip', gossip })
 }
 
 /** The digest of the view, and who has seen it. */
-export function sendStatus(to: UniqueAddress, gossip: Gossip, digest: Digest): MembershipEffect {
-  return send(to, { type: 'Status', digest, seen: seenOf(gossip).brief })
+function sendStatus(to: UniqueAddress, gossip: Gossip, digest: Digest): MembershipEffect {
+  return send(to, { type: 'Status', digest, seen: briefSeen(gossip) })
 }

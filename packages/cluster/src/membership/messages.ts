@@ -12,10 +12,9 @@ import {
 } from '@troupe/crdt/wire'
 import { type UniqueAddress, uniqueAddressCodec } from '../node-address.ts'
 import type { Protocol } from '../links/protocol.ts'
-import type { Gossip } from './gossip.ts'
-import { gossipCodec } from './gossip-codec.ts'
+import { type Gossip, MEMBERS_MAX } from './gossip.ts'
+import { gossipCodec, ROLES_MAX, WORD_BYTES_MAX } from './gossip-codec.ts'
 import type { ConfigDifference, JoinConfig } from './join-config.ts'
-import { MEMBERS_MAX, ROLES_MAX, WORD_BYTES_MAX } from './members-codec.ts'
 
 const SETTINGS_MAX = 100
 const TEXT_BYTES_MAX = 1_000

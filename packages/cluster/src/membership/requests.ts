@@ -1,5 +1,5 @@
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
-import { changed, type Gossip, membersOf, withMember, withStatus } from './gossip.ts'
+import { changed, type Gossip, membersAt, membersOf, withMembers, withStatus } from './gossip.ts'
 import { compareAge, isLeavingForGood, type Member, mayBecome } from './member.ts'
 
 /** What can be wished of members. Each gives the view in which the wish is known, or the one there was. */
@@ -9,7 +9,7 @@ export function leaving(gossip: Gossip, self: UniqueAddress, address: string): G
   const member = memberAt(gossip, address)
   if (member === undefined || member.status === 'Leaving') return gossip
   return mayBecome(member.status, 'Leaving')
-    ? changed(gossip, self, { members: withMember(gossip, withStatus(member, 'Leaving')) })
+    ? changed(gossip, self, { members: withMembers(gossip, withStatus(member, 'Leaving')) })
     : gossip
 }
 
@@ -30,7 +30,7 @@ export function downing(
   if (members.length === 0) return { view: gossip, victims: [] }
   const down = members.map((member) => withStatus(member, 'Down'))
   return {
-    view: changed(gossip, self, { members: membersOf(gossip).with(...down) }),
+    view: changed(gossip, self, { members: withMembers(gossip, ...down) }),
     victims: members.map(({ node }) => node).filter((node) => !sameNode(node, self)),
   }
 }
@@ -43,11 +43,10 @@ function memberToDown(gossip: Gossip, address: string, uid?: string): Member | u
 
 /** The cluster is going to be shut down as a whole: nothing is to be moved around any more. */
 export function preparing(gossip: Gossip, self: UniqueAddress): Gossip {
-  const members = membersOf(gossip)
-  const up = members.list.filter(({ status }) => status === 'Up')
+  const up = membersOf(gossip).filter(({ status }) => status === 'Up')
   if (up.length === 0) return gossip
   const moved = up.map((member) => withStatus(member, 'PreparingForShutdown'))
-  return changed(gossip, self, { members: members.with(...moved) })
+  return changed(gossip, self, { members: withMembers(gossip, ...moved) })
 }
 
 /**
@@ -58,7 +57,7 @@ export function exited(gossip: Gossip, self: UniqueAddress, from: UniqueAddress)
   const member = gossip.members.get(nodeKey(from))
   if (member === undefined || isLeavingForGood(member)) return gossip
   const exiting = withStatus(withStatus(member, 'Leaving'), 'Exiting')
-  return changed(gossip, self, { members: withMember(gossip, exiting) })
+  return changed(gossip, self, { members: withMembers(gossip, exiting) })
 }
 
 /** The process of `node` has certainly ended: it is Down, and removed without a timeout or a margin. */
@@ -66,11 +65,11 @@ export function stopped(gossip: Gossip, self: UniqueAddress, node: UniqueAddress
   const member = gossip.members.get(nodeKey(node))
   if (member === undefined || member.isReplaced) return gossip
   return changed(gossip, self, {
-    members: withMember(gossip, { ...withStatus(member, 'Down'), isReplaced: true }),
+    members: withMembers(gossip, { ...withStatus(member, 'Down'), isReplaced: true }),
     reachability: gossip.reachability.terminated(nodeKey(self), nodeKey(node)),
   })
 }
 
 export function memberAt(gossip: Gossip, address: string): Member | undefined {
-  return [...membersOf(gossip).atAddress(address)].sort(compareAge)[0]
+  return [...membersAt(gossip, address)].sort(compareAge)[0]
 }

@@ -1,4 +1,4 @@
-import { HASH_HIGH, HASH_LOW, mixed, textHash } from '../membership/members.ts'
+import { HASH_HIGH, HASH_LOW, mixed, textHash } from '../membership/digest.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 
 /** An actor that serves something, without its node. */
