@@ -9,7 +9,7 @@ const ends = 'the end of a watched actor is heard once'
 export const brokenLinkMutants: readonly Mutant[] = [
   {
     name: 'what waits is sent again with the next link',
-    file: at('links/waiting-messages'),
+    file: at('links/outbound-queue'),
     search: '      this.#bytes -= sizeOf(each)\n      take(each)',
     replacement: '      this.#bytes -= sizeOf(each)\n      take(each)\n      take(each)',
     tests,

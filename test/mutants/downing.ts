@@ -146,7 +146,7 @@ export const downingMutants: readonly Mutant[] = [
   {
     name: 'a decision is not published',
     file: at('driver'),
-    search: '    this.#host.decided(report)\n',
+    search: "    this.#env.publish([{ type: 'DowningDecided', report }])\n",
     replacement: '',
     tests: nodes,
   },

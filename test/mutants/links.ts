@@ -18,13 +18,13 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'what the host has not taken yet does not count as waiting',
     file: at('links/outbound-queue'),
-    search: 'const kept = this.#waiting.bytes + this.#bytesUnderway()',
-    replacement: 'const kept = this.#waiting.bytes + 0 * this.#bytesUnderway()',
+    search: 'const kept = this.#bytes + this.#bytesUnderway()',
+    replacement: 'const kept = this.#bytes + 0 * this.#bytesUnderway()',
     tests: streams,
   },
   {
     name: 'heartbeats wait their turn',
-    file: at('links/waiting-messages'),
+    file: at('links/outbound-queue'),
     search: "waiting.kind === 'Post' && waiting.post.protocol.isUrgent === true",
     replacement: "waiting.kind === 'Post' && waiting.post.protocol.isUrgent === undefined",
     tests: streams,
@@ -38,7 +38,7 @@ export const linkMutants: readonly Mutant[] = [
   },
   {
     name: 'what waits is not counted out again',
-    file: at('links/waiting-messages'),
+    file: at('links/outbound-queue'),
     search: '      this.#bytes -= sizeOf(each)\n      take(each)',
     replacement: '      take(each)',
     tests: [...streams, 'test/cluster/links'],
@@ -102,8 +102,8 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'an older link of a stream lives on beside the newer one',
     file: at('links/inbound-links'),
-    search: 'if (each.stream !== stream) continue',
-    replacement: 'if (each.stream === stream) continue',
+    search: 'each.stream !== link.stream) continue',
+    replacement: 'each.stream === link.stream) continue',
     tests: ['src/links/inbound-links'],
   },
   {
@@ -132,7 +132,7 @@ export const linkMutants: readonly Mutant[] = [
     file: at('remote/remoting'),
     search: "this.#quarantineNow(peer, 'left', false)",
     replacement: "this.#quarantineNow(peer, 'left', true)",
-    tests: ['test/cluster/link-regressions', 'src/remote/quarantine'],
+    tests: ['test/cluster/link-regressions', 'src/links/quarantine'],
   },
   {
     name: 'a node that has left and said everything is quarantined for harm',
@@ -143,10 +143,10 @@ export const linkMutants: readonly Mutant[] = [
   },
   {
     name: 'quarantine is lifted by asking for it again',
-    file: at('remote/quarantine'),
+    file: at('links/quarantine'),
     search: '    if (this.#nodes.has(key)) return false\n',
     replacement: '    if (this.#nodes.delete(key)) return false\n',
-    tests: ['src/remote/quarantine'],
+    tests: ['src/links/quarantine'],
   },
   {
     name: 'losses are not told as events',

@@ -64,9 +64,9 @@ export const reportMutants: readonly Mutant[] = [
   {
     name: 'who leaves is told that it was removed',
     report: 'akka #31095',
-    file: at('remote/remoting'),
-    search: '      isToldRemoved: (node) => this.#quarantine.isHarmful(node),\n',
-    replacement: '      isToldRemoved: () => true,\n',
+    file: at('links/inbound-link'),
+    search: 'this.#env.quarantine.isHarmful(peer) ? REMOVED : LEFT',
+    replacement: 'REMOVED',
     tests: between,
   },
   {
@@ -90,7 +90,7 @@ export const reportMutants: readonly Mutant[] = [
     name: 'a codec that throws takes more than its message with it',
     report: 'pekko #3166',
     file: at('links/link-encoder'),
-    search: '      this.#host.drop(message, ref, reason)\n',
+    search: '      this.#env.drop(message, ref, reason)\n',
     replacement: '      throw error\n',
     tests: between,
   },
@@ -98,7 +98,7 @@ export const reportMutants: readonly Mutant[] = [
     name: 'nobody looks whether a socket takes more',
     report: 'actor-ts #931',
     file: at('links/outbound-stream'),
-    search: 'this.#congested = state.link.bufferedBytes > this.#host.settings.linkBufferBytesMax',
+    search: 'this.#congested = state.link.bufferedBytes > this.#env.settings.linkBufferBytesMax',
     replacement: 'this.#congested = false',
     tests: ['test/processes/links-under-load'],
   },
@@ -158,7 +158,7 @@ export const reportMutants: readonly Mutant[] = [
     name: 'what cannot be read is ignored without a word',
     report: 'akka #27169',
     file: at('remote/delivery'),
-    search: "    this.#counters.dropped('Undecodable', 1)\n",
+    search: "    this.#counters.drop('Undecodable', 1)\n",
     replacement: '',
     tests: members,
   },
@@ -182,8 +182,8 @@ export const reportMutants: readonly Mutant[] = [
     name: 'silence is measured by the wall clock',
     report: 'orleans #7505',
     file: at('membership/membership-actor'),
-    search: '    return livenessMs(this.#context.system.platform.clock)\n',
-    replacement: '    return this.#context.system.platform.clock.wallMs()\n',
+    search: '    return livenessMs(this.context.system.platform.clock)\n',
+    replacement: '    return this.context.system.platform.clock.wallMs()\n',
     tests: ['test/simulation/membership-trouble'],
     simulation: 'orleans #7505',
   },
@@ -214,11 +214,10 @@ export const reportMutants: readonly Mutant[] = [
   {
     name: 'who is silent is downed without asking the resolver',
     report: 'actor-ts #929',
-    file: at('membership/membership-actor'),
-    search:
-      '        this.#perform(this.#membership.observedAll(this.#heartbeats.tick(this.#membership.gossip)))\n',
-    replacement: `        for (const { node, isReachable } of this.#heartbeats.tick(this.#membership.gossip))
-          if (!isReachable) this.#perform(this.#membership.down(node.address))\n`,
+    file: 'packages/cluster/src/failure-detection/heartbeats-driver.ts',
+    search: '    this.#env.perform(membership.observedAll(this.#heartbeats.check(now)))\n',
+    replacement: `        for (const { node, isReachable } of this.#heartbeats.check(now))
+          if (!isReachable) this.#env.perform(membership.down(node.address))\n`,
     tests: split,
   },
   {
@@ -241,19 +240,19 @@ export const reportMutants: readonly Mutant[] = [
     name: 'a quorum is asked for while everybody is reachable',
     report: 'actor-ts #933',
     file: at('downing/driver'),
-    search: '    const report = this.#downing.tick(host.gossip(), now, host.confirmedExits())\n',
-    replacement: `    const isSmall = host.gossip().members.size < 3
-    if (isSmall && this.explain().strategy === 'StaticQuorum') host.down([host.self])
-    const report = this.#downing.tick(host.gossip(), now, host.confirmedExits())\n`,
+    search: '    const report = this.#downing.tick(gossip, now, confirmedExits)\n',
+    replacement: `    const isSmall = gossip.members.size < 3
+    if (isSmall && this.explain().strategy === 'StaticQuorum') this.#env.perform(this.#env.membership.downAll([this.#env.self]))
+    const report = this.#downing.tick(gossip, now, confirmedExits)\n`,
     tests: split,
   },
   {
     name: 'a split is decided once',
     report: 'actor-ts #934',
     file: at('downing/driver'),
-    search: '    const report = this.#downing.tick(host.gossip(), now, host.confirmedExits())\n',
+    search: '    const report = this.#downing.tick(gossip, now, confirmedExits)\n',
     replacement: `    const kept = this as { hasDecided?: boolean }
-    const found = this.#downing.tick(host.gossip(), now, host.confirmedExits())
+    const found = this.#downing.tick(gossip, now, confirmedExits)
     const report = kept.hasDecided === true ? undefined : found
     kept.hasDecided ||= found !== undefined\n`,
     tests: split,
@@ -270,8 +269,8 @@ export const reportMutants: readonly Mutant[] = [
     name: 'who has answered a heartbeat is read in the answer',
     report: 'actor-ts #562',
     file: 'packages/cluster/src/failure-detection/heartbeats-driver.ts',
-    search: 'if (isResponse) this.#host.heard(from, this.#host.now())',
-    replacement: 'if (isResponse) this.#host.heard(node, this.#host.now())',
+    search: 'by: from,',
+    replacement: 'by: node,',
     tests: members,
   },
   {
@@ -286,10 +285,9 @@ export const reportMutants: readonly Mutant[] = [
     name: 'a watch of an actor elsewhere is kept to ourselves',
     report: 'actor-ts #918',
     file: at('death-watch/watching'),
-    search:
-      "    const result = this.#host.mayNotSend(ref.node) ? 'NodeRemoved' : this.#post(type, ref, subject)\n",
-    replacement: `    if (type === 'Watch') return
-    const result = this.#host.mayNotSend(ref.node) ? 'NodeRemoved' : this.#post(type, ref, subject)\n`,
+    search: "    const result = isRemoved ? 'NodeRemoved' : this.#post(type, ref, subject)\n",
+    replacement: `    if (type === 'Watch') return true
+    const result = isRemoved ? 'NodeRemoved' : this.#post(type, ref, subject)\n`,
     tests: ['test/cluster/remote-watch'],
   },
   {

@@ -1,15 +1,14 @@
 import type { ActorContext, ActorRef, ActorSystem, Extension, Network } from '@troupe/actor'
-import { type ActorCell, livenessMs, MetricSources, timerTask } from '@troupe/actor/spi'
+import { MetricSources } from '@troupe/actor/spi'
 import { ArbiterDriver } from './arbiter/arbiter-driver.ts'
 import type { ClusterEvent, ClusterState } from './cluster-events.ts'
 import { type DowningReport, noReport } from './downing/report.ts'
 import { type DowningRules, downingRules, removalMarginMs } from './downing/settings.ts'
 import { clusterError } from './errors.ts'
-import type { Fence } from './fencing/fence.ts'
-import type { StallGuard } from './fencing/stall-guard.ts'
+import { LocalNode } from './local-node.ts'
 import { CLUSTER_FIGURES } from './metrics.ts'
 import type { LinkMetrics } from './links/link-counters.ts'
-import type { Member, MemberStatus } from './membership/member.ts'
+import type { Member } from './membership/member.ts'
 import { membershipActor, type MembershipCommand } from './membership/membership-actor.ts'
 import type { InitialState } from './membership/subscribers.ts'
 import { parseAddress, sameNode, type UniqueAddress } from './node-address.ts'
@@ -37,17 +36,10 @@ export class Cluster {
   readonly settings: ClusterSettings
   /** For the packages next door; applications talk to actors. */
   readonly remoting: Remoting
-  readonly #fence: Fence
+  readonly #node: LocalNode
   readonly #network: Network
   readonly #arbiter: ArbiterDriver | undefined
   #membership: ActorRef<MembershipCommand> | undefined
-  #state: ClusterState = { members: [], unreachable: [], leader: undefined }
-  #status: MemberStatus | undefined
-  #explain: (() => DowningReport) | undefined
-  #guard: StallGuard | undefined
-  #whenValidated: (() => void)[] = []
-  #isShutDown = false
-  #waiting: { readonly reached: () => boolean; readonly resolve: () => void }[] = []
 
   private constructor(
     system: ActorSystem,
@@ -58,19 +50,12 @@ export class Cluster {
     this.system = system
     this.settings = withoutSecrets(settings)
     this.remoting = remoting
-    this.#fence = remoting.fence
+    this.#node = new LocalNode(system, remoting.fence)
     this.self = remoting.self
     this.#network = network
     this.#arbiter =
       settings.arbiter &&
-      new ArbiterDriver(remoting, settings.arbiter, settings.acceptablePauseMs, {
-        members: () => this.#state.members,
-        perform: (effects) => {
-          for (const effect of effects) this.#tell(effect)
-          this.#wake()
-          if (!this.isFenced) this.#resume()
-        },
-      })
+      new ArbiterDriver(remoting, settings.arbiter, settings.acceptablePauseMs, this.#node)
   }
 
   /**
@@ -122,17 +107,7 @@ export class Cluster {
 
   #join(): void {
     this.#membership = this.system.systemActorOf(
-      membershipActor(this.remoting, this.settings, {
-        arbiter: this.#arbiter,
-        onStart: (explain, guard) => {
-          this.#explain = explain
-          this.#guard = guard
-          this.#fence.guard(guard)
-        },
-        onValidated: () => this.#validated(),
-        onState: (state, status) => this.#moved(state, status),
-        onShutDown: (reason) => this.#shutDown(reason),
-      }),
+      membershipActor(this.remoting, this.settings, this.#node, this.#arbiter),
       'cluster',
     )
     const { coordinatedShutdown } = this.system
@@ -153,17 +128,17 @@ export class Cluster {
 
   /** The cluster as this node sees it now. */
   get state(): ClusterState {
-    return this.#state
+    return this.#node.state
   }
 
   /** This node as a member; undefined before it joins and after it was removed. */
   get selfMember(): Member | undefined {
-    return this.#state.members.find(({ node }) => sameNode(node, this.self))
+    return this.#node.state.members.find(({ node }) => sameNode(node, this.self))
   }
 
   /** True once this node was downed, removed or has left. */
   get isShutDown(): boolean {
-    return this.#isShutDown
+    return this.#node.isShutDown
   }
 
   /** Resolves when this node is Up; rejects with JOIN_TIMED_OUT or CLUSTER_SHUT_DOWN. */
@@ -185,8 +160,11 @@ export class Cluster {
   }
 
   async #joined(condition: () => boolean, timeoutMs: number): Promise<void> {
-    const isReached = await this.#reached(() => condition() || this.#isShutDown, timeoutMs)
-    if (this.#isShutDown) {
+    const isReached = await this.#node.reached(
+      () => condition() || this.#node.isShutDown,
+      timeoutMs,
+    )
+    if (this.#node.isShutDown) {
       const why = this.system.coordinatedShutdown.reason ?? 'it was removed'
       throw clusterError(
         'CLUSTER_SHUT_DOWN',
@@ -197,7 +175,7 @@ export class Cluster {
   }
 
   get #hasBeenUp(): boolean {
-    const status = this.#status
+    const status = this.#node.status
     return status === 'Up' || status === 'PreparingForShutdown' || status === 'ReadyForShutdown'
   }
 
@@ -210,7 +188,7 @@ export class Cluster {
     })
     const { seeds } = this.settings
     return (
-      `${this.self.address} is ${this.#status ?? 'not a member'} after ${timeoutMs} ms; are the seeds ` +
+      `${this.self.address} is ${this.#node.status ?? 'not a member'} after ${timeoutMs} ms; are the seeds ` +
       `(${seeds.join(', ') || 'none'}) running and reachable?` +
       (seeds.length > 1
         ? ' The first seed forms the cluster once a majority of the seeds is running.'
@@ -264,13 +242,7 @@ export class Cluster {
    * With an arbiter it is also true while the node has no lease; messages from other nodes then do not wait.
    */
   get isFenced(): boolean {
-    if (this.#isShutDown) return true
-    const now = livenessMs(this.system.platform.clock)
-    return this.#guard?.isFenced(now) === true || this.#lacksLease(now)
-  }
-
-  #lacksLease(now: number): boolean {
-    return this.#arbiter !== undefined && now >= this.#arbiter.machine.leaseUntil
+    return this.#node.isFenced
   }
 
   /**
@@ -280,17 +252,12 @@ export class Cluster {
    * @internal
    */
   isFencedFor(actor: ActorContext<never>): boolean {
-    return (
-      this.#isShutDown ||
-      this.#fence.isClosedIn((actor as ActorCell).dispatcher) ||
-      this.#lacksLease(this.#fence.lookedAt)
-    )
+    return this.#node.isFencedFor(actor)
   }
 
   /** Calls back once when this node may work for others again: at once if it may. Never after the end. */
   whenNotFenced(callback: () => void): void {
-    if (this.isFenced) this.#whenValidated.push(callback)
-    else callback()
+    this.#node.whenNotFenced(callback)
   }
 
   /**
@@ -298,7 +265,7 @@ export class Cluster {
    * why. A dry run: nothing comes of it. `console.log(cluster.explainDowning().text)`.
    */
   explainDowning(): DowningReport {
-    return this.#explain?.() ?? noReport(this.self, this.#downingRules)
+    return this.#node.explainDowning?.() ?? noReport(this.self, this.#downingRules)
   }
 
   /**
@@ -336,50 +303,15 @@ export class Cluster {
     network.reloadTls(tls)
   }
 
-  // ---- from the membership ----
-
-  #moved(state: ClusterState, status: MemberStatus | undefined): void {
-    const before = this.#status
-    this.#state = state
-    this.#status = status
-    this.#wake()
-    if (status !== before) this.#arbiter?.hurry()
-    if (status === 'Exiting' && before !== 'Exiting')
-      void this.system.terminate('leaving the cluster')
-  }
-
-  #validated(): void {
-    this.#fence.open()
-    if (!this.#lacksLease(livenessMs(this.system.platform.clock))) this.#resume()
-  }
-
-  #resume(): void {
-    const waiting = this.#whenValidated
-    this.#whenValidated = []
-    const failed = (err: unknown): void =>
-      this.system.log.error({ err }, 'whenNotFenced callback failed')
-    for (const each of waiting) {
-      // The lease may end while earlier callbacks run.
-      if (this.#arbiter !== undefined && this.isFenced) this.#whenValidated.push(each)
-      else new Promise((resolve) => resolve(each())).catch(failed)
-    }
-  }
-
-  #shutDown(reason: string): void {
-    this.#isShutDown = true
-    this.#wake()
-    void this.system.coordinatedShutdown.fail(reason)
-  }
-
   // ---- leaving ----
 
   async #leaveInOrder(): Promise<void> {
-    const isAlone = this.#state.members.every(({ node }) => sameNode(node, this.self))
-    if (this.#isShutDown || isAlone || this.#status === undefined) return
+    const isAlone = this.#node.state.members.every(({ node }) => sameNode(node, this.self))
+    if (this.#node.isShutDown || isAlone || this.#node.status === undefined) return
     this.leave()
     const { leaveTimeoutMs } = this.settings
-    const hasLeft = (): boolean => this.#status === 'Exiting' || this.#isShutDown
-    if (await this.#reached(hasLeft, leaveTimeoutMs)) return
+    const hasLeft = (): boolean => this.#node.status === 'Exiting' || this.#node.isShutDown
+    if (await this.#node.reached(hasLeft, leaveTimeoutMs)) return
     this.system.log.warn(
       { leaveTimeoutMs },
       'graceful leave timed out; shutting down anyway. Check for unreachable members or raise leaveTimeoutMs',
@@ -387,42 +319,10 @@ export class Cluster {
   }
 
   async #confirmExit(): Promise<void> {
-    this.#isShutDown = true
+    this.#node.isShutDown = true
     await this.#membership?.ask<'Done'>((replyTo) => ({ type: 'ExitingDone', replyTo }), {
       timeoutMs: 1_000,
     })
-  }
-
-  // ---- waiting ----
-
-  /** False when `reached` does not hold within the time. */
-  #reached(reached: () => boolean, timeoutMs: number): Promise<boolean> {
-    if (reached()) return Promise.resolve(true)
-    return new Promise((resolve) => {
-      const { timers } = this.system.platform
-      const timer = timerTask(() => {
-        this.#waiting = this.#waiting.filter((each) => each !== waiting)
-        resolve(false)
-      })
-      const waiting = {
-        reached,
-        resolve: () => {
-          timers.cancel(timer)
-          resolve(true)
-        },
-      }
-      this.#waiting.push(waiting)
-      timers.start(timer, timeoutMs)
-    })
-  }
-
-  #wake(): void {
-    const waiting = this.#waiting
-    this.#waiting = []
-    for (const each of waiting) {
-      if (each.reached()) each.resolve()
-      else this.#waiting.push(each)
-    }
   }
 
   #tell(command: MembershipCommand): void {

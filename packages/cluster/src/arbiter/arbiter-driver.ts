@@ -1,18 +1,12 @@
-import { type ActorSystem, reasonOf, type TimerTask } from '@troupe/actor'
+import { type ActorRef, type ActorSystem, reasonOf, type TimerTask } from '@troupe/actor'
 import { livenessMs, timerTask } from '@troupe/actor/spi'
 import { boolean, record } from '@troupe/crdt/wire'
 import type { Protocol } from '../links/protocol.ts'
-import type { Member } from '../membership/member.ts'
+import type { LocalNode } from '../local-node.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
 import { type ArbiterEffect, Arbitration, ROUND_MS } from './arbitration.ts'
 import { type Arbiter, decodeRoster, encodeRoster, type Roster, withoutNodes } from './roster.ts'
-
-interface ArbiterHost {
-  members(): readonly Member[]
-  /** Called after every successful round. */
-  perform(effects: readonly ArbiterEffect[]): void
-}
 
 /** Gives `Arbitration` time, the store and the network. One round runs at a time. */
 export class ArbiterDriver {
@@ -20,8 +14,9 @@ export class ArbiterDriver {
   readonly #system: ActorSystem
   readonly #remoting: Remoting
   readonly #store: Arbiter
-  readonly #host: ArbiterHost
+  readonly #node: LocalNode
   readonly #timer: TimerTask = timerTask(() => this.#tick())
+  #membership: ActorRef<ArbiterEffect> | undefined
   #running: Promise<void> | undefined
   #phase: 'New' | 'Active' | 'Stopped' = 'New'
   #hasWritten = false
@@ -29,12 +24,13 @@ export class ArbiterDriver {
   #isLapsed = false
   #ticks = 0
 
-  constructor(remoting: Remoting, store: Arbiter, leaseMs: number, host: ArbiterHost) {
+  constructor(remoting: Remoting, store: Arbiter, leaseMs: number, node: LocalNode) {
     this.machine = new Arbitration(remoting.self, leaseMs, store.newSlot)
     this.#system = remoting.system
     this.#remoting = remoting
     this.#store = store
-    this.#host = host
+    this.#node = node
+    node.arbitration = this.machine
     remoting.register(beatProtocol, (from, { hasStore, wantsReply }) => {
       const isFirst = this.machine.heard(from, hasStore, this.#now())
       if (wantsReply) this.#beat(from, false)
@@ -52,8 +48,10 @@ export class ArbiterDriver {
     return `the node at ${peer.address} uses the same store, but the link to it fails (${failure}); check that both have the same secret and TLS settings, and reach each other's advertised address`
   }
 
-  start(): void {
+  /** `membership` receives the effects of each round. */
+  start(membership: ActorRef<ArbiterEffect>): void {
     if (this.#phase !== 'New') return
+    this.#membership = membership
     this.#phase = 'Active'
     this.#tick()
   }
@@ -121,7 +119,7 @@ export class ArbiterDriver {
 
   async #round(): Promise<void> {
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-      const round = { startedAt: this.#now(), members: this.#host.members() }
+      const round = { startedAt: this.#now(), members: this.#node.state.members }
       const read = decodeRoster(await this.#limited(this.#store.read()))
       if (this.#phase !== 'Active') return
       const next = this.machine.propose(read, round, this.#now())
@@ -162,7 +160,8 @@ export class ArbiterDriver {
       this.#phase = 'Stopped'
       this.#system.platform.timers.cancel(this.#timer)
     }
-    this.#host.perform(all)
+    for (const effect of all) this.#membership?.tell(effect)
+    this.#node.arbitrated()
   }
 
   #limited<T>(call: Promise<T>): Promise<T> {

@@ -1,29 +1,28 @@
-import type { Logger } from '@troupe/actor'
 import { expect, it } from 'vitest'
 import { DowningDriver } from './driver.ts'
-import type { DowningReport } from './report.ts'
-import { downingRules } from './settings.ts'
 import { node, split } from './downing.test-support.ts'
 
 it('stays only while all on this side answer, and in the end when each has answered since it was due', () => {
   const STABLE_AFTER_MS = 1_000
-  const decisions: DowningReport[] = []
+  const decisions: unknown[] = []
   let now = 0
   let silenceMs = 650
   const driver = new DowningDriver(
     {
       self: node('a'),
-      log: { warn: () => {} } as unknown as Logger,
+      log: { warn: () => {} },
       now: () => now,
-      isMember: () => true,
-      gossip: () => split('abc', 'de'),
-      confirmedExits: () => new Set(),
-      hasHeardAll: (silenceMaxMs) => silenceMs <= silenceMaxMs,
-      down: () => {},
-      decided: (report) => decisions.push(report),
-      answer: () => {},
-    },
-    downingRules({}, STABLE_AFTER_MS),
+      settings: { downing: {}, stableAfterMs: STABLE_AFTER_MS },
+      membership: {
+        isMember: true,
+        gossip: split('abc', 'de'),
+        confirmedExits: new Set(),
+        downAll: () => [],
+      },
+      perform: () => {},
+      publish: (events: unknown[]) => decisions.push(...events),
+    } as never,
+    { hasHeardAll: (silenceMaxMs: number) => silenceMs <= silenceMaxMs } as never,
   )
   const decidedAt = (at: number): number => {
     now = at

@@ -1,63 +1,45 @@
-import type { Logger } from '@troupe/actor'
+import type { HeartbeatsDriver } from '../failure-detection/heartbeats-driver.ts'
 import { isLeaseHeld, type Lease, leaseAnswer } from '../lease.ts'
-import type { UniqueAddress } from '../node-address.ts'
+import type { MembershipEnvironment } from '../membership/environment.ts'
 import { LeaseKeeper } from './lease-keeper.ts'
 import type { DowningReport } from './report.ts'
-import type { DowningRules } from './settings.ts'
+import { downingRules } from './settings.ts'
 import { Downing } from './downing.ts'
 import type { Gossip } from '../membership/gossip.ts'
 
-/** What the resolver needs of the actor it lives in. */
-export interface DowningHost {
-  readonly self: UniqueAddress
-  readonly log: Logger
-  now(): number
-  /** False before joining and after the end. */
-  isMember(): boolean
-  /** The present view. */
-  gossip(): Gossip
-  /** Members that have said that they have finished leaving. */
-  confirmedExits(): ReadonlySet<string>
-  /** Whether nobody who counts as reachable is silent at present, or has been for longer than `silenceMaxMs`. */
-  hasHeardAll(silenceMaxMs: number): boolean
-  /** In one step, so that who learns of the end of one learns of that of all. */
-  down(nodes: readonly UniqueAddress[]): void
-  /** A decision, before anybody is downed by it. */
-  decided(report: DowningReport): void
-  /** Calls back in the actor's turn with the outcome, false when it fails. */
-  answer(question: Promise<boolean>, then: (isYes: boolean) => void): void
-}
-
 /** Gives the resolver time, the present view and its lease, and does what it decides. */
 export class DowningDriver {
-  readonly #host: DowningHost
+  readonly #env: MembershipEnvironment
+  readonly #heartbeats: HeartbeatsDriver
   readonly #downing: Downing
   readonly #lease: Lease | undefined
   readonly #keeper: LeaseKeeper
 
-  constructor(host: DowningHost, rules: DowningRules) {
-    this.#host = host
-    this.#downing = new Downing(host.self, rules)
-    this.#lease = rules.strategy === 'LeaseMajority' ? rules.lease?.(host.self) : undefined
+  constructor(env: MembershipEnvironment, heartbeats: HeartbeatsDriver) {
+    const rules = downingRules(env.settings.downing, env.settings.stableAfterMs)
+    this.#env = env
+    this.#heartbeats = heartbeats
+    this.#downing = new Downing(env.self, rules)
+    this.#lease = rules.strategy === 'LeaseMajority' ? rules.lease?.(env.self) : undefined
     this.#keeper = new LeaseKeeper(rules.leaseTimeoutMs, rules.leaseReleaseAfterMs)
   }
 
   /** The view has changed. */
   viewed(gossip: Gossip): void {
-    this.#downing.viewed(gossip, this.#host.now())
+    this.#downing.viewed(gossip, this.#env.now())
   }
 
   /** What would be decided now, and when it would be due. */
   explain(): DowningReport {
-    const host = this.#host
-    return this.#downing.explain(host.gossip(), host.now(), host.confirmedExits())
+    const { gossip, confirmedExits } = this.#env.membership
+    return this.#downing.explain(gossip, this.#env.now(), confirmedExits)
   }
 
   tick(): void {
-    const host = this.#host
-    if (!host.isMember()) return
-    const now = host.now()
-    const report = this.#downing.tick(host.gossip(), now, host.confirmedExits())
+    const { isMember, gossip, confirmedExits } = this.#env.membership
+    if (!isMember) return
+    const now = this.#env.now()
+    const report = this.#downing.tick(gossip, now, confirmedExits)
     if (report !== undefined && this.#isOutdated(report)) return
     if (report?.lease === undefined || this.#lease === undefined) {
       this.#leaseUnused(now)
@@ -99,28 +81,28 @@ export class DowningDriver {
   #isOutdated({ verdict, stableForMs, stableAfterMs }: DowningReport): boolean {
     const lateMs = stableForMs - stableAfterMs
     const silenceMaxMs = lateMs > stableAfterMs * PATIENCE ? lateMs : 0
-    return verdict === 'Stay' && !this.#host.hasHeardAll(silenceMaxMs)
+    return verdict === 'Stay' && !this.#heartbeats.hasHeardAll(silenceMaxMs)
   }
 
   #perform(report: DowningReport): void {
     const { strategy, verdict, rule, reason, here, there, indirect, votes, nodes } = report
     const downed = nodes.map(({ address }) => address)
     const why = { strategy, verdict, rule, reason, votes, here, there, indirect }
-    this.#host.log.warn({ downed, ...why }, 'downing members')
-    this.#host.decided(report)
-    this.#host.down(nodes)
+    this.#env.log.warn({ downed, ...why }, 'downing members')
+    this.#env.publish([{ type: 'DowningDecided', report }])
+    this.#env.perform(this.#env.membership.downAll(nodes))
   }
 
   // ---- the lease ----
 
   #acquire(lease: Lease): void {
     const { question } = this.#keeper
-    this.#host.log.info({}, 'acquiring the downing lease')
-    this.#host.answer(
-      leaseAnswer(() => lease.acquire()),
+    this.#env.log.info({}, 'acquiring the downing lease')
+    this.#request(
+      () => lease.acquire(),
       (isOurs) => {
         const isLate = this.#keeper.answered(question, isOurs)
-        this.#host.log.info({ isOurs, isLate }, 'downing lease request completed')
+        this.#env.log.info({ isOurs, isLate }, 'downing lease request completed')
         if (isLate) this.#release(lease)
         else this.tick()
       },
@@ -128,16 +110,25 @@ export class DowningDriver {
   }
 
   #leaseUnused(now: number): void {
-    const isQuiet = this.#host.gossip().reachability.isAllReachable
+    const isQuiet = this.#env.membership.gossip.reachability.isAllReachable
     if (this.#keeper.unused(now, isQuiet) && this.#lease !== undefined) this.#release(this.#lease)
   }
 
   #release(lease: Lease): void {
-    this.#host.answer(
-      leaseAnswer(() => lease.release()),
+    this.#request(
+      () => lease.release(),
       (isFree) => {
-        this.#host.log.info({ isFree }, 'released the downing lease')
+        this.#env.log.info({ isFree }, 'released the downing lease')
       },
+    )
+  }
+
+  /** Calls `then` in the actor's turn with the outcome, false if the request fails. */
+  #request(call: () => Promise<boolean>, then: (isYes: boolean) => void): void {
+    this.#env.context.pipeToSelf(
+      leaseAnswer(call),
+      (isYes) => ({ type: 'LeaseAnswered', resume: () => then(isYes) }),
+      () => ({ type: 'LeaseAnswered', resume: () => then(false) }),
     )
   }
 }

@@ -1,36 +1,32 @@
-import type { Logger } from '@troupe/actor'
+import { downingRules } from '../downing/settings.ts'
+import type { HeartbeatsDriver } from '../failure-detection/heartbeats-driver.ts'
+import type { MembershipEnvironment } from '../membership/environment.ts'
+import type { Gossip } from '../membership/gossip.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import type { Remoting } from '../remote/remoting.ts'
-import type { Membership } from '../membership/membership.ts'
 import { membershipProtocol } from '../membership/messages.ts'
-import type { StallGuard } from './stall-guard.ts'
-
-/** What the stall guard needs of the actor it lives in. */
-export interface StallHost {
-  readonly log: Logger
-  /** The downing strategy never lets a minority of the voters down the majority. */
-  readonly majorityDecides: boolean
-  now(): number
-  membership(): Membership
-  /** The doubt whether this node is still a member has ended well. */
-  validated(): void
-}
+import { ShortPauses } from './short-pauses.ts'
+import { StallGuard } from './stall-guard.ts'
 
 /** Asks the others, after this node stood still, whether it is still a member; and answers them. */
 export class StallDriver {
-  readonly #remoting: Remoting
   readonly #guard: StallGuard
-  readonly #host: StallHost
+  readonly #env: MembershipEnvironment
+  /** The downing strategy never lets a minority of the voters down the majority. */
+  readonly #majorityDecides: boolean
 
-  constructor(remoting: Remoting, guard: StallGuard, host: StallHost) {
-    this.#remoting = remoting
-    this.#guard = guard
-    this.#host = host
+  constructor(env: MembershipEnvironment, heartbeats: HeartbeatsDriver) {
+    const { stallLimitMs, heartbeatIntervalMs, downing, stableAfterMs } = env.settings
+    const { strategy, role } = downingRules(downing, stableAfterMs)
+    const pauses = new ShortPauses(stallLimitMs, heartbeatIntervalMs, () => heartbeats.heardAt())
+    this.#env = env
+    this.#majorityDecides = strategy === 'KeepMajority' && role === undefined
+    this.#guard = new StallGuard(env.self, stallLimitMs, env.now(), pauses)
+    env.node.guard(this.#guard)
   }
 
   /** `from` stood still, and wants to know whether we still count it. */
   asked(from: UniqueAddress, round: number): void {
-    const membership = this.#host.membership()
+    const { membership } = this.#env
     // Whoever has left or was removed counts nobody, which says nothing about `from`.
     if (!membership.isMember) return
     const isMember = membership.counts(from)
@@ -38,43 +34,48 @@ export class StallDriver {
     const key = nodeKey(from)
     // News of a recent join may not have arrived yet, and a denial would shut the new node down.
     if (!gossip.members.has(key) && !gossip.tombstones.has(key)) return
-    const isInDoubt = isMember && this.#guard.isFenced(this.#host.now())
-    if (isInDoubt && !this.#guard.mayConfirm(from, gossip, this.#host.majorityDecides)) return
-    this.#remoting.post(from, membershipProtocol, { type: 'StillMemberAck', round, isMember })
+    const isInDoubt = isMember && this.#guard.isFenced(this.#env.now())
+    if (isInDoubt && !this.#guard.mayConfirm(from, gossip, this.#majorityDecides)) return
+    this.#env.remoting.post(from, membershipProtocol, { type: 'StillMemberAck', round, isMember })
   }
 
   /** `from` still counts us. */
   confirmed(from: UniqueAddress, round: number): void {
     this.#guard.confirmed(from, round)
-    this.settle()
+    this.#settle()
   }
 
   /** To be called every second. */
   tick(): void {
-    const ticks = this.#guard.tick(this.#host.now())
+    const ticks = this.#guard.tick(this.#env.now())
     if (ticks === 0) return
-    this.settle()
-    const { round, to } = this.#guard.questions(this.#host.membership())
+    this.#settle()
+    const { round, to } = this.#guard.questions(this.#env.membership)
     if (ticks % WARN_EVERY_TICKS === WARN_AFTER_TICKS && to.length > 0) {
-      this.#host.log.warn(
+      this.#env.log.warn(
         { waitingFor: to.map(({ address }) => address) },
         'node is fenced after a process pause; entities, singletons and remote messages wait until a majority confirms its membership. Check connectivity to the listed nodes',
       )
     }
     for (const node of to) {
-      this.#remoting.post(node, membershipProtocol, { type: 'StillMember', round })
+      this.#env.remoting.post(node, membershipProtocol, { type: 'StillMember', round })
     }
   }
 
-  /** To be called when there are other members, too: fewer answers may be enough then. */
-  settle(): void {
-    const { isMember, gossip } = this.#host.membership()
+  /** Fewer confirmations may be enough now. */
+  membersChanged(gossip: Gossip): void {
+    this.#guard.membersChanged(gossip, this.#env.now())
+    this.#settle()
+  }
+
+  #settle(): void {
+    const { isMember, gossip } = this.#env.membership
     if (!isMember || !this.#guard.settle(gossip)) return
-    this.#host.log.warn(
+    this.#env.log.warn(
       { stalls: this.#guard.stalls },
       'process paused longer than stallLimitMs; membership confirmed, resuming',
     )
-    this.#host.validated()
+    this.#env.node.validated()
   }
 }
 

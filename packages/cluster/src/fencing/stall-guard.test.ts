@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { JOIN, three, town } from '../membership/membership-town.test-support.ts'
+import { defaultClusterSettings } from '../settings.ts'
 import { StallDriver } from './stall-driver.ts'
 import { StallGuard } from './stall-guard.ts'
 
@@ -85,13 +86,15 @@ it('who has ended its own part does not tell others that they are no members', (
   const remoting = {
     post: (_to: unknown, _protocol: unknown, answer: unknown) => answers.push(answer),
   }
-  const driver = new StallDriver(remoting as never, new StallGuard(b, LIMIT_MS, 0), {
-    log: {} as never,
-    majorityDecides: true,
+  const env = {
+    self: b,
+    settings: defaultClusterSettings,
+    remoting,
+    node: { guard: () => {} },
+    membership: town.at(b),
     now: () => 0,
-    membership: () => town.at(b),
-    validated: () => {},
-  })
+  }
+  const driver = new StallDriver(env as never, {} as never)
 
   driver.asked(a, 1)
   town.at(b).exitingDone()

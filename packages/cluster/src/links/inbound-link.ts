@@ -1,6 +1,7 @@
 import type { Link, TimerTask } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
 import type { UniqueAddress } from '../node-address.ts'
+import type { Delivery } from '../remote/delivery.ts'
 import {
   AcceptorHandshake,
   type HandshakeResult,
@@ -12,45 +13,30 @@ import {
 import { FrameOpener } from '../security/secure-frames.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
 import { mayClaim } from '../transport/attested-link.ts'
-import { BatchReader, type Deliver } from './batch.ts'
+import { BatchReader } from './batch.ts'
+import { type LinkEnvironment, linkRefused } from './environment.ts'
 import { LinkPatience } from './link-patience.ts'
-import { LEFT, REMOVED } from './outbound-stream.ts'
 import {
   FEATURES,
   FRAME_BYTES_MAX,
   HANDSHAKE_FRAME_BYTES_MAX,
+  LEFT,
+  REMOVED,
   type StreamName,
 } from './protocol.ts'
 import { writeReceipt } from './link-pulse.ts'
-import type { StreamHost } from './stream-host.ts'
 import { ValidationQueue } from './validation-queue.ts'
-
-/** What an accepted link needs of its node. */
-export interface InboundHost extends StreamHost {
-  /** The peer has proven who it is. */
-  greeted(peer: UniqueAddress, link: InboundLink): void
-  /** Looks up what a target of `peer` stands for; asked once per target and link. */
-  resolve(
-    peer: UniqueAddress,
-    target: string,
-    payload: PayloadCodec,
-    patience: LinkPatience,
-  ): Deliver
-  /** Whether a quarantined node is to hear that it was removed, and stop. */
-  isToldRemoved(node: UniqueAddress): boolean
-  received(bytes: number): void
-  /** A stranger, or a peer that broke the protocol, was turned away. */
-  refused(remote: string, reason: string): void
-  closed(link: InboundLink): void
-}
 
 /**
  * A link that somebody else opened to us. Until the other end has proven that it belongs to the
  * cluster, nothing but the handshake is decoded, and only a little of it, and not for long.
  */
 export class InboundLink {
-  readonly #host: InboundHost
+  readonly #env: LinkEnvironment
+  readonly #delivery: Delivery
   readonly #link: Link
+  readonly #onGreeted: (peer: UniqueAddress) => void
+  readonly #onClosed: () => void
   readonly #handshake: AcceptorHandshake
   readonly #timer: TimerTask
   #peer: UniqueAddress | undefined
@@ -62,20 +48,30 @@ export class InboundLink {
   #confirmed: number | undefined
   #isClosed = false
 
-  constructor(host: InboundHost, link: Link) {
-    this.#host = host
+  /** `onGreeted` runs when the peer has proven its identity. */
+  constructor(
+    env: LinkEnvironment,
+    delivery: Delivery,
+    link: Link,
+    onGreeted: (peer: UniqueAddress) => void,
+    onClosed: () => void,
+  ) {
+    this.#env = env
+    this.#delivery = delivery
     this.#link = link
-    this.#handshake = new AcceptorHandshake(host.identity, host.platform.random.bytes(32))
+    this.#onGreeted = onGreeted
+    this.#onClosed = onClosed
+    this.#handshake = new AcceptorHandshake(env.identity, env.platform.random.bytes(32))
     this.#timer = timerTask(() => this.refuse(NOT_GREETED_IN_TIME, 'handshake timed out'))
-    host.platform.timers.start(this.#timer, host.settings.helloTimeoutMs)
+    env.platform.timers.start(this.#timer, env.settings.helloTimeoutMs)
     link.attach({
       onOpen: () => {},
       onDrain: () => {},
       onFrame: (frame) => this.#onFrame(frame),
       onClose: (reason) => {
         // Also a stranger that the transport has turned away, or that hung up, was one too many.
-        if (!this.#isClosed && this.#peer === undefined) host.refused(link.remote, reason)
-        this.#onClose()
+        if (!this.#isClosed && this.#peer === undefined) linkRefused(env, link.remote, reason)
+        this.#end()
       },
     })
   }
@@ -105,7 +101,7 @@ export class InboundLink {
   close(code: number, reason: string): void {
     if (this.#isClosed) return
     this.confirm()
-    this.#onClose()
+    this.#end()
     // What makes the other end stop has to be from us.
     const opener = reason === REMOVED ? this.#opener : undefined
     this.#link.close(code, opener === undefined ? reason : opener.sealReason(reason))
@@ -114,16 +110,16 @@ export class InboundLink {
   /** Closes the link and counts it as turned away. */
   refuse(code: number, reason: string): void {
     if (this.#isClosed) return
-    this.#host.refused(this.#link.remote, reason)
+    linkRefused(this.#env, this.#link.remote, reason)
     this.close(code, reason)
   }
 
-  #onClose(): void {
+  #end(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#host.platform.timers.cancel(this.#timer)
+    this.#env.platform.timers.cancel(this.#timer)
     this.#validation?.close()
-    this.#host.closed(this)
+    this.#onClosed()
   }
 
   #onFrame(frame: Uint8Array): void {
@@ -154,22 +150,22 @@ export class InboundLink {
       return
     }
     if (frameKey !== undefined) this.#opener = new FrameOpener(frameKey)
-    if (this.#host.isQuarantined(peer)) {
-      this.refuse(NOT_AUTHENTIC, this.#host.isToldRemoved(peer) ? REMOVED : LEFT)
+    if (this.#env.quarantine.has(peer)) {
+      this.refuse(NOT_AUTHENTIC, this.#env.quarantine.isHarmful(peer) ? REMOVED : LEFT)
       return
     }
-    this.#host.platform.timers.cancel(this.#timer)
+    this.#env.platform.timers.cancel(this.#timer)
     if ((features & FEATURES.Receipts) !== 0) this.#confirmed = 0
     this.#peer = peer
     this.#stream = stream
     const patience = new LinkPatience()
-    const refs = this.#host.translator(peer)
+    const refs = this.#env.translator(peer)
     if (refs.messageTypes !== undefined) {
       this.#validation = new ValidationQueue(
-        this.#host.platform.timers,
+        this.#env.platform.timers,
         (reason, messages) => {
-          this.#host.count(reason, messages)
-          this.#host.warn(
+          this.#env.count(reason, messages)
+          this.#env.sparingLog.warn(
             { from: peer.address, reason, messages },
             'messages dropped while waiting for an asynchronous validator; use a faster schema',
           )
@@ -180,16 +176,17 @@ export class InboundLink {
     const payload = new PayloadCodec(refs, { validator: this.#validation })
     this.#reader = new BatchReader(
       (target) => {
-        const deliver = this.#host.resolve(peer, target, payload, patience)
+        const deliver = this.#delivery.resolve(peer, target, payload, patience)
         return this.#validation?.ordered(deliver) ?? deliver
       },
       (news) => payload.learn(news),
     )
-    this.#host.greeted(peer, this)
+    this.#onGreeted(peer)
   }
 
   #read(reader: BatchReader, frame: Uint8Array): void {
-    this.#host.received(frame.length)
+    this.#env.counters.bytesReceived += frame.length
+    this.#delivery.fence.turn()
     try {
       if (frame.length > FRAME_BYTES_MAX) throw new RangeError(`a frame of ${frame.length} bytes`)
       const opened = this.#opener === undefined ? frame : this.#opener.open(frame)

@@ -1,18 +1,19 @@
 import type { Link, LinkHandlers } from '@troupe/actor'
 import { describe, expect, it } from 'vitest'
 import { DiallerHandshake } from '../security/handshake.ts'
-import type { InboundHost, InboundLink } from './inbound-link.ts'
 import { InboundLinks } from './inbound-links.ts'
+import { LinkCounters } from './link-counters.ts'
 import { defaultLinkSettings } from './link-settings.ts'
 import type { StreamName } from './protocol.ts'
+import { Quarantine } from './quarantine.ts'
 
 const B = { address: 'b:1', uid: 'uid-b' }
 
 /** The links of B, and peers that open one and prove themselves. */
 function inboundLinks() {
   const closed: string[] = []
-  const greeted: InboundLink[] = []
-  const host = {
+  const greeted: unknown[] = []
+  const env = {
     platform: {
       random: { bytes: () => new Uint8Array(32) },
       timers: { start: () => {}, cancel: () => {} },
@@ -20,16 +21,15 @@ function inboundLinks() {
     identity: { cluster: 'bank', self: B, secrets: [], features: 0, toleratesUnsealed: true },
     settings: defaultLinkSettings,
     translator: () => ({ self: B, peer: B }),
-    isQuarantined: () => false,
-    greeted: (_: unknown, link: InboundLink) => {
-      greeted.push(link)
-      links.greeted(link)
-    },
-    refused: () => {},
-    received: () => {},
-    closed: (link: InboundLink) => links.closed(link),
+    quarantine: new Quarantine(),
+    counters: new LinkCounters(),
   }
-  const links: InboundLinks = new InboundLinks(host as unknown as InboundHost)
+  const links = new InboundLinks(
+    env as never,
+    {} as never,
+    (peer) => greeted.push(peer),
+    () => {},
+  )
   const open = (name: string, address: string, uid: string, stream: StreamName): void => {
     let handlers: LinkHandlers | undefined
     const self = { address, uid }

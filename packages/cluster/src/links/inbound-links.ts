@@ -1,25 +1,43 @@
 import type { Link } from '@troupe/actor'
-import type { UniqueAddress } from '../node-address.ts'
+import { sameNode, type UniqueAddress } from '../node-address.ts'
+import type { Delivery } from '../remote/delivery.ts'
 import { NOT_AUTHENTIC, NOT_GREETED_IN_TIME } from '../security/handshake.ts'
-import { type InboundHost, InboundLink } from './inbound-link.ts'
+import type { LinkEnvironment } from './environment.ts'
+import { InboundLink } from './inbound-link.ts'
 import { WaitingRoom } from '../security/waiting-room.ts'
 
 /** All links that others have opened to this node; few of them may be in their handshake. */
 export class InboundLinks {
-  readonly #host: InboundHost
+  readonly #env: LinkEnvironment
+  readonly #delivery: Delivery
+  readonly #onGreeted: (peer: UniqueAddress) => void
+  readonly #onClosed: (peer: UniqueAddress) => void
   readonly #links = new Set<InboundLink>()
-  /** Those whose peer has proven itself, by its address: a node may have links of a thousand others. */
-  readonly #byAddress = new Map<string, Set<InboundLink>>()
   readonly #strangers = new WaitingRoom<InboundLink>(STRANGERS, (link) =>
     link.refuse(NOT_GREETED_IN_TIME, 'too many links without a handshake'),
   )
 
-  constructor(host: InboundHost) {
-    this.#host = host
+  /** The callbacks run for each link whose peer has proven its identity. */
+  constructor(
+    env: LinkEnvironment,
+    delivery: Delivery,
+    onGreeted: (peer: UniqueAddress) => void,
+    onClosed: (peer: UniqueAddress) => void,
+  ) {
+    this.#env = env
+    this.#delivery = delivery
+    this.#onGreeted = onGreeted
+    this.#onClosed = onClosed
   }
 
   accept(link: Link): void {
-    const inbound = new InboundLink(this.#host, link)
+    const inbound: InboundLink = new InboundLink(
+      this.#env,
+      this.#delivery,
+      link,
+      (peer) => this.#greeted(inbound, peer),
+      () => this.#closed(inbound),
+    )
     this.#links.add(inbound)
     this.#strangers.enter(inbound, hostOf(link.remote))
   }
@@ -28,30 +46,24 @@ export class InboundLinks {
    * A peer has one link for each stream. When it opens another one, it has given up the older, which
    * may still bring what it said before: taken in late, that would be out of order.
    */
-  greeted(link: InboundLink): void {
+  #greeted(link: InboundLink, peer: UniqueAddress): void {
+    this.#env.counters.linksAccepted++
     this.#strangers.leave(link)
-    const { peer, stream } = link
-    if (peer === undefined) return
     for (const each of this.#linksOf(peer)) {
-      if (each.stream !== stream) continue
+      if (each === link || each.stream !== link.stream) continue
       each.close(REPLACED, 'the peer has opened another link for the same stream')
     }
-    const links = this.#byAddress.get(peer.address)
-    if (links === undefined) this.#byAddress.set(peer.address, new Set([link]))
-    else links.add(link)
+    this.#onGreeted(peer)
   }
 
-  closed(link: InboundLink): void {
+  #closed(link: InboundLink): void {
     this.#links.delete(link)
     this.#strangers.leave(link)
-    const address = link.peer?.address ?? ''
-    const links = this.#byAddress.get(address)
-    if (links?.delete(link) === true && links.size === 0) this.#byAddress.delete(address)
+    if (link.peer !== undefined) this.#onClosed(link.peer)
   }
 
   #linksOf(node: UniqueAddress): readonly InboundLink[] {
-    const links = [...(this.#byAddress.get(node.address) ?? [])]
-    return links.filter(({ peer }) => peer?.uid === node.uid)
+    return [...this.#links].filter(({ peer }) => peer !== undefined && sameNode(peer, node))
   }
 
   /** Confirms to everybody what has come. */
@@ -74,8 +86,8 @@ export class InboundLinks {
 
   /** Closes links of all incarnations at the address of `node` but this one. */
   closeOthersAt({ address, uid }: UniqueAddress, reason: string): void {
-    for (const link of this.#byAddress.get(address) ?? []) {
-      if (link.peer?.uid !== uid) link.close(NOT_AUTHENTIC, reason)
+    for (const link of this.#links) {
+      if (link.peer?.address === address && link.peer.uid !== uid) link.close(NOT_AUTHENTIC, reason)
     }
   }
 

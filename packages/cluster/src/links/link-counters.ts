@@ -21,48 +21,15 @@ export interface LinkMetrics {
 }
 
 export class LinkCounters {
-  #messagesSent = 0
-  #messagesReceived = 0
-  #bytesSent = 0
-  #bytesReceived = 0
-  #linksRefused = 0
-  #linksAccepted = 0
-  readonly #dropped = new Map<string, number>()
+  messagesSent = 0
+  messagesReceived = 0
+  bytesSent = 0
+  bytesReceived = 0
+  linksRefused = 0
+  linksAccepted = 0
+  readonly dropped: Map<string, number> = new Map()
 
-  sent(bytes: number, messages: number): void {
-    this.#bytesSent += bytes
-    this.#messagesSent += messages
-  }
-
-  receivedFrame(bytes: number): void {
-    this.#bytesReceived += bytes
-  }
-
-  receivedMessage(): void {
-    this.#messagesReceived++
-  }
-
-  accepted(): void {
-    this.#linksAccepted++
-  }
-
-  refused(): void {
-    this.#linksRefused++
-  }
-
-  dropped(reason: string, messages: number): void {
-    this.#dropped.set(reason, (this.#dropped.get(reason) ?? 0) + messages)
-  }
-
-  get counts(): Omit<LinkMetrics, 'queued' | 'unacknowledged'> {
-    return {
-      messagesSent: this.#messagesSent,
-      messagesReceived: this.#messagesReceived,
-      bytesSent: this.#bytesSent,
-      bytesReceived: this.#bytesReceived,
-      linksRefused: this.#linksRefused,
-      linksAccepted: this.#linksAccepted,
-      dropped: new Map(this.#dropped),
-    }
+  drop(reason: string, messages: number): void {
+    this.dropped.set(reason, (this.dropped.get(reason) ?? 0) + messages)
   }
 }

@@ -2,8 +2,9 @@ import { typeOf, Undelivered } from '@troupe/actor/spi'
 import { type Codec, decode, encode } from '@troupe/crdt/wire'
 import { BatchWriter } from './batch.ts'
 import { MessageTooLarge } from '../serialization/message-writer.ts'
-import { dropPost, type Post, type StreamHost } from './stream-host.ts'
 import { PayloadCodec, type RefTranslator } from '../serialization/payload-codec.ts'
+import type { LinkEnvironment } from './environment.ts'
+import { dropPost, type Post } from './post.ts'
 import { FEATURES, FRAME_BYTES_MAX, type Protocol, ROOM_FOR_NAMES } from './protocol.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
 
@@ -13,17 +14,17 @@ import type { RemoteRef } from '../remote/remote-ref.ts'
  */
 export class MessageEncoder {
   readonly payload: PayloadCodec
-  readonly #host: StreamHost
+  readonly #env: LinkEnvironment
   readonly #messageBytesMax: number
   readonly #postBytesMax: number
   readonly #codecs = new Map<Protocol<unknown>, Codec<unknown>>()
 
   /** `messageBytesMax`: for messages of users; services cut their own, and may fill a frame. */
-  constructor(host: StreamHost, payload: PayloadCodec, messageBytesMax: number) {
-    this.#host = host
+  constructor(env: LinkEnvironment, payload: PayloadCodec, messageBytesMax: number) {
+    this.#env = env
     this.payload = payload
     this.#messageBytesMax = messageBytesMax
-    this.#postBytesMax = FRAME_BYTES_MAX - host.settings.batchBytes - ROOM_FOR_NAMES
+    this.#postBytesMax = FRAME_BYTES_MAX - env.settings.batchBytes - ROOM_FOR_NAMES
     payload.nestedBytesMax = this.#postBytesMax
   }
 
@@ -34,7 +35,7 @@ export class MessageEncoder {
     } catch (error) {
       const fields = { recipient: ref.path, messageType: typeOf(message) }
       const reason = this.#failed(fields, error, this.#messageBytesMax)
-      this.#host.drop(message, ref, reason)
+      this.#env.drop(message, ref, reason)
       if (ref.isQuestion && !(message instanceof Undelivered)) {
         const cause = reason === 'MessageTooLarge' ? 'ReplyTooLarge' : 'ReplyNotSerializable'
         ref.tell(new Undelivered(ref.localPath, cause))
@@ -52,12 +53,7 @@ export class MessageEncoder {
       if (bytes.length > bytesMax) throw new MessageTooLarge(bytes.length, bytesMax)
       return bytes
     } catch (error) {
-      dropPost(
-        this.#host,
-        post,
-        message,
-        this.#failed({ protocol: protocol.name }, error, bytesMax),
-      )
+      dropPost(this.#env, post, message, this.#failed({ protocol: protocol.name }, error, bytesMax))
       return undefined
     }
   }
@@ -79,10 +75,13 @@ export class MessageEncoder {
   /** Logs the failure and returns the reason for the dead letter. */
   #failed(fields: object, error: unknown, bytesMax: number): string {
     if (error instanceof MessageTooLarge) {
-      this.#host.warn({ ...fields, bytes: error.bytes, bytesMax }, 'message too large for the link')
+      this.#env.sparingLog.warn(
+        { ...fields, bytes: error.bytes, bytesMax },
+        'message too large for the link',
+      )
       return 'MessageTooLarge'
     }
-    this.#host.warn({ ...fields, err: error }, 'message could not be encoded')
+    this.#env.sparingLog.warn({ ...fields, err: error }, 'message could not be encoded')
     return 'NotSerializable'
   }
 }
@@ -99,13 +98,13 @@ export class LinkEncoder {
 
   /** `features`: those that both ends of the link have. */
   constructor(
-    host: StreamHost,
+    env: LinkEnvironment,
     refs: RefTranslator,
     features: number,
-    messageBytesMax: number = host.settings.messageBytesMax,
+    messageBytesMax: number = env.settings.messageBytesMax,
   ) {
     this.#payload = new PayloadCodec(refs)
-    this.#messages = new MessageEncoder(host, this.#payload, messageBytesMax)
+    this.#messages = new MessageEncoder(env, this.#payload, messageBytesMax)
     this.#features = features
     this.#hasContext = (features & FEATURES.MessageContext) !== 0
   }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { counts, stream, target } from './outbound-stream.test-support.ts'
-import type { Post } from './stream-host.ts'
+import type { Post } from './post.ts'
 
 describe('what waits', () => {
   const full = 'x'.repeat(900)

@@ -1,59 +1,80 @@
+import type { LinkEnvironment } from './environment.ts'
 import { MessageEncoder } from './link-encoder.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
+import { dropPost, type Post } from './post.ts'
 import type { Protocol } from './protocol.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
-import { dropPost, type Post, type StreamHost } from './stream-host.ts'
-import { type Waiting, WaitingMessages } from './waiting-messages.ts'
+
+/**
+ * A message that waits for its link, in bytes that can go over any link: so its size is known, and
+ * what its sender does with it afterwards changes nothing.
+ */
+type Waiting =
+  | {
+      readonly kind: 'Tell'
+      readonly ref: RemoteRef
+      readonly bytes: Uint8Array
+      readonly context: Uint8Array | undefined
+    }
+  /** Without bytes for a message that is kept elsewhere until it is acknowledged: a watch. */
+  | { readonly kind: 'Post'; readonly post: Post; readonly bytes: Uint8Array | undefined }
 
 /**
  * What waits for the link of one stream, bounded in messages and, together with what the link still has,
  * in bytes. What does not fit, or is not sent after all, becomes a dead letter with its reason.
  */
 export class OutboundQueue {
-  readonly #host: StreamHost
+  readonly #env: LinkEnvironment
   readonly #messageBytesMax: number
   readonly #bytesUnderway: () => number
-  readonly #waiting = new WaitingMessages()
+  #urgent: Waiting[] = []
+  #others: Waiting[] = []
+  #bytes = 0
   /** Makes of messages what can go over any link. */
   #atHome: MessageEncoder | undefined
   #isClosed = false
 
   /** `bytesUnderway`: what was handed to the link and the host has not taken yet. */
-  constructor(host: StreamHost, messageBytesMax: number, bytesUnderway: () => number) {
-    this.#host = host
+  constructor(env: LinkEnvironment, messageBytesMax: number, bytesUnderway: () => number) {
+    this.#env = env
     this.#messageBytesMax = messageBytesMax
     this.#bytesUnderway = bytesUnderway
   }
 
   get count(): number {
-    return this.#waiting.count
+    return this.#urgent.length + this.#others.length
   }
 
   /** Of all messages that wait. */
   get bytes(): number {
-    return this.#waiting.bytes
+    return this.#bytes
   }
 
   /** The first message of `protocol` that waits and is kept elsewhere as well. */
   firstReliable<T>(protocol: Protocol<T>): T | undefined {
-    return this.#waiting.firstReliable(protocol)
+    for (const each of this.#others) {
+      if (each.kind === 'Post' && each.post.isReliable && each.post.protocol === protocol) {
+        return each.post.message as T
+      }
+    }
+    return undefined
   }
 
   tell(ref: RemoteRef, message: unknown, context: Uint8Array | undefined): void {
     const refusal = this.#refusal(0)
     if (refusal !== undefined) {
-      this.#host.drop(message, ref, refusal)
+      this.#env.drop(message, ref, refusal)
       return
     }
     const bytes = this.#home.tell(ref, message)
     if (bytes === undefined) return
-    if (this.#refusal(bytes.length) !== undefined) this.#host.drop(message, ref, 'LinkQueueFull')
-    else this.#waiting.push({ kind: 'Tell', ref, bytes: new Uint8Array(bytes), context })
+    if (this.#refusal(bytes.length) !== undefined) this.#env.drop(message, ref, 'LinkQueueFull')
+    else this.#push({ kind: 'Tell', ref, bytes: new Uint8Array(bytes), context })
   }
 
   post(post: Post): void {
     if (post.isReliable) {
-      if (!this.#isClosed) this.#waiting.push({ kind: 'Post', post, bytes: undefined })
+      if (!this.#isClosed) this.#push({ kind: 'Post', post, bytes: undefined })
       return
     }
     const refusal = this.#refusalOf(post, 0)
@@ -65,12 +86,45 @@ export class OutboundQueue {
     if (bytes === undefined) return
     if (this.#refusalOf(post, bytes.length) !== undefined) {
       this.dropPost(post, post.message, 'LinkQueueFull')
-    } else this.#waiting.push({ kind: 'Post', post: { ...post, message: undefined }, bytes })
+    } else this.#push({ kind: 'Post', post: { ...post, message: undefined }, bytes })
+  }
+
+  #push(waiting: Waiting): void {
+    this.#bytes += sizeOf(waiting)
+    if (waiting.kind === 'Post' && waiting.post.protocol.isUrgent === true) {
+      this.#urgent.push(waiting)
+    } else this.#others.push(waiting)
   }
 
   /** Takes out one after the other, what is urgent first, while `canGo`. */
   takeWhile(canGo: () => boolean, take: (waiting: Waiting) => void): void {
-    this.#waiting.takeWhile(canGo, take)
+    this.#urgent = this.#drain(this.#urgent, canGo, take)
+    this.#others = this.#drain(this.#others, canGo, take)
+  }
+
+  #drain(from: Waiting[], canGo: () => boolean, take: (waiting: Waiting) => void): Waiting[] {
+    let done = 0
+    for (const each of from) {
+      if (!canGo()) break
+      done++
+      this.#bytes -= sizeOf(each)
+      take(each)
+    }
+    return done === 0 ? from : from.slice(done)
+  }
+
+  /** Takes out those for which `isMeant` holds. */
+  #takeIf(isMeant: (waiting: Waiting) => boolean): readonly Waiting[] {
+    const taken: Waiting[] = []
+    const stays = (each: Waiting): boolean => {
+      if (!isMeant(each)) return true
+      taken.push(each)
+      this.#bytes -= sizeOf(each)
+      return false
+    }
+    this.#urgent = this.#urgent.filter(stays)
+    this.#others = this.#others.filter(stays)
+    return taken
   }
 
   /** What was to be sent becomes a dead letter as far as it can be read back. */
@@ -79,7 +133,7 @@ export class OutboundQueue {
     if (bytes === undefined) return
     if (each.kind === 'Tell') {
       const message = orNothing(() => this.#home.payload.unpack(bytes))
-      this.#host.drop(message, each.ref, reason)
+      this.#env.drop(message, each.ref, reason)
     } else {
       const message = orNothing(() => this.#home.read(each.post.protocol, bytes))
       this.dropPost(each.post, message, reason)
@@ -87,36 +141,34 @@ export class OutboundQueue {
   }
 
   dropPost(post: Post, message: unknown, reason: string): void {
-    if (!post.isReliable) dropPost(this.#host, post, message, reason)
+    if (!post.isReliable) dropPost(this.#env, post, message, reason)
   }
 
   dropExpired(now: number): void {
-    const expired = this.#waiting.takeIf(
-      (each) => each.kind === 'Post' && isExpired(each.post, now),
-    )
+    const expired = this.#takeIf((each) => each.kind === 'Post' && isExpired(each.post, now))
     for (const each of expired) this.drop(each, 'Expired')
   }
 
   /** Takes nothing any more; what waits is dropped. */
   close(reason: string): void {
     this.#isClosed = true
-    for (const each of this.#waiting.takeIf(() => true)) this.drop(each, reason)
+    for (const each of this.#takeIf(() => true)) this.drop(each, reason)
   }
 
   get #home(): MessageEncoder {
     return (this.#atHome ??= new MessageEncoder(
-      this.#host,
-      new PayloadCodec(this.#host.homeTranslator, { isSelfContained: true }),
+      this.#env,
+      new PayloadCodec(this.#env.homeTranslator, { isSelfContained: true }),
       this.#messageBytesMax,
     ))
   }
 
   /** Why a message of that many bytes cannot wait. The first one may have any size. */
   #refusal(bytes: number): string | undefined {
-    const { linkQueueMax, linkBytesMax } = this.#host.settings
+    const { linkQueueMax, linkBytesMax } = this.#env.settings
     if (this.#isClosed) return 'LinkClosed'
-    if (this.#waiting.count >= linkQueueMax) return 'LinkQueueFull'
-    const kept = this.#waiting.bytes + this.#bytesUnderway()
+    if (this.count >= linkQueueMax) return 'LinkQueueFull'
+    const kept = this.#bytes + this.#bytesUnderway()
     const isTooMuch = bytes === 0 ? kept >= linkBytesMax : kept + bytes > linkBytesMax
     return isTooMuch && kept > 0 ? 'LinkQueueFull' : undefined
   }
@@ -124,7 +176,7 @@ export class OutboundQueue {
   /** What is urgent has a bound of its own: it would rather be forgotten than wait. */
   #refusalOf({ protocol }: Post, bytes: number): string | undefined {
     if (protocol.isUrgent !== true || this.#isClosed) return this.#refusal(bytes)
-    return this.#waiting.urgentCount >= URGENT_MAX ? 'LinkQueueFull' : undefined
+    return this.#urgent.length >= URGENT_MAX ? 'LinkQueueFull' : undefined
   }
 }
 
@@ -140,6 +192,10 @@ function orNothing(read: () => unknown): unknown {
   } catch {
     return undefined
   }
+}
+
+function sizeOf({ bytes }: Waiting): number {
+  return bytes?.length ?? 0
 }
 
 const URGENT_MAX = 100

@@ -2,12 +2,15 @@ import type { ActorRef, ActorSystem, Link, LinkHandlers, Logger, TimerTask } fro
 import { record, uint } from '@troupe/crdt/wire'
 import { BatchReader } from './batch.ts'
 import { AcceptorHandshake } from '../security/handshake.ts'
+import type { LinkEnvironment } from './environment.ts'
+import { LinkCounters } from './link-counters.ts'
+import type { LinkEvent } from './link-events.ts'
 import { defaultLinkSettings } from './link-settings.ts'
 import { OutboundStream } from './outbound-stream.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
+import type { Post } from './post.ts'
 import type { Protocol, StreamName } from './protocol.ts'
 import { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
-import type { Post, StreamHost } from './stream-host.ts'
 
 const A = { address: 'a:1', uid: 'uid-a' }
 export const B = { address: 'b:1', uid: 'uid-b' }
@@ -92,7 +95,7 @@ export function stream(onOpen: () => readonly Post[] = () => [], name: StreamNam
   const told: string[] = []
   const logged: string[] = []
   const world = { cluster: 'bank', quarantined: false }
-  const host = {
+  const env = {
     platform: {
       clock: { monotonicMs: () => now },
       random: { bytes: (count: number) => new Uint8Array(count).fill(links.length) },
@@ -117,35 +120,39 @@ export function stream(onOpen: () => readonly Post[] = () => [], name: StreamNam
       linkBufferBytesMax: 2_000,
       idleStreamMs: 60_000,
     },
-    connect: (_host: string, _port: number, handlers: LinkHandlers) => {
-      const identity = {
-        cluster: world.cluster,
-        self: B,
-        secrets: [],
-        features: 0,
-        toleratesUnsealed: false,
-      }
-      const link = new ScriptedLink(handlers, new AcceptorHandshake(identity, new Uint8Array(32)))
-      links.push(link)
-      return link
+    network: {
+      connect: (_host: string, _port: number, handlers: LinkHandlers) => {
+        const identity = {
+          cluster: world.cluster,
+          self: B,
+          secrets: [],
+          features: 0,
+          toleratesUnsealed: false,
+        }
+        const link = new ScriptedLink(handlers, new AcceptorHandshake(identity, new Uint8Array(32)))
+        links.push(link)
+        return link
+      },
     },
     translator: () => ({ self: A, peer: B, local: () => target(), remote: () => target() }),
     homeTranslator: { self: A, peer: NOBODY, local: () => target(), remote: () => target() },
-    isQuarantined: () => world.quarantined,
+    quarantine: { has: () => world.quarantined },
     drop: (message: unknown, _ref: ActorRef<never>, reason: string) => {
       drops.push(reason)
       dropped.push(message)
     },
-    warn: () => {},
-    opened: (peer: typeof B, on: string) => void events.push(`${on} to ${peer.uid} opened`),
-    lost: (peer: typeof B, on: string, reason: string) =>
-      void events.push(`${on} to ${peer.uid} lost: ${reason}`),
+    sparingLog: { warn: () => {} },
     count: (reason: string, messages: number) => void counted.push(`${messages} ${reason}`),
-    sent: () => {},
-    toldRemoved: (peer: typeof B) => void told.push(peer.address),
+    counters: new LinkCounters(),
+    publish: (event: LinkEvent) => {
+      if (event.type === 'LinkOpened') events.push(`${event.stream} to ${event.node.uid} opened`)
+      else if (event.type === 'LinkClosed')
+        events.push(`${event.stream} to ${event.node.uid} lost: ${event.reason}`)
+      else if (event.type === 'ThisNodeQuarantined') told.push(event.by.address)
+    },
   }
   return {
-    stream: new OutboundStream(host as unknown as StreamHost, B.address, name, onOpen),
+    stream: new OutboundStream(env as unknown as LinkEnvironment, B.address, name, onOpen),
     links,
     drops,
     dropped,

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { REMOVED } from './outbound-stream.ts'
+import { REMOVED } from './protocol.ts'
 import { FRAME_BYTES_MAX, type Protocol } from './protocol.ts'
 import { B, stream, target } from './outbound-stream.test-support.ts'
-import type { Post } from './stream-host.ts'
+import type { Post } from './post.ts'
 
 describe('a stream', () => {
   it('dials when there is something to say, and not before', () => {

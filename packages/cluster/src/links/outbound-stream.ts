@@ -1,14 +1,35 @@
-import type { Link, TimerTask } from '@troupe/actor'
-import { timerTask } from '@troupe/actor/spi'
+import type { Link, LinkHandlers, TimerTask } from '@troupe/actor'
+import { detached, timerTask } from '@troupe/actor/spi'
 import { parseAddress, type UniqueAddress } from '../node-address.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
 import { DiallerHandshake, type HandshakeResult } from '../security/handshake.ts'
 import { FrameSealer } from '../security/secure-frames.ts'
+import type { LinkEnvironment } from './environment.ts'
 import { LinkEncoder } from './link-encoder.ts'
 import { LinkPulse, readReceipt } from './link-pulse.ts'
 import { isExpired, OutboundQueue } from './outbound-queue.ts'
-import { FEATURES, type Protocol, type StreamName } from './protocol.ts'
-import type { Post, StreamHost, StreamSnapshot } from './stream-host.ts'
+import type { Post } from './post.ts'
+import { FEATURES, type Protocol, REMOVED, type StreamName } from './protocol.ts'
+
+/** How one stream to an address is doing. */
+export interface StreamSnapshot {
+  /** Which of the streams. */
+  readonly name: StreamName
+  /** `Pausing`: the last attempt to open a link has failed or its link has broken; see `failure`. */
+  readonly state: 'Idle' | 'Dialling' | 'Open' | 'Pausing' | 'Closed'
+  /** Messages that wait for a link to open or to take more. */
+  readonly queued: number
+  /** Bytes of those. */
+  readonly queuedBytes: number
+  /** Bytes handed to the link that the host has not taken yet. */
+  readonly bufferedBytes: number
+  /** Messages handed to links so far. */
+  readonly messagesSent: number
+  /** Bytes of their frames. */
+  readonly bytesSent: number
+  /** Why there is no link, as far as is known. */
+  readonly failure: string | undefined
+}
 
 type Accepted = HandshakeResult & { readonly type: 'Opened' }
 
@@ -36,7 +57,7 @@ type State =
  * most the queue and the link's buffer. What cannot be sent is dropped with a reason.
  */
 export class OutboundStream {
-  readonly #host: StreamHost
+  readonly #env: LinkEnvironment
   readonly #address: string
   readonly #name: StreamName
   readonly #messageBytesMax: number
@@ -60,17 +81,17 @@ export class OutboundStream {
 
   /** `onOpen` runs when a link has opened; what it returns is sent before anything that waited. */
   constructor(
-    host: StreamHost,
+    env: LinkEnvironment,
     address: string,
     name: StreamName,
     onOpen: (peer: UniqueAddress) => readonly Post[],
   ) {
-    this.#host = host
+    this.#env = env
     this.#address = address
     this.#name = name
-    const { messageBytesMax, largeMessageBytesMax } = host.settings
+    const { messageBytesMax, largeMessageBytesMax } = env.settings
     this.#messageBytesMax = name === 'large' ? largeMessageBytesMax : messageBytesMax
-    this.#queue = new OutboundQueue(host, this.#messageBytesMax, () => this.#bytesUnderway)
+    this.#queue = new OutboundQueue(env, this.#messageBytesMax, () => this.#bytesUnderway)
     this.#onOpen = onOpen
   }
 
@@ -81,7 +102,7 @@ export class OutboundStream {
   get hasRoom(): boolean {
     const { count, bytes } = this.#queue
     if (count === 0 && !this.#congested) return true
-    const { linkQueueMax, linkBytesMax } = this.#host.settings
+    const { linkQueueMax, linkBytesMax } = this.#env.settings
     return count < linkQueueMax / 2 && bytes + this.#bytesUnderway < linkBytesMax / 2
   }
 
@@ -132,7 +153,7 @@ export class OutboundStream {
     if (state.at !== 'Open' || this.#congested || this.#queue.count > 0) {
       this.#queue.tell(ref, message, context)
       this.#dialIfNeeded()
-    } else if (ref.node.uid !== state.peer.uid) this.#host.drop(message, ref, 'NodeRestarted')
+    } else if (ref.node.uid !== state.peer.uid) this.#env.drop(message, ref, 'NodeRestarted')
     else if (state.encoder.tell(ref, message, context)) this.#added(state.encoder)
   }
 
@@ -149,12 +170,12 @@ export class OutboundStream {
   /** Ends the stream for good; what waits is dropped. */
   close(reason: string): void {
     const state = this.#state
-    this.#host.platform.timers.cancel(this.#timer)
+    this.#env.platform.timers.cancel(this.#timer)
     if (state.at === 'Open') {
       const isStuck = state.link.bufferedBytes > 0
       this.flush()
       // Others still read what was said last; one that was removed, or is out of reach, does not.
-      if (isStuck || this.#host.isQuarantined(state.peer)) this.#countUnconfirmed(state)
+      if (isStuck || this.#env.quarantine.has(state.peer)) this.#countUnconfirmed(state)
     }
     this.#state = { at: 'Closed' }
     if (state.at === 'Open' || state.at === 'Dialling') state.link.close(1000, reason)
@@ -168,7 +189,7 @@ export class OutboundStream {
   }
 
   #dial(): void {
-    const { platform, identity, settings } = this.#host
+    const { platform, network, identity, settings } = this.#env
     const { host, port } = parseAddress(this.#address)
     const handshake = new DiallerHandshake(
       identity,
@@ -177,7 +198,7 @@ export class OutboundStream {
       platform.random.bytes(32),
     )
     platform.timers.start(this.#timer, settings.handshakeTimeoutMs)
-    const link: Link = this.#host.connect(host, port, {
+    const handlers: LinkHandlers = {
       onOpen: () => link.send(handshake.start()),
       onFrame: (frame) => {
         const state = this.#state
@@ -191,13 +212,14 @@ export class OutboundStream {
           this.#lost(state, reason)
         }
       },
-    })
+    }
+    const link = detached(() => network.connect(host, port, handlers))
     this.#state = { at: 'Dialling', link }
   }
 
   #answered(link: Link, handshake: DiallerHandshake, frame: Uint8Array): void {
     const result = handshake.receive(frame)
-    if (result.type === 'Opened' && !this.#host.isQuarantined(result.peer)) {
+    if (result.type === 'Opened' && !this.#env.quarantine.has(result.peer)) {
       link.send(result.frame)
       this.#opened(link, result)
       return
@@ -208,21 +230,21 @@ export class OutboundStream {
   }
 
   #opened(link: Link, { peer, features, frameKey }: Accepted): void {
-    const { platform, settings } = this.#host
+    const { platform, settings } = this.#env
     platform.timers.cancel(this.#timer)
-    const refs = this.#host.translator(peer)
+    const refs = this.#env.translator(peer)
     const state: Open = {
       at: 'Open',
       link,
       peer,
-      encoder: new LinkEncoder(this.#host, refs, features, this.#messageBytesMax),
+      encoder: new LinkEncoder(this.#env, refs, features, this.#messageBytesMax),
       sealer: frameKey === undefined ? undefined : new FrameSealer(frameKey),
       pulse: (features & FEATURES.Receipts) === 0 ? undefined : new LinkPulse(settings),
     }
     this.#congested = false
     this.#failure = undefined
     this.#state = state
-    this.#host.opened(peer, this.#name)
+    this.#env.publish({ type: 'LinkOpened', node: peer, stream: this.#name })
     this.#used()
     if (this.#name !== 'control') platform.timers.start(this.#timer, settings.idleStreamMs)
     for (const again of this.#onOpen(peer)) this.#encodePost(state, again)
@@ -230,7 +252,7 @@ export class OutboundStream {
   }
 
   #lost(state: Open | (State & { readonly at: 'Dialling' }), reason: string): void {
-    const { platform, log, settings } = this.#host
+    const { platform, log, settings } = this.#env
     platform.timers.cancel(this.#timer)
     const fields = { remote: this.#address, stream: this.#name, reason }
     const remover = state.at === 'Open' && isRemoved(state, reason) ? state.peer : undefined
@@ -240,24 +262,24 @@ export class OutboundStream {
     // The same failure again and again is worth one line.
     if (state.at === 'Open') {
       const { encoder, peer, pulse } = state
-      if (encoder.batch.count > 0) this.#host.count('LinkClosed', encoder.batch.count)
+      if (encoder.batch.count > 0) this.#env.count('LinkClosed', encoder.batch.count)
       this.#countUnconfirmed(state)
       const isKnown = remover !== undefined && remover.uid === this.#removedBy
       if (!isKnown) log.info({ ...fields, unconfirmed: pulse?.unconfirmed }, 'link closed')
-      this.#host.lost(peer, this.#name, reason)
+      this.#env.publish({ type: 'LinkClosed', node: peer, stream: this.#name, reason })
     } else if (isNews) log.info(fields, 'link not opened')
     // Who has removed us says the same again for as long as this node takes to end.
     const pauses = remover === undefined ? 1 : REMOVED_PAUSES
     platform.timers.start(this.#timer, settings.reconnectMs * pauses)
     if (remover === undefined) return
     this.#removedBy = remover.uid
-    this.#host.toldRemoved(remover)
+    this.#env.publish({ type: 'ThisNodeQuarantined', by: remover })
   }
 
   /** Some of it may have arrived, but nobody will ever know. What goes over `control` is said again. */
   #countUnconfirmed({ pulse }: Open): void {
     const unconfirmed = pulse?.unconfirmed ?? 0
-    if (unconfirmed > 0 && this.#name !== 'control') this.#host.count('LinkBroken', unconfirmed)
+    if (unconfirmed > 0 && this.#name !== 'control') this.#env.count('LinkBroken', unconfirmed)
   }
 
   #giveUp(state: Open | (State & { readonly at: 'Dialling' }), code: number, reason: string): void {
@@ -270,7 +292,7 @@ export class OutboundStream {
     if (state.at === 'Dialling') this.#giveUp(state, 4001, 'timed out')
     else if (state.at === 'Pausing') {
       this.#state = { at: 'Idle' }
-      this.#queue.dropExpired(this.#host.platform.clock.monotonicMs())
+      this.#queue.dropExpired(this.#env.platform.clock.monotonicMs())
       this.#dialIfNeeded()
     } else if (state.at === 'Open') this.#closeIfIdle(state)
   }
@@ -279,7 +301,7 @@ export class OutboundStream {
   look(): void {
     const state = this.#state
     if (state.at !== 'Open' || state.pulse?.isAlive() !== false) return
-    const { linkSilenceMs } = this.#host.settings
+    const { linkSilenceMs } = this.#env.settings
     this.#giveUp(state, 4001, `no acknowledgement for ${linkSilenceMs} ms`)
   }
 
@@ -288,7 +310,7 @@ export class OutboundStream {
     const state = this.#state
     if (state.at === 'Pausing' && this.#removedBy !== undefined && this.#removedBy !== peer.uid) {
       // It has not removed us.
-      this.#host.platform.timers.cancel(this.#timer)
+      this.#env.platform.timers.cancel(this.#timer)
       this.#timeIsUp()
     }
     if (state.at !== 'Open' || state.peer.uid === peer.uid) return
@@ -297,7 +319,7 @@ export class OutboundStream {
 
   /** A link that nobody uses is closed, and opened again with the next message. */
   #closeIfIdle({ link, peer, encoder }: Open): void {
-    const { platform, settings } = this.#host
+    const { platform, settings } = this.#env
     const idleMs = platform.clock.monotonicMs() - this.#usedAt
     const isIdle = idleMs >= settings.idleStreamMs
     if (!isIdle || this.isBusy || encoder.batch.bytes > 0) {
@@ -306,12 +328,12 @@ export class OutboundStream {
       return
     }
     this.#state = { at: 'Idle' }
-    this.#host.lost(peer, this.#name, IDLE)
+    this.#env.publish({ type: 'LinkClosed', node: peer, stream: this.#name, reason: IDLE })
     link.close(1000, IDLE)
   }
 
   #used(): void {
-    this.#usedAt = this.#host.platform.clock.monotonicMs()
+    this.#usedAt = this.#env.platform.clock.monotonicMs()
   }
 
   // ---- sending ----
@@ -351,14 +373,14 @@ export class OutboundStream {
   /** Why a message of a service is of no use to `peer` now. */
   #whyNot(post: Post, peer: UniqueAddress): string | undefined {
     if (post.uid !== undefined && post.uid !== peer.uid) return 'NodeRestarted'
-    return isExpired(post, this.#host.platform.clock.monotonicMs()) ? 'Expired' : undefined
+    return isExpired(post, this.#env.platform.clock.monotonicMs()) ? 'Expired' : undefined
   }
 
   #added(encoder: LinkEncoder): void {
-    if (encoder.batch.bytes >= this.#host.settings.batchBytes) this.flush()
+    if (encoder.batch.bytes >= this.#env.settings.batchBytes) this.flush()
     else if (!this.#isFlushDue) {
       this.#isFlushDue = true
-      const { clock, executor } = this.#host.platform
+      const { clock, executor } = this.#env.platform
       // Somebody may wait for the answer to a lone message. Frames that follow each other closely wait for
       // the end of the turn, to be fewer: each costs as much as twenty messages.
       if (clock.monotonicMs() - this.#usedAt >= CLOSE_MS) executor.soon(this.#endOfTurn)
@@ -379,14 +401,15 @@ export class OutboundStream {
     this.#used()
     this.#messagesSent += messages
     this.#bytesSent += frame.length
-    this.#host.sent(frame.length, messages)
-    this.#congested = state.link.bufferedBytes > this.#host.settings.linkBufferBytesMax
+    this.#env.counters.messagesSent += messages
+    this.#env.counters.bytesSent += frame.length
+    this.#congested = state.link.bufferedBytes > this.#env.settings.linkBufferBytesMax
   }
 
   #drained(link: Link): void {
     const state = this.#state
     if (state.at !== 'Open' || state.link !== link || !this.#congested) return
-    if (link.bufferedBytes > this.#host.settings.linkBufferBytesMax) return
+    if (link.bufferedBytes > this.#env.settings.linkBufferBytesMax) return
     this.#congested = false
     this.#sendWaiting()
   }
@@ -409,8 +432,3 @@ const IDLE = 'idle'
 const REMOVED_PAUSES = 20
 /** Below what an answer takes, so that who asks one question after the other never waits. */
 const CLOSE_MS = 0.02
-
-/** What a node says to one that was removed from its cluster. Part of the protocol: who hears it stops. */
-export const REMOVED = 'this incarnation was removed from the cluster; restart it'
-/** The same for one that has left in good order: nothing it has to act upon. */
-export const LEFT = 'this incarnation has left the cluster'

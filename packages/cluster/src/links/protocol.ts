@@ -82,3 +82,8 @@ export const ROOM_FOR_NAMES: number = 512 * 1_024
 export const HANDSHAKE_FRAME_BYTES_MAX = 1_024
 /** Frames a dialling peer sends before it has proven who it is: Hello and Proof. */
 export const HANDSHAKE_FRAMES = 2
+
+/** What a node says to one that was removed from its cluster. Part of the protocol: who hears it stops. */
+export const REMOVED = 'this incarnation was removed from the cluster; restart it'
+/** The same for one that has left in good order: nothing it has to act upon. */
+export const LEFT = 'this incarnation has left the cluster'

@@ -1,33 +1,18 @@
-import type { Logger } from '@troupe/actor'
 import type { UniqueAddress } from '../node-address.ts'
-import type { Remoting } from '../remote/remoting.ts'
 import { type ClusterSettings, joinConfigOf } from '../settings.ts'
+import type { MembershipEnvironment } from './environment.ts'
+import { membersAt } from './gossip.ts'
 import { describeDifferences } from './join-config.ts'
 import { Joining, type JoiningEffect } from './joining.ts'
 import type { MemberStatus } from './member.ts'
 import { membershipProtocol, type MembershipMessage } from './messages.ts'
 import { SeedWatch } from './seed-watch.ts'
 
-/** What joining needs of the actor it lives in. */
-export interface JoiningHost {
-  readonly log: Logger
-  now(): number
-  /** Of this node; undefined while it is no member. */
-  status(): MemberStatus | undefined
-  /** Whether there is a member at this address. */
-  hasMember(address: string): boolean
-  startCluster(): void
-  /** There is no cluster for this node. */
-  refused(reason: string): void
-}
-
 type Answer = MembershipMessage & { readonly type: 'InitJoinAck' | 'InitJoinNack' }
 
 /** Asks others to let this node in, until it is Up; and then, now and again, whether there is a second cluster. */
 export class JoiningDriver {
-  readonly #remoting: Remoting
-  readonly #settings: ClusterSettings
-  readonly #host: JoiningHost
+  readonly #env: MembershipEnvironment
   #joining: Joining
   readonly #seedWatch: SeedWatch
   #welcomedAt = 0
@@ -36,26 +21,29 @@ export class JoiningDriver {
   #warnAt = Infinity
   #appVersion: string | undefined
 
-  constructor(remoting: Remoting, settings: ClusterSettings, host: JoiningHost) {
-    const { address } = remoting.self
-    this.#remoting = remoting
-    this.#settings = settings
-    this.#host = host
+  constructor(env: MembershipEnvironment) {
+    const { self, settings } = env
+    this.#env = env
     this.#seeds = settings.seeds
     this.#seedWatch = new SeedWatch(settings.seeds)
-    this.#joining = new Joining(address, settings.seeds, seedPatienceMs(settings))
+    this.#joining = new Joining(self.address, settings.seeds, seedPatienceMs(settings))
+  }
+
+  /** Undefined while this node is not a member. */
+  get #status(): MemberStatus | undefined {
+    return this.#env.membership.selfMember?.status
   }
 
   start(appVersion: string): void {
     this.#appVersion = appVersion
-    this.#warnAt = this.#host.now() + WARN_EVERY_MS
-    if (this.#settings.arbiter === undefined) this.#perform(this.#joining.start())
+    this.#warnAt = this.#env.now() + WARN_EVERY_MS
+    if (this.#env.settings.arbiter === undefined) this.#perform(this.#joining.start())
   }
 
   /** The arbiter has named the current members. */
   joinThrough(seeds: readonly string[]): void {
     this.#seeds = seeds
-    this.#joining = new Joining(this.#remoting.self.address, seeds, Infinity)
+    this.#joining = new Joining(this.#env.self.address, seeds, Infinity)
     this.#perform(this.#joining.start())
   }
 
@@ -63,19 +51,19 @@ export class JoiningDriver {
   formCluster(): void {
     this.#seeds = []
     this.#joining.welcomed()
-    if (this.#host.status() === undefined) this.#startCluster([])
+    if (this.#status === undefined) this.#startCluster([])
   }
 
   /** To be called until it says Done. A Welcome is not enough: who let us in may have gone before it told anybody. */
   tick(): 'Done' | 'NotYet' {
     if (this.#appVersion === undefined) return 'NotYet'
-    const now = this.#host.now()
-    const status = this.#host.status()
+    const now = this.#env.now()
+    const status = this.#status
     if (status !== undefined && status !== 'Joining' && status !== 'WeaklyUp') return 'Done'
-    if (this.#settings.arbiter !== undefined && this.#seeds.length === 0) return 'NotYet'
+    if (this.#env.settings.arbiter !== undefined && this.#seeds.length === 0) return 'NotYet'
     if (status === undefined && now >= this.#warnAt) this.#warn(now)
     if (status === undefined || !this.#joining.isDone) this.#perform(this.#joining.tick(now))
-    else if (now - this.#welcomedAt > this.#settings.seedTimeoutMs) {
+    else if (now - this.#welcomedAt > this.#env.settings.seedTimeoutMs) {
       this.#welcomedAt = now
       this.#perform(this.#joining.again())
     }
@@ -85,23 +73,25 @@ export class JoiningDriver {
   /** What is known of the seeds is why: another secret, a port where nobody listens, the one that starts a cluster lost. */
   #warn(now: number): void {
     this.#warnAt = now + WARN_EVERY_MS
-    const { self } = this.#remoting
+    const { self } = this.#env
     const [founder] = this.#seeds
     const others = this.#seeds.filter((seed) => seed !== self.address)
-    const seeds = others.map((seed) => [seed, this.#remoting.failureOf(seed) ?? 'reached'])
-    this.#host.log.warn({ node: self.address, founder, seeds: Object.fromEntries(seeds) }, NOT_IN)
+    const seeds = others.map((seed) => [seed, this.#env.remoting.failureOf(seed) ?? 'reached'])
+    this.#env.log.warn({ node: self.address, founder, seeds: Object.fromEntries(seeds) }, NOT_IN)
   }
 
   /** To be called now and again once this node is Up. */
   watchSeeds(): void {
-    const { absent, strangers } = this.#seedWatch.check((address) => this.#host.hasMember(address))
+    const { absent, strangers } = this.#seedWatch.check(
+      (address) => membersAt(this.#env.membership.gossip, address).length > 0,
+    )
     this.#ask(absent)
-    if (strangers.length > 0) this.#host.log.error({ seeds: strangers }, TWO_CLUSTERS)
+    if (strangers.length > 0) this.#env.log.error({ seeds: strangers }, TWO_CLUSTERS)
   }
 
   answered(from: UniqueAddress, answer: Answer): void {
     if (answer.type === 'InitJoinAck') this.#seedWatch.acked(from.address)
-    const now = this.#host.now()
+    const now = this.#env.now()
     if (answer.type === 'InitJoinNack') this.#perform(this.#joining.nacked(from, now))
     else if (answer.differing.length === 0) this.#perform(this.#joining.acked(from, now))
     else this.#differs(from, describeDifferences(answer.differing))
@@ -109,29 +99,29 @@ export class JoiningDriver {
 
   welcomed(): void {
     this.#joining.welcomed()
-    this.#welcomedAt = this.#host.now()
+    this.#welcomedAt = this.#env.now()
   }
 
   /** We would do something else than the others in the same situation. */
   #differs(from: UniqueAddress, differences: string): void {
-    if (this.#host.status() !== undefined) return
-    this.#host.log.error(
+    if (this.#status !== undefined) return
+    this.#env.log.error(
       { from: from.address, differences },
       'join refused because settings differ from the cluster; shutting down. Align the listed settings and restart',
     )
-    this.#host.refused(`settings differ from those of the cluster: ${differences}`)
+    this.#env.node.shutDown(`settings differ from those of the cluster: ${differences}`)
   }
 
   /** Another node, at `owner`, has our uid. Who is Up has it by right. */
   uidTaken(from: UniqueAddress, owner: string): void {
-    const status = this.#host.status()
+    const status = this.#status
     if (status !== undefined && status !== 'Joining' && status !== 'WeaklyUp') return
-    const { uid } = this.#remoting.self
-    this.#host.log.error(
+    const { uid } = this.#env.self
+    this.#env.log.error(
       { from: from.address, uid, owner },
       'join refused because another node has the same uid; shutting down. Restart this process',
     )
-    this.#host.refused(
+    this.#env.node.shutDown(
       `its uid is that of ${owner}; was this process or machine copied while it ran? Restart it`,
     )
   }
@@ -143,9 +133,13 @@ export class JoiningDriver {
           this.#ask(effect.addresses)
           break
         case 'Join': {
-          const { roles } = this.#settings
+          const { roles } = this.#env.settings
           const appVersion = this.#appVersion ?? ''
-          this.#remoting.post(effect.to, membershipProtocol, { type: 'Join', roles, appVersion })
+          this.#env.remoting.post(effect.to, membershipProtocol, {
+            type: 'Join',
+            roles,
+            appVersion,
+          })
           break
         }
         case 'StartCluster':
@@ -158,20 +152,21 @@ export class JoiningDriver {
   }
 
   #ask(addresses: readonly string[]): void {
-    const question = { type: 'InitJoin', config: joinConfigOf(this.#settings) } as const
-    for (const address of addresses) this.#remoting.post({ address }, membershipProtocol, question)
+    const question = { type: 'InitJoin', config: joinConfigOf(this.#env.settings) } as const
+    for (const address of addresses)
+      this.#env.remoting.post({ address }, membershipProtocol, question)
   }
 
   #startCluster(silent: readonly string[]): void {
-    const { log } = this.#host
-    const { address } = this.#remoting.self
+    const { log, membership } = this.#env
+    const { address } = this.#env.self
     if (silent.length === 0) log.info({ node: address }, 'starting a new cluster')
     else
       log.warn(
         { node: address, silent },
         'starting a new cluster although some seeds are not responding. Check that they are not in another cluster',
       )
-    this.#host.startCluster()
+    this.#env.perform(membership.startCluster(this.#env.wallMs()))
   }
 }
 

@@ -1,8 +1,9 @@
+import type { LinkEnvironment } from '../links/environment.ts'
+import type { Post } from '../links/post.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import type { LargePaths } from '../links/large-paths.ts'
-import { OutboundStream } from '../links/outbound-stream.ts'
-import type { Post, StreamHost, StreamSnapshot } from '../links/stream-host.ts'
-import type { Protocol, StreamName } from '../links/protocol.ts'
+import { OutboundStream, type StreamSnapshot } from '../links/outbound-stream.ts'
+import { type Protocol, STREAM_NAMES, type StreamName } from '../links/protocol.ts'
 import type { DeadRef, RemoteRef } from './remote-ref.ts'
 import type { WatchMessage } from '../death-watch/system-messages.ts'
 import { WatchChannel } from '../death-watch/watch-channel.ts'
@@ -36,7 +37,7 @@ export interface AssociationSnapshot {
  */
 export class Association {
   readonly address: string
-  readonly #host: StreamHost
+  readonly #env: LinkEnvironment
   readonly #nobody: DeadRef
   readonly #largePaths: LargePaths
   /** From their first message on: of a thousand nodes most say nothing but control to each other. */
@@ -53,21 +54,21 @@ export class Association {
    * incarnation answers for the first time: whatever ran at the address before has ended.
    */
   constructor(
-    host: StreamHost,
+    env: LinkEnvironment,
     address: string,
     nobody: DeadRef,
     largePaths: LargePaths,
     onMet: (peer: UniqueAddress) => void,
   ) {
-    this.#host = {
-      ...host,
+    this.#env = {
+      ...env,
       drop: (message, recipient, reason) => {
         this.#lost(reason, 1)
-        host.drop(message, recipient, reason)
+        env.drop(message, recipient, reason)
       },
       count: (reason, messages) => {
         this.#lost(reason, messages)
-        host.count(reason, messages)
+        env.count(reason, messages)
       },
     }
     this.address = address
@@ -79,7 +80,7 @@ export class Association {
   #stream(name: StreamName): OutboundStream {
     let stream = this.#streams.get(name)
     if (stream === undefined) {
-      stream = new OutboundStream(this.#host, this.address, name, (peer) => {
+      stream = new OutboundStream(this.#env, this.address, name, (peer) => {
         this.met(peer)
         const channel = name === 'control' ? undefined : this.#channels.get(name)
         return channel === undefined ? [] : this.#unacknowledgedPosts(channel)
@@ -116,7 +117,7 @@ export class Association {
     return {
       address: this.address,
       uid: this.#peer?.uid,
-      streams: STREAMS.map((name) => this.#streams.get(name)?.snapshot ?? { ...UNUSED, name }),
+      streams: STREAM_NAMES.map((name) => this.#streams.get(name)?.snapshot ?? { ...UNUSED, name }),
       unacknowledged: this.unacknowledged,
       dropped: new Map(this.#dropped),
     }
@@ -190,7 +191,7 @@ export class Association {
     // Only the end of an actor has to keep behind what it said; a watch does not wait for pictures.
     const stream = message.kind === 'DeathNotice' ? this.#streamOf(ref) : 'ordinary'
     const channel = this.#channel(stream)
-    const numbered = channel.add(message, uid, this.#host.platform.clock.monotonicMs())
+    const numbered = channel.add(message, uid, this.#env.platform.clock.monotonicMs())
     if (numbered === undefined) return 'Overflow'
     this.#stream(stream).post(this.#reliablePost(channel, numbered, uid))
     return 'Sent'
@@ -235,7 +236,7 @@ export class Association {
       uid,
       context,
       recipient: this.#nobody,
-      postedAt: this.#host.platform.clock.monotonicMs(),
+      postedAt: this.#env.platform.clock.monotonicMs(),
       isReliable: false,
     }
   }
@@ -284,7 +285,6 @@ export class Association {
   }
 }
 
-const STREAMS: readonly StreamName[] = ['control', 'ordinary', 'large']
 const UNUSED: Omit<StreamSnapshot, 'name'> = {
   state: 'Idle',
   queued: 0,

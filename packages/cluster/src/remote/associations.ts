@@ -1,35 +1,48 @@
-import type { Platform } from '@troupe/actor'
+import type { ActorSystem } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
+import type { RemoteWatch } from '../death-watch/remote-watch.ts'
+import type { LinkEnvironment } from '../links/environment.ts'
+import type { InboundLinks } from '../links/inbound-links.ts'
+import { LargePaths } from '../links/large-paths.ts'
 import { compareText, type UniqueAddress } from '../node-address.ts'
-import type { Association, AssociationSnapshot } from './association.ts'
-
-/** What the associations of a node need of who keeps them. */
-export interface AssociationsHost {
-  /** The first message for `address`, or the first node that says that it runs there. */
-  create(address: string): Association
-  /** Whether `node` has a link to us. Undefined: nobody was met at that address. */
-  hasLinkOf(node: UniqueAddress | undefined): boolean
-  /** So many messages for `address` were lost since the last time, for that reason. */
-  dropped(address: string, reason: string, messages: number): void
-}
+import { Association, type AssociationSnapshot } from './association.ts'
+import { DeadRef } from './remote-ref.ts'
 
 /**
  * The associations of a node, by address: one for every address it has to do with, from the first message
  * until nobody is there any more.
  */
 export class Associations {
-  readonly #host: AssociationsHost
+  readonly #system: ActorSystem
+  readonly #env: LinkEnvironment
+  readonly #inbound: InboundLinks
+  readonly #watch: RemoteWatch
+  readonly #largePaths: LargePaths
   readonly #byAddress = new Map<string, Association>()
 
-  constructor(host: AssociationsHost) {
-    this.#host = host
+  constructor(
+    system: ActorSystem,
+    env: LinkEnvironment,
+    inbound: InboundLinks,
+    watch: RemoteWatch,
+  ) {
+    this.#system = system
+    this.#env = env
+    this.#inbound = inbound
+    this.#watch = watch
+    this.#largePaths = new LargePaths(env.settings.largeMessagePaths)
   }
 
   /** The one for `address`; a new one if there is none. */
   for(address: string): Association {
     let association = this.#byAddress.get(address)
     if (association === undefined) {
-      association = this.#host.create(address)
+      const recipient = servicesAt(this.#system, address)
+      association = new Association(this.#env, address, recipient, this.#largePaths, (peer) => {
+        // Whatever ran at that address before has ended.
+        this.#inbound.closeOthersAt(peer, 'another incarnation of this node has started')
+        this.#watch.nodeStarted(peer)
+      })
       this.#byAddress.set(address, association)
     }
     return association
@@ -49,7 +62,7 @@ export class Associations {
     for (const association of this.#byAddress.values()) {
       this.#reportDrops(association)
       association.look()
-      if (association.looksAtRest > AT_REST_MAX && !this.#host.hasLinkOf(association.peer)) {
+      if (association.looksAtRest > AT_REST_MAX && !this.#inbound.hasLinkOf(association.peer)) {
         this.#byAddress.delete(association.address)
       }
       if (association.unacknowledged === 0) continue
@@ -73,7 +86,8 @@ export class Associations {
    * Resolves when the host has taken everything that links have, or after `withinMs`; not at once, so
    * that what was sent just before has a moment to arrive.
    */
-  flushed({ clock, timers }: Platform, withinMs: number): Promise<void> {
+  flushed(withinMs: number): Promise<void> {
+    const { clock, timers } = this.#env.platform
     const deadline = clock.monotonicMs() + withinMs
     return new Promise((resolve) => {
       const look = (): void => {
@@ -99,7 +113,7 @@ export class Associations {
 
   #reportDrops(association: Association): void {
     for (const [reason, messages] of association.takeUnreported()) {
-      this.#host.dropped(association.address, reason, messages)
+      this.#env.publish({ type: 'MessagesDropped', address: association.address, reason, messages })
     }
   }
 
@@ -125,6 +139,11 @@ export class Associations {
       .map(({ snapshot }) => snapshot)
       .sort((a, b) => compareText(a.address, b.address))
   }
+}
+
+/** The recipient that dead letters name for messages of services. */
+export function servicesAt(system: ActorSystem, address: string): DeadRef {
+  return new DeadRef(system, `troupe://${address}/system`)
 }
 
 /** Looks, one a second: ten minutes. */

@@ -88,7 +88,7 @@ export class Delivery {
         if (ref instanceof PromiseRef) ref.tell(new Undelivered(ref.path, 'ReplyRefused'))
         return
       }
-      this.#counters.receivedMessage()
+      this.#counters.messagesReceived++
       patience.decoded()
       const carried = this.#carried(context)
       if (this.fence.isClosed) this.#hold(ref, message, carried)
@@ -104,7 +104,7 @@ export class Delivery {
   }
 
   #dropStalled(message: unknown, recipient: LocalRef | DeadRef): void {
-    this.#counters.dropped(STALLED, 1)
+    this.#counters.drop(STALLED, 1)
     this.#system.deadLetters.drop(message, recipient, STALLED)
   }
 
@@ -137,8 +137,8 @@ export class Delivery {
       // Looked up each time: a service may start later than the link, and start again.
       const service = this.#services.get(name)
       if (service === undefined) {
-        this.#counters.receivedMessage()
-        this.#counters.dropped('UnknownProtocol', 1)
+        this.#counters.messagesReceived++
+        this.#counters.drop('UnknownProtocol', 1)
         if (!isWarned) {
           this.#log.info(
             { from: peer.address, protocol: name },
@@ -156,7 +156,7 @@ export class Delivery {
         this.#refused(peer, name, error, patience)
         return
       }
-      this.#counters.receivedMessage()
+      this.#counters.messagesReceived++
       patience.decoded()
       const carried = this.#carried(context)
       if (!this.fence.isClosed || PASSES_FENCE.has(name))
@@ -164,7 +164,7 @@ export class Delivery {
       else {
         this.fence.hold(
           () => this.#serve(service, peer, message, carried),
-          () => this.#counters.dropped(STALLED, 1),
+          () => this.#counters.drop(STALLED, 1),
         )
       }
     }
@@ -181,23 +181,23 @@ export class Delivery {
       else withCarried(this.#system, carried, () => handle(peer, message))
     } catch (error) {
       // One message of one peer must not take the socket's callback down with it.
-      this.#counters.dropped('ServiceFailed', 1)
+      this.#counters.drop('ServiceFailed', 1)
       this.#system.log.error({ from: peer.address, protocol: name, err: error }, 'service failed')
     }
   }
 
   #refused(peer: UniqueAddress, target: string, error: unknown, patience: LinkPatience): void {
     if (error instanceof ValidationPending) throw error
-    this.#counters.receivedMessage()
+    this.#counters.messagesReceived++
     if (error instanceof MessageRefused) {
       const { reason, messageType, message, cause, refused } = error
-      this.#counters.dropped(reason, 1)
+      this.#counters.drop(reason, 1)
       tellAsker(refused, new DeadRef(this.#system, target, 0), reason)
       const fields = { from: peer.address, target, messageType, reason, detail: message }
       this.#log.warn(cause === undefined ? fields : { ...fields, err: cause }, 'message refused')
       return
     }
-    this.#counters.dropped('Undecodable', 1)
+    this.#counters.drop('Undecodable', 1)
     this.#log.warn({ from: peer.address, target, err: error }, 'message could not be decoded')
     patience.undecodable()
   }

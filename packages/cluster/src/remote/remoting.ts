@@ -7,29 +7,27 @@ import {
   type SystemMessage,
   timerTask,
 } from '@troupe/actor/spi'
+import { RemoteWatch } from '../death-watch/remote-watch.ts'
 import { Watching } from '../death-watch/watching.ts'
 import { listenError } from '../errors.ts'
 import type { Fence } from '../fencing/fence.ts'
-import type { InboundHost } from '../links/inbound-link.ts'
+import { type LinkEnvironment, linkRefused } from '../links/environment.ts'
 import { InboundLinks } from '../links/inbound-links.ts'
-import { LargePaths } from '../links/large-paths.ts'
 import { LinkCounters, type LinkMetrics } from '../links/link-counters.ts'
 import { type LinkEvent, LinkEvents } from '../links/link-events.ts'
 import { CONFIRM_EVERY_MS, LOOK_EVERY_MS } from '../links/link-pulse.ts'
 import type { LinkSettings } from '../links/link-settings.ts'
 import { encodeContext, encodeHeaders } from '../links/message-context.ts'
-import { LEFT, REMOVED } from '../links/outbound-stream.ts'
-import type { Protocol, StreamName } from '../links/protocol.ts'
-import { dropPost } from '../links/stream-host.ts'
+import { dropPost } from '../links/post.ts'
+import { LEFT, type Protocol, REMOVED, type StreamName } from '../links/protocol.ts'
+import { Quarantine } from '../links/quarantine.ts'
 import { formatAddress, nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
-import type { Identity } from '../security/handshake.ts'
 import { type Credentials, identityOf } from '../security/identity.ts'
 import { MessageTypes } from '../serialization/message-types.ts'
 import type { RefTranslator } from '../serialization/payload-codec.ts'
-import { Association, type AssociationSnapshot } from './association.ts'
-import { Associations } from './associations.ts'
+import type { AssociationSnapshot } from './association.ts'
+import { Associations, servicesAt } from './associations.ts'
 import { Delivery } from './delivery.ts'
-import { LastWords, Quarantine } from './quarantine.ts'
 import { DeadRef, type RefTransport, RemoteRef } from './remote-ref.ts'
 
 export interface RemotingOptions extends Credentials {
@@ -51,20 +49,18 @@ export interface RemotingObserver {
 export class Remoting implements RefTransport {
   readonly system: ActorSystem
   readonly self: UniqueAddress
-  readonly #network: Network
   readonly #listener: Listener
-  readonly #host: InboundHost
+  readonly #env: LinkEnvironment
   readonly #counters = new LinkCounters()
   readonly #delivery: Delivery
   readonly #inbound: InboundLinks
   readonly #associations: Associations
+  readonly #watch = new RemoteWatch()
   readonly #watching: Watching
   readonly #messageTypes: MessageTypes
-  readonly #largePaths: LargePaths
-  readonly #settings: LinkSettings
-  readonly #log: SparingLog
   readonly #quarantine = new Quarantine()
-  readonly #lastWords: LastWords
+  /** By node key: incarnations that have left gracefully, whose last messages are accepted until the timer fires. */
+  readonly #lastWords = new Map<string, TimerTask>()
   readonly #tickTimer: TimerTask = { ...timerTask(() => this.#tick()), whenSkipped: 'Postpone' }
   #ticks = 0
   #observer: RemotingObserver | undefined
@@ -80,37 +76,36 @@ export class Remoting implements RefTransport {
   ) {
     this.system = system
     this.self = self
-    this.#network = network
     this.#listener = listener
-    this.#settings = options.settings
-    this.#largePaths = new LargePaths(options.settings.largeMessagePaths)
     this.#messageTypes = new MessageTypes(options.settings.messageTypes)
-    this.#log = new SparingLog(system.log, system.platform.clock)
-    this.#delivery = new Delivery(system, this.#counters, this.#log)
-    this.#lastWords = new LastWords(system.platform.timers, (node) =>
-      this.#quarantineNow(node, 'left', false),
-    )
-    const identity = identityOf(options, self, options.settings)
-    this.#host = this.#hostFor(identity, options.settings)
-    this.#inbound = new InboundLinks(this.#host)
-    this.#associations = new Associations({
-      create: (address) => this.#associate(address),
-      hasLinkOf: (node) => this.#inbound.hasLinkOf(node),
-      dropped: (address, reason, messages) =>
-        this.#publish({ type: 'MessagesDropped', address, reason, messages }),
-    })
-    this.#watching = new Watching({
-      associationFor: (address) => this.#associations.for(address),
-      knownAssociation: (address) => this.#associations.known(address),
-      mayNotSend: (node) => this.#mayNotSend(node),
-      find: (path, uid) => this.#delivery.find(path, uid),
-      remoteRef: (node, path, uid) => this.remoteRef(node, path, uid),
-      overflowed: (node) => {
-        this.#counters.dropped('WatchQueueFull', 1)
-        this.#giveUp(node, 'too many unacknowledged watch messages')
+    const sparingLog = new SparingLog(system.log, system.platform.clock)
+    this.#env = {
+      platform: system.platform,
+      network,
+      identity: identityOf(options, self, options.settings),
+      settings: options.settings,
+      log: system.log,
+      sparingLog,
+      counters: this.#counters,
+      quarantine: this.#quarantine,
+      translator: (peer) => this.#translatorFor(peer),
+      homeTranslator: this.#homeTranslator(),
+      drop: (message, recipient, reason) => {
+        this.#counters.drop(reason, 1)
+        system.deadLetters.drop(message, recipient, reason)
       },
-      register: (protocol, handle) => this.register(protocol, handle),
-    })
+      count: (reason, messages) => this.#counters.drop(reason, messages),
+      publish: (event) => this.#publish(event),
+    }
+    this.#delivery = new Delivery(system, this.#counters, sparingLog)
+    this.#inbound = new InboundLinks(
+      this.#env,
+      this.#delivery,
+      (peer) => this.#associations.for(peer.address).met(peer),
+      (peer) => this.#inboundClosed(peer),
+    )
+    this.#associations = new Associations(system, this.#env, this.#inbound, this.#watch)
+    this.#watching = new Watching(this, this.#associations, this.#delivery, this.#watch)
     system.platform.timers.start(this.#tickTimer, LOOK_EVERY_MS)
   }
 
@@ -145,59 +140,6 @@ export class Remoting implements RefTransport {
     return started
   }
 
-  #hostFor(identity: Identity, settings: LinkSettings): InboundHost {
-    const { system } = this
-    const counters = this.#counters
-    const log = this.#log
-    return {
-      platform: system.platform,
-      log: system.log,
-      identity,
-      settings,
-      connect: (host, port, handlers) =>
-        detached(() => this.#network.connect(host, port, handlers)),
-      translator: (peer) => this.#translatorFor(peer),
-      homeTranslator: this.#homeTranslator(),
-      isQuarantined: (node) => this.#quarantine.has(node),
-      isToldRemoved: (node) => this.#quarantine.isHarmful(node),
-      warn: (fields, phrase) => log.warn(fields, phrase),
-      opened: (node, stream) => this.#publish({ type: 'LinkOpened', node, stream }),
-      lost: (node, stream, reason) => {
-        this.#publish({ type: 'LinkClosed', node, stream, reason })
-        this.#linkEnded(node)
-      },
-      drop: (message, recipient, reason) => {
-        counters.dropped(reason, 1)
-        system.deadLetters.drop(message, recipient, reason)
-      },
-      count: (reason, messages) => counters.dropped(reason, messages),
-      sent: (bytes, messages) => counters.sent(bytes, messages),
-      toldRemoved: (by) => {
-        this.#publish({ type: 'ThisNodeQuarantined', by })
-        this.#observer?.toldRemoved(by)
-      },
-      received: (bytes) => {
-        counters.receivedFrame(bytes)
-        this.#delivery.fence.turn()
-      },
-      greeted: (peer, link) => {
-        counters.accepted()
-        this.#inbound.greeted(link)
-        this.#associations.for(peer.address).met(peer)
-      },
-      refused: (remote, reason) => this.linkRefused(remote, reason),
-      closed: (link) => {
-        this.#inbound.closed(link)
-        const { peer } = link
-        if (peer !== undefined) this.#linkEnded(peer)
-        const hasSaidAll = peer !== undefined && !this.#inbound.mayBring(peer)
-        if (hasSaidAll && this.#lastWords.isAwaited(peer)) this.#quarantineNow(peer, 'left', false)
-      },
-      resolve: (peer, target, payload, patience) =>
-        this.#delivery.resolve(peer, target, payload, patience),
-    }
-  }
-
   /** Who is told what the links learn about nodes. */
   observe(observer: RemotingObserver): void {
     this.#observer = observer
@@ -212,7 +154,7 @@ export class Remoting implements RefTransport {
 
   tell(ref: RemoteRef, message: unknown): void {
     if (this.#mayNotSend(ref.node)) {
-      this.#host.drop(message, ref, this.#isShutDown ? 'LinkClosed' : 'NodeRemoved')
+      this.#env.drop(message, ref, this.#isShutDown ? 'LinkClosed' : 'NodeRemoved')
       return
     }
     const system = this.system as SystemCore
@@ -235,7 +177,12 @@ export class Remoting implements RefTransport {
       return
     }
     const reason = this.#isShutDown ? 'LinkClosed' : 'NodeRemoved'
-    dropPost(this.#host, { protocol, recipient: this.#nobodyAt(to.address) }, message, reason)
+    dropPost(
+      this.#env,
+      { protocol, recipient: servicesAt(this.system, to.address) },
+      message,
+      reason,
+    )
   }
 
   #contextOf(carried: unknown): Uint8Array | undefined {
@@ -262,36 +209,16 @@ export class Remoting implements RefTransport {
 
   /** Counts and logs a connection that was turned away. */
   linkRefused(remote: string, reason: string): void {
-    this.#counters.refused()
-    this.#log.warn({ remote, reason }, 'link refused')
+    linkRefused(this.#env, remote, reason)
   }
 
   /** Counts a message that its service did not accept. */
   refused(reason: string): void {
-    this.#counters.dropped(reason, 1)
+    this.#counters.drop(reason, 1)
   }
 
   #mayNotSend(node: UniqueAddress): boolean {
     return this.#isShutDown || this.#quarantine.has(node)
-  }
-
-  #associate(address: string): Association {
-    return new Association(
-      this.#host,
-      address,
-      this.#nobodyAt(address),
-      this.#largePaths,
-      (peer) => {
-        // Whatever ran at that address before has ended.
-        this.#inbound.closeOthersAt(peer, 'another incarnation of this node has started')
-        this.#watching.nodeStarted(peer)
-      },
-    )
-  }
-
-  /** The recipient that dead letters name for messages of services. */
-  #nobodyAt(address: string): DeadRef {
-    return new DeadRef(this.system, `troupe://${address}/system`)
   }
 
   #translatorFor(peer: UniqueAddress): RefTranslator {
@@ -303,7 +230,7 @@ export class Remoting implements RefTransport {
       system: this.system,
       messageTypes: this.#messageTypes.isEmpty ? undefined : this.#messageTypes,
       omitted: (field, err) =>
-        this.#log.warn(
+        this.#env.sparingLog.warn(
           { field, err },
           'a field of an error could not be encoded; sending the error without it',
         ),
@@ -323,14 +250,16 @@ export class Remoting implements RefTransport {
   // ---- watching ----
 
   tellSystem(ref: RemoteRef, message: SystemMessage): void {
-    this.#watching.tellSystem(ref, message)
+    if (this.#watching.tellSystem(ref, message, this.#mayNotSend(ref.node))) return
+    this.#counters.drop('WatchQueueFull', 1)
+    this.#giveUp(ref.node, 'too many unacknowledged watch messages')
   }
 
   /** Confirms what has come, and looks after the links. */
   #tick(): void {
     const { clock, timers } = this.system.platform
     if (++this.#ticks % (CONFIRM_EVERY_MS / LOOK_EVERY_MS) === 0) this.#inbound.confirm()
-    const since = clock.monotonicMs() - this.#settings.watchGiveUpMs
+    const since = clock.monotonicMs() - this.#env.settings.watchGiveUpMs
     for (const node of this.#associations.look(since)) {
       this.#giveUp(node, 'watch messages unacknowledged for too long')
     }
@@ -363,6 +292,8 @@ export class Remoting implements RefTransport {
 
   #publish(event: LinkEvent): void {
     this.system.eventStream.publish(LinkEvents, event)
+    if (event.type === 'LinkClosed') this.#linkEnded(event.node)
+    else if (event.type === 'ThisNodeQuarantined') this.#observer?.toldRemoved(event.by)
   }
 
   // ---- receiving ----
@@ -370,6 +301,12 @@ export class Remoting implements RefTransport {
   #accept(link: Link): void {
     if (this.#isShutDown) link.close(1001, 'shutting down')
     else this.#inbound.accept(link)
+  }
+
+  #inboundClosed(peer: UniqueAddress): void {
+    this.#linkEnded(peer)
+    const hasSaidAll = this.#lastWords.has(nodeKey(peer)) && !this.#inbound.mayBring(peer)
+    if (hasSaidAll) this.#quarantineNow(peer, 'left', false)
   }
 
   // ---- forgetting ----
@@ -382,17 +319,22 @@ export class Remoting implements RefTransport {
    */
   quarantine(node: UniqueAddress, reason: string, inOrder = false): void {
     if (this.#isShutDown || this.#quarantine.has(node)) return
-    if (inOrder) this.#lastWords.await(node)
-    else this.#quarantineNow(node, reason, !inOrder)
+    if (!inOrder) return this.#quarantineNow(node, reason, true)
+    if (this.#lastWords.has(nodeKey(node))) return
+    const timer = timerTask(() => this.#quarantineNow(node, 'left', false))
+    this.#lastWords.set(nodeKey(node), timer)
+    this.system.platform.timers.start(timer, LAST_WORDS_MS)
   }
 
   #quarantineNow(node: UniqueAddress, reason: string, isHarmful: boolean): void {
-    this.#lastWords.end(node)
+    const timer = this.#lastWords.get(nodeKey(node))
+    if (timer !== undefined) this.system.platform.timers.cancel(timer)
+    this.#lastWords.delete(nodeKey(node))
     if (!this.#quarantine.add(node, isHarmful)) return
     this.#inbound.closeLinksOf(node, isHarmful ? REMOVED : LEFT)
     this.#associations.nodeRemoved(node)
     this.#endAsks(node)
-    this.#watching.nodeRemoved(node)
+    this.#watch.nodeRemoved(node)
     this.system.log.debug({ node: nodeKey(node), reason, isHarmful }, 'node quarantined')
     this.#publish({ type: 'NodeQuarantined', node, reason, isHarmful })
   }
@@ -404,10 +346,11 @@ export class Remoting implements RefTransport {
 
   async #end(): Promise<void> {
     this.system.platform.timers.cancel(this.#tickTimer)
-    this.#lastWords.endAll()
+    for (const timer of this.#lastWords.values()) this.system.platform.timers.cancel(timer)
+    this.#lastWords.clear()
     // The others learn what has come from them before we close their links: all else is lost.
     this.#inbound.confirm()
-    await this.#associations.flushed(this.system.platform, this.#settings.shutdownFlushMs)
+    await this.#associations.flushed(this.#env.settings.shutdownFlushMs)
     this.#isShutDown = true
     this.#delivery.fence.discard()
     this.#associations.close()
@@ -419,7 +362,8 @@ export class Remoting implements RefTransport {
 
   get metrics(): LinkMetrics {
     const { queued, unacknowledged } = this.#associations
-    return { ...this.#counters.counts, queued, unacknowledged }
+    const { dropped, ...counts } = this.#counters
+    return { ...counts, dropped: new Map(dropped), queued, unacknowledged }
   }
 
   /** How this node stands with every address it has to do with, by address. */
@@ -435,3 +379,4 @@ export class Remoting implements RefTransport {
 
 /** The peer of messages that wait: it is not known yet which incarnation will get them. */
 const NOBODY: UniqueAddress = { address: '', uid: '' }
+const LAST_WORDS_MS = 5_000

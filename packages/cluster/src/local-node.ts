@@ -1,0 +1,128 @@
+import type { ActorContext, ActorSystem } from '@troupe/actor'
+import { type ActorCell, livenessMs, timerTask } from '@troupe/actor/spi'
+import type { Arbitration } from './arbiter/arbitration.ts'
+import type { ClusterState } from './cluster-events.ts'
+import type { DowningReport } from './downing/report.ts'
+import type { Fence } from './fencing/fence.ts'
+import type { StallGuard } from './fencing/stall-guard.ts'
+import type { MemberStatus } from './membership/member.ts'
+
+/** The state of this node, and the callers that wait for it to change. Drivers write it and `Cluster` reads it. */
+export class LocalNode {
+  state: ClusterState = { members: [], unreachable: [], leader: undefined }
+  /** Undefined while the node is not a member. */
+  status: MemberStatus | undefined
+  isShutDown = false
+  /** Undefined until the membership actor has started. */
+  explainDowning: (() => DowningReport) | undefined
+  /** Holds the node's lease; undefined without an arbiter. */
+  arbitration: Arbitration | undefined
+  readonly #system: ActorSystem
+  readonly #fence: Fence
+  #guard: StallGuard | undefined
+  #whenValidated: (() => void)[] = []
+  #waiting: { readonly reached: () => boolean; readonly resolve: () => void }[] = []
+
+  constructor(system: ActorSystem, fence: Fence) {
+    this.#system = system
+    this.#fence = fence
+  }
+
+  moved(state: ClusterState, status: MemberStatus | undefined): void {
+    this.state = state
+    this.status = status
+    this.#wake()
+  }
+
+  shutDown(reason: string): void {
+    this.isShutDown = true
+    this.#wake()
+    void this.#system.coordinatedShutdown.fail(reason)
+  }
+
+  // ---- fencing ----
+
+  guard(guard: StallGuard): void {
+    this.#guard = guard
+    this.#fence.guard(guard)
+  }
+
+  get isFenced(): boolean {
+    if (this.isShutDown) return true
+    const now = livenessMs(this.#system.platform.clock)
+    return this.#guard?.isFenced(now) === true || this.#lacksLease(now)
+  }
+
+  #lacksLease(now: number): boolean {
+    return this.arbitration !== undefined && now >= this.arbitration.leaseUntil
+  }
+
+  isFencedFor(actor: ActorContext<never>): boolean {
+    return (
+      this.isShutDown ||
+      this.#fence.isClosedIn((actor as ActorCell).dispatcher) ||
+      this.#lacksLease(this.#fence.lookedAt)
+    )
+  }
+
+  whenNotFenced(callback: () => void): void {
+    if (this.isFenced) this.#whenValidated.push(callback)
+    else callback()
+  }
+
+  /** The arbiter has completed a round, which may have registered the node or renewed its lease. */
+  arbitrated(): void {
+    this.#wake()
+    if (!this.isFenced) this.#resume()
+  }
+
+  /** A majority has confirmed the node's membership after a process pause. */
+  validated(): void {
+    this.#fence.open()
+    if (!this.#lacksLease(livenessMs(this.#system.platform.clock))) this.#resume()
+  }
+
+  #resume(): void {
+    const waiting = this.#whenValidated
+    this.#whenValidated = []
+    const failed = (err: unknown): void =>
+      this.#system.log.error({ err }, 'whenNotFenced callback failed')
+    for (const each of waiting) {
+      // The lease may end while earlier callbacks run.
+      if (this.arbitration !== undefined && this.isFenced) this.#whenValidated.push(each)
+      else new Promise((resolve) => resolve(each())).catch(failed)
+    }
+  }
+
+  // ---- waiting ----
+
+  /** False when `reached` does not hold within the time. */
+  reached(reached: () => boolean, timeoutMs: number): Promise<boolean> {
+    if (reached()) return Promise.resolve(true)
+    return new Promise((resolve) => {
+      const { timers } = this.#system.platform
+      const timer = timerTask(() => {
+        this.#waiting = this.#waiting.filter((each) => each !== waiting)
+        resolve(false)
+      })
+      const waiting = {
+        reached,
+        resolve: () => {
+          timers.cancel(timer)
+          resolve(true)
+        },
+      }
+      this.#waiting.push(waiting)
+      timers.start(timer, timeoutMs)
+    })
+  }
+
+  #wake(): void {
+    const waiting = this.#waiting
+    this.#waiting = []
+    for (const each of waiting) {
+      if (each.reached()) each.resolve()
+      else this.#waiting.push(each)
+    }
+  }
+}
