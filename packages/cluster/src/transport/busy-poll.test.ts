@@ -21,19 +21,6 @@ describe('Busy polling', () => {
     expect(loop.turns).toBe(15)
   })
 
-  it('has places looked at in each turn, and once more when it lets the loop sleep', () => {
-    const loop = new Loop()
-    const seen: unknown[] = []
-    loop.poll.add({
-      watch: (isWatched) => seen.push(isWatched),
-      look: () => seen.push(loop.turns),
-    })
-    for (let i = 0; i < 5; i++) loop.exchange({ answerAfterMs: 0.05 })
-    expect(seen).toEqual([])
-    loop.exchange({ answerAfterMs: 50 })
-    expect(seen).toEqual([true, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, false, 10])
-  })
-
   it('sleeps where many frames are under way: nobody waits for one of them', () => {
     const loop = new Loop()
     for (let i = 0; i < 100; i++) {

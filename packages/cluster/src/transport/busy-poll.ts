@@ -1,12 +1,5 @@
 import type { Platform } from '@troupe/actor'
 
-/** Where frames may lie that nobody is woken for, because the loop goes round and looks. */
-export interface Watched {
-  /** From now on `look` is called in each turn, or no more. */
-  watch(isWatched: boolean): void
-  look(): void
-}
-
 /**
  * Keeps the event loop awake while the next frame is about to come.
  *
@@ -28,21 +21,11 @@ export class BusyPoll {
   /** Undefined: nothing to stay awake for. */
   #until: number | undefined
   #isAwake = false
-  readonly #watched = new Set<Watched>()
   readonly #turn = (): void => this.#goRound()
 
   constructor(limitMs: number, platform: Pick<Platform, 'clock' | 'executor'>) {
     this.#limitMs = limitMs
     this.#platform = platform
-  }
-
-  add(place: Watched): void {
-    this.#watched.add(place)
-    if (this.#isAwake) place.watch(true)
-  }
-
-  remove(place: Watched): void {
-    this.#watched.delete(place)
   }
 
   sent(): void {
@@ -72,12 +55,10 @@ export class BusyPoll {
     this.#until = until
     if (this.#isAwake) return
     this.#isAwake = true
-    for (const place of this.#watched) place.watch(true)
     this.#platform.executor.afterIo(this.#turn)
   }
 
   #goRound(): void {
-    for (const place of this.#watched) place.look()
     if (this.#until !== undefined) {
       if (this.#platform.clock.monotonicMs() < this.#until) {
         this.#platform.executor.afterIo(this.#turn)
@@ -86,9 +67,6 @@ export class BusyPoll {
       this.#notInTurn()
     }
     this.#isAwake = false
-    for (const place of this.#watched) place.watch(false)
-    // Whoever put something there just before relies on it. What is found may have the loop kept awake again.
-    for (const place of this.#watched) place.look()
   }
 }
 

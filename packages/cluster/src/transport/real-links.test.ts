@@ -1,7 +1,6 @@
 import { type Link, nodePlatform } from '@troupe/actor'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { BusyPoll } from './busy-poll.ts'
-import { SharedWay } from './shared-way.ts'
 import { threadNetwork } from './thread-transport.ts'
 import { webSocketNetwork } from './websocket-network.ts'
 
@@ -49,8 +48,7 @@ class Witness extends BusyPoll {
 }
 
 describe('A link between threads', () => {
-  it('keeps the order of frames, whichever way each of them takes', async () => {
-    const take = vi.spyOn(SharedWay.prototype, 'take')
+  it('keeps the order of frames', async () => {
     const awake = (): BusyPoll => new BusyPoll(1_000, nodePlatform())
     const heard: number[] = []
     const listener = await threadNetwork(awake()).listen('127.0.0.1', 0, (link) => {
@@ -58,10 +56,10 @@ describe('A link between threads', () => {
     })
     await new Promise<void>((resolve) => {
       let sent = 0
-      // Mostly one at a time, now and then three in a row, and some that do not fit in the shared place.
+      // Mostly one at a time, now and then three in a row.
       const send = (link: Link): void => {
         for (let more = sent % 20 === 19 ? 3 : 1; more > 0; more--) {
-          const frame = new Uint8Array(sent % 7 === 0 ? 3_000 : 100)
+          const frame = new Uint8Array(100)
           new DataView(frame.buffer).setUint32(0, sent++)
           link.send(frame)
         }
@@ -82,9 +80,5 @@ describe('A link between threads', () => {
     await listener.close()
 
     expect(heard).toEqual(heard.map((_, i) => i))
-    const inMemory = take.mock.results.filter(({ value }) => value !== undefined).length
-    expect(inMemory).toBeGreaterThan(100)
-    expect(inMemory).toBeLessThan(2 * heard.length)
-    take.mockRestore()
   })
 })

@@ -1,12 +1,10 @@
 import { BroadcastChannel } from 'node:worker_threads'
 import type { Link, LinkHandlers } from '@troupe/actor'
-import type { BusyPoll, Watched } from './busy-poll.ts'
+import type { BusyPoll } from './busy-poll.ts'
 import { SharedWay } from './shared-way.ts'
 
 /** Besides frames, which are bytes, the ends of a link say only these. */
 type Word =
-  /** A frame lies in shared memory, and nobody may be watching it any more. */
-  | { readonly type: 'Look' }
   | { readonly type: 'Open' }
   /** There is room again. */
   | { readonly type: 'Room' }
@@ -18,11 +16,8 @@ type Word =
  * A message port takes whatever it is given, so the ends count in shared memory how many bytes were sent
  * and taken: that is the back-pressure a socket would have. A thread that ends without a word is noticed
  * as a machine is that was switched off.
- *
- * A frame that is alone on its way lies in that memory itself while the other thread is awake and watches it:
- * so neither end has to ask the host for anything.
  */
-export class ThreadLink implements Link, Watched {
+export class ThreadLink implements Link {
   readonly remote: string
   readonly #channel: BroadcastChannel
   readonly #out: SharedWay
@@ -51,12 +46,9 @@ export class ThreadLink implements Link, Watched {
     this.#channel = new BroadcastChannel(`troupe link ${id}`)
     this.#channel.onmessage = (event) => {
       const { data } = event as { readonly data: Uint8Array | Word }
-      // What lies there was sent before.
-      this.look()
       if (data instanceof Uint8Array) this.#took(data)
       else this.#heard(data)
     }
-    poll?.add(this)
   }
 
   attach(handlers: LinkHandlers): void {
@@ -72,13 +64,9 @@ export class ThreadLink implements Link, Watched {
 
   send(frame: Uint8Array): void {
     if (!this.#isOpen || this.#isClosed) return
-    if (this.#out.put(frame)) {
-      if (!this.#out.isWatched) this.#say({ type: 'Look' })
-    } else {
-      this.#out.sent(frame.length)
-      // With a view the whole buffer under it would be copied.
-      this.#channel.postMessage(frame.length === frame.buffer.byteLength ? frame : frame.slice())
-    }
+    this.#out.sent(frame.length)
+    // With a view the whole buffer under it would be copied.
+    this.#channel.postMessage(frame.length === frame.buffer.byteLength ? frame : frame.slice())
     this.#poll?.sent()
   }
 
@@ -90,16 +78,6 @@ export class ThreadLink implements Link, Watched {
     if (this.#isClosed) return
     this.#say({ type: 'Close', reason })
     this.#ended(reason)
-  }
-
-  watch(isWatched: boolean): void {
-    this.#in.isWatched = isWatched
-  }
-
-  look(): void {
-    if (!this.#isOpen) return
-    const frame = this.#in.take()
-    if (frame !== undefined) this.#took(frame)
   }
 
   #say(word: Word): void {
@@ -120,13 +98,11 @@ export class ThreadLink implements Link, Watched {
     else if (word.type === 'Open') {
       this.#isOpen = true
       this.#handlers?.onOpen()
-      this.look()
     }
   }
 
   #ended(reason: string): void {
     this.#isClosed = true
-    this.#poll?.remove(this)
     this.#channel.close()
     this.#onEnd()
     this.#handlers?.onClose(reason)
