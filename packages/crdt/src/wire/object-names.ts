@@ -134,6 +134,14 @@ export function readNames(
   count: number,
   before: NamesBefore,
 ): readonly string[] {
+  const known = read.find(({ names, bytes }) => names.length === count && reader.skipIf(bytes))
+  const names = known?.names ?? decodeNames(reader, count)
+  if (before.placeOf(names) >= 0) throw malformed('names that were there before')
+  return names
+}
+
+function decodeNames(reader: ByteReader, count: number): readonly string[] {
+  const start = reader.position
   const names: string[] = []
   for (let index = 0; index < count; index++) {
     const name = reader.string()
@@ -141,7 +149,10 @@ export function readNames(
     if (last !== undefined && last >= name) throw malformed('names out of order')
     names.push(name)
   }
-  if (before.placeOf(names) >= 0) throw malformed('names that were there before')
+  if (reader.position - start <= REMEMBERED_BYTES_MAX) {
+    if (read.length === KINDS_MAX) read.shift()
+    read.push({ names, bytes: new Uint8Array(reader.since(start)) })
+  }
   return names
 }
 
@@ -160,5 +171,7 @@ const OFTEN = 16
 const REMEMBERED_MAX = 32
 const REMEMBERED_BYTES_MAX = 2_048
 const PLACES = 64
+/** The names that were read last: a new string is slow to decode, and slow as a property key. */
+const read: { readonly names: readonly string[]; readonly bytes: Uint8Array }[] = []
 // What was found out before, not state: names that fall on one place take it from each other.
 const seen: (ObjectNames | undefined)[] = Array.from({ length: PLACES })
