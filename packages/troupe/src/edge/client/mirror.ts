@@ -6,7 +6,16 @@ import {
   mergeState,
   type Replica,
 } from '@troupe/crdt'
-import { type Codec, list, map, optional, record } from '@troupe/crdt/wire'
+import {
+  ByteReader,
+  type Codec,
+  LayoutReader,
+  LayoutWriter,
+  list,
+  map,
+  optional,
+  record,
+} from '@troupe/crdt/wire'
 import type { AnyKey } from '@troupe/replicator/keys'
 import {
   checkOf,
@@ -64,7 +73,7 @@ export class Mirror {
     if (cached?.typeName !== key.type.typeName) return
     this.cursor = cached.cursor
     this.#covered = cached.covered
-    if (cached.state) mergeState((this.#copy = key.type.create(READER)), cached.state)
+    if (cached.state) this.#merge((this.#copy = key.type.create(READER)), cached.state)
   }
 
   get value(): Crdt | undefined {
@@ -78,7 +87,10 @@ export class Mirror {
   }
 
   toCached(): Cached {
-    const state = this.#copy && encodeState(this.#copy)
+    const writer = new LayoutWriter()
+    this.#copy?.writeState(writer)
+    writer.raw(writer.layout() ?? new Uint8Array())
+    const state = this.#copy && writer.finish()
     return { typeName: this.key.type.typeName, state, cursor: this.cursor, covered: this.#covered }
   }
 
@@ -103,7 +115,7 @@ export class Mirror {
     if (isReset) this.#snapshot = this.key.type.create(READER)
     const snapshot = this.#snapshot
     const target = snapshot ?? this.#copy
-    const isChanged = target !== undefined && state.length > 0 && mergeState(target, state)
+    const isChanged = target !== undefined && state.length > 0 && this.#merge(target, state)
     if (snapshot === undefined) {
       if (target === undefined || (end && checkOf(target) !== end.check)) {
         this.cursor = undefined
@@ -118,6 +130,13 @@ export class Mirror {
   /** The cluster has no such key. */
   clear(): void {
     this.#caughtUp(undefined, undefined, this.#copy !== undefined)
+  }
+
+  /** `bytes` are a state followed by its layout. Only decoding the state shows where it ends. */
+  #merge(target: Crdt, bytes: Uint8Array): boolean {
+    const reader = new ByteReader(bytes)
+    this.key.type.create(READER).merge(reader)
+    return target.merge(new LayoutReader(bytes, bytes.subarray(reader.position)))
   }
 
   #caughtUp(copy: Crdt | undefined, cursor: Cursor | undefined, isChanged: boolean): void {

@@ -1,5 +1,5 @@
 import { type Crdt, formatDigest } from '@troupe/crdt'
-import { ByteWriter } from '@troupe/crdt/wire'
+import { LayoutWriter } from '@troupe/crdt/wire'
 import { checkOf, type Cursor, type Delta } from '../protocol.ts'
 
 /** One client's position in one value. Deltas come from the value's change index, so nothing is queued. */
@@ -24,6 +24,8 @@ export class Feed {
     writer.reset()
     const changes =
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
+    // The layout follows the state. A client that does not know it ignores those bytes.
+    writer.raw(writer.layout() ?? new Uint8Array())
     // The change index ends early when its last entries were forgotten.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
@@ -45,4 +47,4 @@ export class Feed {
 
 const DELTA_BYTES = 32_768
 // Scratch space, not state.
-const writer = new ByteWriter()
+const writer = new LayoutWriter()
