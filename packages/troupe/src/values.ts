@@ -44,18 +44,31 @@ function toJson(value: unknown, walk: Walk): unknown {
   if (walk.path.length > DEPTH_MAX) {
     throw unsupported(walk, `is circular or nested more than ${DEPTH_MAX} levels deep`)
   }
-  if (Array.isArray(value)) return itemsToJson(value, walk)
+  for (const key of Object.getOwnPropertySymbols(value)) {
+    if (Object.prototype.propertyIsEnumerable.call(value, key))
+      throw unsupported(walk, `has the key ${String(key)}`)
+  }
   // Compares by shape and name, because `instanceof` fails for values of another realm (Jest).
   const prototype = Object.getPrototypeOf(value) as object | null
   const kind = prototype === null ? 'Object' : prototype.constructor?.name
   if (kind === 'Object' && (prototype === null || Object.getPrototypeOf(prototype) === null)) {
     return objectToJson(value as Record<string, unknown>, walk)
   }
+  if (kind === 'Array') {
+    const items = itemsToJson(value as unknown[], walk)
+    if (Object.values(value).length === items.length) return items
+    throw unsupported(walk, 'is an array with empty slots or extra properties')
+  }
+  if ((kind === 'Date' || kind === 'Map' || kind === 'Set') && Object.keys(value).length > 0) {
+    throw unsupported(walk, `is a ${kind} with extra properties`)
+  }
   if (kind === 'Date') return tagged(kind, (value as Date).toJSON())
   if (kind === 'Map' || kind === 'Set')
     return tagged(kind, itemsToJson(value as Set<unknown>, walk))
   if (kind === 'Uint8Array' || kind === 'Buffer' || kind === 'ArrayBuffer') {
     count(walk, (value as ArrayBuffer).byteLength)
+    if (Object.values(value).length > ((value as Uint8Array).length ?? 0))
+      throw unsupported(walk, `is a ${kind} with extra properties`)
     return tagged(kind, toBase64(new Uint8Array(value as ArrayBuffer)))
   }
   throw unsupported(walk, `is an instance of ${kind || 'a class'}`)
