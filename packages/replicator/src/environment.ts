@@ -1,5 +1,5 @@
 import type { Logger, TimerService } from '@troupe/actor'
-import type { SparingLog } from '@troupe/actor/spi'
+import type { SparingLog, ValueAudit } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { Replica } from '@troupe/crdt'
 import type { ReplicatorMessage } from './protocol.ts'
@@ -14,6 +14,7 @@ export interface Environment {
   readonly log: Logger
   /** For failures that can repeat. */
   readonly limitedLog: SparingLog
+  readonly audit?: ValueAudit
   readonly counters: Counters
   /** Milliseconds on the monotonic clock. */
   now(): number

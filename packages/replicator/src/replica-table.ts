@@ -1,3 +1,4 @@
+import type { ValueAudit } from '@troupe/actor/spi'
 import {
   type Crdt,
   type CrdtType,
@@ -119,6 +120,9 @@ export class ReplicaTable {
   readonly #writer = new LayoutWriter(4_096)
   /** When changes from elsewhere last came in, on the monotonic clock. */
   mergedAt: number = -Infinity
+  readonly #audit: ValueAudit | undefined
+  /** The key of the latest update. */
+  #updating = ''
   #refusedStamps = 0
   #comparedSinceWallMs = 0
 
@@ -127,10 +131,13 @@ export class ReplicaTable {
     replica: Replica,
     settings: TableSettings,
     onChange: (entry: Entry, since: number) => void,
+    audit?: ValueAudit,
   ) {
+    this.#audit = audit
     this.#replica = {
       id: replica.id,
       valueBytesMax: settings.valueBytesMax,
+      written: (value) => audit?.check('replicated', this.#updating, value),
       stamp: () => replica.stamp(),
       observe: (stamp) => {
         const isFine = replica.observe(stamp)
@@ -197,6 +204,7 @@ export class ReplicaTable {
     entry ??= this.#newEntry(key.name, key.type)
     const { value } = entry
     const from = entry.changes
+    this.#updating = key.name
     try {
       modify(value as never)
     } finally {
@@ -317,10 +325,17 @@ export class ReplicaTable {
     const writer = this.#writer
     writer.reset()
     const upTo = value.writeChanges(writer, from, this.#bytesMax)
+    let layout = writer.layout()
+    if (layout !== undefined && layout.length > LAYOUT_BYTES_MAX) {
+      const lost =
+        'order, undefined properties and the class of Buffers are dropped; split the value'
+      this.#audit?.report('replicated', entry.name, lost)
+      layout = undefined
+    }
     // What stands still though there is something left would be sent for ever.
     return {
       state: writer.finish(),
-      layout: writer.layout(),
+      layout,
       upTo: upTo > from ? upTo : value.changes,
     }
   }
@@ -405,6 +420,8 @@ function isForgetful(value: object): value is Forgetful {
 
 const NOTHING: Digest = { high: 0, low: 0 }
 const DELETED: Digest = { high: 0xdead, low: 0xdead }
+/** With the largest state, this still fits in a frame. */
+const LAYOUT_BYTES_MAX = 2 * 1_024 * 1_024
 const NO_BYTES = new Uint8Array()
 
 /** A key's name as two words, so that keys do not take each other's place: FNV-1a over code units with two starts, mixed at the end. */

@@ -8,7 +8,7 @@ import {
   SupervisorStrategy,
   type TimerService,
 } from '@troupe/actor'
-import { internal, SparingLog } from '@troupe/actor/spi'
+import { internal, SparingLog, ValueAudit } from '@troupe/actor/spi'
 import { Cluster, type ClusterEvent } from '@troupe/cluster'
 import { sameNode } from '@troupe/cluster/spi'
 import { type Crdt, HybridClock } from '@troupe/crdt'
@@ -103,6 +103,7 @@ export class ReplicatorActor {
       settings,
       log,
       limitedLog: new SparingLog(log, platform.clock),
+      audit: ValueAudit.get(system),
       counters: new Counters(),
     })
     this.replicator = replicator

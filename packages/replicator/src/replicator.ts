@@ -78,8 +78,11 @@ export class Replicator {
     const subscriptions = new Subscriptions(this.functionFailed)
     const removals = new RemovalMemory(settings.tombstoneMs, env.wallMs())
     const members = new MemberView(env.self, settings.areNeighbours)
-    const table = new ReplicaTable(env.replica, settings, (entry, since) =>
-      this.#changed(entry, since),
+    const table = new ReplicaTable(
+      env.replica,
+      settings,
+      (entry, since) => this.#changed(entry, since),
+      env.audit,
     )
     const dissemination = new Dissemination(env, table, removals)
     const durable = settings.durable && new DurableKeys(env, table, settings.durable)

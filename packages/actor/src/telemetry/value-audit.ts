@@ -41,21 +41,26 @@ export class ValueAudit {
     return system.extension({ name: 'value audit', create: () => new ValueAudit(system) })
   }
 
-  /** Inspects a value that an encoder has accepted. `isSuspect` bypasses the budget. */
-  check(
-    channel: Channel,
+  /** Reports what is lost of a value that an encoder has accepted. */
+  check(channel: Channel, subject: string, value: unknown): void {
+    const lost = this.inspect(subject, value)
+    if (lost !== undefined) this.report(channel, subject, lost)
+  }
+
+  /** What is lost, for `report`. `isSuspect` bypasses the budget. */
+  inspect(
     subject: string,
     value: unknown,
     isCarried?: Walk['isCarried'],
     isSuspect = false,
-  ): void {
-    if (typeof value !== 'object') return
+  ): string | undefined {
+    if (typeof value !== 'object') return undefined
     const account = this.#accountOf(subject)
-    if (account.credit <= 0 && !isSuspect && !this.#refill(account)) return
+    if (account.credit <= 0 && !isSuspect && !this.#refill(account)) return undefined
     const walk: Walk = { steps: 0, seen: new Set(), isCarried }
     const loss = firstLoss(value, walk)
     if (!isSuspect) account.credit -= walk.steps
-    if (loss !== undefined) this.report(channel, subject, `value${loss}`)
+    return loss && `value${loss}`
   }
 
   /** Inspects what JSON codecs accept while `encode` runs. Other codecs define their own format. */

@@ -20,7 +20,7 @@ export const RECORD = 0x72
 
 // Extension types that tag the array that follows.
 export const SET = 0x73
-/** Name, message, cause, and optionally a map of own fields and the `errors` of an AggregateError. */
+/** Name, message, cause, and optionally a map of own fields, the `errors` of an AggregateError, and the stack. */
 export const ERROR = 0x65
 export const REGEXP = 0x78
 export const REF = 0x52

@@ -282,13 +282,14 @@ function typedArray(kind: number, bytes: Uint8Array<ArrayBuffer>): object {
   return new Kind(bytes.buffer)
 }
 
-function errorOf([name, message = '', cause, fields, errors]: readonly unknown[]): Error {
+function errorOf([name, message = '', cause, fields, errors, stack]: readonly unknown[]): Error {
   const Class = ERRORS.find((each) => each.name === name) ?? Error
   const text = String(message)
   const error = name === 'AggregateError' ? new AggregateError([], text) : new Class(text)
   if (error.name !== name) define(error, 'name', name, false)
   if (cause !== undefined) define(error, 'cause', cause, false)
   if (errors !== undefined) define(error, 'errors', errors, false)
+  if (typeof stack === 'string') define(error, 'stack', stack, false)
   if (fields instanceof Map) {
     for (const [key, value] of fields)
       define(error, String(key), key === 'cause' ? cause : value, true)

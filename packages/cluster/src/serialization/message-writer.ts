@@ -24,6 +24,8 @@ export interface WriteContext {
   tagged(value: object): Tagged | undefined
   /** A field of an error could not be encoded; the error is sent without it. */
   omitted(field: string, cause: unknown): void
+  /** The stack to send with an error. */
+  stackOf?(error: Error): string | undefined
 }
 
 /** Encoding stopped at the size limit. */
@@ -331,11 +333,14 @@ class MessageWriter {
     try {
       const errors = Object.getOwnPropertyDescriptor(error, 'errors')
       const isAggregate = errors?.enumerable === false
+      const stack = context.stackOf?.(error)
+      const rest: unknown[] = isAggregate ? [errors.value] : []
+      if (stack !== undefined) rest[1] = stack
       this.#tag(ERROR)
-      this.#count(0x90, 0xdc, isAggregate ? 5 : 4)
+      this.#count(0x90, 0xdc, 4 + rest.length)
       for (const part of [error.name, error.message, error.cause]) this.#value(part, context, depth)
       this.#errorFields(error, context, depth)
-      if (isAggregate) this.#value(errors.value, context, depth)
+      for (const part of rest) this.#value(part, context, depth)
     } finally {
       this.#openErrors.pop()
     }

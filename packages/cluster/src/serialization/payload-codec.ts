@@ -1,5 +1,5 @@
 import type { ActorSystem } from '@troupe/actor'
-import { internal, type InternalRef, type LocalRef } from '@troupe/actor/spi'
+import { internal, type InternalRef, type LocalRef, typeOf, ValueAudit } from '@troupe/actor/spi'
 import {
   type ByteReader,
   type ByteWriter,
@@ -22,9 +22,9 @@ import {
 } from './message-format.ts'
 import { MessageReader } from './message-reader.ts'
 import { CodedMessage, MessageRefused, type MessageTypes, type Validator } from './message-types.ts'
-import { type WriteContext, writeMessage } from './message-writer.ts'
+import { MessageTooLarge, type WriteContext, writeMessage } from './message-writer.ts'
 import { RecordTable } from './record-table.ts'
-import { wireValueNamed, wireValueOf } from './wire-values.ts'
+import { isWireValue, wireValueNamed, wireValueOf } from './wire-values.ts'
 
 /** What a link knows about refs that travel over it. */
 export interface RefTranslator {
@@ -70,14 +70,24 @@ export class PayloadCodec implements Codec<unknown> {
   readonly #reader = new MessageReader((tag, data) => this.#readTagged(tag, data))
   /** The first value in the current message that this node has no class for. */
   #unknown: string | undefined
+  readonly #audit: ValueAudit | undefined
+  /** The current message holds an object that may lose its class. */
+  #hasInstance = false
+  /** Error stacks and CRDT layouts in the current message. They never make a message too large. */
+  #extras: 'None' | 'Written' | 'Dropped' = 'None'
 
   constructor(refs: RefTranslator, options: PayloadOptions = {}) {
     this.#refs = refs
     this.#options = options
+    this.#audit = refs.system && ValueAudit.get(refs.system)
+    // Stacks hold file paths, so with them a simulation would not replay on another machine.
+    const isSimulated = refs.system?.platform.clock.skippedMs !== undefined
     this.#context = {
       records: new RecordTable(options.isSelfContained !== true),
       tagged: (value) => this.#tagged(value),
       omitted: (field, cause) => refs.omitted?.(field, cause),
+      stackOf: ({ stack }) =>
+        !isSimulated && typeof stack === 'string' && this.#takesExtra() ? stack : undefined,
     }
   }
 
@@ -85,7 +95,36 @@ export class PayloadCodec implements Codec<unknown> {
   pack(message: unknown, bytesMax: number = FRAME_BYTES_MAX): Uint8Array {
     const { messageTypes } = this.#refs
     const outgoing = messageTypes === undefined ? message : messageTypes.outgoing(message)
-    return writeMessage(outgoing, this.#context, bytesMax)
+    this.#hasInstance = false
+    this.#extras = 'None'
+    let bytes: Uint8Array
+    try {
+      bytes = writeMessage(outgoing, this.#context, bytesMax)
+    } catch (error) {
+      bytes = this.#withoutExtras(outgoing, bytesMax, error)
+    }
+    const type = typeOf(message)
+    const lost = this.#audit?.inspect(type, outgoing, isCarried, this.#hasInstance)
+    return lost === undefined ? bytes : this.#reported(bytes, type, lost)
+  }
+
+  #takesExtra(): boolean {
+    if (this.#extras === 'None') this.#extras = 'Written'
+    return this.#extras === 'Written'
+  }
+
+  #withoutExtras(message: unknown, bytesMax: number, error: unknown): Uint8Array {
+    if (!(error instanceof MessageTooLarge) || this.#extras === 'None') throw error
+    this.#extras = 'Dropped'
+    const lost = 'error stacks and CRDT layouts are dropped to fit the size limit; send less data'
+    return this.#reported(writeMessage(message, this.#context, bytesMax), typeOf(message), lost)
+  }
+
+  #reported(bytes: Uint8Array, type: string, lost: string): Uint8Array {
+    // A logger may send a message, which would overwrite the bytes.
+    const copy = bytes.slice()
+    this.#audit?.report('message', type, lost)
+    return copy
   }
 
   /** Records the other end has to learn before the messages packed since the last call. */
@@ -137,35 +176,45 @@ export class PayloadCodec implements Codec<unknown> {
     if (typeof ref.tellSystem === 'function') return taggedRef(wireRefOf(ref, this.#refs))
     if (value instanceof CodedMessage) return [CODED_MESSAGE, [value.type, value.bytes]]
     const kind = wireValueOf(value)
-    if (kind === undefined) return undefined
-    const data = kind.write(value)
+    if (kind === undefined) {
+      this.#hasInstance ||= !PLAIN_CLASSES.has(value.constructor)
+      return undefined
+    }
+    const attached: Uint8Array[] = []
+    const data = kind.write(value, (bytes) => this.#takesExtra() && attached.push(bytes))
     const { kept } = this.#options
-    return [WIRE_VALUE, [kind.name, kept === undefined ? data : kept.push(value) - 1]]
+    return [WIRE_VALUE, [kind.name, kept === undefined ? data : kept.push(value) - 1, ...attached]]
   }
 
   #readTagged(tag: number, wire: readonly unknown[]): unknown {
     if (tag === REF) return readRef(wire, this.#refs)
-    const [name, data] = wire
+    const [name, data, attached] = wire
     if (typeof name === 'string' && name.length <= SHORT_PATH_MAX) {
-      if (tag === WIRE_VALUE) return this.#readValue(name, data)
+      if (tag === WIRE_VALUE)
+        return this.#readValue(name, data, attached instanceof Uint8Array ? attached : undefined)
       if (tag === CODED_MESSAGE && data instanceof Uint8Array) return new CodedMessage(name, data)
     }
     throw new TypeError('malformed message')
   }
 
-  #readValue(name: string, data: unknown): unknown {
+  #readValue(name: string, data: unknown, attached: Uint8Array | undefined): unknown {
     if (name === LONG_REF) return readRef(data, this.#refs)
     const { kept } = this.#options
     if (kept !== undefined) return kept[data as number]
     const kind = wireValueNamed(name)
     const { system } = this.#refs
-    if (kind !== undefined && system !== undefined) return kind.read(data, system)
+    if (kind !== undefined && system !== undefined) return kind.read(data, system, attached)
     // The rest is still decoded, to find the caller that has to be told.
     this.#unknown ??= name.slice(0, 100)
     return {}
   }
 }
 
+function isCarried(value: object): boolean {
+  return 'tellSystem' in value || value instanceof CodedMessage || isWireValue(value)
+}
+
+const PLAIN_CLASSES: ReadonlySet<unknown> = new Set([Map, Set, RegExp, ArrayBuffer, undefined])
 const recordsCodec = list(list(string({ maxBytes: 65_536 }), { max: RECORD_FIELDS_MAX }), {
   max: RECORDS_MAX,
 })

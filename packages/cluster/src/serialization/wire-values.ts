@@ -1,5 +1,6 @@
 import type { ActorSystem } from '@troupe/actor'
-import { type Crdt, crdtTypeNamed, crdtTypes, encodeState, mergeState, ORMap } from '@troupe/crdt'
+import { type Crdt, crdtTypeNamed, crdtTypes, ORMap } from '@troupe/crdt'
+import { LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
 import { Undelivered } from '@troupe/actor/spi'
 
 /** A class of the framework whose instances travel inside messages of users. */
@@ -8,10 +9,13 @@ export interface WireValue<T extends object> {
   readonly name: string
   /** Their class: subclasses are others. */
   readonly Class: abstract new (...args: never[]) => T
-  /** What to send for it: plain data, which may hold refs and other such values. */
-  write(value: T): unknown
+  /**
+   * What to send for it: plain data, which may hold refs and other such values. Bytes given to `attach` reach
+   * `read` too, if they fit in the message; release 0.1.0 ignores them.
+   */
+  write(value: T, attach: (bytes: Uint8Array) => void): unknown
   /** The value again; throws when `data` is not what `write` gives. `system`: who receives it. */
-  read(data: unknown, system: ActorSystem): T
+  read(data: unknown, system: ActorSystem, attached?: Uint8Array): T
 }
 
 /** Has instances of a class travel in messages. A name that is taken is replaced. */
@@ -45,8 +49,8 @@ for (const type of crdtTypes) {
   registerWireValue<Crdt>({
     name: type.typeName,
     Class: type as unknown as WireValue<Crdt>['Class'],
-    write: encodeState,
-    read: (state, system) => copyOf(type.typeName, state, system),
+    write: stateOf,
+    read: (state, system, layout) => copyOf(type.typeName, state, system, layout),
   })
 }
 
@@ -54,10 +58,10 @@ for (const type of crdtTypes) {
 registerWireValue<Crdt>({
   name: 'ORMap',
   Class: ORMap as unknown as WireValue<Crdt>['Class'],
-  write: (map) => [map.typeName, encodeState(map)],
-  read: (data, system) => {
+  write: (map, attach) => [map.typeName, stateOf(map, attach)],
+  read: (data, system, layout) => {
     if (!Array.isArray(data) || typeof data[0] !== 'string') throw new TypeError('malformed map')
-    return copyOf(data[0], data[1], system)
+    return copyOf(data[0], data[1], system, layout)
   },
 })
 
@@ -80,16 +84,24 @@ registerWireValue<Undelivered>({
   },
 })
 
+function stateOf(value: Crdt, attach: (layout: Uint8Array) => void): Uint8Array {
+  const writer = new LayoutWriter()
+  value.writeState(writer)
+  const layout = writer.layout()
+  if (layout !== undefined) attach(layout)
+  return writer.finish()
+}
+
 /**
  * What arrives is a copy to be read and merged. Whoever writes to it all the same gets a slot of its own
  * and takes nothing from anybody; stamps it cannot give, for it has no clock.
  */
-function copyOf(typeName: string, state: unknown, system: ActorSystem): Crdt {
+function copyOf(typeName: string, state: unknown, system: ActorSystem, layout?: Uint8Array): Crdt {
   const type = crdtTypeNamed(typeName)
   if (type === undefined || !(state instanceof Uint8Array)) throw new TypeError('malformed state')
   const id = Buffer.from(system.platform.random.bytes(REPLICA_ID_BYTES)).toString('hex')
   const copy = type.create({ id, stamp: noStamp, observe: () => true })
-  mergeState(copy, state)
+  copy.merge(new LayoutReader(state, layout))
   return copy
 }
 
