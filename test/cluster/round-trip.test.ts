@@ -1,16 +1,67 @@
 import { types } from 'node:util'
 import { runInNewContext } from 'node:vm'
-import { type ActorRef, Behaviors } from '@troupe/actor'
-import { jsonCodec as queueCodec } from '@troupe/actor/delivery'
-import { encodeState, HybridClock, LWWRegister, mergeState } from '@troupe/crdt'
-import { jsonCodec as stateCodec } from '@troupe/persistence'
-import { TestCluster } from '@troupe/testkit/cluster'
+import { type ActorRef, Behaviors, type Logger } from '@troupe/actor'
+import {
+  ConsumerController,
+  DiskProducerQueue,
+  jsonCodec,
+  ProducerController,
+  type RequestNext,
+} from '@troupe/actor/delivery'
+import { ValueAudit } from '@troupe/actor/spi'
+import { DurableState, Effect, EventSourced, memoryStore, Persistence } from '@troupe/persistence'
+import {
+  DistributedData,
+  GSetKey,
+  IVarKey,
+  LWWMapKey,
+  LWWRegisterKey,
+  MVRegisterKey,
+  ORMultiMapKey,
+  ORSetKey,
+  writeAll,
+} from '@troupe/replicator'
+import { ClusterSharding, EntityType } from '@troupe/sharding'
+import { MemoryStore } from '@troupe/testkit'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import fc from 'fast-check'
-import { describe, expect, it } from 'vitest'
+import { defineApp, entity } from 'troupe'
+import { testApp } from 'troupe/test'
+import { expect, it } from 'vitest'
 
 class Point {
   readonly x = 1
+  readonly #y = 2
+  get y() {
+    return this.#y
+  }
 }
+const ODD: unknown[] = [
+  new Point(),
+  new (class NotFound extends Error {})('no'),
+  class List extends Array {}.of(1),
+  new (class Index extends Map<number, number> {})([[1, 2]]),
+  { [Symbol('tag')]: 1 },
+  ...[[1], new Map(), new Set(), new Date(0), Uint8Array.of(1)].map((each) =>
+    Object.assign(each, { extra: 1 }),
+  ),
+  Object.assign([], { 2: 'sparse' }),
+  Object.assign(Object.create(null), { b: 1, a: 2 }),
+  { z: Buffer.from('hi'), gone: undefined, 10: -0, 9: Uint8Array.of(1) },
+  new Map([
+    [{ b: Buffer.from('key'), a: 1 }, new Set(['b', 'a'])],
+    [{}, new Set()],
+  ]),
+  /a/g,
+  new URLSearchParams('a=1'),
+  new URL('https://example.com'),
+  Promise.resolve(),
+  Symbol('s'),
+  () => 1,
+  ...runInNewContext(
+    '[{ a: [{}] }, new Map([[1, 2]]), new Date(5), new Error("e"), Uint8Array.of(1)]',
+  ),
+]
 const strings = fc.oneof(
   fc.string({ unit: 'binary' }),
   fc.constantFrom(
@@ -49,140 +100,289 @@ const { value: values } = fc.letrec<{ value: unknown }>((tie) => {
         fc.uint8Array().map((bytes) => Buffer.from(bytes)),
         items.map((all) => new Set(all)),
         entries.map((all) => new Map(all)),
-        entries.map((all) => new (class extends Map<string, unknown> {})(all)),
         strings.map((code) => Object.assign(new TypeError(code), { code })),
         items.map((all) => new AggregateError(all, 'all')),
-        fc.constantFrom(
-          ...runInNewContext(
-            '[{ a: [{}] }, new Map([[1, 2]]), new Date(5), new Error("e"), Uint8Array.of(1)]',
-          ),
-        ),
-        fc.constantFrom<unknown>(
-          new Point(),
-          /a/g,
-          new URLSearchParams('a=1'),
-          Promise.resolve(),
-          Symbol('s'),
-          () => 1,
-        ),
+        fc.constantFrom(...ODD),
       ),
     ),
   }
 })
+const SAMPLES = [...ODD, ...fc.sample(values, { seed: 1, numRuns: 200 })].map((value) => ({
+  value,
+}))
 
-/** The differences that a channel is documented to make, besides dropping the classes of the application. */
-interface Allowed {
-  readonly dropsUndefinedFields?: boolean
-  readonly dropsSignOfZero?: boolean
-  readonly dropsBufferClass?: boolean
-}
-
-/** A string that is equal for equal content, whatever the realm or the order of entries. */
-function content(value: unknown, allowed: Allowed): string {
-  const list = (items: Iterable<unknown>) => Array.from(items, (each) => content(each, allowed))
+/** Equal for equal classes, keys, order and content, in any realm. JSON has no undefined properties and no -0. */
+function content(value: any, isJson: boolean): string {
   if (typeof value === 'string') return JSON.stringify(value)
-  if (Object.is(value, -0) && !allowed.dropsSignOfZero) return '-0'
-  if (typeof value !== 'object' || value === null)
-    return `${typeof value} ${String(value as never)}`
-  const kind =
-    Buffer.isBuffer(value) && !allowed.dropsBufferClass
-      ? 'Buffer'
-      : Object.prototype.toString.call(value)
-  let parts: string[]
-  if (Array.isArray(value) || types.isTypedArray(value)) parts = list(value)
-  else if (types.isMap(value) || types.isSet(value)) parts = list(value as Set<unknown>).sort()
-  else if (types.isDate(value)) parts = list([value.getTime()])
-  else if (types.isRegExp(value)) parts = [value.source, value.flags]
-  else
-    parts = list(
-      Object.entries(value).filter(
-        ([, each]) => each !== undefined || !allowed.dropsUndefinedFields,
-      ),
-    ).sort()
+  if (Object.is(value, -0) && !isJson) return '-0'
+  if (typeof value !== 'object' || value === null) return `${typeof value} ${String(value)}`
+  const parts: unknown[] = Reflect.ownKeys({ ...value }).flatMap((key) =>
+    isJson && value[key] === undefined ? [] : [key, value[key]],
+  )
+  if (types.isMap(value) || types.isSet(value)) parts.push(...(value as Set<unknown>))
+  if (types.isDate(value)) parts.push(value.getTime())
+  if (types.isRegExp(value)) parts.push(String(value))
   if (types.isNativeError(value))
-    parts.push(...list([value.name, value.message, (value as AggregateError).errors]))
-  return `${kind}(${parts.join()})`
+    parts.push(value.name, value.message, (value as AggregateError).errors)
+  const kind = Object.getPrototypeOf(value)?.constructor.name ?? 'Object'
+  return `${kind}(${parts.map((part) => content(part, isJson)).join()})`
 }
 
-/** `send` throws an error that matches `refusal`, or returns a function that reads what has arrived. */
-async function check(
-  allowed: Allowed,
-  refusal: RegExp,
-  send: (message: object) => (() => unknown) | Promise<() => unknown>,
-) {
-  const seen = { arrived: 0, refused: 0 }
-  const property = fc.asyncProperty(fc.record({ value: values }), async (message) => {
-    let receive
-    try {
-      receive = await send(message)
-    } catch (error) {
-      expect(String(error)).toMatch(refusal)
-      seen.refused++
-      return
-    }
-    expect(content(receive(), allowed)).toBe(content(message, allowed))
-    seen.arrived++
+type Request = { message?: unknown; replyTo: ActorRef<unknown> }
+
+/** Two nodes. Node `a` sends, and `b` hosts an actor and an entity that reply with `reply(message)`. */
+async function start(reply = (message: unknown) => message) {
+  const echo = Behaviors.receive<Request>(({ message, replyTo }) => {
+    replyTo.tell(reply(message))
+    return Behaviors.same
   })
-  await fc.assert(property, { seed: 1, numRuns: 1_000 })
-  expect(seen.arrived).toBeGreaterThan(300)
-  expect(seen.refused).toBeGreaterThan(10)
-}
-
-async function remoteActor(reply: (message: unknown) => unknown) {
-  const schema = {
-    '~standard': { version: 1, vendor: 'test', validate: () => ({ issues: [] }) },
-  } as const
+  const Echo = EntityType.create<Request>('echo', () => echo)
+  const store = memoryStore()
+  const warnings: object[] = []
+  const ignore = () => {}
+  const logger = {
+    debug: ignore,
+    info: ignore,
+    error: ignore,
+    warn: (fields: object) => void warnings.push(fields),
+    child: () => logger,
+  } as Logger
+  let sharded!: Pick<ActorRef<Request>, 'ask'>
   const cluster = await TestCluster.start({
     nodes: 2,
-    settings: { messageTypes: [{ type: 'Invalid', schema }] },
+    logger: () => logger,
+    settings: ({ name }) => ({ roles: [name] }),
+    start: ({ name, system, disk }) => {
+      DistributedData.start(system, { durable: { keys: ['v*'], store: new MemoryStore(disk) } })
+      Persistence.start(system, { store })
+      const shards = ClusterSharding.get(system).start(Echo, { role: 'b' })
+      if (name === 'a') sharded = shards.entityRef('one')
+    },
   })
   const [a, b] = cluster.nodes
-  const behavior = Behaviors.receive<{ message: unknown; replyTo: ActorRef<unknown> }>(
-    ({ message, replyTo }) => {
-      replyTo.tell(reply(message))
-      return Behaviors.same
+  const whenComplete = () => cluster.clock.until(() => dataOf(a).isComplete && dataOf(b).isComplete)
+  await whenComplete()
+  return Object.assign(cluster, {
+    a,
+    b,
+    warnings,
+    sharded,
+    actor: b.refFor(a, b.system.systemActorOf(echo, 'echo')),
+    ask: (ref: typeof sharded, message?: unknown) =>
+      cluster.run(ref.ask<unknown>((replyTo) => ({ message, replyTo }), { timeoutMs: 20_000 })),
+    async crashAndRestart() {
+      for (const node of [a, b]) node.crash()
+      await Promise.all([a.start(), b.start()])
+      await whenComplete()
     },
+  })
+}
+const dataOf = ({ system }: SimulatedNode) => DistributedData.get(system)
+
+/** Sends a value, or throws. Returns a function that reads all copies after every node has restarted. */
+type Path = (
+  nodes: Awaited<ReturnType<typeof start>>,
+  value: object,
+  id: string,
+) => Promise<() => unknown[] | Promise<unknown[]>>
+
+const asked =
+  (target: 'actor' | 'sharded'): Path =>
+  async (nodes, value) => {
+    const reply = await nodes.ask(nodes[target], value)
+    return () => [reply]
+  }
+
+const replicated =
+  (
+    Key: { create(name: string): any },
+    write: (crdt: any, value: object) => void,
+    read: (crdt: any) => unknown,
+  ): Path =>
+  async (nodes, value, id) => {
+    const key = Key.create(id)
+    const change = (crdt: unknown) => {
+      const reused = { ...value }
+      write(crdt, reused)
+      Object.assign(reused, { value: 'changed after the write' })
+    }
+    const reply = await nodes.run(
+      dataOf(nodes.a).update(key, change, { consistency: writeAll({ timeoutMs: 5_000 }) }),
+    )
+    if (reply.type === 'ModifyFailure') throw reply.cause
+    const replicas = () => nodes.nodes.map((node) => read(dataOf(node).read(key)))
+    const before = [...replicas(), read(await nodes.ask(nodes.actor, dataOf(nodes.a).read(key)))]
+    return () => [...before, ...replicas()]
+  }
+
+const stored =
+  (behavior: (options: any) => any): Path =>
+  async (nodes, value, id) => {
+    const onCommand = (state: unknown, { message, replyTo }: Request) => {
+      if (message !== undefined) return Effect.persist(message, () => replyTo.tell('stored'))
+      replyTo.tell(state)
+      return Effect.none
+    }
+    const spawn = () =>
+      nodes.a.system.systemActorOf<Request>(behavior({ id, empty: {}, onCommand }), id)
+    await nodes.ask(spawn(), value)
+    return async () => [await nodes.ask(spawn())]
+  }
+const eventSourced = (snapshotEvery: number) =>
+  stored((options) =>
+    EventSourced.behavior({ ...options, snapshotEvery, onEvent: (_, event) => event }),
   )
-  const ref = b.refFor(a, b.system.systemActorOf(behavior, 'echo'))
-  const ask = (message: unknown) =>
-    cluster.run(ref.ask<unknown>((replyTo) => ({ message, replyTo }), { timeoutMs: 5_000 }))
-  return Object.assign(cluster, { ask })
+
+const queued: Path = async (nodes, message, id) => {
+  const { system } = nodes.a
+  const open = () => new DiskProducerQueue<object>(nodes.a.disk, id, jsonCodec())
+  const controller = system.systemActorOf(
+    ProducerController.create<object>(id, { durableQueue: open() }),
+    id,
+  )
+  const consumer = system.systemActorOf(ConsumerController.create<object>(), `${id}-consumer`)
+  controller.tell({ type: 'RegisterConsumer', consumer })
+  const { askNextTo } = await nodes.run(
+    new Promise<RequestNext<object>>((resolve) => {
+      const producer = Behaviors.receive<RequestNext<object>>(
+        (next) => (resolve(next), Behaviors.same),
+      )
+      controller.tell({ type: 'Start', producer: system.systemActorOf(producer, `${id}-producer`) })
+    }),
+  )
+  await nodes.run(
+    askNextTo.ask<number>((replyTo) => ({ type: 'MessageWithConfirmation', message, replyTo }), {
+      timeoutMs: 5_000,
+    }),
+  )
+  return async () => [((await nodes.run(open().load())).unconfirmed[0] as any).payload.message]
 }
 
-describe('a value arrives as it was sent, or the sender is told', () => {
-  const json = { dropsUndefinedFields: true, dropsSignOfZero: true }
+const set = (crdt: any, value: object) => crdt.set(value)
+const add = (crdt: any, value: object) => crdt.add(value)
+const first = (crdt: any) => crdt.toJSON()[0]
 
-  it('in a message', async () => {
-    await using echo = await remoteActor((message) => message)
-    await check({}, /not serializable/, async (message) => {
-      const reply = await echo.ask(message)
-      return () => reply
-    })
-  })
-
-  it('in a replicated value', () =>
-    check({ dropsUndefinedFields: true, dropsBufferClass: true }, /cannot hold this/, (value) => {
-      const replica = (id: string) =>
-        LWWRegister.create<unknown>(new HybridClock(id, { wallMs: () => 1 }))
-      const [a, b] = [replica('a'), replica('b')]
-      a.set(value)
-      return () => {
-        mergeState(b, encodeState(a))
-        return b.value
+it.each<[string, string, Path]>([
+  ['a remote actor', 'NOT_SERIALIZABLE', asked('actor')],
+  ['a sharded entity', 'NOT_SERIALIZABLE', asked('sharded')],
+  [
+    'an LWWMap',
+    'INVALID_VALUE',
+    replicated(
+      LWWMapKey,
+      (map, value) => map.put('__proto__', value),
+      (map) => map.get('__proto__'),
+    ),
+  ],
+  ['an LWWRegister', 'INVALID_VALUE', replicated(LWWRegisterKey, set, ({ value }) => value)],
+  ['an IVar', 'INVALID_VALUE', replicated(IVarKey, set, ({ value }) => value)],
+  ['an MVRegister', 'INVALID_VALUE', replicated(MVRegisterKey, set, first)],
+  ['a GSet', 'INVALID_VALUE', replicated(GSetKey, add, first)],
+  ['an ORSet', 'INVALID_VALUE', replicated(ORSetKey, add, first)],
+  [
+    'an ORMultiMap',
+    'INVALID_VALUE',
+    replicated(
+      ORMultiMapKey,
+      (map, value) => map.addBinding('\ufeff', value),
+      (map) => first(map.get('\ufeff')),
+    ),
+  ],
+  ['durable state', 'NOT_ENCODABLE', stored((options) => DurableState.behavior(options))],
+  ['an event', 'NOT_ENCODABLE', eventSourced(Infinity)],
+  ['a snapshot', 'NOT_ENCODABLE', eventSourced(1)],
+  ['a durable queue', 'NOT_ENCODABLE', queued],
+])(
+  'through %s, a value arrives as it was sent, or the sender is told',
+  async (_, code, send) => {
+    await using nodes = await start()
+    const isJson = code === 'NOT_ENCODABLE'
+    const losses = () => JSON.stringify(ValueAudit.get(nodes.a.system).incomplete)
+    const accepted = []
+    for (const [index, value] of SAMPLES.entries()) {
+      const before = losses()
+      try {
+        accepted.push({
+          value,
+          read: await send(nodes, value, `v${index}`),
+          isWarned: losses() !== before,
+        })
+      } catch (error) {
+        expect(error).toMatchObject({ code })
       }
-    }))
+    }
+    await nodes.crashAndRestart()
 
-  it('in stored state', () =>
-    check(json, /JSON/, (value) => {
-      const stored = stateCodec().encode(value)
-      return () => stateCodec().decode(stored)
-    }))
+    for (const { value, read, isWarned } of accepted) {
+      const copies = new Set((await read()).map((copy) => content(copy, isJson)))
+      const sent = new Set([content(value, isJson)])
+      if (isWarned) expect(copies).not.toEqual(sent)
+      else expect(copies).toEqual(sent)
+    }
+    expect(accepted.filter(({ isWarned }) => !isWarned).length).toBeGreaterThan(70)
+    expect(accepted.filter(({ isWarned }) => isWarned).length).toBeGreaterThan(2)
+  },
+  60_000,
+)
 
-  it('in a durable queue', () =>
-    check(json, /JSON/, (value) => {
-      const stored = queueCodec().encode(value)
-      return () => queueCodec().decode(stored)
-    }))
+it('as the argument, state and result of entity(), a value arrives as it was sent, or is refused', async () => {
+  const box = entity('box', {
+    state: { items: [] as unknown[] },
+    methods: {
+      push: (self, item: unknown) => void self.state.items.push(item),
+      all: (self) => self.state.items,
+    },
+  })
+  await using app = await testApp(defineApp({ name: 'boxes', entities: { box } }))
+  const accepted: unknown[] = []
+  for (const value of SAMPLES) {
+    await app.client
+      .box('one')
+      .push(value)
+      .then(
+        () => accepted.push(value),
+        (error) => expect(error).toMatchObject({ code: 'INVALID_VALUE' }),
+      )
+  }
+  await app.restart()
+
+  expect(content(await app.client.box('one').all(), false)).toBe(content(accepted, false))
+  expect(accepted.length).toBeGreaterThan(100)
+}, 60_000)
+
+it('names what is lost in a limited warning, also under load', async () => {
+  await using nodes = await start(() => 'ok')
+  const { incomplete } = ValueAudit.get(nodes.a.system)
+  // Uses up the budget for checks, which an instance does not need.
+  await nodes.ask(nodes.actor, Array.from({ length: 30_000 }))
+  for (let i = 0; i < 30; i++) await nodes.ask(nodes.actor, { at: [new Point()] })
+
+  const lost =
+    'value.message.at[0] loses its class Point, with methods and private fields; convert it to plain data'
+  const lines = nodes.warnings.filter((fields) => 'lost' in fields)
+  expect(lines[0]).toEqual({ channel: 'message', messageType: 'object', lost, count: 1 })
+  expect([lines.length, incomplete]).toEqual([10, { message: 30 }])
+
+  await nodes.clock.advance('5s')
+  await nodes.ask(nodes.actor, { [Symbol('tag')]: 1 })
+  expect(incomplete).toEqual({ message: 31 })
+})
+
+it('takes a request to an entity up to 3,520 KiB, and stops encoding a larger one there', async () => {
+  await using nodes = await start((message) => (message as string).length)
+  let reads = 0
+  const part = {
+    get text() {
+      reads++
+      return 'x'.repeat(100 * 1_024)
+    },
+  }
+  const tooLarge = { code: 'MESSAGE_TOO_LARGE' }
+
+  await expect(nodes.ask(nodes.sharded, Array(100).fill(part))).rejects.toMatchObject(tooLarge)
+  expect(reads).toBe(36)
+  await expect(nodes.ask(nodes.sharded, 'x'.repeat(3_520 * 1_024))).rejects.toMatchObject(tooLarge)
+  expect(await nodes.ask(nodes.sharded, 'x'.repeat(3_519 * 1_024))).toBe(3_519 * 1_024)
 })
 
 it.each([
@@ -190,9 +390,21 @@ it.each([
   ['NOT_SERIALIZABLE', { callback: () => 1 }],
   ['INVALID_MESSAGE', { type: 'Invalid' }],
 ])('a reply that cannot be delivered fails the ask with %s', async (code, reply) => {
-  await using actor = await remoteActor(() => reply)
+  const schema = {
+    '~standard': { version: 1, vendor: 'test', validate: () => ({ issues: [] }) },
+  } as const
+  await using cluster = await TestCluster.start({
+    nodes: 2,
+    settings: { messageTypes: [{ type: 'Invalid', schema }] },
+  })
+  const [a, b] = cluster.nodes
+  const behavior = Behaviors.receive<Request>(
+    ({ replyTo }) => (replyTo.tell(reply), Behaviors.same),
+  )
+  const ref = b.refFor(a, b.system.systemActorOf(behavior, 'replier'))
+  const ask = () => cluster.run(ref.ask((replyTo) => ({ replyTo }), { timeoutMs: 5_000 }))
 
   // The first reply is encoded for the queue of a link that is not open yet.
-  await expect(actor.ask(1)).rejects.toMatchObject({ code })
-  await expect(actor.ask(2)).rejects.toMatchObject({ code })
+  await expect(ask()).rejects.toMatchObject({ code })
+  await expect(ask()).rejects.toMatchObject({ code })
 })

@@ -375,3 +375,17 @@ describe('the connection of an edge replica', () => {
     expect(edge.error?.message).toMatch(/: internal error; see the node's log$/)
   })
 })
+
+it('reads a value as it was written, also from its cache', async () => {
+  await using field = await startField(app)
+  const storage = openStorage()
+  const value = { z: Buffer.from('hi'), gone: undefined, a: 1 }
+  await field.run(field.cluster.nodes[0].data.update(Prices, (map) => map.put('k', value as never)))
+  for (const offline of [false, true]) {
+    const edge = await field.client({ storage, offline })
+    edge.subscribe(Prices)
+    await field.advance(5_000)
+    expect(Object.entries(edge.read(Prices)?.get('k') ?? {})).toStrictEqual(Object.entries(value))
+    await edge.close()
+  }
+})

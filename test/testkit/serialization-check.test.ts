@@ -226,3 +226,9 @@ describe('a kit that serializes messages', () => {
     await probe.expectTerminated(ref)
   })
 })
+
+it('checkSerialization names an extra property of a collection', () => {
+  const seen = Object.assign(new Set(), { total: 1 })
+
+  expect(() => checkSerialization({ seen })).toThrow('value.seen.total is dropped')
+})

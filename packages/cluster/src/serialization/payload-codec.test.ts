@@ -377,3 +377,16 @@ describe('a ref in a message', () => {
     expect(() => receiver.unpack(bytes)).toThrow('malformed ref')
   })
 })
+
+it('sends the stack of an error, unless it would make the message too large', () => {
+  const codec = new PayloadCodec({} as never)
+  const error = new Error('outer', { cause: new AggregateError([1], 'inner') })
+  const [whole, cut] = [10_000, 100].map((max) => codec.unpack(codec.pack(error, max)) as Error)
+
+  expect([whole?.stack, (whole?.cause as Error | undefined)?.stack]).toEqual([
+    error.stack,
+    (error.cause as Error).stack,
+  ])
+  expect([whole, cut]).toEqual([error, error])
+  expect(cut?.stack).not.toBe(error.stack)
+})

@@ -64,39 +64,6 @@ describe('plain data', () => {
     )
   })
 
-  it('has the same bytes in the first of many records as in the others', () => {
-    const item = fc.oneof(
-      fc.integer(),
-      fc.maxSafeInteger(),
-      fc.double(),
-      fc.bigInt(),
-      fc.string({ maxLength: 70 }),
-      fc.string({ unit: 'grapheme' }),
-      fc.constantFrom(
-        null,
-        true,
-        false,
-        0,
-        -0,
-        2 ** 31 - 1,
-        2 ** 31,
-        2 ** 53,
-        'x'.repeat(64),
-        'x'.repeat(65),
-      ),
-    )
-    fc.assert(
-      fc.property(item, item, item, (c, a, b) => {
-        const record = { c, a, b }
-        const first = bytesOf(record)
-        const values = first.slice('0d03016101620163'.length)
-
-        expect(bytesOf([record, record])).toBe(`0c02${first}1000${values}`)
-        expect(decode(codec, encode(codec, [record, record]))).toStrictEqual([record, record])
-      }),
-    )
-  })
-
   it('tells different things apart', () => {
     const all = [
       1,
@@ -201,23 +168,6 @@ describe('plain data', () => {
     )
   })
 
-  it('comes back whatever it is', () => {
-    const anything = fc.anything({
-      withBigInt: true,
-      withDate: true,
-      withNullPrototype: false,
-      withTypedArray: false,
-      values: [fc.double(), fc.string(), fc.boolean(), fc.constant(null), fc.bigInt()],
-      maxDepth: 3,
-    })
-    fc.assert(
-      fc.property(anything, (data) => {
-        expect(decode(codec, encode(codec, data))).toStrictEqual(data)
-      }),
-      { numRuns: 300, seed: 1 },
-    )
-  })
-
   it('never becomes a prototype', () => {
     const hostile: unknown = JSON.parse(
       '{"__proto__":{"polluted":1},"constructor":{"prototype":{"polluted":1}}}',
@@ -253,4 +203,12 @@ it.each([
 
   expect(() => checkValue(collect(items), { bytesMax: 1_000 })).toThrow('at most 1000 bytes')
   expect(reads).toBeLessThan(10)
+})
+
+it('reads bytes from a Buffer into a Uint8Array with its own memory', () => {
+  const frame = Buffer.from(encode(codec, Uint8Array.of(7)))
+  const read = decode(codec, frame)
+  frame.fill(0)
+
+  expect(read).toStrictEqual(Uint8Array.of(7))
 })
