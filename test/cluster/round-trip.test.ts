@@ -353,6 +353,7 @@ it('as the argument, state and result of entity(), a value arrives as it was sen
 it('names what is lost in a limited warning, also under load', async () => {
   await using nodes = await start(() => 'ok')
   const { incomplete } = ValueAudit.get(nodes.a.system)
+  await nodes.ask(nodes.actor, [nodes.a.system, nodes.actor, nodes.sharded])
   // Uses up the budget for checks, which an instance does not need.
   await nodes.ask(nodes.actor, Array.from({ length: 30_000 }))
   for (let i = 0; i < 30; i++) await nodes.ask(nodes.actor, { at: [new Point()] })

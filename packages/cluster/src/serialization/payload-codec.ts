@@ -211,7 +211,9 @@ export class PayloadCodec implements Codec<unknown> {
 }
 
 function isCarried(value: object): boolean {
-  return 'tellSystem' in value || value instanceof CodedMessage || isWireValue(value)
+  return (
+    'tellSystem' in internal(value as never) || value instanceof CodedMessage || isWireValue(value)
+  )
 }
 
 const PLAIN_CLASSES: ReadonlySet<unknown> = new Set([Map, Set, RegExp, ArrayBuffer, undefined])
