@@ -50,6 +50,6 @@ export {
   type PostgresLayout,
   postgresMigrationSql,
 } from './storage/postgres-schema.ts'
-export { isWorthALine, SparingLog } from './telemetry/log-limit.ts'
+export { SparingLog } from './telemetry/log-limit.ts'
 export { mailboxSize } from './mailbox/mailbox.ts'
 export { lossIn, ValueAudit } from './telemetry/value-audit.ts'

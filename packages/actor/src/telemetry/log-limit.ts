@@ -1,11 +1,6 @@
 import type { Logger } from '../logger.ts'
 import type { Clock } from '../platform.ts'
 
-/** Limits the log of a counted failure to its 1st, 2nd, 4th, 8th, … occurrence. */
-export function isWorthALine(count: number): boolean {
-  return (count & (count - 1)) === 0
-}
-
 /**
  * The log rate limiter, for failures that can repeat. Writes the first ten lines per phrase and minute;
  * the next line written reports the skipped ones as `unwritten`. String fields are cut after 256
