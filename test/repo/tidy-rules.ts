@@ -255,9 +255,9 @@ function checkGlobals(program: ReturnType<typeof parseSync>['program'], report: 
 /** The mutually recursive runtime of `actor`: the cell, the system, and what they own. No public type is here. */
 const ACTOR_CORE = new Set(
   Object.entries({
-    cell: 'actor-cell around cell-extras child-table children death-watch interpreter lifecycle or-else turn',
+    cell: 'actor-cell around cell-extras child-table children death-watch interpreter lifecycle turn',
     mailbox: 'mailbox',
-    refs: 'function-ref ignore-ref promise-ref',
+    refs: 'function-ref promise-ref',
     system: 'dispatcher print-tree system-core tap',
     timers: 'actor-timers silence',
   }).flatMap(([folder, names]) =>

@@ -3,7 +3,7 @@ import { ActorError, reasonOf } from './errors.ts'
 import type { Logger } from './logger.ts'
 import { type Platform, timerTask, type TimerTask } from './platform.ts'
 import { internal, SystemMessage } from './refs/internal-ref.ts'
-import { TerminationListener } from './refs/termination-listener.ts'
+import { TerminationListener } from './refs/temp-ref.ts'
 
 /** The phases in which a system goes down, first to last. */
 export const SHUTDOWN_PHASES = [

@@ -2,7 +2,7 @@ import type { ActorRef } from './actor-ref.ts'
 import { onRejection } from './errors.ts'
 import type { Logger } from './logger.ts'
 import { internal, type InternalRef, SystemMessage } from './refs/internal-ref.ts'
-import { TerminationListener } from './refs/termination-listener.ts'
+import { TerminationListener } from './refs/temp-ref.ts'
 
 declare const madeByEventKind: unique symbol
 

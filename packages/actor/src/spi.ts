@@ -17,9 +17,7 @@ export {
   kindOf,
 } from './cell/behavior-kind.ts'
 export { FunctionRef } from './refs/function-ref.ts'
-export { IgnoreRef } from './refs/ignore-ref.ts'
-export { printAsText } from './refs/inspect.ts'
-export { internal, type InternalRef, type LocalRef } from './refs/internal-ref.ts'
+export { internal, type InternalRef, type LocalRef, printAsText } from './refs/internal-ref.ts'
 export { limitHandlers, limitMailbox, renewHandlerLimit } from './cell/control.ts'
 export { PromiseRef } from './refs/promise-ref.ts'
 export { markReported } from './fault-tolerance/reported-error.ts'
@@ -53,3 +51,4 @@ export {
 export { SparingLog } from './telemetry/log-limit.ts'
 export { mailboxSize } from './mailbox/mailbox.ts'
 export { lossIn, ValueAudit } from './telemetry/value-audit.ts'
+export { IgnoreRef } from './refs/temp-ref.ts'

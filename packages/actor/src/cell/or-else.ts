@@ -1,7 +1,7 @@
 import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
-import type { ActorCell } from './actor-cell.ts'
+import type { ActorRef } from '../actor-ref.ts'
 import {
   asBehavior,
   isUnknownMessage,
@@ -16,7 +16,7 @@ import {
  * its own; the pair stops when either stops.
  */
 export function orElse(
-  cell: ActorCell,
+  cell: ActorRef<never>,
   first: StartedKind,
   second: StartedKind,
   start: (kind: Kind) => StartedKind,
@@ -66,7 +66,7 @@ export function orElse(
   }
 }
 
-function started(cell: ActorCell, kind: StartedKind): ReceiveKind {
+function started(cell: ActorRef<never>, kind: StartedKind): ReceiveKind {
   if (kind.tag === 'receive') return kind
   throw new ActorError(
     'INVALID_BEHAVIOR',

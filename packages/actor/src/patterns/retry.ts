@@ -3,7 +3,7 @@ import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { ActorSystem } from '../actor-system.ts'
 import { ActorError, onRejection } from '../errors.ts'
 import { backoffMs, checkBackoff } from '../fault-tolerance/backoff.ts'
-import type { TimerTask } from '../platform.ts'
+import { timerTask } from '../platform.ts'
 import type { PromiseRef } from '../refs/promise-ref.ts'
 import type { SystemCore } from '../system/system-core.ts'
 import { checkNames } from '../system/unknown-name.ts'
@@ -62,31 +62,15 @@ export async function pause(
   if (system.isTerminated || signal?.aborted === true) return
   let end = (): void => {}
   await new Promise<void>((resolve) => {
-    const timer = new Pause(system, resolve)
-    end = () => timer.systemEnded()
+    end = () => {
+      system.platform.timers.cancel(timer)
+      resolve()
+    }
+    const timer: SystemTimer = { ...timerTask(resolve), system, systemEnded: end }
     signal?.addEventListener('abort', end)
     system.platform.timers.start(timer, delayMs)
   })
   signal?.removeEventListener('abort', end)
-}
-
-class Pause implements SystemTimer {
-  deadlineMs = 0
-  previous: TimerTask | null = null
-  next: TimerTask | null = null
-  slot = -1
-  readonly system: SystemCore
-  readonly fire: () => void
-
-  constructor(system: SystemCore, resolve: () => void) {
-    this.system = system
-    this.fire = resolve
-  }
-
-  systemEnded(): void {
-    this.system.platform.timers.cancel(this)
-    this.fire()
-  }
 }
 
 const OPTIONS: Readonly<Record<keyof RetryOptions, true>> = {

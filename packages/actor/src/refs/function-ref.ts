@@ -1,14 +1,12 @@
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { Special } from '../mailbox/special.ts'
-import { printAsText } from './inspect.ts'
-import { internal, type InternalRef, type LocalRef, SystemMessage } from './internal-ref.ts'
+import { type InternalRef, type LocalRef, SystemMessage } from './internal-ref.ts'
 import { PromiseRef } from './promise-ref.ts'
+import { TempRef } from './temp-ref.ts'
 
 /** The address behind a message adapter: what it gets is turned into a message of its owner, in the owner's turn. */
-export class FunctionRef implements LocalRef {
-  readonly uid = 0
-  readonly isLocal = true
+export class FunctionRef extends TempRef implements LocalRef {
   readonly #owner: ActorCell
   readonly #name: string
   readonly #adapt: (value: unknown) => unknown
@@ -17,6 +15,7 @@ export class FunctionRef implements LocalRef {
   #registered = false
 
   constructor(owner: ActorCell, name: string, adapt: (value: unknown) => unknown) {
+    super()
     this.#owner = owner
     this.#name = name
     this.#adapt = adapt
@@ -85,10 +84,6 @@ export class FunctionRef implements LocalRef {
     return `/temp/${this.#tempName}`
   }
 
-  get identity(): unknown {
-    return this
-  }
-
   get isTerminated(): boolean {
     return this.#owner.isTerminated
   }
@@ -96,18 +91,4 @@ export class FunctionRef implements LocalRef {
   ask<Reply>(create: (replyTo: ActorRef<Reply>) => unknown, options: AskOptions): Promise<Reply> {
     return PromiseRef.ask(this.#owner.system, this, create, options)
   }
-
-  equals(other: ActorRef<never>): boolean {
-    return internal(other).identity === this
-  }
-
-  toString(): string {
-    return this.path
-  }
-
-  toJSON(): string {
-    return this.path
-  }
 }
-
-printAsText(FunctionRef)

@@ -5,8 +5,13 @@ import type { TimerTask } from '../platform.ts'
 import type { Question } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
-import { printAsText } from './inspect.ts'
-import { internal, type InternalRef, type LocalRef, SystemMessage } from './internal-ref.ts'
+import {
+  internal,
+  type InternalRef,
+  type LocalRef,
+  printAsText,
+  SystemMessage,
+} from './internal-ref.ts'
 import { Undelivered } from './undelivered.ts'
 
 /**

@@ -11,17 +11,15 @@ import { ActorError, reasonOf } from '../errors.ts'
 import { EventStream } from '../event-stream.ts'
 import { guardedLogger, type Logger } from '../logger.ts'
 import type { Platform } from '../platform.ts'
-import { IgnoreRef } from '../refs/ignore-ref.ts'
-import { printAsText } from '../refs/inspect.ts'
-import { type LocalRef, SystemMessage } from '../refs/internal-ref.ts'
+import { type LocalRef, printAsText, SystemMessage } from '../refs/internal-ref.ts'
 import { type NodeName, PromiseRef, type Whereabouts } from '../refs/promise-ref.ts'
-import { TerminationListener } from '../refs/termination-listener.ts'
 import type { ActorSettings } from '../settings.ts'
 import type { Observer } from '../telemetry/observer.ts'
 import { endSystemTimers } from '../timers/system-timer.ts'
 import { Dispatcher } from './dispatcher.ts'
 import { printTree } from './print-tree.ts'
 import { type MessageCheck, Tap } from './tap.ts'
+import { IgnoreRef, TerminationListener } from '../refs/temp-ref.ts'
 
 interface Parts {
   readonly platform: Platform
@@ -49,7 +47,7 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly coordinatedShutdown: CoordinatedShutdown
   readonly whenTerminated: Promise<void>
   readonly observer: Observer | undefined
-  readonly ignoreRef: IgnoreRef = new IgnoreRef(this)
+  readonly ignoreRef: IgnoreRef = new IgnoreRef((name, ref) => this.publish(name, ref))
   readonly dispatcher: Dispatcher
   /** Actors that pass on all they get to one other actor, and where that is: who asks them asks that one. */
   readonly standIns: Map<ActorRef<never>, Whereabouts> = new Map()

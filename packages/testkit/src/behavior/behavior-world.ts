@@ -6,7 +6,6 @@ import {
   type Clock,
   type DeadLetter,
   DeadLetterEvents,
-  type TimerService,
   type TimerTask,
   type UnhandledMessage,
   UnhandledMessageEvents,
@@ -31,7 +30,8 @@ export class BehaviorWorld {
   readonly deadLetters: Recorder<DeadLetter> = new Recorder<DeadLetter>('dead-letters')
   readonly unhandled: Recorder<UnhandledMessage> = new Recorder<UnhandledMessage>('unhandled')
   readonly #clock = new HandClock()
-  readonly #timers = new NotingTimers(this.#clock)
+  readonly #timers = new HeapTimers(this.#clock, (task) => (this.#latestTimer = task))
+  #latestTimer: TimerTask | undefined
   readonly #turns: (() => void)[] = []
   #isDraining = false
   #wake: () => void = () => {}
@@ -91,7 +91,7 @@ export class BehaviorWorld {
   /** The timer that `start` starts. */
   timerOf(start: () => void): TimerTask {
     start()
-    return this.#timers.latest as TimerTask
+    return this.#latestTimer as TimerTask
   }
 
   /** Lets one timer fire, ahead of all others. False when it is not running. */
@@ -132,16 +132,6 @@ class HandClock implements Clock {
   /** Never back. */
   moveTo(nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
-  }
-}
-
-/** Remembers what was started last, so that the effect of starting it can fire it. */
-class NotingTimers extends HeapTimers implements TimerService {
-  latest: TimerTask | undefined
-
-  override start(task: TimerTask, delayMs: number): void {
-    super.start(task, delayMs)
-    this.latest = task
   }
 }
 

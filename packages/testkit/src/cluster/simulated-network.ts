@@ -1,6 +1,5 @@
-import type { Link, LinkHandlers, Listener, Network, Random } from '@troupe/actor'
-import type { Trace } from './trace.ts'
-import { wayOf, Wire, type WireHost } from './wire.ts'
+import type { Link, LinkHandlers, Listener, Network } from '@troupe/actor'
+import { type NetworkHost, wayOf, Wire, type WireHost } from './wire.ts'
 import { outOfRange } from '@troupe/actor/spi'
 
 /** How long frames take: at least `minMs`, and on average `meanExtraMs` more (exponentially distributed). */
@@ -21,14 +20,6 @@ export type NodeName = string | { readonly name: string }
 
 /** Takes back one fault. Taking it back twice, or after `heal()`, does nothing. */
 export type Undo = () => void
-
-/** What a network needs of its world. */
-export interface NetworkHost {
-  readonly trace: Trace
-  readonly random: Random
-  readonly now: number
-  after(delayMs: number, happen: () => void): void
-}
 
 /**
  * The wires between simulated nodes. They carry the real frames, each direction in order, like TCP:
@@ -59,9 +50,7 @@ export class SimulatedNetwork {
     this.#world = world
     const random = world.random.fork('network')
     this.#host = {
-      trace: world.trace,
-      now: () => world.now,
-      after: (delayMs, happen) => world.after(delayMs, happen),
+      world,
       isHeldUp: (way, to) => this.#cuts.has(way) || this.#paused.has(to),
       isRefused: (way) => this.#refused.has(way),
       bytesPerMs: (way, to) => Math.min(this.#limits.of(way), this.#limits.of(to)),

@@ -1,11 +1,17 @@
 import type { Link, LinkHandlers, Random } from '@troupe/actor'
 import type { Trace } from './trace.ts'
 
+/** What a network needs of its world. */
+export interface NetworkHost {
+  readonly trace: Trace
+  readonly random: Random
+  readonly now: number
+  after(delayMs: number, happen: () => void): void
+}
+
 /** What wires need of the network they belong to. */
 export interface WireHost {
-  readonly trace: Trace
-  now(): number
-  after(delayMs: number, happen: () => void): void
+  readonly world: NetworkHost
   /** Whether nothing arrives at `to` on the way: it is cut, or `to` stands still. `way`: see `wayOf`. */
   isHeldUp(way: string, to: string): boolean
   /** Whether requests to connect on that way are turned away, although somebody listens. */
@@ -85,7 +91,7 @@ export class Wire {
   halfOpen(node: string): () => void {
     this.hold()
     const end = this.#near.node === node ? this.#near : this.#far
-    this.#host.after(0, () => end.ended('connection lost'))
+    this.#host.world.after(0, () => end.ended('connection lost'))
     return () => {
       this.release()
       this.break('connection reset')
@@ -101,7 +107,7 @@ export class Wire {
     const other = this.#other(end)
     this.#wayFrom(end).push(() => {
       this.#host.carried(frame.length)
-      this.#host.trace.note(`${this.#wayFrom(end).name} ${frame.length} B`, frame)
+      this.#host.world.trace.note(`${this.#wayFrom(end).name} ${frame.length} B`, frame)
       other.handlers?.onFrame(frame)
       // A sender that stands still, or cannot be reached, learns later that there is room again.
       const back = this.#wayFrom(other)
@@ -185,7 +191,7 @@ class Way {
   }
 
   push(happen: () => void, bytes = 0): void {
-    const atMs = this.#host.now() + this.#host.delayMs(this.name, this.#random)
+    const atMs = this.#host.world.now + this.#host.delayMs(this.name, this.#random)
     this.#arrivals.push({ atMs, bytes, happen })
     this.bytes += bytes
     if (this.#arrivals.length === 1) this.#await(atMs, bytes)
@@ -207,7 +213,7 @@ class Way {
     if (first === undefined || this.isHeldUp) return
     if (this.#isWaiting) {
       this.#isWaiting = false
-      this.#await(this.#host.now() + this.#host.delayMs(this.name, this.#random), first.bytes)
+      this.#await(this.#host.world.now + this.#host.delayMs(this.name, this.#random), first.bytes)
     } else if (this.#isLimited) {
       this.#epoch++
       this.#await(first.atMs, first.bytes)
@@ -220,7 +226,7 @@ class Way {
     const rate = this.#host.bytesPerMs(this.name, this.#end.node)
     this.#isLimited = rate !== Infinity
     const passingMs = this.#isLimited ? bytes / rate : 0
-    this.#host.after(Math.max(passingMs, atMs - this.#host.now()), () => {
+    this.#host.world.after(Math.max(passingMs, atMs - this.#host.world.now), () => {
       if (epoch === this.#epoch) this.#arrived()
     })
   }
