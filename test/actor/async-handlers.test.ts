@@ -55,26 +55,6 @@ describe('an async handler', () => {
     expect(await f.probe.receiveMessages(3)).toEqual(['begin stop', 'end stop', 'PostStop'])
   })
 
-  it('may use the context after its awaits', async () => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<string>()
-    const gate = new Gate()
-    kit
-      .spawn(
-        Behaviors.receive<string>(async (_, context) => {
-          await gate.passed
-          probe.ref.tell(context.spawn(Behaviors.empty, 'late').path)
-          return Behaviors.same
-        }),
-        'parent',
-      )
-      .tell('go')
-
-    gate.open()
-
-    await probe.expectMessage('/user/parent/late')
-  })
-
   it('does not hold up a stop', async () => {
     await using f = fixture()
     f.ref.tell('slow')

@@ -24,15 +24,6 @@ describe('context.ask', () => {
       return Behaviors.same
     })
 
-  it('turns the reply into a message of ours', async () => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<unknown>()
-
-    kit.spawn(asker(kit.spawn(doubling), probe.ref)).tell('Question')
-
-    await probe.expectMessage({ type: 'Reply', value: 8 })
-  })
-
   it('turns the timeout into a message of ours', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<unknown>()

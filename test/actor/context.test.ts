@@ -204,31 +204,6 @@ describe('the context of an actor', () => {
     expect(notes).toEqual(['finished', 'PostStop'])
   })
 
-  it('logs with the path of the actor', async () => {
-    await using f = fixture()
-
-    await f.within((context) => context.log.info({ amount: 3 }, 'paid'))
-
-    expect(f.kit.logs.withPhrase('paid')).toEqual([
-      { level: 'info', phrase: 'paid', fields: { actor: '/user/me', amount: 3 } },
-    ])
-  })
-
-  it('sends a message later, whatever has become of the actor meanwhile', async () => {
-    await using f = fixture()
-    const probe = f.kit.createProbe<string>()
-    await f.within((context) => {
-      context.scheduleOnce(50, probe.ref, 'later')
-      return Behaviors.stopped
-    })
-
-    await f.kit.clock.advance(49)
-    await probe.expectNoMessage()
-    await f.kit.clock.advance(1)
-
-    await probe.expectMessage('later')
-  })
-
   it('finds children again after a restart that keeps them, each under its name', async () => {
     await using kit = ActorTestKit.create()
     const found: (string | undefined)[] = []

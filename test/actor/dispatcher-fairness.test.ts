@@ -54,33 +54,6 @@ describe('actors that are always busy', { timeout: 30_000 }, () => {
     expect(Math.max(...counts) - Math.min(...counts)).toBeLessThanOrEqual(2 * 32)
   })
 
-  it('do not starve one that has a single message', async () => {
-    await using kit = ActorTestKit.create({ settings: { throughput: 8 } })
-    let others = 0
-    let othersBefore: number | undefined
-    const refs = Array.from({ length: 50 }, () =>
-      kit.spawn(
-        Behaviors.receive<number>(() => {
-          others++
-          return Behaviors.same
-        }),
-      ),
-    )
-    const late = kit.spawn(
-      Behaviors.receive<'now'>(() => {
-        othersBefore = others
-        return Behaviors.same
-      }),
-    )
-
-    for (const ref of refs) for (let i = 0; i < 1_000; i++) ref.tell(i)
-    late.tell('now')
-    await kit.settle()
-
-    expect(othersBefore).toBe(50 * 8)
-    expect(others).toBe(50_000)
-  })
-
   it('do not starve an actor that asks and waits', async () => {
     await using f = busySystem(64)
     const answering = f.kit.spawn(

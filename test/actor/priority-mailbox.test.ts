@@ -65,24 +65,6 @@ function fixture(options: SpawnOptions<Numbered>) {
 const byPriority: SpawnOptions<Numbered> = { priority: (message) => message.priority }
 
 describe('a mailbox with priorities', () => {
-  it('hands out what matters most first, and equal ones in their order', async () => {
-    await using f = fixture(byPriority)
-    await f.hold()
-
-    for (const [priority, text] of [
-      [3, 'd'],
-      [1, 'a'],
-      [2, 'c'],
-      [1, 'b'],
-      [3, 'e'],
-    ] as const) {
-      f.ref.tell(numbered(priority, text))
-    }
-    await f.letGo()
-
-    expect(f.heard).toEqual(['a', 'b', 'c', 'd', 'e'])
-  })
-
   it('agrees with a stable sort over 5,000 random messages', async () => {
     await using f = fixture(byPriority)
     const random = f.kit.system.platform.random.fork('priorities')

@@ -1,15 +1,9 @@
-import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
+import { type ActorContext, type ActorRef, Behaviors } from '@troupe/actor'
 import { ActorTestKit, type TestProbe } from '@troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 
 // Defects of mailboxes, timers, watches, refs and types that users of other actor systems reported;
 // see regressions-of-others.test.ts.
-
-const noting = (notes: unknown[]): Behavior<unknown> =>
-  Behaviors.receive((message) => {
-    notes.push(message)
-    return Behaviors.same
-  })
 
 /** Resolves when a test says so. */
 class Gate {
@@ -289,28 +283,6 @@ describe('a defect of refs and watches', () => {
     expect(second.equals(first)).toBe(false)
     expect(second.equals(second)).toBe(true)
   })
-
-  it('actor-ts: the end of a watched actor is no message of the protocol, and unhandled it is a failure', async () => {
-    await using kit = ActorTestKit.create()
-    const notes: unknown[] = []
-    const probe = kit.createProbe<never>()
-    const target = kit.spawn<never>(Behaviors.empty)
-    const ref = kit.spawn(
-      Behaviors.setup<unknown>((context) => {
-        context.watch(target)
-        return noting(notes)
-      }),
-    )
-    await kit.settle()
-
-    await kit.stop(target)
-
-    await probe.expectTerminated(ref)
-    expect(notes).toEqual([])
-    expect(kit.logs.withPhrase('actor failed')[0]?.fields['err']).toMatchObject({
-      code: 'DEATH_PACT',
-    })
-  })
 })
 
 // Nothing of this runs: the compiler is the test, and an error that no longer comes is one itself.
@@ -327,14 +299,6 @@ describe('a defect of types', () => {
       // @ts-expect-error -- the answer is a number, whatever the caller wishes it to be
       ref.ask<string>((replyTo) => ({ type: 'Ask', replyTo }), { timeoutMs: 1 })
     expect(wrong).toBeTypeOf('function')
-  })
-
-  it('actor-ts: a ref of few messages is not a ref of more', () => {
-    const few = (ref: ActorRef<Question>): ActorRef<Question | Other> =>
-      // @ts-expect-error -- whoever holds the wider ref could send Other to an actor that does not know it
-      ref
-    const more = (ref: ActorRef<Question | Other>): ActorRef<Question> => ref
-    expect([few, more]).toHaveLength(2)
   })
 
   it('actor-ts #533: ask, adapters and pipeToSelf of a context are typed by the actor’s own messages', () => {

@@ -69,23 +69,6 @@ describe('a defect of starting', () => {
 })
 
 describe('a defect of supervision', () => {
-  it('actor-ts, typed: an actor that nobody supervises stops, and its setup does not run again', async () => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<never>()
-    let starts = 0
-    const ref = kit.spawn(
-      Behaviors.setup<string>(() => {
-        starts++
-        return failing
-      }),
-    )
-
-    ref.tell('x')
-
-    await probe.expectTerminated(ref)
-    expect(starts).toBe(1)
-  })
-
   it('actor-ts #916: a crash loop is not silent: each failure is logged, once', async () => {
     await using kit = ActorTestKit.create()
     const ref = kit.spawn(

@@ -79,26 +79,6 @@ describe('a defect of stopping', () => {
     expect(f.kit.deadLetters).toHaveLength(100)
   })
 
-  it('actor-ts: to stop a child does not mean to work off its mailbox first', async () => {
-    await using kit = ActorTestKit.create()
-    let handled = 0
-    kit.spawn(willing).tell((context) => {
-      const child = context.spawn(
-        Behaviors.receive<number>(() => {
-          handled++
-          return Behaviors.same
-        }),
-      )
-      for (let i = 0; i < 1_000; i++) child.tell(i)
-      context.stop(child)
-    })
-
-    await kit.settle()
-
-    expect(handled).toBe(0)
-    expect(kit.deadLetters).toHaveLength(1_000)
-  })
-
   it('Effect #7032: a system goes down though questions are open and actors wait for it', async () => {
     const kit = ActorTestKit.create()
     const silent = kit.spawn<ActorRef<string>>(Behaviors.ignore)

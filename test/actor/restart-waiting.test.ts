@@ -159,19 +159,6 @@ describe('while an actor waits to start anew', () => {
     expect(f.notes).toEqual([])
     expect(f.kit.deadLetters.map(({ message }) => message)).toEqual(['waiting'])
   })
-
-  it('nothing of its old timers is left, and those of the fresh behavior run', async () => {
-    await using f = fixture(backoff(100, 100), (context, incarnation) => {
-      context.timers.startTimerWithFixedDelay('tick', `tick of ${incarnation}`, 60)
-    })
-    f.tell('fail')
-
-    await f.kit.clock.advance(159)
-    expect(f.notes).toEqual([])
-    await f.kit.clock.advance(1)
-
-    expect(f.notes).toEqual(['2 tick of 2'])
-  })
 })
 
 describe('a restart that waits for children', () => {

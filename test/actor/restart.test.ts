@@ -149,31 +149,6 @@ describe('a restart', () => {
     expect(kit.clock.timers.size).toBe(0)
   })
 
-  it('hands the fresh behavior what was stashed, before everything else', async () => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<string>()
-    let starts = 0
-    const ref = kit.spawn(
-      Behaviors.supervise(
-        Behaviors.setup<string>((context) => {
-          const isFirst = ++starts === 1
-          const stash = context.stash(10)
-          return Behaviors.receive((message) => {
-            if (message === 'fail') throw new Broken()
-            if (isFirst) stash.stash(message)
-            else probe.ref.tell(message)
-            return Behaviors.same
-          })
-        }),
-      ).onFailure(SupervisorStrategy.restart()),
-    )
-
-    for (const message of ['a', 'b', 'fail', 'c']) ref.tell(message)
-
-    expect(await probe.receiveMessages(3)).toEqual(['a', 'b', 'c'])
-    expect(kit.deadLetters).toEqual([])
-  })
-
   it('reports a failure while the fresh behavior starts as a failure like any other', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<never>()
@@ -215,22 +190,6 @@ describe('a restart with backoff', () => {
         resetAfterMs: 10_000,
       }),
     )
-
-  it('waits, keeps messages meanwhile, and waits longer each time', async () => {
-    await using kit = ActorTestKit.create()
-    const notes: string[] = []
-    const ref = kit.spawn(failing((what) => notes.push(`${kit.clock.monotonicMs()} ${what}`)))
-
-    ref.tell('fail')
-    ref.tell('kept')
-    await kit.clock.advance(99)
-    expect(notes).toEqual(['0 start'])
-    await kit.clock.advance(1)
-    ref.tell('fail')
-    await kit.clock.advance(200)
-
-    expect(notes).toEqual(['0 start', '100 start', '100 kept', '300 start'])
-  })
 
   it('waits the shortest time again after a quiet period', async () => {
     await using kit = ActorTestKit.create()

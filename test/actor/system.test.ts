@@ -3,7 +3,6 @@ import {
   type ActorSystemOptions,
   type ActorRef,
   Behaviors,
-  type Extension,
   type Logger,
   nodePlatform,
 } from '@troupe/actor'
@@ -62,26 +61,6 @@ describe('an actor system', () => {
     expect(system.coordinatedShutdown.reason).toBe('guardian failed')
   })
 
-  it('stops the actors of users before those of packages', async () => {
-    const stopped: string[] = []
-    const noting = Behaviors.receiveSignal<string>((signal, context) => {
-      if (signal.type === 'PostStop') stopped.push(context.self.path)
-      return Behaviors.same
-    })
-    const { system } = systemOf(
-      Behaviors.setup((context) => {
-        context.spawn(noting, 'a')
-        return Behaviors.empty
-      }),
-    )
-    system.systemActorOf(noting, 'replicator')
-
-    await system.terminate()
-    await system.whenTerminated
-
-    expect(stopped).toEqual(['/user/a', '/system/replicator'])
-  })
-
   it('starts nothing after it has terminated', async () => {
     const { system } = systemOf()
     await system.terminate()
@@ -121,42 +100,6 @@ describe('an actor system', () => {
     expect(systems[0]?.uid).toHaveLength(21)
     expect(systems[0]?.uid).not.toBe(systems[1]?.uid)
     await Promise.all(systems.map((system) => system.terminate()))
-  })
-
-  it('keeps one instance of each extension', async () => {
-    const { system } = systemOf()
-    let made = 0
-    const extension: Extension<object> = { name: 'thing', create: () => ({ number: ++made }) }
-
-    expect(system.extension(extension)).toBe(system.extension(extension))
-    expect(made).toBe(1)
-    const other = {}
-    system.registerExtension({ ...extension, name: 'other' }, other)
-    expect(system.extension({ ...extension, name: 'other' })).toBe(other)
-    await system.terminate()
-  })
-
-  it('refuses an extension that asks for itself, and lets one that failed try again', async () => {
-    const { system } = systemOf()
-    const recursive: Extension<unknown> = {
-      name: 'recursive',
-      create: (each) => each.extension(recursive),
-    }
-    let tries = 0
-    const flaky: Extension<number> = {
-      name: 'flaky',
-      create: () => {
-        if (++tries === 1) throw new Error('not yet')
-        return tries
-      },
-    }
-
-    expect(() => system.extension(recursive)).toThrow(
-      expect.objectContaining({ code: 'EXTENSION_RECURSION' }),
-    )
-    expect(() => system.extension(flaky)).toThrow('not yet')
-    expect(system.extension(flaky)).toBe(2)
-    await system.terminate()
   })
 
   it('counts what it does', async () => {

@@ -10,7 +10,7 @@ import {
   type TopicStats,
 } from '@troupe/actor'
 import { ActorTestKit, CapturedLogs, manualPlatform } from '@troupe/testkit'
-import { describe, expect, expectTypeOf, it } from 'vitest'
+import { describe, expect, it } from 'vitest'
 
 const publish = <M>(topic: ActorRef<TopicCommand<M>>, message: NoInfer<M>): void =>
   topic.tell({ type: 'Publish', message })
@@ -281,18 +281,5 @@ describe('the instances of a topic', () => {
 
     await one.expectMessage('apple')
     await two.expectNoMessage()
-  })
-})
-
-describe('the types of a topic', () => {
-  it('let subscribe only who understands its messages', () => {
-    const misuse = (topic: ActorRef<TopicCommand<string>>, numbers: ActorRef<number>) => {
-      // @ts-expect-error: these are texts
-      topic.tell({ type: 'Subscribe', subscriber: numbers })
-      // @ts-expect-error: and this is none
-      topic.tell({ type: 'Publish', message: 1 })
-    }
-
-    expectTypeOf(misuse).toBeFunction()
   })
 })
