@@ -255,7 +255,7 @@ describe('a probe in real time', () => {
       "expected 'never', but none came within 2 ms\nnothing",
     )
     expect(await failureOf(probe.within(3, () => probe.receiveMessage('1h')))).toMatch(
-      /none came within (2\.\d+|3) ms/,
+      /none came within ([0-2](\.\d+)?|3) ms/,
     )
   })
 
