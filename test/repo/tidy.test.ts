@@ -111,8 +111,8 @@ describe('the house rules', () => {
     ['packages/actor/src/cell', 0],
   ])('count a cycle of type imports in %s as %i violations', (folder, count) => {
     const found = violations([
-      { path: `${folder}/a.ts`, text: "import type { B } from './b.ts'\n" },
-      { path: `${folder}/b.ts`, text: "import type { A } from './a.ts'\n" },
+      { path: `${folder}/actor-cell.ts`, text: "import type { B } from './turn.ts'\n" },
+      { path: `${folder}/turn.ts`, text: "import type { A } from './actor-cell.ts'\n" },
     ])
     expect(found).toHaveLength(count)
   })
@@ -171,4 +171,18 @@ describe('the house rules', () => {
       at('packages/actor/src/anode-platformer.ts', 'export const now = () => Date.now()\n'),
     ).toHaveLength(1)
   })
+})
+
+it('keeps the public types of actor from importing their implementations', () => {
+  const found = violations([
+    {
+      path: 'packages/actor/src/actor-system.ts',
+      text: "import type { A } from './system/system-core.ts'",
+    },
+    {
+      path: 'packages/actor/src/system/system-core.ts',
+      text: "import type { B } from '../actor-system.ts'",
+    },
+  ])
+  expect(found).toEqual([expect.stringContaining('import cycle')])
 })
