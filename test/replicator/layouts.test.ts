@@ -3,6 +3,7 @@ import { formatDigest, HybridClock, LWWMap } from '@troupe/crdt'
 import { decode, encode, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
 import { LWWMapKey, readAll, writeAll } from '@troupe/replicator'
 import { expect, it } from 'vitest'
+import { decodeRecord, encodeRecord } from '../../packages/replicator/src/durable/durable-record.ts'
 import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 
@@ -22,7 +23,7 @@ function written() {
   const writer = new LayoutWriter()
   map.put('k', sample())
   map.writeState(writer)
-  return { map, state: writer.finish(), layout: writer.layout() as Uint8Array }
+  return { map, state: writer.finish(), layout: writer.layout() }
 }
 
 it('sends release 0.1.0 the bytes that it writes itself, and has its digest', () => {
@@ -43,6 +44,25 @@ it('sends release 0.1.0 the bytes that it writes itself, and has its digest', ()
   )
   expect(decode(codec, released)).toEqual(delta)
   expect(formatDigest(map.digest)).toBe(RELEASED.digest)
+})
+
+it.each([
+  ['Buffers, as release 0.1.0 did, from its records', undefined, Buffer.from('hi')],
+  ['Uint8Arrays from a record whose layout names no Buffer', new Uint8Array(), canonical.z],
+])('reads %s', (_, layout, expected) => {
+  const record = {
+    type: 'State',
+    isWhole: true,
+    name: 'm',
+    valueType: 'LWWMap',
+    state: written().state,
+    layout,
+  } as const
+  const stored = decodeRecord(Buffer.from(encodeRecord(record))) as typeof record
+  const copy = mapOf('b')
+  copy.merge(new LayoutReader(stored.state, stored.layout))
+
+  expect(inspect(copy.get('k'))).toBe(inspect({ ...canonical, z: expected }))
 })
 
 it('never lets a damaged layout change the content', () => {

@@ -326,11 +326,11 @@ export class ReplicaTable {
     writer.reset()
     const upTo = value.writeChanges(writer, from, this.#bytesMax)
     let layout = writer.layout()
-    if (layout !== undefined && layout.length > LAYOUT_BYTES_MAX) {
+    if (layout.length > LAYOUT_BYTES_MAX) {
       const lost =
         'order, undefined properties and the class of Buffers are dropped; split the value'
       this.#audit?.report('replicated', entry.name, lost)
-      layout = undefined
+      layout = NO_BYTES
     }
     // What stands still though there is something left would be sent for ever.
     return {

@@ -88,7 +88,7 @@ function stateOf(value: Crdt, attach: (layout: Uint8Array) => void): Uint8Array 
   const writer = new LayoutWriter()
   value.writeState(writer)
   const layout = writer.layout()
-  if (layout !== undefined) attach(layout)
+  if (layout.length > 0) attach(layout)
   return writer.finish()
 }
 

@@ -86,8 +86,8 @@ export class ByteReader {
 
   /** A copy of bytes that carry their length. */
   bytes(maxBytes: number = Number.MAX_SAFE_INTEGER): Uint8Array {
-    // Not `slice`: that of a Buffer shares its memory.
-    return new Uint8Array(this.raw(this.#length(maxBytes)))
+    // Keeps the class of the input. A Buffer's own `slice` would share its memory.
+    return Uint8Array.prototype.slice.call(this.raw(this.#length(maxBytes)))
   }
 
   /** Bytes that carry their length, without copying: good as long as the bytes this reads from. */

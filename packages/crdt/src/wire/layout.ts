@@ -33,9 +33,9 @@ export class LayoutWriter extends ByteWriter {
     }
   }
 
-  /** The layout for a `LayoutReader` of the same bytes; undefined if the bytes alone restore the values. */
-  layout(): Uint8Array | undefined {
-    if (this.#orders.length === 0) return undefined
+  /** The layout for a `LayoutReader` of the same bytes; empty if the bytes alone restore the values. */
+  layout(): Uint8Array {
+    if (this.#orders.length === 0) return EMPTY
     const numbers = new Map<string, number>()
     let previous = 0
     scratch.reset()
@@ -62,7 +62,8 @@ export class LayoutReader extends ByteReader {
 
   /** A damaged `layout` throws `MALFORMED` while reading, or is ignored; it never changes the content. */
   constructor(bytes: Uint8Array, layout: Uint8Array | undefined) {
-    super(bytes)
+    // With a layout, only its notes decide what is a Buffer.
+    super(layout ? new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length) : bytes)
     this.#notes = layout && new ByteReader(layout)
   }
 
@@ -101,6 +102,7 @@ function parse(text: string): Parsed {
   return parsed
 }
 
+const EMPTY = new Uint8Array()
 const scratch = new ByteWriter()
 /** A cache: most deltas repeat the orders of earlier ones. */
 const recent = new Map<string, Parsed>()

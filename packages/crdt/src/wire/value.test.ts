@@ -205,10 +205,10 @@ it.each([
   expect(reads).toBeLessThan(10)
 })
 
-it('reads bytes from a Buffer into a Uint8Array with its own memory', () => {
+it('reads bytes from a Buffer into their own memory', () => {
   const frame = Buffer.from(encode(codec, Uint8Array.of(7)))
   const read = decode(codec, frame)
   frame.fill(0)
 
-  expect(read).toStrictEqual(Uint8Array.of(7))
+  expect(read).toStrictEqual(Buffer.of(7))
 })

@@ -107,9 +107,9 @@ export function copyValue(data: unknown): unknown {
   }
 }
 
-/** `bytes` must own all of their memory. Browsers have no Buffer. */
+/** Browsers have no Buffer. */
 function asBuffer(bytes: Uint8Array): Uint8Array {
-  return globalThis.Buffer?.from(bytes.buffer) ?? bytes
+  return globalThis.Buffer?.from(bytes.buffer, bytes.byteOffset, bytes.length) ?? bytes
 }
 
 function note(writer: ByteWriter, order: string | undefined): void {

@@ -10,7 +10,10 @@ export type DurableRecord =
       readonly name: string
       readonly valueType: string
       readonly state: Uint8Array
-      /** The rest of the record. Release 0.1.0 ignores it, so it needs no new version. */
+      /**
+       * The rest of the record. Release 0.1.0 ignores it, so it needs no new version. Without it, bytes in
+       * values have the class of the record, as in that release: Buffer for LMDB.
+       */
       readonly layout?: Uint8Array | undefined
     }
   | {

@@ -89,7 +89,7 @@ export class Mirror {
   toCached(): Cached {
     const writer = new LayoutWriter()
     this.#copy?.writeState(writer)
-    writer.raw(writer.layout() ?? new Uint8Array())
+    writer.raw(writer.layout())
     const state = this.#copy && writer.finish()
     return { typeName: this.key.type.typeName, state, cursor: this.cursor, covered: this.#covered }
   }

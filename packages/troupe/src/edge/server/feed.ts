@@ -25,7 +25,7 @@ export class Feed {
     const changes =
       since === value.changes ? since : value.writeChanges(writer, since ?? 0, DELTA_BYTES)
     // The layout follows the state. A client that does not know it ignores those bytes.
-    writer.raw(writer.layout() ?? new Uint8Array())
+    writer.raw(writer.layout())
     // The change index ends early when its last entries were forgotten.
     const isLast = changes >= value.changes || changes === (since ?? 0)
     this.#cursor = isLast
