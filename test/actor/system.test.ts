@@ -61,6 +61,26 @@ describe('an actor system', () => {
     expect(system.coordinatedShutdown.reason).toBe('guardian failed')
   })
 
+  it('stops the actors of users before those of packages', async () => {
+    const stopped: string[] = []
+    const noting = Behaviors.receiveSignal<string>((signal, context) => {
+      if (signal.type === 'PostStop') stopped.push(context.self.path)
+      return Behaviors.same
+    })
+    const { system } = systemOf(
+      Behaviors.setup((context) => {
+        context.spawn(noting, 'a')
+        return Behaviors.empty
+      }),
+    )
+    system.systemActorOf(noting, 'replicator')
+
+    await system.terminate()
+    await system.whenTerminated
+
+    expect(stopped).toEqual(['/user/a', '/system/replicator'])
+  })
+
   it('starts nothing after it has terminated', async () => {
     const { system } = systemOf()
     await system.terminate()
