@@ -1,3 +1,4 @@
+/* oxlint-disable typescript/no-explicit-any -- one table drives values and CRDTs of all types */
 import { types } from 'node:util'
 import { runInNewContext } from 'node:vm'
 import { type ActorRef, Behaviors, type Logger } from '@troupe/actor'
@@ -141,6 +142,7 @@ async function start(reply = (message: unknown) => message) {
   const warnings: object[] = []
   const ignore = () => {}
   const logger = {
+    trace: ignore,
     debug: ignore,
     info: ignore,
     error: ignore,
@@ -219,7 +221,8 @@ const stored =
   (behavior: (options: any) => any): Path =>
   async (nodes, value, id) => {
     const onCommand = (state: unknown, { message, replyTo }: Request) => {
-      if (message !== undefined) return Effect.persist(message, () => replyTo.tell('stored'))
+      if (message !== undefined)
+        return Effect.persist(message as never, () => replyTo.tell('stored'))
       replyTo.tell(state)
       return Effect.none
     }
@@ -403,7 +406,7 @@ it.each([
     ({ replyTo }) => (replyTo.tell(reply), Behaviors.same),
   )
   const ref = b.refFor(a, b.system.systemActorOf(behavior, 'replier'))
-  const ask = () => cluster.run(ref.ask((replyTo) => ({ replyTo }), { timeoutMs: 5_000 }))
+  const ask = () => cluster.run(ref.ask<unknown>((replyTo) => ({ replyTo }), { timeoutMs: 5_000 }))
 
   // The first reply is encoded for the queue of a link that is not open yet.
   await expect(ask()).rejects.toMatchObject({ code })

@@ -1,6 +1,6 @@
 import { Derive, type DistributedData, GCounterKey, GSetKey, ORSetKey } from '@troupe/replicator'
 import type { TestCluster } from '@troupe/testkit/cluster'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
 
 interface Ad {
@@ -59,7 +59,16 @@ describe('a derived value', () => {
   })
 
   it('whose function fails is logged and counted, and hurts nobody', async () => {
-    await using cluster = await replicatedCluster()
+    const [error, ignore] = [vi.fn<() => void>(), () => {}]
+    const log = {
+      trace: ignore,
+      debug: ignore,
+      info: ignore,
+      warn: ignore,
+      error,
+      child: () => log,
+    }
+    await using cluster = await replicatedCluster({ logger: () => log })
     const [a, b] = datasOf(cluster)
     const broken = Derive.map(Ads, (ad) => {
       if (ad.price === 1) throw new Error('cannot count')
@@ -71,6 +80,9 @@ describe('a derived value', () => {
 
     expect(b.read(broken)?.toJSON()).toEqual(['pear'])
     expect(b.read(Ads)?.size).toBe(2)
+    expect(error.mock.calls).toMatchObject([
+      [{ err: new Error('cannot count') }, 'replicated data callback failed'],
+    ])
     expect(b.metrics.refused.get('FunctionFailed')).toBe(1)
   })
 })
