@@ -1,14 +1,36 @@
 import { type CallOptions, type Client, UserError } from 'troupe'
-import { Behaviors, retry } from 'troupe/actor'
-import { LWWMapKey, readMajority, writeAll, writeLocal, writeMajority } from 'troupe/replicator'
-import type { AdNode } from '../node/ad-node.ts'
+import { type ActorRef, type ActorSystem, Behaviors, retry } from 'troupe/actor'
+import type { Cluster } from 'troupe/cluster'
+import {
+  type DistributedData,
+  LWWMapKey,
+  readMajority,
+  writeAll,
+  writeLocal,
+  writeMajority,
+} from 'troupe/replicator'
 import type { Scenario } from '../scenario.ts'
+import type { FlatIndex } from '../serve-index/flat-index.ts'
 import { defaultRemoveRetrySettings } from '../serve-index/remove-retry.ts'
-import type { RemoveReply } from '../serve-index/serve-index-actor.ts'
+import type { RemoveReply, ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
 import { type catalogEntity, pack, type Snapshot, unpack } from './catalog-entity.ts'
+import type { Catalog } from './catalog.ts'
 import { applyTakedown, type Change, itemOf, validated } from './changes.ts'
 
 type CatalogClient = Client<{ catalog: typeof catalogEntity }>['catalog']
+
+interface SyncedNode {
+  readonly name: string
+  readonly system: ActorSystem
+  readonly cluster: Cluster
+  readonly data: DistributedData
+  readonly catalog: Catalog
+  readonly flat: FlatIndex
+  readonly index: ActorRef<ServeIndexCommand>
+  readonly isReady: boolean
+  load(scenario: Scenario): void
+  isMember(uid: string): boolean
+}
 
 /** What one node holds. */
 interface NodeCopy {
@@ -36,13 +58,13 @@ export class CatalogSync {
   #revision = -1
   #applied = new Set<string>()
   readonly #pending = new Map<string, Change>()
-  readonly #node: AdNode
+  readonly #node: SyncedNode
   #client: CatalogClient | undefined
   #isFetching = false
   #fetchedAt = 0
   #announced = ''
 
-  constructor(node: AdNode) {
+  constructor(node: SyncedNode) {
     this.#node = node
   }
 
@@ -140,7 +162,7 @@ export class CatalogSync {
   }
 
   #fetchIfBehind(): void {
-    const now = this.#node.moment().monotonicMs
+    const now = this.#node.system.platform.clock.monotonicMs()
     // Polling covers a node that crashed between a change and its announcement.
     const isDue = this.#isBehind() || this.#pending.size > 0 || now - this.#fetchedAt > POLL_MS
     if (!isDue || this.#isFetching || this.#node.system.coordinatedShutdown.reason) return

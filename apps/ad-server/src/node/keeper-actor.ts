@@ -1,11 +1,23 @@
 import { type Behavior, Behaviors } from 'troupe/actor'
-import type { AdNode } from './ad-node.ts'
+import type { EntityRef } from 'troupe/sharding'
+import type { AuctioneerCommand } from '../auction/auctioneer-entity.ts'
+import type { SpendJournal } from '../budget/spend-journal.ts'
+import type { CampaignCommand } from '../campaign/campaign-protocol.ts'
+import type { Catalog } from '../catalog/catalog.ts'
+
+interface KeptNode {
+  readonly catalog: Catalog
+  readonly journal: SpendJournal
+  readonly auctioneers: { entityRef(id: string): EntityRef<AuctioneerCommand> }
+  campaign(id: string): EntityRef<CampaignCommand>
+  forgetDeparted(): void
+}
 
 /**
  * The cluster singleton. It starts an entity for each campaign and site of the catalog, and removes
  * what departed nodes left in the replicated data. Wakes are repeated, since a message may be lost.
  */
-export function keeperActor(node: AdNode): Behavior<never> {
+export function keeperActor(node: KeptNode): Behavior<never> {
   return Behaviors.setup<'Wake' | 'Sweep'>((context) => {
     const release = node.catalog.onLoad(() => context.self.tell('Wake'))
     context.timers.startTimerWithFixedDelay('wake', 'Wake', 5_000)
