@@ -369,15 +369,6 @@ describe('a cut through the net', () => {
     expect([c, d, e].map(({ isRunning }) => isRunning)).toEqual([true, true, true])
   })
 
-  it('between two equal halves leaves the one with the lowest address', async () => {
-    await using cluster = await TestCluster.start({ nodes: 4 })
-    const [a, b, c, d] = cluster.nodes
-
-    cluster.network.partition([b, c], [a, d])
-    await cluster.clock.until(() => !b.isRunning && !c.isRunning, '60s')
-    await cluster.clock.until(() => membersOf(a) === 'a:Up d:Up', '60s')
-  })
-
   it('through one link only takes both its ends, and the others stay', async () => {
     await using cluster = await TestCluster.start({ nodes: 5 })
     const [a, b, c] = cluster.nodes

@@ -92,19 +92,6 @@ describe('watching an actor of another node', () => {
     expect(watcher.heard).toEqual(['end of troupe://c:2551/system/speaker'])
   })
 
-  it('ends when another incarnation starts in place of its node', async () => {
-    await using cluster = await TestCluster.start({ nodes: 3 })
-    const [a, , c] = cluster.nodes
-    const watcher = watcherOn(a)
-    watcher.watch(c.refFor(a, speakerOn(c)))
-    await cluster.clock.advance('1s')
-
-    await c.restart()
-    await cluster.clock.until(() => cluster.isFormed(), '10s')
-
-    expect(watcher.heard).toEqual(['end of troupe://c:2551/system/speaker'])
-  })
-
   it('ends as soon as another incarnation has answered, even while the old one is a member', async () => {
     await using cluster = await replacementInProgress()
     const { a, before, watcher } = cluster

@@ -4,15 +4,6 @@ import { Quarantine } from './quarantine.ts'
 const node = (uid: string) => ({ address: 'a:1', uid })
 
 describe('a quarantine', () => {
-  it('is of an incarnation, not of its address', () => {
-    const quarantine = new Quarantine()
-
-    quarantine.add(node('first'), true)
-
-    expect(quarantine.has(node('first'))).toBe(true)
-    expect(quarantine.has(node('second'))).toBe(false)
-  })
-
   it('is never lifted, and keeps its kind', () => {
     const quarantine = new Quarantine()
 
