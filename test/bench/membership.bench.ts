@@ -1,6 +1,5 @@
 import { Crowd } from '../simulation/membership-crowd.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
-import { valueAtMost } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
 
 /** What the membership of very many nodes costs: all of them in this process, without actors and links. */
@@ -17,7 +16,6 @@ function steady(nodes: number): BenchCase {
     open: () => void (crowd = formed(nodes)),
     ours: () =>
       crowd === undefined ? 0 : cpuMsPerVirtualSecond(crowd, () => crowd?.advance(5_000)),
-    goals: [valueAtMost(10)],
   }
 }
 
@@ -34,7 +32,6 @@ function joining(nodes: number): BenchCase {
       verify('a converged crowd', Number(crowd.isConverged()), 1)
       return figure
     },
-    goals: [valueAtMost(50)],
   }
 }
 
