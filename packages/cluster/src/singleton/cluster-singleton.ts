@@ -22,9 +22,9 @@ export interface SingletonOptions<M> {
   readonly behavior: (turn: { readonly epoch: number }) => Behavior<M>
   /** Members with it run the singleton; others just talk to it. Default: every member. */
   readonly role?: string
-  /** What the instance is told when it has to stop; it stops itself then. Default: it is stopped at once. */
+  /** What the instance is told when it has to stop; it stops itself then. Default: it stops after its mailbox. */
   readonly stopMessage?: M
-  /** How long after `stopMessage` it is stopped anyway, in milliseconds. Default 10 s. */
+  /** How long it has for its mailbox and `stopMessage` before it is stopped by force, in milliseconds. Default 10 s. */
   readonly stopTimeoutMs?: number
   /**
    * A lease that only one node at a time can hold, for example a row of a database; one for each

@@ -7,9 +7,6 @@ export interface LeaseAnswered {
   readonly resume: () => void
 }
 
-/** The actor that owns a lease. */
-export type LeaseHost = ActorContext<LeaseAnswered>
-
 /**
  * The lease of a singleton, or of a shard, on one node: asked for before each instance, given back after it.
  *

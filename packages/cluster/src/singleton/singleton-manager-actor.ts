@@ -1,5 +1,13 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import { gated, internal, type LocalRef } from '@troupe/actor/spi'
+import {
+  type ActorCell,
+  gated,
+  internal,
+  isBusy,
+  type LocalRef,
+  mailboxSize,
+  stopAfterMailbox,
+} from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
 import type { Lease } from '../lease.ts'
@@ -73,6 +81,8 @@ class Driver<M> {
   readonly #held: HeldMessages<M>
   #isRefused = false
   #instance: { readonly ref: ActorRef<M>; readonly epoch: number } | undefined
+  /** The stop waits for messages that are stashed behind a piped result. */
+  #awaitsStash = false
   #isStopping = false
   #waiting: ActorRef<'HandedOver'>[] = []
 
@@ -106,10 +116,12 @@ class Driver<M> {
         this.#waiting.push(message.replyTo)
         this.#look()
         // Without having been let go there is nobody to hand over to.
-        if (this.#cluster.selfMember?.status !== 'Exiting') this.#perform(this.#manager.abort())
+        if (this.#cluster.selfMember?.status !== 'Exiting')
+          this.#perform(this.#manager.abort(this.#cluster.isShutDown ? 'Kill' : 'Stop'))
         break
       case 'Tick':
         this.#checkLease()
+        if (this.#isStopping && this.#awaitsStash) this.#stopAfterMailbox()
         if (this.#isViewStale) this.#look()
         if (!this.#cluster.isFenced) this.#perform(this.#manager.tick(this.#now()))
         break
@@ -117,6 +129,10 @@ class Driver<M> {
         message.resume()
         break
       case 'StopTimedOut':
+        this.#context.log.warn(
+          { singleton: this.#singleton.name },
+          'singleton did not stop in time and is stopped by force; its queued messages become dead letters. Raise stopTimeoutMs if it needs longer',
+        )
         this.#stopNow()
         break
       case 'Isolated':
@@ -249,7 +265,7 @@ class Driver<M> {
   }
 
   #checkLease(): void {
-    if (this.#instance === undefined || this.#isStopping || this.#lease?.isHeld !== false) return
+    if (this.#instance === undefined || this.#lease?.isHeld !== false) return
     const { name } = this.#singleton
     this.#context.log.error({ singleton: name }, 'a singleton has lost its lease, and is stopped')
     this.#stopNow()
@@ -267,15 +283,33 @@ class Driver<M> {
   }
 
   #stop(): void {
+    if (this.#isStopping) return
     const { stopMessage, stopTimeoutMs } = this.#singleton
-    if (this.#instance === undefined || stopMessage === undefined) {
+    if (this.#instance === undefined) {
       this.#stopNow()
       return
     }
     this.#announceGone()
     this.#isStopping = true
-    this.#instance.ref.tell(stopMessage)
+    if (stopMessage === undefined) this.#stopAfterMailbox()
+    else this.#instance.ref.tell(stopMessage)
     this.#context.timers.startSingleTimer('stop', { type: 'StopTimedOut' }, stopTimeoutMs)
+  }
+
+  #stopAfterMailbox(): void {
+    if (this.#instance === undefined) return
+    const cell = internal(this.#instance.ref) as ActorCell
+    let isFirst = true
+    const keeps = (): boolean => {
+      // Messages that were in flight are queued behind the stop. Only once: timers can refill a mailbox endlessly.
+      const requeues = isFirst && mailboxSize(cell) > 0
+      isFirst = false
+      if (requeues) stopAfterMailbox(cell, { keeps })
+      else this.#awaitsStash = isBusy(cell) && cell.extras?.stash !== undefined
+      return requeues || this.#awaitsStash
+    }
+    this.#awaitsStash = false
+    stopAfterMailbox(cell, { keeps })
   }
 
   #stopNow(): void {

@@ -189,11 +189,11 @@ export class SingletonManager {
   }
 
   /** This node was downed or removed, or its system ends without leaving: nothing may run here any more. */
-  abort(): readonly ManagerEffect[] {
+  abort(how: 'Stop' | 'Kill' = 'Kill'): readonly ManagerEffect[] {
     const hasInstance = this.#hasInstance
     this.#isAborted = true
     this.#phase = 'End'
-    return hasInstance ? [{ type: 'Kill' }] : []
+    return hasInstance ? [{ type: how }] : []
   }
 
   // ---- becoming the oldest ----
