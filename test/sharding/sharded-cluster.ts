@@ -94,7 +94,7 @@ export class ShardedCluster implements AsyncDisposable {
     const lease = this.#options.lease?.(node)
     this.#dropLog.watch(node)
     if (rememberEntities) {
-      const durable = { keys: ['shard-*'], store: new MemoryStore(node.disk) }
+      const durable = { keys: [], store: new MemoryStore(node.disk) }
       DistributedData.start(node.system, { durable })
     }
     const shards = ClusterSharding.get(node.system).start(ledgerOn(node, this, type), {

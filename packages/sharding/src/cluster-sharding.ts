@@ -12,6 +12,7 @@ import { ShardingError } from './errors.ts'
 import { ShardingLinks } from './links.ts'
 import { SHARDING_FIGURES } from './metrics.ts'
 import { shardingProtocols } from './protocol.ts'
+import { MemoryKeys } from './remembering/memory-keys.ts'
 import { commonOptions, type ShardingSettings, shardingSettings } from './settings.ts'
 import type { ShardId } from './shard-id.ts'
 import { type Shards, StartedShards } from './shards.ts'
@@ -27,7 +28,7 @@ export interface StartOptions {
   /**
    * Entities that have started once run until they ask to end with `passivate`: after a move, a crash, or
    * a new start of the whole cluster they come back without a message. Across a new start only if the
-   * replicated data of every node has durable keys `shard-*`. The same on every node. Default false.
+   * replicated data of every node has a durable store. The same on every node. Default false.
    */
   readonly rememberEntities?: boolean
   /**
@@ -126,6 +127,8 @@ export class ClusterSharding {
     )
     // Also a node that hosts nothing keeps what the coordinator stores: every member counts in a majority.
     const data = DistributedData.get(system)
+    if (rememberEntities && type.isDaemon !== true)
+      data.makeDurable(new MemoryKeys(type.name, settings.shards).prefix)
     const env: Environment<M> = {
       type,
       cluster,

@@ -96,7 +96,7 @@ export class Remembering {
     if (type.isDaemon !== true && !data.isDurable(this.#keys.of(0).name)) {
       context.log.warn(
         { entityType: type.name },
-        "remembered entities are stored only in memory and will not restart after a full cluster restart. Add 'shard-*' to the durable keys of DistributedData on every node",
+        'remembered entities are stored only in memory and will not restart after a full cluster restart. Give DistributedData a durable store on every node',
       )
     }
     this.#starts = new StartQueue(settings.restartAfterMs)
