@@ -1,6 +1,7 @@
 import type { Mutant } from './mutant.ts'
 
 const at = (file: string): string => `packages/sharding/src/${file}.ts`
+const acceptedWork = ['test/sharding/accepted-work.test']
 const remembering = ['test/sharding/remembering.test']
 
 /** Which entities run, and come back by themselves. */
@@ -92,5 +93,117 @@ export const entityMutants: readonly Mutant[] = [
     search: '? quiet : newcomer\n',
     replacement: '? quiet : (newcomer && quiet)\n',
     tests: ['packages/sharding/src/passivation'],
+  },
+  {
+    name: 'pending work: the new owner does not wait for it',
+    file: at('region/region'),
+    search: "this.awaitsBacklog(shard) ? 'WaitingForBacklog' : 'Open'",
+    replacement: "'Open'",
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: buffered messages overtake it',
+    file: at('region/region'),
+    search: 'from?.uid === oldOwner.uid',
+    replacement: 'from?.uid !== oldOwner.uid',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: a leave interrupts the running handler',
+    file: at('region/entity-host'),
+    search: 'now >= this.#transferAt',
+    replacement: 'false',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: it counts against bufferMax at the new owner',
+    file: at('region/envelope-router'),
+    search: 'from !== undefined && this.#region.awaitsBacklog(shard)',
+    replacement: 'false',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: a forced stop drops it',
+    file: at('region/graceful-stop'),
+    search: 'if (this.isStopped) this.#takeBacklog()',
+    replacement: 'if (this.isStopped) return true',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: the last node stops its entities at once',
+    file: at('region/region-actor'),
+    search: 'this.#giveUpHandOver(false)',
+    replacement: 'this.#giveUpHandOver(true)',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: the last node closes a type that another still calls',
+    file: at('region/region-actor'),
+    search: 'region.isWorking',
+    replacement: 'this.isWorking',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: a carried timer replaces a newer one',
+    file: at('region/carried-timer'),
+    search: 'cell.timers.isTimerActive(key)',
+    replacement: 'false',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: a carried timer starts from zero',
+    file: at('region/entity-host'),
+    search: 'remainingMs(timer)',
+    replacement: '0',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: a restarted timer prevents passivation',
+    file: at('region/entity-host'),
+    search: 'first.get(timer.key) === timer',
+    replacement: 'first.has(timer.key)',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: evicted entities restart each other endlessly',
+    file: at('region/entity-host'),
+    search: 'entity.usedAt < 0',
+    replacement: 'false',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: eviction ignores it',
+    file: at('passivation/recency-list'),
+    search: 'hasWork?.(slot) !== true',
+    replacement: 'true',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: passivate() ignores piped results',
+    file: at('region/graceful-stop'),
+    search: "this.cause === 'Wish' && isAwaited",
+    replacement: "this.cause === 'Wish'",
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: asks that return through a service are not served',
+    file: at('region/hand-off-asks'),
+    search: 'isStalled = true',
+    replacement: 'isStalled = false',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: a singleton drops its mailbox',
+    file: 'packages/cluster/src/singleton/singleton-manager-actor.ts',
+    search: 'if (stopMessage === undefined) this.#stopAfterMailbox()',
+    replacement: 'if (stopMessage === undefined) this.#stopNow()',
+    tests: acceptedWork,
+  },
+  {
+    name: 'pending work: remembered ids are not made durable',
+    file: at('cluster-sharding'),
+    search: 'rememberEntities && type.isDaemon !== true',
+    replacement: 'false',
+    tests: remembering,
   },
 ]

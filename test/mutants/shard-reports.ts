@@ -53,8 +53,8 @@ export const shardReportMutants: readonly Mutant[] = [
     name: 'an entity that ignores its stop message holds up its shard for ever',
     report: 'akka #32439',
     file: at('region/entity-host'),
-    search: 'ending.poll(now) >= this.#endTimeoutMs',
-    replacement: 'ending.poll(now) >= this.#endTimeoutMs + 1e9',
+    search: '>= this.#endTimeoutMs',
+    replacement: '>= this.#endTimeoutMs + 1e9',
     tests: handOff,
   },
   {

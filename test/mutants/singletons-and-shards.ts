@@ -152,8 +152,8 @@ export const singletonAndShardMutants: readonly Mutant[] = [
   {
     name: 'an entity that rests loses what it has not read yet',
     file: at('region/entity-host'),
-    search: 'ending.begin(this.#type)',
-    replacement: 'this.#context.stop(entity.ref)',
+    search: 'this.#entities.ends(',
+    replacement: 'this.#context.stop(entity.ref); this.#entities.ends(',
     tests,
     simulation: nothingLost,
   },

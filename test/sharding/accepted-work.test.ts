@@ -1,5 +1,6 @@
 import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import { ClusterSingleton, localClusterSettings } from '@troupe/cluster'
+import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
 import { ClusterSharding, EntityType, type StartOptions } from '@troupe/sharding'
 import { CapturedLogs } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
@@ -9,8 +10,13 @@ const range = (length: number) => Array.from({ length }, (_, i) => i)
 
 /** Two nodes with one shard, which lives on the first. */
 async function start<M>(
-  behavior: (sleep: (ms: number) => Promise<void>, id: string, node: SimulatedNode) => Behavior<M>,
-  options: StartOptions = {},
+  behavior: (
+    sleep: (ms: number) => Promise<void>,
+    id: string,
+    node: SimulatedNode,
+    passivate: () => void,
+  ) => Behavior<M>,
+  { stopMessage, ...options }: StartOptions & { stopMessage?: M } = {},
 ) {
   const logs = new CapturedLogs()
   const cluster = await TestCluster.start({
@@ -20,8 +26,16 @@ async function start<M>(
   })
   const on = (node: SimulatedNode) =>
     ClusterSharding.get(node.system).start(
-      EntityType.create<M>('job', ({ id }) =>
-        behavior((ms) => cluster.clock.advance(ms), id, node),
+      EntityType.create<M>(
+        'job',
+        (entity) =>
+          behavior(
+            (ms) => cluster.clock.advance(ms),
+            entity.id,
+            node,
+            () => entity.passivate(),
+          ),
+        stopMessage === undefined ? {} : { stopMessage },
       ),
       { ...options, settings: { shards: 1, ...options.settings } },
     )
@@ -60,18 +74,306 @@ describe('a backlog longer than handOffTimeoutMs', () => {
     expect(pair.near.state.entities).toBe(0)
   })
 
-  it('is cut off by leaveTimeoutMs, with dead letters and a warning', async () => {
+  it.each([{}, { stopMessage: { n: -1 } }, { rememberEntities: true }])(
+    'moves to the new owner, ahead of buffered messages (%j)',
+    async (options) => {
+      type Job = { n: number; raw?: string; replyTo?: ActorRef<string> }
+      const done: number[] = []
+      await using pair = await start<Job>(
+        (sleep, _, { name }) =>
+          Behaviors.receive(async ({ n, replyTo }) => {
+            if (n < 0) return Behaviors.stopped
+            await sleep(100)
+            done.push(n)
+            replyTo?.tell(name)
+            return Behaviors.same
+          }),
+        { ...options, settings: { bufferMax: 50 } },
+      )
+      // The backlog exceeds both bufferMax and the link's queue.
+      pair.cluster.network.limitBandwidth(2e6, 'a', 'b')
+      for (const n of range(500)) pair.near.entityRef('x').tell({ n, raw: 'x'.repeat(20_000) })
+      const ref = pair.far.entityRef('x')
+      const reply = ref.ask<string>((replyTo) => ({ n: 500, replyTo }), { timeoutMs: 60_000 })
+      const leaving = pair.a.stop()
+      await pair.clock.advance('1s')
+      ref.tell({ n: 501 })
+      await pair.cluster.run(leaving)
+      await pair.clock.advance('50s')
+
+      expect(done).toEqual(range(502))
+      expect(await reply).toBe('b')
+      expect(pair.logged('by force')).toEqual([])
+      expect(pair.logged('shard backlog')).toEqual([])
+    },
+  )
+
+  it.each(['last node', 'whole cluster'])(
+    'is worked off at the shutdown of the %s',
+    async (what) => {
+      const done: number[] = []
+      await using pair = await start(worker(done))
+      if (what === 'last node') await pair.cluster.run(pair.b.stop())
+      for (const n of range(85)) pair.near.entityRef('x').tell(n)
+      await pair.cluster.run(Promise.all([pair.a.stop(), what === 'last node' || pair.b.stop()]))
+
+      expect(done).toEqual(range(85))
+    },
+  )
+
+  it('reaches the entities of another type on the last node', async () => {
     const done: number[] = []
-    await using pair = await start(worker(done))
-    const { deadLetters } = pair.a.system
-    for (const n of range(200)) pair.near.entityRef('x').tell(n)
+    await using pair = await start<number>((sleep) =>
+      Behaviors.receive(async (n) => {
+        await sleep(100)
+        audit.entityRef(`entry-${n}`).tell(n)
+        return Behaviors.same
+      }),
+    )
+    await pair.cluster.run(pair.b.stop())
+    const audit = ClusterSharding.get(pair.a.system).start(
+      EntityType.create<number>('audit', () => worker(done)((ms) => pair.clock.advance(ms))),
+    )
+    await pair.clock.until(() => audit.isReady)
+    for (const n of range(60)) pair.near.entityRef('x').tell(n)
+    await pair.cluster.run(pair.a.stop())
+
+    expect(done).toEqual(range(60))
+  })
+
+  it('is counted and logged, and its asks fail, if the last node runs out of time', async () => {
+    await using pair = await start<object>((sleep) =>
+      Behaviors.receive(() => sleep(20_000).then(() => Behaviors.same)),
+    )
+    await pair.cluster.run(pair.b.stop())
+    const failures = range(2).map(() =>
+      pair.near
+        .entityRef('x')
+        .ask((replyTo) => ({ replyTo }), { timeoutMs: 60_000 })
+        .catch(String),
+    )
+    await pair.cluster.run(pair.a.stop())
+
+    expect(await pair.cluster.run(Promise.all(failures))).toEqual([
+      expect.stringContaining('stopped by force'),
+      expect.stringContaining('NodeLeftCluster'),
+    ])
+    expect(pair.near.state.dropped).toEqual(new Map([['NodeLeftCluster', 1]]))
+    expect(pair.logged('no other node took over')).toMatchObject([{ fields: { messages: 1 } }])
+  })
+
+  it.each([
+    [2, 1],
+    [1, 1],
+    [2, 2],
+  ])('is worked off by a singleton (%i nodes, %i stop)', async (nodes, stopping) => {
+    const done: number[] = []
+    await using cluster = await TestCluster.start({ nodes, settings: localClusterSettings() })
+    const behavior = () => worker(done)((ms) => cluster.clock.advance(ms))
+    const [proxy] = cluster.nodes.map(({ system }) =>
+      ClusterSingleton.get(system).init({ name: 'worker', behavior }),
+    )
+    await cluster.clock.advance('2s')
+    for (const n of range(80)) proxy?.tell(n)
+    await cluster.clock.advance(10)
+    await cluster.run(Promise.all(cluster.nodes.slice(0, stopping).map((node) => node.stop())))
+
+    expect(done).toEqual(range(80))
+  })
+})
+
+it.each([false, true])(
+  'commands stashed by a persistent entity move with it (pipelining: %s)',
+  async (pipelining) => {
+    const store = memoryStore()
+    let stored: readonly number[] = []
+    await using pair = await start<number>((_, id, { system, name }) => {
+      Persistence.start(system, { store })
+      return DurableState.behavior({
+        id: `job|${id}`,
+        empty: [] as number[],
+        pipelining,
+        onCommand: (state, n: number) =>
+          name === 'a' && n >= 3
+            ? Effect.stash
+            : Effect.persist([...state, n], (all) => void (stored = all)),
+      })
+    })
+    for (const n of range(6)) pair.near.entityRef('x').tell(n)
     await pair.cluster.run(pair.a.stop())
     await pair.clock.advance('1s')
 
-    expect(deadLetters.counts.get('ActorStopped')).toBeGreaterThanOrEqual(200 - done.length)
-    expect(pair.logged('stopped by force')[0]?.fields).toMatchObject({ setting: 'leaveTimeoutMs' })
+    expect(stored).toEqual(range(6))
+  },
+)
+
+const ONE = { settings: { entitiesMax: 1, passivateFirst: 'LeastRecentlyUsed' } } as const
+
+describe.each(['leave', 'eviction'])('after %s, the next incarnation gets', (cause) => {
+  const displace = <M>(pair: Awaited<ReturnType<typeof start<M>>>) =>
+    pair.cluster.run(
+      cause === 'leave' ? pair.a.stop() : pair.near.entityRef('y').start({ timeoutMs: 1_000 }),
+    )
+
+  it.each([false, true])('the stash (stopped by force: %s)', async (hangs) => {
+    const done: number[] = []
+    let starts = 0
+    await using pair = await start<number>(
+      () =>
+        Behaviors.setup((context) => {
+          const isFirst = starts++ === 0
+          if (isFirst && hangs)
+            context.pipeToSelf(
+              new Promise(() => {}),
+              () => -1,
+              () => -1,
+            )
+          return Behaviors.receive((n) => {
+            if (isFirst) context.stash(10).stash(n)
+            else done.push(n)
+            return Behaviors.same
+          })
+        }),
+      ONE,
+    )
+    for (const n of range(3)) pair.near.entityRef('x').tell(n)
+    await displace(pair)
+    pair.far.entityRef('x').tell(3)
+    await pair.clock.advance('10s')
+
+    expect(done).toEqual(range(4))
   })
+
+  it.each([{}, { stopMessage: 'Stop' }])(
+    'a pending timer, once and on time (%j)',
+    async (options) => {
+      const fired: number[] = []
+      await using pair = await start<string>(
+        () =>
+          Behaviors.receive((message, { timers }) => {
+            if (message === 'Place') timers.startSingleTimer('expire', 'Expire', 20_000)
+            if (message === 'Expire')
+              fired.push(Math.round((pair.cluster.world.now - placedAt) / 100))
+            return message === 'Stop' ? Behaviors.stopped : Behaviors.same
+          }),
+        { ...ONE, ...options },
+      )
+      const placedAt: number = pair.cluster.world.now
+      pair.near.entityRef('x').tell('Place')
+      await pair.clock.advance('5s')
+      await displace(pair)
+      await pair.clock.advance('40s')
+
+      expect(fired).toEqual([200])
+    },
+  )
+
+  it.each(['same key', 'same message', 'after loading'])(
+    'no duplicate of a timer that it starts itself: %s',
+    async (how) => {
+      const fired: string[] = []
+      let starts = 0
+      await using pair = await start<string>(
+        (sleep, id) =>
+          Behaviors.setup((context) => {
+            if (id !== 'x') return Behaviors.empty
+            const n = ++starts
+            const arm = () =>
+              context.timers.startSingleTimer(
+                how === 'same message' ? `t${n}` : 't',
+                how === 'same message' ? 'Due' : `Due ${n}`,
+                10_000,
+              )
+            if (how === 'after loading') context.pipeToSelf(sleep(300), () => 'Loaded', String)
+            else arm()
+            return Behaviors.receive((message) => {
+              if (message === 'Loaded') arm()
+              else fired.push(message)
+              return Behaviors.same
+            })
+          }),
+        ONE,
+      )
+      await displace(pair)
+      await pair.clock.advance('40s')
+
+      expect(fired).toEqual([how === 'same message' ? 'Due' : 'Due 2'])
+    },
+  )
 })
+
+it.each(['TinyLfu', 'LeastRecentlyUsed', 'MostRecentlyUsed', 'LeastFrequentlyUsed'] as const)(
+  '%s evicts entities without pending work first',
+  async (passivateFirst) => {
+    const stopped: string[] = []
+    await using pair = await start<string>(
+      (_, id) =>
+        Behaviors.setup(({ timers }) => {
+          if (id === 'e3') timers.startSingleTimer('t', 'Due', 60_000)
+          return Behaviors.receive(
+            () => Behaviors.same,
+            () => (stopped.push(id), Behaviors.same),
+          )
+        }),
+      { settings: { entitiesMax: 5, passivateFirst } },
+    )
+    for (const n of range(20))
+      await pair.cluster.run(pair.far.entityRef(`e${n}`).start({ timeoutMs: 1_000 }))
+
+    expect(stopped).toHaveLength(16)
+    expect(stopped).not.toContain('e3')
+  },
+)
+
+it('passivate() waits for a piped result', async () => {
+  const got: string[] = []
+  await using pair = await start<string>((sleep, _id, _node, passivate) =>
+    Behaviors.receive((message, context) => {
+      if (got.push(message) === 1) context.pipeToSelf(sleep(2_000), () => 'Saved', String)
+      passivate()
+      return Behaviors.same
+    }),
+  )
+  pair.near.entityRef('x').tell('Close')
+  await pair.clock.advance('3s')
+
+  expect(got).toEqual(['Close', 'Saved'])
+  expect(pair.near.state.entities).toBe(0)
+})
+
+it.each(['near', 'far'] as const)(
+  'a handoff under load serves asks that return through a service (%s)',
+  async (side) => {
+    type Request = { type: string; replyTo: ActorRef<string> }
+    const ask = (id: string, type: string): Promise<string> =>
+      pair[side]
+        .entityRef(id)
+        .ask<string>((replyTo) => ({ type, replyTo }), { timeoutMs: 10_000 })
+        .catch(String)
+    // The loop below serves these outside the entity's async context, as an HTTP server would.
+    const calls: ((reply: Promise<string>) => void)[] = []
+    await using pair = await start<Request>((sleep) =>
+      Behaviors.receive(async ({ type, replyTo }) => {
+        await sleep(type === 'Order' ? 300 : 1)
+        replyTo.tell(
+          type === 'Order' ? await new Promise<string>((resolve) => calls.push(resolve)) : 'ok',
+        )
+        return Behaviors.same
+      }),
+    )
+    const replies: Promise<string>[] = []
+    let stopped: Promise<unknown> | undefined
+    for (const n of range(300)) {
+      if (n < 200) replies.push(ask(`order-${n}`, 'Order'))
+      if (n === 10) stopped = pair.near.stopShards([0], { timeoutMs: 8_000 }).catch(String)
+      for (const resolve of calls.splice(0)) resolve(ask('stock', 'Reserve'))
+      await pair.clock.advance(100)
+    }
+
+    expect(new Set(await Promise.all(replies))).toEqual(new Set(['ok']))
+    expect(await stopped).toBeUndefined()
+  },
+)
 
 it('a leaving node waits for piped results and the messages stashed behind them', async () => {
   const done: number[] = []
@@ -101,6 +403,7 @@ it('a leaving node waits for piped results and the messages stashed behind them'
   )
   for (const n of range(35)) pair.near.entityRef('x').tell(n)
   await pair.cluster.run(pair.a.stop())
+  await pair.clock.advance('2s')
 
   expect(done).toEqual(range(35))
 })
@@ -147,8 +450,37 @@ describe('a pending single timer', () => {
     expect(pair.near.state.entities).toBe(0)
   })
 
-  it('is named in a warning when its shard moves', async () => {
-    await using pair = await start(order([]))
+  it.each([
+    ['one key', {}],
+    ['new keys', {}],
+    ['one key', ONE.settings],
+  ])(
+    'does not keep entities alive that start it again and again (%s, %j)',
+    async (keys, settings) => {
+      let ticks = 0
+      await using pair = await start<string>(
+        () =>
+          Behaviors.receive((_, { timers }) => {
+            ticks++
+            timers.startSingleTimer(keys === 'one key' ? 't' : `t${ticks}`, 'Tick', 300)
+            return Behaviors.same
+          }),
+        { settings: { ...settings, passivateAfterMs: 1_000 } },
+      )
+      for (const id of ['x', 'y']) pair.near.entityRef(id).tell('Tick')
+      await pair.clock.advance('10s')
+
+      expect(pair.near.state.entities).toBe(0)
+    },
+  )
+
+  it('is named in a warning if its message cannot be sent to the new owner', async () => {
+    await using pair = await start<unknown>(() =>
+      Behaviors.receive((_, { timers }) => {
+        timers.startSingleTimer('expire', { run: () => {} }, 10_000)
+        return Behaviors.same
+      }),
+    )
     pair.near.entityRef('x').tell('Place')
     await pair.cluster.run(pair.a.stop())
 

@@ -11,3 +11,7 @@ simulation('slow entities that ask each other lose no work when shards move', WO
 simulation('slow entities that ask through a third lose no work when shards move', WORLD, (world) =>
   busyEntities(world, 2),
 )
+
+simulation('backlogs that outlast a leave move with their shards', WORLD, (world) =>
+  busyEntities(world, 1, 25),
+)

@@ -17,8 +17,9 @@ interface Job {
  * Slow, async orders await other entities, in their own shard and in others, and meters receive large
  * messages, while one node leaves gracefully, rejoins and gets shards back. Throws if an ask fails, a
  * message is lost or reordered, an entity runs twice, or the rebalance does not complete under load.
+ * `backlog`: how many slow messages each node sends to each meter just before the leave.
  */
-export async function busyEntities(world: Simulation, depth: 1 | 2): Promise<void> {
+export async function busyEntities(world: Simulation, depth: 1 | 2, backlog = 0): Promise<void> {
   const { clock, nodes, random } = world
   const draws = random('jobs')
   const faults: string[] = []
@@ -85,6 +86,17 @@ export async function busyEntities(world: Simulation, depth: 1 | 2): Promise<voi
   })()
 
   await clock.advance(2_000 + draws.below(1_000))
+  for (const { name: from } of backlog > 0 ? nodes : []) {
+    for (let i = 0; i < backlog * TENANTS; i++) {
+      const meter = `t${i % TENANTS}/meter`
+      const n = (sent.get(`${from} ${meter}`) ?? 0) + 1
+      sent.set(`${from} ${meter}`, n)
+      regions
+        .get(from)
+        ?.entityRef(meter)
+        .tell({ workMs: draws.below(400), chain: [], from, n })
+    }
+  }
   await leaver.stop()
   await leaver.start()
   const hasShards = (): boolean => (regions.get(leaver.name)?.state.shards.length ?? 0) >= 2
@@ -92,7 +104,7 @@ export async function busyEntities(world: Simulation, depth: 1 | 2): Promise<voi
   isOver = true
   await traffic
   await Promise.all(asks)
-  await clock.advance('5s')
+  await clock.advance(5_000 + backlog * 600)
 
   for (const [key, n] of sent) if (received.get(key) !== n) faults.push(`${key}: ${n} is missing`)
   if (faults.length > 0) throw new Error(faults.slice(0, 3).join('\n'))

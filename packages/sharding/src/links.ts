@@ -10,6 +10,7 @@ import type {
   RegionTraffic,
 } from './messages.ts'
 import type { ShardingProtocols } from './protocol.ts'
+import { CarriedTimer } from './region/carried-timer.ts'
 
 type Handler<T> = (from: UniqueAddress, message: T) => void
 
@@ -27,6 +28,7 @@ export class ShardingLinks {
   /** Flushed messages that wait for room on a link, by the peer's uid. */
   readonly #backlogs = new Map<string, PacedSender<RegionTraffic>>()
   #flushed: (() => void) | undefined
+  #timersLost = 0
   #misplaced = 0
   #unroutable = 0
   #coordinator: Handler<RegionMessage> | undefined
@@ -36,7 +38,13 @@ export class ShardingLinks {
     this.#cluster = cluster
     this.#log = new SparingLog(cluster.system.log, cluster.system.platform.clock)
     this.#typeName = typeName
-    this.#protocols = protocols
+    const lostAs: Protocol<RegionTraffic>['lostAs'] = (traffic) => {
+      if (traffic.type === 'Envelope' && traffic.message instanceof CarriedTimer) {
+        this.timerLost(traffic.entityId, traffic.message.key, 'NotSent')
+      }
+      return protocols.envelopes.lostAs?.(traffic)
+    }
+    this.#protocols = { ...protocols, envelopes: { ...protocols.envelopes, lostAs } }
   }
 
   get self(): UniqueAddress {
@@ -156,8 +164,16 @@ export class ShardingLinks {
     )
   }
 
+  timerLost(entity: string, key: string, reason: string): void {
+    this.#log.warn(
+      { entityType: this.#typeName, entity, timers: [key], reason, count: ++this.#timersLost },
+      'entity stopped with pending timers, which will not fire. Store deadlines that must not be lost',
+    )
+  }
+
   /** Reports a message for an entity that is not delivered. */
   drop({ entityId, message }: Pick<Envelope, 'entityId' | 'message'>, reason: string): void {
+    if (message instanceof CarriedTimer) return this.timerLost(entityId, message.key, reason)
     const { system } = this.#cluster
     const recipient = new DeadRef(system, entityPath(this.#typeName, entityId))
     this.dropped.set(reason, (this.dropped.get(reason) ?? 0) + 1)

@@ -19,9 +19,12 @@ export interface Envelope {
   readonly ask?: AskOrigin | undefined
 }
 
-/** Between a region that buffers asks for a moving shard and the shard's old owner: see `HandOffAsks`. */
+/** Between the old owner of a moving shard and the other regions: see `HandOffAsks`. */
 export type HandOffMessage =
   | { readonly type: 'AsksBuffered'; readonly shard: ShardId; readonly epoch: number }
+  /** If you get this shard, buffer its messages until my backlog has arrived, followed by `Drained`. */
+  | { readonly type: 'BacklogFollows'; readonly shard: ShardId; readonly epoch: number }
+  | { readonly type: 'BacklogAwaited'; readonly shard: ShardId; readonly epoch: number }
   /** Send the asks that `admits` selects, then `Drained`. */
   | {
       readonly type: 'SendAsks'
@@ -162,4 +165,6 @@ export type RegionTraffic =
 export interface Admission {
   readonly other: boolean
   readonly external: boolean
+  /** Message types whose handlers have stalled. If there are any, asks of all other types are served. */
+  readonly stalled: readonly string[]
 }

@@ -85,9 +85,15 @@ export function shardingProtocols(typeName: string, shards: number): ShardingPro
             type: literal('SendAsks'),
             shard,
             epoch: uint(),
-            admission: record({ other: boolean(), external: boolean() }),
+            admission: record({
+              other: boolean(),
+              external: boolean(),
+              stalled: list(string({ maxBytes: TYPE_LENGTH_MAX * 4 }), { max: BUSY_IDS_MAX }),
+            }),
             busy: list(string({ maxBytes: ENTITY_ID_MAX * 4 }), { max: BUSY_IDS_MAX }),
           }),
+          BacklogFollows: record({ type: literal('BacklogFollows'), shard, epoch: uint() }),
+          BacklogAwaited: record({ type: literal('BacklogAwaited'), shard, epoch: uint() }),
         }),
       expiresAfterMs: 5_000,
       isRepeated: true,
@@ -177,3 +183,5 @@ function coordinatorMessageCodec(shard: Codec<number>): Codec<CoordinatorMessage
 export const HOMES_PER_MESSAGE = 200
 /** Keeps `SendAsks` small. Asks for further busy entities wait at the old owner instead. */
 export const BUSY_IDS_MAX = 100
+/** The longest result of `typeOf`. */
+const TYPE_LENGTH_MAX = 100

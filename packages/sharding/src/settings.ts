@@ -48,7 +48,10 @@ export interface ShardingSettings {
   readonly startsPerSecond: number
   /** A remembered entity that has failed starts again after so long, or with its next message, in milliseconds. */
   readonly restartAfterMs: number
-  /** How long a node that leaves waits for its shards to move before it stops their entities, in milliseconds. */
+  /**
+   * How long the entities of a leaving node may run, in milliseconds. After 60% of it, their unhandled messages
+   * go to the new owner. That transfer may take another `handOffTimeoutMs`.
+   */
   readonly leaveTimeoutMs: number
 }
 

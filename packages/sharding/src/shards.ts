@@ -97,10 +97,12 @@ export class StartedShards<M> implements Shards<M> {
   /** Before the node leaves the cluster, it hands off its shards and then the coordinator. */
   #handOverAtShutdown(coordinator: ActorRef<CoordinatorCommand> | undefined): void {
     const { settings, cluster, type } = this.#env
-    const handOverMs = settings.leaveTimeoutMs + STOP_MS
+    const handOverMs = settings.leaveTimeoutMs + settings.handOffTimeoutMs + STOP_MS
     const resignMs = settings.retryMs * 2 + STOP_MS
     const { coordinatedShutdown } = cluster.system
-    coordinatedShutdown.phaseTimeout(PHASE, handOverMs + resignMs)
+    const phaseMs = Math.max(handOverMs + resignMs, phaseTimeouts.get(cluster) ?? 0)
+    phaseTimeouts.set(cluster, phaseMs)
+    coordinatedShutdown.phaseTimeout(PHASE, phaseMs)
     coordinatedShutdown.addTask(PHASE, `hand over ${type.name}`, async () => {
       await this.#actor.ask<'Done'>((replyTo) => ({ type: 'HandOverAll', replyTo }), {
         timeoutMs: handOverMs,
@@ -206,6 +208,8 @@ export class StartedShards<M> implements Shards<M> {
 
 /** The actor answers by itself when the time is up; this is for its turn to come. */
 const ANSWER_MS = 1_000
+/** By cluster node. All types share the phase, so the slowest sets its timeout. */
+const phaseTimeouts = new WeakMap<object, number>()
 const PHASE = 'cluster-sharding-shutdown-region'
 /** What entities get to stop in once the time to hand over is up. */
 const STOP_MS = 1_000

@@ -166,19 +166,6 @@ export function takeTimer(cell: ActorCell, timer: ActorTimer): unknown {
   return timer.message
 }
 
-/** The keys of an actor's active timers, by kind. The receive timeout is not among them. */
-export function pendingTimers(cell: ActorCell): { single: string[]; periodic: string[] } {
-  const timers = cell.extras?.timers
-  const entries = timers instanceof ActorTimer ? [[timers.key, timers] as const] : (timers ?? [])
-  const single: string[] = []
-  const periodic: string[] = []
-  for (const [key, timer] of entries) {
-    if (timer instanceof FixedDelayTimer || timer instanceof FixedRateTimer) periodic.push(key)
-    else single.push(key)
-  }
-  return { single, periodic }
-}
-
 /** The single timers of an actor whose message has not been handled yet. */
 export function singleTimers(cell: ActorCell): ActorTimer[] {
   const timers = cell.extras?.timers

@@ -1,9 +1,9 @@
-import { RecencyList, type Slot } from './recency-list.ts'
+import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list.ts'
 
 /** Decides which entities end when more run on a node than should. */
 export interface PassivationStrategy {
   /** An entity has started. Returns who has to make room, if there is none left; it counts as removed. */
-  add(slot: Slot): Slot | undefined
+  add(slot: Slot, hasWork?: HasWork): Slot | undefined
   /** A running entity got a message. */
   use(slot: Slot): void
   /** An entity ends for another reason. */
@@ -19,12 +19,12 @@ export class LeastRecentlyUsed implements PassivationStrategy {
     this.#max = max
   }
 
-  add(slot: Slot): Slot | undefined {
+  add(slot: Slot, hasWork?: HasWork): Slot | undefined {
     this.#running.use(slot)
-    const { size, oldest } = this.#running
-    if (size <= this.#max || oldest === undefined) return undefined
-    this.#running.remove(oldest)
-    return oldest
+    if (this.#running.size <= this.#max) return undefined
+    const loser = preferIdle(this.#running.oldest, 'newer', slot, hasWork)
+    if (loser !== undefined) this.#running.remove(loser)
+    return loser
   }
 
   use(slot: Slot): void {
@@ -48,8 +48,8 @@ export class MostRecentlyUsed implements PassivationStrategy {
     this.#max = max
   }
 
-  add(slot: Slot): Slot | undefined {
-    const last = this.#running.newest
+  add(slot: Slot, hasWork?: HasWork): Slot | undefined {
+    const last = preferIdle(this.#running.newest, 'older', slot, hasWork)
     this.#running.use(slot)
     if (this.#running.size <= this.#max || last === undefined) return undefined
     this.#running.remove(last)
@@ -82,8 +82,9 @@ export class LeastFrequentlyUsed implements PassivationStrategy {
     this.#max = max
   }
 
-  add(slot: Slot): Slot | undefined {
-    const loser = this.#size < this.#max ? undefined : this.#ranks.get(this.#lowest)?.oldest
+  add(slot: Slot, hasWork?: HasWork): Slot | undefined {
+    const first = this.#size < this.#max ? undefined : this.#ranks.get(this.#lowest)?.oldest
+    const loser = preferIdle(first, 'newer', slot, hasWork)
     this.#put(slot, 1)
     this.#lowest = 1
     this.#size++

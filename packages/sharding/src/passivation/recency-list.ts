@@ -65,3 +65,23 @@ export class RecencyList {
     this.#size--
   }
 }
+
+/** Whether the entity has pending work, so that another should be evicted instead. */
+export type HasWork = (slot: Slot) => boolean
+
+/** `first`, or if that has work, a near neighbour without any. Never `newcomer`. */
+export function preferIdle(
+  first: Slot | undefined,
+  direction: 'newer' | 'older',
+  newcomer: Slot | undefined,
+  hasWork: HasWork | undefined,
+): Slot | undefined {
+  let slot = first
+  for (let left = CANDIDATES_MAX; slot !== undefined && left > 0; left--) {
+    if (slot !== newcomer && hasWork?.(slot) !== true) return slot
+    slot = slot[direction]
+  }
+  return first
+}
+
+const CANDIDATES_MAX = 16

@@ -1,6 +1,6 @@
 import { FrequencySketch } from './frequency-sketch.ts'
 import type { PassivationStrategy } from './passivation-strategy.ts'
-import { RecencyList, type Slot } from './recency-list.ts'
+import { type HasWork, preferIdle, RecencyList, type Slot } from './recency-list.ts'
 
 /**
  * Who got the fewest messages lately goes first, with some room for newcomers.
@@ -31,7 +31,7 @@ export class TinyLfu implements PassivationStrategy {
     this.#climber = new HillClimber(max)
   }
 
-  add(slot: Slot): Slot | undefined {
+  add(slot: Slot, hasWork?: HasWork): Slot | undefined {
     this.#count(slot, false)
     this.#window.use(slot)
     const newcomer = this.#window.size > this.#windowMax ? this.#window.oldest : undefined
@@ -39,16 +39,18 @@ export class TinyLfu implements PassivationStrategy {
     if (this.#window.size + this.#probation.size + this.#protected.size <= this.#max) {
       return undefined
     }
-    const loser = this.#loser(newcomer)
+    const loser = this.#loser(newcomer, hasWork)
     if (loser !== undefined) this.remove(loser)
     return loser
   }
 
-  #loser(newcomer: Slot | undefined): Slot | undefined {
+  #loser(newcomer: Slot | undefined, hasWork: HasWork | undefined): Slot | undefined {
     const { oldest } = this.#probation
-    const quiet = (oldest === newcomer ? undefined : oldest) ?? this.#protected.oldest
+    const first = (oldest === newcomer ? undefined : oldest) ?? this.#protected.oldest
+    const quiet = preferIdle(first, 'newer', newcomer, hasWork)
     // Who has only just come in is never compared: its first message is still to be handled.
     if (newcomer === undefined || quiet === undefined) return quiet ?? newcomer
+    if (hasWork && hasWork(newcomer) !== hasWork(quiet)) return hasWork(quiet) ? newcomer : quiet
     return this.#frequency(newcomer) > this.#frequency(quiet) ? quiet : newcomer
   }
 

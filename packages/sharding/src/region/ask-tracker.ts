@@ -10,6 +10,8 @@ export interface Blocker {
   isTracked: boolean
   /** When that work last sent an ask to an entity. */
   askedAt: number | undefined
+  /** The type of the message that started that work, and when. */
+  handling?: { readonly type: string; readonly since: number }
 }
 
 /**

@@ -11,7 +11,7 @@ export interface Entity {
   readonly id: string
   readonly shard: ShardId
   readonly ref: ActorRef<unknown>
-  /** The number of the idle check at which it last got a message. */
+  /** The number of the idle check at which it last got a message; `~check` if a timer started it and it got none. */
   usedAt: number
   /** Its place among those that run, where their number is limited; until it has to end. */
   slot: Slot | undefined
@@ -60,6 +60,10 @@ export class Entities {
     return this.#byId.get(id)
   }
 
+  ofActor(ref: ActorRef<never>): Entity | undefined {
+    return this.#byActor.get(internal(ref).identity)
+  }
+
   all(): Iterable<Entity> {
     return this.#byId.values()
   }
@@ -96,10 +100,12 @@ export class Entities {
   }
 
   /** Gives a new entity its place. Returns who has to end for it, if too many run. */
-  makeRoomFor(entity: Entity): Entity | undefined {
+  makeRoomFor(entity: Entity, hasWork: (entity: Entity) => boolean): Entity | undefined {
     if (this.#limit === undefined) return undefined
     entity.slot = new Slot(entity.id)
-    const loser = this.#limit.add(entity.slot)
+    const loser = this.#limit.add(entity.slot, ({ entityId }) =>
+      hasWork(this.#byId.get(entityId) ?? entity),
+    )
     const ending = loser && this.#byId.get(loser.entityId)
     if (ending !== undefined) ending.slot = undefined
     return ending
@@ -125,6 +131,10 @@ export class Entities {
     else waiting.push(envelope)
     this.#waitingCount++
     this.#waitedTotal++
+  }
+
+  isAwaited(id: string): boolean {
+    return this.#waiting.has(id)
   }
 
   takeWaiting(id: string): readonly Envelope[] {
@@ -174,7 +184,8 @@ export class Entities {
     this.#checks++
     const idle: Entity[] = []
     for (const entity of this.#byId.values()) {
-      if (entity.ending === undefined && this.#checks - entity.usedAt > checks) idle.push(entity)
+      const since = Math.max(entity.usedAt, ~entity.usedAt)
+      if (entity.ending === undefined && this.#checks - since > checks) idle.push(entity)
     }
     return idle
   }

@@ -7,7 +7,14 @@ import {
   isBusy,
   SparingLog,
   nameFor,
-  pendingTimers,
+  type ActorTimer,
+  failAsk,
+  mailboxSize,
+  remainingMs,
+  singleTimers,
+  Special,
+  typeOf,
+  untold,
   withCarried,
 } from '@troupe/actor/spi'
 import { HeldMessages } from '@troupe/cluster/spi'
@@ -17,10 +24,12 @@ import type { Envelope } from '../messages.ts'
 import { passivationBy } from '../passivation/passivation-order.ts'
 import { Remembering, type ToRemembering } from '../remembering/remembering.ts'
 import type { ShardId } from '../shard-id.ts'
-import { StartEntity } from '../entity-ref.ts'
+import { entityPath, StartEntity } from '../entity-ref.ts'
 import { AskTracker, type Blocker } from './ask-tracker.ts'
 import { Entities, type Entity } from './entities.ts'
-import { GracefulStop } from './graceful-stop.ts'
+import { CarriedTimer, inheritedTimers, resumeTimers } from './carried-timer.ts'
+import { GracefulStop, type StopCause } from './graceful-stop.ts'
+import { ParkedWork, type Wake } from './parked-work.ts'
 
 /** A request of an entity to its region. */
 export interface Passivate {
@@ -45,8 +54,9 @@ export interface Ended {
  * Starts and ends the entities of a region as its children.
  *
  * An entity that has to end gets what it was told before, then the stop message or its end; what comes
- * meanwhile waits for the next entity of that id. So passivation loses and reorders nothing. Only an
- * entity that is late, or one that stops by itself, loses its mailbox, to dead letters.
+ * meanwhile waits for the next entity of that id. So passivation loses and reorders nothing. What an
+ * entity leaves undone is parked for its next incarnation. Only one that fails, stops by itself, or may be
+ * running elsewhere already loses its mailbox, to dead letters.
  *
  * When the node has stood still for long, entities wait with all their messages until it is known to be
  * a member still: others may have started them meanwhile.
@@ -54,7 +64,7 @@ export interface Ended {
 export class EntityHost<M> {
   readonly #type: EntityType<M>
   readonly #log: SparingLog
-  readonly #context: ActorContext<HostCommand>
+  readonly #context: ActorContext<HostCommand | Wake>
   readonly #entities: Entities
   readonly #endTimeoutMs: number
   readonly #spawnOptions: SpawnOptions<M> | undefined
@@ -64,12 +74,18 @@ export class EntityHost<M> {
   /** Entities that a handoff waits for, by the identity of their actor. */
   readonly #blockers = new Map<unknown, Blocker>()
   #leaveDeadline = Infinity
-  #timersLost = 0
+  #transferAt = Infinity
+  readonly #env: Environment<M>
+  readonly #parked: ParkedWork
+  /** The first timer of each key that has kept an entity from passivating since its last message. */
+  readonly #idleTimers = new WeakMap<Entity, { usedAt: number; first: Map<string, ActorTimer> }>()
   /** For types whose entities come back by themselves. */
   readonly #remembering: Remembering | undefined
 
-  constructor(context: ActorContext<HostCommand>, env: Environment<M>) {
+  constructor(context: ActorContext<HostCommand | Wake>, env: Environment<M>) {
     const { type, cluster: permission, settings, memory } = env
+    this.#env = env
+    this.#parked = new ParkedWork(context)
     this.#type = type
     this.#log = new SparingLog(context.log, context.system.platform.clock)
     this.#context = context
@@ -98,21 +114,23 @@ export class EntityHost<M> {
     const tracker = AskTracker.get(context.system)
     this.#tracker = tracker
     this.#gatekeeper = {
+      stopping: ({ self }) => this.#stopping(self),
       letsPass: (entity) => !tracker.isOn && !permission.isFencedFor(entity),
       keep: (message, entity, receive) =>
         fence.letsPass(entity)
-          ? this.#track(entity.self, () => receive(message))
+          ? this.#track(entity.self, message, () => receive(message))
           : fence.keep(message, entity, receive),
     }
   }
 
-  #track<T>(ref: ActorRef<never>, handler: () => T): T {
+  #track<T>(ref: ActorRef<never>, message: M, handler: () => T): T {
     const cell = cellOf(ref)
     const blocker = this.#blockers.get(cell)
     if (blocker === undefined) return this.#tracker.run(undefined, handler)
     this.#tracker.need(this, true)
     if (cell.extras?.pendingPipes === 0) {
       blocker.isTracked = true
+      blocker.handling = { type: typeOf(message), since: this.#now() }
       blocker.askedAt = undefined
     }
     return this.#tracker.run(() => void (blocker.askedAt = this.#now()), handler)
@@ -169,13 +187,18 @@ export class EntityHost<M> {
   deliver(envelope: Envelope, epoch: number): void {
     const { entityId, shard } = envelope
     const running = this.#entities.get(entityId)
+    if (envelope.message instanceof CarriedTimer) {
+      if (running === undefined || !this.isRunning(running)) this.#parked.add(envelope, 0)
+      else this.#resume(running, [envelope])
+      return
+    }
     if (running === undefined && this.#remembering?.claim(entityId, shard, epoch) === false) {
       this.#entities.wait(envelope)
       return
     }
     const entity = running ?? this.#start(entityId, shard, epoch)
     // It has stopped by itself, and we have not been told yet.
-    if (this.#hasStopped(entity)) this.#end(entity)
+    if (this.#hasStopped(entity)) this.#end(entity, 'Idle')
     if (entity.ending !== undefined) {
       this.#entities.wait(envelope)
       return
@@ -208,9 +231,46 @@ export class EntityHost<M> {
     const ref = this.#context.spawn(patient, name, this.#spawnOptions) as ActorRef<unknown>
     this.#context.watch(ref)
     const entity = this.#entities.started(entityId, shard, ref)
-    const tooMany = this.#entities.makeRoomFor(entity)
-    if (tooMany !== undefined) this.#end(tooMany)
+    const tooMany = this.#entities.makeRoomFor(entity, hasPendingWork)
+    if (tooMany !== undefined) this.#end(tooMany, 'Evicted')
+    if (this.#parked.size > 0) this.#resume(entity, this.#parked.take(shard, entityId))
     return entity
+  }
+
+  #resume(entity: Entity, work: readonly Envelope[]): void {
+    const timers = work.map(({ message }) => message).filter((each) => each instanceof CarriedTimer)
+    if (timers.length > 0) resumeTimers(cellOf(entity.ref), timers, this.#endTimeoutMs)
+    for (const each of work) if (!(each.message instanceof CarriedTimer)) this.#handOn(entity, each)
+  }
+
+  /** Starts an entity of an open shard for its parked work. */
+  wake({ entityId, shard }: Wake, epoch: number): void {
+    if (
+      this.#entities.get(entityId) === undefined &&
+      this.#remembering?.claim(entityId, shard, epoch) !== false
+    ) {
+      const entity = this.#start(entityId, shard, epoch)
+      entity.usedAt = ~entity.usedAt
+    } else {
+      const message = new StartEntity(this.#context.system.ignoreRef)
+      this.#entities.wait({ shard, entityId, message })
+    }
+  }
+
+  hasParked(shard: ShardId): boolean {
+    return this.#parked.has(shard)
+  }
+
+  /** Whether any entity has messages to handle. Pipes alone do not count: they may be an endless loop. */
+  get hasBacklog(): boolean {
+    if (this.#type.isDaemon === true) return false
+    for (const { ref } of this.#entities.all()) {
+      const cell = cellOf(ref)
+      if (cell.extras?.held === 'Restarting') continue
+      if (mailboxSize(cell) > 0 || cell.extras?.held === 'Awaiting') return true
+      if (hasStash(cell) && isBusy(cell)) return true
+    }
+    return this.waitingCount > 0
   }
 
   // ---- ending ----
@@ -221,7 +281,7 @@ export class EntityHost<M> {
       return
     }
     const entity = this.#entities.get(command.entityId)
-    if (entity?.ref.equals(command.ref) === true) this.#end(entity, true)
+    if (entity?.ref.equals(command.ref) === true) this.#end(entity, 'Wish')
   }
 
   /** Ends entities that got no message between the last `checks` calls, unless they are remembered or have work. */
@@ -229,9 +289,22 @@ export class EntityHost<M> {
     if (this.#remembering !== undefined) return
     for (const entity of this.#entities.idleFor(checks)) {
       const cell = cellOf(entity.ref)
-      const hasWork = isBusy(cell) || (cell.extras?.stash?.size ?? 0) > 0
-      if (!hasWork && pendingTimers(cell).single.length === 0) this.#end(entity)
+      if (!isBusy(cell) && !hasStash(cell) && !this.#awaitsTimer(entity)) this.#end(entity, 'Idle')
     }
+  }
+
+  /** A timer that an idle entity starts again is periodic in effect, and does not keep it active. */
+  #awaitsTimer(entity: Entity): boolean {
+    const timers = singleTimers(cellOf(entity.ref))
+    if (timers.length === 0) return false
+    const { usedAt } = entity
+    const known = this.#idleTimers.get(entity)
+    const first = known?.usedAt === usedAt ? known.first : new Map<string, ActorTimer>()
+    this.#idleTimers.set(entity, { usedAt, first })
+    if (first.size < IDLE_TIMER_KEYS_MAX) {
+      for (const timer of timers) if (!first.has(timer.key)) first.set(timer.key, timer)
+    }
+    return timers.some((timer) => first.get(timer.key) === timer)
   }
 
   /** The shard lives here from now on: its remembered entities start. */
@@ -244,10 +317,11 @@ export class EntityHost<M> {
     if (isHard) this.#remembering?.close(shard)
     else this.#remembering?.leave(shard)
     for (const entity of this.#entities.ofShard(shard)) {
-      this.#end(entity)
-      if (isHard) this.#stop(entity)
+      this.#end(entity, 'Shard')
+      if (isHard) this.#stop(entity, true)
       else this.#blocks(entity, true)
     }
+    if (isHard) this.#drop(this.#parked.takeAll(shard), 'ShardRegionStopped')
   }
 
   #blocks({ ref }: Entity, isOriginal: boolean): void {
@@ -268,7 +342,10 @@ export class EntityHost<M> {
   /** Serves messages in a stopping shard, each entity's with one temporary incarnation. */
   serveWhileStopping(envelopes: readonly Envelope[], shard: ShardId, epoch: number): void {
     if (envelopes.length > 0) this.#tracker.need(this, true)
-    for (const envelope of envelopes) this.#entities.wait(envelope)
+    for (const envelope of envelopes) {
+      if (envelope.message instanceof CarriedTimer) this.#parked.add(envelope, 0)
+      else this.#entities.wait(envelope)
+    }
     for (const id of new Set(envelopes.map(({ entityId }) => entityId))) {
       if (this.#entities.get(id) !== undefined) continue
       if (this.#remembering?.claim(id, shard, epoch) === false) continue
@@ -277,19 +354,20 @@ export class EntityHost<M> {
     }
   }
 
-  /** The shard has ended. Returns what still waits for entities to start. */
+  /** The shard has ended. Returns its parked work, and what still waits for entities to start. */
   closeShard(shard: ShardId): readonly Envelope[] {
     this.#remembering?.close(shard)
     if (this.#blockers.size === 0) this.#tracker.need(this, false)
-    return this.#entities.takeAllWaiting(shard)
+    return [...this.#parked.takeAll(shard), ...this.#entities.takeAllWaiting(shard)]
   }
 
   get hasEnding(): boolean {
     return this.#entities.ending.size > 0
   }
 
-  /** The node is leaving: stopping entities must finish their work by `deadline`. */
-  leaveBy(deadline: number): void {
+  /** The node is leaving: stopping entities give up their backlog at `transferAt`, and must stop by `deadline`. */
+  leaveBy(transferAt: number, deadline: number): void {
+    this.#transferAt = transferAt
     this.#leaveDeadline = deadline
   }
 
@@ -299,61 +377,98 @@ export class EntityHost<M> {
     for (const entity of this.#entities.ending) {
       const { ending } = entity
       if (ending === undefined || ending.isStopped || this.#hasStopped(entity)) continue
-      const isStuck = ending.poll(now) >= this.#endTimeoutMs
+      if (now >= this.#transferAt) ending.cutShort(now)
+      const isStuck = ending.poll(now, this.#entities.isAwaited(entity.id)) >= this.#endTimeoutMs
       if (!isStuck && now < this.#leaveDeadline) continue
       this.#log.warn(
         { entity: entity.id, setting: isStuck ? 'handOffTimeoutMs' : 'leaveTimeoutMs' },
-        'entity did not stop in time and is stopped by force; its queued messages become dead letters. Raise the named sharding setting if it needs longer',
+        'entity did not stop in time and is stopped by force; its queued messages go to its next incarnation, if there is one. Raise the named sharding setting if it needs longer',
       )
-      this.#stop(entity)
+      this.#stop(entity, false)
     }
   }
 
-  /** Remembered entities restart and can start their timers again. */
-  readonly #reportTimers = (cell: ActorCell): void => {
-    const timers = pendingTimers(cell).single
-    if (timers.length === 0 || this.#remembering !== undefined) return
-    const count = ++this.#timersLost
-    this.#log.warn(
-      { entityType: this.#type.name, entity: cell.name, timers: timers.slice(0, 10), count },
-      'entity stopped with pending timers, which will not fire; timers do not survive a rebalance, a shutdown or entitiesMax. Store deadlines that must not be lost',
-    )
+  /** Collects what a stopping entity leaves undone. Runs in the entity's turn. */
+  #stopping(ref: ActorRef<never>): void {
+    const entity = this.#entities.ofActor(ref)
+    const ending = entity?.ending
+    if (entity === undefined || this.#type.isDaemon === true || ending?.stopping() !== true) return
+    const cell = cellOf(ref)
+    const { cause, isStopped, isAbandoned } = ending
+    if (isStopped && !isAbandoned) {
+      const message = `${entityPath(this.#type.name, entity.id)} was stopped by force while it handled the request, which may or may not take effect; raise the sharding settings leaveTimeoutMs and handOffTimeoutMs`
+      failAsk(cell.extras?.awaited, { code: 'HANDLER_TIMED_OUT', message })
+    }
+    if (cause === 'Wish') return
+    const { clock } = cell.system.platform
+    const timers: CarriedTimer[] = []
+    for (const timer of singleTimers(cell)) {
+      // An entity that only its own timers keep starting would never free its memory.
+      const isLoop =
+        cause === 'Idle' ||
+        (cause === 'Evicted' && entity.usedAt < 0 && !inheritedTimers.has(timer))
+      if (isLoop) this.#env.links.timerLost(entity.id, timer.key, 'Passivated')
+      else timers.push(new CarriedTimer(timer.key, timer.message, remainingMs(timer), clock))
+    }
+    ending.unhandled = ending.unhandled.concat(timers)
+  }
+
+  #park(
+    { id: entityId, shard }: Entity,
+    { unhandled, cause, isStopped, isAbandoned }: GracefulStop,
+  ): void {
+    const work = unhandled.map((entry) => ({
+      shard,
+      entityId,
+      message: untold(entry),
+      carried: entry instanceof Special ? entry.carried : undefined,
+    }))
+    // Restarting an evicted entity at once for its stash would evict the next one, in a busy loop.
+    const rests = cause === 'Evicted' && !isStopped
+    if (isAbandoned) this.#drop(work, 'ShardRegionStopped')
+    else if (rests && this.#parked.size >= this.#env.settings.bufferMax)
+      this.#drop(work, 'ShardBufferFull')
+    else for (const each of work) this.#parked.add(each, rests ? this.#endTimeoutMs : 0)
+  }
+
+  #drop(work: readonly Envelope[], reason: string): void {
+    for (const each of work) this.#env.links.drop(each, reason)
   }
 
   /** Stops all entities, whatever they are doing, and returns what waited for their successors. */
   stopAll(): readonly Envelope[] {
     this.#remembering?.stop()
     for (const entity of this.#entities.all()) {
-      this.#end(entity)
-      this.#stop(entity)
+      this.#end(entity, 'Shard')
+      this.#stop(entity, true)
     }
-    return this.#entities.takeAllWaiting()
+    return [...this.#parked.takeAll(), ...this.#entities.takeAllWaiting()]
   }
 
-  #end(entity: Entity, isWish = false): void {
+  #end(entity: Entity, cause: StopCause): void {
     if (entity.ending !== undefined) return
-    const report = isWish ? ignore : this.#reportTimers
-    const ending = new GracefulStop(entity.ref, this.#now(), isWish, report)
-    this.#entities.ends(entity, ending)
-    if (!this.#hasStopped(entity)) ending.begin(this.#type)
+    this.#entities.ends(
+      entity,
+      new GracefulStop(cellOf(entity.ref), this.#type, cause, this.#now()),
+    )
   }
 
-  #stop({ ref, ending }: Entity): void {
-    if (ending === undefined || ending.isStopped) return
+  #stop({ ref, ending }: Entity, isAbandoned: boolean): void {
+    if (ending === undefined) return
+    ending.isAbandoned ||= isAbandoned
+    if (!ending.isStopped) this.#context.stop(ref)
     ending.isStopped = true
-    if (this.#type.stopMessage === undefined) this.#reportTimers(cellOf(ref))
-    this.#context.stop(ref)
   }
 
   /**
-   * Starts the next entity of an id for what waited for it, and ends it at once: a shard that moves takes
-   * nothing along. Sent on from here, it would come after what others send to the new home meanwhile.
+   * Starts the next entity of an id for what waited for it, and ends it at once, because its shard is
+   * moving. Stopping entities may be awaiting the replies.
    */
   finish(waiting: readonly [Envelope, ...Envelope[]], epoch: number): void {
     const [{ entityId, shard }] = waiting
     const last = this.#start(entityId, shard, epoch)
     for (const envelope of waiting) this.#handOn(last, envelope)
-    this.#end(last)
+    this.#end(last, 'Shard')
     this.#blocks(last, false)
   }
 
@@ -365,9 +480,13 @@ export class EntityHost<M> {
     if (entity === undefined) return undefined
     const { id, shard, ending } = entity
     const waiting = this.#entities.takeWaiting(id)
-    const isWish = ending?.isWish === true
-    this.#remembering?.ended(id, shard, { isWish, isAwaited: waiting.length > 0 })
-    return { shard, waiting, isStopped: ending?.isStopped === true }
+    const isAwaited = waiting.length > 0 || (ending?.unhandled.length ?? 0) > 0
+    if (ending !== undefined) this.#park(entity, ending)
+    this.#remembering?.ended(id, shard, { isWish: ending?.cause === 'Wish', isAwaited })
+    if (ending?.isStopped !== true || ending.isAbandoned)
+      return { shard, waiting, isStopped: ending?.isStopped === true }
+    for (const each of waiting) this.#parked.add(each, 0)
+    return { shard, waiting: [], isStopped: true }
   }
 
   /** The region has ended, and all entities before it. */
@@ -385,4 +504,16 @@ function cellOf(ref: ActorRef<never>): ActorCell {
   return internal(ref).identity as ActorCell
 }
 
-function ignore(): void {}
+function hasStash({ extras }: ActorCell): boolean {
+  return (extras?.stash?.size ?? 0) > 0
+}
+
+/** Work that outlasts the entity's next turn. */
+function hasPendingWork({ ref }: Entity): boolean {
+  const cell = cellOf(ref)
+  const isWaiting = cell.extras?.held === 'Awaiting' || (cell.extras?.pendingPipes ?? 0) > 0
+  return isWaiting || hasStash(cell) || singleTimers(cell).length > 0
+}
+
+/** Ends a loop that uses a new key for each timer. */
+const IDLE_TIMER_KEYS_MAX = 16

@@ -3,6 +3,7 @@ import type { UniqueAddress } from '@troupe/cluster'
 import { DeadRef } from '@troupe/cluster/spi'
 import { entityPath, type EntityRoutes } from '../entity-ref.ts'
 import { AskTracker } from './ask-tracker.ts'
+import { CarriedTimer } from './carried-timer.ts'
 import type { Entity } from './entities.ts'
 import type { EntityHost } from './entity-host.ts'
 import type { Environment } from '../environment.ts'
@@ -49,6 +50,8 @@ export class EnvelopeRouter implements EntityRoutes {
   /** Commands waiting in the region's mailbox, by shard. */
   readonly #queued: Int32Array
   #entities: Recipients | undefined
+  /** Room beyond `bufferMax` for messages that a mailbox or the buffer of another node has already accepted. */
+  extraRoom = 0
   #closedBecause: string | undefined
 
   constructor(env: Environment, region: Region, tellRegion: (route: Route) => void) {
@@ -66,6 +69,10 @@ export class EnvelopeRouter implements EntityRoutes {
 
   get entities(): Recipients | undefined {
     return this.#entities
+  }
+
+  get hasQueued(): boolean {
+    return this.#queued.some((count) => count > 0)
   }
 
   get isClosed(): boolean {
@@ -119,7 +126,8 @@ export class EnvelopeRouter implements EntityRoutes {
     from: UniqueAddress,
     { shard, entityId, message }: RegionTraffic & { readonly type: 'Envelope' },
   ): void {
-    if (this.#deliveredTo(entityId, message, undefined) !== undefined) return
+    const isTimer = message instanceof CarriedTimer
+    if (!isTimer && this.#deliveredTo(entityId, message, undefined) !== undefined) return
     const { links, type, settings } = this.#env
     if (tryShardOf(type, entityId, settings.shards) !== shard) links.misplaced(from, entityId)
     const carried = this.#capture(entityId, message)
@@ -182,6 +190,10 @@ export class EnvelopeRouter implements EntityRoutes {
     if (where !== 'Keep' && from === undefined && !(links.hasBacklog(where) && this.#isFull)) {
       return [{ type: 'Forward', to: where, envelope }]
     }
+    if (from !== undefined && this.#region.awaitsBacklog(shard)) {
+      this.extraRoom++
+      return this.#region.keep(envelope, from)
+    }
     // One node sent it here because it believes the shard is here. Sending it on by what we believe
     // could go round in circles; the coordinator knows.
     if (!this.#isFull) return this.#region.keep(envelope, from)
@@ -190,7 +202,7 @@ export class EnvelopeRouter implements EntityRoutes {
   }
 
   get #isFull(): boolean {
-    return this.keptMessages >= this.#env.settings.bufferMax
+    return this.keptMessages >= this.#env.settings.bufferMax + this.extraRoom
   }
 
   deliver(envelope: Envelope): void {

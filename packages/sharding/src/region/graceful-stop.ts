@@ -1,86 +1,133 @@
-import type { ActorRef } from '@troupe/actor'
 import {
   type ActorCell,
   type Gate,
-  internal,
   isBusy,
-  type Special,
+  mailboxSize,
+  Special,
   stopAfterMailbox,
   tellLast,
+  untold,
 } from '@troupe/actor/spi'
 import type { EntityType } from '../entity-type.ts'
 
+/** Why an entity stops. `Wish`: it called `passivate`. `Shard`: its shard moves or stops. */
+export type StopCause = 'Idle' | 'Evicted' | 'Wish' | 'Shard'
+
 /**
- * Stops one entity after the work it has accepted: its mailbox and then, unless it has a stop message or
- * asked to passivate, its pending `pipeToSelf` and `context.ask` results.
+ * Stops one entity after the work it has accepted: its mailbox and then, unless it has a stop message, its
+ * pending `pipeToSelf` and `context.ask` results. Collects the messages that it does not get to.
  *
  * The timeout runs only while the entity makes no progress with that work. The backlog is finite, because
  * later messages wait for the next incarnation, and each handler is bounded by `handlerTimeoutMs`.
  */
 export class GracefulStop implements Gate {
-  /** The entity asked to passivate. */
-  readonly isWish: boolean
+  readonly cause: StopCause
   /** It was stopped by force. */
   isStopped = false
+  /** Another node may run the entity already, so its work is not passed on. */
+  isAbandoned = false
+  /** Mailbox entries for the next incarnation, oldest first. */
+  unhandled: readonly unknown[] = []
   readonly #cell: ActorCell
-  readonly #beforeStop: (cell: ActorCell) => void
+  readonly #type: EntityType<never>
+  readonly #beganAt: number
   #progressAt: number
   #stopMessage: Special | undefined
   #isBacklogDone = false
+  #isDone = false
   #ignoresResults = false
   #awaitsResults = false
   #wasRequeued = false
   #stashedMin = Infinity
 
-  /** `beforeStop` is called while the entity still has its timers. */
-  constructor(
-    ref: ActorRef<never>,
-    now: number,
-    isWish: boolean,
-    beforeStop: (cell: ActorCell) => void,
-  ) {
-    this.#cell = internal(ref) as ActorCell
-    this.#progressAt = now
-    this.isWish = isWish
-    this.#beforeStop = beforeStop
-  }
-
-  begin({ stopMessage, isDaemon = false }: EntityType<never>): void {
-    this.#ignoresResults = this.isWish || isDaemon
-    if (stopMessage === undefined) stopAfterMailbox(this.#cell, this)
-    else {
-      this.#beforeStop(this.#cell)
-      this.#stopMessage = tellLast(this.#cell, stopMessage)
-    }
+  constructor(cell: ActorCell, type: EntityType<never>, cause: StopCause, now: number) {
+    this.#cell = cell
+    this.#type = type
+    this.cause = cause
+    this.#beganAt = this.#progressAt = now
+    if (type.stopMessage === undefined) stopAfterMailbox(cell, this)
+    else this.#stopMessage = tellLast(cell, type.stopMessage)
   }
 
   /** Called when the stop marker reaches the front of the mailbox. True postpones the stop. */
   keeps(): boolean {
-    const cell = this.#cell
     this.#isBacklogDone = true
-    if (this.#ignoresResults) return false
+    this.#isDone = this.#ignoresResults || !this.#postpones()
+    return !this.#isDone
+  }
+
+  #postpones(): boolean {
+    const cell = this.#cell
     this.#awaitsResults = (cell.extras?.pendingPipes ?? 0) > 0
     // A result may already be queued behind the marker. Only once: timers can refill a mailbox endlessly.
     this.#wasRequeued = !this.#awaitsResults && !this.#wasRequeued && isBusy(cell)
     if (this.#wasRequeued) stopAfterMailbox(cell, this)
     if (this.#awaitsResults || this.#wasRequeued) return true
-    if (isBusy(cell) && (cell.extras?.stash?.size ?? 0) > 0) return (this.#awaitsResults = true)
-    this.#beforeStop(cell)
-    return false
+    return (this.#awaitsResults = isBusy(cell) && (cell.extras?.stash?.size ?? 0) > 0)
   }
 
-  /** Retries a postponed stop. Returns the milliseconds since the entity last made progress. */
-  poll(now: number): number {
+  /**
+   * Retries a postponed stop. Returns the milliseconds since the entity last made progress. `isAwaited`:
+   * messages wait for the next incarnation.
+   */
+  poll(now: number, isAwaited: boolean): number {
     const { extras } = this.#cell
     const hasBacklog = !this.#isBacklogDone && this.#stopMessage?.opened === undefined
     const isWorking = extras?.held !== 'Restarting' && extras?.held !== 'Stopping'
     const stashed = hasBacklog ? Infinity : (extras?.stash?.size ?? 0)
     if ((hasBacklog && isWorking) || stashed < this.#stashedMin) this.#progressAt = now
     this.#stashedMin = Math.min(stashed, this.#stashedMin)
+    // These may pipe in an endless loop, which must not hold up their successor.
+    const isUrgent = this.#type.isDaemon === true || (this.cause === 'Wish' && isAwaited)
+    this.#ignoresResults = isUrgent && now - this.#progressAt >= BRIEF_MS
     if (this.#awaitsResults) {
       this.#awaitsResults = false
       stopAfterMailbox(this.#cell, this)
     }
     return now - this.#progressAt
   }
+
+  /** Takes the backlog away once the current handler has finished, so that the stop comes next. */
+  cutShort(now: number): void {
+    // A temporary incarnation must get to the ask that it was started for.
+    if (now - this.#beganAt < BRIEF_MS || this.#type.isDaemon === true) return
+    const keeps = (): boolean => {
+      if (this.#stopMessage?.opened === undefined) this.#takeBacklog()
+      return true
+    }
+    this.#cell.giveBack(new Special('Stop', { keeps }))
+  }
+
+  /** Called when the actor begins to stop. Returns false if it failed or stopped on its own account. */
+  stopping(): boolean {
+    if (this.isAbandoned) return true
+    if (this.isStopped) this.#takeBacklog()
+    // The handler of a stop message may have forwarded or refused the stash, so that one stays.
+    else if (this.#isDone && (this.cause !== 'Wish' || this.#ignoresResults)) this.#takeBacklog(0)
+    return this.isStopped || this.#isDone || this.#stopMessage?.opened !== undefined
+  }
+
+  /** Takes the stash, and the messages ahead of the stop among the first `count` mailbox entries. */
+  #takeBacklog(count: number = mailboxSize(this.#cell)): void {
+    const cell = this.#cell
+    const taken = [...(cell.extras?.stash?.drain() ?? [])]
+    const staying: Special[] = []
+    for (let left = count; left > 0; left--) {
+      const entry = cell.first !== undefined ? cell.first : cell.queue?.take()
+      cell.first = undefined
+      if (entry instanceof Special && entry.type !== 'Observed') {
+        staying.push(entry)
+        if (entry.subject === this || entry === this.#stopMessage) break
+      } else {
+        if (entry instanceof Special) cell.specials--
+        taken.push(entry)
+      }
+    }
+    cell.putBack(staying)
+    this.unhandled = this.unhandled.concat(
+      taken.filter((entry) => untold(entry) !== this.#type.stopMessage),
+    )
+  }
 }
+
+const BRIEF_MS = 1_000

@@ -1,22 +1,28 @@
+import { typeOf } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { Admission, Envelope } from '../messages.ts'
+import { BUSY_IDS_MAX } from '../protocol.ts'
 import type { ShardId } from '../shard-id.ts'
 import type { Blocker } from './ask-tracker.ts'
 
 /** Selects messages to serve. Entities that are still `busy` get no work that can wait for the new owner. */
 export function admits(
-  { other, external }: Admission,
+  { other, external, stalled }: Admission,
   busy: Pick<ReadonlySet<string>, 'has'>,
 ): (envelope: Envelope) => boolean {
-  return ({ ask, entityId }) =>
-    ask === 'Awaited' ||
-    (ask !== undefined && (ask === 'Other' ? other : external) && !busy.has(entityId))
+  return ({ ask, entityId, message }) => {
+    if (ask === 'Awaited') return true
+    if (ask === undefined || busy.has(entityId)) return false
+    if (ask === 'Other' ? other : external) return true
+    return stalled.length > 0 && !stalled.includes(typeOf(message))
+  }
 }
 
 interface Stopping {
   readonly since: number
   /** One uid for each `SendAsks` whose `Drained` marker has not arrived. */
   readonly peers: string[]
+  readonly stalledTypes: Set<string>
   requestedAt: number
 }
 
@@ -27,6 +33,9 @@ interface Stopping {
  * entity that awaits a buffered ask would never finish, so the old owner serves such asks with a temporary
  * incarnation of the target. Serving every ask would keep a loaded shard from ever stopping. Asks of unknown
  * origin are therefore served only while a blocking entity may be awaiting one that `AskTracker` cannot see.
+ *
+ * A call that returns through HTTP or a plain actor looks like a new request. While a handler is stalled, asks
+ * of the message types that have not stalled are served too. Those types only get fewer, so this ends.
  *
  * Pure. Times are monotonic milliseconds.
  */
@@ -48,7 +57,7 @@ export class HandOffAsks {
   }
 
   begin(shard: ShardId, now: number): void {
-    this.#stopping.set(shard, { since: now, peers: [], requestedAt: now })
+    this.#stopping.set(shard, { since: now, peers: [], stalledTypes: new Set(), requestedAt: now })
   }
 
   /** The node is leaving: entities that still run at `deadline` are stopped by force. */
@@ -61,10 +70,16 @@ export class HandOffAsks {
   }
 
   /** What to serve of the buffer of this node (`isLocal`) or of another. */
-  admission(shard: ShardId, blockers: Iterable<Blocker>, isLocal: boolean, now: number): Admission {
+  admission(
+    shard: ShardId,
+    blockers: readonly Blocker[],
+    isLocal: boolean,
+    now: number,
+  ): Admission {
     const ageMs = now - (this.#stopping.get(shard)?.since ?? now)
     // A new request that might not finish here is safer in the buffer of the other node.
     const hasTime = isLocal || now + this.#timeoutMs <= this.#leaveDeadline
+    const stalled = this.#stalledTypes(shard, blockers, now)
     let other = false
     for (const { isOriginal, isTracked, askedAt = now } of blockers) {
       // Its ask may have come back to this shard through an entity, actor or service that is not stopping.
@@ -73,10 +88,21 @@ export class HandOffAsks {
         (isOriginal && ageMs >= REMOTE_AFTER_MS) ||
         (!isTracked && ageMs >= (isLocal ? SETTLE_MS : REMOTE_AFTER_MS)) ||
         stalledMs >= EXTERNAL_AFTER_MS
-      if (external) return { other: true, external: hasTime }
+      if (external) return { other: true, external: hasTime, stalled }
       other ||= stalledMs >= SETTLE_MS
     }
-    return { other, external: false }
+    return { other, external: false, stalled }
+  }
+
+  #stalledTypes(shard: ShardId, blockers: readonly Blocker[], now: number): readonly string[] {
+    const types = this.#stopping.get(shard)?.stalledTypes ?? new Set()
+    let isStalled = false
+    for (const { handling } of blockers) {
+      if (handling === undefined || now - handling.since < REMOTE_AFTER_MS) continue
+      types.add(handling.type)
+      isStalled = true
+    }
+    return isStalled && types.size <= BUSY_IDS_MAX ? [...types] : []
   }
 
   /** `peer` was told to send its asks. The shard must stay until they arrive, or later ones overtake them. */

@@ -3,15 +3,16 @@ import {
   type ActorRef,
   type Behavior,
   Behaviors,
+  type Extension,
   type Logger,
   type Signal,
 } from '@troupe/actor'
-import { type EpochRefused, EpochRefusedEvents } from '@troupe/actor/spi'
+import { type EpochRefused, EpochRefusedEvents, SparingLog } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import { type Isolated, Isolation } from '@troupe/cluster/spi'
+import { type Isolated, Isolation, type LeaseAnswered } from '@troupe/cluster/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
 import type { Environment } from '../environment.ts'
-import { hasSuccessor } from '../hosting-members.ts'
+import { hasSuccessor, hostingMembers } from '../hosting-members.ts'
 import type {
   CoordinatorMessage,
   Envelope,
@@ -22,12 +23,14 @@ import type {
 import { BUSY_IDS_MAX } from '../protocol.ts'
 import type { ShardId } from '../shard-id.ts'
 import { AskTracker } from './ask-tracker.ts'
+import { CarriedTimer } from './carried-timer.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
 import type { EnvelopeRouter, Route } from './envelope-router.ts'
 import { admits, HandOffAsks } from './hand-off-asks.ts'
+import type { Wake } from './parked-work.ts'
 import type { Region } from './region.ts'
 import type { CoordinatorTalk } from './registration.ts'
-import { type LeaseAnswered, ShardLeases } from './shard-leases.ts'
+import { ShardLeases } from './shard-leases.ts'
 
 /** What others may tell the region of their node. */
 export type RegionCommand =
@@ -62,10 +65,12 @@ type RegionActorMessage =
   /** The backlog for a peer has been sent. */
   | { readonly type: 'Flushed' }
   | (HandOffMessage & { readonly from: UniqueAddress })
+  | Wake
   | Isolated
   | LeaseAnswered
   | EpochRefused
   | { readonly type: 'StopShardsTick' }
+  | { readonly type: 'DrainTick' }
   | { readonly type: 'HandOverTimeout' }
 
 /** Somebody wants all entities of these shards to end that run now. */
@@ -121,6 +126,7 @@ class RegionDriver<M> {
   readonly #context: ActorContext<RegionActorMessage>
   readonly #env: Environment<M>
   readonly #log: Logger
+  readonly #limitedLog: SparingLog
   readonly #region: Region
   readonly #router: EnvelopeRouter
   readonly #coordinator: CoordinatorTalk
@@ -136,6 +142,13 @@ class RegionDriver<M> {
   /** The coordinator knows that this node leaves, and allocates no more shards to it. */
   #isAnnounced = false
   #isTimeUp = false
+  #leaveBeganAt = 0
+  /** No node takes over: the entities work off their mailboxes here. */
+  #isDraining = false
+  /** Stopped shards whose backlog was announced, with the uids of the hosts that have not replied. */
+  readonly #announced = new Map<ShardId, { readonly peers: Set<string>; readonly until: number }>()
+  /** The uids of the hosts that have ever replied. Nodes of the first release do not. */
+  readonly #takesBacklogs = new Set<string>()
   readonly #stopRequests = new Map<number, StopRequest>()
   #lastStopRequest = 0
 
@@ -150,6 +163,7 @@ class RegionDriver<M> {
     this.#context = context
     this.#env = env
     this.#log = context.log.child({ entityType: type.name })
+    this.#limitedLog = new SparingLog(this.#log, context.system.platform.clock)
     this.#region = region
     this.#router = router
     this.#coordinator = coordinator
@@ -167,6 +181,7 @@ class RegionDriver<M> {
   start(): void {
     const { cluster, settings, links, memory } = this.#env
     const { self, timers } = this.#context
+    cluster.system.extension(regionsOfNode).push(this)
     this.#router.open(this.entities)
     links.onTraffic((from, traffic) => {
       const { type, shard } = traffic
@@ -204,6 +219,7 @@ class RegionDriver<M> {
         if (message.envelope.ask === 'Awaited') this.#serve(message.envelope.shard, isAwaited)
         return
       case 'Drained':
+        this.#backlogEnded(message.shard, message.by, message.epoch)
         this.#perform(this.#region.drained(message.by, message.shard, message.epoch))
         if (!this.#asks.arrived(message.shard, message.by)) return
         this.#serve(message.shard, (_, from) => from?.uid === message.by.uid)
@@ -214,6 +230,22 @@ class RegionDriver<M> {
         return
       case 'SendAsks':
         this.#sendAsks(message)
+        return
+      case 'BacklogFollows':
+        this.#expectBacklog(message.from, message.shard, message.epoch)
+        return
+      case 'BacklogAwaited':
+        this.#takesBacklogs.add(message.from.uid)
+        if (message.epoch !== this.#region.epochOf(message.shard)) return
+        this.#announced.get(message.shard)?.peers.delete(message.from.uid)
+        this.#stoppedAfterAll(message.shard)
+        return
+      case 'Wake':
+        if (this.#region.isOpen(message.shard))
+          this.entities.wake(message, this.#region.epochOf(message.shard) ?? 0)
+        return
+      case 'DrainTick':
+        this.#stopWhenDrained()
         return
       case 'StoppingTick':
         this.#isPollDue = false
@@ -274,7 +306,7 @@ class RegionDriver<M> {
         this.#beginHandOver(message.replyTo)
         return
       case 'HandOverTimeout':
-        this.#giveUpHandOver()
+        this.#handOverTimedOut()
         return
       default:
         return message satisfies never
@@ -324,8 +356,9 @@ class RegionDriver<M> {
 
   #serveLocalAsks(shard: ShardId): void {
     const blockers = this.entities.blockersOf(shard)
-    const admission = this.#asks.admission(shard, blockers.values(), true, this.#now())
-    if (admission.other) this.#serve(shard, admits(admission, blockers))
+    const admission = this.#asks.admission(shard, [...blockers.values()], true, this.#now())
+    if (admission.other || admission.stalled.length > 0)
+      this.#serve(shard, admits(admission, blockers))
   }
 
   #serve(shard: ShardId, isSelected: Parameters<Region['release']>[1]): void {
@@ -339,8 +372,8 @@ class RegionDriver<M> {
     if (!this.#asks.has(shard) || this.#region.epochOf(shard) !== epoch || blockers.size === 0)
       return
     const now = this.#now()
-    const admission = this.#asks.admission(shard, blockers.values(), false, now)
-    const busy = admission.other ? [...blockers.keys()].slice(0, BUSY_IDS_MAX) : []
+    const admission = this.#asks.admission(shard, [...blockers.values()], false, now)
+    const busy = [...blockers.keys()].slice(0, BUSY_IDS_MAX)
     this.#asks.requested(shard, peer, now)
     this.#env.links.aboutHandOff(peer, { type: 'SendAsks', shard, epoch, admission, busy })
   }
@@ -399,7 +432,12 @@ class RegionDriver<M> {
           this.#router.deliver(effect.envelope)
           break
         case 'Forward':
-          links.flushToPeer(effect.to, { type: 'Envelope', ...effect.envelope })
+          if (
+            effect.envelope.message instanceof CarriedTimer &&
+            !this.#takesBacklogs.has(effect.to.uid)
+          )
+            links.drop(effect.envelope, 'OlderRelease')
+          else links.flushToPeer(effect.to, { type: 'Envelope', ...effect.envelope })
           break
         case 'StopEntities':
           this.#stopEntities(effect.shard, effect.isHard)
@@ -433,10 +471,59 @@ class RegionDriver<M> {
 
   #shardStoppedIfEmpty(shard: ShardId): void {
     if (this.entities.hasShard(shard) || this.#asks.awaitsPeers(shard, this.#now())) return
+    if (this.#asks.has(shard) && this.entities.hasParked(shard) && !this.#announceBacklog(shard))
+      return
+    this.#announced.delete(shard)
     this.#asks.end(shard)
-    this.#region.keepInFront(shard, this.entities.closeShard(shard))
+    const backlog = this.entities.closeShard(shard)
+    this.#router.extraRoom += backlog.length
+    this.#region.keepInFront(shard, backlog)
     this.#perform(this.#region.shardStopped(shard))
     this.#finishHandOverIfDone()
+  }
+
+  // ---- backlogs that move with their shard ----
+
+  /** Tells every possible new owner, once. Returns true when all have replied or their time is up. */
+  #announceBacklog(shard: ShardId): boolean {
+    const { cluster, role, links, settings } = this.#env
+    let announced = this.#announced.get(shard)
+    if (announced === undefined) {
+      const epoch = this.#region.epochOf(shard) ?? 0
+      this.#region.expectBacklog(shard, { node: cluster.self, epoch }, Infinity)
+      this.#announced.set(
+        shard,
+        (announced = { peers: new Set(), until: this.#now() + settings.retryMs / 2 }),
+      )
+      for (const { node } of hostingMembers(cluster.state, role)) {
+        if (node.uid === cluster.self.uid) continue
+        announced.peers.add(node.uid)
+        links.aboutHandOff(node, { type: 'BacklogFollows', shard, epoch })
+      }
+    }
+    if (announced.peers.size === 0) return true
+    if (this.#now() < announced.until) return false
+    this.#limitedLog.warn(
+      { shard, nodes: [...announced.peers] },
+      'shard backlog moves without a reply from the listed nodes; if one of them gets the shard, later messages may overtake it. Expected during an upgrade',
+    )
+    return true
+  }
+
+  #expectBacklog(node: UniqueAddress, shard: ShardId, epoch: number): void {
+    const { leaveTimeoutMs, handOffTimeoutMs } = this.#env.settings
+    this.#region.expectBacklog(
+      shard,
+      { node, epoch },
+      this.#now() + leaveTimeoutMs + handOffTimeoutMs,
+    )
+    this.#env.links.aboutHandOff(node, { type: 'BacklogAwaited', shard, epoch })
+  }
+
+  #backlogEnded(shard: ShardId, node: UniqueAddress, epoch: number): void {
+    if (this.#router.isClosed) return
+    this.#perform(this.#region.backlogEnded(shard, { node, epoch }))
+    this.#openIfHere(shard)
   }
 
   // ---- the coordinator ----
@@ -463,7 +550,7 @@ class RegionDriver<M> {
         this.#isAnnounced = true
         break
       case 'NobodyTakesOver':
-        this.#giveUpHandOver()
+        this.#drain()
         return
       case 'StoppingShards':
         this.#stopAnswered(heard)
@@ -514,6 +601,14 @@ class RegionDriver<M> {
   #retry(): void {
     if (this.#trackingTicks > 0) this.#trackFor(this.#trackingTicks - 1)
     if (this.#router.isClosed) return
+    this.#router.extraRoom = Math.min(this.#router.extraRoom, this.#router.keptMessages)
+    for (const [shard, { node, epoch }] of this.#region.overdueBacklogs(this.#now())) {
+      this.#limitedLog.warn(
+        { shard, node: node.address },
+        'shard backlog did not arrive in time; continuing without it. Check the previous owner',
+      )
+      this.#backlogEnded(shard, node, epoch)
+    }
     for (const shard of this.#region.hostedShards) this.#stoppedAfterAll(shard)
     for (const shard of this.#leases?.tick() ?? []) this.#perform(this.#region.leaseLost(shard))
     const trouble = this.#coordinator.retry()
@@ -564,28 +659,63 @@ class RegionDriver<M> {
   // ---- leaving: done when shards and buffers have moved, or, after giving up, when entities have stopped ----
 
   #beginHandOver(replyTo: ActorRef<'Done'>): void {
-    const deadline = this.#now() + this.#env.settings.leaveTimeoutMs * WORK_SHARE
-    this.entities.leaveBy(deadline)
-    this.#asks.leaveBy(deadline)
+    const { leaveTimeoutMs } = this.#env.settings
+    const now = (this.#leaveBeganAt = this.#now())
+    this.entities.leaveBy(now + leaveTimeoutMs * WORK_SHARE, now + leaveTimeoutMs)
+    this.#asks.leaveBy(now + leaveTimeoutMs)
     this.#handOverReplyTo = replyTo
-    this.#region.leave()
-    // Also when nobody follows: a coordinator that does not know would give us our shards back for ever.
-    this.#announceLeaving()
-    if (!this.#hasSuccessor) {
-      this.#giveUpHandOver()
-      return
-    }
-    this.#context.timers.startSingleTimer(
-      'hand-over',
-      { type: 'HandOverTimeout' },
-      this.#env.settings.leaveTimeoutMs,
-    )
+    this.#context.timers.startSingleTimer('hand-over', { type: 'HandOverTimeout' }, leaveTimeoutMs)
+    if (this.#hasSuccessor) this.#announceLeaving()
+    else this.#drain()
     this.#finishHandOverIfDone()
+  }
+
+  #drain(): void {
+    if (this.#handOverReplyTo === undefined || this.#isDraining) return
+    this.#isDraining = true
+    this.entities.leaveBy(Infinity, this.#leaveBeganAt + this.#env.settings.leaveTimeoutMs)
+    this.#stopWhenDrained()
+  }
+
+  /** Shards stay open while entities of any type are working, because those may call each other. */
+  #stopWhenDrained(): void {
+    const { system, timers } = this.#context
+    const hasTime =
+      this.#now() < this.#leaveBeganAt + this.#env.settings.leaveTimeoutMs * DRAIN_SHARE
+    if (hasTime && system.extension(regionsOfNode).some((region) => region.isWorking)) {
+      timers.startSingleTimer('drain', { type: 'DrainTick' }, STOPPING_POLL_MS)
+    } else this.#giveUpHandOver(false)
+  }
+
+  get isWorking(): boolean {
+    // Buffered messages get an owner here only until the coordinator knows of the leave.
+    const awaitsShards =
+      !this.#isAnnounced && this.#coordinator.isRegistered && this.#router.keptMessages > 0
+    return awaitsShards || this.#router.hasQueued || this.entities.hasBacklog
+  }
+
+  /** Backlogs that are on their way get another `handOffTimeoutMs`. */
+  #handOverTimedOut(): void {
+    const { leaveTimeoutMs, handOffTimeoutMs } = this.#env.settings
+    const leftMs = this.#leaveBeganAt + leaveTimeoutMs + handOffTimeoutMs - this.#now()
+    this.entities.stopOverdue()
+    if (
+      leftMs > 0 &&
+      (this.entities.hasEnding || this.#announced.size > 0 || this.#router.extraRoom > 0)
+    ) {
+      this.#context.timers.startSingleTimer(
+        'hand-over',
+        { type: 'HandOverTimeout' },
+        STOPPING_POLL_MS,
+      )
+    } else this.#giveUpHandOver(true)
   }
 
   /** To be said again until it is known. */
   #announceLeaving(): void {
-    if (this.#handOverReplyTo !== undefined) this.#coordinator.tell({ type: 'Leaving' })
+    if (this.#handOverReplyTo === undefined || (this.#isDraining && !this.#isTimeUp)) return
+    this.#region.leave()
+    this.#coordinator.tell({ type: 'Leaving' })
   }
 
   get #hasSuccessor(): boolean {
@@ -593,11 +723,13 @@ class RegionDriver<M> {
   }
 
   /** Nobody takes our shards, or not in time. */
-  #giveUpHandOver(): void {
+  #giveUpHandOver(isHard: boolean): void {
     if (this.#handOverReplyTo === undefined) return
     this.#isAnnounced = true
     this.#isTimeUp = true
-    this.#perform(this.#region.endHosting())
+    // A coordinator that does not know of the leave would keep allocating the shards here.
+    this.#announceLeaving()
+    this.#perform(this.#region.endHosting(isHard))
     this.#finishHandOverIfDone()
   }
 
@@ -634,10 +766,17 @@ class RegionDriver<M> {
       this.#region.resumeHosting()
       this.#coordinator.register()
     }
-    if (!this.#hasSuccessor) this.#giveUpHandOver()
+    if (!this.#hasSuccessor) this.#drain()
   }
 
   #close(reason: string): void {
+    const messages = this.#router.keptMessages
+    if (reason === NODE_LEFT && messages > 0) {
+      this.#log.warn(
+        { messages },
+        'node left with entity messages or timers that no other node took over; they are dropped. Raise the sharding setting leaveTimeoutMs if entities need longer',
+      )
+    }
     this.#router.close(reason)
     this.#finishHandOverIfDone()
   }
@@ -647,11 +786,18 @@ function isAwaited({ ask }: Envelope): boolean {
   return ask === 'Awaited'
 }
 
+const regionsOfNode: Extension<{ readonly isWorking: boolean }[]> = {
+  name: 'shard regions',
+  create: () => [],
+}
+
 const STOP_TICKS_PER_RETRY = 10
 const TRACKING_TICKS = 5
 const STOPPING_POLL_MS = 20
-/** The share of `leaveTimeoutMs` that entities get. The rest is for forwarding buffered messages. */
-const WORK_SHARE = 0.9
+/** The share of `leaveTimeoutMs` for working off mailboxes. The rest is for running handlers and stop messages. */
+const WORK_SHARE = 0.6
+/** The share for which shards stay open when no node takes over. */
+const DRAIN_SHARE = 0.9
 /** An entity is idle after this many checks without a message; more checks, more exact. */
 const IDLE_CHECKS = 4
 

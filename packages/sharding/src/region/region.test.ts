@@ -378,3 +378,21 @@ describe('a region that ends', () => {
     expect(region.takeAllKept()).toEqual([])
   })
 })
+
+it('opens a shard without its backlog once that is overdue', () => {
+  const old = { node: { address: 'old:1', uid: 'O' }, epoch: 1 }
+  const owner = new Region({
+    self: { address: 'new:1', uid: 'N' },
+    shards: 1,
+    isHosting: true,
+    needsLeases: false,
+  })
+  owner.receive({ type: 'BeginHandOff', shard: 0, home: old })
+  owner.expectBacklog(0, old, 100)
+  owner.receive({ type: 'HostShard', shard: 0, epoch: 2 })
+  owner.backlogEnded(0, { ...old, epoch: 2 })
+  expect([owner.isOpen(0), owner.overdueBacklogs(99)]).toEqual([false, []])
+
+  for (const [shard, from] of owner.overdueBacklogs(100)) owner.backlogEnded(shard, from)
+  expect(owner.isOpen(0)).toBe(true)
+})

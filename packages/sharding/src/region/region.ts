@@ -26,7 +26,7 @@ interface Kept {
 
 interface Hosted {
   readonly epoch: number
-  stage: 'WaitingForLease' | 'Open' | 'Stopping'
+  stage: 'WaitingForLease' | 'WaitingForBacklog' | 'Open' | 'Stopping'
 }
 
 /**
@@ -39,6 +39,9 @@ interface Hosted {
  * A shard here: not hosted → waiting for its lease, if it needs one → open → stopping → ended. An epoch
  * that has ended here never begins again: an order to host it that comes late, or from a coordinator
  * that has not heard of the end, is answered with the end.
+ *
+ * An old owner with unhandled work announces that backlog to all hosts before it reports the shard as stopped.
+ * The new owner opens the shard only when the backlog has arrived, and delivers it first.
  *
  * Pure, apart from keeping messages. Invariant: a shard with kept messages has no usable home.
  */
@@ -54,6 +57,8 @@ export class Region {
   readonly #orphans = new Set<ShardId>()
   /** The old owners of shards that are being handed off. */
   readonly #moving = new Map<ShardId, ShardHome>()
+  /** Announced backlogs: the old owner, which may be this node, and until when it is waited for. */
+  readonly #backlogs = new Map<ShardId, ShardHome & { readonly until: number }>()
   #keptCount = 0
   #keptTotal = 0
   #isLeaving = false
@@ -174,10 +179,42 @@ export class Region {
 
   #takeKept(shard: ShardId): readonly Kept[] {
     const kept = this.#kept.get(shard) ?? []
-    this.#moving.delete(shard)
+    // The next move may have begun while the shard waited to open.
+    if (!this.isMoving(shard, this.epochOf(shard))) this.#moving.delete(shard)
     this.#kept.delete(shard)
     this.#keptCount -= kept.length
-    return kept
+    const oldOwner = this.#backlogs.get(shard)?.node
+    if (oldOwner === undefined) return kept
+    this.#backlogs.delete(shard)
+    const isBacklog = ({ from }: Kept): boolean => from?.uid === oldOwner.uid
+    return [...kept.filter(isBacklog), ...kept.filter((each) => !isBacklog(each))]
+  }
+
+  /** Ignores an announcement that arrives after the move. */
+  expectBacklog(shard: ShardId, from: ShardHome, until: number): void {
+    if (this.isMoving(shard, from.epoch)) this.#backlogs.set(shard, { ...from, until })
+  }
+
+  awaitsBacklog(shard: ShardId): boolean {
+    const backlog = this.#backlogs.get(shard)
+    return (
+      backlog !== undefined && backlog.until > 0 && !sameNode(backlog.node, this.#settings.self)
+    )
+  }
+
+  /** The old owner has sent its whole backlog, or is no longer waited for. */
+  backlogEnded(shard: ShardId, from: ShardHome): readonly RegionEffect[] {
+    const backlog = this.#backlogs.get(shard)
+    if (backlog?.epoch !== from.epoch || !sameNode(backlog.node, from.node)) return []
+    this.#backlogs.set(shard, { ...from, until: 0 })
+    const hosted = this.#hosted.get(shard)
+    return hosted?.stage === 'WaitingForBacklog' ? this.#open(shard, hosted) : []
+  }
+
+  overdueBacklogs(now: number): readonly (readonly [ShardId, ShardHome])[] {
+    return [...this.#backlogs].filter(
+      ([shard, { until }]) => this.awaitsBacklog(shard) && now >= until,
+    )
   }
 
   /** Everything that is kept; for a region that ends. */
@@ -224,6 +261,11 @@ export class Region {
     const known = this.#homes.get(shard)
     if ((known !== undefined && known.epoch > home.epoch) || this.#hosted.has(shard)) return []
     this.#homes.set(shard, home)
+    const backlog = this.#backlogs.get(shard)
+    const backlogEnd: RegionEffect[] =
+      backlog !== undefined && sameNode(backlog.node, this.#settings.self)
+        ? [{ type: 'TellDrained', shard, home: { node: home.node, epoch: backlog.epoch } }]
+        : []
     const kept = this.#takeKept(shard)
     // Now that we know better, they should too. Not earlier: the order to host may only be late.
     const astray = new Map(kept.map(({ from }) => [from?.uid, from]))
@@ -232,6 +274,7 @@ export class Region {
         .filter((to) => to !== undefined)
         .map((to): RegionEffect => ({ type: 'TellNotHere', to, shard })),
       ...kept.map(({ envelope }): RegionEffect => ({ type: 'Forward', to: home.node, envelope })),
+      ...backlogEnd,
     ]
   }
 
@@ -255,7 +298,12 @@ export class Region {
   leaseAcquired(shard: ShardId): readonly RegionEffect[] {
     const hosted = this.#hosted.get(shard)
     if (hosted?.stage !== 'WaitingForLease') return []
-    hosted.stage = 'Open'
+    return this.#open(shard, hosted)
+  }
+
+  #open(shard: ShardId, hosted: Hosted): readonly RegionEffect[] {
+    hosted.stage = this.awaitsBacklog(shard) ? 'WaitingForBacklog' : 'Open'
+    if (hosted.stage !== 'Open') return []
     return this.#takeKept(shard).map(({ envelope }) => ({ type: 'Deliver', envelope }))
   }
 
@@ -361,14 +409,14 @@ export class Region {
     if (this.#hosting === 'Paused') this.#hosting = 'Open'
   }
 
-  /** Ends all entities at once, for good. Messages for entities elsewhere still find their way. */
-  endHosting(): readonly RegionEffect[] {
+  /** Ends all entities, for good; at once if `isHard`. Messages for entities elsewhere still find their way. */
+  endHosting(isHard = true): readonly RegionEffect[] {
     this.#hosting = 'Over'
-    return this.#stopAll()
+    return this.#stopAll(isHard)
   }
 
-  #stopAll(): readonly RegionEffect[] {
-    return [...this.#hosted].flatMap(([shard, hosted]) => this.#stop(shard, hosted, true))
+  #stopAll(isHard = true): readonly RegionEffect[] {
+    return [...this.#hosted].flatMap(([shard, hosted]) => this.#stop(shard, hosted, isHard))
   }
 
   // ---- to be said now and again ----

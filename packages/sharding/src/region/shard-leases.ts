@@ -1,13 +1,7 @@
 import type { ActorContext } from '@troupe/actor'
-import { InstanceLease } from '@troupe/cluster/spi'
+import { InstanceLease, type LeaseAnswered } from '@troupe/cluster/spi'
 import type { Environment } from '../environment.ts'
 import type { ShardId } from '../shard-id.ts'
-
-/** The outcome of a question to a lease, for the region's turn. */
-export interface LeaseAnswered {
-  readonly type: 'LeaseAnswered'
-  readonly resume: () => void
-}
 
 /**
  * The leases of the shards that live on this node: asked for until they are there, looked after while

@@ -1,0 +1,64 @@
+import type { ActorContext } from '@troupe/actor'
+import type { Envelope } from '../messages.ts'
+import type { ShardId } from '../shard-id.ts'
+import { CarriedTimer } from './carried-timer.ts'
+
+/** The parked work of an entity is due. */
+export interface Wake {
+  readonly type: 'Wake'
+  readonly shard: ShardId
+  readonly entityId: string
+}
+
+/**
+ * The unhandled messages and pending timers of entities that are not running. The next incarnation gets them
+ * before anything else, on this node or on the shard's next owner.
+ */
+export class ParkedWork {
+  size = 0
+  readonly #context: ActorContext<Wake>
+  readonly #shards = new Map<ShardId, Map<string, { work: Envelope[]; dueAt: number }>>()
+
+  constructor(context: ActorContext<Wake>) {
+    this.#context = context
+  }
+
+  /** A timer is due at its own time, a message after `restMs`. */
+  add(envelope: Envelope, restMs: number): void {
+    const { shard, entityId, message } = envelope
+    const { timers, system } = this.#context
+    let entities = this.#shards.get(shard)
+    if (entities === undefined) this.#shards.set(shard, (entities = new Map()))
+    const parked = entities.get(entityId) ?? { work: [], dueAt: Infinity }
+    entities.set(entityId, parked)
+    parked.work.push(envelope)
+    this.size++
+    const delayMs =
+      message instanceof CarriedTimer ? Math.min(message.remainingMs, YEAR_MS) : restMs
+    const dueAt = system.platform.clock.monotonicMs() + delayMs
+    if (dueAt >= parked.dueAt) return
+    parked.dueAt = dueAt
+    timers.startSingleTimer(`wake ${entityId}`, { type: 'Wake', shard, entityId }, delayMs)
+  }
+
+  has(shard: ShardId): boolean {
+    return (this.#shards.get(shard)?.size ?? 0) > 0
+  }
+
+  take(shard: ShardId, entityId: string): readonly Envelope[] {
+    const entities = this.#shards.get(shard)
+    const work = entities?.get(entityId)?.work ?? []
+    if (entities?.delete(entityId) === true) this.#context.timers.cancel(`wake ${entityId}`)
+    this.size -= work.length
+    return work
+  }
+
+  /** The work of one shard, or of all. */
+  takeAll(shard?: ShardId): readonly Envelope[] {
+    if (shard === undefined) return [...this.#shards.keys()].flatMap((each) => this.takeAll(each))
+    return [...(this.#shards.get(shard)?.keys() ?? [])].flatMap((id) => this.take(shard, id))
+  }
+}
+
+/** Keeps a delay sent by a peer within the range of a timer. */
+const YEAR_MS = 365 * 86_400_000
