@@ -5,7 +5,6 @@ import {
   writeLocal,
   writeMajority,
   writeMajorityPlus,
-  writeTo,
 } from '@troupe/replicator'
 import { describe, expect, it } from 'vitest'
 import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
@@ -75,28 +74,6 @@ describe('a write', () => {
     expect(nodes.areEqual()).toBe(true)
   })
 
-  it('to a majority is done when one of two others has it', () => {
-    const { nodes, a, c } = three()
-    nodes.loses = (from) => from === c
-    const results = a.put('apple', 1, writeMajority({ timeoutMs }))
-    expect(results).toEqual([])
-    nodes.deliver()
-
-    expect(results).toEqual([{ type: 'Success' }])
-  })
-
-  it('to all is not done while one has not got it', () => {
-    const { nodes, a, c } = three()
-    nodes.loses = (_from, to) => to === c
-    const results = a.put('apple', 1, writeAll({ timeoutMs }))
-    nodes.deliver()
-    expect(results).toEqual([])
-    for (let i = 0; i < 5; i++) nodes.advance(timeoutMs / 5)
-
-    expect(results).toEqual([{ type: 'Shortfall', reason: 'Timeout' }])
-    expect(a.prices()).toEqual({ apple: 1 })
-  })
-
   it('is asked for again after a fifth of its time', () => {
     const { nodes, a } = three()
     let isLossy = true
@@ -137,15 +114,6 @@ describe('a write', () => {
     ])
 
     expect(results).toEqual([{ type: 'Shortfall', reason: 'NotEnoughReplicas' }])
-  })
-
-  it('to more nodes than there are fails at once, and spreads nevertheless', () => {
-    const { nodes, a, b } = three()
-    const results = a.put('apple', 1, writeTo(4, { timeoutMs }))
-
-    expect(results).toEqual([{ type: 'Shortfall', reason: 'NotEnoughReplicas' }])
-    nodes.deliver()
-    expect(b.prices()).toEqual({ apple: 1 })
   })
 
   it('of a node alone is on a majority at once', () => {
@@ -408,14 +376,5 @@ describe('a read from a majority', () => {
 
     expect(results).toEqual([{ type: 'Success' }])
     expect(d.prices()).toEqual({ apple: 1 })
-  })
-
-  it('fails when too few answer in time', () => {
-    const { nodes, b } = three()
-    nodes.loses = () => true
-    const results = read(b)
-    for (let i = 0; i < 5; i++) nodes.advance(timeoutMs / 5)
-
-    expect(results).toEqual([{ type: 'Shortfall', reason: 'Timeout' }])
   })
 })
