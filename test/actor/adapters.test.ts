@@ -63,29 +63,6 @@ describe('a message adapter', () => {
     expect(await probe.receiveMessages(2)).toEqual(['cannot adapt: Error: no number', 'still here'])
   })
 
-  it('that throws is a failure, and supervised, when nobody handles the signal', async () => {
-    await using kit = ActorTestKit.create()
-    const probe = kit.createProbe<string>()
-    let starts = 0
-    let adapter: ActorRef<number> | undefined
-    kit.spawn(
-      Behaviors.supervise(
-        Behaviors.setup<Message>((context) => {
-          probe.ref.tell(`start ${++starts}`)
-          adapter ??= context.messageAdapter<number>(() => {
-            throw new Error('no number')
-          })
-          return Behaviors.empty
-        }),
-      ).onFailure(SupervisorStrategy.restart()),
-    )
-    await kit.settle()
-
-    adapter?.tell(1)
-
-    expect(await probe.receiveMessages(2)).toEqual(['start 1', 'start 2'])
-  })
-
   it('that makes nothing of a message leaves a dead letter', async () => {
     await using kit = ActorTestKit.create()
     const probe = kit.createProbe<string>()

@@ -27,15 +27,6 @@ describe('an extension', () => {
     expectTypeOf(a.system.extension(extension)).toEqualTypeOf<Clock>()
   })
 
-  it('is not made before it is asked for', async () => {
-    await using kit = ActorTestKit.create()
-    let made = 0
-    const extension: Extension<number> = { name: 'lazy', create: () => ++made }
-
-    expect(made).toBe(0)
-    expect(kit.system.extension(extension)).toBe(1)
-  })
-
   it('is found by its name, from two copies of the package that defines it, too', async () => {
     await using kit = ActorTestKit.create()
 

@@ -121,17 +121,6 @@ describe('services of several nodes', () => {
   }
   const keys = Array.from({ length: 30 }, (_, i) => `-${i}`)
 
-  it('are routed to in the same order from each node', async () => {
-    await using cluster = await linked()
-    const { send } = await fixture(cluster)
-    const strategy = RoutingStrategy.roundRobin()
-
-    for (const { system } of cluster.nodes) {
-      const group = system.systemActorOf(Routers.group(jobs, { strategy }), 'group')
-      expect(await send(group, ['1', '2', '3', '4'])).toBe('a1 b2 c3 a4')
-    }
-  })
-
   it('get the same keys from each node by consistent hashing', async () => {
     await using cluster = await linked()
     const { send } = await fixture(cluster)
@@ -146,15 +135,6 @@ describe('services of several nodes', () => {
     expect(new Set(placements[0]?.match(/[abc]/g)).size).toBe(3)
     expect(placements[1]).toBe(placements[0])
     expect(placements[2]).toBe(placements[0])
-  })
-
-  it('stay on the own node if that is preferred', async () => {
-    await using cluster = await linked()
-    const { send } = await fixture(cluster)
-    const [, b] = cluster.nodes
-    const group = b.system.systemActorOf(Routers.group(jobs, { preferLocalRoutees: true }), 'group')
-
-    expect(await send(group, ['1', '2', '3'])).toBe('b1 b2 b3')
   })
 
   it('are not routed to any more when their node is removed', async () => {

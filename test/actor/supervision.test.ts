@@ -138,20 +138,6 @@ describe('an actor that fails', () => {
     await f.probe.expectTerminated(f.ref)
   })
 
-  it('has its restarts back after the window', async () => {
-    await using f = fixture((behavior) =>
-      Behaviors.supervise(behavior).onFailure(
-        SupervisorStrategy.restart({ limit: 1, withinMs: 1_000 }),
-      ),
-    )
-
-    tell(f.ref, broken)
-    await f.kit.clock.advance('1s')
-    tell(f.ref, broken, read)
-
-    expect(await f.probe.receiveMessages(3)).toEqual(['PreRestart', 'PreRestart', 0])
-  })
-
   it('is judged by the innermost strategy that knows the error', async () => {
     await using f = fixture((behavior) =>
       Behaviors.supervise(

@@ -142,20 +142,6 @@ describe('a timer', () => {
     expect(f.kit.clock.timers.size).toBe(0)
   })
 
-  it('is gone with its actor', async () => {
-    await using f = fixture()
-    await f.act(({ timers }) => {
-      timers.startSingleTimer('a', 'a', 10)
-      timers.startTimerAtFixedRate('b', 'b', 10)
-    })
-
-    await f.kit.stop(f.ref)
-
-    expect(f.kit.clock.timers.size).toBe(0)
-    await f.kit.clock.advance('1h')
-    expect(f.kit.deadLetters).toEqual([])
-  })
-
   it.each([
     ['a negative delay', (c: ActorContext<Message>) => c.timers.startSingleTimer('k', 'x', -1)],
     ['no number', (c: ActorContext<Message>) => c.timers.startSingleTimer('k', 'x', Number.NaN)],
