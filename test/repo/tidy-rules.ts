@@ -266,10 +266,10 @@ const ACTOR_CORE = new Set(
 )
 
 function mayTypesCycle(from: string, to: string): boolean {
-  return !from.startsWith('packages/') || (ACTOR_CORE.has(from) && ACTOR_CORE.has(to))
+  return !/^(packages|apps)\//.test(from) || (ACTOR_CORE.has(from) && ACTOR_CORE.has(to))
 }
 
-/** Import cycles between files. In packages, type imports count too. */
+/** Import cycles between files. In packages and apps, type imports count too. */
 function cycles(files: readonly SourceFile[]): string[] {
   const byPath = new Map(files.map((file) => [file.path, file]))
   const graph = new Map(
