@@ -163,8 +163,7 @@ const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
     name,
     valueType,
     pieces: uint({ max: 1_000 }),
-    // Read in place: a delta is merged and dropped, whereas pieces are kept.
-    state: { ...state, read: (reader) => reader.view(MESSAGE_BYTES_LIMIT) },
+    state,
   }),
   Piece: record({ type: literal('Piece'), number: uint(), state }),
   Deletion: record({ type: literal('Deletion'), number: uint(), name, deletedAt: uint() }),
@@ -224,7 +223,7 @@ const messageCodec: Codec<ReplicatorMessage> = {
   read: (reader) => {
     const message = withoutLayout.read(reader)
     const hasLayout = reader.remaining > 0 && 'valueType' in message
-    return hasLayout ? Object.assign(message, { layout: reader.view() }) : message
+    return hasLayout ? Object.assign(message, { layout: reader.bytes() }) : message
   },
 }
 
