@@ -8,6 +8,7 @@ import {
   reasonOf,
   type Signal,
 } from '@troupe/actor'
+import { ValueAudit } from '@troupe/actor/spi'
 import {
   type AskFailure,
   captureCarried,
@@ -328,7 +329,10 @@ class PersistentActor<Command, Persisted, State> {
     const write = { id, epoch, after, events, state, forgetUpTo: state === null ? after : 0, tags }
     let snapshot: Partial<Write> | undefined
     try {
-      if (!this.#isTainted) snapshot = this.#recipe.snapshot?.(next, after, after + events.length)
+      if (!this.#isTainted)
+        snapshot = ValueAudit.get(this.#context.system).json('stored', () =>
+          this.#recipe.snapshot?.(next, after, after + events.length),
+        )
     } catch (error) {
       persistence.snapshotSkipped(id, reasonOf(error))
     }
@@ -378,7 +382,9 @@ class PersistentActor<Command, Persisted, State> {
         state: null,
         tags: [],
       }
-    const { next, events, state } = this.#recipe.next(current, effect.values)
+    const { next, events, state } = ValueAudit.get(this.#context.system).json('stored', () =>
+      this.#recipe.next(current, effect.values),
+    )
     return { next, events, state, tags: tags?.(next) || [] }
   }
 
