@@ -1,5 +1,6 @@
 import { type Behavior, Behaviors } from '@troupe/actor'
 import { failAsk } from '@troupe/actor/spi'
+import { ActorTestKit } from '@troupe/testkit'
 import { expect, it } from 'vitest'
 import { realSystem } from './real-system.ts'
 
@@ -35,3 +36,18 @@ it.each<[string, Behavior<unknown>, number, string]>([
     expect(await Promise.allSettled([placeOrder(1), placeOrder(2)])).toMatchObject([failed, failed])
   },
 )
+
+it('the stack of a failed ask names a caller that does not await, 1,000 times in every second', async () => {
+  await using kit = ActorTestKit.create()
+  const ref = kit.spawn(silent)
+  function placeOrder() {
+    return ref.ask((replyTo) => ({ replyTo }), { timeoutMs: 1_000 }).catch(({ stack }) => stack)
+  }
+  async function named(asks: number) {
+    const stacks = Array.from({ length: asks }, placeOrder)
+    await kit.clock.advance('1s')
+    return (await Promise.all(stacks)).filter((stack) => stack.includes('placeOrder')).length
+  }
+
+  expect([await named(1_000), await named(1_160), await named(10)]).toEqual([1_000, 1_000, 10])
+})

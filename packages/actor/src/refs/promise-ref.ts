@@ -5,6 +5,7 @@ import type { TimerTask } from '../platform.ts'
 import type { Question } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
+import { addCallSite } from './call-sites.ts'
 import {
   internal,
   type InternalRef,
@@ -35,6 +36,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   private readonly target: ActorRef<never>
   private readonly timeoutMs: number
   private question: unknown = undefined
+  private site: Error | undefined = undefined
   /** False once it has settled. */
   isOpen = true
   /**
@@ -64,6 +66,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     if (system.isTerminated) return Promise.reject(systemTerminated(system, target))
     if (signal?.aborted === true) return Promise.reject(signal.reason)
     const ref = new PromiseRef(system, target, timeoutMs)
+    ref.site = system.callSites.capture(system.platform.clock)
     const promise = (system.dispatcher.startFor(ref) ?? ref.promise()) as Promise<Reply>
     try {
       // Before the message is made: whoever makes it may answer already, or abort.
@@ -148,7 +151,9 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   private failAfterIo(error: ActorError): void {
     const { executor } = this.system.platform
     // Who asks again at once, and again, must not keep out what would make an end to that: it comes from I/O.
-    this.settle(rejectionWith(error, new Promise((resolve) => executor.afterIo(resolve))))
+    this.settle(
+      rejectionWith(this.site, error, new Promise((resolve) => executor.afterIo(resolve))),
+    )
   }
 
   /** Fails if `isLost` holds for the node of its target: nobody knows whether that has had the question. */
@@ -156,7 +161,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     const { target, question } = this
     const { node } = this.whereabouts
     if (!this.isOpen || node === undefined || !isLost(node)) return
-    this.settle(rejectionWith(outcomeUnknown(target, question)))
+    this.settle(rejectionWith(this.site, outcomeUnknown(target, question)))
   }
 
   private get whereabouts(): Whereabouts {
@@ -172,13 +177,13 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   }
 
   systemEnded(): void {
-    this.settle(rejectionWith(systemTerminated(this.system, this.target)))
+    this.settle(rejectionWith(this.site, systemTerminated(this.system, this.target)))
   }
 
   fire(lateMs = 0): void {
     if (!this.isOpen) return
     this.system.asksTimedOut++
-    this.settle(rejectionWith(this.timedOut(lateMs)))
+    this.settle(rejectionWith(this.site, this.timedOut(lateMs)))
   }
 
   private timedOut(lateMs: number): ActorError {
@@ -196,7 +201,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
   settle(outcome: unknown): void {
     if (!this.isOpen) return
     this.isOpen = false
-    this.question = undefined
+    this.question = this.site = undefined
     if (this.rare !== null) endRare(this.system, this, this.rare)
     const { resolve } = this
     if (resolve === null) {
@@ -410,17 +415,22 @@ function withoutStack(code: ActorErrorCode, text: string, options?: ErrorOptions
 
 /**
  * A thenable that rejects the promise resolved with it, once `ready` has resolved, and gives `error` the
- * stack of the functions that await that promise. Successful asks pay nothing for this.
+ * stack of the functions that await that promise, followed by `site`.
  *
  * V8 builds an async stack trace by following the chain of promises from the running reaction. The
  * final `then(resolve)` settles nothing: it links that reaction to the caller's promise.
  */
-function rejectionWith(error: ActorError, ready: Promise<void> = Promise.resolve()): unknown {
+function rejectionWith(
+  site: Error | undefined,
+  error: ActorError,
+  ready: Promise<void> = Promise.resolve(),
+): unknown {
   return {
     // oxlint-disable-next-line unicorn/no-thenable
     then(resolve: () => void, reject: (error: unknown) => void): void {
       const askFailed = (): void => {
         Error.captureStackTrace(error)
+        addCallSite(error, site)
         reject(error)
       }
       void ready.then(askFailed).then(resolve)

@@ -11,6 +11,7 @@ import { ActorError, reasonOf } from '../errors.ts'
 import { EventStream } from '../event-stream.ts'
 import { guardedLogger, type Logger } from '../logger.ts'
 import type { Platform } from '../platform.ts'
+import { CallSites } from '../refs/call-sites.ts'
 import { type LocalRef, printAsText, SystemMessage } from '../refs/internal-ref.ts'
 import { type NodeName, PromiseRef, type Whereabouts } from '../refs/promise-ref.ts'
 import type { ActorSettings } from '../settings.ts'
@@ -58,6 +59,7 @@ export class SystemCore implements ActorSystem<unknown> {
   /** Types of unhandled messages that the log has named. */
   readonly unhandledTypes: Set<string> = new Set()
   asksTimedOut = 0
+  readonly callSites: CallSites = new CallSites()
   /** True once no actor is left. */
   isTerminated = false
   readonly #root: ActorCell
