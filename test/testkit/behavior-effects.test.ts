@@ -193,7 +193,7 @@ describe('a test that expects an effect', () => {
       failureOf(() => kit.expectEffect({ type: 'TimerScheduled', key: 'k', delayMs: 20 })),
     ).toBe(
       [
-        "/user/test expected the effect { type: 'TimerScheduled', key: 'k', delayMs: 20 }, but came {",
+        "/user/test expected the effect { type: 'TimerScheduled', key: 'k', delayMs: 20 }, but got {",
         "  type: 'TimerScheduled',",
         "  key: 'k',",
         "  message: 'tick',",
@@ -203,13 +203,13 @@ describe('a test that expects an effect', () => {
         '  replaced: false',
         '}',
         'different:',
-        '  delayMs: expected 20, came 10',
+        '  delayMs: expected 20, got 10',
         'effects after it:',
         "  { type: 'TimerCancelled', key: 'k' }",
       ].join('\n'),
     )
     expect(failureOf(() => kit.expectEffectType('Watched'))).toBe(
-      "/user/test expected the effect { type: 'Watched' }, but came { type: 'TimerCancelled', key: 'k' }",
+      "/user/test expected the effect { type: 'Watched' }, but got { type: 'TimerCancelled', key: 'k' }",
     )
     expect(failureOf(() => kit.expectEffectType('Watched'))).toBe(
       "/user/test expected the effect { type: 'Watched' }, but no unchecked effect is left",
@@ -325,7 +325,7 @@ describe('a question that a behavior asks', () => {
         (error) => {
           expect(error).toMatchObject({ code: 'ASK_TIMED_OUT' })
           expect((error as Error).message).toBe(
-            '/user/oracle did not answer Question within 1000 ms',
+            '/user/oracle did not reply to Question within 1000 ms',
           )
           return 'late'
         },
@@ -399,7 +399,7 @@ describe('a promise that a behavior pipes to itself', () => {
     expect(seen).toEqual(['tick'])
     kit.selfInbox.expectNoMessage()
     expect(failureOf(() => effect.fail(new Error('no')))).toBe(
-      'expected the promise to be open, but it has its outcome already',
+      'expected the promise to be open, but it has already settled',
     )
   })
 

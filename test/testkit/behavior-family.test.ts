@@ -213,10 +213,10 @@ describe('an inbox', () => {
     inbox.expectMessage(deposit(1))
     expect(failureOf(() => inbox.expectMessage(deposit(9)))).toBe(
       [
-        "/user/bank expected { type: 'Deposit', amount: 9 }, but came { type: 'Deposit', amount: 2 }",
+        "/user/bank expected { type: 'Deposit', amount: 9 }, but got { type: 'Deposit', amount: 2 }",
         'different:',
-        '  amount: expected 9, came 2',
-        'before it came, oldest first:',
+        '  amount: expected 9, got 2',
+        'earlier messages, oldest first:',
         "  { type: 'Deposit', amount: 1 }",
         'still waiting:',
         "  { type: 'Deposit', amount: 3 }",
@@ -225,14 +225,14 @@ describe('an inbox', () => {
       ].join('\n'),
     )
     expect(failureOf(() => inbox.expectMessageType('Close'))).toContain(
-      "/user/bank expected a message of type 'Close', but came { type: 'Deposit', amount: 3 }",
+      "/user/bank expected a message of type 'Close', but got { type: 'Deposit', amount: 3 }",
     )
     expect(failureOf(() => inbox.expectNoMessage())).toContain(
-      "/user/bank expected no message, but came { type: 'Deposit', amount: 4 }",
+      "/user/bank expected no message, but got { type: 'Deposit', amount: 4 }",
     )
     expectTypeOf(inbox.expectMessageType('Close')).toEqualTypeOf<{ readonly type: 'Close' }>()
     expect(failureOf(() => inbox.receiveMessage())).toContain(
-      '/user/bank expected a message, but none is there',
+      '/user/bank expected a message, but there is none',
     )
     inbox.expectNoMessage()
     inbox.ref.tell({ type: 'Close' })

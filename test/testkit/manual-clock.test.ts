@@ -168,24 +168,20 @@ describe('a manual clock', () => {
     await expect(kit.settle()).rejects.toMatchObject({ code: 'NEVER_SETTLES' })
   })
 
-  it(
-    'gives up on a timer without a delay that starts itself again',
-    { timeout: 60_000 },
-    async () => {
-      const kit = ActorTestKit.create()
-      kit.spawn(
-        Behaviors.setup<'again'>((context) => {
+  it('gives up on a timer that restarts itself without a delay', { timeout: 60_000 }, async () => {
+    const kit = ActorTestKit.create()
+    kit.spawn(
+      Behaviors.setup<'again'>((context) => {
+        context.timers.startSingleTimer('k', 'again', 0)
+        return Behaviors.receive(() => {
           context.timers.startSingleTimer('k', 'again', 0)
-          return Behaviors.receive(() => {
-            context.timers.startSingleTimer('k', 'again', 0)
-            return Behaviors.same
-          })
-        }),
-      )
+          return Behaviors.same
+        })
+      }),
+    )
 
-      await expect(kit.clock.advance(1)).rejects.toMatchObject({ code: 'NEVER_SETTLES' })
-    },
-  )
+    await expect(kit.clock.advance(1)).rejects.toMatchObject({ code: 'NEVER_SETTLES' })
+  })
 
   it('lets an ask time out that the test awaits while the clock stands still, instead of hanging', async () => {
     await using kit = ActorTestKit.create({ waitMs: 1 })
@@ -193,7 +189,7 @@ describe('a manual clock', () => {
 
     const asked = silent.ask(() => ({ type: 'Ask' }), { timeoutMs: 60_000 })
 
-    await expect(asked).rejects.toThrow('/user/silent did not answer Ask within 60000 ms')
+    await expect(asked).rejects.toThrow('/user/silent did not reply to Ask within 60000 ms')
     expect(kit.clock.monotonicMs()).toBe(0)
   })
 

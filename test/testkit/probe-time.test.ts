@@ -48,7 +48,7 @@ describe('a probe and time that is moved by hand', () => {
 
     expect(f.kit.clock.monotonicMs()).toBe(30_000)
     expect(await failureOf(f.probe.receiveMessage('1m'))).toContain(
-      'expected a message, but none came within 60000 ms of manual time',
+      'expected a message, but none arrived within 60000 ms of manual time',
     )
     expect(f.kit.clock.monotonicMs()).toBe(90_000)
   })
@@ -58,7 +58,7 @@ describe('a probe and time that is moved by hand', () => {
     for (const at of [40, 80, 120]) later(f.kit, f.probe.ref, number(at), at)
 
     expect(await failureOf(f.probe.receiveMessages(3, 100))).toContain(
-      'expected 3 messages, number 3 of them, but none came within 20 ms of manual time',
+      'expected 3 messages, number 3 of them, but none arrived within 20 ms of manual time',
     )
     expect(f.kit.clock.monotonicMs()).toBe(100)
   })
@@ -94,7 +94,7 @@ describe('a probe and time that is moved by hand', () => {
     )
 
     expect(await failureOf(f.probe.expectTerminated(mortal))).toBe(
-      '/system/probe-1 expected the end of /user/mortal, but it is still running\nnothing came before',
+      '/system/probe-1 expected the end of /user/mortal, but it is still running\nno earlier messages',
     )
     await f.probe.expectTerminated(mortal, '10s')
     expect(f.kit.clock.monotonicMs()).toBe(5_000)
@@ -117,7 +117,7 @@ describe('a block of expectations', () => {
     expect(f.kit.clock.monotonicMs()).toBe(80)
     expect(f.probe.remaining).toBe(Infinity)
     expect(await failureOf(f.probe.within(30, () => f.probe.receiveMessage()))).toContain(
-      'none came within 30 ms of manual time',
+      'none arrived within 30 ms of manual time',
     )
   })
 
@@ -131,7 +131,7 @@ describe('a block of expectations', () => {
         expect(f.probe.remaining).toBe(30)
         return f.probe.receiveMessage('1h')
       })
-      expect(await failureOf(inner)).toContain('none came within 30 ms of manual time')
+      expect(await failureOf(inner)).toContain('none arrived within 30 ms of manual time')
       expect(f.probe.remaining).toBe(0)
     })
 
@@ -142,7 +142,7 @@ describe('a block of expectations', () => {
     await using f = fixture()
 
     expect(await failureOf(f.probe.within(10, () => f.kit.clock.advance(11)))).toBe(
-      '/system/probe-1 expected a block that takes at most 10 ms, but it took 11 ms\nnothing came before',
+      '/system/probe-1 expected a block that takes at most 10 ms, but it took 11 ms\nno earlier messages',
     )
     expect(
       await failureOf(
@@ -252,10 +252,10 @@ describe('a probe in real time', () => {
     const probe = kit.createProbe<string>()
 
     expect(await failureOf(probe.expectMessage('never', 2))).toContain(
-      "expected 'never', but none came within 2 ms\nnothing",
+      "expected 'never', but none arrived within 2 ms\nno earlier",
     )
     expect(await failureOf(probe.within(3, () => probe.receiveMessage('1h')))).toMatch(
-      /none came within ([0-2](\.\d+)?|3) ms/,
+      /none arrived within ([0-2](\.\d+)?|3) ms/,
     )
   })
 

@@ -261,8 +261,8 @@ describe('npm run simulate', () => {
 
   it.each([
     [['--sed', '17'], "Unknown option '--sed'"],
-    [['--seed', '0'], '--seed needs a whole number from 1 on, not "0"'],
-    [['--seeds', 'many'], '--seeds needs a whole number from 1 on, not "many"'],
+    [['--seed', '0'], '--seed needs a whole number >= 1, not "0"'],
+    [['--seeds', 'many'], '--seeds needs a whole number >= 1, not "many"'],
     [['--replay', 'nowhere.json'], 'there is no file "nowhere.json"'],
     [['17'], "Unexpected argument '17'"],
   ])('%j ends with one sentence and exit code 2', (args, sentence) => {

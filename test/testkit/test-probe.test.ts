@@ -63,10 +63,10 @@ describe('a probe', () => {
 
     expect(await failureOf(f.probe.expectMessage(number(7)))).toBe(
       [
-        "/system/probe-1 expected { type: 'Number', value: 7 }, but came { type: 'Number', value: 2 }",
+        "/system/probe-1 expected { type: 'Number', value: 7 }, but got { type: 'Number', value: 2 }",
         'different:',
-        '  value: expected 7, came 2',
-        'before it came, oldest first:',
+        '  value: expected 7, got 2',
+        'earlier messages, oldest first:',
         "  { type: 'Number', value: 1 }",
         'still waiting:',
         "  { type: 'Number', value: 3 }",
@@ -96,16 +96,16 @@ describe('a probe', () => {
       "  type: 'Order',",
       "  order: { id: 'b', lines: [ { item: 'pear', count: 3 }, { item: 'apple', count: 1 } ] }",
       '}',
-      'but came {',
+      'but got {',
       "  type: 'Order',",
       "  order: { id: 'a', lines: [ { item: 'pear', count: 2 }, { item: 'apple' }, { item: 'fig' } ] }",
       '}',
       'different:',
-      "  order.id: expected 'b', came 'a'",
-      '  order.lines[0].count: expected 3, came 2',
+      "  order.id: expected 'b', got 'a'",
+      '  order.lines[0].count: expected 3, got 2',
       '  order.lines[1].count: expected 1, is missing',
-      "  order.lines[2]: not expected, came { item: 'fig' }",
-      'nothing came before',
+      "  order.lines[2]: not expected, got { item: 'fig' }",
+      'no earlier messages',
     ])
   })
 
@@ -137,7 +137,7 @@ describe('a probe', () => {
     await using f = fixture()
 
     expect(await failureOf(f.probe.expectMessage())).toBe(
-      '/system/probe-1 expected a message, but none came within 20 ms while the clock was stopped\nnothing came before',
+      '/system/probe-1 expected a message, but none arrived within 20 ms while the clock was stopped\nno earlier messages',
     )
   })
 
@@ -146,7 +146,7 @@ describe('a probe', () => {
     f.probe.ref.tell(number(1))
 
     expect(await failureOf(f.probe.expectMessageType('Ref'))).toBe(
-      "/system/probe-1 expected a message of type 'Ref', but came { type: 'Number', value: 1 }\nnothing came before",
+      "/system/probe-1 expected a message of type 'Ref', but got { type: 'Number', value: 1 }\nno earlier messages",
     )
   })
 
@@ -165,7 +165,7 @@ describe('a probe', () => {
 
     expect((await probe.expectMessageType(Ping)).n).toBe(1)
     expect(await failureOf(probe.expectMessageType(Ping))).toContain(
-      'expected an instance of Ping, but came Pong {}',
+      'expected an instance of Ping, but got Pong {}',
     )
   })
 
@@ -178,11 +178,11 @@ describe('a probe', () => {
 
     expect(await f.probe.expectMessageWhere(isEven, 'an even number')).toEqual(number(4))
     expect(await failureOf(f.probe.expectMessageWhere(isEven, 'an even number'))).toContain(
-      "/system/probe-1 expected an even number, but came { type: 'Number', value: 5 }",
+      "/system/probe-1 expected an even number, but got { type: 'Number', value: 5 }",
     )
     f.probe.ref.tell(number(7))
     expect(await failureOf(f.probe.expectMessageWhere(isEven))).toMatch(
-      /expected one for which .*value % 2 === 0, but came/s,
+      /expected one for which .*value % 2 === 0, but got/s,
     )
   })
 
@@ -198,10 +198,10 @@ describe('a probe', () => {
       ),
     ).toBe(
       [
-        "/system/probe-1 expected { type: 'Number', value: NumberCloseTo 6 (2 digits) }, but came { type: 'Number', value: 5 }",
+        "/system/probe-1 expected { type: 'Number', value: NumberCloseTo 6 (2 digits) }, but got { type: 'Number', value: 5 }",
         'different:',
-        '  value: expected NumberCloseTo 6 (2 digits), came 5',
-        'before it came, oldest first:',
+        '  value: expected NumberCloseTo 6 (2 digits), got 5',
+        'earlier messages, oldest first:',
         "  { type: 'Number', value: 4 }",
       ].join('\n'),
     )
@@ -212,7 +212,7 @@ describe('a probe', () => {
     f.probe.ref.tell(number(1))
 
     expect(await failureOf(f.probe.expectNoMessage())).toBe(
-      "/system/probe-1 expected no message, but came { type: 'Number', value: 1 }\nnothing came before",
+      "/system/probe-1 expected no message, but got { type: 'Number', value: 1 }\nno earlier messages",
     )
   })
 
@@ -225,7 +225,7 @@ describe('a probe', () => {
 
     await f.probe.expectMessage({ type: 'Ref', ref: a })
     expect(await failureOf(f.probe.expectMessage({ type: 'Ref', ref: b }))).toMatch(
-      /expected \{ type: 'Ref', ref: ActorRef\(\/user\/b#\d+\) \}, but came \{ type: 'Ref', ref: ActorRef\(\/user\/a#\d+\) \}/,
+      /expected \{ type: 'Ref', ref: ActorRef\(\/user\/b#\d+\) \}, but got \{ type: 'Ref', ref: ActorRef\(\/user\/a#\d+\) \}/,
     )
   })
 
@@ -236,10 +236,10 @@ describe('a probe', () => {
     probe.ref.tell(new Map([['a', 1]]))
 
     expect(await failureOf(probe.expectMessage(new Date(2)))).toContain(
-      'expected 1970-01-01T00:00:00.002Z, but came 1970-01-01T00:00:00.001Z',
+      'expected 1970-01-01T00:00:00.002Z, but got 1970-01-01T00:00:00.001Z',
     )
     expect(await failureOf(probe.expectMessage(new Map()))).toContain(
-      "different:\n  .get('a'): not expected, came 1",
+      "different:\n  .get('a'): not expected, got 1",
     )
   })
 })
@@ -271,8 +271,8 @@ describe('a probe that fishes', () => {
 
     expect(text).toBe(
       [
-        "/system/probe-1 expected a message that completes fishForMessage, but came { type: 'Number', value: 2 }: more than one",
-        'before it came, oldest first:',
+        "/system/probe-1 expected a message that completes fishForMessage, but got { type: 'Number', value: 2 }: more than one",
+        'earlier messages, oldest first:',
         "  { type: 'Number', value: 1 }",
       ].join('\n'),
     )
@@ -295,7 +295,7 @@ describe('a probe that fishes', () => {
 
     const text = await failureOf(f.probe.fishForMessage(() => 'Continue', 100))
 
-    expect(text).toContain('none came within 20 ms of manual time')
+    expect(text).toContain('none arrived within 20 ms of manual time')
     expect(text).toContain("  { type: 'Number', value: 80 }")
     expect(f.kit.clock.monotonicMs()).toBe(100)
   })

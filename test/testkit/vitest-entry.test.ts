@@ -58,10 +58,10 @@ describe('expect', () => {
     await expect(answers).toReceive(answer(1))
     expect(await textOf(() => expect(answers).toReceive(answer(3)))).toBe(
       [
-        "/system/probe-1 expected { type: 'Answer', value: 3 }, but came { type: 'Answer', value: 2 }",
+        "/system/probe-1 expected { type: 'Answer', value: 3 }, but got { type: 'Answer', value: 2 }",
         'different:',
-        '  value: expected 3, came 2',
-        'before it came, oldest first:',
+        '  value: expected 3, got 2',
+        'earlier messages, oldest first:',
         "  { type: 'Answer', value: 1 }",
       ].join('\n'),
     )
@@ -89,11 +89,11 @@ describe('expect', () => {
 
     await expect(answers).toReceiveNothing()
     expect(await textOf(() => expect(answers).not.toReceiveNothing())).toBe(
-      '/system/probe-1 expected a message, but none came',
+      '/system/probe-1 expected a message, but none arrived',
     )
     answers.ref.tell(answer(1))
     expect(await textOf(() => expect(answers).toReceiveNothing())).toBe(
-      "/system/probe-1 expected no message, but came { type: 'Answer', value: 1 }\nnothing came before",
+      "/system/probe-1 expected no message, but got { type: 'Answer', value: 1 }\nno earlier messages",
     )
   })
 
@@ -107,12 +107,12 @@ describe('expect', () => {
     const watcher = probe()
 
     expect(await textOf(() => expect(watcher).toTerminate(ref))).toBe(
-      '/system/probe-1 expected the end of /user/mortal, but it is still running\nnothing came before',
+      '/system/probe-1 expected the end of /user/mortal, but it is still running\nno earlier messages',
     )
     ref.tell('stop')
     await expect(watcher).toTerminate(ref)
     expect(await textOf(() => expect(watcher).not.toTerminate(ref))).toBe(
-      '/system/probe-1 expected /user/mortal to go on, but it has stopped',
+      '/system/probe-1 expected /user/mortal to keep running, but it has stopped',
     )
   })
 
@@ -120,7 +120,7 @@ describe('expect', () => {
     const answers = probe<Answer>()
     expect(answers).toHaveReceivedExactly([])
     expect(await textOf(() => expect(answers).toHaveReceived(answer(3)))).toBe(
-      "/system/probe-1 expected to have received { type: 'Answer', value: 3 }, but nothing came so far",
+      "/system/probe-1 expected to have received { type: 'Answer', value: 3 }, but received nothing",
     )
     answers.ref.tell(answer(1))
     answers.ref.tell(answer(2))
@@ -133,13 +133,13 @@ describe('expect', () => {
     expect(answers).not.toHaveReceivedExactly([answer(2), answer(1)])
     expect(await textOf(() => expect(answers).toHaveReceivedExactly([answer(1)]))).toBe(
       [
-        "/system/probe-1 expected to have received exactly [ { type: 'Answer', value: 1 } ], but came so far, oldest first:",
+        "/system/probe-1 expected to have received exactly [ { type: 'Answer', value: 1 } ], but received so far, oldest first:",
         "  { type: 'Answer', value: 1 }",
         "  { type: 'Answer', value: 2 }",
       ].join('\n'),
     )
     expect(await textOf(() => expect(answers).not.toHaveReceived(answer(1)))).toContain(
-      "expected not to have received { type: 'Answer', value: 1 }, but came so far",
+      "expected not to have received { type: 'Answer', value: 1 }, but received so far",
     )
     await answers.expectMessage(answer(1))
   })

@@ -112,7 +112,7 @@ export function checkLogs(records: readonly LogRecord[], expectation: LogExpecta
       `expected ${occurrences} line${occurrences === 1 ? '' : 's'} in the log like ${show(meant)}, but there ${found.length === 1 ? 'was 1' : `were ${found.length}`}`,
       ...(lines.length === 0
         ? ['nothing was logged meanwhile']
-        : ['logged meanwhile (* is meant):', ...lines]),
+        : ['logged meanwhile (* matches):', ...lines]),
     ].join('\n'),
   )
 }

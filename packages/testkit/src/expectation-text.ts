@@ -26,8 +26,8 @@ export function expectationText(failed: FailedExpectation): string {
     `${who} expected ${wanted}${wanted.includes('\n') ? '\nbut' : ', but'} ${instead}`,
     ...section('different:', different),
     ...(before.length === 0
-      ? ['nothing came before']
-      : section('before it came, oldest first:', [
+      ? ['no earlier messages']
+      : section('earlier messages, oldest first:', [
           ...(left > 0 ? [`(${left} earlier ones)`] : []),
           ...before.slice(-SHOWN_MAX).map(show),
         ])),

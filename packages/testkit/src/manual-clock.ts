@@ -192,7 +192,7 @@ function neverSettles(what: string): TestKitError {
   return new TestKitError(
     'NEVER_SETTLES',
     `${what}: probably an infinite loop while the clock is stopped, ` +
-      'such as two actors that answer each other or a timer without a delay that starts itself again',
+      'such as two actors that reply to each other or a timer that restarts itself without a delay',
   )
 }
 

@@ -53,7 +53,7 @@ export function differences(actual: unknown, expected: unknown): string[] {
 function collect(actual: unknown, expected: unknown, path: string, found: Difference[]): void {
   if (matches(actual, expected)) return
   if (!haveFields(actual, expected)) {
-    found.push({ path, what: `expected ${show(expected)}, came ${show(actual)}` })
+    found.push({ path, what: `expected ${show(expected)}, got ${show(actual)}` })
     return
   }
   const fields = fieldsOf(actual)
@@ -65,7 +65,7 @@ function collect(actual: unknown, expected: unknown, path: string, found: Differ
   }
   for (const [key, value] of fields) {
     if (wanted.has(key)) continue
-    found.push({ path: pathTo(path, key, actual), what: `not expected, came ${show(value)}` })
+    found.push({ path: pathTo(path, key, actual), what: `not expected, got ${show(value)}` })
   }
 }
 

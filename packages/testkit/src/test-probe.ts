@@ -308,7 +308,7 @@ export class TestProbe<in out M> {
       const still = `${this.#waitMs} ms while the clock was stopped`
       const manually = passedMs > 0 ? `${passedMs} ms of manual time` : still
       const waited = this.#clock === undefined ? `${limitMs} ms` : manually
-      throw this.#failure(wanted, `none came within ${waited}`)
+      throw this.#failure(wanted, `none arrived within ${waited}`)
     }
     const message = this.#waiting.shift() as M
     this.#taken.push(message)
@@ -369,7 +369,7 @@ export class TestProbe<in out M> {
     const text = expectationText({
       who: this.ref.path,
       wanted,
-      instead: `came ${show(message)}${reason === undefined ? '' : `: ${reason}`}`,
+      instead: `got ${show(message)}${reason === undefined ? '' : `: ${reason}`}`,
       different,
       before: this.#taken.slice(0, -1),
       waiting: this.#waiting,

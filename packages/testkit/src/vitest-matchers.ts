@@ -72,7 +72,7 @@ export const actorMatchers: ActorMatcherFunctions = {
     const probe = probeOf(received, 'toReceiveNothing')
     return outcomeOf(
       probe.expectNoMessage(within),
-      `${probe.ref.path} expected a message, but none came`,
+      `${probe.ref.path} expected a message, but none arrived`,
     )
   },
 
@@ -80,7 +80,7 @@ export const actorMatchers: ActorMatcherFunctions = {
     const probe = probeOf(received, 'toTerminate')
     return outcomeOf(
       probe.expectTerminated(ref, within),
-      `${probe.ref.path} expected ${ref.path} to go on, but it has stopped`,
+      `${probe.ref.path} expected ${ref.path} to keep running, but it has stopped`,
     )
   },
 
@@ -143,8 +143,8 @@ function nothingLeft(shown: readonly string[], what: string): Outcome {
 
 function list(messages: readonly unknown[]): string {
   return messages.length === 0
-    ? 'nothing came so far'
-    : ['came so far, oldest first:', ...messages.map((each) => indented(show(each)))].join('\n')
+    ? 'received nothing'
+    : ['received so far, oldest first:', ...messages.map((each) => indented(show(each)))].join('\n')
 }
 
 function probeOf(received: unknown, matcher: string): TestProbe<unknown> {

@@ -199,7 +199,7 @@ class ConsumerDriver<A> {
     if (codec === undefined) {
       throw new ActorError(
         'INVALID_SETTING',
-        `${this.#context.self.path} gets messages in parts and needs the codec that the producer's chunking has`,
+        `${this.#context.self.path} receives chunked messages; give it the codec of the producer's chunking option`,
       )
     }
     return codec.decode(joined(parts.flatMap((part) => ('bytes' in part ? [part.bytes] : []))))

@@ -67,7 +67,7 @@ function inTime(
 ): Promise<readonly string[] | string> {
   return new Promise((resolve) => {
     const { timers } = system.platform
-    const timer = timerTask(() => resolve(`no answer within ${timeoutMs} ms`))
+    const timer = timerTask(() => resolve(`no response within ${timeoutMs} ms`))
     timers.start(timer, timeoutMs)
     const settle = (result: readonly string[] | string): void => {
       timers.cancel(timer)

@@ -95,7 +95,7 @@ function check(rules: DowningRules): void {
   if (rules.role === '') refuse('downing.role must not be empty; leave it out if all members vote')
   if (strategy === 'StaticQuorum' && !(Number.isSafeInteger(quorumSize) && quorumSize >= 1)) {
     refuse(
-      `downing.quorumSize must be a whole number from 1 on with StaticQuorum, got ${quorumSize}; ` +
+      `downing.quorumSize must be a whole number >= 1 with StaticQuorum, got ${quorumSize}; ` +
         'more than half of the nodes that there will ever be',
     )
   }

@@ -62,7 +62,7 @@ export class DurableKeys {
       this.#write()
     })
     this.#patience = timerTask(() => {
-      this.#refused(new Error(`the store has not answered for ${STORE_TIMEOUT_MS} ms`))
+      this.#refused(new Error(`the store has not responded for ${STORE_TIMEOUT_MS} ms`))
       this.#giveUp(() => true)
     })
   }

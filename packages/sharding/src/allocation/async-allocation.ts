@@ -86,7 +86,7 @@ class Answers implements ShardAllocation {
       }
       answered(answer)
     }
-    const late = new Error(`no answer within ${this.#asked.timeoutMs} ms`)
+    const late = new Error(`no response within ${this.#asked.timeoutMs} ms`)
     const fire = (): void => end(undefined, late)
     const timer = timerTask(fire)
     timers.start(timer, this.#asked.timeoutMs)

@@ -84,7 +84,7 @@ export class BehaviorTestKit<in out M> {
     if (this.#cell.waiting.length === 0) {
       throw new TestKitError(
         'EXPECTATION_FAILED',
-        `${this.ref.path} expected a message in its inbox to run, but none is there`,
+        `${this.ref.path} expected a message in its inbox to run, but there is none`,
       )
     }
     this.#cell.turn(() => this.#cell.handleOldest())
@@ -157,7 +157,7 @@ export class BehaviorTestKit<in out M> {
     if (failure !== undefined && !isChild) {
       throw new TestKitError(
         'NOT_OF_THIS_KIT',
-        `${ref.path} is no child of ${cell.path}: only a parent receives the cause of a failure`,
+        `${ref.path} is not a child of ${cell.path}: only a parent receives the cause of a failure`,
       )
     }
     const type = isChild ? 'ChildTerminated' : 'DeathNotice'

@@ -26,7 +26,7 @@ export function expectEffect<M, T extends EffectType>(
   throw new TestKitError(
     'EXPECTATION_FAILED',
     [
-      `${who} expected ${wanted}, but came ${show(effect)}`,
+      `${who} expected ${wanted}, but got ${show(effect)}`,
       ...section('different:', different),
       ...section('effects after it:', effects.slice(0, SHOWN_MAX).map(show)),
     ].join('\n'),

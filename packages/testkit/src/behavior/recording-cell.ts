@@ -127,7 +127,7 @@ export class RecordingCell extends ActorCell {
       )
     }
     if (this.isAwaiting) {
-      throw new TestKitError('ASYNC_HANDLER', `an async handler of ${this.path} is still under way`)
+      throw new TestKitError('ASYNC_HANDLER', `an async handler of ${this.path} is still running`)
     }
     this.returned = Behaviors.same
     work()
@@ -372,14 +372,14 @@ function timedOut(target: unknown, question: unknown, timeoutMs: number): ActorE
   const { path = 'the target' } = target as Partial<ActorRef<never>>
   return new ActorError(
     'ASK_TIMED_OUT',
-    `${path} did not answer ${typeOf(question)} within ${timeoutMs} ms`,
+    `${path} did not reply to ${typeOf(question)} within ${timeoutMs} ms`,
   )
 }
 
 function settledBefore(what: unknown): TestKitError {
   return new TestKitError(
     'EXPECTATION_FAILED',
-    `expected ${typeof what === 'string' ? what : show(what)} to be open, but it has its outcome already`,
+    `expected ${typeof what === 'string' ? what : show(what)} to be open, but it has already settled`,
   )
 }
 

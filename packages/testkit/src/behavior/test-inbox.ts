@@ -78,7 +78,7 @@ export class TestInbox<in out M> {
   #next(wanted: string): M {
     const { waiting } = this.#cell
     const index = waiting.findIndex((entry) => messagesIn(entry).length > 0)
-    if (index < 0) throw this.#failure(wanted, 'none is there', this.#taken)
+    if (index < 0) throw this.#failure(wanted, 'there is none', this.#taken)
     const message = messagesIn(waiting[index])[0] as M
     waiting.splice(index, 1)
     this.#taken.push(message)
@@ -86,7 +86,7 @@ export class TestInbox<in out M> {
   }
 
   #unexpected(wanted: string, message: M, different: readonly string[] = []): TestKitError {
-    return this.#failure(wanted, `came ${show(message)}`, this.#taken.slice(0, -1), different)
+    return this.#failure(wanted, `got ${show(message)}`, this.#taken.slice(0, -1), different)
   }
 
   #failure(

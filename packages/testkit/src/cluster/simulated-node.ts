@@ -131,7 +131,7 @@ export class SimulatedNode implements Machine {
     if (this.isRunning) {
       throw new TestKitError(
         'NODE_IS_RUNNING',
-        `node ${this.name} runs already; restart() crashes it first`,
+        `node ${this.name} is already running; restart() crashes it first`,
       )
     }
     this.#world.trace.note(`start ${this.name}`)

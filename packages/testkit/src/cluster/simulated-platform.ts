@@ -169,7 +169,7 @@ export function neverSettles(what: string): TestKitError {
   return new TestKitError(
     'NEVER_SETTLES',
     `${what} at one virtual moment: probably an infinite loop, such as two actors that ` +
-      'answer each other or a timer without a delay that starts itself again',
+      'reply to each other or a timer that restarts itself without a delay',
   )
 }
 

@@ -14,7 +14,7 @@ describe('the seeds of a simulation', () => {
 
   it.each(['0', '-1', '1.5', 'many'])('cannot be %s', (text) => {
     expect(() => seedsOf({ TROUPE_SEED: text }, 3)).toThrow(
-      `TROUPE_SEED must be a whole number from 1 on, got "${text}"`,
+      `TROUPE_SEED must be a whole number >= 1, got "${text}"`,
     )
   })
 

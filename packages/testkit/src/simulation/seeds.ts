@@ -39,5 +39,5 @@ function wholeNumber(
   if (text === undefined || text === '') return undefined
   const value = Number(text)
   if (Number.isSafeInteger(value) && value >= 1) return value
-  throw outOfRange(`${name} must be a whole number from 1 on, got ${JSON.stringify(text)}`)
+  throw outOfRange(`${name} must be a whole number >= 1, got ${JSON.stringify(text)}`)
 }

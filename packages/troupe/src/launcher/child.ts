@@ -84,7 +84,7 @@ export class Child {
       })
       void this.exited.then(resolve)
     })
-    void this.exited.then((how) => this.abandon(`has ended (${how})`))
+    void this.exited.then((how) => this.abandon(`exited (${how})`))
   }
 
   get pid(): number | undefined {

@@ -207,7 +207,7 @@ export class Fleet {
         vacate(slot)
         if (this.#isStopped) return
         slot.failures = performance.now() - startedAt < 10_000 ? slot.failures + 1 : 0
-        if (!this.isDeploying) this.#report(slot, `has ended (${how}); restarting`)
+        if (!this.isDeploying) this.#report(slot, `exited (${how}); restarting`)
         slot.restart = setTimeout(
           () => void this.#start(slot),
           Math.min(100 * 2 ** slot.failures, 10_000),
