@@ -203,7 +203,7 @@ function optionsOf(args) {
       console.log(USAGE)
       process.exit(0)
     }
-    if (!/^[1-9]\d{0,5}$/.test(values.seeds)) misused('--seeds needs a whole number from 1 on')
+    if (!/^[1-9]\d{0,5}$/.test(values.seeds)) misused('--seeds needs a whole number >= 1')
     return { ...values, seeds: Number(values.seeds) }
   } catch (error) {
     return misused(error.message.split('. ')[0])

@@ -74,7 +74,7 @@ function optionsOf(args) {
 function wholeNumber(name, text) {
   if (text === undefined) return undefined
   if (/^[1-9]\d{0,14}$/.test(text)) return Number(text)
-  return misused(`${name} needs a whole number from 1 on, not ${JSON.stringify(text)}`)
+  return misused(`${name} needs a whole number >= 1, not ${JSON.stringify(text)}`)
 }
 
 function misused(what) {
