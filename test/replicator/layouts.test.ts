@@ -1,11 +1,12 @@
 import { inspect } from 'node:util'
 import { formatDigest, HybridClock, LWWMap } from '@troupe/crdt'
 import { decode, encode, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
-import { LWWMapKey, readAll, writeAll } from '@troupe/replicator'
+import { Derive, LWWMapKey, ORSetKey, readAll, writeAll } from '@troupe/replicator'
 import { expect, it } from 'vitest'
 import { decodeRecord, encodeRecord } from '../../packages/replicator/src/durable/durable-record.ts'
 import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
 import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
+import { Node } from './machines.ts'
 
 const sample = () => ({ z: Buffer.from('hi'), gone: undefined, a: new Set([2, 1]) })
 const canonical = { a: new Set([1, 2]), z: Uint8Array.of(104, 105) }
@@ -112,4 +113,71 @@ it('keeps the layout of a value that a quorum read fetches', async () => {
   await cluster.run(dataOf(b).get(Values, { consistency: readAll({ timeoutMs: 5_000 }) }))
 
   expect(inspect(dataOf(b).read(Values)?.get('k'))).toBe(inspect(sample()))
+})
+
+/** A few bytes of state, and about `bytes` bytes of layout. */
+const sparse = (id: number, bytes: number) => ({ id, [String(id).padEnd(bytes, 'x')]: undefined })
+const toAll = { consistency: writeAll({ timeoutMs: 5_000 }) }
+
+it('keeps the layouts of small entries that are too large for one delta together', async () => {
+  await using cluster = await replicatedCluster()
+  const [a, b] = cluster.nodes
+  const put = (map: LWWMap<string, unknown>) => {
+    for (let id = 0; id < 1_500; id++) map.put(String(id), sparse(id, 1_500))
+  }
+  await cluster.run(dataOf(a).update(Values, put, toAll))
+
+  const values = [...(dataOf(b).read(Values)?.values() ?? [])]
+  expect(values.filter((each) => Object.keys(each as object).length === 2).length).toBe(1_500)
+})
+
+it('completes a quorum read of a value that exceeds the queue of a link with its layouts', async () => {
+  await using cluster = await replicatedCluster({
+    replicator: { areNeighbours: () => false, gossipIntervalMs: 600_000 },
+  })
+  const [a, b] = cluster.nodes
+  const entry = (id: number) => ({ ...sparse(id, 20_000), text: 'x'.repeat(10_000) })
+  const put = (map: LWWMap<string, unknown>) => {
+    for (let id = 0; id < 150; id++) map.put(String(id), entry(id))
+  }
+  await cluster.run(dataOf(a).update(Values, put))
+  const reply = await cluster.run(
+    dataOf(b).get(Values, { consistency: readAll({ timeoutMs: 5_000 }) }),
+  )
+
+  expect(reply.type).toBe('GetSuccess')
+  expect(dataOf(b).read(Values)?.get('149')).toStrictEqual(entry(149))
+})
+
+it('counts layouts when it decides to compact a durable key', async () => {
+  const records = new Map<number, Uint8Array | undefined>()
+  const store = {
+    load: async () => new Map(),
+    write: async (changes: ReadonlyMap<number, Uint8Array | undefined>) =>
+      changes.forEach((bytes, id) => records.set(id, bytes)),
+    close: async () => {},
+  }
+  const node = new Node('a', { durable: { keys: ['*'], store } })
+  await node.replicator.load()
+  for (let id = 0; id < 100; id++) {
+    node.update(Values, (map) => map.put('k', sparse(id, 10_000)))
+    node.flush()
+    await Promise.resolve()
+  }
+
+  const stored = [...records.values()].reduce((sum, bytes) => sum + (bytes?.length ?? 0), 0)
+  expect(stored).toBeGreaterThan(10_000)
+  expect(stored).toBeLessThan(50_000)
+})
+
+it('shows the current result of a fold that changes its accumulator in place', () => {
+  const node = new Node('a')
+  const Words = ORSetKey.create<string>('words')
+  const Lengths = Derive.fold(Words, {
+    initial: new Map<string, number>(),
+    add: (lengths, word) => lengths.set(word, word.length),
+  })
+  node.update(Words, (set) => set.add('pear'))
+
+  expect(node.replicator.look(Lengths)?.value?.toJSON()).toEqual(new Map([['pear', 4]]))
 })

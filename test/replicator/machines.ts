@@ -56,6 +56,7 @@ export class Node implements TimerService {
       wallMs: () => 1_000_000 + this.now,
       below: () => 0,
       post: (to, message) => void this.sent.push({ to, message }),
+      hasRoom: () => true,
       soon: () => void (this.wantsFlush = true),
       next: (act) => void this.#next.push(act),
       settings: replicatorSettings(settings),

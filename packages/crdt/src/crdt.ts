@@ -32,6 +32,8 @@ export interface Replica {
   observe(stamp: Stamp): boolean
   /** Called with each object that the application writes, before it is copied. */
   written?(value: object): void
+  /** Objects are kept without a copy: for values that are never replicated. @internal */
+  readonly sharesValues?: boolean
 }
 
 /** 64 bits, as two unsigned numbers of 32, that tell whether two replicas hold the same. */

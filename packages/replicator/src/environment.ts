@@ -23,6 +23,8 @@ export interface Environment {
   /** A random number in [0, bound). */
   below(bound: number): number
   post(to: UniqueAddress, message: ReplicatorMessage): void
+  /** Backpressure: false while the link to the node is filling up. */
+  hasRoom(to: UniqueAddress): boolean
   /** Requests one `Replicator.flush` at the end of the turn, however often it is called until then. */
   soon(): void
   /** Calls `act` right after the running code, before the event loop polls sockets and timers. */

@@ -319,14 +319,16 @@ export class ReplicaTable {
   }
 
   /** The changes after `from`, oldest first, as many as fit into a message; `upTo`: how far they go. */
-  changesOf(entry: Entry, from: number): Changes {
+  changesOf(entry: Entry, from: number, bytesMax: number = this.#bytesMax): Changes {
     const { value } = entry
     if (value === undefined) return { state: NO_BYTES, upTo: entry.changes }
     const writer = this.#writer
     writer.reset()
-    const upTo = value.writeChanges(writer, from, this.#bytesMax)
+    const upTo = value.writeChanges(writer, from, bytesMax)
     let layout = writer.layout()
     if (layout.length > LAYOUT_BYTES_MAX) {
+      // Fewer entries may fit. A state far beyond `bytesMax` is a single entry already.
+      if (writer.length < 2 * bytesMax) return this.changesOf(entry, from, writer.length >> 2)
       const lost =
         'order, undefined properties and the class of Buffers are dropped; split the value'
       this.#audit?.report('replicated', entry.name, lost)

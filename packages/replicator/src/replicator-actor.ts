@@ -94,6 +94,7 @@ export class ReplicatorActor {
       wallMs: () => platform.clock.wallMs(),
       below: (bound) => random.below(bound),
       post: (to, message) => cluster.remoting.post(to, replicatorProtocol, message),
+      hasRoom: (to) => cluster.remoting.hasRoom(to.address, replicatorProtocol.stream),
       soon: () => {
         if (this.#isFlushDue) return
         this.#isFlushDue = true

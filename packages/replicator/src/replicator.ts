@@ -19,7 +19,7 @@ import { RemovalMemory } from './housekeeping/removal-memory.ts'
 import { type AnyKey, LWWRegisterKey } from './key.ts'
 import type { ReplicatorMessage } from './protocol.ts'
 import { type ReadConsistency, writeAll, type WriteConsistency } from './quorum/consistency.ts'
-import { answersTo, PendingReads } from './quorum/pending-reads.ts'
+import { PendingReads, ReadReplies } from './quorum/pending-reads.ts'
 import { PendingWrites } from './quorum/pending-writes.ts'
 import { type Entry, isRefusal, type MergeOutcome, ReplicaTable } from './replica-table.ts'
 import { type ReadResult, resultOf, type WriteResult } from './replies.ts'
@@ -48,6 +48,7 @@ export class Replicator {
   readonly #dissemination: Dissemination
   readonly #writes: PendingWrites
   readonly #reads: PendingReads
+  readonly #readReplies: ReadReplies
   readonly #repair: Repair
   /** Values that may still hold removed elements. */
   readonly #uncompacted = new Set<Crdt>()
@@ -63,7 +64,7 @@ export class Replicator {
     this.#dissemination.giveUpOverdue(this.#env.now())
     this.#env.soon()
   })
-  /** Sends to the peers that were resting. */
+  /** Sends to the peers that were resting, or whose link had no room. */
   readonly #goOn = timerTask(() => {
     this.#isGoingOn = false
     this.#env.soon()
@@ -97,6 +98,7 @@ export class Replicator {
     this.#recovery = durable && new Recovery(env, table, durable, dissemination)
     this.#writes = new PendingWrites(env, dissemination)
     this.#reads = new PendingReads(env, table, members, (...state) => this.#merge(...state))
+    this.#readReplies = new ReadReplies(env, table)
     this.#repair = new Repair(env, table, members, dissemination, removals)
     this.#catchUp = new CatchUp(env, table, members, this.#repair)
     this.#housekeeping = new Housekeeping(env, table, members, dissemination, durable)
@@ -317,6 +319,13 @@ export class Replicator {
       if (each.isReached()) each.resolve()
       else this.#waiters.push(each)
     }
+    if (this.#readReplies.flush()) this.#flushLater()
+  }
+
+  #flushLater(): void {
+    if (this.#isGoingOn) return
+    this.#isGoingOn = true
+    this.#env.timers.start(this.#goOn, REST_MS)
   }
 
   /** Sends before the end of the turn, which may be a whole event loop iteration away: a caller is waiting. */
@@ -331,11 +340,7 @@ export class Replicator {
 
   #send(): void {
     const now = this.#env.now()
-    const isAnyResting = this.#dissemination.flush(now)
-    if (isAnyResting && !this.#isGoingOn) {
-      this.#isGoingOn = true
-      this.#env.timers.start(this.#goOn, REST_MS)
-    }
+    if (this.#dissemination.flush(now)) this.#flushLater()
     this.#writes.hurryFresh(now)
     this.#dissemination.flushAcknowledgements()
   }
@@ -372,8 +377,7 @@ export class Replicator {
         return
       case 'Read':
         // A node that is not complete keeps silent: it may have lost what it would have answered.
-        if (!this.members.isComplete) return
-        for (const answer of answersTo(message, this.table)) this.#env.post(from, answer)
+        if (this.members.isComplete) this.#readReplies.start(from, message)
         return
       case 'ReadPart':
         this.#reads.partReceived(node, message)

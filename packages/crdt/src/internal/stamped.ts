@@ -41,7 +41,7 @@ export function checkUserValue(data: unknown, bytesMax: number): void {
 
 /** The copy of checked data that a CRDT keeps, so that the caller's later changes reach no replica. */
 export function keptCopy<T>(data: T, replica: Replica | undefined): T {
-  if (typeof data !== 'object' || data === null) return data
+  if (typeof data !== 'object' || data === null || replica?.sharesValues === true) return data
   replica?.written?.(data)
   return copyValue(data) as T
 }

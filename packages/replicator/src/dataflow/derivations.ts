@@ -105,4 +105,10 @@ interface Derivation {
 
 const STAMP: Stamp = { wallMs: 0, counter: 0, replica: 'derived' }
 /** Writes what is derived. It is never sent, so it needs no name and no clock of its own. */
-const HERE: Replica = { id: STAMP.replica, stamp: () => STAMP, observe: () => true }
+const HERE: Replica = {
+  id: STAMP.replica,
+  stamp: () => STAMP,
+  observe: () => true,
+  // A fold may change its result in place, and the pairs of a join share their elements.
+  sharesValues: true,
+}

@@ -95,8 +95,9 @@ export class DurableKeys {
     const kept = this.#keptOf(record.name)
     kept.ids.push(...ids)
     if (record.type === 'Deletion') return
-    kept.bytes += record.state.length
-    if (record.isWhole) kept.wholeBytes += record.state.length
+    const bytes = record.state.length + (record.layout?.length ?? 0)
+    kept.bytes += bytes
+    if (record.isWhole) kept.wholeBytes += bytes
   }
 
   /** All of the key came from the store. */
@@ -286,7 +287,7 @@ export class DurableKeys {
     for (let from = isWhole ? 0 : kept.upTo; from < page.upTo;) {
       const { state, layout, upTo } = this.#table.changesOf(entry, from)
       add({ type: 'State', isWhole, name, valueType, state, layout })
-      page.bytes += state.length
+      page.bytes += state.length + (layout?.length ?? 0)
       from = upTo
     }
     return page

@@ -1,8 +1,9 @@
+import type { UniqueAddress } from '@troupe/cluster'
 import { type Digest, isSameDigest } from '@troupe/crdt'
 import type { Environment } from '../environment.ts'
 import type { MemberView } from '../exchange/member-view.ts'
 import type { ReplicatorMessage } from '../protocol.ts'
-import type { MergeOutcome, ReplicaTable } from '../replica-table.ts'
+import type { Entry, MergeOutcome, ReplicaTable } from '../replica-table.ts'
 import { type Outcome, PendingQuorum } from './quorum.ts'
 
 type Read = Extract<ReplicatorMessage, { readonly type: 'Read' }>
@@ -119,25 +120,69 @@ function count({ quorum, same, digest }: Pending, node: string): void {
   if (!outdated.includes(node)) quorum.answered(node)
 }
 
-/** The other side of a read: what this node has, in as many messages as it takes. */
-export function answersTo(
-  { id, name, digest }: Read,
-  table: ReplicaTable,
-): readonly ReplicatorMessage[] {
-  const entry = table.find(name)
-  if (entry === undefined) return [{ type: 'ReadAnswer', id, answer: 'Nothing' }]
-  if (entry.isDeleted) return [{ type: 'ReadAnswer', id, answer: 'Deleted' }]
-  if (isSameDigest(entry.digest, digest)) return [{ type: 'ReadAnswer', id, answer: 'Same' }]
-  const valueType = entry.type?.typeName ?? ''
-  const answers: ReplicatorMessage[] = []
-  for (let upTo = 0, part = 0; part === 0 || upTo < entry.changes; part++) {
-    const changes = table.changesOf(entry, upTo)
-    upTo = changes.upTo
-    const parts = upTo < entry.changes ? 0 : part + 1
-    const { state, layout } = changes
-    answers.push({ type: 'ReadPart', id, part, parts, valueType, state, layout })
+/**
+ * The other side of a read: what this node has, in as many messages as it takes. Parts after the first wait for
+ * room on the link, which would drop them. Beyond the bounds they are posted anyway, and the link counts its drops.
+ */
+export class ReadReplies {
+  readonly #env: Environment
+  readonly #table: ReplicaTable
+  readonly #waiting = new Set<Reply>()
+
+  constructor(env: Environment, table: ReplicaTable) {
+    this.#env = env
+    this.#table = table
   }
-  return answers
+
+  start(to: UniqueAddress, { id, name, digest }: Read): void {
+    const entry = this.#table.find(name)
+    if (entry === undefined || entry.isDeleted || isSameDigest(entry.digest, digest)) {
+      const answer = entry === undefined ? 'Nothing' : entry.isDeleted ? 'Deleted' : 'Same'
+      this.#env.post(to, { type: 'ReadAnswer', id, answer })
+      return
+    }
+    const waitMs = this.#waiting.size < WAITING_MAX ? WAIT_MS : 0
+    this.#send({ to, id, entry, part: 0, upTo: 0, until: this.#env.now() + waitMs })
+    if (this.#waiting.size > 0) this.#env.soon()
+  }
+
+  /** Sends what has room by now. True while parts are left. */
+  flush(): boolean {
+    for (const reply of Array.from(this.#waiting)) {
+      this.#waiting.delete(reply)
+      // The reader asks again, and learns of the deletion then.
+      if (!reply.entry.isDeleted) this.#send(reply)
+    }
+    return this.#waiting.size > 0
+  }
+
+  #send(reply: Reply): void {
+    const { to, id, entry, until } = reply
+    const valueType = entry.type?.typeName ?? ''
+    while (reply.part === 0 || this.#env.hasRoom(to) || this.#env.now() >= until) {
+      const { state, layout, upTo } = this.#table.changesOf(entry, reply.upTo)
+      const part = reply.part++
+      const parts = upTo < entry.changes ? 0 : part + 1
+      reply.upTo = upTo
+      this.#env.post(to, { type: 'ReadPart', id, part, parts, valueType, state, layout })
+      if (parts > 0) return
+    }
+    this.#waiting.add(reply)
+  }
+}
+
+const WAITING_MAX = 1_000
+const WAIT_MS = 10_000
+
+interface Reply {
+  readonly to: UniqueAddress
+  readonly id: number
+  readonly entry: Entry
+  /** When it stops waiting for room, on the monotonic clock. */
+  readonly until: number
+  /** The next part, and the change number after which it begins. */
+  part: number
+  upTo: number
 }
 
 interface Pending {
