@@ -1,5 +1,5 @@
 import { Backoff } from './backoff.ts'
-import type { Sequenced } from './messages.ts'
+import type { Request, Sequenced } from './messages.ts'
 import type { ConsumerControllerSettings } from './settings.ts'
 
 export type ConsumerEffect<A> =
@@ -8,15 +8,7 @@ export type ConsumerEffect<A> =
   /** From now on `producer` of this message is whom requests go to. */
   | { readonly type: 'Follow'; readonly message: Sequenced<A> }
   /** To the producer that is followed. */
-  | {
-      readonly type: 'Request'
-      readonly incarnation: string
-      readonly session: number
-      readonly confirmedSeqNr: number
-      readonly requestUpToSeqNr: number
-      readonly resendFromSeqNr: number
-      readonly onlyFlowControl: boolean
-    }
+  | Request
   /** Ask the producer of this message to begin a session. */
   | { readonly type: 'Register'; readonly message: Sequenced<A> }
   /** A message that reaches nobody: what is here of it. */

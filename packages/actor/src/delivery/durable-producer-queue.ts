@@ -1,5 +1,3 @@
-import { ActorError, reasonOf } from '../errors.ts'
-import { type Platform, timerTask, type TimerTask } from '../platform.ts'
 import type { Entry, Restored } from './producer-window.ts'
 
 /**
@@ -23,64 +21,3 @@ export interface DurableProducerQueue<in out A> {
 
 /** What a queue has kept. */
 export type DurableState<A> = Restored<A>
-
-/** How long and how often to try. */
-export interface Patience {
-  readonly timeoutMs: number
-  readonly attempts: number
-  /** Asked before each attempt; what is over is not tried again. */
-  readonly isOver: () => boolean
-}
-
-/**
- * Does `work` again until it succeeds, at most as often as `patience` has it; then rejects with
- * QUEUE_FAILED and the last cause. Never settles once it is over.
- */
-export async function withPatience<T>(
-  platform: Platform,
-  { timeoutMs, attempts, isOver }: Patience,
-  work: () => Promise<T>,
-): Promise<T> {
-  let cause: unknown
-  for (let attempt = 1; attempt <= attempts; attempt++) {
-    if (isOver()) return NEVER
-    const startedAt = platform.clock.monotonicMs()
-    try {
-      return await within(platform, timeoutMs, work)
-    } catch (error) {
-      // Of a queue that knows better: to try again would not help.
-      if (error instanceof ActorError) throw error
-      cause = error
-    }
-    const restMs = startedAt + timeoutMs - platform.clock.monotonicMs()
-    if (restMs > 0 && attempt < attempts) await pause(platform, restMs)
-  }
-  throw new ActorError(
-    'QUEUE_FAILED',
-    `the durable queue failed ${attempts} times in a row, the last time with: ${reasonOf(cause)}`,
-    { cause },
-  )
-}
-
-async function within<T>(
-  platform: Platform,
-  timeoutMs: number,
-  work: () => Promise<T>,
-): Promise<T> {
-  let timer: TimerTask | undefined
-  const late = new Promise<never>((_, reject) => {
-    timer = timerTask(() => reject(new Error(`no response within ${timeoutMs} ms`)))
-    platform.timers.start(timer, timeoutMs)
-  })
-  try {
-    return await Promise.race([work(), late])
-  } finally {
-    if (timer !== undefined) platform.timers.cancel(timer)
-  }
-}
-
-function pause(platform: Platform, delayMs: number): Promise<void> {
-  return new Promise((resolve) => platform.timers.start(timerTask(resolve), delayMs))
-}
-
-const NEVER = new Promise<never>(() => {})

@@ -15,11 +15,8 @@ export type {
   SequencedChunk,
   SequencedMessage,
 } from './messages.ts'
-export {
-  ProducerController,
-  type ProducerControllerCommand,
-  type ProducerControllerOptions,
-} from './producer-controller.ts'
+export { ProducerController, type ProducerControllerCommand } from './producer-controller.ts'
+export type { ProducerControllerOptions } from './producer-driver.ts'
 export type { Entry, Payload, Restored } from './producer-window.ts'
 export {
   type ConsumerControllerSettings,

@@ -1,5 +1,5 @@
 import type { ActorRef } from '../actor-ref.ts'
-import type { Entry } from './producer-window.ts'
+import type { Send } from './producer-window.ts'
 
 // ---- between a producer and its controller ----
 
@@ -129,11 +129,7 @@ export interface Origin<in out A> {
 
 /** The message in which an entry travels. */
 export function sequenced<A>(
-  {
-    entry: { seqNr, ack, payload },
-    session,
-    isFirst,
-  }: { readonly entry: Entry<A>; readonly session: number; readonly isFirst: boolean },
+  { entry: { seqNr, ack, payload }, session, isFirst }: Send<A>,
   { producerId, incarnation, producer }: Origin<A>,
 ): Sequenced<A> {
   const numbers = { producerId, incarnation, session, seqNr, isFirst, ack, producer }

@@ -20,13 +20,15 @@ export interface Entry<A> {
   readonly ack: boolean
 }
 
+export interface Send<A> {
+  readonly type: 'Send'
+  readonly entry: Entry<A>
+  readonly session: number
+  readonly isFirst: boolean
+}
+
 export type ProducerEffect<A> =
-  | {
-      readonly type: 'Send'
-      readonly entry: Entry<A>
-      readonly session: number
-      readonly isFirst: boolean
-    }
+  | Send<A>
   /** The producer may hand over one message. */
   | { readonly type: 'RequestNext' }
   /** To be made durable; `stored` says when it is. */

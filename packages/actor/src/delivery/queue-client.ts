@@ -1,9 +1,7 @@
 import type { ActorContext } from '../actor-context.ts'
-import {
-  type DurableProducerQueue,
-  type DurableState,
-  withPatience,
-} from './durable-producer-queue.ts'
+import { ActorError, reasonOf } from '../errors.ts'
+import { type Platform, timerTask, type TimerTask } from '../platform.ts'
+import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
 import type { Entry } from './producer-window.ts'
 import type { ProducerControllerSettings } from './settings.ts'
 
@@ -76,16 +74,57 @@ export class QueueClient<A> {
   }
 
   #ask<T>(work: () => Promise<T>, onDone: (value: T) => QueueEvent<A>): void {
-    const { queueTimeoutMs, queueAttempts } = this.#settings
-    const patience = {
-      timeoutMs: queueTimeoutMs,
-      attempts: queueAttempts,
-      isOver: () => this.#isOver,
+    this.#context.pipeToSelf(this.#retry(work), onDone, (cause) => ({ type: 'QueueFailed', cause }))
+  }
+
+  /**
+   * Does `work` again until it succeeds, at most `queueAttempts` times; then rejects with
+   * QUEUE_FAILED and the last cause. Never settles after `end`.
+   */
+  async #retry<T>(work: () => Promise<T>): Promise<T> {
+    const { platform } = this.#context.system
+    const { queueTimeoutMs: timeoutMs, queueAttempts: attempts } = this.#settings
+    let cause: unknown
+    for (let attempt = 1; attempt <= attempts; attempt++) {
+      if (this.#isOver) return NEVER
+      const startedAt = platform.clock.monotonicMs()
+      try {
+        return await within(platform, timeoutMs, work)
+      } catch (error) {
+        // Of a queue that knows better: to try again would not help.
+        if (error instanceof ActorError) throw error
+        cause = error
+      }
+      const restMs = startedAt + timeoutMs - platform.clock.monotonicMs()
+      if (restMs > 0 && attempt < attempts) await pause(platform, restMs)
     }
-    this.#context.pipeToSelf(
-      withPatience(this.#context.system.platform, patience, work),
-      onDone,
-      (cause) => ({ type: 'QueueFailed', cause }),
+    throw new ActorError(
+      'QUEUE_FAILED',
+      `the durable queue failed ${attempts} times in a row, the last time with: ${reasonOf(cause)}`,
+      { cause },
     )
   }
 }
+
+async function within<T>(
+  platform: Platform,
+  timeoutMs: number,
+  work: () => Promise<T>,
+): Promise<T> {
+  let timer: TimerTask | undefined
+  const late = new Promise<never>((_, reject) => {
+    timer = timerTask(() => reject(new Error(`no response within ${timeoutMs} ms`)))
+    platform.timers.start(timer, timeoutMs)
+  })
+  try {
+    return await Promise.race([work(), late])
+  } finally {
+    if (timer !== undefined) platform.timers.cancel(timer)
+  }
+}
+
+function pause(platform: Platform, delayMs: number): Promise<void> {
+  return new Promise((resolve) => platform.timers.start(timerTask(resolve), delayMs))
+}
+
+const NEVER = new Promise<never>(() => {})

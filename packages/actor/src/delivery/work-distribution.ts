@@ -7,6 +7,7 @@ import {
   ProducerWindow,
   type ProducerWindowSettings,
   type Restored,
+  type Send,
 } from './producer-window.ts'
 
 /** One message for whoever has time. */
@@ -17,13 +18,7 @@ export interface Work<A> {
 }
 
 export type WorkEffect<A> =
-  | {
-      readonly type: 'Send'
-      readonly worker: string
-      readonly entry: Entry<A>
-      readonly session: number
-      readonly isFirst: boolean
-    }
+  | (Send<A> & { readonly worker: string })
   | { readonly type: 'ResendFirstIn'; readonly worker: string; readonly delayMs: number }
   | { readonly type: 'RequestNext' }
   | { readonly type: 'Store'; readonly entries: readonly Entry<A>[] }

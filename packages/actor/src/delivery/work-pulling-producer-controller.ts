@@ -5,20 +5,22 @@ import { Behaviors } from '../behaviors.ts'
 import { Receptionist } from '../receptionist.ts'
 import type { Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal } from '../refs/internal-ref.ts'
-import type { Signal } from '../signal.ts'
 import { checkNames } from '../system/unknown-name.ts'
 import type { DurableState } from './durable-producer-queue.ts'
-import {
-  type ConsumerControllerCommand,
-  type RegisterConsumer,
-  type Request,
-  type RequestNext,
-  sequenced,
+import type {
+  ConsumerControllerCommand,
+  RegisterConsumer,
+  Request,
+  RequestNext,
 } from './messages.ts'
-import { PRODUCER_OPTIONS, type ProducerControllerOptions } from './producer-controller.ts'
-import { type Accept, ProducerPort } from './producer-port.ts'
-import { QueueClient, type QueueEvent } from './queue-client.ts'
-import { type ProducerControllerSettings, producerControllerSettings } from './settings.ts'
+import {
+  type DriverMessage,
+  PRODUCER_OPTIONS,
+  type ProducerControllerOptions,
+  ProducerDriver,
+} from './producer-driver.ts'
+import type { Payload } from './producer-window.ts'
+import { producerControllerSettings } from './settings.ts'
 import { WorkDistribution, type WorkEffect } from './work-distribution.ts'
 
 /** What a work-pulling producer's controller understands. */
@@ -75,21 +77,16 @@ export const WorkPullingProducerController: {
   ) => {
     checkNames(options, PRODUCER_OPTIONS)
     const settings = producerControllerSettings(options.settings)
-    return Behaviors.setup<Message<A>>((context) => {
-      const driver = new WorkPullingDriver(context, producerId, options, settings)
+    return Behaviors.setup<Message<A> | DriverMessage<A>>((context) => {
+      const behavior = new WorkPullingDriver(context, producerId, options, settings).start()
       subscribe(context, workers)
-      return Behaviors.receive<Message<A>>(
-        (message) => driver.handle(message),
-        (signal) => driver.signalled(signal),
-      )
+      return behavior
     })
   },
 }
 
 type Message<A> =
-  | WorkPullingCommand<A>
-  | Accept<A>
-  | QueueEvent<A>
+  | Exclude<WorkPullingCommand<A>, { readonly type: 'Start' }>
   | Workers<A>
   | { readonly type: 'ResendFirst'; readonly worker: string }
 
@@ -107,100 +104,37 @@ function subscribe<A>(context: ActorContext<Message<A>>, workers: WorkerSource<A
   Receptionist.get(context.system).subscribe(workers, listener)
 }
 
-class WorkPullingDriver<A> {
-  readonly #context: ActorContext<Message<A>>
-  readonly #producerId: string
-  readonly #settings: ProducerControllerSettings
-  readonly #port: ProducerPort<A>
-  readonly #queue: QueueClient<A> | undefined
+class WorkPullingDriver<A> extends ProducerDriver<
+  A,
+  Message<A>,
+  WorkEffect<A>,
+  WorkDistribution<A>
+> {
   /** Each worker under the incarnation of its stream, which is how it calls us. */
   readonly #workers = new Map<string, WorkerRef<A>>()
   readonly #incarnations = new Map<unknown, string>()
-  /** Undefined until the durable queue is loaded. */
-  #works: WorkDistribution<A> | undefined
 
-  constructor(
-    context: ActorContext<Message<A>>,
-    producerId: string,
-    { chunking, durableQueue }: ProducerControllerOptions<A>,
-    settings: ProducerControllerSettings,
-  ) {
-    this.#context = context
-    this.#producerId = producerId
-    this.#settings = settings
-    this.#port = new ProducerPort(context, {
-      producerId,
-      chunking,
-      durableQueue,
-      partsMax: settings.bufferMax,
-    })
-    if (durableQueue === undefined) this.#works = new WorkDistribution(settings)
-    else {
-      this.#queue = new QueueClient(context, durableQueue, settings)
-      this.#queue.load()
-    }
-  }
-
-  handle(message: Message<A>): Behavior<Message<A>> {
+  protected handle(message: Message<A>): Behavior<Message<A> | DriverMessage<A>> {
     switch (message.type) {
-      case 'Start':
-        this.#port.start(message.producer)
-        this.#perform(this.#works?.started())
-        return Behaviors.same
       case 'Workers':
         this.#listed(message.workers)
         return Behaviors.same
       case 'RegisterConsumer': {
         const incarnation = this.#incarnations.get(internal(message.consumer).identity)
-        if (incarnation !== undefined) this.#perform(this.#works?.workerRegistered(incarnation))
+        if (incarnation !== undefined) this.perform(this.machine?.workerRegistered(incarnation))
         return Behaviors.same
       }
       case 'Request':
-        this.#perform(this.#works?.request(message.incarnation, message))
-        return Behaviors.same
-      case 'Accept':
-        this.#accept(message)
+        this.perform(this.machine?.request(message.incarnation, message))
         return Behaviors.same
       case 'ResendFirst':
-        this.#perform(this.#works?.resendFirst(message.worker))
+        this.perform(this.machine?.resendFirst(message.worker))
         return Behaviors.same
       case 'GetWorkerStats':
         message.replyTo.tell(this.#stats())
         return Behaviors.same
-      case 'Loaded':
-        this.#loaded(message.state)
-        return Behaviors.same
-      case 'Stored':
-        for (const { seqNr } of message.entries) this.#port.receipt(seqNr)
-        this.#perform(this.#works?.stored(message.entries))
-        return Behaviors.same
-      case 'ConfirmationsStored':
-        this.#queue?.confirmationsStored()
-        return Behaviors.same
-      case 'QueueFailed':
-        throw message.cause
       default:
         return message satisfies never
-    }
-  }
-
-  signalled(signal: Signal): Behavior<Message<A>> {
-    switch (signal.type) {
-      case 'Terminated':
-      case 'ChildFailed': {
-        if (this.#port.isProducer(signal.ref)) return Behaviors.stopped
-        const incarnation = this.#incarnations.get(internal(signal.ref).identity)
-        if (incarnation !== undefined) this.#lost(incarnation)
-        return Behaviors.same
-      }
-      case 'PreRestart':
-      case 'PostStop':
-        this.#end()
-        return Behaviors.same
-      case 'MessageAdaptionFailure':
-        return Behaviors.unhandled
-      default:
-        return signal satisfies never
     }
   }
 
@@ -208,63 +142,46 @@ class WorkPullingDriver<A> {
 
   #listed(refs: readonly WorkerRef<A>[]): void {
     const listed = new Set(refs.map((ref) => internal(ref).identity))
-    for (const [incarnation, ref] of this.#workers) {
+    for (const ref of this.#workers.values()) {
       if (listed.has(internal(ref).identity)) continue
-      this.#context.unwatch(ref)
-      this.#lost(incarnation)
+      this.context.unwatch(ref)
+      this.terminated(ref)
     }
     for (const ref of refs) {
       const { identity } = internal(ref)
       if (this.#incarnations.has(identity)) continue
-      const incarnation = this.#context.system.platform.random.id()
+      const incarnation = this.context.system.platform.random.id()
       this.#incarnations.set(identity, incarnation)
       this.#workers.set(incarnation, ref)
-      this.#context.watch(ref)
-      this.#perform(this.#works?.workerAdded(incarnation))
+      this.context.watch(ref)
+      this.perform(this.machine?.workerAdded(incarnation))
     }
   }
 
   /** What it had goes to others. */
-  #lost(incarnation: string): void {
-    const ref = this.#workers.get(incarnation)
-    if (ref === undefined) return
+  protected terminated(ref: ActorRef<never>): void {
+    const incarnation = this.#incarnations.get(internal(ref).identity)
+    if (incarnation === undefined) return
     this.#workers.delete(incarnation)
     this.#incarnations.delete(internal(ref).identity)
-    this.#context.timers.cancel(`first ${incarnation}`)
-    this.#perform(this.#works?.workerLost(incarnation))
+    this.context.timers.cancel(`first ${incarnation}`)
+    this.perform(this.machine?.workerLost(incarnation))
   }
 
   // ---- works ----
 
-  #accept({ message, replyTo }: Accept<A>): void {
-    const works = this.#works
-    const payloads = this.#port.accept(message, replyTo, works)
-    if (works === undefined || payloads === undefined) return
-    const effects = works.accept(payloads)
-    if (replyTo !== undefined) this.#port.promise(works.currentSeqNr, replyTo)
-    this.#perform(effects)
-  }
-
-  #perform(effects: readonly WorkEffect<A>[] = []): void {
-    const { self, timers } = this.#context
+  protected perform(effects: readonly WorkEffect<A>[] = []): void {
+    const { timers } = this.context
     for (const effect of effects) {
       switch (effect.type) {
         case 'Send':
-          this.#port.send(
-            effect.entry.payload,
-            this.#workers.get(effect.worker),
-            sequenced(effect, {
-              producerId: this.#producerId,
-              incarnation: effect.worker,
-              producer: self,
-            }),
-          )
+          this.send(effect, this.#workers.get(effect.worker), effect.worker)
           break
         case 'RequestNext':
-          if (this.#works !== undefined) this.#port.requestNext(this.#works)
+          this.requestNext()
           break
         case 'Store':
-          this.#queue?.storeSent(effect.entries)
+          this.queue?.storeSent(effect.entries)
           break
         case 'Done':
           this.#done(effect)
@@ -282,33 +199,28 @@ class WorkPullingDriver<A> {
 
   #done({ work, isCertain }: WorkEffect<A> & { type: 'Done' }): void {
     const { seqNr, payloads } = work
-    if (this.#queue !== undefined) {
-      this.#queue.storeConfirmed(payloads.map((_, i) => seqNr - payloads.length + 1 + i))
-    } else if (isCertain) this.#port.receipt(seqNr)
-    else this.#port.forget(seqNr)
+    if (this.queue !== undefined) {
+      this.queue.storeConfirmed(payloads.map((_, i) => seqNr - payloads.length + 1 + i))
+    } else if (isCertain) this.receipt(seqNr)
+    else this.forget(seqNr)
   }
 
-  #loaded(state: DurableState<A>): void {
-    const works = new WorkDistribution(this.#settings, true, state)
-    this.#works = works
-    for (const incarnation of this.#workers.keys()) this.#perform(works.workerAdded(incarnation))
-    if (this.#port.hasProducer) this.#perform(works.started())
+  protected restore(state: DurableState<A>): void {
+    const works = new WorkDistribution(this.settings, this.queue !== undefined, state)
+    this.machine = works
+    for (const incarnation of this.#workers.keys()) this.perform(works.workerAdded(incarnation))
   }
 
   #stats(): WorkerStats {
     return {
       type: 'WorkerStats',
       workers: this.#workers.size,
-      waiting: this.#works?.waiting ?? 0,
-      unconfirmed: this.#works?.unconfirmed.length ?? 0,
+      waiting: this.machine?.waiting ?? 0,
+      unconfirmed: this.machine?.unconfirmed.length ?? 0,
     }
   }
 
-  #end(): void {
-    if (this.#queue !== undefined) this.#queue.end()
-    else {
-      const works = this.#works?.unconfirmed ?? []
-      this.#port.dropUnconfirmed(works.flatMap(({ payloads }) => payloads))
-    }
+  protected unconfirmed(): readonly Payload<A>[] {
+    return this.machine?.unconfirmed.flatMap(({ payloads }) => payloads) ?? []
   }
 }

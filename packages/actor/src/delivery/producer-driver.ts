@@ -1,0 +1,281 @@
+import type { ActorContext } from '../actor-context.ts'
+import type { ActorRef } from '../actor-ref.ts'
+import type { Behavior } from '../behavior.ts'
+import { Behaviors } from '../behaviors.ts'
+import { reasonOf } from '../errors.ts'
+import { failAsk } from '../refs/undelivered.ts'
+import type { Signal } from '../signal.ts'
+import { captureCarried, withCarried } from '../system/tap.ts'
+import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
+import { type Chunking, payloadsOf } from './message-codec.ts'
+import {
+  type MessageWithConfirmation,
+  type RegisterConsumer,
+  type Request,
+  type RequestNext,
+  type Sequenced,
+  sequenced,
+} from './messages.ts'
+import type { Entry, Payload, Send } from './producer-window.ts'
+import { QueueClient, type QueueEvent } from './queue-client.ts'
+import type { ProducerControllerSettings } from './settings.ts'
+import { ValueAudit } from '../telemetry/value-audit.ts'
+
+/** How a producer's controller works. */
+export interface ProducerControllerOptions<in out A> {
+  /** What should differ from `defaultProducerControllerSettings`. */
+  readonly settings?: Partial<ProducerControllerSettings>
+  /** Keeps unconfirmed messages over the end of the controller. Default: they end with it. */
+  readonly durableQueue?: DurableProducerQueue<A>
+  /** Cuts large messages into parts. Default: each message travels in one piece. */
+  readonly chunking?: Chunking<A>
+}
+
+/** Their names: a misspelled queue would keep nothing. */
+export const PRODUCER_OPTIONS: Readonly<Record<keyof ProducerControllerOptions<never>, true>> = {
+  settings: true,
+  durableQueue: true,
+  chunking: true,
+}
+
+/** A message of the producer, as a message of its controller. */
+interface Accept<A> {
+  readonly type: 'Accept'
+  readonly message: A
+  readonly replyTo: ActorRef<number> | undefined
+}
+
+/** The messages that `ProducerDriver` handles for both protocols. */
+export type DriverMessage<A> =
+  | { readonly type: 'Start'; readonly producer: ActorRef<RequestNext<A>> }
+  | Accept<A>
+  | QueueEvent<A>
+
+/** The producer's side of a protocol's state machine. */
+interface Machine<A, Effect> {
+  /** True when the producer was asked for a message and has not sent it yet. */
+  readonly isAsked: boolean
+  readonly currentSeqNr: number
+  readonly confirmedSeqNr: number
+  started(): Effect[]
+  accept(payloads: readonly Payload<A>[], ack: boolean): Effect[]
+  stored(entries: readonly Entry<A>[]): Effect[]
+}
+
+type Context<A, Own> = ActorContext<Own | DriverMessage<A> | Request | RegisterConsumer<A>>
+
+/**
+ * A controller's side towards its producer and its durable queue: requests messages, stores them and
+ * sends receipts. A subclass adds the side towards consumers, whose messages are `Own`.
+ */
+export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect>> {
+  protected readonly context: Context<A, Own>
+  protected readonly producerId: string
+  protected readonly settings: ProducerControllerSettings
+  protected readonly queue: QueueClient<A> | undefined
+  /** Undefined until the durable queue is loaded. */
+  protected machine: M | undefined
+  readonly #chunking: Chunking<A> | undefined
+  readonly #durableQueue: DurableProducerQueue<A> | undefined
+  readonly #sendNextTo: ActorRef<A>
+  readonly #askNextTo: ActorRef<MessageWithConfirmation<A>>
+  /** Who waits for which number, lowest first. */
+  readonly #receipts = new Map<number, ActorRef<number>>()
+  /** The trace in which each buffered message was accepted. */
+  readonly #traces = new WeakMap<Payload<A>, unknown>()
+  #producer: ActorRef<RequestNext<A>> | undefined
+
+  constructor(
+    context: Context<A, Own>,
+    producerId: string,
+    { chunking, durableQueue }: ProducerControllerOptions<A>,
+    settings: ProducerControllerSettings,
+  ) {
+    this.context = context
+    this.producerId = producerId
+    this.settings = settings
+    this.#chunking = chunking
+    this.#durableQueue = durableQueue
+    if (durableQueue !== undefined) this.queue = new QueueClient(context, durableQueue, settings)
+    this.#sendNextTo = context.messageAdapter<A>((message) => ({
+      type: 'Accept',
+      message,
+      replyTo: undefined,
+    }))
+    this.#askNextTo = context.messageAdapter<MessageWithConfirmation<A>>(
+      ({ message, replyTo }) => ({ type: 'Accept', message, replyTo }),
+    )
+  }
+
+  /** Creates `machine`, and registers the consumers that are already known. */
+  protected abstract restore(state: DurableState<A>): void
+  protected abstract handle(message: Own): Behavior<Own | DriverMessage<A>>
+  protected abstract perform(effects?: readonly Effect[]): void
+  /** A watched actor other than the producer has stopped. */
+  protected abstract terminated(ref: ActorRef<never>): void
+  protected abstract unconfirmed(): readonly Payload<A>[]
+
+  start(): Behavior<Own | DriverMessage<A>> {
+    if (this.queue === undefined) this.restore({ currentSeqNr: 0, unconfirmed: [] })
+    else this.queue.load()
+    return Behaviors.receive(
+      (message) => this.#receive(message as DriverMessage<A>),
+      (signal) => this.#signalled(signal),
+    )
+  }
+
+  #receive(message: DriverMessage<A>): Behavior<Own | DriverMessage<A>> {
+    switch (message.type) {
+      case 'Start':
+        this.watchInstead(message.producer, this.#producer)
+        this.#producer = message.producer
+        this.perform(this.machine?.started())
+        return Behaviors.same
+      case 'Accept':
+        this.#accept(message)
+        return Behaviors.same
+      case 'Loaded':
+        this.restore(message.state)
+        if (this.#producer !== undefined) this.perform(this.machine?.started())
+        return Behaviors.same
+      case 'Stored':
+        for (const { seqNr } of message.entries) this.receipt(seqNr)
+        this.perform(this.machine?.stored(message.entries))
+        return Behaviors.same
+      case 'ConfirmationsStored':
+        this.queue?.confirmationsStored()
+        return Behaviors.same
+      case 'QueueFailed':
+        throw message.cause
+      default:
+        return this.handle(message)
+    }
+  }
+
+  #signalled(signal: Signal): Behavior<unknown> {
+    switch (signal.type) {
+      case 'Terminated':
+      case 'ChildFailed':
+        if (this.#producer?.equals(signal.ref) === true) return Behaviors.stopped
+        this.terminated(signal.ref)
+        return Behaviors.same
+      case 'PreRestart':
+      case 'PostStop':
+        if (this.queue === undefined) this.#dropUnconfirmed()
+        else this.queue.end()
+        return Behaviors.same
+      case 'MessageAdaptionFailure':
+        return Behaviors.unhandled
+      default:
+        return signal satisfies never
+    }
+  }
+
+  protected watchInstead(ref: ActorRef<never>, before: ActorRef<never> | undefined): void {
+    if (before?.equals(ref) === true) return
+    if (before !== undefined) this.context.unwatch(before)
+    this.context.watch(ref)
+  }
+
+  protected requestNext(): void {
+    if (this.machine === undefined) return
+    const { currentSeqNr, confirmedSeqNr } = this.machine
+    this.#producer?.tell({
+      type: 'RequestNext',
+      producerId: this.producerId,
+      currentSeqNr,
+      confirmedSeqNr,
+      sendNextTo: this.#sendNextTo,
+      askNextTo: this.#askNextTo,
+    })
+  }
+
+  /** Drops a message that was not requested or cannot be encoded. */
+  #accept({ message, replyTo }: Accept<A>): void {
+    const { machine } = this
+    if (machine?.isAsked !== true) return this.#drop(message, 'NotRequested')
+    const payloads = this.#payloadsOf(message, replyTo)
+    // The producer has used up its turn for nothing: it gets another one.
+    if (payloads === undefined) this.requestNext()
+    const carried = captureCarried(this.context.system, this.context.self, message)
+    if (payloads === undefined) return
+    if (carried !== undefined) for (const payload of payloads) this.#traces.set(payload, carried)
+    // With a durable queue the receipt comes from there.
+    const effects = machine.accept(payloads, replyTo !== undefined && this.queue === undefined)
+    if (replyTo !== undefined) this.#receipts.set(machine.currentSeqNr, replyTo)
+    this.perform(effects)
+  }
+
+  /** Sends an entry in its own trace, not in that of the message that opened the window. */
+  protected send(
+    effect: Send<A>,
+    to: ActorRef<Sequenced<A>> | undefined,
+    incarnation: string,
+  ): void {
+    const { self, system } = this.context
+    const message = sequenced(effect, { producerId: this.producerId, incarnation, producer: self })
+    withCarried(system, this.#traces.get(effect.entry.payload), () => to?.tell(message))
+  }
+
+  #payloadsOf(message: A, replyTo: Accept<A>['replyTo']): readonly Payload<A>[] | undefined {
+    const { bufferMax } = this.settings
+    let payloads: readonly Payload<A>[]
+    try {
+      payloads = ValueAudit.get(this.context.system).json('queue', () => {
+        const parts = payloadsOf(message, this.#chunking)
+        if (parts.length === 1) this.#durableQueue?.check?.(message)
+        return parts
+      })
+    } catch (error) {
+      failAsk(replyTo, {
+        code: 'NOT_ENCODABLE',
+        message: `the message was not sent: ${reasonOf(error)}`,
+      })
+      this.context.log.error(
+        { err: error },
+        'message could not be encoded and was dropped. Fix the message or the codec',
+      )
+      this.#drop(message, 'NotEncodable')
+      return undefined
+    }
+    if (payloads.length <= bufferMax) return payloads
+    failAsk(replyTo, {
+      code: 'NOT_ENCODABLE',
+      message: `the message needs ${payloads.length} chunks, more than bufferMax (${bufferMax}), and was not sent; raise bufferMax or chunking.bytesMax`,
+    })
+    this.#drop(message, 'MessageTooLarge')
+    return undefined
+  }
+
+  protected receipt(seqNr: number): void {
+    this.#receipts.get(seqNr)?.tell(seqNr)
+    this.#receipts.delete(seqNr)
+  }
+
+  /** Receipts for all up to this number; with `isEach` false for this one only, and none for the others. */
+  protected receiptsUpTo(toSeqNr: number, isEach: boolean): void {
+    for (const seqNr of this.#receipts.keys()) {
+      if (seqNr > toSeqNr) break
+      if (isEach || seqNr === toSeqNr) this.receipt(seqNr)
+      else this.forget(seqNr)
+    }
+  }
+
+  /** It is not known what became of this number: whoever waits hears nothing. */
+  protected forget(seqNr: number): void {
+    this.#receipts.delete(seqNr)
+  }
+
+  /** Reports what is lost with a controller that stops. */
+  #dropUnconfirmed(): void {
+    for (const payload of this.unconfirmed()) {
+      if (payload.type === 'Whole') this.#drop(payload.message, 'Unconfirmed')
+      else if (payload.isLast) this.#drop(payload.bytes, 'Unconfirmed')
+    }
+  }
+
+  #drop(message: unknown, reason: string): void {
+    const { self, system } = this.context
+    system.deadLetters.drop(message, self, reason)
+  }
+}
