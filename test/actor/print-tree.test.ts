@@ -1,5 +1,5 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
-import { type ActorCell, internal, printTree, type TreeBounds } from '@troupe/actor/spi'
+import { type ActorCell, internal, printTree } from '@troupe/actor/spi'
 import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
@@ -13,8 +13,8 @@ const parent = (...counts: readonly number[]): Behavior<unknown> =>
 
 async function fixture() {
   const kit = ActorTestKit.create()
-  const print = (ref: ActorRef<never>, bounds?: TreeBounds): string[] =>
-    printTree(internal(ref) as ActorCell, bounds).split('\n')
+  const print = (ref: ActorRef<never>): string[] =>
+    printTree(internal(ref) as ActorCell).split('\n')
   return { kit, print, [Symbol.asyncDispose]: () => kit.shutdown() }
 }
 
@@ -107,13 +107,11 @@ describe('the printed tree', () => {
     const ref = f.kit.spawn(parent(1_000), 'top')
     await f.kit.settle()
 
-    expect(f.print(ref, { childrenMax: 2 })).toEqual([
+    expect(f.print(ref)).toEqual([
       'top  idle, 1000 children',
-      '├─ c1  idle',
-      '├─ c2  idle',
-      '└─ … 998 more',
+      ...Array.from({ length: 20 }, (_, i) => `├─ c${i + 1}  idle`),
+      '└─ … 980 more',
     ])
-    expect(f.print(ref)).toHaveLength(22)
   })
 
   it('has an end in a system of any size, and shows the actors near the root first', async () => {
@@ -121,13 +119,13 @@ describe('the printed tree', () => {
     const ref = f.kit.spawn(parent(3, 20, 20), 'top')
     await f.kit.settle()
 
-    const lines = f.print(ref, { actorsMax: 30, childrenMax: 20 })
+    const lines = f.print(ref)
 
-    expect(lines.filter((line) => !line.includes('…'))).toHaveLength(30)
+    expect(lines.filter((line) => !line.includes('…'))).toHaveLength(1_000)
     expect(lines.filter((line) => /^[├└]─ c/.test(line))).toHaveLength(3)
     expect(lines.filter((line) => line.includes('…')).slice(0, 2)).toEqual([
-      '│  │  └─ … 20 more',
-      '│  │  └─ … 20 more',
+      '   │  └─ … 4 more',
+      '   │  └─ … 20 more',
     ])
   })
 

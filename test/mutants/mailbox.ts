@@ -4,7 +4,7 @@ const cell = 'packages/actor/src/cell/actor-cell.ts'
 const turn = 'packages/actor/src/cell/turn.ts'
 const rare = 'packages/actor/src/mailbox/mailbox.ts'
 const ring = 'packages/actor/src/mailbox/ring.ts'
-const priority = 'packages/actor/src/mailbox/priority-queue.ts'
+const heap = 'packages/actor/src/mailbox/heap.ts'
 const dispatcher = 'packages/actor/src/system/dispatcher.ts'
 const children = 'packages/actor/src/cell/children.ts'
 const mailbox = ['test/actor/mailbox', 'test/actor/priority-mailbox']
@@ -141,16 +141,16 @@ export const mailboxMutants: readonly Mutant[] = [
   },
   {
     name: 'equal priorities come in reverse',
-    file: priority,
-    search: 'one.number < other.number',
-    replacement: 'one.number > other.number',
+    file: heap,
+    search: 'one.order < other.order',
+    replacement: 'one.order > other.order',
     tests: mailbox,
   },
   {
     name: 'a priority queue looks at one of two children only',
-    file: priority,
-    search: 'if (right < heap.length && comesBefore(heap[right] as Entry, heap[child] as Entry)) {',
-    replacement: 'if (right < 0) {',
+    file: heap,
+    search: 'if (right !== undefined && comesBefore(right, nodes[child] as Node<T>)) child++',
+    replacement: 'void right',
     tests: mailbox,
   },
   {

@@ -3,39 +3,31 @@ import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD, IDLE, NOT_STARTED } from '../cell/cell-status.ts'
 import { mailboxSize } from '../mailbox/mailbox.ts'
 
-/** How much of a tree is printed; what is left out is counted. */
-export interface TreeBounds {
-  /** Most actors in all. Default 1,000. */
-  readonly actorsMax?: number
-  /** Most children of one actor, the oldest. Default 20. */
-  readonly childrenMax?: number
-}
+const ACTORS_MAX = 1_000
+/** Most children of one actor, the oldest. */
+const CHILDREN_MAX = 20
 
 /**
  * The actors from `root` down, one a line, oldest children first: its name, what it is doing, how
  * many messages wait for it, how many it has put aside, how many children it has.
  *
- * Never more than `bounds` allow, so it may be called in a process with a million actors. Actors
+ * Never more than `ACTORS_MAX`, so it may be called in a process with a million actors. Actors
  * near the root are printed first when not all can be: what is cut off is said where it was.
  */
-export function printTree(root: ActorCell, bounds: TreeBounds = {}): string {
-  const shown = chosen(root, bounds.actorsMax ?? 1_000, bounds.childrenMax ?? 20)
+export function printTree(root: ActorCell): string {
+  const shown = chosen(root)
   const lines: string[] = []
   print(root, shown, '', '', lines)
   return lines.join('\n')
 }
 
 /** The children to be printed of each actor to be printed; level by level, until there are enough. */
-function chosen(
-  root: ActorCell,
-  actorsMax: number,
-  childrenMax: number,
-): Map<ActorCell, ActorCell[]> {
+function chosen(root: ActorCell): Map<ActorCell, ActorCell[]> {
   const shown = new Map<ActorCell, ActorCell[]>([[root, []]])
   // A map can be added to while it is walked: the walk comes to what was added.
   for (const [cell, children] of shown) {
     for (const child of cell.extras?.children?.values() ?? []) {
-      if (children.length >= childrenMax || shown.size >= actorsMax) break
+      if (children.length >= CHILDREN_MAX || shown.size >= ACTORS_MAX) break
       children.push(child)
       shown.set(child, [])
     }
