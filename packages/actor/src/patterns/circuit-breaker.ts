@@ -79,11 +79,7 @@ export class CircuitBreaker {
   readonly #callTimeoutMs: number
   readonly #isFailure: (error: unknown) => boolean
   readonly #isRepeat: (error: unknown) => boolean
-  #succeeded = 0
-  #failed = 0
-  #timedOut = 0
-  #refused = 0
-  #opened = 0
+  readonly #counts = { succeeded: 0, failed: 0, timedOut: 0, refused: 0, opened: 0 }
 
   /** INVALID_SETTING when a setting is out of range. */
   constructor(system: ActorSystem, name: string, settings: CircuitBreakerSettings) {
@@ -107,13 +103,7 @@ export class CircuitBreaker {
 
   /** Counted since it was made. */
   get metrics(): CircuitBreakerMetrics {
-    return {
-      succeeded: this.#succeeded,
-      failed: this.#failed,
-      timedOut: this.#timedOut,
-      refused: this.#refused,
-      opened: this.#opened,
-    }
+    return { ...this.#counts }
   }
 
   /**
@@ -126,7 +116,7 @@ export class CircuitBreaker {
     this.#advance()
     const permit = this.#machine.begin(this.#now())
     if (permit === undefined) {
-      this.#refused++
+      this.#counts.refused++
       return Promise.reject(this.#circuitOpen())
     }
     return this.#run(permit, work)
@@ -135,14 +125,14 @@ export class CircuitBreaker {
   /** Counts a success that `call` did not see, like a reply that came as a message. */
   succeed(): void {
     this.#advance()
-    this.#succeeded++
+    this.#counts.succeeded++
     this.#settle(this.#machine.current, true)
   }
 
   /** Counts a failure that `call` did not see. */
   fail(): void {
     this.#advance()
-    this.#failed++
+    this.#counts.failed++
     this.#settle(this.#machine.current, false)
   }
 
@@ -171,7 +161,7 @@ export class CircuitBreaker {
       }
       const timeout: TimerTask = timerTask(() => {
         if (!end()) return
-        this.#timedOut++
+        this.#counts.timedOut++
         this.#settle(permit, false)
         lateError = this.#callTimedOut()
         controller?.abort(lateError)
@@ -180,15 +170,15 @@ export class CircuitBreaker {
       timers.start(timeout, this.#callTimeoutMs)
       const onValue = (value: T): void => {
         if (!end()) return
-        this.#succeeded++
+        this.#counts.succeeded++
         this.#settle(permit, true)
         resolve(value)
       }
       const onError = (error: unknown): void => {
         if (!end()) return
         const isFailure = this.#judge(error)
-        if (isFailure) this.#failed++
-        else this.#succeeded++
+        if (isFailure) this.#counts.failed++
+        else this.#counts.succeeded++
         if (!this.#isRepeat(error) || this.state !== 'Closed') this.#settle(permit, !isFailure)
         reject(error)
       }
@@ -220,7 +210,7 @@ export class CircuitBreaker {
       this.#report({ type: 'CircuitClosed', name })
       return
     }
-    this.#opened++
+    this.#counts.opened++
     const { failures } = machine
     this.#report({ type: 'CircuitOpened', name, failures, resetMs: this.remainingMs })
   }

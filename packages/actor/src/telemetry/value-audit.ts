@@ -30,10 +30,16 @@ export class ValueAudit {
 
   private constructor(system: ActorSystem) {
     this.#system = system
-    const help = 'Values sent or stored without a part, such as their class; sampled under load.'
     MetricSources.get(system).add({
       counts: () => this.incomplete,
-      figures: [['values_incomplete_total', help, Object.entries<number>, 'channel']],
+      figures: [
+        [
+          'values_incomplete_total',
+          'Values sent or stored without a part, such as their class; sampled under load.',
+          Object.entries<number>,
+          'channel',
+        ],
+      ],
     })
   }
 
