@@ -39,7 +39,7 @@ export function expectationText(failed: FailedExpectation): string {
   ].join('\n')
 }
 
-function section(title: string, lines: readonly string[]): string[] {
+export function section(title: string, lines: readonly string[]): string[] {
   return lines.length === 0 ? [] : [title, ...lines.map(indented)]
 }
 

@@ -1,5 +1,6 @@
 import type { Clock, Executor, Platform } from '@troupe/actor'
 import { AwaitedAsks } from './awaited-asks.ts'
+import { WALL_START_MS } from './cluster/wall-clock.ts'
 import { type Duration, durationMs } from './duration.ts'
 import { TestKitError } from './errors.ts'
 import { HeapTimers } from './heap-timers.ts'
@@ -196,7 +197,6 @@ function neverSettles(what: string): TestKitError {
   )
 }
 
-const WALL_START_MS = 1_767_225_600_000
 const TURNS_MAX = 1_000_000
 const READINGS_MAX = 50_000
 const FIRED_MAX = 200_000

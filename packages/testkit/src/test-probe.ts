@@ -1,6 +1,5 @@
-import { type ActorRef, type ActorSystem, Behaviors } from '@troupe/actor'
+import { type ActorRef, type ActorSystem, Behaviors, reasonOf } from '@troupe/actor'
 import { typeOf } from '@troupe/actor/spi'
-import { awaitAssert } from './await-assert.ts'
 import { type Duration, durationMs } from './duration.ts'
 import { TestKitError } from './errors.ts'
 import { expectationText } from './expectation-text.ts'
@@ -251,13 +250,22 @@ export class TestProbe<in out M> {
     const clock = this.#clock
     const byDefault = clock === undefined ? this.#waitMs : 0
     await clock?.settle()
-    return awaitAssert(assertion, {
-      who: this.ref.path,
-      everyMs: Math.max(durationMs(options.every ?? POLL_MS), 1),
-      limitMs: this.#limitMs(options.within, byDefault),
-      nowMs: () => this.#nowMs,
-      pass: (ms) => (clock === undefined ? pause(ms) : clock.advance(ms)),
-    })
+    const everyMs = Math.max(durationMs(options.every ?? POLL_MS), 1)
+    const limitMs = this.#limitMs(options.within, byDefault)
+    const endsAt = this.#nowMs + limitMs
+    for (let tries = 1; ; tries++) {
+      try {
+        return await assertion()
+      } catch (cause) {
+        const pauseMs = Math.min(everyMs, endsAt - this.#nowMs)
+        if (pauseMs <= 0) {
+          const howOften = tries === 1 ? 'once' : `${tries} times within ${limitMs} ms`
+          const text = `${this.ref.path} tried an assertion ${howOften}, and it still fails: ${reasonOf(cause)}`
+          throw new TestKitError('EXPECTATION_FAILED', text, { cause })
+        }
+        await (clock === undefined ? pause(pauseMs) : clock.advance(pauseMs))
+      }
+    }
   }
 
   /**

@@ -157,8 +157,19 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
       throw wrongType('context.ask needs target, create, options, onReply and onError')
     }
     this.inTurn('ask')
-    this.pipeToSelf(first.ask(second as Create, options), onReply, onError)
+    this.askOther(first, second as Create, options, onReply, onError)
     return undefined
+  }
+
+  /** `context.ask` after its checks; the cell of the test kit records it instead. */
+  protected askOther(
+    target: Askable<unknown>,
+    create: Create,
+    options: AskOptions,
+    onReply: (reply: unknown) => unknown,
+    onError: (error: unknown) => unknown,
+  ): void {
+    this.pipeToSelf(target.ask(create, options), onReply, onError)
   }
 
   equals(other: ActorRef<never>): boolean {

@@ -87,7 +87,7 @@ export class BehaviorTestKit<in out M> {
         `${this.ref.path} expected a message in its inbox to run, but there is none`,
       )
     }
-    this.#cell.turn(() => this.#cell.handleOldest())
+    this.#cell.turn(() => this.#cell.handle(this.#cell.waiting.shift()))
   }
 
   /** Handles the messages of `selfInbox` until there is none, those that come meanwhile included. */

@@ -12,6 +12,7 @@ import {
 } from '@troupe/actor'
 import type { SystemCore } from '@troupe/actor/spi'
 import { CapturedLogs } from '../captured-logs.ts'
+import { WALL_START_MS } from '../cluster/wall-clock.ts'
 import { TestKitError } from '../errors.ts'
 import { HeapTimers } from '../heap-timers.ts'
 import { KeyedRandom } from '../keyed-random.ts'
@@ -142,6 +143,5 @@ function neverSettles(what: string): TestKitError {
   )
 }
 
-const WALL_START_MS = 1_767_225_600_000
 const TURNS_MAX = 100_000
 const FIRED_MAX = 100_000

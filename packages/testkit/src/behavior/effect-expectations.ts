@@ -1,5 +1,5 @@
 import { TestKitError } from '../errors.ts'
-import { indented } from '../expectation-text.ts'
+import { indented, section } from '../expectation-text.ts'
 import { differences, matches, show } from '../matching.ts'
 import type { Effect, EffectOf, EffectType } from './effects.ts'
 
@@ -51,10 +51,6 @@ function pick(effect: object, expected: object): object {
   return Object.fromEntries(
     fields.map((key) => [key, (effect as Readonly<Record<string, unknown>>)[key]]),
   )
-}
-
-function section(title: string, lines: readonly string[]): string[] {
-  return lines.length === 0 ? [] : [title, ...lines.map(indented)]
 }
 
 const SHOWN_MAX = 10

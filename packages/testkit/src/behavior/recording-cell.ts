@@ -18,13 +18,12 @@ import {
   type Kind,
   SystemMessage,
   typeOf,
-  wrongType,
 } from '@troupe/actor/spi'
 import { TestKitError } from '../errors.ts'
 import { show } from '../matching.ts'
 import type { BehaviorWorld } from './behavior-world.ts'
-import type { Effect } from './effects.ts'
-import { recordingStash, RecordingTimers, ReplyRef } from './recording-facilities.ts'
+import type { Effect, TimerMode } from './effects.ts'
+import { recordingStash, ReplyRef } from './recording-facilities.ts'
 
 /**
  * A real cell that notes what its behavior does through the context, and does nothing by itself: what
@@ -104,11 +103,6 @@ export class RecordingCell extends ActorCell {
     cause()
     this.#world.drain()
     for (const entry of this.waiting.splice(before)) super.enqueue(entry)
-  }
-
-  /** The oldest of what waits is handled next. */
-  handleOldest(): void {
-    super.enqueue(this.waiting.shift())
   }
 
   handle(message: unknown): void {
@@ -217,10 +211,32 @@ export class RecordingCell extends ActorCell {
   }
 
   override get timers(): TimerScheduler<unknown> {
-    return new RecordingTimers(super.timers, {
-      started: (effect, start) => this.#noteTimer((fire) => ({ ...effect, fire }), start),
-      cancelled: (effect) => this.#note(effect),
-    })
+    const timers = super.timers
+    const recorded =
+      (mode: TimerMode, start: keyof TimerScheduler<unknown> & `start${string}`) =>
+      (key: string, message: unknown, delayMs: number, firstMs: number = delayMs): void => {
+        const initialDelayMs = mode === 'Single' ? delayMs : firstMs
+        const replaced = timers.isTimerActive(key)
+        const timer = { key, message, mode, delayMs, initialDelayMs, replaced }
+        this.#noteTimer(
+          (fire) => ({ type: 'TimerScheduled', ...timer, fire }),
+          () => timers[start](key, message, delayMs, initialDelayMs),
+        )
+      }
+    return {
+      startSingleTimer: recorded('Single', 'startSingleTimer'),
+      startTimerWithFixedDelay: recorded('FixedDelay', 'startTimerWithFixedDelay'),
+      startTimerAtFixedRate: recorded('FixedRate', 'startTimerAtFixedRate'),
+      isTimerActive: (key) => timers.isTimerActive(key),
+      cancel: (key) => {
+        timers.cancel(key)
+        this.#note({ type: 'TimerCancelled', key })
+      },
+      cancelAll: () => {
+        timers.cancelAll()
+        this.#note({ type: 'AllTimersCancelled' })
+      },
+    }
   }
 
   override setReceiveTimeout(
@@ -256,36 +272,9 @@ export class RecordingCell extends ActorCell {
     return ref
   }
 
-  override ask<Reply>(
-    create: (replyTo: ActorRef<Reply>) => unknown,
-    options: AskOptions,
-  ): Promise<Reply>
-  override ask<T, Reply>(
-    target: Askable<T>,
-    create: (replyTo: ActorRef<Reply>) => T,
-    options: AskOptions,
-    onReply: (reply: Reply) => unknown,
-    onError: (error: unknown) => unknown,
-  ): undefined
-  override ask(
-    first: Create | Askable<unknown>,
-    second: AskOptions | Create,
-    options?: AskOptions,
-    onReply?: (reply: unknown) => unknown,
-    onError?: (error: unknown) => unknown,
-  ): Promise<unknown> | undefined {
-    if (typeof first === 'function') return super.ask(first, second as AskOptions)
-    if (options === undefined || onReply === undefined || onError === undefined) {
-      throw wrongType('context.ask needs target, create, options, onReply and onError')
-    }
-    this.inTurn('ask')
-    this.#ask(first, second as Create, options, onReply, onError)
-    return undefined
-  }
-
-  #ask(
+  protected override askOther(
     target: Askable<unknown>,
-    create: Create,
+    create: (replyTo: ActorRef<unknown>) => unknown,
     { timeoutMs }: AskOptions,
     onReply: (reply: unknown) => unknown,
     onError: (error: unknown) => unknown,
@@ -362,8 +351,6 @@ export class RecordingCell extends ActorCell {
     this.#note(effect)
   }
 }
-
-type Create = (replyTo: ActorRef<unknown>) => unknown
 
 /** What the effects can do. */
 const ACTIONS = ['fire', 'respond', 'timeout', 'fail', 'succeed'] as const

@@ -71,32 +71,24 @@ export class SimulatedDisk extends MemoryDisk {
 
   /** A request that fails takes as long as one that reads what is not there. */
   #refused(call: string, needsSpace: boolean): Promise<never> | undefined {
-    if (this.#troubles.size === 0) return undefined
-    try {
-      this.#mayFail(call, needsSpace)
-      return undefined
-    } catch (error) {
-      return super.read('').then(() => {
-        throw error
-      })
-    }
-  }
-
-  #mayFail(call: string, needsSpace: boolean): void {
     for (const trouble of this.#troubles) {
       if (trouble.type === 'Full' && needsSpace) {
-        throw this.#failure('ENOSPC', `no space left on device, ${call}`)
+        return this.#failure('ENOSPC', `no space left on device, ${call}`)
       }
       if (trouble.type === 'Failing' && this.#draws.next() < trouble.chance) {
-        throw this.#failure('EIO', `i/o error, ${call}`)
+        return this.#failure('EIO', `i/o error, ${call}`)
       }
     }
+    return undefined
   }
 
   /** As Node.js has it: an error with the code of the operating system. */
-  #failure(code: string, text: string): Error {
+  #failure(code: string, text: string): Promise<never> {
     this.#failed++
-    return Object.assign(new Error(`${code}: ${text}`), { code })
+    const error = Object.assign(new Error(`${code}: ${text}`), { code })
+    return super.read('').then(() => {
+      throw error
+    })
   }
 }
 

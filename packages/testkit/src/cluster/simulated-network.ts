@@ -39,7 +39,7 @@ export class SimulatedNetwork {
   #cuts = new Counted()
   #refused = new Counted()
   /** Limits in bytes per millisecond, of ways and of readers; the lowest of one place counts. */
-  #limits = new Limits()
+  readonly #limits = new Set<{ readonly places: readonly string[]; readonly bytesPerMs: number }>()
   #slow = new Map<string, Delay>()
   #delay: Delay = DEFAULT_DELAY
   #bytes = 0
@@ -53,7 +53,13 @@ export class SimulatedNetwork {
       world,
       isHeldUp: (way, to) => this.#cuts.has(way) || this.#paused.has(to),
       isRefused: (way) => this.#refused.has(way),
-      bytesPerMs: (way, to) => Math.min(this.#limits.of(way), this.#limits.of(to)),
+      bytesPerMs: (way, to) => {
+        let lowest = Infinity
+        for (const { places, bytesPerMs } of this.#limits) {
+          if (places.includes(way) || places.includes(to)) lowest = Math.min(lowest, bytesPerMs)
+        }
+        return lowest
+      },
       delayMs: (way, draws) => {
         const { minMs, meanExtraMs, loss = 0 } = this.#slow.get(way) ?? this.#delay
         let delayMs = minMs - Math.log(1 - draws.next()) * meanExtraMs
@@ -176,11 +182,10 @@ export class SimulatedNetwork {
     if (!(bytesPerSecond > 0)) {
       throw outOfRange(`a limit must be > 0 bytes a second, got ${bytesPerSecond}`)
     }
-    const limits = this.#limits
-    const limit = { bytesPerMs: bytesPerSecond / 1_000 }
-    for (const place of places) limits.add(place, limit)
+    const limit = { places, bytesPerMs: bytesPerSecond / 1_000 }
+    this.#limits.add(limit)
     return this.#undoing(`${text} ${Math.round(bytesPerSecond)} B/s`, () => {
-      for (const place of places) limits.remove(place, limit)
+      this.#limits.delete(limit)
     })
   }
 
@@ -319,31 +324,6 @@ class Counted {
     const count = (this.#counts.get(key) ?? 0) - 1
     if (count > 0) this.#counts.set(key, count)
     else this.#counts.delete(key)
-  }
-}
-
-interface Limit {
-  readonly bytesPerMs: number
-}
-
-/** What limits the bytes at some places: several limits may hold at one place, and the lowest counts. */
-class Limits {
-  readonly #limits = new Map<string, Limit[]>()
-
-  of(place: string): number {
-    if (this.#limits.size === 0) return Infinity
-    const all = this.#limits.get(place) ?? []
-    return Math.min(...all.map(({ bytesPerMs }) => bytesPerMs))
-  }
-
-  add(place: string, limit: Limit): void {
-    this.#limits.set(place, [...(this.#limits.get(place) ?? []), limit])
-  }
-
-  remove(place: string, limit: Limit): void {
-    const left = (this.#limits.get(place) ?? []).filter((each) => each !== limit)
-    if (left.length > 0) this.#limits.set(place, left)
-    else this.#limits.delete(place)
   }
 }
 

@@ -120,7 +120,7 @@ export class Wire {
   closed(end: WireEnd, reason: string): void {
     const other = this.#other(end)
     this.#wayFrom(end).push(() => other.ended(reason))
-    this.#isOver()
+    this.forgetIfClosed()
   }
 
   /** What is on the wire is lost, and both ends hear of it, each as soon as it can be reached. */
@@ -135,14 +135,10 @@ export class Wire {
   died(node: string): void {
     for (const end of [this.#near, this.#far]) if (end.node === node) end.isClosed = true
     this.break('connection reset')
-    this.#isOver()
+    this.forgetIfClosed()
   }
 
-  ended(): void {
-    this.#isOver()
-  }
-
-  #isOver(): void {
+  forgetIfClosed(): void {
     if (this.#near.isClosed && this.#far.isClosed) this.#host.over(this)
   }
 
@@ -286,7 +282,7 @@ class WireEnd implements Link {
   ended(reason: string): void {
     if (this.isClosed) return
     this.isClosed = true
-    this.#wire.ended()
+    this.#wire.forgetIfClosed()
     this.handlers?.onClose(reason)
   }
 }

@@ -154,8 +154,8 @@ interface Frame {
 
 function faultOf(kind: FaultKind, draws: Random, frame: Frame): Fault | undefined {
   const { names, atMs, forMs } = frame
-  const [a, b] = shuffled(draws, names)
-  if (a === undefined) return undefined
+  if (names.length < (ALONE.has(kind) ? 1 : 2)) return undefined
+  const [a, b] = shuffled(draws, names) as [string, string]
   switch (kind) {
     case 'Crash':
       return { type: kind, atMs, forMs, node: a, losesDisk: draws.next() < frame.diskLossChance }
@@ -176,31 +176,6 @@ function faultOf(kind: FaultKind, draws: Random, frame: Frame): Fault | undefine
       return { type: kind, atMs, forMs, node: a, trouble: troubleOf(draws) }
     case 'SlowReader':
       return { type: kind, atMs, forMs, node: a, bytesPerSecond: logUniform(draws, 500, 100_000) }
-    case 'Partition':
-    case 'Flapping':
-    case 'Bridge':
-    case 'Swizzle':
-    case 'OneWayCut':
-    case 'Refuse':
-    case 'Slow':
-    case 'Bandwidth':
-    case 'BreakLinks':
-    case 'Stall':
-    case 'HalfOpen':
-      return b === undefined ? undefined : faultBetween(kind, draws, frame, a, b)
-    default:
-      return kind satisfies never
-  }
-}
-
-function faultBetween(
-  kind: Exclude<FaultKind, Alone>,
-  draws: Random,
-  { names, atMs, forMs }: Frame,
-  a: string,
-  b: string,
-): Fault | undefined {
-  switch (kind) {
     case 'Partition':
       return { type: kind, atMs, forMs, groups: groupsOf(draws, names) }
     case 'Flapping': {
@@ -243,15 +218,17 @@ function faultBetween(
   }
 }
 
-type Alone =
-  | 'Crash'
-  | 'Pause'
-  | 'ClockFreeze'
-  | 'SlowNode'
-  | 'ClockJump'
-  | 'ClockDrift'
-  | 'Disk'
-  | 'SlowReader'
+/** The kinds that hit one node; the others need two. */
+const ALONE: ReadonlySet<FaultKind> = new Set([
+  'Crash',
+  'Pause',
+  'ClockFreeze',
+  'SlowNode',
+  'ClockJump',
+  'ClockDrift',
+  'Disk',
+  'SlowReader',
+])
 
 function troubleOf(draws: Random): DiskTrouble {
   const type = (['Full', 'Failing', 'Slow'] as const)[draws.below(3)]
