@@ -350,8 +350,8 @@ describe('a question that a behavior asks', () => {
     effect.respond(42)
 
     expect(seen).toEqual(['tick'])
-    expect(failureOf(() => effect.respond(1))).toContain('has its outcome already')
-    expect(failureOf(() => effect.timeout())).toContain('has its outcome already')
+    expect(failureOf(() => effect.respond(1))).toContain('has already settled')
+    expect(failureOf(() => effect.timeout())).toContain('has already settled')
     expect(seen).toEqual(['tick'])
   })
 

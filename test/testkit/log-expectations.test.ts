@@ -78,7 +78,7 @@ describe('a test that expects logs', () => {
     )
 
     expect(text).toMatch(
-      /^expected 1 line in the log like \{ level: 'warn', phrase: 'disk is full' \}, but there were 0\nlogged meanwhile \(\* is meant\):\n {4}info 'disk is full' \{/,
+      /^expected 1 line in the log like \{ level: 'warn', phrase: 'disk is full' \}, but there were 0\nlogged meanwhile \(\* matches\):\n {4}info 'disk is full' \{/,
     )
     expect(text).toContain("actor: '/user/chatty'")
     expect(text).not.toContain('before')
