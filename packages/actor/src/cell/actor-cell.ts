@@ -353,8 +353,13 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
       (messages) => this.putBack(messages),
       (call) => this.inTurn(call),
       (message) => this.system.deadLetters.drop(message, this, 'StashCleared'),
-      (message) => this.dispatcher.tap?.entryOf(this, message) ?? message,
+      (message) => this.stashEntry(message),
     ))
+  }
+
+  /** The form in which a message is stashed. */
+  stashEntry(message: unknown): unknown {
+    return this.dispatcher.tap?.entryOf(this, message) ?? message
   }
 
   messageAdapter<R>(adapt: (reply: R) => unknown): ActorRef<R> {
