@@ -81,7 +81,7 @@ function partsOf(text) {
   if (text === undefined) return undefined
   const [, first, last = first] = /^([1-9]\d*)(?:-([1-9]\d*))?$/.exec(text) ?? []
   const parts = [Number(first), Number(last)]
-  return parts[0] <= parts[1] ? parts : misused('--part needs a number from 1 on, or two: 1-2500')
+  return parts[0] <= parts[1] ? parts : misused('--part needs a number >= 1, or two: 1-2500')
 }
 
 function misused(what) {

@@ -62,9 +62,15 @@ it('metrics.md has every metric with its help text', () => {
   const metrics = sources.flatMap(({ text }) => [
     ...text.matchAll(/\[\s*'([a-z_]+)',\s*'([^'\n]+\.)',/g),
   ])
+  const ofApps = sourcesIn(['apps']).flatMap(({ text }) => [
+    ...text.matchAll(/'(ad_\w+)',\s*['"](.+?\.)['"],/g),
+  ])
 
   expect(new Map(rowsOf(page('metrics')).map(([name, , help]) => [name, help]))).toEqual(
-    new Map(metrics.map(([, name, help]) => [`troupe_${name}`, help])),
+    new Map([
+      ...metrics.map(([, name, help]) => [`troupe_${name}`, help] as const),
+      ...ofApps.map(([, name, help]) => [name, help] as const),
+    ]),
   )
 })
 
