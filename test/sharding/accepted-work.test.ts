@@ -1,7 +1,9 @@
-import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
+import { type ActorRef, askAgain, type Behavior, Behaviors } from '@troupe/actor'
+import type { Delivery } from '@troupe/actor/delivery'
 import { ClusterSingleton, localClusterSettings } from '@troupe/cluster'
 import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
 import { ClusterSharding, EntityType, type StartOptions } from '@troupe/sharding'
+import { ShardingConsumerController, ShardingProducerController } from '@troupe/sharding/delivery'
 import { CapturedLogs } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
@@ -533,4 +535,168 @@ describe('a buffer larger than the link queue arrives complete and in order', ()
 
     expect(got).toEqual(range(501))
   })
+})
+
+describe('an entity that moves with a long backlog', () => {
+  it.each([
+    ['tell', 'Tick'],
+    ['tell', { type: 'Tick' }],
+    ['pipe', { type: 'Tick' }],
+  ])('does not pass on what it sent itself (%s %j)', async (how, tick) => {
+    const done: number[] = []
+    const ticks: string[] = []
+    await using pair = await start<unknown>((sleep, _, { name }) =>
+      Behaviors.setup((context) => {
+        if (how === 'tell') void sleep(500).then(() => context.self.tell(tick))
+        else context.pipeToSelf(sleep(500), () => tick, String)
+        return Behaviors.receive(async (message) => {
+          if (typeof message === 'number') await sleep(100).then(() => done.push(message))
+          else if (how === 'pipe' && name === 'a') context.stash(1).stash(message)
+          else ticks.push(name)
+          return Behaviors.same
+        })
+      }),
+    )
+    for (const n of range(100)) pair.near.entityRef('x').tell(n)
+    await pair.clock.advance('1s')
+    await pair.cluster.run(pair.a.stop())
+    await pair.clock.advance('10s')
+
+    expect(done).toEqual(range(100))
+    expect(ticks).toEqual(how === 'tell' ? ['a', 'b'] : ['b'])
+  })
+
+  it.each([false, true])(
+    'has its timers before the backlog (remembered: %s)',
+    async (rememberEntities) => {
+      const fired: string[] = []
+      await using pair = await start<string>(
+        (sleep) =>
+          Behaviors.receive(async (message, { timers }) => {
+            if (message === 'Place') {
+              timers.startSingleTimer('expire', 'Expire', 20_000)
+              for (const key of ['first', 'second']) timers.startSingleTimer(key, 'Remind', 20_000)
+            } else if (message === 'Pay') timers.cancel('expire')
+            else if (message === 'Work') await sleep(100)
+            else fired.push(message)
+            return Behaviors.same
+          }),
+        { rememberEntities },
+      )
+      for (const message of ['Place', ...range(100).map(() => 'Work'), 'Pay'])
+        pair.near.entityRef('x').tell(message)
+      await pair.cluster.run(pair.a.stop())
+      await pair.clock.advance('30s')
+
+      expect(fired).toEqual(['Remind', 'Remind'])
+    },
+  )
+
+  it.each([false, true])('gets each reliable delivery once (stashed: %s)', async (stashes) => {
+    const done: number[] = []
+    await using pair = await start((sleep, _, { name }) =>
+      ShardingConsumerController.create(
+        Behaviors.receive<Delivery<number>>(async (delivery, context) => {
+          const { message, confirmTo, seqNr } = delivery
+          await sleep(500)
+          if (stashes && name === 'a') context.stash(1).stash(delivery)
+          else {
+            done.push(message)
+            confirmTo.tell({ type: 'Confirmed', seqNr })
+          }
+          return Behaviors.same
+        }),
+      ),
+    )
+    const producer = pair.b.system.systemActorOf(
+      ShardingProducerController.create('p', pair.far),
+      'p',
+    )
+    for (const message of range(30)) producer.tell({ type: 'Deliver', entityId: 'x', message })
+    await pair.clock.advance('1s')
+    await pair.cluster.run(pair.a.stop())
+    await pair.clock.advance('40s')
+
+    expect(done).toEqual(range(30))
+  })
+})
+
+it.each(['deadline', 'another key'])(
+  'a timer started in onRecovered replaces the moved one (%s)',
+  async (key) => {
+    const store = memoryStore()
+    const fired: string[] = []
+    await using pair = await start<string>((_, id, { system, name }) => {
+      Persistence.start(system, { store })
+      return DurableState.behavior<string, boolean>({
+        id: `job|${id}`,
+        empty: false,
+        onRecovered: (isPlaced, { timers }) => {
+          if (isPlaced) timers.startSingleTimer(key, 'Expire', 0)
+        },
+        onCommand: (_state, command, { timers }) => {
+          if (command === 'Place') timers.startSingleTimer('deadline', 'Expire', 10_000)
+          else fired.push(name)
+          return Effect.persist(command === 'Place')
+        },
+      })
+    })
+    pair.near.entityRef('x').tell('Place')
+    await pair.cluster.run(pair.a.stop())
+    await pair.clock.advance('20s')
+
+    expect(fired).toEqual(['b'])
+  },
+)
+
+it.each(['tell', 'timer'])('an endless loop does not hold up the last node (%s)', async (how) => {
+  await using pair = await start<string>((sleep) =>
+    Behaviors.receive(async (_, { self, timers }) => {
+      if (how === 'tell') self.tell('Poll')
+      else timers.startSingleTimer('poll', 'Poll', 50)
+      await sleep(100)
+      return Behaviors.same
+    }),
+  )
+  await pair.cluster.run(pair.b.stop())
+  pair.near.entityRef('x').tell('Poll')
+  const before = pair.cluster.world.now
+  await pair.cluster.run(pair.a.stop())
+
+  expect(pair.cluster.world.now - before).toBeLessThan(2_500)
+})
+
+it('the asks of a singleton that exceeds stopTimeoutMs fail with the cause', async () => {
+  await using cluster = await TestCluster.start({ nodes: 2, settings: localClusterSettings() })
+  const behavior = () => Behaviors.receive<object>(() => new Promise(() => {}))
+  const [, proxy] = cluster.nodes.map(({ system }) =>
+    ClusterSingleton.get(system).init({ name: 'worker', behavior, stopTimeoutMs: 1_000 }),
+  )
+  const failures = range(2).map(async () =>
+    proxy?.ask((replyTo) => ({ replyTo }), { timeoutMs: 20_000 }).catch(String),
+  )
+  await cluster.clock.advance('2s')
+  await cluster.run(cluster.nodes[0].stop())
+
+  expect(await cluster.run(Promise.all(failures))).toEqual([
+    expect.stringContaining('stopped by force'),
+    expect.stringContaining('ActorStopped'),
+  ])
+})
+
+it('askAgain retries a request whose handler a leave has abandoned', async () => {
+  await using pair = await start<{ replyTo: ActorRef<string> }>((sleep, _, { name }) =>
+    Behaviors.receive(async ({ replyTo }) => {
+      if (name === 'a') await sleep(12_000)
+      replyTo.tell(name)
+      return Behaviors.same
+    }),
+  )
+  const reply = askAgain(pair.far.entityRef('x'), (replyTo: ActorRef<string>) => ({ replyTo }), {
+    timeoutMs: 15_000,
+    attempts: 3,
+  }).catch(String)
+  await pair.cluster.run(pair.a.stop())
+
+  expect(await pair.cluster.run(reply)).toBe('b')
 })

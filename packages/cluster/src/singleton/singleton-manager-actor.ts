@@ -1,6 +1,7 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import {
   type ActorCell,
+  failAsk,
   gated,
   internal,
   isBusy,
@@ -321,6 +322,10 @@ class Driver<M> {
     }
     this.#announceGone()
     this.#isStopping = true
+    failAsk((internal(this.#instance.ref) as ActorCell).extras?.awaited, {
+      code: 'OUTCOME_UNKNOWN',
+      message: `singleton ${this.#singleton.name} was stopped by force while it handled the request, which may or may not take effect; see its node's log`,
+    })
     this.#context.stop(this.#instance.ref)
   }
 

@@ -10,6 +10,7 @@ import {
 } from '@troupe/actor'
 import type { Confirmed, Delivery } from '@troupe/actor/delivery'
 import { type ActorCell, captureCarried, FunctionRef } from '@troupe/actor/spi'
+import { EntityCell } from '../region/entity-cell.ts'
 import { Inbox, type InboxEffect } from './inbox.ts'
 import type { Deliverable, Dispatch, Reminder } from './messages.ts'
 
@@ -127,6 +128,8 @@ class DeliveryInterceptor implements Interceptor<unknown> {
       seqNr,
       confirmTo,
     }
+    // A stashed delivery must not move: the producer resends it.
+    if (this.#cell instanceof EntityCell) this.#cell.direct = delivery
     // Also an entity that goes on after a failure gets the message again.
     const failed = (error: unknown): never => {
       inbox.interrupted()

@@ -1,7 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Clock } from '@troupe/actor'
-import { type ActorCell, type ActorTimer, singleTimers, stopAfterMailbox } from '@troupe/actor/spi'
+import { type ActorTimer, singleTimers, Special, stopAfterMailbox } from '@troupe/actor/spi'
 import { registerWireValue } from '@troupe/cluster/spi'
+import type { EntityCell } from './entity-cell.ts'
 
 /** A single timer on its way to the next incarnation of its entity. It travels in place of a message. */
 export class CarriedTimer {
@@ -26,11 +27,11 @@ export class CarriedTimer {
 export const inheritedTimers: WeakSet<ActorTimer> = new WeakSet()
 
 /**
- * Starts `timers` in an entity after its setup, unless it has started one with the same key or message. An
- * entity that is loading its state through `pipeToSelf` gets `loadMs` to replace them.
+ * Starts `timers` in an entity after its setup and recovery, unless it has started one with the same key or
+ * message. An entity that is loading its state through `pipeToSelf` gets `loadMs` to replace them.
  */
 export function resumeTimers(
-  cell: ActorCell,
+  cell: EntityCell,
   timers: readonly CarriedTimer[],
   loadMs: number,
 ): void {
@@ -40,13 +41,30 @@ export function resumeTimers(
     const delayMinMs = (cell.extras?.pendingPipes ?? 0) > 0 ? loadMs : 0
     for (const { key, message, remainingMs } of timers) {
       if (cell.timers.isTimerActive(key)) continue
-      if (own.some((timer) => isDeepStrictEqual(timer.message, message))) continue
+      if (
+        own.some(
+          (timer) => !inheritedTimers.has(timer) && isDeepStrictEqual(timer.message, message),
+        )
+      )
+        continue
       cell.timers.startSingleTimer(key, message, Math.max(remainingMs, delayMinMs))
     }
     for (const timer of singleTimers(cell)) if (!own.includes(timer)) inheritedTimers.add(timer)
     return true
   }
-  stopAfterMailbox(cell, { keeps })
+  // The signal that makes a persistent entity recover goes first, and its commands last.
+  const afterSetup = (): boolean => {
+    const entries = cell.takeMailbox()
+    cell.putBack(entries.filter((entry) => !isSignal(entry)))
+    cell.giveBack(new Special('Stop', { keeps }))
+    cell.putBack(entries.filter(isSignal))
+    return true
+  }
+  stopAfterMailbox(cell, { keeps: afterSetup })
+}
+
+function isSignal(entry: unknown): boolean {
+  return entry instanceof Special && entry.type === 'Signal'
 }
 
 // The remaining time is sent, so clock skew has no effect.

@@ -28,7 +28,8 @@ import { entityPath, StartEntity } from '../entity-ref.ts'
 import { AskTracker, type Blocker } from './ask-tracker.ts'
 import { Entities, type Entity } from './entities.ts'
 import { CarriedTimer, inheritedTimers, resumeTimers } from './carried-timer.ts'
-import { GracefulStop, type StopCause } from './graceful-stop.ts'
+import { EntityCell } from './entity-cell.ts'
+import { BRIEF_MS, GracefulStop, type StopCause } from './graceful-stop.ts'
 import { ParkedWork, type Wake } from './parked-work.ts'
 
 /** A request of an entity to its region. */
@@ -75,6 +76,8 @@ export class EntityHost<M> {
   readonly #blockers = new Map<unknown, Blocker>()
   #leaveDeadline = Infinity
   #transferAt = Infinity
+  /** When `hasBacklog` last saw a routed message. */
+  #routedAt: number | undefined
   readonly #env: Environment<M>
   readonly #parked: ParkedWork
   /** The first timer of each key that has kept an entity from passivating since its last message. */
@@ -85,6 +88,9 @@ export class EntityHost<M> {
   constructor(context: ActorContext<HostCommand | Wake>, env: Environment<M>) {
     const { type, cluster: permission, settings, memory } = env
     this.#env = env
+    const region = context as unknown as ActorCell
+    region.newChild = (name) =>
+      new EntityCell(region.dispatcher, region, name, region.system.nextUid())
     this.#parked = new ParkedWork(context)
     this.#type = type
     this.#log = new SparingLog(context.log, context.system.platform.clock)
@@ -173,7 +179,7 @@ export class EntityHost<M> {
   tell(entity: Entity, message: unknown): void {
     this.#entities.used(entity)
     if (message instanceof StartEntity) message.replyTo.tell('Started')
-    else entity.ref.tell(message)
+    else (entity.ref as EntityCell).route(message)
   }
 
   /** True when a message for `entityId` would have to be kept until its entity can start. */
@@ -261,16 +267,19 @@ export class EntityHost<M> {
     return this.#parked.has(shard)
   }
 
-  /** Whether any entity has messages to handle. Pipes alone do not count: they may be an endless loop. */
+  /** Whether any entity has messages to handle. Self-sent ones count only briefly: they may be an endless loop. */
   get hasBacklog(): boolean {
     if (this.#type.isDaemon === true) return false
+    const now = this.#now()
+    let isWorking = false
     for (const { ref } of this.#entities.all()) {
       const cell = cellOf(ref)
-      if (cell.extras?.held === 'Restarting') continue
-      if (mailboxSize(cell) > 0 || cell.extras?.held === 'Awaiting') return true
-      if (hasStash(cell) && isBusy(cell)) return true
+      if (cell.extras?.held === 'Restarting' || !isBusy(cell)) continue
+      if (mailboxSize(cell) === 0 && cell.extras?.held !== 'Awaiting' && !hasStash(cell)) continue
+      isWorking = true
+      if (cell.hasRouted()) this.#routedAt = now
     }
-    return this.waitingCount > 0
+    return (isWorking && now - (this.#routedAt ??= now) < BRIEF_MS) || this.waitingCount > 0
   }
 
   // ---- ending ----
@@ -397,7 +406,7 @@ export class EntityHost<M> {
     const { cause, isStopped, isAbandoned } = ending
     if (isStopped && !isAbandoned) {
       const message = `${entityPath(this.#type.name, entity.id)} was stopped by force while it handled the request, which may or may not take effect; raise the sharding settings leaveTimeoutMs and handOffTimeoutMs`
-      failAsk(cell.extras?.awaited, { code: 'HANDLER_TIMED_OUT', message })
+      failAsk(cell.extras?.awaited, { code: 'OUTCOME_UNKNOWN', message })
     }
     if (cause === 'Wish') return
     const { clock } = cell.system.platform
@@ -410,7 +419,8 @@ export class EntityHost<M> {
       if (isLoop) this.#env.links.timerLost(entity.id, timer.key, 'Passivated')
       else timers.push(new CarriedTimer(timer.key, timer.message, remainingMs(timer), clock))
     }
-    ending.unhandled = ending.unhandled.concat(timers)
+    // Timers go first, because a message of the backlog may cancel one.
+    ending.unhandled = [...timers, ...ending.unhandled]
   }
 
   #park(
@@ -500,8 +510,8 @@ export class EntityHost<M> {
   }
 }
 
-function cellOf(ref: ActorRef<never>): ActorCell {
-  return internal(ref).identity as ActorCell
+function cellOf(ref: ActorRef<never>): EntityCell {
+  return internal(ref).identity as EntityCell
 }
 
 function hasStash({ extras }: ActorCell): boolean {

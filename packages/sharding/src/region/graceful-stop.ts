@@ -1,14 +1,6 @@
-import {
-  type ActorCell,
-  type Gate,
-  isBusy,
-  mailboxSize,
-  Special,
-  stopAfterMailbox,
-  tellLast,
-  untold,
-} from '@troupe/actor/spi'
+import { type Gate, isBusy, Special, stopAfterMailbox, tellLast, untold } from '@troupe/actor/spi'
 import type { EntityType } from '../entity-type.ts'
+import { type EntityCell, isRouted } from './entity-cell.ts'
 
 /** Why an entity stops. `Wish`: it called `passivate`. `Shard`: its shard moves or stops. */
 export type StopCause = 'Idle' | 'Evicted' | 'Wish' | 'Shard'
@@ -28,7 +20,7 @@ export class GracefulStop implements Gate {
   isAbandoned = false
   /** Mailbox entries for the next incarnation, oldest first. */
   unhandled: readonly unknown[] = []
-  readonly #cell: ActorCell
+  readonly #cell: EntityCell
   readonly #type: EntityType<never>
   readonly #beganAt: number
   #progressAt: number
@@ -40,7 +32,7 @@ export class GracefulStop implements Gate {
   #wasRequeued = false
   #stashedMin = Infinity
 
-  constructor(cell: ActorCell, type: EntityType<never>, cause: StopCause, now: number) {
+  constructor(cell: EntityCell, type: EntityType<never>, cause: StopCause, now: number) {
     this.#cell = cell
     this.#type = type
     this.cause = cause
@@ -103,31 +95,19 @@ export class GracefulStop implements Gate {
     if (this.isAbandoned) return true
     if (this.isStopped) this.#takeBacklog()
     // The handler of a stop message may have forwarded or refused the stash, so that one stays.
-    else if (this.#isDone && (this.cause !== 'Wish' || this.#ignoresResults)) this.#takeBacklog(0)
+    else if (this.#isDone && (this.cause !== 'Wish' || this.#ignoresResults)) this.#takeBacklog([])
     return this.isStopped || this.#isDone || this.#stopMessage?.opened !== undefined
   }
 
-  /** Takes the stash, and the messages ahead of the stop among the first `count` mailbox entries. */
-  #takeBacklog(count: number = mailboxSize(this.#cell)): void {
-    const cell = this.#cell
-    const taken = [...(cell.extras?.stash?.drain() ?? [])]
-    const staying: Special[] = []
-    for (let left = count; left > 0; left--) {
-      const entry = cell.first !== undefined ? cell.first : cell.queue?.take()
-      cell.first = undefined
-      if (entry instanceof Special && entry.type !== 'Observed') {
-        staying.push(entry)
-        if (entry.subject === this || entry === this.#stopMessage) break
-      } else {
-        if (entry instanceof Special) cell.specials--
-        taken.push(entry)
-      }
-    }
-    cell.putBack(staying)
+  /** Takes the routed messages out of the stash and `mailbox`. */
+  #takeBacklog(mailbox: readonly unknown[] = this.#cell.takeMailbox()): void {
+    const entries = [...(this.#cell.extras?.stash?.drain() ?? []), ...mailbox]
+    this.#cell.putBack(entries.filter((entry) => !isRouted(entry)))
     this.unhandled = this.unhandled.concat(
-      taken.filter((entry) => untold(entry) !== this.#type.stopMessage),
+      entries.filter((entry) => isRouted(entry) && untold(entry) !== this.#type.stopMessage),
     )
   }
 }
 
-const BRIEF_MS = 1_000
+/** The time for work that may be endless. */
+export const BRIEF_MS = 1_000

@@ -1,0 +1,75 @@
+import { ActorCell, type Gate, mailboxSize, Special, stopAfterMailbox } from '@troupe/actor/spi'
+
+/**
+ * The cell of an entity. It tells *routed* messages, sent to the entity's id, from *direct* ones, sent to this
+ * incarnation's ref. Only routed messages may go to the next incarnation: a direct one could be a stale result,
+ * or the tick of a loop that the next incarnation starts again.
+ */
+export class EntityCell extends ActorCell {
+  /** The direct message that was handled last, in case the handler stashes it. */
+  direct: unknown = undefined
+  /** Whether routed messages may be unhandled; or the marker queued behind them. */
+  private routed: boolean | Gate = false
+
+  route(message: unknown): void {
+    const { tap } = this.dispatcher
+    this.routed = true
+    if (tap === null) this.enqueue(message)
+    else tap.tell(this, message)
+  }
+
+  override tell(message: unknown): void {
+    if (message === undefined || this.isTerminated) this.enqueue(message)
+    else this.enqueueObserved(this.dispatcher.tap?.told(this, message), message, DIRECT)
+  }
+
+  override tellSpecial(special: Special): void {
+    const { type, subject, value, carried } = special
+    if (type !== 'Adapted') return super.tellSpecial(special)
+    const adapt = (reply: unknown): unknown => (this.direct = (subject as typeof adapt)(reply))
+    super.tellSpecial(new Special(type, adapt, value, carried))
+  }
+
+  override stashEntry(message: unknown): unknown {
+    const isDirect = message === this.direct
+    this.direct = undefined
+    if (!isDirect) return super.stashEntry(message)
+    return new Special('Observed', DIRECT, message, this.dispatcher.tap?.told(this, message))
+  }
+
+  /** To be polled. False once the routed messages have been handled. */
+  hasRouted(): boolean {
+    if (this.routed === true) {
+      const marker: Gate = {
+        keeps: () => {
+          if (this.routed === marker) this.routed = (this.extras?.stash?.size ?? 0) > 0
+          return true
+        },
+      }
+      stopAfterMailbox(this, (this.routed = marker))
+    }
+    return this.routed !== false
+  }
+
+  /** Empties the mailbox. Entries of the runtime must be returned with `putBack`. */
+  takeMailbox(): unknown[] {
+    return Array.from({ length: mailboxSize(this) }, () => {
+      const entry = this.first !== undefined ? this.first : this.queue?.take()
+      this.first = undefined
+      if (entry instanceof Special && entry.type === 'Observed') this.specials--
+      return entry
+    })
+  }
+}
+
+/** For an entry of a mailbox or stash. Direct messages have a gate, also those from other nodes. */
+export function isRouted(entry: unknown): boolean {
+  return !(entry instanceof Special) || (entry.type === 'Observed' && entry.subject === undefined)
+}
+
+const DIRECT: Gate = {
+  keeps: ({ value }, cell) => {
+    ;(cell as EntityCell).direct = value
+    return false
+  },
+}
