@@ -32,7 +32,7 @@ export const replicationMutants: readonly Mutant[] = [
   },
   {
     name: 'a counter adds what arrives',
-    file: crdt('internal/slots'),
+    file: crdt('internal/slot-counter'),
     search: '    if (up > slot.up || down > slot.down) this.#raise(slot, up, down)\n',
     replacement:
       '    if (up > slot.up || down > slot.down) this.#raise(slot, slot.up + up, down)\n',

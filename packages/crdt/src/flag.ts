@@ -1,6 +1,4 @@
 import type { Digest, Replica } from './crdt.ts'
-import { Dotted } from './dotted.ts'
-import type { Dot } from './internal/author.ts'
 import { DotList } from './internal/dot-list.ts'
 import type { Path } from './internal/dot-wire.ts'
 
@@ -16,27 +14,20 @@ export interface ReadonlyFlag {
   toJSON(): boolean
 }
 
-abstract class Flag extends Dotted implements ReadonlyFlag {
-  protected readonly dots: DotList = new DotList(this.store)
-
+abstract class Flag extends DotList implements ReadonlyFlag {
   /** False at first. */
   abstract get isEnabled(): boolean
 
   /** Switches it on, and undoes what was said before as far as it is known here. */
   enable(): void {
     this.checkOpen()
-    this.dots.replaceAll(this.path, true)
+    this.replace(this.dots, true)
   }
 
   /** Switches it off, and undoes what was said before as far as it is known here. */
   disable(): void {
     this.checkOpen()
-    this.dots.replaceAll(this.path, false)
-  }
-
-  /** Yields once when it was switched after number `since`. */
-  *changedSince(since: number): Generator<'value'> {
-    if (since < this.changes) yield 'value'
+    this.replace(this.dots, false)
   }
 
   /** Whether it is enabled. */
@@ -50,24 +41,8 @@ abstract class Flag extends Dotted implements ReadonlyFlag {
     return false
   }
 
-  protected get isBlank(): boolean {
-    return this.dots.isEmpty
-  }
-
   protected accepts(path: Path, depth: number, value: unknown): boolean {
     return path.length === depth && typeof value === 'boolean'
-  }
-
-  protected added(dot: Dot): void {
-    this.dots.added(dot)
-  }
-
-  protected removed(dot: Dot): void {
-    this.dots.removed(dot)
-  }
-
-  protected wipe(): void {
-    this.dots.clear()
   }
 }
 

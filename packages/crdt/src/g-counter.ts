@@ -38,6 +38,6 @@ export class GCounter extends SlotCounter implements ReadonlyGCounter {
 
   /** Adds `by`, an integer of at least 0, to this replica's slot. Throws `INVALID_INCREMENT` for others. */
   increment(by = 1): void {
-    this.slots.add(by, 0)
+    this.add(by, 0)
   }
 }

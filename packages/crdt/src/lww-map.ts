@@ -10,7 +10,6 @@ import {
   hashStamped,
   isLater,
   keptCopy,
-  type Stamped,
   type StampedEntry,
   valueCodec,
   writeValueOf,
@@ -213,21 +212,17 @@ export class LWWMap<K extends string, V>
   }
 
   includes(other: LWWMap<K, V>): boolean {
-    return other.#isWithin(this.#live, this.#removed)
+    for (const entries of [other.#live, other.#removed]) {
+      for (const theirs of entries.values()) {
+        const mine = this.#find(theirs.key)
+        if (mine === undefined || isLater(theirs, mine)) return false
+      }
+    }
+    return true
   }
 
   toJSON(): Record<K, V> {
     return Object.fromEntries(this.entries()) as Record<K, V>
-  }
-
-  #isWithin(live: ReadonlyMap<K, Stamped>, removed: ReadonlyMap<K, Stamped>): boolean {
-    for (const mine of [this.#live, this.#removed]) {
-      for (const entry of mine.values()) {
-        const theirs = live.get(entry.key) ?? removed.get(entry.key)
-        if (theirs === undefined || isLater(entry, theirs)) return false
-      }
-    }
-    return true
   }
 
   #mergeEntry(entry: Entry<K, V>): boolean {

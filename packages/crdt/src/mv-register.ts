@@ -1,6 +1,4 @@
 import type { Digest, Replica } from './crdt.ts'
-import { Dotted } from './dotted.ts'
-import type { Dot } from './internal/author.ts'
 import { DotList } from './internal/dot-list.ts'
 import type { Path } from './internal/dot-wire.ts'
 import { elementKey } from './internal/element-key.ts'
@@ -24,10 +22,9 @@ export interface ReadonlyMVRegister<V> {
  * rather merge by hand than have one writer win, as in `LWWRegister`.
  * Source: MV-Register (Shapiro et al., 2011; Almeida, Shoker, Baquero, 2018).
  */
-export class MVRegister<V> extends Dotted implements ReadonlyMVRegister<V> {
+export class MVRegister<V> extends DotList implements ReadonlyMVRegister<V> {
   /** What nodes call the type. */
   static readonly typeName = 'MVRegister'
-  readonly #dots = new DotList(this.store)
 
   private constructor(replica: Replica) {
     super(replica)
@@ -45,7 +42,7 @@ export class MVRegister<V> extends Dotted implements ReadonlyMVRegister<V> {
 
   get values(): readonly V[] {
     const values = new Map<string, V>()
-    for (const { value } of this.#dots) values.set(elementKey(value), value as V)
+    for (const { value } of this.dots) values.set(elementKey(value), value as V)
     if (values.size < 2) return [...values.values()]
     return [...values].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value)
   }
@@ -54,35 +51,14 @@ export class MVRegister<V> extends Dotted implements ReadonlyMVRegister<V> {
   set(value: V): void {
     this.checkOpen()
     checkUserValue(value, this.store.valueBytesMax)
-    this.#dots.replaceAll(this.path, keptCopy(value, this.store.replica))
-  }
-
-  /** Yields once when something was set after number `since`. */
-  *changedSince(since: number): Generator<'value'> {
-    if (since < this.changes) yield 'value'
+    this.replace(this.dots, keptCopy(value, this.store.replica))
   }
 
   toJSON(): readonly V[] {
     return this.values
   }
 
-  protected get isBlank(): boolean {
-    return this.#dots.isEmpty
-  }
-
   protected accepts(path: Path, depth: number, _value: unknown): boolean {
     return path.length === depth
-  }
-
-  protected added(dot: Dot): void {
-    this.#dots.added(dot)
-  }
-
-  protected removed(dot: Dot): void {
-    this.#dots.removed(dot)
-  }
-
-  protected wipe(): void {
-    this.#dots.clear()
   }
 }

@@ -39,11 +39,11 @@ export class PNCounter extends SlotCounter implements ReadonlyPNCounter {
 
   /** Adds `by`, an integer of at least 0. Throws `INVALID_INCREMENT` for others. */
   increment(by = 1): void {
-    this.slots.add(by, 0)
+    this.add(by, 0)
   }
 
   /** Takes away `by`, an integer of at least 0. Throws `INVALID_INCREMENT` for others. */
   decrement(by = 1): void {
-    this.slots.add(0, by)
+    this.add(0, by)
   }
 }

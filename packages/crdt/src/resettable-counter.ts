@@ -1,5 +1,4 @@
 import type { Digest, Replica } from './crdt.ts'
-import { Dotted } from './dotted.ts'
 import { CrdtError } from './errors.ts'
 import type { Dot } from './internal/author.ts'
 import { DotList } from './internal/dot-list.ts'
@@ -24,11 +23,9 @@ export interface ReadonlyResettableCounter {
  * a replica that is gone. Where nothing is ever reset, `PNCounter` takes less.
  * Source: the embedded counter of Riak data types; causal counters (Almeida, Shoker, Baquero, 2018).
  */
-export class ResettableCounter extends Dotted implements ReadonlyResettableCounter {
+export class ResettableCounter extends DotList implements ReadonlyResettableCounter {
   /** What nodes call the type. */
   static readonly typeName = 'ResettableCounter'
-  /** Of each replica what it has counted: the dot with the greatest number, should there be two. */
-  readonly #dots = new DotList(this.store)
   /** Undefined: to be added up. */
   #sum: number | undefined
 
@@ -70,41 +67,32 @@ export class ResettableCounter extends Dotted implements ReadonlyResettableCount
     this.wipe()
   }
 
-  /** Yields once when something was counted after number `since`. */
-  *changedSince(since: number): Generator<'value'> {
-    if (since < this.changes) yield 'value'
-  }
-
   toJSON(): number {
     return this.value
-  }
-
-  protected get isBlank(): boolean {
-    return this.#dots.isEmpty
   }
 
   protected accepts(path: Path, depth: number, value: unknown): boolean {
     return path.length === depth && isCounted(value)
   }
 
-  protected added(dot: Dot): void {
+  protected override added(dot: Dot): void {
     this.#sum = undefined
-    this.#dots.added(dot)
+    super.added(dot)
   }
 
-  protected removed(dot: Dot): void {
+  protected override removed(dot: Dot): void {
     this.#sum = undefined
-    this.#dots.removed(dot)
+    super.removed(dot)
   }
 
-  protected wipe(): void {
+  protected override wipe(): void {
     this.#sum = undefined
-    this.#dots.clear()
+    super.wipe()
   }
 
   #add(size: number, by: number): void {
     this.checkOpen()
-    const mine = this.#dots.own
+    const mine = this.own
     const latest = mine.at(-1)?.value as Counted | undefined
     const before = typeof latest === 'number' ? latest : this.#ownCount
     const count = before + by
@@ -117,7 +105,7 @@ export class ResettableCounter extends Dotted implements ReadonlyResettableCount
     if (size === 0) return
     this.#sum = undefined
     const counted = typeof latest === 'object' ? [count, ...latest.slice(1)] : count
-    this.#dots.replace(mine, this.path, counted)
+    this.replace(mine, counted)
   }
 
   // ---- replicas that are gone ----
@@ -127,9 +115,9 @@ export class ResettableCounter extends Dotted implements ReadonlyResettableCount
   }
 
   protected override takeOver(gone: string): void {
-    const theirs = [...this.#dots].filter(({ author }) => author.replica === gone)
+    const theirs = [...this.dots].filter(({ author }) => author.replica === gone)
     if (theirs.length === 0) return
-    const mine = this.#dots.own
+    const mine = this.own
     const counts = this.#counts()
     const taken = new Set([...mine, ...theirs].flatMap((dot) => countsIn(dot).map(nameOf)))
     const counted: (number | string)[] = [this.#ownCount]
@@ -138,11 +126,11 @@ export class ResettableCounter extends Dotted implements ReadonlyResettableCount
       if (latest === undefined || this.store.isMe(replica)) continue
       counted.push(replica, latest.number, latest.count)
     }
-    this.#dots.replace([...mine, ...theirs], this.path, counted)
+    this.replace([...mine, ...theirs], counted)
   }
 
   protected override absorb(gone: string): boolean {
-    const holders = [...this.#dots].filter((dot) => countsIn(dot).some(isOf(gone)))
+    const holders = [...this.dots].filter((dot) => countsIn(dot).some(isOf(gone)))
     const [holder] = holders
     // Two that took over the same at the same time: it has to be known for ever that it counts once.
     if (holder === undefined || holders.length > 1) return false
@@ -159,15 +147,18 @@ export class ResettableCounter extends Dotted implements ReadonlyResettableCount
   }
 
   get #ownCount(): number {
-    if (this.#dots.isEmpty) return 0
+    if (this.isBlank) return 0
     for (const [replica, { count }] of this.#counts()) if (this.store.isMe(replica)) return count
     return 0
   }
 
-  /** The latest count that is known of each replica, be it from itself or from who took it over. */
+  /**
+   * The latest count that is known of each replica, be it from itself or from who took it over. Of two dots of
+   * one replica, that with the greater number counts.
+   */
   #counts(): ReadonlyMap<string, Count> {
     const latest = new Map<string, Dot>()
-    for (const dot of this.#dots) {
+    for (const dot of this.dots) {
       const { replica } = dot.author
       if (dot.from > (latest.get(replica)?.from ?? 0)) latest.set(replica, dot)
     }

@@ -67,27 +67,13 @@ export class DotRanges {
       for (const { from, to } of added) this.add(from, to)
       return
     }
-    const known = this.#ranges
+    const all = [...this.#ranges, ...added].sort((a, b) => a.from - b.from)
     this.#ranges = []
-    let next = 0
-    for (const { from, to } of added) {
-      for (let range = known[next]; range !== undefined && range.from < from; range = known[next]) {
-        this.#append(range.from, range.to)
-        next++
-      }
-      this.#append(from, to)
+    for (const { from, to } of all) {
+      const last = this.#ranges.at(-1)
+      if (last === undefined || last.to + 1 < from) this.#ranges.push({ from, to })
+      else if (last.to < to) last.to = to
     }
-    for (; next < known.length; next++) {
-      const { from, to } = known[next] as Range
-      this.#append(from, to)
-    }
-  }
-
-  /** `from` is not before any that is in it. */
-  #append(from: number, to: number): void {
-    const last = this.#ranges.at(-1)
-    if (last === undefined || last.to + 1 < from) this.#ranges.push({ from, to })
-    else if (last.to < to) last.to = to
   }
 
   /** The ranges of this without the numbers in `without`, which are in ascending order. */

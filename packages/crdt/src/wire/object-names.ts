@@ -1,6 +1,5 @@
 import type { ByteReader } from './byte-reader.ts'
 import { type ByteWriter, isWellFormed } from './byte-writer.ts'
-import { OBJECT } from './value-kinds.ts'
 import { malformed, notEncodable } from './wire-error.ts'
 
 /** The names of an object, in the order in which it has them, and what follows from them. */
@@ -33,7 +32,7 @@ export class ObjectNames {
     return areSame(this.written.inOrder, other.written.inOrder)
   }
 
-  /** Writes that an object with these names follows, the first of its kind. */
+  /** Writes the names, for the first object of their kind. */
   write(writer: ByteWriter): void {
     if (this.#bytes !== undefined) {
       writer.raw(this.#bytes)
@@ -41,27 +40,9 @@ export class ObjectNames {
     }
     const start = writer.length
     const { inOrder } = this.written
-    writer.byte(OBJECT)
     writer.uint(inOrder.length)
     for (const name of inOrder) writer.string(name)
     if (++this.#writes === OFTEN) this.#bytes = writer.view(start).slice()
-  }
-
-  /**
-   * The values of an object that has just these names in this order, and a value for each; undefined for any
-   * other. A loop over the names of one object is what engines do fastest with objects.
-   */
-  valuesOf(data: object): readonly unknown[] | undefined {
-    const { own } = this
-    const values: unknown[] = []
-    let count = 0
-    for (const name in data) {
-      if (name !== own[count]) return undefined
-      const item = (data as Record<string, unknown>)[name]
-      if (item === undefined) return undefined
-      values[count++] = item
-    }
-    return count === own.length ? values : undefined
   }
 }
 

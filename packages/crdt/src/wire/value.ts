@@ -10,26 +10,6 @@ import {
   orderOf,
   readNames,
 } from './object-names.ts'
-import { BIGINT_DIGITS_MAX, notPlain, writeBigint, writeScalar } from './scalar.ts'
-import {
-  ARRAY,
-  BIGINT,
-  BYTES,
-  DATE,
-  FALSE,
-  FLOAT,
-  INTEGER,
-  MAP,
-  NEGATIVE,
-  NEGATIVE_BIGINT,
-  NOT_A_NUMBER,
-  NULL,
-  OBJECT,
-  OBJECT_LIKE,
-  SET,
-  STRING,
-  TRUE,
-} from './value-kinds.ts'
 import { malformed, notEncodable } from './wire-error.ts'
 
 export interface ValueBounds {
@@ -134,6 +114,42 @@ function writeValue(
   if (writer.length > end) throw TOO_LARGE
 }
 
+/** Writes a value that has no others in it. Throws `NOT_ENCODABLE` for what is not plain data. */
+function writeScalar(writer: ByteWriter, data: unknown): void {
+  // Frequent ones first, and no `switch`: that would have to ask for the name of the type.
+  if (typeof data === 'string') writer.byteAndString(STRING, data)
+  else if (typeof data === 'number') writeNumber(writer, data)
+  else if (data === null) writer.byte(NULL)
+  else if (typeof data === 'boolean') writer.byte(data ? TRUE : FALSE)
+  else if (typeof data === 'bigint') writeBigint(writer, data)
+  else throw notPlain(data)
+}
+
+function writeNumber(writer: ByteWriter, data: number): void {
+  if ((data | 0) === data && data > 0) writer.byteAndSmallUint(INTEGER, data)
+  else if (Number.isSafeInteger(data) && !Object.is(data, -0)) {
+    writer.byte(data < 0 ? NEGATIVE : INTEGER)
+    writer.uint(Math.abs(data))
+  } else if (Number.isNaN(data)) {
+    writer.byte(NOT_A_NUMBER)
+  } else {
+    writer.byte(FLOAT)
+    writer.float(data)
+  }
+}
+
+function writeBigint(writer: ByteWriter, data: bigint): void {
+  const digits = (data < 0n ? -data : data).toString(16)
+  if (digits.length > BIGINT_DIGITS_MAX) throw notEncodable('a bigint of more than 4096 bits')
+  writer.byte(data < 0n ? NEGATIVE_BIGINT : BIGINT)
+  writer.string(digits)
+}
+
+function notPlain(data: unknown): Error {
+  const what = typeof data === 'object' ? 'an instance of a class' : typeof data
+  return notEncodable(`expected plain data, got ${what}`)
+}
+
 function writeObject(
   writer: ByteWriter,
   data: object,
@@ -173,16 +189,6 @@ function writeRecord(
   end: number,
 ): void {
   const hasPrototype = data instanceof Object || Object.getPrototypeOf(data) !== null
-  // Most objects are like the one whose names came last.
-  for (let place = hasPrototype ? before.length - 1 : -1; place >= 0; place--) {
-    const names = before[place] as ObjectNames
-    const values = names.valuesOf(data)
-    if (values === undefined) continue
-    note(writer, names.written.order)
-    writer.byteAndSmallUint(OBJECT_LIKE, place)
-    writeProperties(writer, names, values, depth, before, end)
-    return
-  }
   let values: readonly unknown[] = Object.values(data)
   let names: ObjectNames
   if (hasPrototype && !values.includes(undefined)) {
@@ -196,24 +202,14 @@ function writeRecord(
     const order = all.map((name) => places.get(name) ?? name)
     note(writer, JSON.stringify(hasPrototype ? order : [null, ...order]))
   }
-  // It can have the names of one before in another order.
+  // It can have the names of one before, in any order.
   const place = before.findIndex((each) => each.isSameSet(names))
   if (place >= 0) writer.byteAndSmallUint(OBJECT_LIKE, place)
   else {
     if (before.length < KINDS_MAX) before.push(names)
+    writer.byte(OBJECT)
     names.write(writer)
   }
-  writeProperties(writer, names, values, depth, before, end)
-}
-
-function writeProperties(
-  writer: ByteWriter,
-  names: ObjectNames,
-  values: readonly unknown[],
-  depth: number,
-  before: ObjectNames[],
-  end: number,
-): void {
   const { places } = names.written
   for (let index = 0; index < places.length; index++) {
     writeValue(writer, values[places[index] as number], depth + 1, before, end)
@@ -469,6 +465,26 @@ function tooDeep(): Error {
   )
 }
 
+// What stands in front of each value: part of the format.
+const NULL = 0
+const FALSE = 1
+const TRUE = 2
+const INTEGER = 3
+const NEGATIVE = 4
+const FLOAT = 5
+const NOT_A_NUMBER = 6
+const STRING = 7
+const BYTES = 8
+const BIGINT = 9
+const NEGATIVE_BIGINT = 10
+const DATE = 11
+const ARRAY = 12
+const OBJECT = 13
+const MAP = 14
+const SET = 15
+/** With the names of an object before it. */
+const OBJECT_LIKE = 16
+
 // Names that can be written, by their places in the objects that were looked at last: most are like one before.
 const namesLookedAt: string[] = []
 const NAMES_LOOKED_AT = 32
@@ -476,6 +492,8 @@ const NAMES_LOOKED_AT = 32
 const TOO_LARGE = new RangeError('too large')
 const ORDINARY_PROPERTY = { enumerable: true, configurable: true, writable: true }
 const DEPTH_MAX = 32
+/** What a bigint may have in base 16. */
+const BIGINT_DIGITS_MAX = 1_024
 const DATE_MAX = 8.64e15
 /** Kind and length of anything, or the whole of a number. */
 const OVERHEAD = 9
