@@ -105,36 +105,14 @@ export const Replicate: {
   update: (key, modify, consistency, replyTo) => ({
     type: 'Update',
     key,
-    modify: modify as (value: never) => unknown,
+    modify,
     consistency,
-    replyTo: replyTo as ActorRef<never>,
+    replyTo,
   }),
-  get: (key, consistency, replyTo) => ({
-    type: 'Get',
-    key,
-    consistency,
-    replyTo: replyTo as ActorRef<never>,
-  }),
-  delete: (key, consistency, replyTo) => ({
-    type: 'Delete',
-    key,
-    consistency,
-    replyTo: replyTo as ActorRef<never>,
-  }),
-  subscribe: (key, subscriber) => ({
-    type: 'Subscribe',
-    key,
-    subscriber: subscriber as ActorRef<never>,
-  }),
-  subscribePrefix: (prefix, subscriber) => ({
-    type: 'SubscribePrefix',
-    prefix,
-    subscriber: subscriber as ActorRef<never>,
-  }),
+  get: (key, consistency, replyTo) => ({ type: 'Get', key, consistency, replyTo }),
+  delete: (key, consistency, replyTo) => ({ type: 'Delete', key, consistency, replyTo }),
+  subscribe: (key, subscriber) => ({ type: 'Subscribe', key, subscriber }),
+  subscribePrefix: (prefix, subscriber) => ({ type: 'SubscribePrefix', prefix, subscriber }),
   unsubscribePrefix: (prefix, subscriber) => ({ type: 'UnsubscribePrefix', prefix, subscriber }),
-  unsubscribe: (key, subscriber) => ({
-    type: 'Unsubscribe',
-    key,
-    subscriber: subscriber as ActorRef<never>,
-  }),
+  unsubscribe: (key, subscriber) => ({ type: 'Unsubscribe', key, subscriber }),
 }

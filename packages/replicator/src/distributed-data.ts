@@ -106,12 +106,12 @@ export class DistributedData {
 
   /** @internal Whether the key of this name is stored on disk. */
   isDurable(name: string): boolean {
-    return this.#replicator.isDurable(name)
+    return this.#replicator.durable?.isDurable(name) ?? false
   }
 
   /** @internal Stores the keys with this prefix too, if the node has a durable store. */
   makeDurable(prefix: string): void {
-    this.#replicator.makeDurable(prefix)
+    this.#replicator.durable?.addPrefix(prefix)
   }
 
   // ---- reading ----
@@ -290,7 +290,7 @@ export class DistributedData {
     threshold: Threshold<View>,
     enforce: (value: View) => unknown,
   ): () => void {
-    return this.#enforced({ source, threshold }, enforce, (act) => {
+    return enforced(this.#replicator, { source, threshold }, enforce, (act) => {
       act()
       return () => {}
     })
@@ -307,17 +307,9 @@ export class DistributedData {
     enforce: (value: View) => unknown,
   ): () => void {
     const { members } = this.#replicator
-    return this.#enforced({ source, threshold }, enforce, (act) =>
+    return enforced(this.#replicator, { source, threshold }, enforce, (act) =>
       this.#replicator.when(() => members.isFirst, act),
     )
-  }
-
-  #enforced<View>(
-    passing: Passing<View>,
-    enforce: (value: View) => unknown,
-    whenDue: (act: () => void) => () => void,
-  ): () => void {
-    return enforced(this.#replicator, whenDue, passing, enforce)
   }
 
   // ---- the whole ----

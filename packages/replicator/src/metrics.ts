@@ -69,8 +69,8 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
     digestRounds: counters.repairRounds,
     repairs: counters.repairs,
     refused: new Map(counters.refused),
-    storeFailures: replicator.storeFailures,
-    convergenceMs: replicator.convergenceMs,
+    storeFailures: replicator.durable?.failures ?? 0,
+    convergenceMs: replicator.probe.lagMs,
     peers: [...replicator.lags()],
   }
 }

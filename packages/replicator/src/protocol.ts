@@ -131,6 +131,12 @@ export type ReplicatorMessage =
       readonly answer: 'Same' | 'Nothing' | 'Deleted'
     }
 
+/** The messages with this `type`. */
+export type MessageOf<Type extends ReplicatorMessage['type']> = Extract<
+  ReplicatorMessage,
+  { readonly type: Type }
+>
+
 const name = string({ maxBytes: KEY_LENGTH_MAX * 4 })
 const names = list(name, { max: 100_000 })
 const valueType = string({ maxBytes: 200 })

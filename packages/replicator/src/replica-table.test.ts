@@ -48,10 +48,7 @@ describe('an update', () => {
   it('that changes nothing leaves no key behind', () => {
     const { table, changed } = tableOf('A')
 
-    expect(table.update(Prices, () => undefined, 0)).toEqual({
-      type: 'Unchanged',
-      entry: undefined,
-    })
+    expect(table.update(Prices, () => undefined, 0)).toBe(true)
     expect([table.size, changed]).toEqual([0, []])
   })
 
@@ -147,7 +144,7 @@ describe('a deleted key', () => {
     put(b, 'pear', 4)
     a.delete('prices', 0)
 
-    expect(a.update(Prices, () => undefined, 0)).toEqual({ type: 'Deleted' })
+    expect(a.update(Prices, () => undefined, 0)).toBe(false)
     const { state } = b.changesOf(b.find('prices') as Entry, 0)
     expect(a.merge('prices', 'LWWMap', state, 0)).toBe('Deleted')
     expect(a.find('prices')?.value).toBeUndefined()

@@ -78,11 +78,6 @@ export function isRefusal(outcome: MergeOutcome): outcome is RefusalReason {
   return (REFUSAL_REASONS as readonly string[]).includes(outcome)
 }
 
-export type UpdateOutcome =
-  | { readonly type: 'Updated'; readonly entry: Entry; readonly from: number }
-  | { readonly type: 'Unchanged'; readonly entry: Entry | undefined }
-  | { readonly type: 'Deleted' }
-
 export interface Changes {
   readonly state: Uint8Array
   /** See `LayoutWriter`. */
@@ -173,7 +168,9 @@ export class ReplicaTable {
   get tree(): DigestTree<Entry> {
     for (const entry of this.#unhashed) {
       const { digest } = entry
-      const { high, low } = isSameDigest(digest, NOTHING) ? NOTHING : contribution(entry.id, digest)
+      const { high, low } = isSameDigest(digest, NO_CONTENT)
+        ? NO_CONTENT
+        : contribution(entry.id, digest)
       this.#tree.update(entry, high, low)
     }
     this.#unhashed.clear()
@@ -195,10 +192,10 @@ export class ReplicaTable {
     )
   }
 
-  /** Has `modify` change the value. What it changed stays, also when it throws afterwards. */
-  update(key: AnyKey, modify: (value: never) => unknown, now: number): UpdateOutcome {
+  /** Has `modify` change the value. What it changed stays, also when it throws afterwards. False: the key is deleted. */
+  update(key: AnyKey, modify: (value: never) => unknown, now: number): boolean {
     let entry = this.entryOf(key)
-    if (entry?.isDeleted === true || this.#retired.has(key.name)) return { type: 'Deleted' }
+    if (entry?.isDeleted === true || this.#retired.has(key.name)) return false
     this.#types.set(key.type.typeName, key.type)
     const isNew = entry === undefined
     entry ??= this.#newEntry(key.name, key.type)
@@ -213,8 +210,7 @@ export class ReplicaTable {
         this.#changed(entry, from, now)
       }
     }
-    if (entry.changes > from) return { type: 'Updated', entry, from }
-    return { type: 'Unchanged', entry: isNew ? undefined : entry }
+    return true
   }
 
   /** Deletes the key; `deletedAt`: see `Entry`. Undefined when it was deleted before. */
@@ -362,7 +358,7 @@ export class ReplicaTable {
   collect(beforeMs: number): number {
     let collected = 0
     for (const { value } of this.#entries.values()) {
-      if (value !== undefined && isForgetful(value)) collected += value.forgetTombstones(beforeMs)
+      collected += value?.forgetTombstones?.(beforeMs) ?? 0
     }
     return collected
   }
@@ -411,16 +407,8 @@ class KeyTree extends DigestTree<Entry> {
   }
 }
 
-/** Values that remember removals for a while. */
-interface Forgetful {
-  forgetTombstones(olderThanWallMs: number): number
-}
-
-function isForgetful(value: object): value is Forgetful {
-  return 'forgetTombstones' in value
-}
-
-const NOTHING: Digest = { high: 0, low: 0 }
+/** The digest of a value, or a table, without content. */
+export const NO_CONTENT: Digest = { high: 0, low: 0 }
 const DELETED: Digest = { high: 0xdead, low: 0xdead }
 /** With the largest state, this still fits in a frame. */
 const LAYOUT_BYTES_MAX = 2 * 1_024 * 1_024

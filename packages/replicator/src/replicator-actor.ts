@@ -172,7 +172,7 @@ export class ReplicatorActor {
   }
 
   get health(): ReplicatorHealth {
-    const trouble = this.#notLoaded ?? this.replicator.storeTrouble
+    const trouble = this.#notLoaded ?? this.replicator.durable?.trouble
     if (trouble !== undefined) return { isHealthy: false, reason: reasonOf(trouble) }
     if (this.loading !== undefined)
       return { isHealthy: false, reason: 'durable keys are being loaded' }
@@ -310,7 +310,7 @@ export class ReplicatorActor {
         this.replicator.sweepTick()
         return
       case 'ProbeTick':
-        this.replicator.probeTick()
+        this.replicator.probe.tick()
         return
       case 'HousekeepingTick': {
         const { state, self } = this.#cluster

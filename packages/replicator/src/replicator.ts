@@ -1,7 +1,7 @@
 import { timerTask } from '@troupe/actor/spi'
 import type { Member, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
-import type { Crdt, Digest, LWWRegister } from '@troupe/crdt'
+import type { Crdt, LWWRegister } from '@troupe/crdt'
 import { Derivations } from './dataflow/derivations.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
@@ -17,7 +17,7 @@ import { Repair } from './exchange/repair.ts'
 import { Housekeeping, type Standing } from './housekeeping/housekeeping.ts'
 import { RemovalMemory } from './housekeeping/removal-memory.ts'
 import { type AnyKey, LWWRegisterKey } from './key.ts'
-import type { ReplicatorMessage } from './protocol.ts'
+import type { MessageOf, ReplicatorMessage } from './protocol.ts'
 import { type ReadConsistency, writeAll, type WriteConsistency } from './quorum/consistency.ts'
 import { PendingReads, ReadReplies } from './quorum/pending-reads.ts'
 import { PendingWrites } from './quorum/pending-writes.ts'
@@ -38,6 +38,8 @@ export class Replicator {
   readonly subscriptions: Subscriptions
   readonly members: MemberView
   readonly counters: Counters
+  readonly durable: DurableKeys | undefined
+  readonly probe: ConvergenceProbe
   /** Counts and logs an exception from an application callback. */
   readonly functionFailed = (error: unknown, derived?: string): void => {
     const count = this.counters.refuse('FunctionFailed')
@@ -52,13 +54,11 @@ export class Replicator {
   readonly #repair: Repair
   /** Values that may still hold removed elements. */
   readonly #uncompacted = new Set<Crdt>()
-  readonly #durable: DurableKeys | undefined
   readonly #recovery: Recovery | undefined
   readonly #housekeeping: Housekeeping
   readonly #catchUp: CatchUp
   readonly #pieces = new Pieces(MESSAGE_BYTES_LIMIT)
   readonly #removals: RemovalMemory
-  readonly #probe: ConvergenceProbe
   readonly #resend = timerTask(() => {
     this.#isResendRunning = false
     this.#dissemination.giveUpOverdue(this.#env.now())
@@ -94,10 +94,10 @@ export class Replicator {
     this.#env = env
     this.#removals = removals
     this.#dissemination = dissemination
-    this.#durable = durable
+    this.durable = durable
     this.#recovery = durable && new Recovery(env, table, durable, dissemination)
     this.#writes = new PendingWrites(env, dissemination)
-    this.#reads = new PendingReads(env, table, members, (...state) => this.#merge(...state))
+    this.#reads = new PendingReads(env, table, members, (name, part) => this.#merge(name, part))
     this.#readReplies = new ReadReplies(env, table)
     this.#repair = new Repair(env, table, members, dissemination, removals)
     this.#catchUp = new CatchUp(env, table, members, this.#repair)
@@ -107,7 +107,7 @@ export class Replicator {
       subscriptions,
       failed: (name, error) => this.functionFailed(error, name),
     })
-    this.#probe = new ConvergenceProbe(
+    this.probe = new ConvergenceProbe(
       (done) => this.#writeProbe(done),
       () => env.now(),
       settings.probeIntervalMs ?? Infinity,
@@ -190,8 +190,7 @@ export class Replicator {
     let thrown: { readonly cause: unknown } | undefined
     try {
       const change = (value: never): unknown => (returned = modify(value))
-      const outcome = this.table.update(key, change, this.#env.now())
-      if (outcome.type === 'Deleted') {
+      if (!this.table.update(key, change, this.#env.now())) {
         done({ type: 'Deleted' })
         return
       }
@@ -240,7 +239,6 @@ export class Replicator {
       name,
       others,
       needed,
-      digest: () => this.table.find(name)?.digest ?? NO_CONTENT,
       timeoutMs: consistency.timeoutMs,
       done: (outcome) => done(resultOf(outcome)),
     })
@@ -270,9 +268,9 @@ export class Replicator {
   ): void {
     // What the others say comes first, so that the disk has worked meanwhile.
     const doneHere = (result: WriteResult): void => {
-      if (this.#durable === undefined) done(result)
+      if (this.durable === undefined) done(result)
       else {
-        this.#durable.whenStored(entry, upTo, (isStored) =>
+        this.durable.whenStored(entry, upTo, (isStored) =>
           done(isStored ? result : { type: 'StoreFailure' }),
         )
       }
@@ -296,7 +294,7 @@ export class Replicator {
 
   /** Called by the table after every change, local or merged. */
   #changed(entry: Entry, since: number): void {
-    this.#durable?.changed(entry)
+    this.durable?.changed(entry)
     if (entry.value?.compactRemovals !== undefined) this.#uncompacted.add(entry.value)
     this.#housekeeping.changed(entry)
     if (this.subscriptions.changed(entry, since)) this.#env.soon()
@@ -311,7 +309,7 @@ export class Replicator {
       this.#isResendRunning = true
       this.#env.timers.start(this.#resend, this.#env.settings.resendMs / 2)
     }
-    this.#durable?.flush()
+    this.durable?.flush()
     this.subscriptions.flush()
     const waiters = this.#waiters
     this.#waiters = []
@@ -395,15 +393,19 @@ export class Replicator {
         this.#housekeeping.forgetReplicas(message.replicas)
         return
       case 'Root':
-        if (message.isNew) this.#dissemination.startOver(node)
+        if (message.isNew) this.#dissemination.peer(node)?.startOver()
         else this.#catchUp.invitedBy(node)
-        if (message.isNew || !this.#catchUp.isBusy) this.#repair.receive(node, message)
+        if (message.isNew || !this.#catchUp.isBusy) this.#repair.rootReceived(node, message.digest)
         return
       case 'Look':
+        this.#repair.lookReceived(node, message)
+        return
       case 'Parts':
       case 'Items':
+        this.#repair.answered(node, message)
+        return
       case 'Wanted':
-        this.#repair.receive(node, message)
+        this.#repair.wanted(node, message)
         return
       default:
         return message satisfies never
@@ -411,13 +413,8 @@ export class Replicator {
   }
 
   /** `source`: the node it came from; undefined when several have answered. */
-  #merge(
-    name: string,
-    valueType: string,
-    state: Uint8Array,
-    layout?: Uint8Array,
-    source?: string,
-  ): MergeOutcome {
+  #merge(name: string, message: MessageOf<'Delta' | 'ReadPart'>, source?: string): MergeOutcome {
+    const { valueType, state, layout } = message
     const outcome = this.#taking(name, source, () =>
       this.table.merge(name, valueType, state, this.#env.now(), layout),
     )
@@ -453,18 +450,18 @@ export class Replicator {
     }
     this.#acknowledge(from, message.number)
     // It has looked at what is here, and asked for what it lacked.
-    this.#dissemination.wasCompared(node)
+    this.#dissemination.peer(node)?.wasCompared()
     this.#catchUp.goOn()
   }
 
   #deltaReceived(from: UniqueAddress, node: string, message: MessageOf<'Delta'>): void {
-    const { name, number, valueType, pieces, layout } = message
+    const { name, number, pieces, layout } = message
     const state = this.#pieces.end(node, number, pieces, message.state)
     // Something was lost on the way: it is not acknowledged, and comes again.
     if (state === undefined) return
     this.counters.deltasReceived++
     this.counters.bytesReceived += state.length + (layout?.length ?? 0) + name.length
-    const outcome = this.#merge(name, valueType, state, layout, node)
+    const outcome = this.#merge(name, pieces === 0 ? message : { ...message, state }, node)
     if (isRefusal(outcome)) {
       if (outcome === 'StampTooFarAhead') this.members.refusedStampOf(node, this.#env.now())
       this.#env.post(from, { type: 'Refused', number, reason: outcome })
@@ -480,12 +477,12 @@ export class Replicator {
 
   /** Acknowledged means as safe as the key has to be: on disk, if it is durable. */
   #taken(from: UniqueAddress, { name, number }: MessageOf<'Delta' | 'Deletion'>): void {
-    const entry = this.#durable && this.table.find(name)
+    const entry = this.durable && this.table.find(name)
     if (entry === undefined) {
       this.#acknowledge(from, number)
       return
     }
-    this.#durable?.whenStored(entry, entry.changes, (isStored) => {
+    this.durable?.whenStored(entry, entry.changes, (isStored) => {
       if (isStored) this.#acknowledge(from, number)
       else this.#env.post(from, { type: 'Refused', number, reason: 'NotStored' })
     })
@@ -500,7 +497,7 @@ export class Replicator {
   #acknowledged(node: string, numbers: readonly number[]): void {
     const now = this.#env.now()
     for (const number of numbers) {
-      const sent = this.#dissemination.acknowledged(node, number, now)
+      const sent = this.#dissemination.peer(node)?.acknowledged(number, now)
       if (sent !== undefined) this.#writes.arrived(node, sent)
     }
     this.#env.soon()
@@ -509,7 +506,7 @@ export class Replicator {
   #refusedBy(node: string, { number, reason }: MessageOf<'Refused'>): void {
     if (reason === 'NotStored') {
       // It stays unacknowledged, so it comes again in its time.
-      const sent = this.#dissemination.sentAs(node, number)
+      const sent = this.#dissemination.peer(node)?.sentAs(number)
       if (sent !== undefined) this.#writes.notStored(node, sent)
       return
     }
@@ -529,7 +526,7 @@ export class Replicator {
     const recovery = this.#recovery
     const before = await recovery?.load()
     if (recovery === undefined || before === undefined) return
-    this.#housekeeping.replicaRemoved(before.replica, true)
+    this.#housekeeping.pruning.removed(before.replica, true)
     this.#removals.inheritFromStore(before.aliveAt)
     this.members.hasRecovered = false
     this.when(
@@ -579,16 +576,11 @@ export class Replicator {
   sweepTick(): void {
     this.table.collect(this.#forgottenBefore)
     // Until the node has heard what was removed meanwhile, its store is as old as it was.
-    if (this.isComplete) this.#durable?.alive()
+    if (this.isComplete) this.durable?.alive()
   }
 
   get #forgottenBefore(): number {
     return Math.floor(this.#removals.forgottenBefore(this.#env.wallMs()))
-  }
-
-  /** Time to measure how long a write takes until it is everywhere. */
-  probeTick(): void {
-    this.#probe.tick()
   }
 
   #writeProbe(done: (isEverywhere: boolean) => void): void {
@@ -606,17 +598,9 @@ export class Replicator {
     }
   }
 
-  makeDurable(prefix: string): void {
-    this.#durable?.addPrefix(prefix)
-  }
-
-  isDurable(name: string): boolean {
-    return this.#durable?.isDurable(name) ?? false
-  }
-
   /** See `DistributedData`. */
   retire(replica: string): void {
-    this.#housekeeping.replicaRemoved(replica, true)
+    this.#housekeeping.pruning.removed(replica, true)
   }
 
   // ---- the cluster ----
@@ -632,7 +616,7 @@ export class Replicator {
         this.#dissemination.remove(change.node)
         this.#writes.nodeRemoved(change.node)
         this.#reads.nodeRemoved(change.node)
-        this.#housekeeping.replicaRemoved(change.uid)
+        this.#housekeeping.pruning.removed(change.uid)
         this.#repair.nodeRemoved(change.node)
         this.#pieces.nodeRemoved(change.node)
       }
@@ -643,7 +627,7 @@ export class Replicator {
 
   /** `node` can be reached again. */
   reachable(node: UniqueAddress): void {
-    this.#dissemination.reachable(nodeKey(node))
+    this.#dissemination.peer(nodeKey(node))?.reachable()
     this.#env.soon()
   }
 
@@ -670,8 +654,8 @@ export class Replicator {
   /** Resolves when what changed until now is on disk, as far as it has to be, and the store is closed. */
   async close(): Promise<void> {
     this.#recovery?.stop()
-    await this.#durable?.drain()
-    await this.#durable?.close()
+    await this.durable?.drain()
+    await this.durable?.close()
   }
 
   /** No timers, no messages any more. */
@@ -682,31 +666,11 @@ export class Replicator {
     this.#env.timers.cancel(this.#goOn)
   }
 
-  // ---- counting ----
-
-  get convergenceMs(): number | undefined {
-    return this.#probe.lagMs
-  }
-
-  get storeFailures(): number {
-    return this.#durable?.failures ?? 0
-  }
-
-  /** Why the last write to the store of durable keys failed; undefined when it did not. */
-  get storeTrouble(): unknown {
-    return this.#durable?.trouble
-  }
-
   /** How well the other nodes keep up. */
   lags(): Iterable<PeerMetrics> {
     return this.#dissemination.lags(this.#env.now())
   }
 }
-
-type MessageOf<Type extends ReplicatorMessage['type']> = Extract<
-  ReplicatorMessage,
-  { readonly type: Type }
->
 
 /** What it changes after its first `await` would be on this node alone, and nobody would notice. */
 function asyncUpdate(name: string): ReplicatorError {
@@ -723,7 +687,6 @@ function tooManyKeys(name: string, size: number): ReplicatorError {
   )
 }
 
-const NO_CONTENT: Digest = { high: 0, low: 0 }
 const SETTINGS_DIFFER = {
   tombstoneMs:
     'tombstoneMs differs between nodes; removed entries may reappear. Use the same value on all nodes',

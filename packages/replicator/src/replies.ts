@@ -137,38 +137,26 @@ export interface ReplicaCount {
 
 /** What became of a write: applied or not, and on how many nodes. */
 export type WriteResult =
-  | { readonly type: 'Success' }
-  | { readonly type: 'Shortfall'; readonly reason: 'Timeout' | 'NotEnoughReplicas' }
+  | ReadResult
   | { readonly type: 'StoreFailure' }
   | { readonly type: 'Deleted' }
   | { readonly type: 'Threw'; readonly cause: unknown }
 /** What became of a read. The value itself is then read here. */
 export type ReadResult =
   | { readonly type: 'Success' }
-  | { readonly type: 'Shortfall'; readonly reason: 'Timeout' | 'NotEnoughReplicas' }
+  | { readonly type: 'Shortfall'; readonly reason: ShortfallReason }
 
 /** What the outcome of a quorum means for who asked for it. */
 export function resultOf(outcome: Outcome): ReadResult
 export function resultOf(outcome: Outcome | 'StoreFailure'): WriteResult
 export function resultOf(outcome: Outcome | 'StoreFailure'): WriteResult {
-  switch (outcome) {
-    case 'Success':
-      return { type: 'Success' }
-    case 'Timeout':
-      return { type: 'Shortfall', reason: 'Timeout' }
-    case 'Failure':
-      return { type: 'Shortfall', reason: 'NotEnoughReplicas' }
-    case 'StoreFailure':
-      return { type: 'StoreFailure' }
-    default:
-      return outcome satisfies never
-  }
+  if (outcome === 'Success' || outcome === 'StoreFailure') return { type: outcome }
+  return { type: 'Shortfall', reason: outcome === 'Timeout' ? outcome : 'NotEnoughReplicas' }
 }
 
 // Inside, nothing knows the types of keys; replies get them back where they leave this package.
 
-export function updateReply(anyKey: AnyKey, result: WriteResult): UpdateReply<Crdt, unknown> {
-  const key = anyKey as Key<Crdt, unknown>
+export function updateReply(key: AnyKey, result: WriteResult): UpdateReply<Crdt, unknown> {
   switch (result.type) {
     case 'Success':
       return { type: 'UpdateSuccess', key }
@@ -185,8 +173,7 @@ export function updateReply(anyKey: AnyKey, result: WriteResult): UpdateReply<Cr
   }
 }
 
-export function deleteReply(anyKey: AnyKey, result: WriteResult): DeleteReply<Crdt, unknown> {
-  const key = anyKey as Key<Crdt, unknown>
+export function deleteReply(key: AnyKey, result: WriteResult): DeleteReply<Crdt, unknown> {
   switch (result.type) {
     case 'Success':
       return { type: 'DeleteSuccess', key }
@@ -207,11 +194,10 @@ export function deleteReply(anyKey: AnyKey, result: WriteResult): DeleteReply<Cr
 
 /** Reads the value here, after a read has collected what others have. */
 export function getReply(
-  anyKey: AnyKey,
+  key: AnyKey,
   result: ReadResult,
   replicator: { find(key: AnyKey): Entry | undefined },
 ): GetReply<Crdt, unknown> {
-  const key = anyKey as Key<Crdt, unknown>
   if (result.type === 'Shortfall') return { type: 'GetFailure', key, reason: result.reason }
   try {
     const entry = replicator.find(key)
@@ -224,12 +210,12 @@ export function getReply(
 }
 
 export function getFailure(key: AnyKey, error: unknown): GetReply<Crdt, unknown> {
-  return { type: 'GetFailure', key: key as Key<Crdt, unknown>, reason: refusalOf(error) }
+  return { type: 'GetFailure', key, reason: refusalOf(error) }
 }
 
 export function deleteFailure(key: AnyKey, error: unknown): DeleteReply<Crdt, unknown> {
   const reason = refusalOf(error)
-  return { type: 'ReplicationDeleteFailure', key: key as Key<Crdt, unknown>, reason }
+  return { type: 'ReplicationDeleteFailure', key, reason }
 }
 
 function refusalOf(error: unknown): RefusalOfCall {

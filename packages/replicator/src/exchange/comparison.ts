@@ -1,10 +1,6 @@
 import type { Digest, Digests } from '@troupe/crdt'
-import type { ReplicatorMessage } from '../protocol.ts'
+import type { MessageOf } from '../protocol.ts'
 import type { ReplicaTable } from '../replica-table.ts'
-
-type Look = Extract<ReplicatorMessage, { readonly type: 'Look' }>
-type Parts = Extract<ReplicatorMessage, { readonly type: 'Parts' }>
-type Items = Extract<ReplicatorMessage, { readonly type: 'Items' }>
 
 /**
  * In these two replicas differ: entries of the key `of`, or whole keys where that is ''. No ids: in
@@ -45,21 +41,21 @@ export class Comparison {
   }
 
   /** What to ask next; undefined when everything has been looked at. */
-  next(): Look | undefined {
+  next(): MessageOf<'Look'> | undefined {
     this.#asked = this.#questions.pop()
     this.#number++
     return this.again()
   }
 
   /** The question that has not been answered yet. */
-  again(): Look | undefined {
+  again(): MessageOf<'Look'> | undefined {
     if (this.#asked === undefined) return undefined
     const { of, bits, prefixes } = this.#asked
     return { type: 'Look', number: this.#number, of, bits, prefixes }
   }
 
   /** Undefined: nobody waits for this answer. */
-  answered(answer: Parts | Items): readonly Difference[] | undefined {
+  answered(answer: MessageOf<'Parts' | 'Items'>): readonly Difference[] | undefined {
     const asked = this.#asked
     if (asked === undefined || answer.number !== this.#number) return undefined
     const mine = digestsOf(asked.of, this.#table)
@@ -69,7 +65,11 @@ export class Comparison {
       : this.#compareParts(asked, answer, mine)
   }
 
-  #compareParts(asked: Question, { digests }: Parts, mine: Digests): readonly Difference[] {
+  #compareParts(
+    asked: Question,
+    { digests }: MessageOf<'Parts'>,
+    mine: Digests,
+  ): readonly Difference[] {
     const { of, bits, prefixes } = asked
     const differing: number[] = []
     const parts: number[] = []
@@ -82,7 +82,11 @@ export class Comparison {
     return differing.length === 0 ? hiddenIn(asked) : []
   }
 
-  #compareItems(asked: Question, { items, ranges }: Items, mine: Digests): readonly Difference[] {
+  #compareItems(
+    asked: Question,
+    { items, ranges }: MessageOf<'Items'>,
+    mine: Digests,
+  ): readonly Difference[] {
     const { of, bits, prefixes, isSecond } = asked
     const own: number[] = []
     for (const prefix of prefixes.slice(0, ranges)) mine.list(bits, prefix, own)
@@ -135,10 +139,10 @@ function hiddenIn({ of, bits }: Question): readonly Difference[] {
 
 /** The other side of a comparison: what is here in the ranges asked for, as far as it fits into a message. */
 export function answerTo(
-  { number, of, bits, prefixes }: Look,
+  { number, of, bits, prefixes }: MessageOf<'Look'>,
   table: ReplicaTable,
   messageBytesMax: number,
-): Parts | Items {
+): MessageOf<'Parts' | 'Items'> {
   const mine = digestsOf(of, table)
   if (mine?.isDivisible(bits) === true) {
     const digests: number[] = []

@@ -31,8 +31,8 @@ it('a node that may wait for what is written is told at once that it has everyth
   dissemination.push(nodeKey(b), [{ name: 'gone', changes: 1 } as Entry])
   dissemination.flush(0)
 
-  dissemination.mayWait(nodeKey(b))
-  dissemination.wasCompared(nodeKey(b))
+  dissemination.peer(nodeKey(b))?.mayWait()
+  dissemination.peer(nodeKey(b))?.wasCompared()
   expect(dissemination.flush(0)).toBe(false)
   expect(said).toEqual(['Complete'])
 })

@@ -37,8 +37,9 @@ export class Dissemination {
 
   // ---- nodes ----
 
-  knows(node: string): boolean {
-    return this.#peers.has(node)
+  /** Undefined for a node that takes no part in replication. */
+  peer(node: string): Peer | undefined {
+    return this.#peers.get(node)
   }
 
   /** A node that needs everything written from now on; what it lacks of the rest has to be found out. */
@@ -54,11 +55,7 @@ export class Dissemination {
   /** True unless much is on its way to `node`, so that comparing would find little else. */
   isQuiet(node: UniqueAddress): boolean {
     const peer = this.#peers.get(nodeKey(node))
-    return peer !== undefined && (peer.isNew || peer.isUpToDate) && peer.behind <= A_LITTLE
-  }
-
-  reachable(node: string): void {
-    this.#peers.get(node)?.reachable()
+    return peer !== undefined && !peer.isCatchingUp && peer.behind <= A_LITTLE
   }
 
   // ---- what has to be sent ----
@@ -133,27 +130,10 @@ export class Dissemination {
     told(entry, from)
   }
 
-  stageOf(node: string): 'Unknown' | 'New' | 'CatchingUp' | 'UpToDate' {
-    const peer = this.#peers.get(node)
-    if (peer === undefined) return 'Unknown'
-    if (peer.isNew) return 'New'
-    return peer.isUpToDate ? 'UpToDate' : 'CatchingUp'
-  }
-
   /** What `node` has otherwise of the settings that all should have in common. */
   differentSettings(node: string, said: CommonSettingsSaid): readonly DifferentSetting[] {
     const peer = this.#peers.get(node)
     return peer === undefined ? [] : this.#common.differences(said, peer.isNeighbour)
-  }
-
-  /** `node` asks for everything it lacks, perhaps not for the first time. */
-  startOver(node: string): void {
-    this.#peers.get(node)?.startOver()
-  }
-
-  /** Everything `node` lacks is known. */
-  wasCompared(node: string): void {
-    this.#peers.get(node)?.wasCompared()
   }
 
   /** There is nothing to say about this key any more. */
@@ -184,16 +164,6 @@ export class Dissemination {
   fastestFirst(nodes: readonly string[]): readonly string[] {
     const slowness = (node: string): number => this.#peers.get(node)?.slowness ?? Number.MAX_VALUE
     return nodes.toSorted((a, b) => slowness(a) - slowness(b))
-  }
-
-  /** Nobody waits until `node` has the latest change: it may go with what comes in the next moment. */
-  mayWait(node: string): void {
-    this.#peers.get(node)?.mayWait()
-  }
-
-  /** What is due for `node` waits for up to `REST_MS`. */
-  isResting(node: string, now: number): boolean {
-    return this.#peers.get(node)?.isResting(now) ?? false
   }
 
   get isWaiting(): boolean {
@@ -336,15 +306,6 @@ export class Dissemination {
   }
 
   // ---- what comes back ----
-
-  acknowledged(node: string, number: number, now: number): Sent | undefined {
-    return this.#peers.get(node)?.acknowledged(number, now)
-  }
-
-  /** What `number` carried to `node`, while its acknowledgement is waited for. */
-  sentAs(node: string, number: number): Sent | undefined {
-    return this.#peers.get(node)?.sentAs(number)
-  }
 
   refused(node: string, number: number): Sent | undefined {
     const sent = this.#peers.get(node)?.refused(number)

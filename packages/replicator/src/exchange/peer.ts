@@ -104,6 +104,11 @@ export class Peer {
     return this.#announcement === 'Unknown'
   }
 
+  /** What it lacked is known, and has not all been acknowledged. */
+  get isCatchingUp(): boolean {
+    return !this.isNew && !this.isUpToDate
+  }
+
   /** Everything it lacks is known, and is part of what it needs. */
   wasCompared(): void {
     if (this.isNew) this.#announcement = 'Waiting'

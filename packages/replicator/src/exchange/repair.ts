@@ -1,16 +1,11 @@
 import { type Digest, isSameDigest } from '@troupe/crdt'
 import type { Environment } from '../environment.ts'
 import type { RemovalMemory } from '../housekeeping/removal-memory.ts'
-import type { ReplicatorMessage } from '../protocol.ts'
-import type { ReplicaTable } from '../replica-table.ts'
+import type { MessageOf, ReplicatorMessage } from '../protocol.ts'
+import { NO_CONTENT, type ReplicaTable } from '../replica-table.ts'
 import { answerTo, Comparison, type Difference } from './comparison.ts'
 import type { Dissemination } from './dissemination.ts'
 import type { MemberView } from './member-view.ts'
-
-export type RepairMessage = Extract<
-  ReplicatorMessage,
-  { readonly type: 'Root' | 'Look' | 'Parts' | 'Items' | 'Wanted' }
->
 
 /**
  * Finds what other replicas do not agree on, and has both sides send it.
@@ -63,31 +58,19 @@ export class Repair {
     this.#comparisons.delete(node)
   }
 
-  receive(node: string, message: RepairMessage): void {
-    switch (message.type) {
-      case 'Root':
-        this.#rootReceived(node, message.digest)
-        return
-      case 'Look':
-        this.#post(node, answerTo(message, this.#table, this.#env.settings.messageBytesMax))
-        return
-      case 'Parts':
-      case 'Items':
-        this.#answered(node, message)
-        return
-      case 'Wanted':
-        this.#needs(node, { of: message.of, ids: idsOf(message.ids) })
-        return
-      default:
-        return message satisfies never
-    }
+  lookReceived(node: string, look: MessageOf<'Look'>): void {
+    this.#post(node, answerTo(look, this.#table, this.#env.settings.messageBytesMax))
   }
 
-  #rootReceived(node: string, digest: Digest): void {
-    const stage = this.#dissemination.stageOf(node)
-    if (stage === 'Unknown' || stage === 'CatchingUp' || this.#comparisons.has(node)) return
+  wanted(node: string, { of, ids }: MessageOf<'Wanted'>): void {
+    this.#needs(node, { of, ids: idsOf(ids) })
+  }
+
+  rootReceived(node: string, digest: Digest): void {
+    const peer = this.#dissemination.peer(node)
+    if (peer === undefined || peer.isCatchingUp || this.#comparisons.has(node)) return
     if (isSameDigest(this.#digest, digest)) this.#isCompared(node)
-    else if (stage === 'New' && isSameDigest(digest, ZERO)) {
+    else if (peer.isNew && isSameDigest(digest, NO_CONTENT)) {
       this.#dissemination.push(node, this.#table.entries)
       this.#wasCompared(node)
     } else {
@@ -97,10 +80,7 @@ export class Repair {
     }
   }
 
-  #answered(
-    node: string,
-    answer: Extract<RepairMessage, { readonly type: 'Parts' | 'Items' }>,
-  ): void {
+  answered(node: string, answer: MessageOf<'Parts' | 'Items'>): void {
     const comparison = this.#comparisons.get(node)
     const differences = comparison?.answered(answer)
     if (comparison === undefined || differences === undefined) return
@@ -125,14 +105,14 @@ export class Repair {
   }
 
   #isCompared(node: string): void {
-    if (this.#dissemination.stageOf(node) !== 'New') return
+    if (this.#dissemination.peer(node)?.isNew !== true) return
     this.#dissemination.repairRemovals(node)
     this.#wasCompared(node)
   }
 
   /** All that `node` lacks is known. */
   #wasCompared(node: string): void {
-    this.#dissemination.wasCompared(node)
+    this.#dissemination.peer(node)?.wasCompared()
     this.#env.soon()
   }
 
@@ -155,5 +135,3 @@ function idsOf(words: readonly number[]): readonly Digest[] {
   }
   return ids
 }
-
-const ZERO: Digest = { high: 0, low: 0 }

@@ -4,7 +4,7 @@ import type { DurableKeys } from '../durable/durable-keys.ts'
 import type { Environment } from '../environment.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
 import type { MemberView } from '../exchange/member-view.ts'
-import type { HousekeepingStep, ReplicatorMessage } from '../protocol.ts'
+import type { HousekeepingStep, MessageOf } from '../protocol.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { KeyPatterns } from '../settings.ts'
 import { Agreement, type StepTaken } from './agreement.ts'
@@ -18,7 +18,7 @@ export interface Standing {
   readonly isQuiet: boolean
 }
 
-type Step = Pick<Extract<ReplicatorMessage, { readonly type: 'Step' }>, 'round' | 'step' | 'names'>
+type Step = Pick<MessageOf<'Step'>, 'round' | 'step' | 'names'>
 
 /**
  * What has to be forgotten by all or by nobody, and so needs one who leads: deletions, keys that nobody
@@ -38,7 +38,7 @@ export class Housekeeping {
   readonly #expiry: Expiry
   readonly #retirement: Agreement<HousekeepingStep>
   readonly #expiration: Agreement<HousekeepingStep>
-  readonly #pruning: Pruning
+  readonly pruning: Pruning
 
   constructor(
     env: Environment,
@@ -58,7 +58,7 @@ export class Housekeeping {
     this.#retirement = new Agreement(['Ask', 'Retire', 'Release'], () => ++rounds)
     this.#expiration = new Agreement(['Idle', 'Expire'], () => ++rounds)
     const { pruneAfterMs, tombstoneMs } = settings
-    this.#pruning = new Pruning(
+    this.pruning = new Pruning(
       {
         takeOver: (gone) => this.#takeOver(gone),
         hasArrived: (name, upTo) =>
@@ -81,7 +81,7 @@ export class Housekeeping {
 
   tick(standing: Standing): void {
     const now = this.#env.now()
-    this.#pruning.tick(now, standing)
+    this.pruning.tick(now, standing)
     this.#expiry.look(now)
     if (!standing.leads || !this.#members.isComplete) {
       this.#retirement.stop()
@@ -152,11 +152,6 @@ export class Housekeeping {
   }
 
   // ---- replicas that are gone ----
-
-  /** `isOwn`: see `Pruning.removed`. */
-  replicaRemoved(replica: string, isOwn: boolean = false): void {
-    this.#pruning.removed(replica, isOwn)
-  }
 
   /** All of them were taken over by somebody, and everybody knows. */
   forgetReplicas(replicas: readonly string[]): void {

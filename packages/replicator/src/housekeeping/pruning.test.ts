@@ -65,5 +65,4 @@ it('tells a few times, and then has forgotten itself', () => {
   for (let now = 300; now < 400; now += 10) pruning.tick(now, LEADS)
 
   expect(host.forget).toHaveBeenCalledTimes(5)
-  expect(pruning.pending).toBe(0)
 })

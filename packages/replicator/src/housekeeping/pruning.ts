@@ -46,11 +46,6 @@ export class Pruning {
     if (this.#gone.size > GONE_MAX && oldest !== undefined) this.#gone.delete(oldest)
   }
 
-  /** Replicas that are not forgotten yet. */
-  get pending(): number {
-    return this.#gone.size
-  }
-
   /** `leads`: this node acts for all; `isQuiet`: all members can be reached. */
   tick(
     now: number,

@@ -2,27 +2,22 @@ import type { UniqueAddress } from '@troupe/cluster'
 import { type Digest, isSameDigest } from '@troupe/crdt'
 import type { Environment } from '../environment.ts'
 import type { MemberView } from '../exchange/member-view.ts'
-import type { ReplicatorMessage } from '../protocol.ts'
-import type { Entry, MergeOutcome, ReplicaTable } from '../replica-table.ts'
+import type { MessageOf } from '../protocol.ts'
+import {
+  type Entry,
+  isRefusal,
+  type MergeOutcome,
+  NO_CONTENT,
+  type ReplicaTable,
+} from '../replica-table.ts'
 import { type Outcome, PendingQuorum } from './quorum.ts'
 
-type Read = Extract<ReplicatorMessage, { readonly type: 'Read' }>
-type ReadPart = Extract<ReplicatorMessage, { readonly type: 'ReadPart' }>
-type ReadAnswer = Extract<ReplicatorMessage, { readonly type: 'ReadAnswer' }>
-
 /** Merges the state of another node into this replica (read repair). */
-type Merge = (
-  name: string,
-  valueType: string,
-  state: Uint8Array,
-  layout?: Uint8Array,
-) => MergeOutcome
+type Merge = (name: string, part: MessageOf<'ReadPart'>) => MergeOutcome
 
 /** A read that is done when enough other nodes have told what they have. */
 export interface ReadPlan {
   readonly name: string
-  /** What this node has of the key at the moment. */
-  readonly digest: () => Digest
   readonly others: readonly string[]
   readonly needed: number
   readonly timeoutMs: number
@@ -54,7 +49,8 @@ export class PendingReads {
   }
 
   start(plan: ReadPlan): void {
-    const { name, digest, others, needed, timeoutMs } = plan
+    const { name, others, needed, timeoutMs } = plan
+    const digest = (): Digest => this.#table.find(name)?.digest ?? NO_CONTENT
     const ids: number[] = []
     const quorum = new PendingQuorum(this.#env.timers, {
       others,
@@ -80,7 +76,7 @@ export class PendingReads {
     quorum.start()
   }
 
-  answered(node: string, { id, answer }: ReadAnswer): void {
+  answered(node: string, { id, answer }: MessageOf<'ReadAnswer'>): void {
     const question = this.#questions.get(id)
     if (question === undefined) return
     const { read, digest } = question
@@ -89,12 +85,12 @@ export class PendingReads {
     count(read, node)
   }
 
-  partReceived(node: string, message: ReadPart): void {
+  partReceived(node: string, message: MessageOf<'ReadPart'>): void {
     const question = this.#questions.get(message.id)
     if (question === undefined) return
     const { read, parts } = question
-    const outcome = this.#merge(read.name, message.valueType, message.state, message.layout)
-    if (outcome !== 'Changed' && outcome !== 'Same' && outcome !== 'Deleted') {
+    const outcome = this.#merge(read.name, message)
+    if (isRefusal(outcome)) {
       read.quorum.refused(node)
       return
     }
@@ -134,7 +130,7 @@ export class ReadReplies {
     this.#table = table
   }
 
-  start(to: UniqueAddress, { id, name, digest }: Read): void {
+  start(to: UniqueAddress, { id, name, digest }: MessageOf<'Read'>): void {
     const entry = this.#table.find(name)
     if (entry === undefined || entry.isDeleted || isSameDigest(entry.digest, digest)) {
       const answer = entry === undefined ? 'Nothing' : entry.isDeleted ? 'Deleted' : 'Same'

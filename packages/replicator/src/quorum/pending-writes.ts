@@ -38,7 +38,8 @@ export class PendingWrites {
   start(plan: WritePlan): void {
     const { entry, from, upTo, needed, timeoutMs } = plan
     const others = this.#dissemination.fastestFirst(plan.others)
-    for (const node of others.slice(needed)) this.#dissemination.mayWait(node)
+    for (const node of others.slice(needed)) this.#dissemination.peer(node)?.mayWait()
+    const writes = this.#byName.get(entry.name) ?? new Set()
     const quorum = new PendingQuorum(this.#env.timers, {
       others,
       needed,
@@ -50,12 +51,13 @@ export class PendingWrites {
           this.#dissemination.hurry(node, entry, { from, upTo }, this.#env.now(), true)
       },
       done: (outcome) => {
-        this.#remove(pending)
+        writes.delete(pending)
+        if (writes.size === 0) this.#byName.delete(entry.name)
         plan.done(outcome === 'Failure' && pending.isNotStored ? 'StoreFailure' : outcome)
       },
     })
     const pending: Pending = { entry, from, upTo, needed, quorum, isNotStored: false }
-    this.#add(pending)
+    this.#byName.set(entry.name, writes.add(pending))
     quorum.start()
     for (const node of others) {
       if (this.#dissemination.hasArrived(node, entry.name, upTo)) quorum.answered(node)
@@ -70,7 +72,7 @@ export class PendingWrites {
     for (const { entry, from, upTo, needed, quorum } of fresh) {
       if (quorum.isDone) continue
       for (const [place, node] of quorum.others.entries()) {
-        if (place >= needed && this.#dissemination.isResting(node, now)) continue
+        if (place >= needed && this.#dissemination.peer(node)?.isResting(now)) continue
         this.#dissemination.hurry(node, entry, { from, upTo }, now, false)
       }
     }
@@ -124,20 +126,6 @@ export class PendingWrites {
     for (const writes of this.#byName.values()) {
       for (const { quorum } of writes) quorum.refused(node)
     }
-  }
-
-  #add(pending: Pending): void {
-    const { name } = pending.entry
-    const writes = this.#byName.get(name)
-    if (writes === undefined) this.#byName.set(name, new Set([pending]))
-    else writes.add(pending)
-  }
-
-  #remove(pending: Pending): void {
-    const { name } = pending.entry
-    const writes = this.#byName.get(name)
-    writes?.delete(pending)
-    if (writes?.size === 0) this.#byName.delete(name)
   }
 }
 

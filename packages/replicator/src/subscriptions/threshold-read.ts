@@ -109,10 +109,10 @@ function deleted(names: string): ReplicatorError {
 /** Calls `enforce` once, when the value here has passed its threshold. Returns how to end it. */
 export function enforced<View>(
   replicator: Replicator,
-  /** Calls `act` when it is up to this node to do it; returns how to give up. */
-  whenDue: (act: () => void) => () => void,
   passing: Passing<View>,
   enforce: (value: View) => unknown,
+  /** Calls `act` when it is up to this node to do it; returns how to give up. */
+  whenDue: (act: () => void) => () => void,
 ): () => void {
   let isOver = false
   let end = (): void => {}
