@@ -18,7 +18,6 @@ export class LargePaths {
 
   /** `path` without the address of its node: `/user/bank`. */
   has(path: string): boolean {
-    if (this.#patterns.length === 0) return false
     const names = path.split('/').slice(1)
     return this.#patterns.some((pattern) => matches(pattern, names))
   }

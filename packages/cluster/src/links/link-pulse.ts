@@ -1,4 +1,4 @@
-import { type Codec, decode, encode, record, uint } from '@troupe/crdt/wire'
+import { decode, encode, uint } from '@troupe/crdt/wire'
 
 /**
  * Whether the other end of a link still takes what it is sent.
@@ -50,20 +50,16 @@ export const LOOK_EVERY_MS = 1_000
 export const CONFIRM_EVERY_MS = 5_000
 
 /** What the accepting end of a link sends back: how many messages have come over the link in all. */
-interface Receipt {
-  readonly messages: number
-}
-
-const receiptCodec: Codec<Receipt> = record<Receipt>({ messages: uint() })
+const receiptCodec = uint()
 
 export function writeReceipt(messages: number): Uint8Array {
-  return encode(receiptCodec, { messages })
+  return encode(receiptCodec, messages)
 }
 
 /** Undefined when the frame is none. */
 export function readReceipt(frame: Uint8Array): number | undefined {
   try {
-    return decode(receiptCodec, frame).messages
+    return decode(receiptCodec, frame)
   } catch {
     return undefined
   }

@@ -14,10 +14,8 @@ export class Quarantine {
     if (this.#nodes.has(key)) return false
     this.#nodes.set(key, isHarmful)
     if (this.#nodes.size > QUARANTINED_MAX) {
-      for (const oldest of this.#nodes.keys()) {
-        this.#nodes.delete(oldest)
-        break
-      }
+      const [oldest = key] = this.#nodes.keys()
+      this.#nodes.delete(oldest)
     }
     return true
   }
