@@ -118,7 +118,7 @@ export class StartedShards<M> implements Shards<M> {
     const open = this.#region.hostedShards.filter((shard) => this.#region.isOpen(shard))
     return new Map([
       ...open.map((shard): [ShardId, number] => [shard, 0]),
-      ...(this.#router.entities?.counts ?? []),
+      ...(this.#router.entities?.totals.counts ?? []),
     ])
   }
 
@@ -133,10 +133,10 @@ export class StartedShards<M> implements Shards<M> {
   get state(): ShardRegionState {
     const { entities, keptMessages } = this.#router
     return {
-      entities: entities?.size ?? 0,
+      entities: entities?.totals.size ?? 0,
       shards: this.#region.hostedShards,
       keptMessages,
-      keptTotal: this.#region.keptTotal + (entities?.waitedTotal ?? 0),
+      keptTotal: this.#region.keptTotal + (entities?.totals.waitedTotal ?? 0),
       dropped: new Map(this.#env.links.dropped),
       coordinator: this.#registration.node,
       isRegistered: this.#registration.isRegistered,

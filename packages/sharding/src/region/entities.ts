@@ -1,5 +1,6 @@
 import type { ActorRef } from '@troupe/actor'
 import { internal } from '@troupe/actor/spi'
+import type { EntityCell } from './entity-cell.ts'
 import type { GracefulStop } from './graceful-stop.ts'
 import type { Envelope } from '../messages.ts'
 import type { PassivationStrategy } from '../passivation/passivation-strategy.ts'
@@ -10,7 +11,7 @@ import type { ShardId } from '../shard-id.ts'
 export interface Entity {
   readonly id: string
   readonly shard: ShardId
-  readonly ref: ActorRef<unknown>
+  readonly ref: EntityCell
   /** The number of the idle check at which it last got a message; `~check` if a timer started it and it got none. */
   usedAt: number
   /** Its place among those that run, where their number is limited; until it has to end. */
@@ -81,7 +82,7 @@ export class Entities {
     return this.#byShard.has(shard)
   }
 
-  started(id: string, shard: ShardId, ref: ActorRef<unknown>): Entity {
+  started(id: string, shard: ShardId, ref: EntityCell): Entity {
     // What each message needs comes first: so it is in one line of the processor's cache.
     const entity: Entity = {
       ref,
@@ -92,7 +93,7 @@ export class Entities {
       id,
     }
     this.#byId.set(id, entity)
-    this.#byActor.set(internal(ref).identity, entity)
+    this.#byActor.set(ref, entity)
     let ofShard = this.#byShard.get(shard)
     if (ofShard === undefined) this.#byShard.set(shard, (ofShard = new Set()))
     ofShard.add(entity)

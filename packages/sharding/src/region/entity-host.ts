@@ -67,6 +67,7 @@ export class EntityHost<M> {
   readonly #log: SparingLog
   readonly #context: ActorContext<HostCommand | Wake>
   readonly #entities: Entities
+  readonly totals: Pick<Entities, 'size' | 'waitingCount' | 'waitedTotal' | 'counts'>
   readonly #endTimeoutMs: number
   readonly #spawnOptions: SpawnOptions<M> | undefined
   readonly #held: HeldMessages<M>
@@ -99,7 +100,7 @@ export class EntityHost<M> {
     const { entitiesMax, passivateFirst, mailboxCapacity } = settings
     this.#spawnOptions = mailboxCapacity > 0 ? { mailboxCapacity } : undefined
     const isLimited = entitiesMax > 0 && memory === undefined
-    this.#entities = new Entities(
+    this.totals = this.#entities = new Entities(
       isLimited ? passivationBy(passivateFirst, entitiesMax) : undefined,
     )
     if (memory !== undefined) {
@@ -124,13 +125,12 @@ export class EntityHost<M> {
       letsPass: (entity) => !tracker.isOn && !permission.isFencedFor(entity),
       keep: (message, entity, receive) =>
         fence.letsPass(entity)
-          ? this.#track(entity.self, message, () => receive(message))
+          ? this.#track(entity.self as EntityCell, message, () => receive(message))
           : fence.keep(message, entity, receive),
     }
   }
 
-  #track<T>(ref: ActorRef<never>, message: M, handler: () => T): T {
-    const cell = cellOf(ref)
+  #track<T>(cell: EntityCell, message: M, handler: () => T): T {
     const blocker = this.#blockers.get(cell)
     if (blocker === undefined) return this.#tracker.run(undefined, handler)
     this.#tracker.need(this, true)
@@ -140,23 +140,6 @@ export class EntityHost<M> {
       blocker.askedAt = undefined
     }
     return this.#tracker.run(() => void (blocker.askedAt = this.#now()), handler)
-  }
-
-  get size(): number {
-    return this.#entities.size
-  }
-
-  get waitingCount(): number {
-    return this.#entities.waitingCount
-  }
-
-  get waitedTotal(): number {
-    return this.#entities.waitedTotal
-  }
-
-  /** How many entities run, by shard. */
-  get counts(): ReadonlyMap<ShardId, number> {
-    return this.#entities.counts
   }
 
   /** Whether a shard that was to end has not yet. */
@@ -172,21 +155,21 @@ export class EntityHost<M> {
 
   /** The same for an entity of which it was true before. */
   isRunning(entity: Entity): boolean {
-    return entity.ending === undefined && !this.#hasStopped(entity)
+    return entity.ending === undefined && !entity.ref.isTerminated
   }
 
   /** To one that is running. For all others there is `deliver`, in the region's turn. */
   tell(entity: Entity, message: unknown): void {
     this.#entities.used(entity)
     if (message instanceof StartEntity) message.replyTo.tell('Started')
-    else (entity.ref as EntityCell).route(message)
+    else entity.ref.route(message)
   }
 
   /** True when a message for `entityId` would have to be kept until its entity can start. */
   mustWait(entityId: string): boolean {
     const entity = this.#entities.get(entityId)
     if (entity === undefined) return this.#remembering?.isKnown(entityId) === false
-    return entity.ending !== undefined || this.#hasStopped(entity)
+    return entity.ending !== undefined || entity.ref.isTerminated
   }
 
   /** Delivers to the entity, starting it if need be. `epoch`: of its shard. */
@@ -204,7 +187,7 @@ export class EntityHost<M> {
     }
     const entity = running ?? this.#start(entityId, shard, epoch)
     // It has stopped by itself, and we have not been told yet.
-    if (this.#hasStopped(entity)) this.#end(entity, 'Idle')
+    if (entity.ref.isTerminated) this.#end(entity, 'Idle')
     if (entity.ending !== undefined) {
       this.#entities.wait(envelope)
       return
@@ -214,10 +197,6 @@ export class EntityHost<M> {
 
   #handOn(entity: Entity, { message, carried }: Envelope): void {
     withCarried(this.#context.system, carried, () => this.tell(entity, message))
-  }
-
-  #hasStopped(entity: Entity): boolean {
-    return internal(entity.ref).isTerminated
   }
 
   #start(entityId: string, shard: ShardId, epoch: number): Entity {
@@ -234,7 +213,7 @@ export class EntityHost<M> {
     )
     const patient = gated(behavior, this.#gatekeeper)
     const name = nameFor(entityId)
-    const ref = this.#context.spawn(patient, name, this.#spawnOptions) as ActorRef<unknown>
+    const ref = this.#context.spawn(patient, name, this.#spawnOptions) as EntityCell
     this.#context.watch(ref)
     const entity = this.#entities.started(entityId, shard, ref)
     const tooMany = this.#entities.makeRoomFor(entity, hasPendingWork)
@@ -245,7 +224,7 @@ export class EntityHost<M> {
 
   #resume(entity: Entity, work: readonly Envelope[]): void {
     const timers = work.map(({ message }) => message).filter((each) => each instanceof CarriedTimer)
-    if (timers.length > 0) resumeTimers(cellOf(entity.ref), timers, this.#endTimeoutMs)
+    if (timers.length > 0) resumeTimers(entity.ref, timers, this.#endTimeoutMs)
     for (const each of work) if (!(each.message instanceof CarriedTimer)) this.#handOn(entity, each)
   }
 
@@ -272,14 +251,15 @@ export class EntityHost<M> {
     if (this.#type.isDaemon === true) return false
     const now = this.#now()
     let isWorking = false
-    for (const { ref } of this.#entities.all()) {
-      const cell = cellOf(ref)
+    for (const { ref: cell } of this.#entities.all()) {
       if (cell.extras?.held === 'Restarting' || !isBusy(cell)) continue
       if (mailboxSize(cell) === 0 && cell.extras?.held !== 'Awaiting' && !hasStash(cell)) continue
       isWorking = true
       if (cell.hasRouted()) this.#routedAt = now
     }
-    return (isWorking && now - (this.#routedAt ??= now) < BRIEF_MS) || this.waitingCount > 0
+    return (
+      (isWorking && now - (this.#routedAt ??= now) < BRIEF_MS) || this.#entities.waitingCount > 0
+    )
   }
 
   // ---- ending ----
@@ -297,14 +277,14 @@ export class EntityHost<M> {
   endIdle(checks: number): void {
     if (this.#remembering !== undefined) return
     for (const entity of this.#entities.idleFor(checks)) {
-      const cell = cellOf(entity.ref)
+      const cell = entity.ref
       if (!isBusy(cell) && !hasStash(cell) && !this.#awaitsTimer(entity)) this.#end(entity, 'Idle')
     }
   }
 
   /** A timer that an idle entity starts again is periodic in effect, and does not keep it active. */
   #awaitsTimer(entity: Entity): boolean {
-    const timers = singleTimers(cellOf(entity.ref))
+    const timers = singleTimers(entity.ref)
     if (timers.length === 0) return false
     const { usedAt } = entity
     const known = this.#idleTimers.get(entity)
@@ -335,14 +315,14 @@ export class EntityHost<M> {
 
   #blocks({ ref }: Entity, isOriginal: boolean): void {
     const isTracked = !isOriginal && this.#tracker.isOn
-    this.#blockers.set(cellOf(ref), { isOriginal, isTracked, askedAt: undefined })
+    this.#blockers.set(ref, { isOriginal, isTracked, askedAt: undefined })
   }
 
   /** The entities that a stopping shard waits for, by id. */
   blockersOf(shard: ShardId): ReadonlyMap<string, Blocker> {
     const blockers = new Map<string, Blocker>()
     for (const { id, ref } of this.#entities.ofShard(shard)) {
-      const blocker = this.#blockers.get(cellOf(ref))
+      const blocker = this.#blockers.get(ref)
       if (blocker !== undefined) blockers.set(id, blocker)
     }
     return blockers
@@ -385,7 +365,7 @@ export class EntityHost<M> {
     const now = this.#now()
     for (const entity of this.#entities.ending) {
       const { ending } = entity
-      if (ending === undefined || ending.isStopped || this.#hasStopped(entity)) continue
+      if (ending === undefined || ending.isStopped || entity.ref.isTerminated) continue
       if (now >= this.#transferAt) ending.cutShort(now)
       const isStuck = ending.poll(now, this.#entities.isAwaited(entity.id)) >= this.#endTimeoutMs
       if (!isStuck && now < this.#leaveDeadline) continue
@@ -402,7 +382,7 @@ export class EntityHost<M> {
     const entity = this.#entities.ofActor(ref)
     const ending = entity?.ending
     if (entity === undefined || this.#type.isDaemon === true || ending?.stopping() !== true) return
-    const cell = cellOf(ref)
+    const cell = entity.ref
     const { cause, isStopped, isAbandoned } = ending
     if (isStopped && !isAbandoned) {
       const message = `${entityPath(this.#type.name, entity.id)} was stopped by force while it handled the request, which may or may not take effect; raise the sharding settings leaveTimeoutMs and handOffTimeoutMs`
@@ -457,10 +437,7 @@ export class EntityHost<M> {
 
   #end(entity: Entity, cause: StopCause): void {
     if (entity.ending !== undefined) return
-    this.#entities.ends(
-      entity,
-      new GracefulStop(cellOf(entity.ref), this.#type, cause, this.#now()),
-    )
+    this.#entities.ends(entity, new GracefulStop(entity.ref, this.#type, cause, this.#now()))
   }
 
   #stop({ ref, ending }: Entity, isAbandoned: boolean): void {
@@ -485,7 +462,7 @@ export class EntityHost<M> {
   /** The actor `ref` has ended. Returns whose it was, and what waits for the next one. */
   ended(ref: ActorRef<never>): Ended | undefined {
     this.#held.ended(ref)
-    this.#blockers.delete(cellOf(ref))
+    this.#blockers.delete(internal(ref).identity)
     const entity = this.#entities.ended(ref)
     if (entity === undefined) return undefined
     const { id, shard, ending } = entity
@@ -510,17 +487,12 @@ export class EntityHost<M> {
   }
 }
 
-function cellOf(ref: ActorRef<never>): EntityCell {
-  return internal(ref).identity as EntityCell
-}
-
 function hasStash({ extras }: ActorCell): boolean {
   return (extras?.stash?.size ?? 0) > 0
 }
 
 /** Work that outlasts the entity's next turn. */
-function hasPendingWork({ ref }: Entity): boolean {
-  const cell = cellOf(ref)
+function hasPendingWork({ ref: cell }: Entity): boolean {
   const isWaiting = cell.extras?.held === 'Awaiting' || (cell.extras?.pendingPipes ?? 0) > 0
   return isWaiting || hasStash(cell) || singleTimers(cell).length > 0
 }

@@ -16,10 +16,7 @@ class Entities implements Recipients {
   readonly got: unknown[] = []
   readonly runningIds = new Set<string>()
   readonly ending = new Set<string>()
-  readonly counts = new Map<number, number>()
-  size = 0
-  waitedTotal = 0
-  waitingCount = 0
+  readonly totals = { counts: new Map<number, number>(), size: 0, waitedTotal: 0, waitingCount: 0 }
 
   running(id: string): Entity | undefined {
     return this.runningIds.has(id) ? ({ id, shard: shardOf(id, SHARDS) } as Entity) : undefined
@@ -124,7 +121,7 @@ describe('a message for an entity of this node', () => {
     const { region, router, entities, mailbox, dropped } = fixture(2)
     region.receive({ type: 'HostShard', shard: X, epoch: 1 })
     entities.ending.add('x')
-    entities.waitingCount = 2
+    entities.totals.waitingCount = 2
     router.route('x', 'm1')
 
     for (const route of mailbox) router.routed(route)

@@ -21,16 +21,7 @@ export interface Route {
 /** Where messages for entities of this node end up. */
 export type Recipients = Pick<
   EntityHost<never>,
-  | 'deliver'
-  | 'isRunning'
-  | 'running'
-  | 'tell'
-  | 'mustWait'
-  | 'stopAll'
-  | 'waitingCount'
-  | 'waitedTotal'
-  | 'size'
-  | 'counts'
+  'deliver' | 'isRunning' | 'running' | 'tell' | 'mustWait' | 'stopAll' | 'totals'
 >
 
 /**
@@ -82,7 +73,7 @@ export class EnvelopeRouter implements EntityRoutes {
   /** Messages that wait for an owner, for room on a link, or for the end of an entity's predecessor. */
   get keptMessages(): number {
     const { links } = this.#env
-    return this.#region.keptCount + links.backlogSize + (this.#entities?.waitingCount ?? 0)
+    return this.#region.keptCount + links.backlogSize + (this.#entities?.totals.waitingCount ?? 0)
   }
 
   /** From an entity ref of this node; see `EntityRoutes`. */
