@@ -15,10 +15,12 @@ export abstract class Indexed<T extends Tracked<T>> {
     return this.index.digest
   }
 
+  /** Digests by which two replicas find the entries that differ. */
   get entryDigests(): Digests {
     return this.index.digests
   }
 
+  /** Marks entries as changed again, so that anti-entropy resends them. */
   renew(ids: readonly Digest[]): void {
     this.index.renew(ids)
   }
