@@ -59,7 +59,7 @@ function toJson(value: unknown, walk: Walk): unknown {
     if (Object.values(value).length === items.length) return items
     throw unsupported(walk, 'is an array with empty slots or extra properties')
   }
-  if ((kind === 'Date' || kind === 'Map' || kind === 'Set') && Object.keys(value).length > 0) {
+  if (['Date', 'Map', 'Set', 'ArrayBuffer'].includes(kind) && Object.keys(value).length > 0) {
     throw unsupported(walk, `is a ${kind} with extra properties`)
   }
   if (kind === 'Date') return tagged(kind, (value as Date).toJSON())
@@ -67,7 +67,7 @@ function toJson(value: unknown, walk: Walk): unknown {
     return tagged(kind, itemsToJson(value as Set<unknown>, walk))
   if (kind === 'Uint8Array' || kind === 'Buffer' || kind === 'ArrayBuffer') {
     count(walk, (value as ArrayBuffer).byteLength)
-    if (Object.values(value).length > ((value as Uint8Array).length ?? 0))
+    if (kind !== 'ArrayBuffer' && hasExtraProperties(value as Uint8Array))
       throw unsupported(walk, `is a ${kind} with extra properties`)
     return tagged(kind, toBase64(new Uint8Array(value as ArrayBuffer)))
   }
@@ -134,6 +134,13 @@ const REVIVERS = new Map<unknown, (value: never) => unknown>([
     (text: string) => globalThis.Buffer?.from(fromBase64(text).buffer) ?? fromBase64(text),
   ],
 ])
+
+/** Listing the properties of a byte array lists every byte. Node.js can compare it with a bare view instead. */
+function hasExtraProperties(bytes: Uint8Array): boolean {
+  const util = globalThis.process?.getBuiltinModule?.('node:util')
+  if (util === undefined) return Object.values(bytes).length > bytes.length
+  return !util.isDeepStrictEqual(bytes, bytes.subarray())
+}
 
 function toBase64(bytes: Uint8Array): string {
   let binary = ''
