@@ -700,3 +700,36 @@ it('askAgain retries a request whose handler a leave has abandoned', async () =>
 
   expect(await pair.cluster.run(reply)).toBe('b')
 })
+
+it.each(['leave', 'handoff'])(
+  'a stash larger than mailboxCapacity survives a %s',
+  async (cause) => {
+    const done: number[] = []
+    let starts = 0
+    await using pair = await start<number>(
+      () =>
+        Behaviors.setup((context) => {
+          const isFirst = ++starts === 1
+          return Behaviors.receive((n) => {
+            if (isFirst) context.stash(100).stash(n)
+            else done.push(n)
+            return Behaviors.same
+          })
+        }),
+      { settings: { mailboxCapacity: 10 } },
+    )
+    for (const n of range(30)) {
+      pair.near.entityRef('x').tell(n)
+      await pair.clock.advance(1)
+    }
+    if (cause === 'leave') void pair.a.stop()
+    else void pair.near.stopShards([0], { timeoutMs: 20_000 })
+    await pair.clock.advance('20s')
+    expect(done.splice(0)).toEqual(range(30))
+
+    const owner = pair.far.state.entities === 1 ? pair.far : pair.near
+    for (const n of range(30)) owner.entityRef('x').tell(n)
+    await pair.clock.advance('1s')
+    expect(done).toEqual(range(10))
+  },
+)

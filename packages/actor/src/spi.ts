@@ -51,4 +51,5 @@ export {
 export { SparingLog } from './telemetry/log-limit.ts'
 export { mailboxSize } from './mailbox/mailbox.ts'
 export { lossIn, ValueAudit } from './telemetry/value-audit.ts'
+export { BoundedQueue } from './mailbox/bounded-queue.ts'
 export { Heap } from './mailbox/heap.ts'

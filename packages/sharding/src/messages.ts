@@ -17,6 +17,8 @@ export interface Envelope {
   readonly carried?: unknown
   /** Set if the message is an ask. Not encoded either. */
   readonly ask?: AskOrigin | undefined
+  /** An earlier incarnation has accepted it, so a full mailbox does not refuse it. Not encoded either. */
+  readonly isBacklog?: boolean
 }
 
 /** Between the old owner of a moving shard and the other regions: see `HandOffAsks`. */

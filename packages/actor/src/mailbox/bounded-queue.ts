@@ -10,7 +10,7 @@ import type { MailboxQueue } from './ring.ts'
  */
 export class BoundedQueue implements MailboxQueue {
   readonly #queue: MailboxQueue
-  readonly #capacity: number
+  #capacity: number
   readonly #overflow: SpawnOptions['overflow']
   readonly #drop: (entry: unknown) => void
 
@@ -37,6 +37,17 @@ export class BoundedQueue implements MailboxQueue {
   push(entry: unknown): void {
     if (this.size < this.#capacity || !isTold(entry) || this.#makeRoom()) this.#queue.push(entry)
     else this.#drop(entry)
+  }
+
+  /** Runs `add` without the bound, for messages that another bounded queue has accepted. */
+  unbounded(add: () => void): void {
+    const capacity = this.#capacity
+    this.#capacity = Infinity
+    try {
+      add()
+    } finally {
+      this.#capacity = capacity
+    }
   }
 
   #makeRoom(): boolean {

@@ -1,6 +1,7 @@
 import { type ActorContext, type ActorRef, Behaviors, type SpawnOptions } from '@troupe/actor'
 import {
   type ActorCell,
+  BoundedQueue,
   gated,
   type Gatekeeper,
   internal,
@@ -195,8 +196,12 @@ export class EntityHost<M> {
     this.#handOn(entity, envelope)
   }
 
-  #handOn(entity: Entity, { message, carried }: Envelope): void {
-    withCarried(this.#context.system, carried, () => this.tell(entity, message))
+  #handOn(entity: Entity, { message, carried, isBacklog }: Envelope): void {
+    const tell = (): void =>
+      withCarried(this.#context.system, carried, () => this.tell(entity, message))
+    const { queue } = entity.ref
+    if (isBacklog === true && queue instanceof BoundedQueue) queue.unbounded(tell)
+    else tell()
   }
 
   #start(entityId: string, shard: ShardId, epoch: number): Entity {
@@ -412,6 +417,7 @@ export class EntityHost<M> {
       entityId,
       message: untold(entry),
       carried: entry instanceof Special ? entry.carried : undefined,
+      isBacklog: true,
     }))
     // Restarting an evicted entity at once for its stash would evict the next one, in a busy loop.
     const rests = cause === 'Evicted' && !isStopped

@@ -187,7 +187,10 @@ export class Region {
     if (oldOwner === undefined) return kept
     this.#backlogs.delete(shard)
     const isBacklog = ({ from }: Kept): boolean => from?.uid === oldOwner.uid
-    return [...kept.filter(isBacklog), ...kept.filter((each) => !isBacklog(each))]
+    const backlog = kept
+      .filter(isBacklog)
+      .map((each) => ({ ...each, envelope: { ...each.envelope, isBacklog: true } }))
+    return [...backlog, ...kept.filter((each) => !isBacklog(each))]
   }
 
   /** Ignores an announcement that arrives after the move. */
