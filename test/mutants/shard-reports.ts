@@ -103,7 +103,7 @@ export const shardReportMutants: readonly Mutant[] = [
     file: at('region/region-actor'),
     search: '    const hasHandedOn = this.#isTimeUp || this.#router.keptMessages === 0\n',
     replacement: '    const hasHandedOn = this.#router.keptMessages === 0\n',
-    tests: handOff,
+    tests: ['test/sharding/accepted-work.test'],
   },
   {
     name: 'what does not fit is dropped without a word',

@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { lmdbStore } from '@troupe/persistence/lmdb'
+import { open } from 'lmdb'
 import { afterAll, expect, it } from 'vitest'
 import { aPersistenceStore } from '../persistence/store-conformance.ts'
 import { root } from '../repo/repository.ts'
@@ -54,6 +55,28 @@ it('keeps every write while other processes open the file', async () => {
     await store.close()
     rmSync(place, { recursive: true })
   }
+})
+
+it('commits nothing while an opener holds the gate', async () => {
+  const path = join(folder, 'gated.mdb')
+  const store = lmdbStore({ path })
+  await store.open()
+  const state = { bytes: new Uint8Array(1), version: 1 }
+  const write = (id: string) =>
+    store.write({ id, epoch: 0, after: 0, events: [], state, forgetUpTo: 0, tags: [] })
+  await write('first')
+  const gate = open({ path: `${path}-gate`, noSubdir: true, overlappingSync: false })
+  const { writes, seen } = gate.transactionSync(() => {
+    // A full batch goes to the writer thread at once.
+    const pending = Array.from({ length: 256 }, (_, i) => write(`e${i}`))
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
+    return { writes: pending, seen: store.ids({ limit: 999 }) }
+  })
+  await Promise.all(writes)
+
+  expect(await seen).toEqual(['first'])
+  expect(await store.ids({ limit: 999 })).toHaveLength(257)
+  await Promise.all([store.close(), gate.close()])
 })
 
 const WRITES = 500

@@ -195,6 +195,8 @@ it.each([false, true])(
         id: `job|${id}`,
         empty: [] as number[],
         pipelining,
+        // The backlog exceeds the new owner's bound.
+        commandsMax: name === 'a' ? 6 : 1,
         onCommand: (state, n: number) =>
           name === 'a' && n >= 3
             ? Effect.stash
@@ -733,3 +735,23 @@ it.each(['leave', 'handoff'])(
     expect(done).toEqual(range(10))
   },
 )
+
+it('the last node does not wait for an owner of a message sent while it stops (pekko #3552)', async () => {
+  let notify = () => {}
+  await using pair = await start<string>(
+    (sleep) =>
+      Behaviors.receive(async () => {
+        notify()
+        await sleep(10)
+        return Behaviors.stopped
+      }),
+    { stopMessage: 'Stop' },
+  )
+  notify = () => pair.near.entityRef('y').tell('Stopped')
+  await pair.cluster.run(pair.b.stop())
+  const startedAt = pair.cluster.world.now
+  await pair.cluster.run(pair.a.stop())
+
+  expect(pair.cluster.world.now - startedAt).toBeLessThan(1_000)
+  expect(pair.near.state.dropped).toEqual(new Map([['NodeLeftCluster', 1]]))
+})

@@ -74,6 +74,8 @@ export class CellExtras {
   awaited: unknown = undefined
   /** Promises given to `pipeToSelf` that have not settled. */
   pendingPipes = 0
+  /** Messages inherited from an earlier incarnation. A mailbox bound that is set later keeps them. */
+  inherited = 0
   waitTimer: TimerTask | undefined = undefined
   /** The layer whose restart waits for children or a pause. */
   restarting: SupervisionLayer | undefined = undefined

@@ -25,7 +25,11 @@ export function boundMailbox(cell: ActorCell, capacity: number): void {
   cell.first = undefined
   const entries = Array.from({ length: queue.size }, () => queue.take())
   cell.queue = new BoundedQueue(queue, capacity, 'DropNew', (entry) => dropFull(cell, entry))
-  for (const entry of entries) cell.queue.push(entry)
+  let inherited = cell.extras?.inherited ?? 0
+  for (const entry of entries) {
+    if (isTold(entry) && inherited-- > 0) queue.push(entry)
+    else cell.queue.push(entry)
+  }
 }
 
 /** The mailbox is full, and this is what does not fit. */

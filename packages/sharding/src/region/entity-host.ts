@@ -200,6 +200,7 @@ export class EntityHost<M> {
     const tell = (): void =>
       withCarried(this.#context.system, carried, () => this.tell(entity, message))
     const { queue } = entity.ref
+    if (isBacklog === true) entity.ref.extra().inherited++
     if (isBacklog === true && queue instanceof BoundedQueue) queue.unbounded(tell)
     else tell()
   }
