@@ -31,7 +31,7 @@ actorTest('who is silent is asked again, as often as was said', async ({ kit }) 
   expect(await answer).toBe(3)
   expect(await failure).toMatchObject({
     code: 'ASK_TIMED_OUT',
-    message: expect.stringMatching(/^asked 2 times: .* did not reply to object within 1000 ms/),
+    message: expect.stringMatching(/^asked 2 times: .* did not answer object within 1000 ms/),
   })
 })
 

@@ -71,7 +71,7 @@ describe('an ask', () => {
     expect(outcome).toBeInstanceOf(ActorError)
     expect(outcome).toMatchObject({
       code: 'ASK_TIMED_OUT',
-      message: '/user/silent did not reply to Question within 500 ms (waited 500 ms)',
+      message: '/user/silent did not answer Question within 500 ms (waited 500 ms)',
     })
     // It would show the timer, and cost more than the rest when many asks time out.
     expect(kit.system.metrics.asksTimedOut).toBe(1)

@@ -134,7 +134,7 @@ describe('the address of a question', () => {
 
     await outcome
 
-    expect(error?.message).toBe('/user did not reply to Question within 100 ms (waited 137 ms)')
+    expect(error?.message).toBe('/user did not answer Question within 100 ms (waited 137 ms)')
     expect(error?.stack).toContain('promise-ref.test.ts')
     expect(Error.stackTraceLimit).toBeGreaterThan(0)
     inner.fire()

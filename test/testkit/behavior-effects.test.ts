@@ -325,7 +325,7 @@ describe('a question that a behavior asks', () => {
         (error) => {
           expect(error).toMatchObject({ code: 'ASK_TIMED_OUT' })
           expect((error as Error).message).toBe(
-            '/user/oracle did not reply to Question within 1000 ms',
+            '/user/oracle did not answer Question within 1000 ms',
           )
           return 'late'
         },

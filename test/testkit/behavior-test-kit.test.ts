@@ -324,7 +324,7 @@ describe('async handlers that are run by themselves', () => {
     kit.advance('1s')
     await done
 
-    expect(kit.logs.matching({ phrase: 'no answer', cause: 'did not reply' })).toHaveLength(1)
+    expect(kit.logs.matching({ phrase: 'no answer', cause: 'did not answer' })).toHaveLength(1)
     const late = asking(60_000)
     const failed = late.runAsync(late.createInbox<never>('other').ref)
     late.advance('30s')

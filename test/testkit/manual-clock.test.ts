@@ -189,7 +189,7 @@ describe('a manual clock', () => {
 
     const asked = silent.ask(() => ({ type: 'Ask' }), { timeoutMs: 60_000 })
 
-    await expect(asked).rejects.toThrow('/user/silent did not reply to Ask within 60000 ms')
+    await expect(asked).rejects.toThrow('/user/silent did not answer Ask within 60000 ms')
     expect(kit.clock.monotonicMs()).toBe(0)
   })
 

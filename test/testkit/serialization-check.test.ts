@@ -131,7 +131,7 @@ describe('the check of a message for its way to another node', () => {
 
     const lines = text({ type: 'Order', ...fields }).split('\n')
 
-    expect(lines[0]).toBe('the message Order would not arrive intact on another node:')
+    expect(lines[0]).toBe('the message Order does not survive the way to another node:')
     expect(lines).toHaveLength(12)
     expect(lines[1]).toBe('  f0: is a symbol')
     expect(lines.at(-1)).toBe('  and 2 more')

@@ -165,7 +165,7 @@ function notSerializable(
   const name = typeof type === 'string' ? `the message ${type}` : 'the message'
   return new TestKitError(
     'NOT_SERIALIZABLE',
-    `${name} would not arrive intact on another node:${shown.join('')}${more}`,
+    `${name} does not survive the way to another node:${shown.join('')}${more}`,
     cause === undefined ? undefined : { cause },
   )
 }

@@ -190,7 +190,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     const { target, timeoutMs, rare } = this
     const notice = rare?.undelivered
     const text =
-      `${target.path} did not reply to ${typeOf(this.question)} within ${timeoutMs} ms ` +
+      `${target.path} did not answer ${typeOf(this.question)} within ${timeoutMs} ms ` +
       `(waited ${timeoutMs + lateMs} ms)` +
       (internal(target).isTerminated ? '; it has stopped meanwhile' : '') +
       (notice ? `; it was forwarded to ${notice.path}, and lost there (${notice.reason})` : '')

@@ -359,7 +359,7 @@ function timedOut(target: unknown, question: unknown, timeoutMs: number): ActorE
   const { path = 'the target' } = target as Partial<ActorRef<never>>
   return new ActorError(
     'ASK_TIMED_OUT',
-    `${path} did not reply to ${typeOf(question)} within ${timeoutMs} ms`,
+    `${path} did not answer ${typeOf(question)} within ${timeoutMs} ms`,
   )
 }
 
