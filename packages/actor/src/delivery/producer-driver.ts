@@ -261,7 +261,7 @@ export abstract class ProducerDriver<A, Own, Effect, M extends Machine<A, Effect
     }
   }
 
-  /** It is not known what became of this number: whoever waits hears nothing. */
+  /** The outcome for this number is unknown: the waiting caller gets no reply. */
   protected forget(seqNr: number): void {
     this.#receipts.delete(seqNr)
   }

@@ -20,7 +20,7 @@ export interface LinkEnvironment {
   readonly counters: LinkCounters
   readonly quarantine: Quarantine
   translator(peer: UniqueAddress): RefTranslator
-  /** For messages that wait: written for whoever will be the peer, and read back at home. */
+  /** For messages that wait: encoded before the peer is known, and decoded on this node. */
   readonly homeTranslator: RefTranslator
   /** A message that is lost becomes a dead letter, and counts under its reason. */
   drop(message: unknown, recipient: ActorRef<never>, reason: string): void

@@ -7,7 +7,7 @@ export interface Post {
   readonly kind: 'Post'
   readonly protocol: Protocol<unknown>
   readonly message: unknown
-  /** The incarnation it is meant for; undefined: whoever is at the address. */
+  /** The incarnation it is meant for; undefined: any node at the address. */
   readonly uid: string | undefined
   /** Trace context that travels beside the message. */
   readonly context?: Uint8Array | undefined

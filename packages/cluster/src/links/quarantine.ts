@@ -1,7 +1,7 @@
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
 
 /**
- * Incarnations with which nothing is exchanged any more, for good, the newest ten thousand of them.
+ * The newest 10,000 incarnations that are permanently quarantined.
  * Whoever was put here for a reason that is harmful is told so when it knocks; whoever has left in
  * good order is not, for it would take it as an order to stop.
  */

@@ -398,7 +398,7 @@ class MembershipDriver implements MembershipEnvironment {
       this.remoting.quarantine(member.node, reason, hasLeftInOrder)
     }
     if (before.tombstones === after.tombstones) return
-    // Those that were removed before we ever saw them: whoever hands us a ref to one hands us a dead one.
+    // Those that were removed before we ever saw them: a ref to an actor on one of them is dead.
     for (const key of after.tombstones.keys()) {
       if (before.tombstones.has(key) || before.members.has(key)) continue
       this.remoting.quarantine(nodeOfKey(key), 'removed from the cluster')
