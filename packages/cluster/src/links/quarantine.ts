@@ -2,8 +2,8 @@ import { nodeKey, type UniqueAddress } from '../node-address.ts'
 
 /**
  * The newest 10,000 incarnations that are permanently quarantined.
- * Whoever was put here for a reason that is harmful is told so when it knocks; whoever has left in
- * good order is not, for it would take it as an order to stop.
+ * A node quarantined for a harmful reason is told so when it connects; a node that has left
+ * gracefully is not, for it would take it as an order to stop.
  */
 export class Quarantine {
   readonly #nodes = new Map<string, boolean>()
