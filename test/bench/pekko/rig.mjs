@@ -18,6 +18,7 @@ export const { values: flags, positionals: asked } = parseArgs({
     json: flag,
     list: flag,
     ours: flag,
+    against: { type: 'string' },
     profile: { type: 'string' },
     warm: { type: 'string' },
   },
@@ -29,7 +30,6 @@ export class Missing extends Error {}
 export const temp = fs.mkdtempSync(join(tmpdir(), 'race-'))
 fs.cpSync(import.meta.dirname, temp, { recursive: true })
 execFileSync('chmod', ['-R', 'u+w,a+rX', temp])
-fs.symlinkSync(resolve('node_modules'), join(temp, 'node_modules'))
 
 const running = new Set()
 
@@ -119,9 +119,16 @@ export const profileFlags = (role) =>
         `--cpu-prof-name=${current.name}-${++profiles}-${role}.cpuprofile`,
       ]
     : []
-export const node = (file, ...args) =>
-  worker(process.execPath, ['--expose-gc', ...profileFlags(file), `sides/${file}.mjs`, ...args], 3)
-export const troupe = (...args) => node('node', ...args)
+
+/** Returns a function that starts a node on the packages of a built checkout. */
+export function troupeIn(checkout, role) {
+  const folder = join(temp, role)
+  fs.cpSync(join(temp, 'sides'), folder, { recursive: true })
+  fs.symlinkSync(resolve(checkout, 'node_modules'), join(folder, 'node_modules'))
+  const file = join(folder, 'node.mjs')
+  return (...args) =>
+    worker(process.execPath, ['--expose-gc', ...profileFlags(role), file, ...args], 3)
+}
 
 let classPath
 export function buildPekko() {
@@ -166,8 +173,19 @@ export const cpuMs = (processes) =>
 export const total = async (nodes, command) =>
   sum(await Promise.all(nodes.map((each) => each.call(command))))
 
-/** One round, with its rate and the processor time of `processes` for each operation. */
+/** Waits up to 3 s for background work, such as compilation or gossip, left by the previous round. */
+async function settle() {
+  const all = [...running]
+  for (let i = 0; i < size(15, 1); i++) {
+    const before = cpuMs(all)
+    await sleep(200)
+    if (cpuMs(all) - before <= 50) return
+  }
+}
+
+/** One round, with its rate and the CPU time of `processes` for each operation. */
 export async function timed(processes, round) {
+  await settle()
   const before = cpuMs(processes)
   const result = await round()
   return {
@@ -178,7 +196,8 @@ export async function timed(processes, round) {
 }
 
 /** Warms up, then measures. JVMs get time until their compilers were nearly idle for three rounds in a row. */
-export async function rounds(processes, round, count = 5) {
+export async function* rounds(processes, round) {
+  yield
   const ms = size(1000, 400)
   let isWarm = true
   for (let i = 0; i < 2; i++) await round(ms)
@@ -195,7 +214,9 @@ export async function rounds(processes, round, count = 5) {
     isWarm = calm > 1
   }
   const results = []
-  for (let i = 0; i < size(count, 3); i++)
+  for (let i = 0; i < size(9, 3); i++) {
+    yield
     results.push({ ...(await timed(processes, () => round(ms))), isWarm })
+  }
   return results
 }
