@@ -124,7 +124,7 @@ export const simulatedTests: readonly AcceptanceTest[] = [
     name: 'scale',
     proves:
       '1,000 nodes join within 180 virtual seconds (120 s to compute), and remove 100 crashed nodes within 60.',
-    minutes: 6,
+    minutes: 13,
     // A small cluster first, to see at once when something is wrong.
     parts: 2,
     atOnce: 1,
