@@ -48,7 +48,7 @@ interface Backend {
 }
 
 const IN_FLIGHT = 256
-const ROUNDS = { rounds: 3, warmUps: 2 }
+const ROUNDS = { rounds: 9, warmUps: 2 }
 const PATIENCE = { timeoutMs: 60_000 }
 
 function deposits(
