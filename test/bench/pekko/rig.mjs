@@ -186,10 +186,12 @@ async function settle() {
 /** One round, with its rate and the CPU time of `processes` for each operation. */
 export async function timed(processes, round) {
   await settle()
-  const before = cpuMs(processes)
+  const waiting = [...running].filter((child) => !processes.includes(child))
+  const [before, waitingBefore] = [cpuMs(processes), cpuMs(waiting)]
   const result = await round()
   return {
     ...result,
+    waitingCores: (cpuMs(waiting) - waitingBefore) / result.ms,
     rate: (result.ops / result.ms) * 1000,
     cpuUs: ((cpuMs(processes) - before) * 1000) / result.ops,
   }
@@ -204,7 +206,7 @@ export async function* rounds(processes, round) {
   if (processes[0].isJvm) {
     let calm = 0
     for (
-      const end = Date.now() + 1000 * (flags.warm ?? size(25, 2));
+      const end = Date.now() + 1000 * (flags.warm ?? size(90, 2));
       calm < 3 && Date.now() < end;
     ) {
       const before = await total(processes, 'jit')
