@@ -6,11 +6,12 @@ import { expect, onTestFinished } from 'vitest'
 import { root } from '../repo/repository.ts'
 import { contentAfter, type Format, NEXT_STEP } from './formats.ts'
 
-export const RELEASE = join(root, 'test/compat/fixtures/0.1.0')
+export const FIXTURES = join(root, 'test/compat/fixtures')
+export const RELEASES = ['0.1.0', '0.2.0']
 
 /** Unpacks a fixture into a folder that is removed after the test. */
-export function unpack(name: string) {
-  const source = join(RELEASE, name)
+export function unpack(release: string, name: string) {
+  const source = join(FIXTURES, release, name)
   const folder = mkdtempSync(join(tmpdir(), 'troupe-compat-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   for (const file of readdirSync(source, { recursive: true, encoding: 'utf8' }).filter((each) =>
