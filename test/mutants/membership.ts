@@ -79,4 +79,25 @@ export const membershipMutants: readonly Mutant[] = [
     tests,
     simulation: leaving,
   },
+  {
+    name: 'a member with unknown features counts as having all',
+    file: at('member-features'),
+    search: 'common &= bits ?? 0',
+    replacement: 'common &= bits ?? common',
+    tests: ['member-features'],
+  },
+  {
+    name: 'the features of a member are forgotten with its links',
+    file: at('member-features'),
+    search: 'this.#own : before.get(key)',
+    replacement: 'this.#own : undefined',
+    tests: ['member-features'],
+  },
+  {
+    name: 'members with unknown features are not dialled',
+    file: at('membership-actor'),
+    search: 'if (features.isWanted) for',
+    replacement: 'if (!features.isWanted) for',
+    tests: ['test/cluster/member-features'],
+  },
 ]

@@ -8,6 +8,8 @@ import { clusterError } from './errors.ts'
 import { LocalNode } from './local-node.ts'
 import { CLUSTER_FIGURES } from './metrics.ts'
 import type { LinkMetrics } from './links/link-counters.ts'
+import { FEATURES, featuresWithout } from './links/protocol.ts'
+import { MemberFeatures } from './membership/member-features.ts'
 import type { Member } from './membership/member.ts'
 import { membershipActor, type MembershipCommand } from './membership/membership-actor.ts'
 import type { InitialState } from './membership/subscribers.ts'
@@ -50,7 +52,8 @@ export class Cluster {
     this.system = system
     this.settings = withoutSecrets(settings)
     this.remoting = remoting
-    this.#node = new LocalNode(system, remoting.fence)
+    const features = new MemberFeatures(remoting.self, featuresWithout(settings.disabledFeatures))
+    this.#node = new LocalNode(system, remoting.fence, features)
     this.self = remoting.self
     this.#network = network
     this.#arbiter =
@@ -139,6 +142,21 @@ export class Cluster {
   /** True once this node was downed, removed or has left. */
   get isShutDown(): boolean {
     return this.#node.isShutDown
+  }
+
+  /**
+   * True if this node is a member and every member, whatever its status, is known to read entity rows.
+   * From the first read on, the node dials each member that it has no link with, to find out.
+   *
+   * @internal
+   */
+  get allReadRows(): boolean {
+    const { features, isShutDown } = this.#node
+    if (!features.isWanted) {
+      features.isWanted = true
+      this.#tell({ type: 'LearnFeatures' })
+    }
+    return !isShutDown && (features.common & FEATURES.EntityRows) !== 0
   }
 
   /** Resolves when this node is Up; rejects with JOIN_TIMED_OUT or CLUSTER_SHUT_DOWN. */

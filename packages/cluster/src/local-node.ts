@@ -5,6 +5,7 @@ import type { ClusterState } from './cluster-events.ts'
 import type { DowningReport } from './downing/report.ts'
 import type { Fence } from './fencing/fence.ts'
 import type { StallGuard } from './fencing/stall-guard.ts'
+import type { MemberFeatures } from './membership/member-features.ts'
 import type { MemberStatus } from './membership/member.ts'
 
 /** The state of this node, and the callers that wait for it to change. Drivers write it and `Cluster` reads it. */
@@ -17,13 +18,15 @@ export class LocalNode {
   explainDowning: (() => DowningReport) | undefined
   /** Holds the node's lease; undefined without an arbiter. */
   arbitration: Arbitration | undefined
+  readonly features: MemberFeatures
   readonly #system: ActorSystem
   readonly #fence: Fence
   #guard: StallGuard | undefined
   #whenValidated: (() => void)[] = []
   #waiting: { readonly reached: () => boolean; readonly resolve: () => void }[] = []
 
-  constructor(system: ActorSystem, fence: Fence) {
+  constructor(system: ActorSystem, fence: Fence, features: MemberFeatures) {
+    this.features = features
     this.#system = system
     this.#fence = fence
   }

@@ -29,6 +29,12 @@ export class HeartbeatsDriver {
     })
   }
 
+  /** Opens a link to `to`. The heartbeat names another node, so no release answers it. */
+  dial(to: UniqueAddress): void {
+    const { remoting, self } = this.#env
+    remoting.post(to, heartbeatProtocol, { isResponse: false, sequence: 0, node: self })
+  }
+
   answered(by: UniqueAddress, at: number): void {
     this.#heartbeats.answered(by, at)
   }

@@ -35,7 +35,7 @@ export class InboundLink {
   readonly #env: LinkEnvironment
   readonly #delivery: Delivery
   readonly #link: Link
-  readonly #onGreeted: (peer: UniqueAddress) => void
+  readonly #onGreeted: (peer: UniqueAddress, features: number) => void
   readonly #onClosed: () => void
   readonly #handshake: AcceptorHandshake
   readonly #timer: TimerTask
@@ -53,7 +53,7 @@ export class InboundLink {
     env: LinkEnvironment,
     delivery: Delivery,
     link: Link,
-    onGreeted: (peer: UniqueAddress) => void,
+    onGreeted: (peer: UniqueAddress, features: number) => void,
     onClosed: () => void,
   ) {
     this.#env = env
@@ -181,7 +181,7 @@ export class InboundLink {
       },
       (news) => payload.learn(news),
     )
-    this.#onGreeted(peer)
+    this.#onGreeted(peer, features)
   }
 
   #read(reader: BatchReader, frame: Uint8Array): void {

@@ -10,7 +10,7 @@ import { WaitingRoom } from '../security/waiting-room.ts'
 export class InboundLinks {
   readonly #env: LinkEnvironment
   readonly #delivery: Delivery
-  readonly #onGreeted: (peer: UniqueAddress) => void
+  readonly #onGreeted: (peer: UniqueAddress, features: number) => void
   readonly #onClosed: (peer: UniqueAddress) => void
   readonly #links = new Set<InboundLink>()
   readonly #strangers = new WaitingRoom<InboundLink>(STRANGERS, (link) =>
@@ -21,7 +21,7 @@ export class InboundLinks {
   constructor(
     env: LinkEnvironment,
     delivery: Delivery,
-    onGreeted: (peer: UniqueAddress) => void,
+    onGreeted: (peer: UniqueAddress, features: number) => void,
     onClosed: (peer: UniqueAddress) => void,
   ) {
     this.#env = env
@@ -35,7 +35,7 @@ export class InboundLinks {
       this.#env,
       this.#delivery,
       link,
-      (peer) => this.#greeted(inbound, peer),
+      (peer, features) => this.#greeted(inbound, peer, features),
       () => this.#closed(inbound),
     )
     this.#links.add(inbound)
@@ -46,14 +46,14 @@ export class InboundLinks {
    * A peer has one link for each stream. When it opens another one, it has given up the older, which
    * may still bring what it said before: taken in late, that would be out of order.
    */
-  #greeted(link: InboundLink, peer: UniqueAddress): void {
+  #greeted(link: InboundLink, peer: UniqueAddress, features: number): void {
     this.#env.counters.linksAccepted++
     this.#strangers.leave(link)
     for (const each of this.#linksOf(peer)) {
       if (each === link || each.stream !== link.stream) continue
       each.close(REPLACED, 'the peer has opened another link for the same stream')
     }
-    this.#onGreeted(peer)
+    this.#onGreeted(peer, features)
   }
 
   #closed(link: InboundLink): void {

@@ -61,7 +61,7 @@ export class OutboundStream {
   readonly #address: string
   readonly #name: StreamName
   readonly #messageBytesMax: number
-  readonly #onOpen: (peer: UniqueAddress) => readonly Post[]
+  readonly #onOpen: (peer: UniqueAddress, features: number) => readonly Post[]
   readonly #queue: OutboundQueue
   #state: State = { at: 'Idle' }
   /** The host takes no more for now. */
@@ -84,7 +84,7 @@ export class OutboundStream {
     env: LinkEnvironment,
     address: string,
     name: StreamName,
-    onOpen: (peer: UniqueAddress) => readonly Post[],
+    onOpen: (peer: UniqueAddress, features: number) => readonly Post[],
   ) {
     this.#env = env
     this.#address = address
@@ -247,7 +247,7 @@ export class OutboundStream {
     this.#env.publish({ type: 'LinkOpened', node: peer, stream: this.#name })
     this.#used()
     if (this.#name !== 'control') platform.timers.start(this.#timer, settings.idleStreamMs)
-    for (const again of this.#onOpen(peer)) this.#encodePost(state, again)
+    for (const again of this.#onOpen(peer, features)) this.#encodePost(state, again)
     this.#sendWaiting()
   }
 

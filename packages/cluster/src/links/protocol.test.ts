@@ -4,7 +4,13 @@ import { commonFeatures, FEATURES, featuresWithout, STREAM_NAMES } from './proto
 describe('what nodes must agree on', () => {
   it('does not change: numbers of streams and bits of features', () => {
     expect(STREAM_NAMES).toEqual(['control', 'ordinary', 'large'])
-    expect(FEATURES).toEqual({ MessageContext: 1, FrameMac: 2, Receipts: 4, ValueLayouts: 8 })
+    expect(FEATURES).toEqual({
+      MessageContext: 1,
+      FrameMac: 2,
+      Receipts: 4,
+      ValueLayouts: 8,
+      EntityRows: 16,
+    })
   })
 
   it('is a bit of its own for each feature, within those that numbers of 32 bits have', () => {

@@ -46,7 +46,7 @@ export const STREAM_NAMES: readonly StreamName[] = ['control', 'ordinary', 'larg
  * Optional abilities of the protocol; a node offers them as bits of one number in its handshake, and a
  * link uses those that both its ends have. Bits are never used again for something else.
  */
-export type FeatureName = 'MessageContext' | 'FrameMac' | 'Receipts' | 'ValueLayouts'
+export type FeatureName = 'MessageContext' | 'FrameMac' | 'Receipts' | 'ValueLayouts' | 'EntityRows'
 export const FEATURES: Readonly<Record<FeatureName, number>> = {
   /** Frames may carry context (of tracing) beside a message. */
   MessageContext: 0b1,
@@ -56,6 +56,8 @@ export const FEATURES: Readonly<Record<FeatureName, number>> = {
   Receipts: 0b100,
   /** Replicated changes may end in the layout of their values: Buffers, property order. */
   ValueLayouts: 0b1000,
+  /** The node reads entity rows (entity record format 2). Changes nothing on the link. */
+  EntityRows: 0b1_0000,
 }
 
 /** All that this version can do, but those. */

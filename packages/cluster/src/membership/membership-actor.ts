@@ -39,6 +39,7 @@ export type MembershipCommand =
   /** Down a member whose process has certainly ended. */
   | { readonly type: 'DownStopped'; readonly address: string }
   | { readonly type: 'PrepareForShutdown' }
+  | { readonly type: 'LearnFeatures' }
   /** Everything that leaving means on this node has been done. */
   | { readonly type: 'ExitingDone'; readonly replyTo: ActorRef<'Done'> }
 
@@ -135,6 +136,7 @@ class MembershipDriver implements MembershipEnvironment {
     remoting.observe({
       toldRemoved: (by) => self.tell({ type: 'ToldRemoved', by }),
       unresponsive: ({ address, uid }) => self.tell({ type: 'Down', address, uid }),
+      met: (node, features) => this.node.features.met(node, features),
     })
     const { leaderIntervalMs, heartbeatIntervalMs, joinRetryMs } = this.settings
     this.#gossipLater()
@@ -214,6 +216,10 @@ class MembershipDriver implements MembershipEnvironment {
       case 'HeartbeatTick':
         this.#stall.tick()
         this.#heartbeats.tick()
+        this.#learnFeatures()
+        return
+      case 'LearnFeatures':
+        this.#learnFeatures()
         return
       case 'Leave':
         this.perform(this.membership.leave(message.address))
@@ -382,10 +388,22 @@ class MembershipDriver implements MembershipEnvironment {
   #moved(gossip: Gossip): void {
     const before = this.node.status
     const status = gossip.members.get(nodeKey(this.self))?.status
-    this.node.moved(stateOf(gossip, this.self), status)
+    const state = stateOf(gossip, this.self)
+    this.node.features.membersChanged(
+      state.members.map(({ node }) => node),
+      (node) => this.remoting.featuresOf(node),
+    )
+    this.#learnFeatures()
+    this.node.moved(state, status)
     if (status === before) return
     this.#arbiter?.hurry()
     if (status === 'Exiting') void this.context.system.terminate('leaving the cluster')
+  }
+
+  /** In a large cluster, a node has links with only some members. */
+  #learnFeatures(): void {
+    const { features } = this.node
+    if (features.isWanted) for (const node of features.unknown) this.#heartbeats.dial(node)
   }
 
   /** Ends all exchange with incarnations that are members no more. `events`: what has changed between the views. */

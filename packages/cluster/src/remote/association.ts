@@ -43,10 +43,11 @@ export class Association {
   /** From their first message on: of a thousand nodes most say nothing but control to each other. */
   readonly #streams = new Map<StreamName, OutboundStream>()
   readonly #channels = new Map<'ordinary' | 'large', WatchChannel>()
-  readonly #onMet: (peer: UniqueAddress) => void
+  readonly #onMet: (peer: UniqueAddress, features: number) => void
   readonly #dropped = new Map<string, number>()
   #unreported = new Map<string, number>()
   #peer: UniqueAddress | undefined
+  #features = 0
   #looksAtRest = 0
 
   /**
@@ -58,7 +59,7 @@ export class Association {
     address: string,
     nobody: DeadRef,
     largePaths: LargePaths,
-    onMet: (peer: UniqueAddress) => void,
+    onMet: (peer: UniqueAddress, features: number) => void,
   ) {
     this.#env = {
       ...env,
@@ -80,8 +81,8 @@ export class Association {
   #stream(name: StreamName): OutboundStream {
     let stream = this.#streams.get(name)
     if (stream === undefined) {
-      stream = new OutboundStream(this.#env, this.address, name, (peer) => {
-        this.met(peer)
+      stream = new OutboundStream(this.#env, this.address, name, (peer, features) => {
+        this.met(peer, features)
         const channel = name === 'control' ? undefined : this.#channels.get(name)
         return channel === undefined ? [] : this.#unacknowledgedPosts(channel)
       })
@@ -111,6 +112,11 @@ export class Association {
   /** The incarnation we last spoke with. */
   get peer(): UniqueAddress | undefined {
     return this.#peer
+  }
+
+  /** The features that this node shares with `node`; undefined unless it is the current peer. */
+  featuresOf(node: UniqueAddress): number | undefined {
+    return this.#peer?.uid === node.uid ? this.#features : undefined
   }
 
   get snapshot(): AssociationSnapshot {
@@ -156,12 +162,13 @@ export class Association {
   }
 
   /** An incarnation has proven itself, on a link of ours or on one of its own. */
-  met(peer: UniqueAddress): void {
+  met(peer: UniqueAddress, features: number): void {
     if (this.#peer?.uid === peer.uid) return
     this.#peer = peer
+    this.#features = features
     for (const channel of this.#channels.values()) channel.met(peer)
     for (const stream of this.#streams.values()) stream.met(peer)
-    this.#onMet(peer)
+    this.#onMet(peer, features)
   }
 
   tell(ref: RemoteRef, message: unknown, context?: Uint8Array): void {

@@ -17,6 +17,7 @@ export class Associations {
   readonly #env: LinkEnvironment
   readonly #inbound: InboundLinks
   readonly #watch: RemoteWatch
+  readonly #onMet: (peer: UniqueAddress, features: number) => void
   readonly #largePaths: LargePaths
   readonly #byAddress = new Map<string, Association>()
 
@@ -25,11 +26,13 @@ export class Associations {
     env: LinkEnvironment,
     inbound: InboundLinks,
     watch: RemoteWatch,
+    onMet: (peer: UniqueAddress, features: number) => void,
   ) {
     this.#system = system
     this.#env = env
     this.#inbound = inbound
     this.#watch = watch
+    this.#onMet = onMet
     this.#largePaths = new LargePaths(env.settings.largeMessagePaths)
   }
 
@@ -38,11 +41,18 @@ export class Associations {
     let association = this.#byAddress.get(address)
     if (association === undefined) {
       const recipient = servicesAt(this.#system, address)
-      association = new Association(this.#env, address, recipient, this.#largePaths, (peer) => {
-        // Whatever ran at that address before has ended.
-        this.#inbound.closeOthersAt(peer, 'another incarnation of this node has started')
-        this.#watch.nodeStarted(peer)
-      })
+      association = new Association(
+        this.#env,
+        address,
+        recipient,
+        this.#largePaths,
+        (peer, features) => {
+          // Whatever ran at that address before has ended.
+          this.#inbound.closeOthersAt(peer, 'another incarnation of this node has started')
+          this.#watch.nodeStarted(peer)
+          this.#onMet(peer, features)
+        },
+      )
       this.#byAddress.set(address, association)
     }
     return association

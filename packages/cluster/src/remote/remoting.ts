@@ -40,6 +40,8 @@ export interface RemotingObserver {
   toldRemoved(by: UniqueAddress): void
   /** `node` has let so many watch messages go unacknowledged that it has to be given up. */
   unresponsive(node: UniqueAddress): void
+  /** The first handshake with `node` has succeeded. `features`: the bits that both ends have. */
+  met?(node: UniqueAddress, features: number): void
 }
 
 /**
@@ -101,10 +103,16 @@ export class Remoting implements RefTransport {
     this.#inbound = new InboundLinks(
       this.#env,
       this.#delivery,
-      (peer) => this.#associations.for(peer.address).met(peer),
+      (peer, features) => this.#associations.for(peer.address).met(peer, features),
       (peer) => this.#inboundClosed(peer),
     )
-    this.#associations = new Associations(system, this.#env, this.#inbound, this.#watch)
+    this.#associations = new Associations(
+      system,
+      this.#env,
+      this.#inbound,
+      this.#watch,
+      (peer, features) => this.#observer?.met?.(peer, features),
+    )
     this.#watching = new Watching(this, this.#associations, this.#delivery, this.#watch)
     system.platform.timers.start(this.#tickTimer, LOOK_EVERY_MS)
   }
@@ -369,6 +377,15 @@ export class Remoting implements RefTransport {
   /** How this node stands with every address it has to do with, by address. */
   get associations(): readonly AssociationSnapshot[] {
     return this.#associations.snapshots
+  }
+
+  /**
+   * The feature bits that this node shares with `node`; undefined before a handshake with it.
+   *
+   * @internal
+   */
+  featuresOf(node: UniqueAddress): number | undefined {
+    return this.#associations.known(node.address)?.featuresOf(node)
   }
 
   /** Why the node at `address` could not be reached the last time; undefined when it could. */

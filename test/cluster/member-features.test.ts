@@ -1,0 +1,54 @@
+import { localClusterSettings } from '@troupe/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import { describe, expect, it } from 'vitest'
+
+const answersOf = (nodes: readonly SimulatedNode[]): boolean[] =>
+  nodes.map(({ cluster }) => cluster.allReadRows)
+
+describe('allReadRows', () => {
+  it('is false while a node without the feature is a member, reachable or not', async () => {
+    let isOld = true
+    await using cluster = await TestCluster.start({
+      nodes: 3,
+      settings: ({ name }) => ({
+        ...localClusterSettings(),
+        stableAfterMs: 300_000,
+        ...(name === 'c' && isOld ? { disabledFeatures: ['FrameMac', 'EntityRows'] } : {}),
+      }),
+    })
+    const { clock, nodes } = cluster
+    const [a, b, c] = nodes
+    expect(answersOf(nodes)).toEqual([false, false, false])
+
+    c.crash()
+    await clock.until(() => a.cluster.state.unreachable.length === 1, '10s')
+    expect(answersOf([a, b])).toEqual([false, false])
+
+    isOld = false
+    await c.start()
+    await clock.until(() => cluster.isFormed(), '30s')
+    expect(answersOf(nodes)).toEqual([true, true, true])
+  })
+
+  it('stays true through a network partition', async () => {
+    const settings = { ...localClusterSettings(), stableAfterMs: 3_600_000 }
+    await using cluster = await TestCluster.start({ nodes: 3, settings })
+    const { clock, network, nodes } = cluster
+
+    network.isolate(nodes[2], nodes)
+    await clock.advance('1m')
+
+    expect(nodes[0].cluster.state.unreachable).toHaveLength(1)
+    expect(answersOf(nodes)).toEqual([true, true, true])
+  })
+
+  it('dials the members that this node has no link with', async () => {
+    const settings = { ...localClusterSettings(), monitoredBy: 1 }
+    await using cluster = await TestCluster.start({ nodes: 20, settings })
+    expect(answersOf(cluster.nodes)).toContain(false)
+
+    await cluster.clock.advance('50ms')
+
+    expect(answersOf(cluster.nodes)).not.toContain(false)
+  })
+})
