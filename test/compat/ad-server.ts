@@ -1,6 +1,10 @@
-import { execFile } from 'node:child_process'
+import assert from 'node:assert/strict'
+import { execFile, spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 
 /** Runs the built ad server of `checkout` on a `--data` folder; returns the spend by campaign and the time. */
@@ -18,4 +22,113 @@ export async function runAdServer(checkout: string, folder: string, flags: strin
     readFileSync(join(folder, 'scenario-time.json'), 'utf8'),
   ).scenarioMs
   return { spent, scenarioMs }
+}
+
+/** Runs the built ad server of `checkout` on a `--data` folder, with its admin API and no simulated traffic. */
+export async function startAdServer(checkout: string, folder: string) {
+  const probe = createServer().listen(0, '127.0.0.1')
+  await once(probe, 'listening')
+  const { port } = probe.address() as AddressInfo
+  await once(probe.close(), 'close')
+  const flags = `--nodes 1 --rate 0 --speed 1 --admin-token compat --page-port ${port}`.split(' ')
+  const child = spawn(
+    process.execPath,
+    ['apps/ad-server/dist/main.js', ...flags, '--data', folder],
+    {
+      cwd: checkout,
+      stdio: 'ignore',
+      timeout: 100_000,
+    },
+  )
+  const exited = once(child, 'exit')
+  const request = (path: string, init: RequestInit = {}) =>
+    fetch(`http://127.0.0.1:${port}${path}`, { redirect: 'manual', ...init })
+  // oxlint-disable-next-line typescript/no-explicit-any -- JSON of several routes
+  async function admin(path: string, method = 'GET', body?: object): Promise<any> {
+    const headers = { authorization: 'Bearer compat', 'content-type': 'application/json' }
+    const response = await request(`/v1/admin/${path}`, {
+      method,
+      headers,
+      ...(body && { body: JSON.stringify(body) }),
+    })
+    assert(response.ok, `${path}: status ${response.status}`)
+    return response.json()
+  }
+  async function poll<T>(attempt: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await attempt()
+      } catch (error) {
+        if (child.exitCode !== null || child.killed) throw error
+        await sleep(100)
+      }
+    }
+  }
+  /** Over all days, because the day may change between two runs. */
+  async function spent(): Promise<number> {
+    type Day = { date: string; spentMicros: number }
+    const today: Day & { history: Day[] } = await admin('campaigns/compat-tea/spend')
+    const earlier = today.history.filter(({ date }) => date !== today.date)
+    return earlier.reduce((sum, day) => sum + day.spentMicros, today.spentMicros)
+  }
+  await poll(() => admin('catalog'))
+  return {
+    admin,
+    request,
+    spent,
+    /** Without the built-in scenario, which may change. */
+    async catalog(): Promise<unknown[]> {
+      const { campaigns, sites } = await admin('catalog')
+      return [...campaigns, ...sites].filter((item) =>
+        (item.campaignId ?? item.siteId).startsWith('compat'),
+      )
+    },
+    /** Serves one ad, and waits until it is charged. */
+    async sell(): Promise<{ creativeId: string; clickUrl: string }> {
+      const before = await spent()
+      const { ads } = await poll(async () => {
+        const response = await request('/v1/serve?site=compat&slot=side')
+        assert.equal(response.status, 200)
+        return response.json() as Promise<{ ads: [{ creativeId: string; clickUrl: string }] }>
+      })
+      await poll(async () => assert((await spent()) > before))
+      return ads[0]
+    },
+    async stop(): Promise<void> {
+      child.kill('SIGTERM')
+      await exited
+    },
+  }
+}
+
+/** Enters a site and three campaigns, of which only the cheapest may serve, and sells one ad. */
+export async function enterCampaigns(checkout: string, folder: string) {
+  const server = await startAdServer(checkout, folder)
+  const size = { width: 301, height: 251 }
+  try {
+    await server.admin('sites', 'POST', {
+      siteId: 'compat',
+      floorCpmMicros: 500_000,
+      slots: [{ slotId: 'side', ...size }],
+    })
+    for (const campaignId of ['compat-tea', 'compat-paused', 'compat-removed']) {
+      await server.admin('campaigns', 'POST', {
+        campaignId,
+        name: 'Grüner Tee',
+        maxCpmMicros: campaignId === 'compat-tea' ? 4e6 : 9e6,
+        dailyBudgetMicros: 1e11,
+        siteAllowlist: ['compat'],
+        creatives: [
+          { creativeId: `${campaignId}-box`, ...size, landingUrl: 'https://tea.example/' },
+        ],
+      })
+    }
+    await server.admin('campaigns/compat-paused/pause', 'POST')
+    await server.admin('campaigns/compat-removed', 'DELETE')
+    await server.admin('sites/compat/auction', 'POST')
+    const { clickUrl } = await server.sell()
+    return { clickUrl, spent: await server.spent(), catalog: await server.catalog() }
+  } finally {
+    await server.stop()
+  }
 }

@@ -2,12 +2,16 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
+import { Client } from 'pg'
 import { expect, onTestFinished } from 'vitest'
+import { startPostgres } from '../processes/postgres-server.ts'
 import { root } from '../repo/repository.ts'
 import { contentAfter, type Format, NEXT_STEP } from './formats.ts'
 
 export const FIXTURES = join(root, 'test/compat/fixtures')
 export const RELEASES = ['0.1.0', '0.2.0']
+/** The releases that have the `troupe` package. */
+export const APP_RELEASES = RELEASES.slice(1)
 
 /** Unpacks a fixture into a folder that is removed after the test. */
 export function unpack(release: string, name: string) {
@@ -21,6 +25,21 @@ export function unpack(release: string, name: string) {
     writeFileSync(join(folder, file.slice(0, -3)), gunzipSync(readFileSync(join(source, file))))
   }
   return { folder, expected: JSON.parse(readFileSync(join(source, 'expected.json'), 'utf8')) }
+}
+
+/** Unpacks the PostgreSQL form of a fixture, and restores its dump into a new server. */
+export async function restore(release: string, name: string, programs: string) {
+  const server = await startPostgres(programs)
+  onTestFinished(() => server.stop())
+  const fixture = unpack(release, `${name}-postgres`)
+  const client = new Client(server.url)
+  await client.connect()
+  try {
+    await client.query(readFileSync(join(fixture.folder, 'dump.sql'), 'utf8'))
+  } finally {
+    await client.end()
+  }
+  return { ...fixture, url: server.url }
 }
 
 /** Reads a fixture, writes to it and reopens it: each time the content is what the release had. */

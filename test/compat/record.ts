@@ -14,12 +14,17 @@ import {
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { gzipSync } from 'node:zlib'
+import { encode } from '@troupe/crdt/wire'
 import { faults, runSimulation, writeReplay } from '@troupe/testkit/simulation'
+import { BeaconTokens, describeAd } from '../../apps/ad-server/src/http/beacon-token.ts'
+import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
 import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
-import { runAdServer } from './ad-server.ts'
+import { enterCampaigns, runAdServer } from './ad-server.ts'
 import { contentAfter, type Format, NEXT_STEP, type Place } from './formats.ts'
+import { BEACON, TO_CLIENT, TO_NODE } from './messages.ts'
 import { publicApi } from './public-api.ts'
 import { withFaults } from './replayed.ts'
+import { fillShop } from './shop.ts'
 
 const [checkout, output] = process.argv.slice(2).map((path) => resolve(path))
 const programs = postgresPrograms()
@@ -36,18 +41,24 @@ const save = (name: string, folder: string): void => {
     else writeFileSync(join(output, name, `${file}.gz`), gzipSync(readFileSync(join(folder, file))))
   }
 }
-const saveExpected = (name: string, expected: object): void =>
+const saveExpected = (name: string, expected: object): void => {
+  mkdirSync(join(output, name), { recursive: true })
   writeFileSync(join(output, name, 'expected.json'), JSON.stringify(expected))
+}
+
+const savePlace = (name: string, { folder, url }: Place): void => {
+  if (url !== undefined) {
+    const dump = execFileSync(join(programs, 'pg_dump'), ['--inserts', '--no-owner', url])
+    // Without psql's backslash commands the dump is plain SQL.
+    writeFileSync(join(folder, 'dump.sql'), dump.toString().replaceAll(/^(\\|--).*\n/gm, ''))
+  }
+  save(name, folder)
+}
 
 const record = async (name: string, format: Format, place: Place): Promise<void> => {
   const stored = await contentAfter(format, place, [...Array(NEXT_STEP).keys()])
   const recordedAt = Date.now()
-  if (place.url !== undefined) {
-    const dump = execFileSync(join(programs, 'pg_dump'), ['--inserts', '--no-owner', place.url])
-    // Without psql's backslash commands the dump is plain SQL.
-    writeFileSync(join(place.folder, 'dump.sql'), dump.toString().replaceAll(/^(\\|--).*\n/gm, ''))
-  }
-  save(name, place.folder)
+  savePlace(name, place)
   saveExpected(name, {
     recordedAt,
     stored,
@@ -67,6 +78,34 @@ for (const format of ['persistence', 'durable-keys'] as const) {
   }
 }
 
+const recordApp = async (name: string, place: Place): Promise<void> => {
+  const { expected, stop } = await fillShop(place)
+  savePlace(name, place)
+  saveExpected(name, { recordedAt: Date.now(), ...expected })
+  await stop()
+}
+await recordApp('app', { folder: newFolder() })
+const appServer = await startPostgres(programs)
+try {
+  await recordApp('app-postgres', { folder: newFolder(), url: appServer.url })
+} finally {
+  await appServer.stop()
+}
+
+const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
+saveExpected('edge-protocol', {
+  toNode: TO_NODE.map((message) => hex(encode(toNode, message))),
+  toClient: TO_CLIENT.map((message) => hex(encode(toClient, message))),
+  replicaId: replicaIdOf('secret'),
+})
+
+const ad = describeAd(BEACON.target)
+const tokens = new BeaconTokens(BEACON.secret).sign(BEACON.responseId, ad.digest, BEACON.issuedAt)
+saveExpected('beacon-tokens', {
+  impression: tokens.impression + ad.digest,
+  click: tokens.click + ad.payload,
+})
+
 const { story, error } = await runSimulation(3, {}, withFaults(faults.kinds))
 assert.ifError(error)
 const replay = {
@@ -84,6 +123,11 @@ const adFolder = newFolder()
 const report = await runAdServer(checkout, adFolder, '--for 8s --rate 50')
 save('ad-server', adFolder)
 saveExpected('ad-server', report)
+
+const adminFolder = newFolder()
+const entered = await enterCampaigns(checkout, adminFolder)
+save('ad-admin', adminFolder)
+saveExpected('ad-admin', entered)
 
 writeFileSync(join(output, 'api.txt'), `${publicApi(checkout).join('\n')}\n`)
 rmSync(scratch, { recursive: true })

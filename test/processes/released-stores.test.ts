@@ -1,28 +1,10 @@
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { Client } from 'pg'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { runAdServer } from '../compat/ad-server.ts'
-import { expectCompatible, RELEASES, unpack } from '../compat/fixture.ts'
+import { expectCompatible, RELEASES, restore, unpack } from '../compat/fixture.ts'
 import { root } from '../repo/repository.ts'
-import { postgresPrograms, startPostgres } from './postgres-server.ts'
+import { postgresPrograms } from './postgres-server.ts'
 
 const programs = postgresPrograms()
-
-/** Unpacks a fixture, and restores its dump into a new server. */
-async function restore(release: string, name: string) {
-  const server = await startPostgres(programs as string)
-  onTestFinished(() => server.stop())
-  const fixture = unpack(release, `${name}-postgres`)
-  const client = new Client(server.url)
-  await client.connect()
-  try {
-    await client.query(readFileSync(join(fixture.folder, 'dump.sql'), 'utf8'))
-  } finally {
-    await client.end()
-  }
-  return { ...fixture, url: server.url }
-}
 
 describe.each(RELEASES)('release %s', (release) => {
   describe.each(['persistence', 'durable-keys'] as const)('a %s store', (format) => {
@@ -30,7 +12,7 @@ describe.each(RELEASES)('release %s', (release) => {
       expectCompatible(format, unpack(release, format)))
 
     it.skipIf(programs === undefined)('opens whole and accepts writes in PostgreSQL', async () =>
-      expectCompatible(format, await restore(release, format)),
+      expectCompatible(format, await restore(release, format, programs as string)),
     )
   })
 
