@@ -4,7 +4,7 @@ import { type AdCounterConfig, defaultConfig } from '../../apps/ad-counter/src/c
 import { adCounterApp } from '../../apps/ad-counter/src/program.ts'
 import { isAsPromised } from '../../apps/ad-counter/src/report.ts'
 import { roundsOf } from '../../apps/ad-counter/src/round.ts'
-import { startField } from '../edge/field.ts'
+import { startField } from '../troupe/edge/field.ts'
 
 async function begin(seed: number, overrides: Partial<AdCounterConfig> = {}) {
   const config = { ...defaultConfig, ...overrides }

@@ -4,12 +4,13 @@ import { join } from 'node:path'
 import { memoryStorage, openEdge } from 'troupe/edge'
 import { expect, it, onTestFinished } from 'vitest'
 import { WebSocket } from 'ws'
-import { Views } from '../edge/app.ts'
+import { Views } from '../troupe/edge/app.ts'
 import { sampleFolder, troupeDev, troupeStart } from './troupe-command.ts'
 
 function project(hasEdge = true) {
   const folder = sampleFolder()
-  if (hasEdge) copyFileSync(new URL('../edge/app.ts', import.meta.url), join(folder, 'app.ts'))
+  if (hasEdge)
+    copyFileSync(new URL('../troupe/edge/app.ts', import.meta.url), join(folder, 'app.ts'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
   return folder
 }

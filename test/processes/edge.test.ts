@@ -12,7 +12,7 @@ import { type App, serveEdge, start } from 'troupe'
 import { memoryStorage, openEdge } from 'troupe/edge'
 import { afterAll, describe, expect, it } from 'vitest'
 import { WebSocket, WebSocketServer } from 'ws'
-import app, { Views } from '../edge/app.ts'
+import app, { Views } from '../troupe/edge/app.ts'
 import { root } from '../repo/repository.ts'
 import { program } from './troupe-command.ts'
 

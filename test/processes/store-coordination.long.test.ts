@@ -8,7 +8,7 @@ import { Behaviors } from 'troupe/actor'
 import { ClusterSingleton } from 'troupe/cluster'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { storeLeases } from '../../packages/troupe/src/coordination/lease-store.ts'
-import { recordsOf } from '../../packages/troupe/src/node/open-store.ts'
+import { recordsOf } from '../../packages/troupe/src/coordination/open-store.ts'
 import { postgresPrograms, startPostgres } from './postgres-server.ts'
 import { troupe } from './troupe-command.ts'
 

@@ -8,7 +8,7 @@ import { type App, type AppNode, checkApp } from './app.ts'
 import type { Records } from './coordination/records.ts'
 import { lockFolder } from './coordination/lock-file.ts'
 import { TroupeError } from './errors.ts'
-import { isPostgres, keyStoreOf, openAppStore } from './node/open-store.ts'
+import { isPostgres, keyStoreOf, openAppStore } from './coordination/open-store.ts'
 import { durableKeysOf, LINK_SETTINGS, RunningNode } from './node/running-node.ts'
 
 /** Options of `start`. */

@@ -1,6 +1,6 @@
 import { renameApp } from '../coordination/records.ts'
 import { TroupeError } from '../errors.ts'
-import { isPostgres, notOpened, openStore, recordsOf } from '../node/open-store.ts'
+import { isPostgres, notOpened, openStore, recordsOf } from '../coordination/open-store.ts'
 
 interface MigrateFlags {
   readonly store?: string

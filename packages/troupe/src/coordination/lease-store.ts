@@ -1,6 +1,6 @@
 import type { Lease, UniqueAddress } from '@troupe/cluster'
 import { TroupeError } from '../errors.ts'
-import { notOpened, recordsOf } from '../node/open-store.ts'
+import { notOpened, recordsOf } from './open-store.ts'
 import { RecordLease, RENEW_MS } from './record-lease.ts'
 
 /** The leases of one store. */

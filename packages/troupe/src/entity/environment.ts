@@ -1,8 +1,8 @@
 import type { Persistence } from '@troupe/persistence'
 import type { NodeContext } from '../app.ts'
-import type { Caller } from '../node/caller.ts'
-import type { AppMetrics } from '../node/metrics.ts'
-import type { Timers } from '../node/timers.ts'
+import type { Caller } from './caller.ts'
+import type { AppMetrics } from './metrics.ts'
+import type { Timers } from '../timers.ts'
 
 /** What the entities of one node share. */
 export interface Environment extends NodeContext {

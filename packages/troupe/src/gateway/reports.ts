@@ -67,27 +67,6 @@ export interface DeadLetterReport {
   readonly latest: string | undefined
 }
 
-/** Upper bounds of the latency buckets. */
-export const LATENCY_BUCKETS_MS: readonly number[] = [
-  0.1,
-  0.25,
-  0.5,
-  1,
-  2.5,
-  5,
-  10,
-  25,
-  50,
-  100,
-  250,
-  500,
-  1_000,
-  2_500,
-  10_000,
-  60_000,
-  Infinity,
-]
-
 export const FAULTS = ['kill', 'restart', 'pause', 'resume', 'add', 'isolate', 'heal'] as const
 /** What can be done to the nodes of a local cluster. */
 export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' | 'heal'

@@ -21,10 +21,10 @@ import { isTag } from '../entity/stored-entity.ts'
 import { TroupeError } from '../errors.ts'
 import { entityClient, type Transport } from '../handles.ts'
 import { decode, VALUE_BYTES_MAX } from '../values.ts'
-import { Caller } from './caller.ts'
-import { AppMetrics } from './metrics.ts'
-import { Scheduler } from './scheduler.ts'
-import { Timers } from './timers.ts'
+import { Caller } from '../entity/caller.ts'
+import { AppMetrics } from '../entity/metrics.ts'
+import { Scheduler } from '../entity/scheduler.ts'
+import { Timers } from '../timers.ts'
 
 /** Link limits under which the largest call fits into one message. */
 export const LINK_SETTINGS: Partial<ClusterSettings> = {

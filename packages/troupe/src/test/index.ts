@@ -15,7 +15,7 @@ import {
 import { type App, checkApp, type RequiredDeps } from '../app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
-import { openStore } from '../node/open-store.ts'
+import { openStore } from '../coordination/open-store.ts'
 import { type Backend, harness, startAll, whenAllReady } from './harness.ts'
 import { RealBackend } from './real-time.ts'
 import type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions } from './types.ts'

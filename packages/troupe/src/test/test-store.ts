@@ -1,6 +1,6 @@
 import type { Random } from '@troupe/actor'
 import type { PersistenceStore, Write, WriteOutcome } from '@troupe/persistence'
-import { withMethods } from '../node/open-store.ts'
+import { withMethods } from '../coordination/open-store.ts'
 
 /** The store that the nodes of a test share. It injects faults and tracks when work falls due. */
 export class TestStore {

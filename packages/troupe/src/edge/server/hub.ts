@@ -10,7 +10,7 @@ import {
   ReplicatorError,
   writeMajority,
 } from '@troupe/replicator'
-import { Timers } from '../../node/timers.ts'
+import { Timers } from '../../timers.ts'
 import { exceeds, ZERO } from '../protocol.ts'
 import { type EdgeMetrics, edgeMetrics } from './metrics.ts'
 import { type EdgeOptions, type Exposed, exposedBy } from './options.ts'

@@ -1,9 +1,9 @@
 import { reasonOf } from '@troupe/actor'
 import { SparingLog } from '@troupe/actor/spi'
 import type { Due } from '@troupe/persistence'
-import type { Environment } from '../entity/environment.ts'
-import type { Reply } from '../entity/protocol.ts'
-import { DUE_TAG } from '../entity/record.ts'
+import type { Environment } from './environment.ts'
+import type { Reply } from './protocol.ts'
+import { DUE_TAG } from './record.ts'
 
 /**
  * Wakes entities whose reminders or sends are due, from the store's due-time index. Work that is not due

@@ -1,11 +1,11 @@
 import type { App } from 'troupe'
 import { type Edge, type EdgeStorage, memoryStorage, type OpenEdgeOptions } from 'troupe/edge'
 import { testApp, type TestNode } from 'troupe/test'
-import type { EdgePlatform } from '../../packages/troupe/src/edge/client/platform.ts'
-import { EdgeReplica } from '../../packages/troupe/src/edge/client/replica.ts'
-import { SavedState } from '../../packages/troupe/src/edge/client/saved-state.ts'
-import { Hub } from '../../packages/troupe/src/edge/server/hub.ts'
-import { Session } from '../../packages/troupe/src/edge/server/session.ts'
+import type { EdgePlatform } from '../../../packages/troupe/src/edge/client/platform.ts'
+import { EdgeReplica } from '../../../packages/troupe/src/edge/client/replica.ts'
+import { SavedState } from '../../../packages/troupe/src/edge/client/saved-state.ts'
+import { Hub } from '../../../packages/troupe/src/edge/server/hub.ts'
+import { Session } from '../../../packages/troupe/src/edge/server/session.ts'
 
 const STEP_MS = 10
 

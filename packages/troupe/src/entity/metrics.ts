@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/actor'
 import { type Figure, MetricSources } from '@troupe/actor/spi'
-import { LATENCY_BUCKETS_MS } from '../gateway/reports.ts'
+import { LATENCY_BUCKETS_MS } from '../latency-buckets.ts'
 
 /** The calls that this node has made to one method, from request to reply, retries included. */
 export class MethodMetrics {

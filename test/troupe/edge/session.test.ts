@@ -8,8 +8,8 @@ import {
   toClient,
   type ToNode,
   toNode,
-} from '../../packages/troupe/src/edge/protocol.ts'
-import { Session } from '../../packages/troupe/src/edge/server/session.ts'
+} from '../../../packages/troupe/src/edge/protocol.ts'
+import { Session } from '../../../packages/troupe/src/edge/server/session.ts'
 import app, { Ads, Prices, Views } from './app.ts'
 import { startField } from './field.ts'
 

@@ -2,8 +2,8 @@ import { reasonOf } from '@troupe/actor'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { DurableStore } from '@troupe/replicator'
 import { join } from 'node:path'
-import { FolderRecords } from '../coordination/folder-store.ts'
-import { checkOwner, claim, type Records } from '../coordination/records.ts'
+import { FolderRecords } from './folder-store.ts'
+import { checkOwner, claim, type Records } from './records.ts'
 import { TroupeError } from '../errors.ts'
 
 /** The store for state and reminders, opened now so that a wrong setting fails the start. Loads only the driver it needs. */
@@ -46,7 +46,7 @@ export async function openAppStore(
 
 export async function recordsOf(setting: string, isApp: boolean): Promise<Records> {
   if (!isPostgres(setting)) return new FolderRecords(setting)
-  return new (await import('../coordination/postgres-records.ts')).PostgresRecords(setting, isApp)
+  return new (await import('./postgres-records.ts')).PostgresRecords(setting, isApp)
 }
 
 export function notOpened(place: string, cause: unknown): TroupeError {

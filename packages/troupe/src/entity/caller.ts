@@ -12,14 +12,14 @@ import {
   KEY_RETENTION_MS,
   type Reply,
   type Request,
-} from '../entity/protocol.ts'
-import { toError } from '../entity/failure.ts'
-import { qualified, type Send } from '../entity/record.ts'
+} from './protocol.ts'
+import { toError } from './failure.ts'
+import { qualified, type Send } from './record.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
 import { decode, encode } from '../values.ts'
 import type { AppMetrics } from './metrics.ts'
-import type { Timers } from './timers.ts'
+import type { Timers } from '../timers.ts'
 
 export interface StartedType {
   readonly definition: Definition

@@ -1,0 +1,20 @@
+/** Upper bounds of the latency buckets. */
+export const LATENCY_BUCKETS_MS: readonly number[] = [
+  0.1,
+  0.25,
+  0.5,
+  1,
+  2.5,
+  5,
+  10,
+  25,
+  50,
+  100,
+  250,
+  500,
+  1_000,
+  2_500,
+  10_000,
+  60_000,
+  Infinity,
+]
