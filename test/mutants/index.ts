@@ -2,6 +2,7 @@ import { askingMutants } from './asking.ts'
 import { brokenLinkMutants } from './broken-links.ts'
 import { budgetMutants } from './budgets.ts'
 import { deliveryMutants } from './deliveries.ts'
+import { deployMutants } from './deploys.ts'
 import { downingMutants } from './downing.ts'
 import { entityMutants } from './entities.ts'
 import { linkMutants } from './links.ts'
@@ -24,6 +25,7 @@ export const mutants: readonly Mutant[] = [
   ...brokenLinkMutants,
   ...budgetMutants,
   ...deliveryMutants,
+  ...deployMutants,
   ...downingMutants,
   ...entityMutants,
   ...linkMutants,

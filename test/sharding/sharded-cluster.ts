@@ -31,6 +31,7 @@ export interface ShardedClusterOptions {
   readonly coordinatorRole?: string
   /** Where what nodes log goes. Default: into the trace. */
   readonly logger?: NonNullable<TestClusterOptions['logger']>
+  readonly standby?: (node: SimulatedNode) => boolean
   readonly lease?: (node: SimulatedNode) => StartOptions['lease']
 }
 
@@ -100,6 +101,7 @@ export class ShardedCluster implements AsyncDisposable {
     const shards = ClusterSharding.get(node.system).start(ledgerOn(node, this, type), {
       settings: { hostsMin: 1, ...settings },
       rememberEntities,
+      standby: this.#options.standby?.(node) ?? false,
       ...(role === undefined ? {} : { role }),
       ...(allocation === undefined ? {} : { allocation }),
       ...(coordinatorRole === undefined ? {} : { coordinatorRole }),

@@ -42,6 +42,12 @@ export interface StartOptions {
    * The same on every node. Called for every shard at once. Default: none.
    */
   readonly lease?: (owner: UniqueAddress, shard: ShardId) => Lease
+  /**
+   * Until `endStandby`, this node hosts shards only while no other node is ready to. It routes as usual.
+   *
+   * @internal
+   */
+  readonly standby?: boolean
 }
 
 /** Entities by id, each running on one node of the cluster at a time. One per system. */
@@ -76,8 +82,17 @@ export class ClusterSharding {
       return known.shards as Shards<M>
     }
     const shards = this.#startRegion(type, options)
-    this.#started.set(type.name, { type, options, shards })
+    this.#started.set(type.name, { type, options, shards, endStandby: () => shards.endStandby() })
     return shards
+  }
+
+  /**
+   * From now on this node takes its share of the types that were started on standby.
+   *
+   * @internal
+   */
+  endStandby(): void {
+    for (const started of this.#started.values()) started.endStandby()
   }
 
   /** The entity `entityId` of a type that was started on this node before. */
@@ -110,7 +125,7 @@ export class ClusterSharding {
     })
   }
 
-  #startRegion<M>(type: EntityType<M>, options: StartOptions): Shards<M> {
+  #startRegion<M>(type: EntityType<M>, options: StartOptions): StartedShards<M> {
     const cluster = this.#cluster
     const { system } = cluster
     const { role, allocation = leastShards, rememberEntities = false, lease } = options
@@ -139,6 +154,7 @@ export class ClusterSharding {
       settings,
       role,
       isHosting,
+      standby: isHosting && options.standby === true,
       coordinatorRole,
       options: common,
       leases: lease && Array.from({ length: settings.shards }, (_, i) => lease(cluster.self, i)),
@@ -158,6 +174,7 @@ interface Started {
   readonly type: EntityType<never>
   readonly options: StartOptions
   readonly shards: Shards<never>
+  readonly endStandby: () => void
 }
 
 function refuseOthers(first: Started, type: EntityType<never>, options: StartOptions): void {
@@ -210,5 +227,6 @@ const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   rememberEntities: true,
   coordinatorRole: true,
   lease: true,
+  standby: true,
 }
 const TYPE_NAME_MAX = 200

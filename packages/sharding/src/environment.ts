@@ -19,6 +19,8 @@ export interface Environment<M = never> {
   readonly role: string | undefined
   /** False: this node routes to entities but hosts none. */
   readonly isHosting: boolean
+  /** The type was started on standby: see `StartOptions`. */
+  readonly standby: boolean
   /** Of the nodes that coordinate. Undefined: any does. */
   readonly coordinatorRole: string | undefined
   /** What the coordinator compares with how the type was started there. */

@@ -9,7 +9,8 @@ import type {
   RegionMessage,
   RegionTraffic,
 } from './messages.ts'
-import type { ShardingProtocols } from './protocol.ts'
+import type { StatsMessage } from './metrics.ts'
+import { type ShardingProtocols, STANDBY_ROUND, statsProtocol } from './protocol.ts'
 import { CarriedTimer } from './region/carried-timer.ts'
 
 type Handler<T> = (from: UniqueAddress, message: T) => void
@@ -23,6 +24,8 @@ export class ShardingLinks {
   readonly #log: SparingLog
   readonly #typeName: string
   readonly #protocols: ShardingProtocols
+  /** For the stats actor, which also receives the answers to `askIfReady`. */
+  readonly stats: Protocol<StatsMessage>
   /** Messages for entities that were not delivered, by reason. */
   readonly dropped: Map<string, number> = new Map()
   /** Flushed messages that wait for room on a link, by the peer's uid. */
@@ -38,6 +41,7 @@ export class ShardingLinks {
     this.#cluster = cluster
     this.#log = new SparingLog(cluster.system.log, cluster.system.platform.clock)
     this.#typeName = typeName
+    this.stats = statsProtocol(typeName)
     const lostAs: Protocol<RegionTraffic>['lostAs'] = (traffic) => {
       if (traffic.type === 'Envelope' && traffic.message instanceof CarriedTimer) {
         this.timerLost(traffic.entityId, traffic.message.key, 'NotSent')
@@ -76,6 +80,10 @@ export class ShardingLinks {
 
   aboutHandOff(node: UniqueAddress, message: HandOffMessage): void {
     this.#cluster.remoting.post(node, this.#protocols.handOff, message)
+  }
+
+  askIfReady(node: UniqueAddress): void {
+    this.#cluster.remoting.post(node, this.stats, { type: 'AskStats', round: STANDBY_ROUND })
   }
 
   toCoordinator(node: UniqueAddress, message: RegionMessage): void {

@@ -86,6 +86,8 @@ export interface OwnStats {
 export type StatsMessage =
   | { readonly type: 'AskStats'; readonly round: number }
   | ({ readonly type: 'Stats'; readonly round: number } & OwnStats)
+  /** The answer to `STANDBY_ROUND` from a node that is on standby, leaves, or cannot host. */
+  | { readonly type: 'NotReady' }
 
 /**
  * One question to several nodes. Waiting → complete, when all have answered or the time is up: pure, but

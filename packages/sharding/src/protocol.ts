@@ -22,6 +22,12 @@ import type { StatsMessage } from './metrics.ts'
 import { OPTION_LENGTH_MAX, SHARDS_MAX } from './settings.ts'
 import { ENTITY_ID_MAX } from './shard-id.ts'
 
+/**
+ * The round in which a region on standby looks for ready hosts, which answer with `Stats`. Releases without
+ * standby always do: they host as soon as they have started the type. They never ask in this round.
+ */
+export const STANDBY_ROUND = 0
+
 /** What nodes say to each other of what they host. */
 export function statsProtocol(typeName: string): Protocol<StatsMessage> {
   return {
@@ -36,6 +42,7 @@ export function statsProtocol(typeName: string): Protocol<StatsMessage> {
           entities: map(uint(), uint(), { max: SHARDS_MAX }),
           waiting: map(uint(), uint(), { max: SHARDS_MAX }),
         }),
+        NotReady: record({ type: literal('NotReady') }),
       }),
     expiresAfterMs: 5_000,
     isRepeated: true,

@@ -72,6 +72,7 @@ export class StartedShards<M> implements Shards<M> {
     const { system, self } = cluster
     const needsLeases = env.leases !== undefined
     const region = new Region({ self, shards: settings.shards, isHosting, needsLeases })
+    if (env.standby) region.standBy(false)
     this.#env = env
     this.#region = region
     this.#router = new EnvelopeRouter(env, region, (route) => this.#actor.tell(route))
@@ -89,9 +90,17 @@ export class StartedShards<M> implements Shards<M> {
     )
     if (isHosting || isCoordinating) this.#handOverAtShutdown(coordinator)
     this.#stats = system.systemActorOf(
-      statsActor(env, () => ({ entities: this.#entityCounts(), waiting: status.waiting() })),
+      statsActor(env, {
+        stats: () => ({ entities: this.#entityCounts(), waiting: status.waiting() }),
+        isReadyHost: () => region.isReadyHost,
+        hostAnswered: (answer) => this.#actor.tell(answer),
+      }),
       `sharding-stats-${type.name}`,
     )
+  }
+
+  endStandby(): void {
+    if (this.#env.standby) this.#actor.tell({ type: 'EndStandby' })
   }
 
   /** Before the node leaves the cluster, it hands off its shards and then the coordinator. */

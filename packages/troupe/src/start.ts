@@ -9,7 +9,7 @@ import type { Records } from './coordination/records.ts'
 import { lockFolder } from './coordination/lock-file.ts'
 import { TroupeError } from './errors.ts'
 import { isPostgres, keyStoreOf, openAppStore } from './coordination/open-store.ts'
-import { durableKeysOf, LINK_SETTINGS, RunningNode } from './node/running-node.ts'
+import { durableKeysOf, LINK_SETTINGS, type NodeOptions, RunningNode } from './node/running-node.ts'
 
 /** Options of `start`. */
 export interface StartOptions<Deps = unknown> extends Pick<
@@ -39,7 +39,11 @@ export async function start<E, Deps>(
 }
 
 /** `start` for the command and the gateway, which need the node's internals. */
-export async function startNode(app: unknown, options: StartOptions): Promise<RunningNode> {
+export async function startNode(
+  app: unknown,
+  options: StartOptions,
+  { opensLater = false }: Pick<NodeOptions, 'opensLater'> = {},
+): Promise<RunningNode> {
   checkApp(app)
   checkNames(options, OPTIONS, TroupeError)
   const { store: setting = '.troupe', name, cluster, sharding, deps, signal, ...rest } = options
@@ -81,7 +85,14 @@ export async function startNode(app: unknown, options: StartOptions): Promise<Ru
     const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'
     const keyStore = hasKeys ? await keyStoreOf(setting, slot) : undefined
     const node = await step(
-      RunningNode.start(app, member, { name: name ?? slot, store, keyStore, deps, sharding }),
+      RunningNode.start(app, member, {
+        name: name ?? slot,
+        store,
+        keyStore,
+        deps,
+        sharding,
+        opensLater,
+      }),
     )
     await step(whenReady(node))
     return node

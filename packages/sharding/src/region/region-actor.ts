@@ -12,7 +12,7 @@ import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
 import { type Isolated, Isolation, type LeaseAnswered } from '@troupe/cluster/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
 import type { Environment } from '../environment.ts'
-import { hasSuccessor, hostingMembers } from '../hosting-members.ts'
+import { hasSuccessor, hostingMembers, reachableByAge } from '../hosting-members.ts'
 import type {
   CoordinatorMessage,
   Envelope,
@@ -31,12 +31,16 @@ import type { Wake } from './parked-work.ts'
 import type { Region } from './region.ts'
 import type { CoordinatorTalk } from './registration.ts'
 import { ShardLeases } from './shard-leases.ts'
+import { Standby } from './standby.ts'
+import type { HostAnswered } from './stats-actor.ts'
 
 /** What others may tell the region of their node. */
 export type RegionCommand =
   | Route
   | HostCommand
   | StopShardsCommand
+  | HostAnswered
+  | { readonly type: 'EndStandby' }
   /** Hand over all shards, and stop what is left after the timeout; answered when none is left. */
   | { readonly type: 'HandOverAll'; readonly replyTo: ActorRef<'Done'> }
 
@@ -134,6 +138,8 @@ class RegionDriver<M> {
   readonly #leases: ShardLeases | undefined
   readonly #isolation: Isolation
   readonly #asks: HandOffAsks
+  /** Undefined unless the region is on standby. */
+  #standby: Standby | undefined
   #isPollDue = false
   /** Retry ticks for which asks are still tracked for the handoff of another node. */
   #trackingTicks = 0
@@ -170,6 +176,8 @@ class RegionDriver<M> {
     this.entities = new EntityHost(context, env)
     this.#asks = new HandOffAsks(settings.handOffTimeoutMs)
     this.#isolation = new Isolation(context, cluster)
+    const { hostsMin, retryMs } = settings
+    if (env.standby) this.#standby = new Standby({ hostsMin, answerMs: ANSWER_RETRIES * retryMs })
     const acquired = (shard: ShardId): void => this.#leaseAcquired(shard)
     const reached = (isReached: boolean): void => {
       region.leasesReached(isReached)
@@ -301,6 +309,16 @@ class RegionDriver<M> {
         return
       case 'StopShardsTick':
         this.#repeatStopRequests()
+        return
+      case 'HostAnswered':
+        this.#standby?.answered(message.from, message.isReady)
+        if (message.hasShards) this.#standby?.shardSeen()
+        this.#reviewStandby(false)
+        return
+      case 'EndStandby':
+        this.#standby = undefined
+        this.#region.endStandby()
+        this.#coordinator.register()
         return
       case 'HandOverAll':
         this.#beginHandOver(message.replyTo)
@@ -611,12 +629,32 @@ class RegionDriver<M> {
     }
     for (const shard of this.#region.hostedShards) this.#stoppedAfterAll(shard)
     for (const shard of this.#leases?.tick() ?? []) this.#perform(this.#region.leaseLost(shard))
+    this.#reviewStandby(true)
     const trouble = this.#coordinator.retry()
     const { node, isRegistered } = this.#coordinator
     if (trouble !== undefined) this.#log.warn({ coordinator: node?.address }, trouble)
     if (!isRegistered) return
     this.#announceLeaving()
     this.#perform(this.#region.retry())
+  }
+
+  // ---- standby ----
+
+  /** Looks for ready hosts, and tells the coordinator whether this region takes shards. */
+  #reviewStandby(isRetry: boolean): void {
+    const standby = this.#standby
+    const { cluster, role, links } = this.#env
+    // A node that has not joined does not know the other members.
+    if (standby === undefined || cluster.selfMember === undefined) return
+    const now = this.#now()
+    const peers = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
+    const added = standby.peersChanged(peers, now)
+    for (const peer of isRetry ? peers : added) links.askIfReady(peer)
+    if (this.#region.knowsOwner) standby.shardSeen()
+    const hasChanged = standby.decide(now)
+    this.#region.standBy(standby.isHosting)
+    if (hasChanged) this.#coordinator.register()
+    if (hasChanged || isRetry) this.#perform(this.#region.giveBackShards())
   }
 
   // ---- stopping shards on request: repeated until the coordinator reports none left ----
@@ -760,6 +798,7 @@ class RegionDriver<M> {
       this.#env.links.dropBacklog('NodeRemoved', event.member.node)
     }
     this.#coordinator.membersChanged()
+    this.#reviewStandby(false)
     const { mustPause } = this.#isolation
     this.#isolation.membersChanged()
     if (mustPause && !this.#isolation.mustPause) {
@@ -792,6 +831,8 @@ const regionsOfNode: Extension<{ readonly isWorking: boolean }[]> = {
 }
 
 const STOP_TICKS_PER_RETRY = 10
+/** How long a region on standby waits for the first answer of a peer. */
+const ANSWER_RETRIES = 2
 const TRACKING_TICKS = 5
 const STOPPING_POLL_MS = 20
 /** The share of `leaveTimeoutMs` for working off mailboxes. The rest is for running handlers and stop messages. */

@@ -64,6 +64,7 @@ export class Region {
   #isLeaving = false
   #getsLeases = true
   #hasMemory = true
+  #standby: 'Hosting' | 'NotHosting' | undefined
   #hosting: 'Open' | 'Paused' | 'Over'
 
   constructor(settings: RegionSettings) {
@@ -397,6 +398,39 @@ export class Region {
 
   // ---- when not to host ----
 
+  /** On standby, the region gets shards only while `isHosting`: see `Standby`. */
+  standBy(isHosting: boolean): void {
+    this.#standby = isHosting ? 'Hosting' : 'NotHosting'
+  }
+
+  endStandby(): void {
+    this.#standby = undefined
+  }
+
+  /** Regions on standby may leave the shards to this one. */
+  get isReadyHost(): boolean {
+    const isStaying = this.#hosting === 'Open' && !this.#isLeaving
+    return isStaying && this.#standby === undefined && this.#takesShards
+  }
+
+  get #takesShards(): boolean {
+    const canHost = this.#settings.isHosting && this.#getsLeases && this.#hasMemory
+    return canHost && this.#standby !== 'NotHosting'
+  }
+
+  /** A shard has an owner, as far as this region has heard. */
+  get knowsOwner(): boolean {
+    return this.#hosted.size > 0 || this.#homes.size > 0
+  }
+
+  /** On standby beside a ready host: asks for a handoff of the shards that are here. To be repeated. */
+  giveBackShards(): readonly RegionEffect[] {
+    if (this.#standby !== 'NotHosting' || this.#hosted.size === 0) return []
+    const epoch = Math.max(...Array.from(this.#hosted.values(), (hosted) => hosted.epoch))
+    const message = { type: 'StopShards', request: 0, shards: this.hostedShards, epoch } as const
+    return [{ type: 'ToCoordinator', message }]
+  }
+
   /** The node leaves: the coordinator is told to move everything away. */
   leave(): void {
     this.#isLeaving = true
@@ -429,7 +463,7 @@ export class Region {
     const hosted = new Map<ShardId, number>()
     for (const [shard, { epoch }] of this.#hosted) hosted.set(shard, epoch)
     const { shards } = this.#settings
-    const isHosting = this.#settings.isHosting && this.#getsLeases && this.#hasMemory
+    const isHosting = this.#takesShards
     return { type: 'Register', shards, hosted, isHosting, isLeaving: this.#isLeaving, term }
   }
 

@@ -3,7 +3,7 @@ import type { UniqueAddress } from '@troupe/cluster'
 import type { Protocol } from '@troupe/cluster/spi'
 import type { Environment } from '../environment.ts'
 import { membersByAge } from '../hosting-members.ts'
-import { statsProtocol } from '../protocol.ts'
+import { STANDBY_ROUND } from '../protocol.ts'
 import {
   type ClusterShardingStats,
   type OwnStats,
@@ -26,18 +26,41 @@ type Message =
   | { readonly type: 'FromPeer'; readonly from: UniqueAddress; readonly message: StatsMessage }
   | { readonly type: 'TimeIsUp'; readonly round: number }
 
+/** What a peer has said about itself in `STANDBY_ROUND`. */
+export interface HostAnswered {
+  readonly type: 'HostAnswered'
+  readonly from: UniqueAddress
+  readonly isReady: boolean
+  readonly hasShards: boolean
+}
+
+/** The region of this node. */
+export interface OwnRegion {
+  stats(): OwnStats
+  isReadyHost(): boolean
+  hostAnswered(answer: HostAnswered): void
+}
+
 /** Tells other nodes what runs here, and finds out what runs there. */
-export function statsActor(env: Environment, own: () => OwnStats): Behavior<GetClusterStats> {
+export function statsActor(env: Environment, region: OwnRegion): Behavior<GetClusterStats> {
   return Behaviors.setup<Message>((context) => {
     const { cluster } = env
-    const rounds = new Rounds(context, env, own)
+    const rounds = new Rounds(context, env, () => region.stats())
     const { protocol } = rounds
     let postponed = 0
     cluster.remoting.register(protocol, (from, message) => {
       // Answered at once: an owner that answers is one whose loop turns.
       if (message.type === 'AskStats') {
         const { round } = message
-        cluster.remoting.post(from, protocol, { type: 'Stats', round, ...own() })
+        const isRefused = round === STANDBY_ROUND && !region.isReadyHost()
+        const answer: StatsMessage = isRefused
+          ? { type: 'NotReady' }
+          : { type: 'Stats', round, ...region.stats() }
+        cluster.remoting.post(from, protocol, answer)
+      } else if (message.type === 'NotReady' || message.round === STANDBY_ROUND) {
+        const isReady = message.type === 'Stats'
+        const hasShards = isReady && message.entities.size > 0
+        region.hostAnswered({ type: 'HostAnswered', from, isReady, hasShards })
       } else context.self.tell({ type: 'FromPeer', from, message })
     })
     return Behaviors.receive((message) => {
@@ -69,13 +92,13 @@ class Rounds {
     number,
     { readonly round: StatsRound; readonly replyTo: ActorRef<ClusterShardingStats> }
   >()
-  #last = 0
+  #last = STANDBY_ROUND
 
   constructor(context: ActorContext<Message>, env: Environment, own: () => OwnStats) {
     this.#context = context
     this.#env = env
     this.#own = own
-    this.protocol = statsProtocol(env.type.name)
+    this.protocol = env.links.stats
   }
 
   begin({ timeoutMs, replyTo }: GetClusterStats): void {

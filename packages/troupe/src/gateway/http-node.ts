@@ -68,7 +68,7 @@ export async function serveNode(
   const port = await listen(server, http.host, http.port)
   let node: RunningNode | undefined
   try {
-    node = await startNode(app, options)
+    node = await startNode(app, options, { opensLater: true })
     appRoutes = node.app.http === undefined ? noRoutes : await node.app.http(node)
     if (typeof appRoutes !== 'function') {
       throw new TroupeError(
@@ -78,6 +78,7 @@ export async function serveNode(
     }
     acceptClients(node, server, { isLocal: http.access === 'local', isShared: false })
     closeWithSystem(node.system, server, { drainMs: http.drainMs })
+    node.open()
     return (served = { node, port, monitor: new Monitor(node), metrics: metricsOf(node) })
   } catch (error) {
     server.close().closeAllConnections()

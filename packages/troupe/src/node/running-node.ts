@@ -41,6 +41,8 @@ export interface NodeOptions {
   /** Used in place of the app's factories. */
   readonly deps?: object | undefined
   readonly sharding?: Partial<ShardingSettings> | undefined
+  /** The caller has more to set up after the app's `setup`, and calls `open` itself. */
+  readonly opensLater?: boolean
 }
 
 /** An app on one cluster member, real or simulated. */
@@ -60,6 +62,8 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly client: Client<Entities> = {}
   /** Every entity type, by its key in `entities`. */
   readonly shards: Map<string, Shards<never>> = new Map()
+  /** Until `open`. Meanwhile the node hosts shards of `entity()` types only if no other node is ready. */
+  isInSetup = true
 
   /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
@@ -68,6 +72,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     node.#startEntities(options.sharding)
     if (node.caller.types.size > 0) void new Scheduler(node).run()
     await app.setup?.(node)
+    if (options.opensLater !== true) node.open()
     return node
   }
 
@@ -88,6 +93,12 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.timers = new Timers(system)
     this.metrics = new AppMetrics(system)
     this.caller = new Caller(system, this.timers, this.metrics)
+  }
+
+  /** Ends the setup: from now on the node takes its share of the shards. */
+  open(): void {
+    this.isInSetup = false
+    ClusterSharding.get(this.system).endStandby()
   }
 
   /** Whether calls through this node are served. */
@@ -186,6 +197,7 @@ export class RunningNode implements AppNode, Environment, Transport {
         const mailboxCapacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
         const shards = sharding.start(entityType(this, entry), {
           settings: { ...settings, mailboxCapacity },
+          standby: true,
         })
         for (const name of [key, entry.name])
           this.caller.types.set(name, { definition: entry, shards })

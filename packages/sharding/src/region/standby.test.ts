@@ -1,0 +1,62 @@
+import { describe, expect, it } from 'vitest'
+import { Standby } from './standby.ts'
+
+const A = { address: 'a:1', uid: '1' }
+const B = { address: 'b:1', uid: '2' }
+
+function beside(peers: readonly (typeof A)[], hostsMin = 1): Standby {
+  const standby = new Standby({ hostsMin, answerMs: 2_000 })
+  standby.peersChanged(peers, 0)
+  return standby
+}
+
+function hostsAt(standby: Standby, now: number): boolean {
+  standby.decide(now)
+  return standby.isHosting
+}
+
+describe('a region on standby', () => {
+  it('hosts at once when it is alone', () => {
+    expect(hostsAt(beside([]), 0)).toBe(true)
+  })
+
+  it('hosts as soon as all peers have answered that they are not ready', () => {
+    const standby = beside([A, B])
+    standby.answered(A, false)
+    expect(hostsAt(standby, 1)).toBe(false)
+    standby.answered(B, false)
+    expect(hostsAt(standby, 2)).toBe(true)
+  })
+
+  it('waits only a limited time for a silent peer', () => {
+    const standby = beside([A])
+    expect([hostsAt(standby, 1_999), hostsAt(standby, 2_000)]).toEqual([false, true])
+  })
+
+  it('does not host while a ready peer is a member', () => {
+    const standby = beside([A, B])
+    standby.answered(A, true)
+    standby.answered(B, false)
+    expect(hostsAt(standby, 60_000)).toBe(false)
+    standby.peersChanged([B], 60_000)
+    expect(hostsAt(standby, 60_000)).toBe(true)
+  })
+
+  it('asks a new peer, and keeps hosting until that one is ready', () => {
+    const standby = beside([])
+    expect(standby.decide(0)).toBe(true)
+    expect(standby.peersChanged([A], 10)).toEqual([A])
+    expect(standby.peersChanged([A], 20)).toEqual([])
+    expect(standby.decide(20)).toBe(false)
+    standby.answered(A, true)
+    expect(hostsAt(standby, 30)).toBe(false)
+  })
+
+  it('counts towards hostsMin until a shard has an owner', () => {
+    const standby = beside([A], 2)
+    standby.answered(A, true)
+    expect(hostsAt(standby, 1)).toBe(true)
+    standby.shardSeen()
+    expect(hostsAt(standby, 2)).toBe(false)
+  })
+})

@@ -1,0 +1,60 @@
+import type { UniqueAddress } from '@troupe/cluster'
+
+export interface StandbySettings {
+  readonly hostsMin: number
+  /** A peer that is silent for so long has not started the type, in milliseconds. */
+  readonly answerMs: number
+}
+
+/**
+ * Decides whether a region on standby hosts shards: only while there is no ready host. The region decides
+ * this itself, because its coordinator may run a release that knows nothing of standby.
+ *
+ * Pure. Times are monotonic milliseconds.
+ */
+export class Standby {
+  isHosting = false
+  readonly #settings: StandbySettings
+  /** By uid. `isReady` is undefined until the peer has answered. */
+  #peers = new Map<string, { readonly askedAt: number; isReady: boolean | undefined }>()
+  #isAllocating = false
+
+  constructor(settings: StandbySettings) {
+    this.#settings = settings
+  }
+
+  /** `peers`: the other members that could get shards now. Returns the new ones, which have to be asked. */
+  peersChanged(peers: readonly UniqueAddress[], now: number): readonly UniqueAddress[] {
+    const before = this.#peers
+    this.#peers = new Map(
+      peers.map(({ uid }) => [uid, before.get(uid) ?? { askedAt: now, isReady: undefined }]),
+    )
+    return peers.filter(({ uid }) => !before.has(uid))
+  }
+
+  answered({ uid }: UniqueAddress, isReady: boolean): void {
+    const peer = this.#peers.get(uid)
+    if (peer !== undefined) peer.isReady = isReady
+  }
+
+  /** Some shard has an owner, so the coordinator no longer waits for `hostsMin` hosts. */
+  shardSeen(): void {
+    this.#isAllocating = true
+  }
+
+  /** Updates `isHosting`. Returns true if it has changed. */
+  decide(now: number): boolean {
+    const { hostsMin, answerMs } = this.#settings
+    let ready = 0
+    let awaited = 0
+    for (const { isReady, askedAt } of this.#peers.values()) {
+      if (isReady === true) ready++
+      else if (isReady === undefined && now - askedAt < answerMs) awaited++
+    }
+    const needed = this.#isAllocating ? 1 : hostsMin
+    const before = this.isHosting
+    if (ready >= needed) this.isHosting = false
+    else if (ready + awaited < needed) this.isHosting = true
+    return this.isHosting !== before
+  }
+}
