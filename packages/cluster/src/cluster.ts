@@ -4,6 +4,8 @@ import { ArbiterDriver } from './arbiter/arbiter-driver.ts'
 import type { ClusterEvent, ClusterState } from './cluster-events.ts'
 import { type DowningReport, noReport } from './downing/report.ts'
 import { type DowningRules, downingRules, removalMarginMs } from './downing/settings.ts'
+import { withMoreSeeds } from './discovery/bootstrap.ts'
+import { ipv6Lookups } from './discovery/dual-stack.ts'
 import { clusterError } from './errors.ts'
 import { LocalNode } from './local-node.ts'
 import { CLUSTER_FIGURES } from './metrics.ts'
@@ -69,7 +71,10 @@ export class Cluster {
     system: ActorSystem,
     overrides: Partial<ClusterSettings> = {},
   ): Promise<Cluster> {
-    const settings = clusterSettings(overrides, system.log)
+    let settings = clusterSettings(overrides, system.log)
+    const ipv6 = overrides.seeds && ipv6Lookups.get(overrides.seeds)
+    if (ipv6 !== undefined && (settings.advertisedHost ?? settings.host).includes(':'))
+      settings = { ...settings, seeds: await withMoreSeeds(system, settings.seeds, ipv6) }
     refuseSecond(system)
     const reason = settings.tls && certificateProblem(settings.tls)
     if (reason !== undefined)

@@ -1,8 +1,10 @@
 import type { ActorSystem } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
 import { clusterError } from '../errors.ts'
+import { isAddress } from '../node-address.ts'
 import { ContactPoints } from './contact-points.ts'
 import type { Discovery } from './discovery.ts'
+import { ipv6Lookups } from './dual-stack.ts'
 
 /** When enough is known to begin; times in milliseconds. */
 export interface BootstrapOptions {
@@ -29,7 +31,7 @@ export async function bootstrapSeeds(
   options: BootstrapOptions = {},
 ): Promise<readonly string[]> {
   const { requiredContactPoints = 2, stableMs = 5_000, intervalMs = 1_000 } = options
-  const { lookupTimeoutMs = 3_000, timeoutMs = 120_000 } = options
+  const { lookupTimeoutMs = LOOKUP_TIMEOUT_MS, timeoutMs = 120_000 } = options
   for (const [name, value] of Object.entries({ requiredContactPoints, intervalMs, timeoutMs })) {
     if (!(value > 0)) throw clusterError('INVALID_SETTING', `${name} must be > 0, got ${value}`)
   }
@@ -46,7 +48,11 @@ export async function bootstrapSeeds(
     } else {
       failure = ''
       const seeds = contacts.found(addresses, clock.monotonicMs())
-      if (seeds !== undefined) return seeds
+      if (seeds !== undefined) {
+        const ipv6 = ipv6Lookups.get(addresses)
+        if (ipv6 !== undefined) ipv6Lookups.set(seeds, ipv6)
+        return seeds
+      }
     }
     await pause(system, intervalMs)
   }
@@ -57,6 +63,19 @@ export async function bootstrapSeeds(
     `found ${known.length} nodes${shown && ` (${shown})`}${subject && ` by ${subject}`}, needed ${requiredContactPoints} that stay the same for ${stableMs} ms, ` +
       `within ${timeoutMs} ms${failure === '' ? '' : `; the last lookup failed: ${failure}`}`,
   )
+}
+
+/** `seeds`, followed by what `discovery` finds. The first seed stays the one that may form a cluster. */
+export async function withMoreSeeds(
+  system: ActorSystem,
+  seeds: readonly string[],
+  discovery: Discovery,
+): Promise<readonly string[]> {
+  const found = await inTime(system, discovery, LOOKUP_TIMEOUT_MS)
+  if (typeof found !== 'string') return [...seeds, ...found.filter(isAddress)]
+  const fields = { failure: found, subject: discovery.subject }
+  system.log.warn(fields, 'seed discovery failed; continuing with the known seeds')
+  return seeds
 }
 
 /** What a lookup found, or why it has failed. */
@@ -83,4 +102,5 @@ function pause({ platform }: ActorSystem, ms: number): Promise<void> {
   return new Promise((resolve) => platform.timers.start(timerTask(resolve), ms))
 }
 
+const LOOKUP_TIMEOUT_MS = 3_000
 const SHOWN_MAX = 5

@@ -3,6 +3,7 @@ import { readFile } from 'node:fs/promises'
 import { clusterError } from '../errors.ts'
 import { formatAddress } from '../node-address.ts'
 import type { Discovery } from './discovery.ts'
+import { ipv6Lookups } from './dual-stack.ts'
 import { searchList } from './search-list.ts'
 
 /** What is asked of name servers; by default those of this machine. */
@@ -23,7 +24,8 @@ export interface DnsDiscoveryOptions {
   readonly port?: number
   /**
    * The IP version of the addresses that nodes advertise. Default: 4, or 6 if the name has no A records. Only
-   * one is used, because a dual-stack node would otherwise count as two seeds.
+   * one is returned, because a dual-stack node would otherwise count as two seeds. By default a node that
+   * advertises IPv6 also joins through the AAAA records, but it needs `family: 6` to form a new cluster.
    */
   readonly family?: 4 | 6
   /** Default: those of this machine, 3 s each. */
@@ -45,9 +47,15 @@ export function dnsDiscovery(options: DnsDiscoveryOptions): Discovery {
       const services = await orNone(servers.resolveSrv(fullName))
       return services.map((each) => formatAddress(each.name, each.port))
     }
-    let hosts = family === 6 ? [] : await orNone(servers.resolve4(fullName))
-    if (hosts.length === 0 && family !== 4) hosts = await orNone(servers.resolve6(fullName))
-    return hosts.map((host) => formatAddress(host, port))
+    const addressesOf = async (hosts: Promise<readonly string[]>): Promise<readonly string[]> =>
+      (await orNone(hosts)).map((host) => formatAddress(host, port))
+    const lookupIpv6 = (): Promise<readonly string[]> => addressesOf(servers.resolve6(fullName))
+    if (family === 6) return lookupIpv6()
+    const found = await addressesOf(servers.resolve4(fullName))
+    if (family === 4) return found
+    if (found.length === 0) return lookupIpv6()
+    ipv6Lookups.set(found, { subject: `the AAAA records of ${fullName}`, lookup: lookupIpv6 })
+    return found
   }
   return {
     subject: `the DNS name ${name}${port === undefined ? ' (SRV)' : ''}`,
