@@ -215,11 +215,24 @@ describe('HTTP at the management endpoint', () => {
     await using node = await managed({ isExposed })
 
     const seen = await new Promise((resolve) =>
-      get(`http://${node.address}/alive`, { headers }, (response) =>
+      get(`http://${node.address}/cluster/members`, { headers }, (response) =>
         resolve(response.resume().statusCode),
       ),
     )
 
     expect(seen).toBe(status)
+  })
+
+  it.each(['/alive', '/ready'])('serves %s for any Host, but not to a web page', async (path) => {
+    await using node = await managed()
+    const statusFor = (headers: Record<string, string>) =>
+      new Promise((resolve) =>
+        get(`http://${node.address}${path}`, { headers }, (response) =>
+          resolve(response.resume().statusCode),
+        ),
+      )
+
+    expect(await statusFor({ host: 'shop-1.internal' })).toBe(200)
+    expect(await statusFor({ host: 'page.example', origin: 'http://page.example' })).toBe(403)
   })
 })

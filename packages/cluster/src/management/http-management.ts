@@ -15,7 +15,7 @@ export interface ManagementOptions {
   readonly host?: string
   /** Default 7626; 0: any free one. */
   readonly port?: number
-  /** Allows `host` beyond loopback, and requests for any host name. Default false. */
+  /** Allows `host` beyond loopback, and any host name in requests other than probes. Default false. */
   readonly isExposed?: boolean
   /** Allows requests that change something: leave and down. Default false. */
   readonly isWritable?: boolean
@@ -91,7 +91,7 @@ async function answer(
   request.resume()
   const [path = '', query = ''] = (request.url ?? '').split('?')
   try {
-    const refusal = browserRefusal(request, options)
+    const refusal = browserRefusal(request, path, options)
     send(response, refusal ?? (await route(cluster, options, request.method ?? '', path, query)))
   } catch (err) {
     send(response, [500, { error: "internal error; see the node's log" }])
@@ -117,9 +117,13 @@ function send(response: ServerResponse, [status, body, headers = {}]: Answer): v
   response.end(bytes)
 }
 
-/** Refuses requests from web pages, including those that reach the endpoint through DNS rebinding. */
+/**
+ * Refuses requests from web pages, including those that reach the endpoint through DNS rebinding. Probes
+ * take any Host: a local proxy forwards them with the machine's name, and they reveal only the node's health.
+ */
 function browserRefusal(
   { headers }: IncomingMessage,
+  path: string,
   { isExposed }: ManagementOptions,
 ): Answer | undefined {
   const { host = 'localhost', origin } = headers
@@ -131,7 +135,7 @@ function browserRefusal(
   if (origin !== undefined && (canBeRebound || origin !== `http://${host}`)) {
     return [403, { error: 'requests from web pages are refused; send no Origin header' }]
   }
-  if (!canBeRebound || isExposed === true) return undefined
+  if (!canBeRebound || isExposed === true || PROBES.includes(path)) return undefined
   return [
     403,
     {
@@ -245,6 +249,7 @@ function within({ system }: Cluster, timeoutMs: number = CHECK_MS): InTime {
   }
 }
 
+const PROBES: readonly string[] = ['/alive', '/ready']
 const TIMED_OUT: Answer = [503, { error: 'timed out' }]
 const METRICS_MS = 10_000
 const CHECK_MS = 1_000
