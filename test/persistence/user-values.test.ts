@@ -1,6 +1,7 @@
 import { runInNewContext } from 'node:vm'
 import type { ActorRef } from '@troupe/actor'
 import {
+  DurableState,
   Effect,
   EventSourced,
   type EventSourcedOptions,
@@ -155,6 +156,47 @@ it('constants and refs in the empty state keep their identity', async () => {
 
   expect(seen.status).toBe(Status.NEW)
   expect(seen.audit).toBe(f.replies.ref)
+})
+
+class Order {
+  readonly lines = Object.freeze([])
+}
+const NONE = Object.freeze({ cents: 0, lines: Object.freeze([Object.freeze({})]) })
+
+it.each([NONE, Object.freeze([]), Object.freeze(new Order())])(
+  'a deeply frozen empty state keeps its identity, also after a deletion: %o',
+  async (empty) => {
+    await using f = persistentKit()
+    const order = f.kit.spawn(
+      DurableState.behavior<{ deletes: boolean; replyTo: ActorRef<boolean> }, object>({
+        id: 'order',
+        empty,
+        onCommand(state, { deletes, replyTo }) {
+          const reply = () => replyTo.tell(state === empty)
+          return deletes ? Effect.delete(reply) : Effect.persist({ cents: 500 }, reply)
+        },
+      }),
+    )
+    const wasEmpty = (deletes: boolean) =>
+      order.ask<boolean>((replyTo) => ({ deletes, replyTo }), { timeoutMs: 5_000 })
+
+    expect([await wasEmpty(false), await wasEmpty(true), await wasEmpty(false)]).toEqual([
+      true,
+      false,
+      true,
+    ])
+  },
+)
+
+it('a frozen empty state with a mutable part is copied, and its frozen parts are not', async () => {
+  await using f = persistentKit()
+  const empty = Object.freeze({ items: Object.freeze(new Set()), order: NONE })
+  let seen: Partial<typeof empty> = {}
+  const onRecovered = (state: Cart) => void (seen = state)
+
+  expect(await add(f.kit.spawn(cart('ann', { empty, onRecovered })), 'a')).toBe(1)
+  expect(await add(f.kit.spawn(cart('bob', { empty })), 'b')).toBe(1)
+  expect(seen.order).toBe(NONE)
 })
 
 it('an invalid query is rejected without opening the circuit', async () => {

@@ -12,7 +12,7 @@ interface Options<State> {
 /**
  * A private copy of an entity's `empty`, so that a change in place reaches no other entity and no later
  * recovery. An instance with hidden state is copied only if the codec reproduces it; otherwise its second
- * use is logged.
+ * use is logged. Deeply frozen values cannot change, so they keep their identity.
  */
 export function copyOfEmpty<State>(
   { id, empty, stateCodec }: Options<State>,
@@ -21,7 +21,7 @@ export function copyOfEmpty<State>(
   if (typeof empty !== 'object' || empty === null) return empty
   const copier = new Copier()
   const copy = copier.copy(empty) as State
-  if (!copier.hasInstances) return copy
+  if (!copier.hasInstances || (copy === empty && !copier.sharesHiddenState)) return copy
   try {
     const decoded = stateCodec?.decode(stateCodec.encode(empty))
     if (isDeepStrictEqual(decoded, empty)) return decoded as State
@@ -38,14 +38,11 @@ export function copyOfEmpty<State>(
 
 const uses = new WeakMap<object, number>()
 
-/** Actor refs, enum-like constants such as `Status.NEW`, and frozen values keep their identity. */
+/** Enum-like constants such as `Status.NEW`, and frozen instances without nested objects, keep their identity. */
 function isConstant(instance: object): boolean {
   const statics = Object.values(Object.getOwnPropertyDescriptors(instance.constructor ?? {}))
   const isFlat = Object.values(instance).every((field) => Object(field) !== field)
-  return (
-    'tell' in instance ||
-    (isFlat && (Object.isFrozen(instance) || statics.some(({ value }) => value === instance)))
-  )
+  return isFlat && (Object.isFrozen(instance) || statics.some(({ value }) => value === instance))
 }
 
 /**
@@ -75,6 +72,7 @@ class Copier {
   readonly #copies = new Map<object, unknown>()
   readonly shared = new Set<object>()
   hasInstances = false
+  sharesHiddenState = false
 
   copy(value: unknown): unknown {
     if (typeof value !== 'object' || value === null) return value
@@ -83,11 +81,11 @@ class Copier {
       ? 'Object'
       : (value.constructor as { name: string } | undefined)?.name
     if (kind === 'Object')
-      return this.#fill(
+      return this.#unlessFrozen(
         Object.create(Object.getPrototypeOf(value) as object | null) as object,
         value,
       )
-    if (kind === 'Array' && Array.isArray(value)) return this.#fill([], value)
+    if (kind === 'Array' && Array.isArray(value)) return this.#unlessFrozen([], value)
     if (kind === 'Map' && types.isMap(value)) {
       const map = this.#fill(new Map<unknown, unknown>(), value)
       // Keys and members of sets are found by identity.
@@ -100,11 +98,27 @@ class Copier {
     if (Buffer.isBuffer(value)) return Buffer.from(value)
     if (types.isTypedArray(value)) return value.slice()
     this.hasInstances = true
-    if (isConstant(value)) return value
-    if (!hasHiddenState(value))
-      return this.#fill(Object.create(Reflect.getPrototypeOf(value)) as object, value)
-    this.shared.add(value)
+    if ('tell' in value) return value
+    if (!hasHiddenState(value)) {
+      if (isConstant(value)) return value
+      return this.#unlessFrozen(Object.create(Reflect.getPrototypeOf(value)) as object, value)
+    }
+    this.sharesHiddenState = true
+    if (!isConstant(value)) this.shared.add(value)
     return value
+  }
+
+  /** The filled copy, or the original if it is frozen and none of its properties needed a copy. */
+  #unlessFrozen(copy: object, original: object): object {
+    this.#fill(copy, original)
+    const isSame = (key: PropertyKey): boolean =>
+      Object.is(
+        Object.getOwnPropertyDescriptor(copy, key)?.value,
+        Object.getOwnPropertyDescriptor(original, key)?.value,
+      )
+    if (!Object.isFrozen(original) || !Reflect.ownKeys(original).every(isSame)) return copy
+    this.#copies.set(original, original)
+    return original
   }
 
   #fill<T extends object>(copy: T, original: object): T {
