@@ -10,6 +10,52 @@ describe('the JSON codec', () => {
     }
   })
 
+  it('keeps the data of class instances', () => {
+    class Price {
+      readonly #cents = 250
+      toJSON() {
+        return { cents: this.#cents }
+      }
+    }
+    class Order {
+      readonly item = 'tea'
+      readonly price = new Price()
+    }
+    const codec = jsonCodec<unknown>()
+
+    expect(codec.decode(codec.encode([new Order()]))).toStrictEqual([
+      { item: 'tea', price: { cents: 250 } },
+    ])
+  })
+
+  it('refuses instances that would lose their content', () => {
+    class Hidden {
+      readonly #cents = 250
+      get cents() {
+        return this.#cents
+      }
+    }
+    class Order {
+      readonly placedAt = new Date(0)
+    }
+    class Prices extends Map {
+      readonly currency = 'EUR'
+    }
+    class Ratio {
+      toJSON() {
+        return Number.NaN
+      }
+    }
+    const encode = (message: unknown) => jsonCodec().encode(message)
+
+    expect(() => encode(new Hidden())).toThrow('message is a Hidden')
+    expect(() => encode(new Order())).toThrow('message.placedAt is a Date')
+    expect(() => encode(new Prices())).toThrow('message is a Prices')
+    expect(() => encode(new Ratio())).toThrow('message is NaN')
+    expect(() => encode(Buffer.of(1))).toThrow('message is a Buffer')
+    expect(() => encode(Object.assign(new Error('no'), { code: 1 }))).toThrow('message is a Error')
+  })
+
   it('refuses what JSON has no text for, and bytes that are no text', () => {
     const codec = jsonCodec<unknown>()
 

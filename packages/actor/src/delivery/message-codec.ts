@@ -11,13 +11,13 @@ export interface MessageCodec<in out A> {
 }
 
 /**
- * JSON, for plain data. Rejects what JSON would change: refs, dates, maps, bytes, instances, NaN. Fields
- * that are undefined are left out.
+ * JSON, for plain data. Rejects what JSON would change: refs, dates, maps, bytes, NaN. A class instance
+ * becomes its `toJSON()` or a plain object of its own fields. Fields that are undefined are left out.
  */
 export function jsonCodec<A>(): MessageCodec<A> {
   return {
     encode: (message) => {
-      const problem = jsonProblem(message, 'message')
+      const problem = jsonProblem(message, 'message', true)
       if (problem !== undefined) throw wrongType(problem)
       return new TextEncoder().encode(JSON.stringify(message))
     },

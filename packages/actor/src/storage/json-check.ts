@@ -1,9 +1,14 @@
 /**
  * The first part of `value` that JSON would change or drop, as a sentence that starts with its path from
- * `name`; undefined if there is none. An undefined property counts as absent, and -0 as 0.
+ * `name`; undefined if there is none. An undefined property counts as absent, and -0 as 0. With
+ * `allowsInstances`, a class instance may lose its class, as it does in a message.
  */
-export function jsonProblem(value: unknown, name: string): string | undefined {
-  const problem = problemIn(value, 0)
+export function jsonProblem(
+  value: unknown,
+  name: string,
+  allowsInstances = false,
+): string | undefined {
+  const problem = problemIn(value, 0, allowsInstances)
   if (problem !== undefined) return name + problem
   observer?.(value)
   return undefined
@@ -30,7 +35,7 @@ export function isPlainJsonObject(value: object): boolean {
 }
 
 /** The path is built on the way back, so that a valid value costs no strings. */
-function problemIn(value: unknown, depth: number): string | undefined {
+function problemIn(value: unknown, depth: number, allowsInstances: boolean): string | undefined {
   if (typeof value === 'string' || typeof value === 'boolean' || value === null) return undefined
   if (typeof value === 'number') return Number.isFinite(value) ? undefined : lossy(`is ${value}`)
   if (typeof value !== 'object') return lossy(`is of type ${typeof value}`)
@@ -38,23 +43,38 @@ function problemIn(value: unknown, depth: number): string | undefined {
   const record = value as Record<string, unknown>
   if (Array.isArray(value)) {
     for (let i = 0; i < value.length; i++) {
-      const problem = problemIn(value[i], depth + 1)
+      const problem = problemIn(value[i], depth + 1, allowsInstances)
       if (problem !== undefined) return `[${i}]${problem}`
     }
   } else {
     if (typeof record['tell'] === 'function') return REF
     if (!isPlainJsonObject(value)) {
-      return lossy(
-        `is a ${(value.constructor as { name: string } | undefined)?.name || 'class instance'}`,
-      )
+      if (!allowsInstances || !keepsContent(record)) {
+        return lossy(
+          `is a ${(value.constructor as { name: string } | undefined)?.name || 'class instance'}`,
+        )
+      }
+      if (typeof record['toJSON'] === 'function')
+        return problemIn(record['toJSON'](), depth + 1, allowsInstances)
     }
     for (const key in record) {
+      if (allowsInstances && !Object.hasOwn(record, key)) continue
       const property = record[key]
-      const problem = property === undefined ? undefined : problemIn(property, depth + 1)
+      const problem =
+        property === undefined ? undefined : problemIn(property, depth + 1, allowsInstances)
       if (problem !== undefined) return `.${key}${problem}`
     }
   }
   return typeof record['toJSON'] === 'function' ? lossy('has a toJSON method') : undefined
+}
+
+/** Whether JSON keeps the data of an instance, as its `toJSON()` or as its own fields. */
+function keepsContent(instance: Record<string, unknown>): boolean {
+  const tag = Object.prototype.toString.call(instance)
+  // A consumer would get a Date or a Buffer at first, and another type after a restart.
+  if (tag === '[object Date]' || ArrayBuffer.isView(instance)) return false
+  if (typeof instance['toJSON'] === 'function') return true
+  return tag === '[object Object]' && Object.keys(instance).length > 0
 }
 
 function lossy(fact: string): string {
