@@ -118,7 +118,9 @@ function Entity({ type, id }: { type: TypeReport; id: string }): JSX.Element {
       const values = decode(args.trim() || '[]')
       if (!Array.isArray(values))
         throw new TypeError('the arguments must be a JSON array, such as [500]')
-      setOutcome(`Result: ${asJson(await api().call(type.name, id, method, values))}`)
+      setOutcome(
+        `Result: ${asJson(await api().call({ type: type.name, id, method, args: values }))}`,
+      )
     } catch (failure) {
       setOutcome(errorText(failure as ApiError))
     }

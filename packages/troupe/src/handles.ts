@@ -4,15 +4,17 @@ import type { CallOptions } from './entity.ts'
 
 export const CALL_TIMEOUT_MS = 60_000
 
+export interface EntityCall {
+  readonly type: string
+  readonly id: string
+  readonly method: string
+  readonly args: readonly unknown[]
+  readonly options?: CallOptions | undefined
+}
+
 /** What a client needs: a node, a test cluster or an HTTP gateway. */
 export interface Transport {
-  call(
-    type: string,
-    id: string,
-    method: string,
-    args: readonly unknown[],
-    options?: CallOptions,
-  ): Promise<unknown>
+  call(call: EntityCall): Promise<unknown>
   /** One page of ids. A page shorter than `limit` is the last. */
   ids(type: string, query: ListQuery, limit: number): Promise<readonly string[]>
 }
@@ -33,7 +35,7 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
     byName(
       (method) =>
         (...args: unknown[]) =>
-          transport.call(type, id, method, args, options),
+          transport.call({ type, id, method, args, options }),
     )
   async function* list(query: ListQuery = {}): AsyncIterable<string> {
     for (let { after } = query; ;) {

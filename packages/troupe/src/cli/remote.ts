@@ -36,7 +36,13 @@ export async function call(
   const { idempotencyKey, timeout } = options
   try {
     printJson(
-      (await clientOf(options).call(type, id, method, args, { idempotencyKey, timeout })) ?? null,
+      (await clientOf(options).call({
+        type,
+        id,
+        method,
+        args,
+        options: { idempotencyKey, timeout },
+      })) ?? null,
     )
   } catch (error) {
     if (!(error instanceof UserError)) throw error

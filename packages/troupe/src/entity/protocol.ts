@@ -56,6 +56,8 @@ export interface Request {
   readonly timeoutMs: number
   readonly signal?: AbortSignal | undefined
   readonly key?: CallKey | undefined
+  /** The key of a client's call, when `key` holds an idempotency key. */
+  readonly attemptKey?: CallKey | undefined
   readonly chain?: readonly string[] | undefined
   /** An earlier attempt went through another node. */
   readonly isRetry?: boolean

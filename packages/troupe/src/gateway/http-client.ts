@@ -8,6 +8,8 @@ export class GatewayClient implements Transport {
   readonly #base: URL
   readonly #headers: Record<string, string>
   #wasReached = false
+  /** The gateway's clock minus this one, as of the latest reply. */
+  #clockOffsetMs = 0
 
   constructor(url: string | URL, token: string | undefined) {
     if (!/^https?:\/\/[^/@]+(\/|$)/i.test(String(url)) || !URL.canParse(String(url))) {
@@ -21,7 +23,7 @@ export class GatewayClient implements Transport {
   }
 
   /** Repeats the call under one id until its timeout, while the gateway is unavailable. */
-  readonly call: Transport['call'] = async (type, id, method, args, options = {}) => {
+  readonly call: Transport['call'] = async ({ type, id, method, args, options = {} }) => {
     const { idempotencyKey, timeout = CALL_TIMEOUT_MS, signal, ...others } = options
     const [unknown] = Object.keys(others)
     if (unknown !== undefined)
@@ -44,11 +46,13 @@ export class GatewayClient implements Transport {
     for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, 500)) {
       const leftMs = Math.max(Math.ceil(deadline - performance.now()), 1)
       headers['troupe-timeout'] = String(leftMs)
+      const offsetMs = this.#clockOffsetMs
+      headers['troupe-deadline'] = String(Math.max(Date.now() + offsetMs + leftMs, 1))
       try {
         // The gateway gets time to report the cause of a timeout.
         return await this.request(path, { method: 'POST', headers, body }, leftMs + 500, signal)
       } catch (error) {
-        if (!this.#mayRetry(error)) throw error
+        if (!this.#mayRetry(error, offsetMs)) throw error
         if (performance.now() + pauseMs >= deadline) {
           throw new TroupeError(
             'CALL_TIMED_OUT',
@@ -93,6 +97,8 @@ export class GatewayClient implements Transport {
         signal: controller.signal,
       })
       this.#wasReached = true
+      const time = Number(response.headers.get('troupe-time'))
+      if (Number.isSafeInteger(time) && time > 0) this.#clockOffsetMs = time - Date.now()
       text = await response.text()
     } catch (error) {
       signal?.throwIfAborted()
@@ -112,14 +118,18 @@ export class GatewayClient implements Transport {
     return resultOf(response, text) as T
   }
 
-  #mayRetry(error: unknown): error is TroupeError {
-    return (
-      this.#wasReached &&
-      error instanceof TroupeError &&
-      (error.code === 'UNREACHABLE' || error.code === 'NODE_STOPPED')
-    )
+  /** `offsetMs`: the clock offset with which the failed attempt's deadline was computed. */
+  #mayRetry(error: unknown, offsetMs: number): error is TroupeError {
+    if (!this.#wasReached || !(error instanceof TroupeError)) return false
+    // A wrong deadline makes the gateway refuse the attempt, or end it early.
+    if (error.code === 'CALL_EXPIRED' || error.code === 'CALL_TIMED_OUT')
+      return Math.abs(this.#clockOffsetMs - offsetMs) > CLOCK_ERROR_MS_MAX
+    return error.code === 'UNREACHABLE' || error.code === 'NODE_STOPPED'
   }
 }
+
+/** Half of the clock skew that a gateway tolerates. */
+const CLOCK_ERROR_MS_MAX = 15_000
 
 export function entityPath(type: string, id: string, method?: string): string {
   if (typeof id !== 'string' || /\p{Cs}/u.test(id))

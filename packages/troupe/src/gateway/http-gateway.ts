@@ -4,7 +4,9 @@ import { type Context, Hono } from 'hono'
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { HttpListener } from '../app.ts'
+import { type Attempt, checkDeadline } from '../attempt.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
+import { CALL_TIMEOUT_MS } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { decode, encode, VALUE_BYTES_MAX } from '../values.ts'
 import { dashboardFile } from './dashboard-file.ts'
@@ -13,6 +15,8 @@ import { type ClusterReport, type Fault, FAULTS, type NodeAnswer, type Query } f
 /** What the routes serve: one node, or the launcher in front of several. */
 export interface Backend extends Pick<RunningNode, 'call' | 'ids' | 'inspect'> {
   isReady(): boolean
+  /** The wall clock that deadlines refer to. */
+  now(): number
   metrics(): Promise<string>
   gather(query: Query): Promise<readonly NodeAnswer[]>
   /** Resolves with the name of the node. */
@@ -82,24 +86,18 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
   routes.post('/entities/:type/:id/:method', async (c) => {
     const { type, method } = c.req.param()
     const key = c.req.header('idempotency-key')
-    const timeout = c.req.header('troupe-timeout')
-    const callId = c.req.header('troupe-call-id')
-    if (callId !== undefined && !/^[\w-]{16,64}$/.test(callId))
-      throw badRequest('Troupe-Call-Id must be 16 to 64 letters, digits, - and _')
-    const options = {
-      idempotencyKey: key && percentDecoded(key),
-      timeout:
-        timeout === undefined ? undefined : wholeNumber(timeout, 'Troupe-Timeout', 3_600_000),
+    const timeout = numberHeader(c, 'Troupe-Timeout', 3_600_000)
+    const options = { idempotencyKey: key && percentDecoded(key), timeout }
+    const attempt = attemptOf(c)
+    const args = await argumentsOf(c)
+    let result: unknown
+    try {
+      if (attempt?.deadline !== undefined)
+        checkDeadline(attempt.deadline, timeout ?? CALL_TIMEOUT_MS, backend.now())
+      result = await backend.call({ type, id: idOf(c), method, args, options, attempt })
+    } finally {
+      c.header('troupe-time', String(Math.floor(backend.now())))
     }
-    const result = await backend.call(
-      type,
-      idOf(c),
-      method,
-      await argumentsOf(c),
-      options,
-      callId,
-      c.req.header('troupe-retry') !== undefined,
-    )
     if (result === undefined) c.header('troupe-result', 'undefined')
     return c.body(`{"result":${encode(result ?? null, 'result')}}`, 200, JSON_HEADERS)
   })
@@ -151,6 +149,16 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
 
 function reply(c: Context, result: unknown): Response {
   return c.body(`{"result":${encode(result, 'result', Infinity)}}`, 200, JSON_HEADERS)
+}
+
+function attemptOf(c: Context): Attempt | undefined {
+  const callId = c.req.header('troupe-call-id')
+  if (callId !== undefined && !/^[\w-]{16,64}$/.test(callId))
+    throw badRequest('Troupe-Call-Id must be 16 to 64 letters, digits, - and _')
+  const isRetry = c.req.header('troupe-retry') !== undefined
+  const deadline = numberHeader(c, 'Troupe-Deadline', Number.MAX_SAFE_INTEGER)
+  if (callId === undefined && !isRetry && deadline === undefined) return undefined
+  return { callId: callId ?? randomUUID(), isRetry, deadline }
 }
 
 async function argumentsOf(c: Context): Promise<unknown[]> {
@@ -224,6 +232,11 @@ function hasToken(c: Context, token: string): boolean {
   const given = /^Bearer +(.+)$/i.exec(c.req.header('authorization') ?? '')?.[1]
   const hash = (text: string): Buffer => createHash('sha256').update(text).digest()
   return given !== undefined && timingSafeEqual(hash(given), hash(token))
+}
+
+function numberHeader(c: Context, name: string, max: number): number | undefined {
+  const text = c.req.header(name)
+  return text === undefined ? undefined : wholeNumber(text, name, max)
 }
 
 function wholeNumber(text: string, name: string, max: number): number {

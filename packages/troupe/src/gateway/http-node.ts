@@ -44,6 +44,7 @@ export async function serveNode(
   }
   const backend: Backend = {
     isReady: () => served?.node.isReady ?? false,
+    now: () => served?.node.timers.now() ?? Date.now(),
     call: (...args) => started().node.call(...args),
     ids: (...args) => started().node.ids(...args),
     inspect: (...args) => started().node.inspect(...args),

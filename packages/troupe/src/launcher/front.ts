@@ -52,20 +52,15 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
   }
   const backend: Backend = {
     isReady: () => usable().length > 0,
-    call: (type, id, method, args, options, callId = randomUUID(), wasRetried) =>
+    now: () => Date.now(),
+    call: ({ options, attempt = { callId: randomUUID(), isRetry: false }, ...call }) =>
       onAnyNode(
         (child, timeout, isRetry) =>
-          child.request(
-            timeout + 250,
-            'call',
-            type,
-            id,
-            method,
-            args,
-            { ...options, timeout },
-            callId,
-            wasRetried || isRetry,
-          ),
+          child.request(timeout + 250, 'call', {
+            ...call,
+            options: { ...options, timeout },
+            attempt: { ...attempt, isRetry: attempt.isRetry || isRetry },
+          }),
         options?.timeout as number | undefined,
       ),
     ids: (...args) => onAnyNode((child, leftMs) => child.request(leftMs, 'ids', ...args)),

@@ -10,11 +10,12 @@ import {
   type Shards,
 } from '@troupe/sharding'
 import type { App, AppNode, Client, Entities, ListQuery, NodeContext, ShardedType } from '../app.ts'
-import { type CallOptions, Definition } from '../entity.ts'
+import { type NodeCall, withAttempt } from '../attempt.ts'
+import { Definition } from '../entity.ts'
 import { entityType } from '../entity/entity-actor.ts'
 import type { Environment } from '../entity/environment.ts'
 import type { Inspection } from '../entity/inspection.ts'
-import { CLIENT_KEY, type Command, type Reply, SKEW_MS } from '../entity/protocol.ts'
+import type { Command, Reply } from '../entity/protocol.ts'
 import { toError } from '../entity/failure.ts'
 import { qualified } from '../entity/record.ts'
 import { isTag } from '../entity/stored-entity.ts'
@@ -113,22 +114,11 @@ export class RunningNode implements AppNode, Environment, Transport {
     )
   }
 
-  /** `callId` is for clients outside the cluster, which may repeat a call through another node within its timeout. */
-  call(
-    type: string,
-    id: string,
-    method: string,
-    args: readonly unknown[],
-    options?: CallOptions,
-    callId?: string,
-    isRetry = false,
-  ): Promise<unknown> {
+  /** `attempt` is for clients outside the cluster, which may repeat a call through another node. */
+  call({ type, id, method, args, options, attempt }: NodeCall): Promise<unknown> {
     try {
       const request = this.caller.prepare(type, id, method, args, options)
-      if (callId === undefined || request.key !== undefined)
-        return this.caller.send(isRetry ? { ...request, isRetry } : request)
-      const until = this.timers.now() + request.timeoutMs + 2 * SKEW_MS
-      return this.caller.send({ ...request, isRetry, key: { id: CLIENT_KEY + callId, until } })
+      return this.caller.send(attempt ? withAttempt(request, attempt, this.timers.now()) : request)
     } catch (error) {
       return Promise.reject(error)
     }

@@ -148,9 +148,10 @@ class Router implements Transport {
     return this.#machines.reduce((best, each) => (reach(each) > reach(best) ? each : best))
   }
 
-  readonly call: Transport['call'] = async (type, id, method, args, options) => {
+  readonly call: Transport['call'] = async (call) => {
+    const { options } = call
     const backend = this.#backend
-    if (!this.#failsOver) return await this.on((node) => node.call(type, id, method, args, options))
+    if (!this.#failsOver) return await this.on((node) => node.call(call))
     const deadline = backend.now() + durationMs(options?.timeout ?? CALL_TIMEOUT_MS, 'timeout', 1)
     let callId: string | undefined
     for (;;) {
@@ -159,7 +160,11 @@ class Router implements Transport {
           const isRetry = callId !== undefined
           callId ??= node.system.platform.random.id()
           const timeout = Math.max(deadline - backend.now(), 1)
-          return node.call(type, id, method, args, { ...options, timeout }, callId, isRetry)
+          return node.call({
+            ...call,
+            options: { ...options, timeout },
+            attempt: { callId, isRetry },
+          })
         })
       } catch (error) {
         const isStopped = error instanceof TroupeError && error.code === 'NODE_STOPPED'
