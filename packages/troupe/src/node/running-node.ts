@@ -11,6 +11,7 @@ import {
 } from '@troupe/sharding'
 import type { App, AppNode, Client, Entities, ListQuery, NodeContext, ShardedType } from '../app.ts'
 import { type NodeCall, withAttempt } from '../attempt.ts'
+import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
 import { Definition } from '../entity.ts'
 import { entityType } from '../entity/entity-actor.ts'
 import type { Environment } from '../entity/environment.ts'
@@ -44,6 +45,8 @@ export interface NodeOptions {
   readonly sharding?: Partial<ShardingSettings> | undefined
   /** The caller has more to set up after the app's `setup`, and calls `open` itself. */
   readonly opensLater?: boolean
+  /** Default `NO_GUARD`. */
+  readonly guard?: CrashGuard | undefined
 }
 
 /** An app on one cluster member, real or simulated. */
@@ -59,6 +62,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly timers: Timers
   readonly metrics: AppMetrics
   readonly caller: Caller
+  readonly guard: CrashGuard
   readonly deps: Record<string, unknown> = {}
   readonly client: Client<Entities> = {}
   /** Every entity type, by its key in `entities`. */
@@ -77,7 +81,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     return node
   }
 
-  private constructor(app: App, cluster: Cluster, { name, store, keyStore }: NodeOptions) {
+  private constructor(app: App, cluster: Cluster, { name, store, keyStore, guard }: NodeOptions) {
     const { system } = cluster
     const keys = durableKeysOf(app)
     this.#store = store
@@ -94,6 +98,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.timers = new Timers(system)
     this.metrics = new AppMetrics(system)
     this.caller = new Caller(system, this.timers, this.metrics)
+    this.guard = guard ?? NO_GUARD
   }
 
   /** Ends the setup: from now on the node takes its share of the shards. */
