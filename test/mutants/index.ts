@@ -1,6 +1,7 @@
 import { askingMutants } from './asking.ts'
 import { brokenLinkMutants } from './broken-links.ts'
 import { budgetMutants } from './budgets.ts'
+import { crashGuardMutants } from './crash-guard.ts'
 import { deliveryMutants } from './deliveries.ts'
 import { deployMutants } from './deploys.ts'
 import { downingMutants } from './downing.ts'
@@ -24,6 +25,7 @@ export const mutants: readonly Mutant[] = [
   ...askingMutants,
   ...brokenLinkMutants,
   ...budgetMutants,
+  ...crashGuardMutants,
   ...deliveryMutants,
   ...deployMutants,
   ...downingMutants,

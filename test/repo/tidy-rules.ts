@@ -60,7 +60,7 @@ const PG = ['pg']
  * network and disk from its platform.
  */
 const EDGE_FILES =
-  /(^|\/)(node-platform|node-disk|(websocket|lmdb|postgres)-[a-z-]+|real-time|main|http-[a-z0-9-]+|[a-z0-9-]+-(transport|store|process|file))\.ts$/
+  /(^|\/)(node-platform|node-disk|(websocket|lmdb|postgres)-[a-z-]+|real-time|watchdog(-thread)?|main|http-[a-z0-9-]+|[a-z0-9-]+-(transport|store|process|file))\.ts$/
 
 const EDGE_MODULES =
   /^(node:)?(fs|net|http|https|http2|tls|dgram|dns|child_process|cluster|worker_threads|timers|perf_hooks|readline|os)(\/|$)/

@@ -7,6 +7,7 @@ import type { ShardingSettings } from '@troupe/sharding'
 import { type App, type AppNode, checkApp } from './app.ts'
 import type { Records } from './coordination/records.ts'
 import { lockFolder } from './coordination/lock-file.ts'
+import { startGuard } from './crash-guard/node-guard.ts'
 import { TroupeError } from './errors.ts'
 import { isPostgres, keyStoreOf, openAppStore } from './coordination/open-store.ts'
 import { durableKeysOf, LINK_SETTINGS, type NodeOptions, RunningNode } from './node/running-node.ts'
@@ -84,14 +85,17 @@ export async function startNode(
     const member = await Cluster.start(system, settings)
     const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'
     const keyStore = hasKeys ? await keyStoreOf(setting, slot) : undefined
+    const nodeName = name ?? slot
+    const guard = startGuard(app, member, { name: nodeName, store: setting, records })
     const node = await step(
       RunningNode.start(app, member, {
-        name: name ?? slot,
+        name: nodeName,
         store,
         keyStore,
         deps,
         sharding,
         opensLater,
+        guard,
       }),
     )
     await step(whenReady(node))

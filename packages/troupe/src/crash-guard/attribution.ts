@@ -1,0 +1,168 @@
+import { type AsyncHook, createHook, executionAsyncResource } from 'node:async_hooks'
+import { keyOf } from './culprit-list.ts'
+import type { Execution } from './guard.ts'
+
+/** An execution on one node of this process. */
+export interface Owner {
+  /** Never 0. */
+  readonly token: number
+  /** The node's number in this process. */
+  readonly node: number
+  readonly label: string
+  /** For a retry: the monotonic time at which its callbacks are no longer followed. */
+  followedUntil: number
+}
+
+/** The indexes of the cells that the watchdog reads. */
+export const CELL = {
+  token: 0,
+  node: 1,
+  length: 2,
+  writes: 3,
+  heartbeat: 4,
+  debugged: 5,
+  done: 6,
+} as const
+
+/**
+ * Knows which execution's code is running, and shows it in memory that the watchdog thread can read.
+ *
+ * A first attempt is known only during its synchronous part. A retry is also followed into its promises
+ * and callbacks, with an async hook. The hook slows every promise, so it is on only while a retry is followed.
+ */
+export class Attribution {
+  readonly cells: Int32Array = new Int32Array(new SharedArrayBuffer(4 * Object.keys(CELL).length))
+  /** The label of the running execution, in UTF-16. */
+  readonly label: Buffer = Buffer.from(new SharedArrayBuffer(2 * LABEL_LENGTH_MAX))
+  readonly #now: () => number
+  readonly #followed = new Set<Owner>()
+  /** The owners of the callbacks that enclose the running one. */
+  readonly #outer: (Owner | undefined)[] = []
+  readonly #hook: AsyncHook = createHook({
+    init: (_id, type, _trigger, resource: Tagged) => {
+      const owner = this.#current
+      if (owner === undefined || owner.followedUntil === 0) return
+      resource[OWNER] = owner
+      if (type === 'Microtask') resource[IS_MICROTASK] = true
+    },
+    before: () => {
+      this.#lastMicrotask = undefined
+      this.#outer.push(this.#current)
+      this.#show(this.#ownerOfResource())
+    },
+    after: () => {
+      const isMicrotask = (executionAsyncResource() as Tagged | undefined)?.[IS_MICROTASK]
+      this.#lastMicrotask = isMicrotask ? this.#current : undefined
+      this.#show(this.#outer.pop())
+    },
+  })
+  #current: Owner | undefined
+  #written: Owner | undefined
+  /** The owner of a `queueMicrotask` callback, until another callback begins or ends. */
+  #lastMicrotask: Owner | undefined
+  #token = 0
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** The execution that started the running code, or created the promise whose rejection is being reported. */
+  get owner(): Owner | undefined {
+    return this.#current ?? this.#ownerOfResource()
+  }
+
+  /** The owner of an uncaught exception. Node.js leaves a microtask before it reports its exception. */
+  get thrower(): Owner | undefined {
+    return this.owner ?? this.#lastMicrotask
+  }
+
+  run<T>(node: number, execution: Execution, code: () => T): T {
+    const token = (this.#token = (this.#token % TOKEN_MAX) + 1)
+    const owner: Owner = { token, node, label: labelOf(execution), followedUntil: 0 }
+    return execution.isRetry ? this.#follow(owner, code) : this.#runAs(owner, code)
+  }
+
+  /** Stops following the retries whose time is over. Call it outside of any execution. */
+  sweep(now: number): void {
+    for (const owner of this.#followed) {
+      if (owner.followedUntil > now) continue
+      owner.followedUntil = 0
+      this.#followed.delete(owner)
+    }
+    if (this.#followed.size === 0) this.#hook.disable()
+    this.#outer.length = 0
+    this.#lastMicrotask = undefined
+    this.#show(undefined)
+  }
+
+  #runAs<T>(owner: Owner, code: () => T): T {
+    const outer = this.#current
+    this.#show(owner)
+    try {
+      return code()
+    } finally {
+      this.#show(outer)
+    }
+  }
+
+  #follow<T>(owner: Owner, code: () => T): T {
+    if (this.#followed.size === 0) this.#hook.enable()
+    this.#followed.add(owner)
+    owner.followedUntil = this.#now() + FOLLOW_MS_MAX
+    const finished = (): void => {
+      owner.followedUntil = Math.min(owner.followedUntil, this.#now() + LINGER_MS)
+    }
+    let result: T | undefined
+    try {
+      return (result = this.#runAs(owner, code))
+    } finally {
+      // Other thenables, such as query builders, may do their work again for each call of `then`.
+      if (result instanceof Promise) void result.then(finished, finished)
+      else finished()
+    }
+  }
+
+  #ownerOfResource(): Owner | undefined {
+    const owner = (executionAsyncResource() as Tagged | undefined)?.[OWNER]
+    return owner !== undefined && owner.followedUntil > 0 ? owner : undefined
+  }
+
+  /** The token is 0 while the label is written, and `writes` tells a reader that it was. */
+  #show(owner: Owner | undefined): void {
+    if (owner === this.#current) return
+    const { cells } = this
+    if (owner !== undefined && owner !== this.#written) {
+      if (this.#current !== undefined) Atomics.store(cells, CELL.token, 0)
+      Atomics.add(cells, CELL.writes, 1)
+      cells[CELL.node] = owner.node
+      cells[CELL.length] = this.label.write(owner.label, 'utf16le')
+      this.#written = owner
+    }
+    this.#current = owner
+    Atomics.store(cells, CELL.token, owner?.token ?? 0)
+  }
+}
+
+/** The same on every attempt, and short enough for the shared memory. */
+export function labelOf({ entity, name, attemptId }: Execution): string {
+  const label = `${name}\0${entity}\0${attemptId}`
+  if (label.length <= LABEL_LENGTH_MAX) return label
+  return `${name.slice(0, 200)}\0${entity.slice(0, 500)}\0${keyOf(label)}`
+}
+
+/** The log fields for a label. */
+export function fieldsOf(label: string): { readonly entity: string; readonly method: string } {
+  const [method = '', entity = ''] = label.split('\0')
+  return { entity, method }
+}
+
+const OWNER = Symbol('execution')
+const IS_MICROTASK = Symbol('microtask')
+type Tagged = { [OWNER]?: Owner; [IS_MICROTASK]?: true }
+
+const LABEL_LENGTH_MAX = 1_024
+const TOKEN_MAX = 2 ** 30 - 1
+/** A callback can end the process after its method has returned, and before the outcome is stored. */
+const LINGER_MS = 1_000
+/** For a method whose promise never settles. */
+const FOLLOW_MS_MAX = 5 * 60_000

@@ -1,0 +1,87 @@
+import { describe, expect, it } from 'vitest'
+import { CulpritList, sharedReads } from './culprit-list.ts'
+import {
+  blamesFor,
+  type Culprit,
+  decodeCulprits,
+  encodeCulprits,
+  withCulprit,
+  withoutCulprit,
+} from './culprits.ts'
+
+const DAY_MS = 86_400_000
+const culprit = (key: string, at = 1_000): Culprit => ({ key, node: 'a', at, reason: 'threw' })
+
+describe('the list of culprits', () => {
+  it('is stored in format 1', () => {
+    const stored = '{"format":1,"culprits":[{"key":"k","node":"a","at":1000,"reason":"threw"}]}'
+    expect(encodeCulprits(withCulprit([], culprit('k')))).toBe(stored)
+    expect(decodeCulprits(stored)).toEqual([culprit('k')])
+  })
+
+  it.each([
+    undefined,
+    'null',
+    '{"format":1}',
+    '{"format":1,"culprits":[null,{"key":"k"}]}',
+    JSON.stringify({ format: 2, culprits: [culprit('k')] }),
+  ])('reads %s as empty', (value) => {
+    expect(decodeCulprits(value)).toEqual([])
+  })
+
+  it('keeps the latest incident of an execution, also when an earlier one is withdrawn', () => {
+    const list = withCulprit([culprit('k', 1), culprit('other', 2)], culprit('k', 2))
+    expect(withoutCulprit(list, culprit('k', 1))).toEqual([culprit('other', 2), culprit('k', 2)])
+    expect(withoutCulprit(list, culprit('k', 2))).toEqual([culprit('other', 2)])
+  })
+
+  it('keeps the newest 256 incidents, with short reasons', () => {
+    let list: readonly Culprit[] = []
+    for (let i = 0; i < 300; i++)
+      list = withCulprit(list, { ...culprit(`${i}`), reason: 'x'.repeat(10_000) })
+    expect([list.length, list[0]?.key, list[0]?.reason.length]).toEqual([256, '44', 200])
+  })
+
+  it('forgets an incident after a day', () => {
+    const list = [culprit('k', 0)]
+    expect(blamesFor(list, 'b', DAY_MS - 1).get('k')).toEqual({ reason: 'threw', at: 0 })
+    expect(blamesFor(list, 'b', DAY_MS).size).toBe(0)
+    expect(blamesFor(list, 'b', -DAY_MS).size).toBe(0)
+    expect(withCulprit(list, culprit('new', DAY_MS))).toEqual([culprit('new', DAY_MS)])
+  })
+
+  it('holds nothing against a retry on the node that survived the incident', () => {
+    expect(blamesFor([culprit('k')], 'a', 1_000).size).toBe(0)
+  })
+
+  it('loses no incident when nodes write at the same time', async () => {
+    let record = { version: 0, value: '', ageMs: 0 }
+    const list = new CulpritList({
+      read: async () => (record.version === 0 ? undefined : record),
+      async swap(_, version, value) {
+        if (version !== record.version) return false
+        record = { version: version + 1, value, ageMs: 0 }
+        return true
+      },
+    })
+    await Promise.all(['a', 'b', 'c'].map((key) => list.add(culprit(key))))
+    await Promise.all([list.withdraw(culprit('b')), list.add(culprit('d'))])
+    expect((await list.read()).map(({ key }) => key).sort()).toEqual(['a', 'c', 'd'])
+  })
+})
+
+describe('shared reads', () => {
+  it('serve many callers, but none from a read that began before its call', async () => {
+    const pending: ((value: string | Promise<string>) => void)[] = []
+    const read = sharedReads(() => new Promise<string>((resolve) => pending.push(resolve)))
+    const early = Promise.allSettled([read(), read()])
+    await expect.poll(() => pending.length).toBe(1)
+    const late = Promise.all(Array.from({ length: 5_000 }, read))
+    pending[0]!(Promise.reject(new Error('away')))
+    expect((await early).map(({ status }) => status)).toEqual(['rejected', 'rejected'])
+    await expect.poll(() => pending.length).toBe(2)
+    pending[1]!('second')
+    expect(new Set(await late)).toEqual(new Set(['second']))
+    expect(pending).toHaveLength(2)
+  })
+})

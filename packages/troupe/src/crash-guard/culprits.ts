@@ -1,0 +1,65 @@
+import type { Blame } from './guard.ts'
+
+/** One incident in which an execution blocked or ended a node. */
+export interface Culprit extends Blame {
+  /** A hash of the entity, the method and the attempt id. */
+  readonly key: string
+  /** The uid of the node's incarnation. */
+  readonly node: string
+}
+
+/** The list only advises, so a value in another format counts as empty and does not stop retries. */
+export function decodeCulprits(value: string | undefined): readonly Culprit[] {
+  try {
+    const { format, culprits } = JSON.parse(value ?? '') as { format: unknown; culprits: unknown[] }
+    return format === FORMAT ? culprits.filter(isCulprit) : []
+  } catch {
+    return []
+  }
+}
+
+export function encodeCulprits(culprits: readonly Culprit[]): string {
+  return JSON.stringify({ format: FORMAT, culprits })
+}
+
+/** Replaces an earlier incident of the same execution, and drops the expired and the oldest ones. */
+export function withCulprit(culprits: readonly Culprit[], added: Culprit): readonly Culprit[] {
+  const { key, node, at, reason } = added
+  const kept = culprits.filter((each) => each.key !== key && !isExpired(each, at))
+  return [...kept, { key, node, at, reason: reason.slice(0, REASON_LENGTH_MAX) }].slice(
+    -CULPRITS_MAX,
+  )
+}
+
+/** Removes one incident. A later one of the same execution stays. */
+export function withoutCulprit(
+  culprits: readonly Culprit[],
+  { key, at }: Pick<Culprit, 'key' | 'at'>,
+): readonly Culprit[] {
+  return culprits.filter((each) => each.key !== key || each.at !== at)
+}
+
+/** What node `self` holds against each key. It has survived its own incidents, so they do not count. */
+export function blamesFor(
+  culprits: readonly Culprit[],
+  self: string,
+  now: number,
+): ReadonlyMap<string, Blame> {
+  const valid = culprits.filter((each) => each.node !== self && !isExpired(each, now))
+  return new Map(valid.map(({ key, reason, at }) => [key, { reason, at }]))
+}
+
+/** An incident from a clock that was far ahead expires too. */
+function isExpired({ at }: Culprit, now: number): boolean {
+  return Math.abs(now - at) >= EXPIRY_MS
+}
+
+function isCulprit(value: unknown): value is Culprit {
+  const { key, node, reason, at } = (value ?? {}) as Partial<Culprit>
+  return [key, node, reason].every((each) => typeof each === 'string') && typeof at === 'number'
+}
+
+const FORMAT = 1
+const CULPRITS_MAX = 256
+const REASON_LENGTH_MAX = 200
+const EXPIRY_MS = 24 * 60 * 60_000

@@ -1,0 +1,140 @@
+import { type ActorSystem, type Logger, reasonOf } from '@troupe/actor'
+import { detached } from '@troupe/actor/spi'
+import type { Cluster } from '@troupe/cluster'
+import type { App } from '../app.ts'
+import type { Records } from '../coordination/records.ts'
+import { Definition } from '../entity.ts'
+import { isPostgres } from '../coordination/open-store.ts'
+import { Timers } from '../timers.ts'
+import { fieldsOf, labelOf } from './attribution.ts'
+import { CulpritList, keyOf, sharedReads } from './culprit-list.ts'
+import { blamesFor } from './culprits.ts'
+import { type Blame, type CrashGuard, type Execution, NO_GUARD } from './guard.ts'
+import { OpenIncidents } from './open-incidents.ts'
+import type { GuardedNode, Incident } from './watchdog-thread.ts'
+import { BLOCKED, Watchdog, type Watched } from './watchdog.ts'
+
+export interface GuardOptions {
+  readonly name: string
+  /** The `store` option of `start`. */
+  readonly store: string | object
+  /** A user's own store has none, and gets no guard. */
+  readonly records: Records | undefined
+}
+
+/** The guard of one node. It ends with the actor system. */
+export function startGuard(
+  app: App,
+  cluster: Cluster,
+  { name, store, records }: GuardOptions,
+): CrashGuard {
+  if (typeof store !== 'string' || records === undefined) return NO_GUARD
+  if (!Object.values(app.entities).some((each) => each instanceof Definition)) return NO_GUARD
+  const settings = { name, uid: cluster.self.uid, store: isPostgres(store) ? store : records.place }
+  let watchdog: Watchdog
+  try {
+    watchdog = Watchdog.get()
+  } catch (error) {
+    warnUnguarded(cluster.system.log, error)
+    return NO_GUARD
+  }
+  return new NodeGuard(cluster, settings, new CulpritList(records), watchdog)
+}
+
+/** Logs the incidents of one node, withdraws those that it survives, and looks up those of other nodes. */
+class NodeGuard implements CrashGuard, Watched {
+  readonly settings: GuardedNode
+  readonly #system: ActorSystem
+  readonly #cluster: Cluster
+  readonly #list: CulpritList
+  readonly #watchdog: Watchdog
+  readonly #timers: Timers
+  readonly #number: number
+  readonly #open = new OpenIncidents()
+  readonly #blames = sharedReads(async () =>
+    blamesFor(await this.#limited(this.#list.read()), this.settings.uid, this.#timers.now()),
+  )
+  #isWithdrawing = false
+
+  constructor(cluster: Cluster, settings: GuardedNode, list: CulpritList, watchdog: Watchdog) {
+    const { system } = cluster
+    this.settings = settings
+    this.#system = system
+    this.#cluster = cluster
+    this.#list = list
+    this.#watchdog = watchdog
+    this.#timers = new Timers(system)
+    this.#number = watchdog.add(this)
+    void system.whenTerminated.then(() => watchdog.remove(this.#number))
+  }
+
+  run<T>(execution: Execution, code: () => T): T {
+    if (this.#timers.isStopped) return code()
+    return this.#watchdog.attribution.run(this.#number, execution, code)
+  }
+
+  blame(execution: Execution): Promise<Blame | undefined> {
+    return detached(this.#blames).then((blames) =>
+      blames.size === 0 ? undefined : blames.get(keyOf(labelOf(execution))),
+    )
+  }
+
+  noticed(incident: Incident): boolean {
+    if (!this.#open.admit(incident)) return false
+    const fields = { ...fieldsOf(incident.label), reason: incident.reason }
+    const { log } = this.#system
+    if (incident.cause === 'Blocked') log.error(fields, BLOCKED)
+    else if (incident.cause === 'Exited') log.error(fields, 'method or reminder ended the process')
+    else log.error(fields, 'method or reminder caused an uncaught error; handle it in the callback')
+    return true
+  }
+
+  written(incident: Incident, at: number, failure: string | undefined): void {
+    this.#open.written(incident, at, this.#timers.elapsed())
+    if (failure === undefined) return
+    this.#system.log.warn(
+      { ...fieldsOf(incident.label), reason: failure },
+      'crash guard could not record a method or reminder; it may be retried on another node',
+    )
+  }
+
+  heartbeat(): void {
+    if (this.#isWithdrawing || this.#open.isEmpty) return
+    const survived = this.#open.survived(this.#timers.elapsed(), {
+      isFenced: this.#cluster.isFenced,
+      isStopping: this.#system.coordinatedShutdown.reason !== undefined,
+    })
+    if (survived === undefined) return
+    this.#isWithdrawing = true
+    const { label, at } = survived
+    void this.#limited(this.#list.withdraw({ key: keyOf(label), at }))
+      .then(() => this.#open.withdrawn(survived))
+      // The next heartbeat tries again. The node already reports a store that is unavailable.
+      .catch(() => {})
+      .finally(() => (this.#isWithdrawing = false))
+  }
+
+  failed(error: unknown): void {
+    warnUnguarded(this.#system.log, error)
+  }
+
+  #limited<T>(call: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const cancel = this.#timers.after(
+        STORE_TIMEOUT_MS,
+        () => reject(new Error(`the store did not respond within ${STORE_TIMEOUT_MS} ms`)),
+        () => reject(new Error('the node has stopped')),
+      )
+      call.finally(cancel).then(resolve, reject)
+    })
+  }
+}
+
+function warnUnguarded(log: Logger, error: unknown): void {
+  log.warn(
+    { reason: reasonOf(error) },
+    'crash guard is not running; a method that ends this node may be retried on another',
+  )
+}
+
+const STORE_TIMEOUT_MS = 5_000
