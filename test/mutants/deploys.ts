@@ -2,6 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const at = (name: string): string => `packages/sharding/src/region/${name}.ts`
 const standby = ['src/region/standby', 'test/sharding/standby']
+const gracefulStop = ['test/troupe/app/graceful-stop']
 
 /** Nodes that start and stop in a deploy. */
 export const deployMutants: readonly Mutant[] = [
@@ -39,5 +40,47 @@ export const deployMutants: readonly Mutant[] = [
     search: '    if (hasChanged || isRetry) this.#perform(this.#region.giveBackShards())\n',
     replacement: '',
     tests: standby,
+  },
+  {
+    name: 'a leaving node stops running methods at leaveTimeoutMs',
+    file: at('leave-times'),
+    search: 'leaveTimeoutMs + (finishing?.extraMs ?? 0)',
+    replacement: 'leaveTimeoutMs',
+    tests: gracefulStop,
+  },
+  {
+    name: 'a leaving node starts new methods until its deadline',
+    file: at('region-actor'),
+    search: 'if (!this.#isDraining) this.entities.finishRunning()',
+    replacement: '',
+    tests: gracefulStop,
+  },
+  {
+    name: 'a leaving node holds nested calls back too',
+    file: at('entity-host'),
+    search: 'holdAllBut(finishing.isNested)',
+    replacement: 'holdAllBut(() => false)',
+    tests: gracefulStop,
+  },
+  {
+    name: 'a nested call that was parked in a stopping shard is not served',
+    file: at('entity-host'),
+    search: 'of this.#parked.dueIn(shard))',
+    replacement: 'of this.#parked.dueIn(shard).slice(0, 0))',
+    tests: gracefulStop,
+  },
+  {
+    name: 'the last node closes its shards while methods run',
+    file: at('region-actor'),
+    search: 'if (isWorking || this.#awaitsHandlers) {',
+    replacement: 'if (isWorking) {',
+    tests: gracefulStop,
+  },
+  {
+    name: 'a rebalance stops serving nested calls too early',
+    file: at('hand-off-asks'),
+    search: ' + 2 * handlerMs',
+    replacement: '',
+    tests: gracefulStop,
   },
 ]

@@ -132,8 +132,8 @@ export const entityMutants: readonly Mutant[] = [
   {
     name: 'pending work: the last node stops its entities at once',
     file: at('region/region-actor'),
-    search: 'this.#giveUpHandOver(false)',
-    replacement: 'this.#giveUpHandOver(true)',
+    search: 'else this.#giveUpHandOver(false)',
+    replacement: 'else this.#giveUpHandOver(true)',
     tests: acceptedWork,
   },
   {

@@ -12,6 +12,7 @@ import { ShardingError } from './errors.ts'
 import { ShardingLinks } from './links.ts'
 import { SHARDING_FIGURES } from './metrics.ts'
 import { shardingProtocols } from './protocol.ts'
+import type { Finishing } from './region/leave-times.ts'
 import { MemoryKeys } from './remembering/memory-keys.ts'
 import { commonOptions, type ShardingSettings, shardingSettings } from './settings.ts'
 import type { ShardId } from './shard-id.ts'
@@ -48,6 +49,13 @@ export interface StartOptions {
    * @internal
    */
   readonly standby?: boolean
+  /**
+   * A leaving node starts no new work after the backlogs have moved, and waits for running handlers. Not for
+   * remembered entities.
+   *
+   * @internal
+   */
+  readonly finishing?: Finishing | undefined
 }
 
 /** Entities by id, each running on one node of the cluster at a time. One per system. */
@@ -155,6 +163,7 @@ export class ClusterSharding {
       role,
       isHosting,
       standby: isHosting && options.standby === true,
+      finishing: options.finishing,
       coordinatorRole,
       options: common,
       leases: lease && Array.from({ length: settings.shards }, (_, i) => lease(cluster.self, i)),
@@ -228,5 +237,6 @@ const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   coordinatorRole: true,
   lease: true,
   standby: true,
+  finishing: true,
 }
 const TYPE_NAME_MAX = 200

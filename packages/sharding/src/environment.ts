@@ -3,6 +3,7 @@ import type { DistributedData } from '@troupe/replicator'
 import type { AllocationStrategy } from './allocation/shard-allocation.ts'
 import type { EntityType } from './entity-type.ts'
 import type { ShardingLinks } from './links.ts'
+import type { Finishing } from './region/leave-times.ts'
 import type { ShardingSettings } from './settings.ts'
 
 /** How an entity type was started on this node. Its region, coordinator and statistics share one such object. */
@@ -21,6 +22,8 @@ export interface Environment<M = never> {
   readonly isHosting: boolean
   /** The type was started on standby: see `StartOptions`. */
   readonly standby: boolean
+  /** Undefined: handlers get no time beyond `leaveTimeoutMs`. */
+  readonly finishing: Finishing | undefined
   /** Of the nodes that coordinate. Undefined: any does. */
   readonly coordinatorRole: string | undefined
   /** What the coordinator compares with how the type was started there. */

@@ -14,6 +14,7 @@ import {
   withoutOwner,
 } from './metrics.ts'
 import { EnvelopeRouter } from './region/envelope-router.ts'
+import { leaveTimes } from './region/leave-times.ts'
 import { regionActor, type RegionCommand } from './region/region-actor.ts'
 import { Region } from './region/region.ts'
 import { CoordinatorTalk } from './region/registration.ts'
@@ -105,8 +106,8 @@ export class StartedShards<M> implements Shards<M> {
 
   /** Before the node leaves the cluster, it hands off its shards and then the coordinator. */
   #handOverAtShutdown(coordinator: ActorRef<CoordinatorCommand> | undefined): void {
-    const { settings, cluster, type } = this.#env
-    const handOverMs = settings.leaveTimeoutMs + settings.handOffTimeoutMs + STOP_MS
+    const { settings, cluster, type, finishing } = this.#env
+    const handOverMs = leaveTimes(settings, finishing).end + STOP_MS
     const resignMs = settings.retryMs * 2 + STOP_MS
     const { coordinatedShutdown } = cluster.system
     const phaseMs = Math.max(handOverMs + resignMs, phaseTimeouts.get(cluster) ?? 0)

@@ -78,6 +78,8 @@ export class EntityHost<M> {
   readonly #blockers = new Map<unknown, Blocker>()
   #leaveDeadline = Infinity
   #transferAt = Infinity
+  /** Set by `finishRunning`: the entities of that moment that have not stopped yet. */
+  #unfinished: Set<Entity> | undefined
   /** When `hasBacklog` last saw a routed message. */
   #routedAt: number | undefined
   readonly #env: Environment<M>
@@ -176,6 +178,7 @@ export class EntityHost<M> {
   /** Delivers to the entity, starting it if need be. `epoch`: of its shard. */
   deliver(envelope: Envelope, epoch: number): void {
     const { entityId, shard } = envelope
+    if (this.#unfinished !== undefined) return this.#hold(envelope)
     const running = this.#entities.get(entityId)
     if (envelope.message instanceof CarriedTimer) {
       if (running === undefined || !this.isRunning(running)) this.#parked.add(envelope, 0)
@@ -236,6 +239,7 @@ export class EntityHost<M> {
 
   /** Starts an entity of an open shard for its parked work. */
   wake({ entityId, shard }: Wake, epoch: number): void {
+    if (this.#unfinished !== undefined) return this.#serveNested(entityId, shard, epoch)
     if (
       this.#entities.get(entityId) === undefined &&
       this.#remembering?.claim(entityId, shard, epoch) !== false
@@ -337,6 +341,11 @@ export class EntityHost<M> {
   /** Serves messages in a stopping shard, each entity's with one temporary incarnation. */
   serveWhileStopping(envelopes: readonly Envelope[], shard: ShardId, epoch: number): void {
     if (envelopes.length > 0) this.#tracker.need(this, true)
+    if (this.#unfinished !== undefined) {
+      for (const envelope of envelopes) this.#hold(envelope)
+      for (const { entityId } of envelopes) this.#serveNested(entityId, shard, epoch)
+      return
+    }
     for (const envelope of envelopes) {
       if (envelope.message instanceof CarriedTimer) this.#parked.add(envelope, 0)
       else this.#entities.wait(envelope)
@@ -366,13 +375,56 @@ export class EntityHost<M> {
     this.#leaveDeadline = deadline
   }
 
+  /**
+   * The node is leaving: each entity stops after its current handler. From now on all messages are parked for
+   * the next owner, except nested ones, which temporary incarnations serve. Needs the option `finishing`.
+   */
+  finishRunning(): void {
+    const { finishing } = this.#env
+    if (finishing === undefined || this.#unfinished !== undefined) return
+    this.#unfinished = new Set(this.#entities.all())
+    this.#parked.holdAllBut(finishing.isNested)
+    for (const entity of this.#unfinished) {
+      this.#end(entity, 'Shard')
+      entity.ending?.cutShortNow()
+    }
+  }
+
+  /** `finishRunning` was called, and the handlers of that moment have finished. */
+  get hasFinished(): boolean {
+    return this.#unfinished?.size === 0
+  }
+
+  #hold(envelope: Envelope): void {
+    const { settings, finishing, links } = this.#env
+    const isFull = this.#parked.size >= settings.bufferMax
+    // The backlog of a running entity is older, and has to be parked first.
+    if (this.#entities.get(envelope.entityId) !== undefined) this.#entities.wait(envelope)
+    else if (isFull && finishing?.isNested(envelope.message) === false)
+      links.drop(envelope, 'ShardBufferFull')
+    else this.#parked.add(envelope, 0)
+  }
+
+  /** Serves the nested messages that are parked in a stopping shard. */
+  serveParkedNested(shard: ShardId, epoch: number): void {
+    if (this.#unfinished === undefined) return
+    for (const id of this.#parked.dueIn(shard)) this.#serveNested(id, shard, epoch)
+  }
+
+  #serveNested(entityId: string, shard: ShardId, epoch: number): void {
+    if (this.#entities.get(entityId) !== undefined || !this.#parked.isDue(shard, entityId)) return
+    const entity = this.#start(entityId, shard, epoch)
+    this.#end(entity, 'Shard')
+    this.#blocks(entity, false)
+  }
+
   /** Advances graceful stops, and stops entities by force whose time is up. */
   stopOverdue(): void {
     const now = this.#now()
     for (const entity of this.#entities.ending) {
       const { ending } = entity
       if (ending === undefined || ending.isStopped || entity.ref.isTerminated) continue
-      if (now >= this.#transferAt) ending.cutShort(now)
+      if (now >= this.#transferAt || this.#unfinished !== undefined) ending.cutShort(now)
       const isStuck = ending.poll(now, this.#entities.isAwaited(entity.id)) >= this.#endTimeoutMs
       if (!isStuck && now < this.#leaveDeadline) continue
       this.#log.warn(
@@ -472,11 +524,16 @@ export class EntityHost<M> {
     this.#blockers.delete(internal(ref).identity)
     const entity = this.#entities.ended(ref)
     if (entity === undefined) return undefined
+    this.#unfinished?.delete(entity)
     const { id, shard, ending } = entity
     const waiting = this.#entities.takeWaiting(id)
     const isAwaited = waiting.length > 0 || (ending?.unhandled.length ?? 0) > 0
     if (ending !== undefined) this.#park(entity, ending)
     this.#remembering?.ended(id, shard, { isWish: ending?.cause === 'Wish', isAwaited })
+    if (this.#unfinished !== undefined && ending?.isAbandoned === false) {
+      for (const each of waiting) this.#parked.add(each, 0)
+      return { shard, waiting: [], isStopped: ending.isStopped }
+    }
     if (ending?.isStopped !== true || ending.isAbandoned)
       return { shard, waiting, isStopped: ending?.isStopped === true }
     for (const each of waiting) this.#parked.add(each, 0)

@@ -30,6 +30,7 @@ export class GracefulStop implements Gate {
   #ignoresResults = false
   #awaitsResults = false
   #wasRequeued = false
+  #isCutPending = false
   #stashedMin = Infinity
 
   constructor(cell: EntityCell, type: EntityType<never>, cause: StopCause, now: number) {
@@ -83,7 +84,15 @@ export class GracefulStop implements Gate {
   cutShort(now: number): void {
     // A temporary incarnation must get to the ask that it was started for.
     if (now - this.#beganAt < BRIEF_MS || this.#type.isDaemon === true) return
+    this.cutShortNow()
+  }
+
+  /** The same, however recently the stop began. */
+  cutShortNow(): void {
+    if (this.#isCutPending) return
+    this.#isCutPending = true
     const keeps = (): boolean => {
+      this.#isCutPending = false
       if (this.#stopMessage?.opened === undefined) this.#takeBacklog()
       return true
     }

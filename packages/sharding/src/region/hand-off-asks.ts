@@ -41,11 +41,16 @@ interface Stopping {
  */
 export class HandOffAsks {
   readonly #timeoutMs: number
+  /** After so long a stalled ask is left to time out, so that the handoff ends. */
+  readonly #patienceMs: number
   readonly #stopping = new Map<ShardId, Stopping>()
   #leaveDeadline = Infinity
 
-  constructor(handOffTimeoutMs: number) {
+  /** `handlerMs`: how long a handler that has to finish may take, if that is known. */
+  constructor(handOffTimeoutMs: number, handlerMs = 0) {
     this.#timeoutMs = handOffTimeoutMs
+    // New requests are served while the first handlers run, so a second handler may follow each.
+    this.#patienceMs = STALLED_TIMEOUTS * handOffTimeoutMs + 2 * handlerMs
   }
 
   get shards(): readonly ShardId[] {
@@ -83,7 +88,7 @@ export class HandOffAsks {
     let other = false
     for (const { isOriginal, isTracked, askedAt = now } of blockers) {
       // Its ask may have come back to this shard through an entity, actor or service that is not stopping.
-      const stalledMs = ageMs < STALLED_TIMEOUTS * this.#timeoutMs ? now - askedAt : 0
+      const stalledMs = ageMs < this.#patienceMs ? now - askedAt : 0
       const external =
         (isOriginal && ageMs >= REMOTE_AFTER_MS) ||
         (!isTracked && ageMs >= (isLocal ? SETTLE_MS : REMOTE_AFTER_MS)) ||
@@ -132,5 +137,4 @@ export class HandOffAsks {
 const SETTLE_MS = 100
 const REMOTE_AFTER_MS = 1_500
 const EXTERNAL_AFTER_MS = 3_000
-/** After this many handoff timeouts a stalled ask is left to time out, so that the handoff ends. */
 const STALLED_TIMEOUTS = 6

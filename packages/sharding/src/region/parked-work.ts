@@ -18,6 +18,8 @@ export class ParkedWork {
   size = 0
   readonly #context: ActorContext<Wake>
   readonly #shards = new Map<ShardId, Map<string, { work: Envelope[]; dueAt: number }>>()
+  /** If set, only such work is given to entities on this node. The rest moves with its shard. */
+  #isDue: ((message: unknown) => boolean) | undefined
 
   constructor(context: ActorContext<Wake>) {
     this.#context = context
@@ -33,6 +35,7 @@ export class ParkedWork {
     entities.set(entityId, parked)
     parked.work.push(envelope)
     this.size++
+    if (this.#isDue?.(message) === false) return
     const delayMs =
       message instanceof CarriedTimer ? Math.min(message.remainingMs, YEAR_MS) : restMs
     const dueAt = system.platform.clock.monotonicMs() + delayMs
@@ -45,7 +48,33 @@ export class ParkedWork {
     return (this.#shards.get(shard)?.size ?? 0) > 0
   }
 
+  holdAllBut(isDue: (message: unknown) => boolean): void {
+    this.#isDue = isDue
+  }
+
+  /** The entities of `shard` that `take` has work for. */
+  dueIn(shard: ShardId): readonly string[] {
+    return [...(this.#shards.get(shard) ?? [])].flatMap(([id, { dueAt }]) =>
+      dueAt < Infinity && this.isDue(shard, id) ? id : [],
+    )
+  }
+
+  /** Whether `take` has work for the entity. */
+  isDue(shard: ShardId, entityId: string): boolean {
+    const work = this.#shards.get(shard)?.get(entityId)?.work ?? []
+    return work.some(({ message }) => this.#isDue?.(message) !== false)
+  }
+
+  /** The work for an incarnation that starts on this node. */
   take(shard: ShardId, entityId: string): readonly Envelope[] {
+    const work = this.#takeEverything(shard, entityId)
+    const isDue = this.#isDue
+    if (isDue === undefined) return work
+    for (const each of work) if (!isDue(each.message)) this.add(each, 0)
+    return work.filter(({ message }) => isDue(message))
+  }
+
+  #takeEverything(shard: ShardId, entityId: string): readonly Envelope[] {
     const entities = this.#shards.get(shard)
     const work = entities?.get(entityId)?.work ?? []
     if (entities?.delete(entityId) === true) this.#context.timers.cancel(`wake ${entityId}`)
@@ -56,7 +85,9 @@ export class ParkedWork {
   /** The work of one shard, or of all. */
   takeAll(shard?: ShardId): readonly Envelope[] {
     if (shard === undefined) return [...this.#shards.keys()].flatMap((each) => this.takeAll(each))
-    return [...(this.#shards.get(shard)?.keys() ?? [])].flatMap((id) => this.take(shard, id))
+    return [...(this.#shards.get(shard)?.keys() ?? [])].flatMap((id) =>
+      this.#takeEverything(shard, id),
+    )
   }
 }
 

@@ -27,6 +27,7 @@ import { CarriedTimer } from './carried-timer.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
 import type { EnvelopeRouter, Route } from './envelope-router.ts'
 import { admits, HandOffAsks } from './hand-off-asks.ts'
+import { type LeaveTimes, leaveTimes } from './leave-times.ts'
 import type { Wake } from './parked-work.ts'
 import type { Region } from './region.ts'
 import type { CoordinatorTalk } from './registration.ts'
@@ -75,6 +76,7 @@ type RegionActorMessage =
   | EpochRefused
   | { readonly type: 'StopShardsTick' }
   | { readonly type: 'DrainTick' }
+  | { readonly type: 'FinishRunning' }
   | { readonly type: 'HandOverTimeout' }
 
 /** Somebody wants all entities of these shards to end that run now. */
@@ -149,6 +151,10 @@ class RegionDriver<M> {
   #isAnnounced = false
   #isTimeUp = false
   #leaveBeganAt = 0
+  readonly #leaveTimes: LeaveTimes
+  /** When handlers were last seen running after `leaveTimeoutMs`, in milliseconds since the leave began. */
+  #overranAt: number | undefined
+  #hasLeft = false
   /** No node takes over: the entities work off their mailboxes here. */
   #isDraining = false
   /** Stopped shards whose backlog was announced, with the uids of the hosts that have not replied. */
@@ -174,7 +180,8 @@ class RegionDriver<M> {
     this.#router = router
     this.#coordinator = coordinator
     this.entities = new EntityHost(context, env)
-    this.#asks = new HandOffAsks(settings.handOffTimeoutMs)
+    this.#asks = new HandOffAsks(settings.handOffTimeoutMs, env.finishing?.extraMs)
+    this.#leaveTimes = leaveTimes(settings, env.finishing)
     this.#isolation = new Isolation(context, cluster)
     const { hostsMin, retryMs } = settings
     if (env.standby) this.#standby = new Standby({ hostsMin, answerMs: ANSWER_RETRIES * retryMs })
@@ -254,6 +261,9 @@ class RegionDriver<M> {
         return
       case 'DrainTick':
         this.#stopWhenDrained()
+        return
+      case 'FinishRunning':
+        if (!this.#isDraining) this.entities.finishRunning()
         return
       case 'StoppingTick':
         this.#isPollDue = false
@@ -377,6 +387,7 @@ class RegionDriver<M> {
     const admission = this.#asks.admission(shard, [...blockers.values()], true, this.#now())
     if (admission.other || admission.stalled.length > 0)
       this.#serve(shard, admits(admission, blockers))
+    if (admission.other) this.entities.serveParkedNested(shard, this.#region.epochOf(shard) ?? 0)
   }
 
   #serve(shard: ShardId, isSelected: Parameters<Region['release']>[1]): void {
@@ -697,12 +708,16 @@ class RegionDriver<M> {
   // ---- leaving: done when shards and buffers have moved, or, after giving up, when entities have stopped ----
 
   #beginHandOver(replyTo: ActorRef<'Done'>): void {
-    const { leaveTimeoutMs } = this.#env.settings
+    const { settings, finishing } = this.#env
+    const { timers } = this.#context
+    const { transfer, deadline } = this.#leaveTimes
     const now = (this.#leaveBeganAt = this.#now())
-    this.entities.leaveBy(now + leaveTimeoutMs * WORK_SHARE, now + leaveTimeoutMs)
-    this.#asks.leaveBy(now + leaveTimeoutMs)
+    this.entities.leaveBy(now + transfer, now + deadline)
+    this.#asks.leaveBy(now + deadline)
     this.#handOverReplyTo = replyTo
-    this.#context.timers.startSingleTimer('hand-over', { type: 'HandOverTimeout' }, leaveTimeoutMs)
+    timers.startSingleTimer('hand-over', { type: 'HandOverTimeout' }, settings.leaveTimeoutMs)
+    if (finishing !== undefined)
+      timers.startSingleTimer('finish', { type: 'FinishRunning' }, transfer)
     if (this.#hasSuccessor) this.#announceLeaving()
     else this.#drain()
     this.#finishHandOverIfDone()
@@ -711,16 +726,17 @@ class RegionDriver<M> {
   #drain(): void {
     if (this.#handOverReplyTo === undefined || this.#isDraining) return
     this.#isDraining = true
-    this.entities.leaveBy(Infinity, this.#leaveBeganAt + this.#env.settings.leaveTimeoutMs)
+    this.entities.leaveBy(Infinity, this.#leaveBeganAt + this.#leaveTimes.deadline)
     this.#stopWhenDrained()
   }
 
   /** Shards stay open while entities of any type are working, because those may call each other. */
   #stopWhenDrained(): void {
     const { system, timers } = this.#context
-    const hasTime =
-      this.#now() < this.#leaveBeganAt + this.#env.settings.leaveTimeoutMs * DRAIN_SHARE
-    if (hasTime && system.extension(regionsOfNode).some((region) => region.isWorking)) {
+    const hasTime = this.#leavingMs < this.#leaveTimes.drain
+    const isWorking = hasTime && system.extension(regionsOfNode).some((region) => region.isWorking)
+    if (!isWorking) this.entities.finishRunning()
+    if (isWorking || this.#awaitsHandlers) {
       timers.startSingleTimer('drain', { type: 'DrainTick' }, STOPPING_POLL_MS)
     } else this.#giveUpHandOver(false)
   }
@@ -732,15 +748,47 @@ class RegionDriver<M> {
     return awaitsShards || this.#router.hasQueued || this.entities.hasBacklog
   }
 
-  /** Backlogs that are on their way get another `handOffTimeoutMs`. */
+  get #leavingMs(): number {
+    return this.#now() - this.#leaveBeganAt
+  }
+
+  /** Handlers that the leave waits for may still run here. */
+  get isFinishing(): boolean {
+    const isOver = this.#hasLeft || this.#router.isClosed || this.entities.hasFinished
+    return this.#env.finishing !== undefined && !isOver
+  }
+
+  /** Such handlers, of any type, may still make nested calls to this one. */
+  get #awaitsHandlers(): boolean {
+    if (this.#env.finishing === undefined || this.#leavingMs >= this.#leaveTimes.deadline)
+      return false
+    return this.#context.system.extension(regionsOfNode).some((region) => region.isFinishing)
+  }
+
+  /** Returns whether the leave waits for handlers, now that `leaveTimeoutMs` is over. */
+  #overruns(): boolean {
+    if (this.#awaitsHandlers) return true
+    if (this.#env.finishing === undefined || !this.entities.hasEnding) return false
+    // No handoff has begun. Open shards would serve the nested calls of other nodes without end.
+    if (this.#region.hostedShards.some((shard) => this.#region.isOpen(shard)))
+      this.#giveUpHandOver(false)
+    return true
+  }
+
+  /** Backlogs that are on their way get another `handOffTimeoutMs`, counted from the last handler that overran. */
   #handOverTimedOut(): void {
     const { leaveTimeoutMs, handOffTimeoutMs } = this.#env.settings
-    const leftMs = this.#leaveBeganAt + leaveTimeoutMs + handOffTimeoutMs - this.#now()
+    const leavingMs = this.#leavingMs
     this.entities.stopOverdue()
-    if (
-      leftMs > 0 &&
-      (this.entities.hasEnding || this.#announced.size > 0 || this.#router.extraRoom > 0)
-    ) {
+    const overruns = this.#overruns()
+    if (overruns) this.#overranAt = leavingMs
+    const limitMs = (this.#overranAt ?? leaveTimeoutMs) + handOffTimeoutMs
+    const isMoving =
+      this.entities.hasEnding ||
+      this.#announced.size > 0 ||
+      this.#router.extraRoom > 0 ||
+      (this.#overranAt !== undefined && this.#router.keptMessages > 0)
+    if (leavingMs < Math.min(limitMs, this.#leaveTimes.end) && (overruns || isMoving)) {
       this.#context.timers.startSingleTimer(
         'hand-over',
         { type: 'HandOverTimeout' },
@@ -779,6 +827,7 @@ class RegionDriver<M> {
     const isEmpty = this.#isAnnounced && this.#region.hostedShards.length === 0 && hasHandedOn
     if (!this.#router.isClosed && !isEmpty) return
     this.#handOverReplyTo = undefined
+    this.#hasLeft = true
     // From here on this node only sends; it may do so until it has left.
     this.#perform(this.#region.endHosting())
     replyTo.tell('Done')
@@ -825,7 +874,7 @@ function isAwaited({ ask }: Envelope): boolean {
   return ask === 'Awaited'
 }
 
-const regionsOfNode: Extension<{ readonly isWorking: boolean }[]> = {
+const regionsOfNode: Extension<{ readonly isWorking: boolean; readonly isFinishing: boolean }[]> = {
   name: 'shard regions',
   create: () => [],
 }
@@ -835,10 +884,6 @@ const STOP_TICKS_PER_RETRY = 10
 const ANSWER_RETRIES = 2
 const TRACKING_TICKS = 5
 const STOPPING_POLL_MS = 20
-/** The share of `leaveTimeoutMs` for working off mailboxes. The rest is for running handlers and stop messages. */
-const WORK_SHARE = 0.6
-/** The share for which shards stay open when no node takes over. */
-const DRAIN_SHARE = 0.9
 /** An entity is idle after this many checks without a message; more checks, more exact. */
 const IDLE_CHECKS = 4
 

@@ -34,6 +34,15 @@ export const LINK_SETTINGS: Partial<ClusterSettings> = {
   linkBytesMax: 16 * VALUE_BYTES_MAX,
 }
 
+/** Lets a method that starts at the last moment of a leave use the default `methodTimeout` and its jitter. */
+const FINISHING = {
+  extraMs: 34_000,
+  isNested(message: unknown): boolean {
+    const command = message as Command
+    return command.type === 'Call' && command.chain !== undefined
+  },
+}
+
 export interface NodeOptions {
   readonly name: string
   /** Its `close` must be idempotent. */
@@ -193,6 +202,7 @@ export class RunningNode implements AppNode, Environment, Transport {
         const shards = sharding.start(entityType(this, entry), {
           settings: { ...settings, mailboxCapacity },
           standby: true,
+          finishing: settings?.leaveTimeoutMs === undefined ? FINISHING : undefined,
         })
         for (const name of [key, entry.name])
           this.caller.types.set(name, { definition: entry, shards })

@@ -1,0 +1,38 @@
+import type { ShardingSettings } from '../settings.ts'
+
+/** Lets the handlers that are running on a leaving node finish after `leaveTimeoutMs`. */
+export interface Finishing {
+  /** How much longer than `leaveTimeoutMs` they may run, in milliseconds. */
+  readonly extraMs: number
+  /** Whether a running handler may be waiting for the reply to `message`. Only such messages are still served. */
+  readonly isNested: (message: unknown) => boolean
+}
+
+/** The stages of a graceful leave, in milliseconds from its start. */
+export interface LeaveTimes {
+  /** Stopping entities give up their backlog. The rest of the time is for running handlers and stop messages. */
+  readonly transfer: number
+  /** When no node takes over, entities work off their mailboxes until then. */
+  readonly drain: number
+  /** Entities that still run are stopped by force. */
+  readonly deadline: number
+  /** Backlogs that are still on their way are given up. */
+  readonly end: number
+}
+
+export function leaveTimes(
+  { leaveTimeoutMs, handOffTimeoutMs }: ShardingSettings,
+  finishing: Finishing | undefined,
+): LeaveTimes {
+  const deadline = leaveTimeoutMs + (finishing?.extraMs ?? 0)
+  const end = leaveTimeoutMs + handOffTimeoutMs
+  return {
+    transfer: leaveTimeoutMs * 0.6,
+    drain: leaveTimeoutMs * 0.9,
+    deadline,
+    end: finishing === undefined ? end : Math.max(end, deadline + LAST_TRANSFER_MS),
+  }
+}
+
+/** Short, because the process is killed soon after a leave that has used all its extra time. */
+const LAST_TRANSFER_MS = 1_000
