@@ -1,26 +1,30 @@
 import fc from 'fast-check'
 import { deepStrictEqual } from 'node:assert'
 import { runInNewContext } from 'node:vm'
-import { expect, it } from 'vitest'
-import { decode, encode } from './values.ts'
+import { afterEach, expect, it, vi } from 'vitest'
+import { checkEncodable, decode, encode } from './values.ts'
+
+const text = fc.oneof(
+  fc.string({ unit: 'binary' }),
+  fc.constantFrom('$type', 'value', 'Date', '__proto__', 'toJSON', '\ud800'),
+)
+const bytes = fc.uint8Array()
+const values = [
+  text,
+  fc.double(),
+  fc.bigInt(),
+  fc.date({ noInvalidDate: true }),
+  bytes,
+  bytes.map((each) => Buffer.from(each)),
+  fc.constantFrom(null, undefined, true),
+]
+const supported = fc.anything({ key: text, values, withMap: true, withSet: true })
+
+afterEach(() => vi.restoreAllMocks())
 
 it('returns every supported value as it was', () => {
-  const text = fc.oneof(
-    fc.string({ unit: 'binary' }),
-    fc.constantFrom('$type', 'value', 'Date', '__proto__', 'toJSON', '\ud800'),
-  )
-  const bytes = fc.uint8Array()
-  const values = [
-    text,
-    fc.double(),
-    fc.bigInt(),
-    fc.date({ noInvalidDate: true }),
-    bytes,
-    bytes.map((each) => Buffer.from(each)),
-    fc.constantFrom(null, undefined, true),
-  ]
   fc.assert(
-    fc.property(fc.anything({ key: text, values, withMap: true, withSet: true }), (value) => {
+    fc.property(supported, (value) => {
       deepStrictEqual(decode(Buffer.from(encode(value, 'value')).toString()), value)
     }),
     { seed: 1, numRuns: 300 },
@@ -49,4 +53,65 @@ it('refuses what it would change, and says where that is', () => {
   }
   expect(() => decode('{"$type":"Date","value":"soon"}')).toThrow('invalid "value"')
   expect(() => encode(Array(1e5).fill('x'.repeat(1e5)), 'result')).toThrow('exceeds the limit')
+})
+
+it('accepts a value of exactly the limit, and refuses one byte more', () => {
+  const digits = fc.integer({ min: 0, max: 400 }).map((count) => 10n ** BigInt(count))
+  const bigints = digits.chain((power) => fc.constantFrom(power, power - 1n, -power, 1n - power))
+  fc.assert(
+    fc.property(fc.oneof(supported, bigints), (item) => {
+      const encoded = encode([item], 'value')
+      const bytes = Buffer.byteLength(encoded)
+      expect(encode([item], 'value', bytes)).toBe(encoded)
+      expect(() => encode([item], 'value', bytes - 1)).toThrow('exceeds the limit')
+    }),
+    { seed: 1, numRuns: 1_000 },
+  )
+})
+
+/** How many bigints `work` converts to text. */
+function conversionsIn(work: () => void): number {
+  const toText = vi.spyOn(globalThis, 'String')
+  work()
+  const count = toText.mock.calls.filter(([value]) => typeof value === 'bigint').length
+  toText.mockRestore()
+  return count
+}
+
+it('converts only the bigints that can fit', () => {
+  const refusing = (value: unknown) => () =>
+    expect(() => encode(value, 'state', 1_000)).toThrow('exceeds the limit')
+
+  expect(conversionsIn(refusing(10n ** 1_001n))).toBe(0)
+  expect(conversionsIn(refusing(-(1n << 100_000_000n)))).toBe(0)
+  expect(conversionsIn(refusing(Array(100).fill(10n ** 400n)))).toBe(2)
+  expect(conversionsIn(() => checkEncodable([10n ** 400n], 'arguments'))).toBe(0)
+})
+
+it.each([undefined, Number.NaN, -0, 1n, new Date(0), new Map(), new Uint8Array(), { $type: 1 }])(
+  'stops reading at the limit, although %o is much longer when encoded',
+  (item) => {
+    let reads = 0
+    const items = new Proxy(Array(10_000).fill(item), {
+      get: (target, key) => (/^\d/.test(key.toString()) && reads++, Reflect.get(target, key)),
+    })
+
+    expect(() => encode(items, 'state', 10_000)).toThrow('exceeds the limit')
+    expect(reads).toBeLessThan(10_000 / 20)
+  },
+)
+
+it.each([
+  ['bigint', '{"$type":"bigint","value":[{"$type":"bigint","value":"7"}]}'],
+  ['Set', '{"$type":"Set","value":{"$type":"Set","value":[7]}}'],
+  ['Map', '{"$type":"Map","value":{"$type":"Map","value":[[7,7]]}}'],
+])('refuses a %s tag around another, which would convert its content again', (_, json) => {
+  expect(() => decode(json)).toThrow('invalid "value"')
+})
+
+it('reads a bigint that is written as a number or in hexadecimal', () => {
+  expect(decode('[{"$type":"bigint","value":12},{"$type":"bigint","value":"0xc"}]')).toEqual([
+    12n,
+    12n,
+  ])
 })

@@ -10,12 +10,18 @@ export const VALUE_BYTES_MAX: number = 1024 * 1024
 /** Throws INVALID_VALUE with the path from `name`, or VALUE_TOO_LARGE as soon as the limit is passed. */
 export function encode(value: unknown, name: string, bytesMax: number = VALUE_BYTES_MAX): string {
   if (Number.isFinite(value) && value !== 0) return String(value)
-  const walk: Walk = { path: [name], bytesMax, bytes: 0 }
+  const walk: Walk = { path: [name], bytesMax, bytes: 0, isCheck: false }
   const text = JSON.stringify(toJson(value, walk))
+  if (text.length > bytesMax) throw tooLarge(walk)
   if (text.length * 3 > bytesMax && new TextEncoder().encode(text).length > bytesMax) {
     throw tooLarge(walk)
   }
   return text
+}
+
+/** Throws INVALID_VALUE as `encode` does. It has no size limit, and skips the slow conversion of bigints. */
+export function checkEncodable(value: unknown, name: string): void {
+  toJson(value, { path: [name], bytesMax: Infinity, bytes: 0, isCheck: true })
 }
 
 /** A fresh copy of the encoded value. Throws SyntaxError for bad JSON, INVALID_VALUE for a bad tag. */
@@ -27,19 +33,23 @@ export function decode(text: string): unknown {
 interface Walk {
   readonly path: (string | number)[]
   readonly bytesMax: number
-  /** A lower bound of the encoded size so far. */
+  /** A lower bound of the encoded size so far. It must be close, or it would not bound the memory used. */
   bytes: number
+  /** The result is not used. */
+  readonly isCheck: boolean
 }
 
 function toJson(value: unknown, walk: Walk): unknown {
-  count(walk, typeof value === 'string' ? value.length + 2 : 1)
-  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return value
+  if (typeof value === 'string') return counted(walk, value, value.length + 2)
+  if (typeof value === 'boolean' || value === null) return counted(walk, value, 4)
   if (typeof value === 'number') {
-    if (Object.is(value, -0)) return tagged('number', '-0')
-    return Number.isFinite(value) ? value : tagged('number', String(value))
+    if (Object.is(value, -0)) return taggedText(walk, 'number', '-0')
+    if (!Number.isFinite(value)) return taggedText(walk, 'number', String(value))
+    return counted(walk, value, (value | 0) === value ? 1 : 3)
   }
-  if (value === undefined) return { $type: 'undefined' }
-  if (typeof value === 'bigint') return tagged('bigint', String(value))
+  if (value === undefined) return counted(walk, { $type: 'undefined' }, TAG_BYTES)
+  if (typeof value === 'bigint')
+    return walk.isCheck ? null : taggedText(walk, 'bigint', digitsOf(value, walk))
   if (typeof value !== 'object') throw unsupported(walk, `is a ${typeof value}`)
   if (walk.path.length > DEPTH_MAX) {
     throw unsupported(walk, `is circular or nested more than ${DEPTH_MAX} levels deep`)
@@ -62,21 +72,31 @@ function toJson(value: unknown, walk: Walk): unknown {
   if (['Date', 'Map', 'Set', 'ArrayBuffer'].includes(kind) && Object.keys(value).length > 0) {
     throw unsupported(walk, `is a ${kind} with extra properties`)
   }
-  if (kind === 'Date') return tagged(kind, (value as Date).toJSON())
+  if (kind === 'Date') return tagged(walk, kind, toJson((value as Date).toJSON(), walk))
   if (kind === 'Map' || kind === 'Set')
-    return tagged(kind, itemsToJson(value as Set<unknown>, walk))
+    return tagged(walk, kind, itemsToJson(value as Set<unknown>, walk))
   if (kind === 'Uint8Array' || kind === 'Buffer' || kind === 'ArrayBuffer') {
-    count(walk, (value as ArrayBuffer).byteLength)
+    count(walk, 4 * Math.ceil((value as ArrayBuffer).byteLength / 3))
     if (kind !== 'ArrayBuffer' && hasExtraProperties(value as Uint8Array))
       throw unsupported(walk, `is a ${kind} with extra properties`)
-    return tagged(kind, toBase64(new Uint8Array(value as ArrayBuffer)))
+    return tagged(walk, kind, toBase64(new Uint8Array(value as ArrayBuffer)))
   }
   throw unsupported(walk, `is an instance of ${kind || 'a class'}`)
 }
 
+/** The conversion takes seconds for millions of digits, so a bigint that cannot fit is refused by its bits. */
+function digitsOf(value: bigint, walk: Walk): string {
+  const bitsMax = Math.ceil((walk.bytesMax - walk.bytes) * Math.log2(10)) + 1
+  if (Number.isSafeInteger(bitsMax) && BigInt.asIntN(bitsMax, value) !== value) throw tooLarge(walk)
+  return String(value)
+}
+
 function itemsToJson(items: Iterable<unknown>, walk: Walk): unknown[] {
   const json: unknown[] = []
+  count(walk, 1)
   for (const item of items) {
+    // A comma, or the closing bracket.
+    count(walk, 1)
     walk.path.push(json.length)
     json.push(toJson(item, walk))
     walk.path.pop()
@@ -86,8 +106,10 @@ function itemsToJson(items: Iterable<unknown>, walk: Walk): unknown[] {
 
 function objectToJson(object: Record<string, unknown>, walk: Walk): unknown {
   let json = object
+  count(walk, 1)
   for (const key of Object.keys(object)) {
-    count(walk, key.length)
+    // With quotes, a colon, and a comma or the closing brace.
+    count(walk, key.length + 4)
     walk.path.push(key)
     const value = object[key]
     const converted = toJson(value, walk)
@@ -97,7 +119,7 @@ function objectToJson(object: Record<string, unknown>, walk: Walk): unknown {
     if (json === object) json = { ...object }
     json[key] = converted
   }
-  return Object.hasOwn(object, '$type') ? tagged('Object', Object.entries(json)) : json
+  return Object.hasOwn(object, '$type') ? tagged(walk, 'Object', Object.entries(json)) : json
 }
 
 function fromJson(json: unknown, depth: number): unknown {
@@ -105,11 +127,20 @@ function fromJson(json: unknown, depth: number): unknown {
   // An escaped object takes three levels of JSON.
   if (depth > 3 * DEPTH_MAX)
     throw new TroupeError('INVALID_VALUE', 'the value is nested too deeply')
+  if (Array.isArray(json)) {
+    for (let i = 0; i < json.length; i++) json[i] = fromJson(json[i], depth + 1)
+    return json
+  }
   const object = json as Record<string, unknown>
-  for (const key of Object.keys(object)) object[key] = fromJson(object[key], depth + 1)
   const { $type, value } = object
   const revive = REVIVERS.get($type)
-  if (revive === undefined) return object
+  if (revive === undefined) {
+    for (const key of Object.keys(object)) object[key] = fromJson(object[key], depth + 1)
+    return object
+  }
+  // Only the items of a collection can be tagged. A tag around another would convert the same content
+  // again, so a few hundred of them around one large bigint would block the process for minutes.
+  if (COLLECTIONS.has($type) && Array.isArray(value)) fromJson(value, depth + 1)
   try {
     return revive(value as never)
   } catch (cause) {
@@ -117,6 +148,8 @@ function fromJson(json: unknown, depth: number): unknown {
     throw new TroupeError('INVALID_VALUE', message, { cause })
   }
 }
+
+const COLLECTIONS = new Set<unknown>(['Map', 'Set', 'Object'])
 
 const REVIVERS = new Map<unknown, (value: never) => unknown>([
   ['undefined', () => undefined],
@@ -157,8 +190,18 @@ function fromBase64(text: string): Uint8Array {
   return bytes
 }
 
-function tagged($type: string, value: unknown): unknown {
-  return { $type, value }
+/** `value` has been counted. */
+function tagged(walk: Walk, $type: string, value: unknown): unknown {
+  return counted(walk, { $type, value }, TAG_BYTES + $type.length)
+}
+
+function taggedText(walk: Walk, $type: string, text: string): unknown {
+  return tagged(walk, $type, toJson(text, walk))
+}
+
+function counted(walk: Walk, json: unknown, bytes: number): unknown {
+  count(walk, bytes)
+  return json
 }
 
 function count(walk: Walk, bytes: number): void {
@@ -182,3 +225,5 @@ function unsupported({ path }: Walk, problem: string): TroupeError {
 }
 
 const DEPTH_MAX = 100
+/** The length of `{"$type":"","value":}`, and of `{"$type":"undefined"}`. */
+const TAG_BYTES = 21

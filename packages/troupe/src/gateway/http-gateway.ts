@@ -8,7 +8,7 @@ import { type Attempt, checkDeadline } from '../attempt.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
-import { decode, encode, VALUE_BYTES_MAX } from '../values.ts'
+import { checkEncodable, decode, encode, VALUE_BYTES_MAX } from '../values.ts'
 import { dashboardFile } from './dashboard-file.ts'
 import { type ClusterReport, type Fault, FAULTS, type NodeAnswer, type Query } from './reports.ts'
 
@@ -184,7 +184,7 @@ async function argumentsOf(c: Context): Promise<unknown[]> {
   try {
     args = decode(UTF_8.decode(Buffer.concat(chunks)) || '[]')
     // Refuses deep nesting here, before the arguments are passed to another process.
-    encode(args, 'arguments', Infinity)
+    checkEncodable(args, 'arguments')
   } catch (error) {
     throw badRequest(`${expected}: ${(error as Error).message}`)
   }
