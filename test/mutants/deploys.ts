@@ -83,4 +83,19 @@ export const deployMutants: readonly Mutant[] = [
     replacement: '',
     tests: gracefulStop,
   },
+  {
+    name: 'a new coordinator sends regions back to a shard that is stopping',
+    file: at('region'),
+    search:
+      '    if (this.isMoving(shard, home.epoch)) return [handOffRequest([shard], home.epoch)]\n',
+    replacement: '',
+    tests: ['test/sharding/hand-off'],
+  },
+  {
+    name: 'a handoff that its coordinator has left is never finished',
+    file: at('region'),
+    search: 'return [handOffRequest([shard], home.epoch)]',
+    replacement: 'return []',
+    tests: ['src/region/region.test'],
+  },
 ]

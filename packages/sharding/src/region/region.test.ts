@@ -396,3 +396,18 @@ it('opens a shard without its backlog once that is overdue', () => {
   for (const [shard, from] of owner.overdueBacklogs(100)) owner.backlogEnded(shard, from)
   expect(owner.isOpen(0)).toBe(true)
 })
+
+describe('a handoff that a new coordinator does not know of', () => {
+  it('is requested again, and messages wait for the next owner', () => {
+    const region = regionOnA()
+    region.receive(beginHandOff(3, b, 1))
+    region.keep(envelope(3, 'm1'))
+
+    expect(region.receive(home(3, b, 1))).toEqual([
+      { type: 'ToCoordinator', message: { type: 'StopShards', request: 0, shards: [3], epoch: 1 } },
+    ])
+    expect(region.destination(3)).toBe('Keep')
+    expect(said(region.receive(beginHandOff(3, b, 1)))).toEqual(['TellDrained 3 to B', 'AskHome 3'])
+    expect(said(region.receive(home(3, c, 2)))).toEqual(['Forward m1 to C'])
+  })
+})

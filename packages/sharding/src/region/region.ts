@@ -264,6 +264,9 @@ export class Region {
     if (sameNode(home.node, this.#settings.self)) return this.#host(shard, home.epoch)
     const known = this.#homes.get(shard)
     if ((known !== undefined && known.epoch > home.epoch) || this.#hosted.has(shard)) return []
+    // A new coordinator does not know of the handoff, but the old owner may be stopping already. It would
+    // forward our messages late, behind those that we send to the next owner.
+    if (this.isMoving(shard, home.epoch)) return [handOffRequest([shard], home.epoch)]
     this.#homes.set(shard, home)
     const backlog = this.#backlogs.get(shard)
     const backlogEnd: RegionEffect[] =
@@ -334,11 +337,13 @@ export class Region {
   }
 
   #beginHandOff(shard: ShardId, home: ShardHome): readonly RegionEffect[] {
+    // After a handoff that we requested, the shard gets an owner only if a region has asked during it.
+    const asks = this.isMoving(shard, home.epoch) && this.#kept.has(shard) ? [ask(shard)] : []
     if ((this.#homes.get(shard)?.epoch ?? 0) <= home.epoch) this.#homes.delete(shard)
     if (!this.#homes.has(shard)) this.#moving.set(shard, home)
     const { self } = this.#settings
     if (sameNode(home.node, self)) return this.drained(self, shard, home.epoch)
-    return [{ type: 'TellDrained', shard, home }]
+    return [{ type: 'TellDrained', shard, home }, ...asks]
   }
 
   /** Node `by` has nothing more under way to us for `shard`, in that epoch; the coordinator collects these. */
@@ -427,8 +432,7 @@ export class Region {
   giveBackShards(): readonly RegionEffect[] {
     if (this.#standby !== 'NotHosting' || this.#hosted.size === 0) return []
     const epoch = Math.max(...Array.from(this.#hosted.values(), (hosted) => hosted.epoch))
-    const message = { type: 'StopShards', request: 0, shards: this.hostedShards, epoch } as const
-    return [{ type: 'ToCoordinator', message }]
+    return [handOffRequest(this.hostedShards, epoch)]
   }
 
   /** The node leaves: the coordinator is told to move everything away. */
@@ -479,6 +483,11 @@ export class Region {
 
 function ask(shard: ShardId): RegionEffect {
   return { type: 'ToCoordinator', message: { type: 'AskHome', shard } }
+}
+
+/** Has the coordinator hand off those of `shards` whose owner began in `epoch` or before. No reply is awaited. */
+function handOffRequest(shards: readonly ShardId[], epoch: number): RegionEffect {
+  return { type: 'ToCoordinator', message: { type: 'StopShards', request: 0, shards, epoch } }
 }
 
 function stopped(shard: ShardId, epoch: number): RegionEffect {
