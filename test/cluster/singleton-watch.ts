@@ -52,6 +52,11 @@ export class SingletonWatch {
     )
   }
 
+  /** The next instance may have any epoch. */
+  forgetEpoch(): void {
+    this.#epoch = 0
+  }
+
   tell(node: SimulatedNode, order: Order): void {
     this.proxies.get(node.name)?.tell(order)
   }

@@ -86,13 +86,14 @@ export async function noReceiptIsBroken(
   })
 
   await trouble(world, WITH_CRASHES)
+  // The faults may have kept the nodes apart for the whole run.
+  await clock.until(() => promised.size >= PROMISED_MIN, '10m', 'enough promised parcels')
   isOver = true
   const isConsumed = (): boolean => {
     const done = new Set(consumed)
     return [...promised].every((n) => done.has(n))
   }
   await clock.until(isConsumed, '10m', 'all promised parcels consumed')
-  if (promised.size < 20) throw new Error(`only ${promised.size} parcels were promised`)
 }
 
 export interface WorkOptions {
@@ -159,5 +160,6 @@ export async function allWorkIsDone(
   if (heard.join() !== all.join()) throw new Error(`confirmed: ${heard.join(', ')}`)
 }
 
+const PROMISED_MIN = 20
 const WORKS = 300
 const WITH_CRASHES: readonly FaultKind[] = ['Partition', 'Slow', 'BreakLinks', 'Crash']

@@ -1,3 +1,4 @@
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { type FaultKind, type FaultPlan, faults, type Simulation } from '@troupe/testkit/simulation'
 import { SingletonWatch } from '../cluster/singleton-watch.ts'
 
@@ -20,6 +21,8 @@ export async function oneSingleton(
   const traffic = (async () => {
     while (!isOver) {
       await clock.advance(100 + draws.below(400))
+      // A new cluster takes its first epoch from the clock of its first node, which may have been set back.
+      if (kinds?.includes('ClockJump') === true && !nodes.some(isMember)) watch.forgetEpoch()
       for (const node of nodes) {
         if (node.isStarted) watch.tell(node, { type: 'Note', text: 'hello' })
       }
@@ -53,6 +56,10 @@ export async function oneSingleton(
   if (answers.size !== 1) throw new Error(`it answers from ${[...answers].join(' and ')}`)
   if (watch.violations.length > 0) throw new Error(watch.violations.join('\n'))
   if (watch.notes.length < NOTES_MIN) throw new Error(`only ${watch.notes.length} notes were heard`)
+}
+
+function isMember(node: SimulatedNode): boolean {
+  return node.isStarted && !node.cluster.isShutDown && node.cluster.selfMember !== undefined
 }
 
 const NOTES_MIN = 50
