@@ -1,3 +1,5 @@
+import { RowMap } from './row-map.ts'
+import { checkBounds, pageOf, refusalOf } from './rows.ts'
 import { firstIndex, SortedSet } from './sorted-set.ts'
 import {
   type Due,
@@ -5,8 +7,10 @@ import {
   type Encoded,
   type IdQuery,
   type Loaded,
+  type LoadFence,
   type PersistenceStore,
   revisionAfter,
+  type RowStore,
   type Stored,
   type Write,
   type WriteOutcome,
@@ -14,7 +18,7 @@ import {
 
 /** One call of a store, to decide whether it should fail. */
 export interface StoreCall {
-  /** Which method. */
+  /** Which method. A read of rows is reported as `Events`. */
   readonly type: 'Load' | 'Events' | 'Write'
   /** Of which entity. */
   readonly id: string
@@ -49,9 +53,22 @@ class MemoryStore implements PersistenceStore {
   readonly #entities = new Map<string, Entity>()
   /** Ids of stored entities by tag; all of them under `undefined`. */
   readonly #ids = new Map<string | undefined, SortedSet<string>>()
-  readonly #due = new SortedSet<Due>((a, b) =>
-    a.dueAt === b.dueAt ? a.id < b.id : a.dueAt < b.dueAt,
-  )
+  readonly #groups = new Map<string, Group>()
+  readonly #due = new TimeIndex()
+  readonly #expiring = new TimeIndex()
+  readonly rows: RowStore = {
+    get: (id, keys) =>
+      this.#call({ type: 'Events', id }, () => {
+        const rows = this.#entities.get(id)?.rows
+        return keys.map((key) => rows?.get(key))
+      }),
+    range: (id, range) =>
+      this.#call({ type: 'Events', id }, () => {
+        checkBounds(range)
+        return pageOf(this.#entities.get(id)?.rows?.between(range) ?? [], range)
+      }),
+    expiring: (query) => Promise.resolve(this.#expiring.page(query)),
+  }
 
   constructor({ fault }: MemoryStoreOptions) {
     this.#fault = fault
@@ -61,18 +78,25 @@ class MemoryStore implements PersistenceStore {
     return Promise.resolve()
   }
 
-  load(id: string, epoch: number): Promise<Loaded> {
+  load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded> {
     return this.#call({ type: 'Load', id }, () => {
-      const entity = this.#entityOf(id)
-      if (epoch < entity.epoch) return { type: 'Fenced', epoch: entity.epoch }
+      const group = this.#groupOf(fence)
+      const { generation } = group
+      if (fence !== undefined && epoch > group.epoch)
+        this.#groups.set(fence.group, { epoch, generation })
+      const entity = this.#entities.get(id) ?? newEntity(generation)
+      const newest = Math.max(entity.epoch, group.epoch)
+      if (epoch < newest) return { type: 'Fenced', epoch: newest }
       entity.epoch = epoch
-      return { type: 'Loaded', revision: entity.revision, state: entity.state }
+      if (epoch > 0 && (fence === undefined || fence.claimsId)) this.#entities.set(id, entity)
+      const { revision, state } = entity
+      return { type: 'Loaded', revision, state, ...(fence && { generation }) }
     })
   }
 
   events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
     return this.#call({ type: 'Events', id }, () => {
-      const { events } = this.#entityOf(id)
+      const events = this.#entities.get(id)?.events ?? []
       const start = firstIndex(events, ({ revision }) => revision > after)
       return events.slice(start, start + limit)
     })
@@ -80,9 +104,21 @@ class MemoryStore implements PersistenceStore {
 
   write(write: Write): Promise<WriteOutcome> {
     return this.#call({ type: 'Write', id: write.id }, () => {
-      const entity = this.#entityOf(write.id)
-      if (write.epoch < entity.epoch) return { type: 'Fenced', epoch: entity.epoch }
-      if (write.after !== entity.revision) return { type: 'Conflict', revision: entity.revision }
+      const { id, fence } = write
+      const reason = refusalOf(write)
+      if (reason !== undefined) return { type: 'Refused', reason }
+      const found = this.#entities.get(id)
+      const group = this.#groupOf(fence)
+      const rejection = rejectionOf(write, found, group)
+      if (rejection !== undefined) return rejection
+      const entity = found ?? newEntity(group.generation)
+      if (write.removes === true && fence !== undefined) {
+        const epoch = Math.max(group.epoch, write.epoch)
+        this.#groups.set(fence.group, { epoch, generation: group.generation + 1 })
+        this.#remove(id, entity)
+        return { type: 'Written' }
+      }
+      if (found === undefined) this.#entities.set(id, entity)
       entity.epoch = write.epoch
       entity.revision = revisionAfter(write)
       if (write.state === null) entity.state = undefined
@@ -95,7 +131,11 @@ class MemoryStore implements PersistenceStore {
           firstIndex(entity.events, (event) => event.revision > write.forgetUpTo),
         )
       }
-      this.#index(entity, write)
+      for (const change of write.rows ?? []) (entity.rows ??= new RowMap()).apply(change)
+      const isListed = entity.state !== undefined || entity.events.length > 0
+      this.#setTags(id, entity, isListed ? [undefined, ...write.tags] : [])
+      this.#due.set(id, write.dueAt)
+      this.#expiring.set(id, write.expiresAt)
       return { type: 'Written' }
     })
   }
@@ -104,42 +144,42 @@ class MemoryStore implements PersistenceStore {
     return Promise.resolve(this.#ids.get(tag)?.after(after, limit) ?? [])
   }
 
-  due({ until, after = { id: '', dueAt: -Infinity }, limit }: DueQuery): Promise<readonly Due[]> {
-    return Promise.resolve(this.#due.after(after, limit).filter(({ dueAt }) => dueAt <= until))
+  due(query: DueQuery): Promise<readonly Due[]> {
+    return Promise.resolve(this.#due.page(query))
   }
 
   close(): Promise<void> {
     return Promise.resolve()
   }
 
-  #index(entity: Entity, { id, tags, dueAt }: Write): void {
-    const listed = entity.state || entity.events.length > 0 ? [undefined, ...tags] : []
-    for (const tag of entity.tags) {
-      if (listed.includes(tag)) continue
+  #remove(id: string, entity: Entity): void {
+    this.#setTags(id, entity, [])
+    this.#due.set(id, undefined)
+    this.#expiring.set(id, undefined)
+    this.#entities.delete(id)
+  }
+
+  #setTags(id: string, entity: Entity, tags: Entity['tags']): void {
+    if (tags.length === entity.tags.length && tags.every((tag, i) => tag === entity.tags[i])) return
+    const before = new Set(entity.tags)
+    const after = new Set(tags)
+    for (const tag of before) {
+      if (after.has(tag)) continue
       const ids = this.#ids.get(tag)
       ids?.delete(id)
       if (ids?.isEmpty === true) this.#ids.delete(tag)
     }
-    for (const tag of listed) {
-      if (entity.tags.includes(tag)) continue
+    for (const tag of after) {
+      if (before.has(tag)) continue
       const ids = this.#ids.get(tag) ?? new SortedSet<string>((a, b) => a < b)
       this.#ids.set(tag, ids)
       ids.add(id)
     }
-    entity.tags = listed
-    if (entity.dueAt === dueAt) return
-    if (entity.dueAt !== undefined) this.#due.delete({ id, dueAt: entity.dueAt })
-    if (dueAt !== undefined) this.#due.add({ id, dueAt })
-    entity.dueAt = dueAt
+    entity.tags = tags
   }
 
-  #entityOf(id: string): Entity {
-    let entity = this.#entities.get(id)
-    if (entity === undefined) {
-      entity = { revision: 0, epoch: 0, state: undefined, events: [], tags: [] }
-      this.#entities.set(id, entity)
-    }
-    return entity
+  #groupOf(fence: { readonly group: string } | undefined): Group {
+    return (fence && this.#groups.get(fence.group)) ?? NEW_GROUP
   }
 
   async #call<T>(call: StoreCall, act: () => T): Promise<T> {
@@ -159,7 +199,60 @@ interface Entity {
   state: Stored | undefined
   events: Stored[]
   tags: readonly (string | undefined)[]
-  dueAt?: number | undefined
+  /** Of its group when the record was created. */
+  readonly generation: number
+  rows?: RowMap
+}
+
+interface Group {
+  readonly epoch: number
+  readonly generation: number
+}
+
+const NEW_GROUP: Group = { epoch: 0, generation: 0 }
+
+/** At most one time for each id, listed by time and id. */
+class TimeIndex {
+  readonly #times = new Map<string, number>()
+  readonly #entries = new SortedSet<Due>((a, b) =>
+    a.dueAt === b.dueAt ? a.id < b.id : a.dueAt < b.dueAt,
+  )
+
+  set(id: string, dueAt: number | undefined): void {
+    const before = this.#times.get(id)
+    if (before === dueAt) return
+    if (before !== undefined) this.#entries.delete({ id, dueAt: before })
+    if (dueAt === undefined) this.#times.delete(id)
+    else {
+      this.#times.set(id, dueAt)
+      this.#entries.add({ id, dueAt })
+    }
+  }
+
+  page({ until, after = { id: '', dueAt: -Infinity }, limit }: DueQuery): Due[] {
+    return this.#entries.after(after, limit).filter(({ dueAt }) => dueAt <= until)
+  }
+}
+
+function newEntity(generation: number): Entity {
+  return { revision: 0, epoch: 0, state: undefined, events: [], tags: [], generation }
+}
+
+/** The outcome of a write that must not be stored. The group stands in for an absent record. */
+function rejectionOf(
+  { epoch, after, fence }: Write,
+  entity: Entity | undefined,
+  group: Group,
+): WriteOutcome | undefined {
+  const newest = (entity ?? group).epoch
+  if (epoch < newest) return { type: 'Fenced', epoch: newest }
+  const revision = entity?.revision ?? 0
+  if (after !== revision) return { type: 'Conflict', revision }
+  if (fence === undefined) return undefined
+  if (entity !== undefined)
+    return fence.generation < entity.generation ? { type: 'Conflict', revision } : undefined
+  const { generation } = group
+  return fence.generation === generation ? undefined : { type: 'Conflict', revision, generation }
 }
 
 function at({ bytes, version }: Encoded, revision: number): Stored {

@@ -16,7 +16,11 @@ import type {
   DueQuery,
   IdQuery,
   Loaded,
+  LoadFence,
   PersistenceStore,
+  Row,
+  RowRange,
+  RowStore,
   Stored,
   Write,
   WriteOutcome,
@@ -140,17 +144,36 @@ export class Persistence {
   async due(query: DueQuery): Promise<readonly Due[]> {
     const due = this.#store.due?.bind(this.#store)
     if (due === undefined) throw new PersistenceError('INVALID_SETTING', this.#noDueIndex)
-    const { until, after } = query
-    if (typeof until !== 'number' || Number.isNaN(until))
-      throw badQuery('until must be epoch milliseconds')
-    if (
-      after !== undefined &&
-      !(Number.isSafeInteger(after.dueAt) && typeof after.id === 'string')
-    ) {
-      throw badQuery('after must be an entry of the previous page')
-    }
-    const limit = limitOf(query.limit)
-    return await this.#call(() => due({ ...query, limit }))
+    const checked = checkedDueQuery(query)
+    return await this.#call(() => due(checked))
+  }
+
+  /** Whether the store supports rows, `expiresAt`, group fences and `removes`. */
+  get hasRows(): boolean {
+    // A store of the application may use the name `rows` for something else.
+    return typeof this.#store.rows?.expiring === 'function'
+  }
+
+  /** The value of each key of an entity, or undefined. INVALID_SETTING if the store has no rows. */
+  async getRows(id: string, keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]> {
+    const rows = this.#rows
+    return await this.#call(() => rows.get(id, keys))
+  }
+
+  /** A page of the rows of an entity, in key order. INVALID_SETTING if the store has no rows. */
+  async rowRange(id: string, range: RowRange): Promise<readonly Row[]> {
+    const rows = this.#rows
+    if (!(range.bytesMax >= 0))
+      throw badQuery(`bytesMax must be a number >= 0, got ${range.bytesMax}`)
+    const checked = { ...range, limit: limitOf(range.limit) }
+    return await this.#call(() => rows.range(id, checked))
+  }
+
+  /** Entities whose `expiresAt` is at most `until`, earliest first. INVALID_SETTING if the store has no rows. */
+  async expiring(query: DueQuery): Promise<readonly Due[]> {
+    const rows = this.#rows
+    const checked = checkedDueQuery(query)
+    return await this.#call(() => rows.expiring(checked))
   }
 
   /**
@@ -177,9 +200,16 @@ export class Persistence {
     })
   }
 
-  /** The latest revision and state of an entity. Fences writers whose epoch is lower than `epoch`. */
-  async load(id: string, epoch: number): Promise<Loaded> {
-    const loaded = await this.#call(() => this.#store.load(id, epoch))
+  /**
+   * The latest revision and state of an entity. Fences writers whose epoch is lower than `epoch`. A store
+   * without rows ignores `fence`: it fences the id, and returns no generation.
+   */
+  async load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded> {
+    const loaded = await this.#call(() =>
+      fence !== undefined && this.hasRows
+        ? this.#store.load(id, epoch, fence)
+        : this.#store.load(id, epoch),
+    )
     // Only entities with an epoch move between nodes.
     if (epoch > 0 && this.#store.identity !== undefined) await this.#sharing.check(id)
     return loaded
@@ -203,6 +233,7 @@ export class Persistence {
         }
       }
     }
+    if (needsRows(write) && !this.hasRows) return { type: 'Refused', reason: this.#noRows }
     const counts = this.#counts
     const startedAt = this.#now()
     let outcome: WriteOutcome
@@ -310,6 +341,15 @@ export class Persistence {
     return `${this.#where} has no due() method, so it cannot keep durable timers; implement it, or use a built-in store`
   }
 
+  get #rows(): RowStore {
+    if (!this.hasRows) throw new PersistenceError('INVALID_SETTING', this.#noRows)
+    return this.#store.rows as RowStore
+  }
+
+  get #noRows(): string {
+    return `${this.#where} does not support rows; implement PersistenceStore.rows, or use a built-in store`
+  }
+
   #now(): number {
     return this.#system.platform.clock.monotonicMs()
   }
@@ -322,6 +362,19 @@ function isBadQuery(error: unknown): boolean {
 
 function badQuery(rule: string): PersistenceError {
   return new PersistenceError('INVALID_SETTING', `invalid query: ${rule}`)
+}
+
+function needsRows({ rows, expiresAt, removes }: Write): boolean {
+  return (rows !== undefined && rows.length > 0) || expiresAt !== undefined || removes === true
+}
+
+function checkedDueQuery(query: DueQuery): DueQuery {
+  const { until, after } = query
+  if (typeof until !== 'number' || Number.isNaN(until))
+    throw badQuery('until must be epoch milliseconds')
+  if (after !== undefined && !(Number.isSafeInteger(after.dueAt) && typeof after.id === 'string'))
+    throw badQuery('after must be an entry of the previous page')
+  return { ...query, limit: limitOf(query.limit) }
 }
 
 /** Queries often come from a request, so their types are checked. */

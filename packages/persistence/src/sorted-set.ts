@@ -37,6 +37,25 @@ export class SortedSet<T> {
     return page
   }
 
+  /** The elements from `value` on, ascending. The set must not change during the iteration. */
+  *from(value: T): Generator<T> {
+    let { at, index, isFound } = this.#find(value)
+    if (isFound) index--
+    for (; at < this.#chunks.length; at++, index = 0) {
+      const chunk = this.#chunks[at] as T[]
+      while (index < chunk.length) yield chunk[index++] as T
+    }
+  }
+
+  /** The elements that are less than `value`, descending. The set must not change during the iteration. */
+  *before(value: T): Generator<T> {
+    let { at, index, isFound } = this.#find(value)
+    if (isFound) index--
+    for (; at >= 0; index = this.#chunks[--at]?.length ?? 0) {
+      while (index > 0) yield (this.#chunks[at] as T[])[--index] as T
+    }
+  }
+
   /** The chunk that `value` belongs in, and the index of the first greater element there. */
   #find(value: T): { chunk: T[]; at: number; index: number; isFound: boolean } {
     const next = firstIndex(this.#chunks, (chunk) => this.#isBefore(value, chunk[0] as T))

@@ -20,6 +20,8 @@ export type Loaded =
       readonly revision: number
       /** The newest state that was written; undefined when there is none, or it was deleted. */
       readonly state: Stored | undefined
+      /** After a load with a fence: the current generation of the group, for `Write.fence`. */
+      readonly generation?: number
     }
   /** Somebody with a higher epoch has it now. */
   | { readonly type: 'Fenced'; readonly epoch: number }
@@ -42,6 +44,70 @@ export interface Write {
   readonly tags: readonly string[]
   /** When `due` lists the entity, in whole epoch milliseconds. Each write replaces it; undefined clears it. */
   readonly dueAt?: number | undefined
+  /** Changes of the entity's rows, applied in order. Needs `PersistenceStore.rows`. */
+  readonly rows?: readonly RowChange[]
+  /** When `RowStore.expiring` lists the entity, in whole epoch milliseconds. Each write replaces it. */
+  readonly expiresAt?: number | undefined
+  /**
+   * The group of the load, and the generation that it returned. An absent record is created only if the
+   * group has no higher epoch and still has this generation. An existing record is changed only if it was
+   * created in this generation or an earlier one.
+   */
+  readonly fence?: { readonly group: string; readonly generation: number }
+  /**
+   * Erases the record with its events, rows, tags and index entries, and increments the generation of the
+   * group. Needs `fence` and the state null.
+   */
+  readonly removes?: boolean
+}
+
+/** Fences a group of entities, such as a shard, so that an absent entity needs no record. */
+export interface LoadFence {
+  /** The name of the group. An entity always belongs to the same group. */
+  readonly group: string
+  /** Also creates a record for an absent id, which fences writers that name no group. */
+  readonly claimsId: boolean
+}
+
+/** A keyed value that belongs to an entity. */
+export interface Row {
+  /** A well-formed string of at most 1,024 bytes in UTF-8. Rows are sorted by those bytes. */
+  readonly key: string
+  /** The value. */
+  readonly bytes: Uint8Array
+}
+
+/** One change of the rows of an entity. */
+export type RowChange =
+  /** Adds or replaces a row. */
+  | { readonly type: 'Put'; readonly key: string; readonly bytes: Uint8Array }
+  /** Deletes a row, if it exists. */
+  | { readonly type: 'Delete'; readonly key: string }
+  /** Deletes the rows with `from <= key < to`. */
+  | { readonly type: 'DeleteRange'; readonly from: string; readonly to: string }
+
+/** One page of the rows with `from <= key < to`. A bound may be longer than a key. */
+export interface RowRange {
+  /** The lower bound, inclusive. */
+  readonly from: string
+  /** The upper bound, exclusive. */
+  readonly to: string
+  /** Maximum number of rows, >= 1. */
+  readonly limit: number
+  /** The page ends after the row with which its values reach this size. Keys do not count. */
+  readonly bytesMax: number
+  /** Starts at the upper bound and descends. Default false. */
+  readonly reverse?: boolean
+}
+
+/** Reads what `Write.rows` and `Write.expiresAt` have stored. */
+export interface RowStore {
+  /** The value of each key, or undefined if there is no such row. */
+  get(id: string, keys: readonly string[]): Promise<readonly (Uint8Array | undefined)[]>
+  /** A page of rows in key order. */
+  range(id: string, range: RowRange): Promise<readonly Row[]>
+  /** Like `PersistenceStore.due`, over `Write.expiresAt`. */
+  expiring(query: DueQuery): Promise<readonly Due[]>
 }
 
 /** What became of a write. When it is not known, the promise rejects instead. */
@@ -49,7 +115,12 @@ export type WriteOutcome =
   /** Stored for good. */
   | { readonly type: 'Written' }
   /** Not stored: the entity is at another revision. */
-  | { readonly type: 'Conflict'; readonly revision: number }
+  | {
+      readonly type: 'Conflict'
+      readonly revision: number
+      /** Set if the record is absent and only the generation was stale: repeat the write with this one. */
+      readonly generation?: number
+    }
   /** Not stored: somebody with a higher epoch has the entity now. */
   | { readonly type: 'Fenced'; readonly epoch: number }
   /** Not stored, and never will be: too large, for example. */
@@ -103,8 +174,11 @@ export interface PersistenceStore {
   readonly scansOnOpen?: boolean
   /** Opens it, and brings its tables up to date. Called before anything else, until it succeeds. */
   open(settings?: { readonly callTimeoutMs: number }): Promise<void>
-  /** The newest state of an entity. From now on writers with an epoch lower than `epoch` are refused. */
-  load(id: string, epoch: number): Promise<Loaded>
+  /**
+   * The newest state of an entity. From now on writers with an epoch lower than `epoch` are refused.
+   * With `fence` it raises the epoch of the group, and creates no record unless `claimsId` is set.
+   */
+  load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded>
   /** Events of an entity after that revision, oldest first, at most `limit`. */
   events(id: string, after: number, limit: number): Promise<readonly Stored[]>
   /** Stores a change. Rejects when it is not known whether that has worked. */
@@ -113,6 +187,8 @@ export interface PersistenceStore {
   ids(query: IdQuery): Promise<readonly string[]>
   /** Entities with `dueAt <= until`, ordered by `dueAt`, then by id. Only durable timers need it. */
   due?(query: DueQuery): Promise<readonly Due[]>
+  /** Present if the store supports rows, `expiresAt`, group fences and `removes`: all of them, or none. */
+  readonly rows?: RowStore
   /** Nothing is stored afterwards. */
   close(): Promise<void>
 }
@@ -122,7 +198,14 @@ export function revisionAfter({ after, events }: Pick<Write, 'after' | 'events'>
   return after + Math.max(events.length, 1)
 }
 
-/** The size of the state and the events of `write`. */
-export function bytesIn({ state, events }: Pick<Write, 'state' | 'events'>): number {
-  return events.reduce((sum, { bytes }) => sum + bytes.length, state?.bytes.length ?? 0)
+/** The size of the state, the events and the row changes of `write`. */
+export function bytesIn({ state, events, rows }: Pick<Write, 'state' | 'events' | 'rows'>): number {
+  let sum = state?.bytes.length ?? 0
+  for (const { bytes } of events) sum += bytes.length
+  if (rows === undefined) return sum
+  for (const change of rows) {
+    if (change.type === 'DeleteRange') sum += change.from.length + change.to.length
+    else sum += change.key.length + (change.type === 'Put' ? change.bytes.length : 0)
+  }
+  return sum
 }

@@ -1,0 +1,81 @@
+import { PersistenceError } from './errors.ts'
+import type { RowRange, Write } from './store.ts'
+
+/** The maximum size of a row's key in UTF-8. */
+export const ROW_KEY_BYTES_MAX = 1_024
+
+/** Whether a row can have this key. */
+export function isRowKey(key: string): boolean {
+  if (!isWellFormed(key) || key.length > ROW_KEY_BYTES_MAX) return false
+  return key.length * 3 <= ROW_KEY_BYTES_MAX || utf8Length(key) <= ROW_KEY_BYTES_MAX
+}
+
+/** Why no store accepts the rows, the expiry time or the fence of `write`; undefined if they are valid. */
+export function refusalOf({ rows, expiresAt, fence, removes, state }: Write): string | undefined {
+  if (expiresAt !== undefined && !Number.isSafeInteger(expiresAt))
+    return `expiresAt must be whole epoch milliseconds, got ${expiresAt}`
+  if (
+    fence !== undefined &&
+    !(typeof fence.group === 'string' && Number.isSafeInteger(fence.generation))
+  ) {
+    return 'a fence needs a group and the generation that load returned'
+  }
+  if (removes === true && (state !== null || fence === undefined))
+    return 'a write that removes an entity needs a fence and the state null'
+  if (rows === undefined) return undefined
+  for (const change of rows) {
+    if (change.type === 'DeleteRange') {
+      if (!isWellFormed(change.from) || !isWellFormed(change.to)) return BAD_BOUND
+    } else if (!isRowKey(change.key)) {
+      return `a row key must be a string of at most ${ROW_KEY_BYTES_MAX} bytes in UTF-8, without lone surrogates`
+    }
+  }
+  return undefined
+}
+
+/** Throws INVALID_ID for a bound that has no UTF-8 encoding. */
+export function checkBounds({ from, to }: RowRange): void {
+  if (!isWellFormed(from) || !isWellFormed(to)) throw new PersistenceError('INVALID_ID', BAD_BOUND)
+}
+
+/** The order of UTF-8 bytes. `<` compares UTF-16 code units, which puts U+10000 before U+E000. */
+export function isKeyBefore(one: string, other: string): boolean {
+  const length = Math.min(one.length, other.length)
+  for (let i = 0; i < length; i++) {
+    if (one.charCodeAt(i) !== other.charCodeAt(i))
+      return (one.codePointAt(i) as number) < (other.codePointAt(i) as number)
+  }
+  return one.length < other.length
+}
+
+/** The first of `rows` that `limit` and `bytesMax` allow. Reads no further row. */
+export function pageOf<T extends { readonly bytes: Uint8Array }>(
+  rows: Iterable<T>,
+  { limit, bytesMax }: RowRange,
+): T[] {
+  const page: T[] = []
+  if (limit < 1) return page
+  let bytes = 0
+  for (const row of rows) {
+    page.push(row)
+    bytes += row.bytes.length
+    if (page.length >= limit || bytes >= bytesMax) break
+  }
+  return page
+}
+
+/** The size of a well-formed string in UTF-8. */
+export function utf8Length(text: string): number {
+  let length = text.length
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i)
+    if (unit >= 0x80) length += unit < 0x800 || (unit >= 0xd800 && unit < 0xe000) ? 1 : 2
+  }
+  return length
+}
+
+function isWellFormed(text: unknown): boolean {
+  return typeof text === 'string' && !/\p{Cs}/u.test(text)
+}
+
+const BAD_BOUND = 'the bounds of a range of rows must be strings without lone surrogates'
