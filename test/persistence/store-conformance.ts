@@ -1,5 +1,6 @@
 import type { Encoded, PersistenceStore, Write } from '@troupe/persistence'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { aStoreWithRows } from './row-conformance.ts'
 
 const encoded = (text: string, version = 1): Encoded => ({
   bytes: new TextEncoder().encode(text),
@@ -250,5 +251,19 @@ export function aPersistenceStore(name: string, open: () => PersistenceStore): v
       const states = await Promise.all(ids.map((id) => stateOf(id)))
       expect(states).toEqual(ids.map((id) => [1, `${id} v1`]))
     })
+
+    it('replaces some of 40,000 tags, and keeps the others', async () => {
+      const tags = Array.from({ length: 41_000 }, (_, i) => `label-${i}`)
+      await store.write(write('labelled', 0, '', { tags: tags.slice(0, 40_000) }))
+      await store.write(write('labelled', 1, '', { tags: tags.slice(0, 40_000) }))
+      await store.write(write('labelled', 2, '', { tags: tags.slice(1_000).toReversed() }))
+      const found = await Promise.all(
+        [0, 999, 1_000, 40_999].map((i) => store.ids({ tag: `label-${i}`, limit: 9 })),
+      )
+
+      expect(found).toEqual([[], [], ['labelled'], ['labelled']])
+    })
+
+    aStoreWithRows(() => store)
   })
 }

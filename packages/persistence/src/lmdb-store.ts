@@ -8,11 +8,21 @@ import { randomUUID } from 'node:crypto'
 import { resolve } from 'node:path'
 import { reasonOf } from '@troupe/actor'
 import { checkLmdbFile, checkNames, detached, lmdbCheckSteps } from '@troupe/actor/spi'
-import { open, type RootDatabase } from 'lmdb'
+import { type Database, open, type RootDatabase } from 'lmdb'
 import { Batcher } from './batcher.ts'
 import { PersistenceError } from './errors.ts'
-import { MODE, openTables, type Tables } from './lmdb-tables.ts'
-import { type Claim, LmdbWriter, unpack } from './lmdb-writer.ts'
+import {
+  boundOf,
+  encodedKey,
+  prefixOf,
+  ROW_PREFIX_BYTES,
+  rowPrefixOf,
+  textOfKey,
+  timeAndIdOfKey,
+} from './lmdb-keys.ts'
+import { type Claim, MODE, openTables, type Tables } from './lmdb-tables.ts'
+import { LmdbWriter, unpack } from './lmdb-writer.ts'
+import { checkBounds, isRowKey, pageOf, refusalOf } from './rows.ts'
 import { defaultPersistenceSettings } from './settings.ts'
 import {
   bytesIn,
@@ -20,7 +30,11 @@ import {
   type DueQuery,
   type IdQuery,
   type Loaded,
+  type LoadFence,
   type PersistenceStore,
+  type Row,
+  type RowRange,
+  type RowStore,
   type Stored,
   type Write,
   type WriteOutcome,
@@ -58,6 +72,22 @@ class LmdbStore implements PersistenceStore {
     now: () => performance.now(),
     timeoutMs: () => this.#timeoutMs,
   })
+  readonly rows: RowStore = {
+    get: async (id, keys) => {
+      checkKey(id)
+      const { rows } = this.#latest()
+      const prefix = rowPrefixOf(id)
+      return keys.map((key) =>
+        isRowKey(key) ? rows.get(Buffer.concat([prefix, boundOf(key)])) : undefined,
+      )
+    },
+    range: async (id, range) => {
+      checkKey(id)
+      checkBounds(range)
+      return pageOf(rowsIn(this.#latest().rows, id, range), range)
+    },
+    expiring: async (query) => timesIn(this.#latest().raw.expiring, query),
+  }
   #gate: RootDatabase | undefined
   #tables: Tables | undefined
   #opening: Promise<void> | undefined
@@ -131,30 +161,48 @@ class LmdbStore implements PersistenceStore {
     }
   }
 
-  async load(id: string, epoch: number): Promise<Loaded> {
+  async load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded> {
     checkKey(id)
-    let head = this.#latest().heads.get(id)
-    if (epoch > (head?.epoch ?? 0)) {
-      await this.#commits.add({ id, epoch }, 0)
-      head = this.#latest().heads.get(id)
+    if (fence !== undefined && fence.group.length > KEY_LENGTH_MAX)
+      throw new PersistenceError('INVALID_ID', LONG_GROUP)
+    for (;;) {
+      const { heads, groups, states } = this.#latest()
+      const head = heads.get(id)
+      const group = (fence && groups.get(fence.group)) ?? { epoch: 0, generation: 0 }
+      const needsRecord = head !== undefined || fence === undefined || fence.claimsId
+      const raisesRecord = needsRecord && epoch >= group.epoch && epoch > (head?.epoch ?? 0)
+      if (raisesRecord || (fence !== undefined && epoch > group.epoch)) {
+        await this.#commits.add({ id, epoch, fence }, 0)
+        continue
+      }
+      const newest = Math.max(head?.epoch ?? 0, group.epoch)
+      if (epoch < newest) return { type: 'Fenced', epoch: newest }
+      const state = states.get(id)
+      const generation = fence && { generation: group.generation }
+      const revision = head?.revision ?? 0
+      return { type: 'Loaded', revision, state: state && unpack(state), ...generation }
     }
-    if (head !== undefined && epoch < head.epoch) return { type: 'Fenced', epoch: head.epoch }
-    const state = this.#opened().states.get(id)
-    return { type: 'Loaded', revision: head?.revision ?? 0, state: state && unpack(state) }
   }
 
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
     checkKey(id)
-    const range = this.#latest().events.getRange({
-      start: [id, after + 1],
-      end: [id, Infinity],
-      limit,
-    })
-    return Array.from(range, ({ value }) => unpack(value))
+    const start = encodedKey([id, after + 1])
+    const end = encodedKey([id, Infinity])
+    const page: Stored[] = []
+    for (const { key, value } of this.#latest().raw.events.getRange({ start, end })) {
+      if (page.length >= limit) break
+      // A longer key belongs to another id, which continues this one with a NUL.
+      if (key.length === start.length) page.push(unpack(value))
+    }
+    return page
   }
 
   write(write: Write): Promise<WriteOutcome> {
     if (this.#tables === undefined) return Promise.reject(notOpen())
+    const refusal =
+      refusalOf(write) ??
+      ((write.fence?.group.length ?? 0) > KEY_LENGTH_MAX ? LONG_GROUP : undefined)
+    if (refusal !== undefined) return Promise.resolve({ type: 'Refused', reason: refusal })
     // A key that LMDB rejects would fail the whole transaction.
     const room = KEY_LENGTH_MAX - write.id.length
     if (
@@ -169,36 +217,33 @@ class LmdbStore implements PersistenceStore {
   }
 
   async ids({ tag, after = '', limit }: IdQuery): Promise<readonly string[]> {
-    const { heads, tags } = this.#latest()
+    const { heads, raw } = this.#latest()
     const ids: string[] = []
     // No stored key is longer, so that cutting `after` skips none.
     const room = KEY_LENGTH_MAX - (tag?.length ?? 0)
     if (room <= 0) return ids
     const from = after.slice(0, room)
     if (tag === undefined) {
-      for (const { key, value } of heads.getRange({ start: from, exclusiveStart: true })) {
+      const range = { start: encodedKey(from), exclusiveStart: true }
+      for (const { key, value } of raw.heads.getRange(range)) {
         if (ids.length === limit) break
-        if (value.isKept === true) ids.push(key)
+        if (value.isKept === true) ids.push(textOfKey(key))
       }
       return ids
     }
-    for (const [itsTag, id] of tags.getKeys({ start: [tag, from], exclusiveStart: true })) {
-      if (ids.length === limit || itsTag !== tag) break
-      ids.push(id)
+    const prefix = prefixOf(tag)
+    for (const key of raw.tags.getKeys({ start: encodedKey([tag, from]), exclusiveStart: true })) {
+      if (ids.length === limit || !prefix.equals(key.subarray(0, prefix.length))) break
+      const id = textOfKey(key.subarray(prefix.length))
+      // NUL also separates the tag from the id, so such a key may belong to another tag.
+      const isAmbiguous = `${tag}${id}`.includes('\0')
+      if (!isAmbiguous || heads.get(id)?.tags.includes(tag) === true) ids.push(id)
     }
     return ids
   }
 
-  async due({ until, after, limit }: DueQuery): Promise<readonly Due[]> {
-    const range = after
-      ? { start: [after.dueAt, after.id.slice(0, KEY_LENGTH_MAX)], exclusiveStart: true }
-      : {}
-    const page: Due[] = []
-    for (const [dueAt, id] of this.#latest().due.getKeys(range)) {
-      if (page.length === limit || dueAt > until) break
-      page.push({ id, dueAt })
-    }
-    return page
+  async due(query: DueQuery): Promise<readonly Due[]> {
+    return timesIn(this.#latest().raw.due, query)
   }
 
   close(): Promise<void> {
@@ -228,25 +273,57 @@ class LmdbStore implements PersistenceStore {
   }
 }
 
+function timesIn(index: Database<true, Buffer>, { until, after, limit }: DueQuery): Due[] {
+  const range = after
+    ? { start: encodedKey([after.dueAt, after.id.slice(0, KEY_LENGTH_MAX)]), exclusiveStart: true }
+    : {}
+  const page: Due[] = []
+  for (const key of index.getKeys(range)) {
+    const [dueAt, id] = timeAndIdOfKey(key)
+    if (page.length === limit || dueAt > until) break
+    page.push({ id, dueAt })
+  }
+  return page
+}
+
+function* rowsIn(rows: Tables['rows'], id: string, range: RowRange): Generator<Row> {
+  const prefix = rowPrefixOf(id)
+  const from = Buffer.concat([prefix, boundOf(range.from)])
+  const to = Buffer.concat([prefix, boundOf(range.to)])
+  const options =
+    range.reverse === true
+      ? { start: to, end: from, reverse: true, exclusiveStart: true, inclusiveEnd: true }
+      : { start: from, end: to }
+  for (const { key, value } of rows.getRange(options))
+    yield { key: (key as Buffer).toString('utf8', ROW_PREFIX_BYTES), bytes: value }
+}
+
 interface Format {
   readonly version: number
   readonly identity: string
 }
 
-/** Version 1 has no mark. Version 2 adds the mark and the due-time tables, which version 1 ignores. */
+/**
+ * Version 1 has no mark. Version 2 adds the mark and the due-time tables, which version 1 ignores. Version 3
+ * adds rows, expiry times and groups under a second mark: release 0.2.0 refuses a first mark other than 2.
+ */
 function migrate(root: RootDatabase): Format {
   if (root.doesExist(0))
     throw new Error('it holds durable keys; give persistence a file of its own')
-  const meta = root.openDB<Format, string>({ name: 'meta', encoding: 'json' })
-  const found = meta.get('format')
-  if (found === undefined) {
-    const format = { version: VERSION, identity: randomUUID() }
-    meta.putSync('format', format)
-    return format
-  }
-  if (found.version === VERSION) return found
-  throw new Error(
-    `it has format version ${found.version}, newer than version ${VERSION} of this release, and was left unchanged; run a newer release`,
+  const meta = root.openDB<Partial<Format>, string>({ name: 'meta', encoding: 'json' })
+  const found = meta.get('format') as Format | undefined
+  const extended = meta.get('extended-format')
+  if (found !== undefined && found.version !== BASE_VERSION) throw newerFormat(found.version)
+  if (extended !== undefined && extended.version !== VERSION) throw newerFormat(extended.version)
+  const format = found ?? { version: BASE_VERSION, identity: randomUUID() }
+  if (found === undefined) meta.putSync('format', format)
+  if (extended === undefined) meta.putSync('extended-format', { version: VERSION })
+  return format
+}
+
+function newerFormat(version: number | undefined): Error {
+  return new Error(
+    `it has format version ${version}, newer than version ${VERSION} of this release, and was left unchanged; run a newer release`,
   )
 }
 
@@ -265,6 +342,9 @@ function notOpen(): PersistenceError {
   )
 }
 
-const VERSION = 2
+const VERSION = 3
+/** The oldest version whose readers can still use the file. */
+const BASE_VERSION = 2
 /** Keys of LMDB have at most 1,978 bytes, and a character up to three. */
 const KEY_LENGTH_MAX = 650
+const LONG_GROUP = `the name of a group in LMDB has at most ${KEY_LENGTH_MAX} characters`

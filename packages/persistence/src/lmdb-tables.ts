@@ -2,7 +2,7 @@
 // parameters and globals.
 import type * as Threads from 'node:worker_threads'
 import type { Database, open as Open, RootDatabase } from 'lmdb'
-import type { Write, WriteOutcome } from './store.ts'
+import type { LoadFence, Write, WriteOutcome } from './store.ts'
 
 export interface Tables {
   readonly root: RootDatabase
@@ -13,6 +13,32 @@ export interface Tables {
   readonly due: Database<true, [dueAt: number, id: string]>
   /** Not part of the head, which a writer of version 1 replaces. */
   readonly dueTimes: Database<number, string>
+  readonly extras: Database<Extras, string>
+  readonly expiring: Database<true, [expiresAt: number, id: string]>
+  readonly groups: Database<Group, string>
+  /** By the hash of the id, followed by the key in UTF-8. */
+  readonly rows: Database<Uint8Array, Uint8Array>
+  /** Tables from above with undecoded keys: `lmdb` decodes long strings with control characters wrongly. */
+  readonly raw: {
+    readonly heads: Database<Head, Buffer>
+    readonly events: Database<Uint8Array, Buffer>
+    readonly tags: Database<true, Buffer>
+    readonly due: Database<true, Buffer>
+    readonly expiring: Database<true, Buffer>
+  }
+}
+
+/** Not part of the head, which a writer of version 2 replaces. Absent means generation 0 and no expiry. */
+type Extras = readonly [generation: number, expiresAt: number | null]
+
+interface Group {
+  readonly epoch: number
+  readonly generation: number
+}
+
+/** Raises the epoch of an entity and of its group, and changes nothing else. */
+export interface Claim extends Pick<Write, 'id' | 'epoch'> {
+  readonly fence: LoadFence | undefined
 }
 
 interface Head {
@@ -24,11 +50,25 @@ interface Head {
 }
 
 /** A write whose values are ranges of `Commit.records`. */
-export interface Change extends Omit<Write, 'events' | 'state'> {
+export interface Change extends Omit<
+  Write,
+  'events' | 'state' | 'rows' | 'removes' | 'forgetUpTo' | 'fence'
+> {
+  readonly fence: Write['fence']
   readonly events: readonly Range[]
   readonly state: Range | null | undefined
+  readonly rows: readonly PackedRowChange[] | undefined
+  /** For a removal: the bounds of the keys of the entity's rows and events. */
+  readonly removes: { readonly rows: Bounds; readonly events: Bounds } | undefined
+  /** The bounds of the keys of the events to forget. */
+  readonly forgets: Bounds | undefined
 }
-type Range = readonly [start: number, end: number]
+export type PackedRowChange =
+  | readonly [type: 'Put', key: Range, value: Range]
+  | readonly [type: 'Delete', key: Range]
+  | readonly [type: 'DeleteRange', bounds: Bounds]
+export type Bounds = readonly [from: Range, to: Range]
+export type Range = readonly [start: number, end: number]
 
 /** A request to the writer thread. */
 export interface Commit {
@@ -51,6 +91,19 @@ export interface WriterData {
 }
 
 export function openTables(root: RootDatabase): Tables {
+  // The comparison of these tables reads up to three bytes past a key, and needs them to be zero.
+  const undecoded = {
+    keyEncoder: {
+      writeKey(key: Uint8Array, target: Uint8Array, start: number): number {
+        const end = start + key.length
+        target.set(key, start)
+        target.fill(0, end, end + 4)
+        return end
+      },
+      readKey: (source: Uint8Array, start: number, end: number) =>
+        Buffer.from(source.subarray(start, end)),
+    },
+  }
   return {
     root,
     heads: root.openDB({ name: 'heads' }),
@@ -59,6 +112,17 @@ export function openTables(root: RootDatabase): Tables {
     tags: root.openDB({ name: 'tags' }),
     due: root.openDB({ name: 'due' }),
     dueTimes: root.openDB({ name: 'due-times' }),
+    extras: root.openDB({ name: 'extras' }),
+    expiring: root.openDB({ name: 'expiring' }),
+    groups: root.openDB({ name: 'groups' }),
+    rows: root.openDB({ name: 'rows', encoding: 'binary', keyEncoding: 'binary' }),
+    raw: {
+      heads: root.openDB({ name: 'heads', ...undecoded }),
+      events: root.openDB({ name: 'events', encoding: 'binary', ...undecoded }),
+      tags: root.openDB({ name: 'tags', ...undecoded }),
+      due: root.openDB({ name: 'due', ...undecoded }),
+      expiring: root.openDB({ name: 'expiring', ...undecoded }),
+    },
   }
 }
 
@@ -85,36 +149,70 @@ export function serveCommits(
   if (!enter()) return
   const { open } = load(lmdb)
   const gate = open({ path: `${path}-gate`, ...mode })
-  const { root, heads, states, events, tags, due, dueTimes } = gate.transactionSync(() =>
-    tablesOf(open({ path, ...mode })),
-  )
+  const { root, heads, states, events, tags, due, dueTimes, extras, expiring, groups, rows, raw } =
+    gate.transactionSync(() => tablesOf(open({ path, ...mode })))
   leave()
+  const noExtras: Extras = [0, null]
+  const noHead: Head = { revision: 0, epoch: 0, tags: [] }
 
-  function apply(
-    change: Change | Pick<Change, 'id' | 'epoch'>,
-    records: Uint8Array,
-  ): WriteOutcome | null {
-    const { id, epoch } = change
-    const head: Head = heads.get(id) ?? { revision: 0, epoch: 0, tags: [] }
-    if (epoch < head.epoch) return { type: 'Fenced', epoch: head.epoch }
-    if (!('after' in change)) {
-      heads.putSync(id, { ...head, epoch })
-      return null
+  function groupOf(fence: { readonly group: string } | undefined): Group {
+    return (fence && groups.get(fence.group)) ?? { epoch: 0, generation: 0 }
+  }
+
+  function claim({ id, epoch, fence }: Claim): null {
+    const group = groupOf(fence)
+    if (epoch < group.epoch) return null
+    if (fence !== undefined && epoch > group.epoch) groups.putSync(fence.group, { ...group, epoch })
+    const head = heads.get(id)
+    if (head === undefined) {
+      if (fence !== undefined && !fence.claimsId) return null
+      setExtras(id, noExtras, [group.generation, null])
     }
-    const { after, forgetUpTo, state } = change
+    if (epoch > (head?.epoch ?? 0)) heads.putSync(id, { ...(head ?? noHead), epoch })
+    return null
+  }
+
+  /** The group stands in for an absent record. */
+  function apply(change: Change, records: Uint8Array): WriteOutcome | null {
+    const { id, epoch, after, state, fence } = change
+    const found = heads.get(id)
+    const head = found ?? noHead
+    const group = found === undefined ? groupOf(fence) : undefined
+    const newest = (group ?? head).epoch
+    if (epoch < newest) return { type: 'Fenced', epoch: newest }
     if (after !== head.revision) return { type: 'Conflict', revision: head.revision }
-    let at = after
-    for (const event of change.events) events.putSync([id, ++at], records.subarray(...event))
+    const before = (found && extras.get(id)) ?? noExtras
+    const generation = group?.generation ?? before[0]
+    if (fence !== undefined) {
+      if (group !== undefined && fence.generation !== generation)
+        return { type: 'Conflict', revision: 0, generation }
+      if (fence.generation < generation) return { type: 'Conflict', revision: head.revision }
+    }
     if (state === null) states.removeSync(id)
     else if (state !== undefined) states.putSync(id, records.subarray(...state))
-    if (forgetUpTo > 0) {
-      const forgotten = [...events.getKeys({ start: [id, 0], end: [id, forgetUpTo + 1] })]
-      for (const key of forgotten) events.removeSync(key)
-    }
     const kept = state === null ? [] : change.tags
-    for (const tag of head.tags) if (!kept.includes(tag)) tags.removeSync([tag, id])
-    for (const tag of kept) if (!head.tags.includes(tag)) tags.putSync([tag, id], true)
+    setTags(id, head.tags, kept)
+    if (change.removes !== undefined && fence !== undefined) {
+      removeRange(rows, change.removes.rows, records)
+      removeEvents(change.removes.events, records)
+      setDue(id, undefined)
+      setExtras(id, before, noExtras)
+      heads.removeSync(id)
+      const last = groupOf(fence)
+      const next = { epoch: Math.max(last.epoch, epoch), generation: last.generation + 1 }
+      groups.putSync(fence.group, next)
+      return null
+    }
+    let at = after
+    for (const event of change.events) events.putSync([id, ++at], records.subarray(...event))
+    if (change.forgets !== undefined) removeEvents(change.forgets, records)
+    for (const row of change.rows ?? []) {
+      if (row[0] === 'Put') rows.putSync(records.subarray(...row[1]), records.subarray(...row[2]))
+      else if (row[0] === 'Delete') rows.removeSync(records.subarray(...row[1]))
+      else removeRange(rows, row[1], records)
+    }
     setDue(id, change.dueAt)
+    setExtras(id, before, [generation, change.expiresAt ?? null])
     heads.putSync(id, {
       revision: Math.max(at, after + 1),
       epoch,
@@ -122,6 +220,45 @@ export function serveCommits(
       isKept: state !== null,
     })
     return null
+  }
+
+  /** Removes in pages, so that the keys of a large range are not all in memory. */
+  function removeRange(
+    table: Database<Uint8Array, Uint8Array>,
+    [from, to]: Bounds,
+    records: Uint8Array,
+    keyLength?: number,
+  ): void {
+    const range = { start: records.subarray(...from), end: records.subarray(...to), limit: 1_000 }
+    for (let exclusiveStart = false; ; exclusiveStart = true) {
+      const keys = [...table.getKeys({ ...range, exclusiveStart })]
+      for (const key of keys) if (key.length === (keyLength ?? key.length)) table.removeSync(key)
+      if (keys.length < range.limit) return
+      range.start = keys.at(-1) as Uint8Array
+    }
+  }
+
+  /** A longer key between the bounds belongs to another id, which continues this one with a NUL. */
+  function removeEvents(bounds: Bounds, records: Uint8Array): void {
+    const [[start, end]] = bounds
+    removeRange(raw.events, bounds, records, end - start)
+  }
+
+  function setTags(id: string, before: readonly string[], after: readonly string[]): void {
+    if (before.length === after.length && before.every((tag, i) => tag === after[i])) return
+    const had = new Set(before)
+    const has = new Set(after)
+    for (const tag of had) if (!has.has(tag)) tags.removeSync([tag, id])
+    for (const tag of has) if (!had.has(tag)) tags.putSync([tag, id], true)
+  }
+
+  function setExtras(id: string, before: Extras, after: Extras): void {
+    const [generation, expiresAt] = after
+    if (before[0] === generation && before[1] === expiresAt) return
+    if (before[1] !== null) expiring.removeSync([before[1], id])
+    if (expiresAt !== null) expiring.putSync([expiresAt, id], true)
+    if (generation === 0 && expiresAt === null) extras.removeSync(id)
+    else extras.putSync(id, after)
   }
 
   function setDue(id: string, dueAt: number | undefined): void {
@@ -144,7 +281,9 @@ export function serveCommits(
       for (let next; (next = threads.receiveMessageOnPort(port));)
         commits.push(next.message as Commit)
       return commits.map(({ changes, records }) =>
-        (JSON.parse(changes) as Change[]).map((change) => apply(change, records)),
+        (JSON.parse(changes) as (Change | Claim)[]).map((change) =>
+          'after' in change ? apply(change, records) : claim(change),
+        ),
       )
     }
     let replies: readonly Committed[]

@@ -1,11 +1,16 @@
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
+import { boundOf, encodedKey, ROW_PREFIX_BYTES, rowPrefixOf } from './lmdb-keys.ts'
 import {
+  type Bounds,
   type Change,
+  type Claim,
   type Commit,
   type Committed,
   MODE,
   openTables,
+  type PackedRowChange,
+  type Range,
   serveCommits,
   type WriterData,
 } from './lmdb-tables.ts'
@@ -13,13 +18,11 @@ import {
   bytesIn,
   type Encoded,
   revisionAfter,
+  type RowChange,
   type Stored,
   type Write,
   type WriteOutcome,
 } from './store.ts'
-
-/** Raises the epoch of an entity, and changes nothing else. */
-export type Claim = Pick<Write, 'id' | 'epoch'>
 
 /**
  * Commits in a worker thread, so that neither the disk nor another process's lock blocks the event loop.
@@ -102,27 +105,92 @@ function flag(): Int32Array {
 
 function commitOf(items: readonly (Write | Claim)[]): Commit {
   let length = 0
-  for (const item of items)
-    if ('after' in item) length += bytesIn(item) + HEADER_BYTES * (item.events.length + 1)
-  const records = new Uint8Array(length)
-  const view = new DataView(records.buffer)
-  let end = 0
-  const pack = ({ bytes, version }: Encoded, revision: number): [number, number] => {
-    const start = end
-    view.setUint32(start, version)
-    view.setFloat64(start + 4, revision)
-    records.set(bytes, start + HEADER_BYTES)
-    end += HEADER_BYTES + bytes.length
-    return [start, end]
+  for (const item of items) {
+    if (!('after' in item)) continue
+    length += bytesIn(item) + HEADER_BYTES * (item.events.length + 1)
+    length += ROW_PREFIX_BYTES * (item.rows?.length ?? 0)
   }
-  const changes = items.map((item): Change | Claim => {
-    if (!('after' in item)) return item
-    const { id, epoch, after, forgetUpTo, tags, dueAt } = item
-    const events = item.events.map((event, i) => pack(event, after + i + 1))
-    const state = item.state && pack(item.state, revisionAfter(item))
-    return { id, epoch, after, forgetUpTo, tags, dueAt, events, state }
+  const records = new Records(length)
+  const changes = items.map((item) => ('after' in item ? changeOf(item, records) : item))
+  return { changes: JSON.stringify(changes), records: records.bytes }
+}
+
+function changeOf(write: Write, records: Records): Change {
+  const { id, epoch, after, forgetUpTo, tags, dueAt, expiresAt, fence } = write
+  return {
+    id,
+    epoch,
+    after,
+    tags,
+    dueAt,
+    expiresAt,
+    fence,
+    events: write.events.map((event, i) => records.addStored(event, after + i + 1)),
+    state: write.state && records.addStored(write.state, revisionAfter(write)),
+    forgets: forgetUpTo > 0 ? eventBounds(id, forgetUpTo + 1, records) : undefined,
+    rows: write.rows?.length ? packRows(id, write.rows, records) : undefined,
+    removes: write.removes === true ? removalOf(id, records) : undefined,
+  }
+}
+
+function eventBounds(id: string, end: number, records: Records): Bounds {
+  return [records.add(encodedKey([id, 0])), records.add(encodedKey([id, end]))]
+}
+
+function removalOf(id: string, records: Records): Change['removes'] {
+  const prefix = rowPrefixOf(id)
+  // No key in UTF-8 starts with this byte.
+  const rows = [records.add(prefix), records.add(prefix, Uint8Array.of(0xff))] as const
+  return { rows, events: eventBounds(id, Infinity, records) }
+}
+
+function packRows(id: string, changes: readonly RowChange[], records: Records): PackedRowChange[] {
+  const prefix = rowPrefixOf(id)
+  const add = (key: string): Range => records.add(prefix, boundOf(key))
+  return changes.map((change) => {
+    if (change.type === 'Put') return ['Put', add(change.key), records.add(change.bytes)]
+    if (change.type === 'Delete') return ['Delete', add(change.key)]
+    return ['DeleteRange', [add(change.from), add(change.to)]]
   })
-  return { changes: JSON.stringify(changes), records }
+}
+
+/** The keys and values of a commit in one buffer, which is transferred to the writer thread. */
+class Records {
+  bytes: Uint8Array<ArrayBuffer>
+  #view: DataView
+  #end = 0
+
+  constructor(expectedLength: number) {
+    this.bytes = new Uint8Array(expectedLength)
+    this.#view = new DataView(this.bytes.buffer)
+  }
+
+  add(first: Uint8Array, second?: Uint8Array): Range {
+    const start = this.#reserve(first.length + (second?.length ?? 0))
+    this.bytes.set(first, start)
+    if (second !== undefined) this.bytes.set(second, start + first.length)
+    return [start, this.#end]
+  }
+
+  addStored({ bytes, version }: Encoded, revision: number): Range {
+    const start = this.#reserve(HEADER_BYTES + bytes.length)
+    this.#view.setUint32(start, version)
+    this.#view.setFloat64(start + 4, revision)
+    this.bytes.set(bytes, start + HEADER_BYTES)
+    return [start, this.#end]
+  }
+
+  #reserve(length: number): number {
+    const start = this.#end
+    this.#end += length
+    if (this.#end > this.bytes.length) {
+      const larger = new Uint8Array(Math.ceil(this.#end * 1.5))
+      larger.set(this.bytes)
+      this.bytes = larger
+      this.#view = new DataView(larger.buffer)
+    }
+    return start
+  }
 }
 
 /** A stored record: the version, the revision, the bytes. */

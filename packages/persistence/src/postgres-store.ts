@@ -16,7 +16,18 @@ import {
 import pg from 'pg'
 import { Batcher } from './batcher.ts'
 import { PersistenceError } from './errors.ts'
+import {
+  GETS,
+  invalidQuery,
+  LOADS,
+  type Locks,
+  type Operation,
+  type Reply,
+  WRITES,
+} from './postgres-batches.ts'
+import { ROWS_LAYOUT } from './postgres-rows.ts'
 import { LAYOUT } from './postgres-tables.ts'
+import { checkBounds, refusalOf } from './rows.ts'
 import {
   bytesIn,
   type Due,
@@ -24,7 +35,11 @@ import {
   type Encoded,
   type IdQuery,
   type Loaded,
+  type LoadFence,
   type PersistenceStore,
+  type Row,
+  type RowRange,
+  type RowStore,
   type Stored,
   type Write,
   type WriteOutcome,
@@ -61,7 +76,9 @@ export function migrationSql(
   options: { readonly schema?: string; readonly role?: string } = {},
 ): string {
   checkNames(options, { schema: true, role: true }, PersistenceError)
-  return postgresMigrationSql(LAYOUT, options, PersistenceError)
+  return LAYOUTS.map((layout) => postgresMigrationSql(layout, options, PersistenceError)).reduce(
+    (script, next) => script.replace(/commit;\n$/, '') + next.replace(/^begin .*\n/, ''),
+  )
 }
 
 class PostgresStore implements PersistenceStore {
@@ -70,6 +87,16 @@ class PostgresStore implements PersistenceStore {
   readonly #database: PostgresDatabase
   readonly #loads = this.#batcher(LOADS)
   readonly #writes = this.#batcher(WRITES)
+  readonly #gets = this.#batcher(GETS)
+  readonly rows: RowStore = {
+    get: (id, keys) =>
+      this.#gets.add(
+        { id, keys },
+        keys.reduce((sum, key) => sum + key.length, 0),
+      ),
+    range: (id, range) => this.#range(id, range),
+    expiring: (query) => this.#times('read_expiring', query),
+  }
   identity: string | undefined
 
   constructor(options: Options) {
@@ -86,7 +113,7 @@ class PostgresStore implements PersistenceStore {
     const database = this.#database
     database.timeoutMs = settings?.callTimeoutMs ?? database.timeoutMs
     try {
-      await database.open(LAYOUT)
+      for (const layout of LAYOUTS) await database.open(layout)
       const [row] = await database.query<{ id: string }>(
         'select store_id::text as id from SCHEMA.migrations where version = 3',
       )
@@ -100,8 +127,8 @@ class PostgresStore implements PersistenceStore {
     }
   }
 
-  load(id: string, epoch: number): Promise<Loaded> {
-    return this.#loads.add({ id, epoch }, 0)
+  load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded> {
+    return this.#loads.add({ id, epoch, fence }, 0)
   }
 
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
@@ -114,6 +141,8 @@ class PostgresStore implements PersistenceStore {
   }
 
   write(write: Write): Promise<WriteOutcome> {
+    const refusal = refusalOf(write)
+    if (refusal !== undefined) return Promise.resolve({ type: 'Refused', reason: refusal })
     const bytes = bytesIn(write)
     if (bytes <= WRITE_BYTES_MAX) return this.#writes.add(write, bytes)
     const reason = `the change has ${bytes} bytes, and at most ${WRITE_BYTES_MAX} can be read back; split the entity`
@@ -125,20 +154,37 @@ class PostgresStore implements PersistenceStore {
     return (await this.#read<{ id: string }>('read_ids', values)).map(({ id }) => id)
   }
 
-  async due({ until, after, limit }: DueQuery): Promise<readonly Due[]> {
+  due(query: DueQuery): Promise<readonly Due[]> {
+    return this.#times('read_due', query)
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#loads.drain(), this.#writes.drain(), this.#gets.drain()])
+    await this.#database.close()
+  }
+
+  async #times(name: string, { until, after, limit }: DueQuery): Promise<readonly Due[]> {
     const values = [
       whole(until),
       whole(after?.dueAt ?? -Infinity),
       beforeNul(after?.id ?? ''),
       limit,
     ]
-    const rows = await this.#read<{ id: string; due_at: string }>('read_due', values)
+    const rows = await this.#read<{ id: string; due_at: string }>(name, values)
     return rows.map((row) => ({ id: row.id, dueAt: Number(row.due_at) }))
   }
 
-  async close(): Promise<void> {
-    await Promise.all([this.#loads.drain(), this.#writes.drain()])
-    await this.#database.close()
+  async #range(id: string, range: RowRange): Promise<readonly Row[]> {
+    checkBounds(range)
+    const rows = await this.#read<{ key: Buffer; bytes: Buffer }>('read_row_range', [
+      id,
+      Buffer.from(range.from),
+      Buffer.from(range.to),
+      whole(range.limit),
+      whole(Math.ceil(range.bytesMax)),
+      range.reverse === true,
+    ])
+    return rows.map(({ key, bytes }) => ({ key: key.toString(), bytes }))
   }
 
   #read<Found>(name: string, values: unknown[]): Promise<Found[]> {
@@ -164,18 +210,17 @@ class PostgresStore implements PersistenceStore {
   async #run<Item, Result>(
     operation: Operation<Item, Result>,
     items: readonly Item[],
-    locks: 'Brief' | 'Skip' | 'Wait',
+    locks: Locks,
   ): Promise<(Result | Promise<Result>)[]> {
-    const apart = (part: readonly Item[], mode: typeof locks): Promise<Result>[] => {
+    const apart = (part: readonly Item[], mode: Locks): Promise<Result>[] => {
       const results = this.#run(operation, part, mode)
       return part.map(async (_, i) => (await results)[i] as Result)
     }
-    let rows: Row[]
+    let replies: Reply[]
     try {
-      const values = [locks === 'Skip', ...operation.values(items)]
-      rows = await this.#database.call(
+      replies = await this.#database.call(
         operation.name,
-        values,
+        operation.values(items, locks),
         locks === 'Brief' ? BRIEF_MS : undefined,
       )
     } catch (error) {
@@ -186,88 +231,15 @@ class PostgresStore implements PersistenceStore {
       const half = items.length >> 1
       return [...apart(items.slice(0, half), locks), ...apart(items.slice(half), locks)]
     }
-    const byPlace = new Map(rows.map((row) => [row.place, row]))
+    const byPlace = items.map((): Reply[] => [])
+    for (const reply of replies) byPlace[reply.place]?.push(reply)
     return items.map((item, place) => {
-      const row = byPlace.get(place)
-      return row?.is_locked === true
+      const own = byPlace[place] as Reply[]
+      return own[0]?.is_locked === true
         ? (apart([item], 'Wait')[0] as Promise<Result>)
-        : operation.result(item, row)
+        : operation.result(item, own)
     })
   }
-}
-
-/** A database function that takes a batch. */
-interface Operation<Item, Result> {
-  readonly name: string
-  values(items: readonly Item[]): unknown[]
-  result(item: Item, row: Row | undefined): Result
-  refused(error: unknown): Result
-}
-
-/** Revisions and epochs arrive as `bigint` text: the server may round floats. Writes return the first four. */
-interface Row {
-  readonly place: number
-  readonly is_locked: boolean
-  readonly revision: string
-  readonly epoch: string
-  readonly state: Uint8Array | null
-  readonly version: number
-  readonly state_revision: string
-}
-
-const LOADS: Operation<Pick<Write, 'id' | 'epoch'>, Loaded> = {
-  name: 'load_entities',
-  values: (loads) => [JSON.stringify(loads.map(({ id, epoch }, place) => ({ place, id, epoch })))],
-  result({ epoch }, row) {
-    if (row === undefined) return { type: 'Loaded', revision: 0, state: undefined }
-    if (Number(row.epoch) > epoch) return { type: 'Fenced', epoch: Number(row.epoch) }
-    const { state: bytes, version } = row
-    const state =
-      bytes === null ? undefined : { bytes, version, revision: Number(row.state_revision) }
-    return { type: 'Loaded', revision: Number(row.revision), state }
-  },
-  refused(error) {
-    throw invalidQuery(error)
-  },
-}
-
-const WRITES: Operation<Write, WriteOutcome> = {
-  name: 'write_entities',
-  values(writes) {
-    // One binary parameter: an array of bytea would travel as hexadecimal text.
-    const data = Buffer.allocUnsafe(writes.reduce((sum, write) => sum + bytesIn(write), 0))
-    let end = 0
-    const pack = ({ bytes, version }: Encoded): number[] => {
-      data.set(bytes, end)
-      end += bytes.length
-      return [end - bytes.length + 1, bytes.length, version]
-    }
-    const rows = writes.map(
-      ({ id, epoch, after, state, events, forgetUpTo, tags, dueAt }, place) => ({
-        place,
-        id,
-        epoch,
-        base: after,
-        due: dueAt,
-        forget: forgetUpTo || undefined,
-        tags: tags.length > 0 ? tags.map(wellFormed) : undefined,
-        deletes: state === null || undefined,
-        state: state ? pack(state) : undefined,
-        events: events.length > 0 ? events.flatMap(pack) : undefined,
-      }),
-    )
-    return [JSON.stringify(rows), data]
-  },
-  result({ epoch }, row) {
-    if (row === undefined) return { type: 'Written' }
-    return Number(row.epoch) > epoch
-      ? { type: 'Fenced', epoch: Number(row.epoch) }
-      : { type: 'Conflict', revision: Number(row.revision) }
-  },
-  refused: (error) => ({
-    type: 'Refused',
-    reason: `PostgreSQL rejected the change: ${reasonOf(error)}; check its id, tags and size`,
-  }),
 }
 
 /** Data exception, constraint violation, program limit: the same values would fail again. */
@@ -279,29 +251,17 @@ function codeOf(error: unknown): string {
   return (error as { readonly code?: string }).code ?? ''
 }
 
-function invalidQuery(cause: unknown): PersistenceError {
-  return new PersistenceError(
-    'INVALID_ID',
-    `PostgreSQL rejected the id or query: ${reasonOf(cause)}; correct it`,
-    { cause },
-  )
-}
-
-/** Replaces lone surrogates, as encoding a searched tag in UTF-8 does. */
-function wellFormed(tag: unknown): string {
-  return String(tag).replaceAll(/\p{Cs}/gu, '\uFFFD')
-}
-
 /** No stored id holds a NUL, so the same ids follow this prefix. */
 function beforeNul(id: string): string {
   return id.split('\0', 1)[0] as string
 }
 
-function whole(ms: number): number {
-  return Math.max(-(2 ** 53), Math.min(Math.floor(ms), 2 ** 53))
+function whole(value: number): number {
+  return Math.max(-(2 ** 53), Math.min(Math.floor(value), 2 ** 53))
 }
 
 const OPTIONS = { url: true, pool: true, connectionsMax: true, schema: true } as const
+const LAYOUTS = [LAYOUT, ROWS_LAYOUT]
 const LOCK_TIMEOUT = '55P03'
 const BRIEF_MS = 250
 /** A value is read as hexadecimal text, and V8 limits a string to 512 MiB. */
@@ -313,3 +273,10 @@ const WRITE_BYTES_MAX = 250 * 1_024 * 1_024
  * @internal
  */
 export const postgresLayout: PostgresLayout = LAYOUT
+
+/**
+ * The tables that are migrated after those of `postgresLayout`.
+ *
+ * @internal
+ */
+export const postgresRowsLayout: PostgresLayout = ROWS_LAYOUT

@@ -150,7 +150,10 @@ const DUE = postgresFunction(
         ) as earliest where due_at <= until_ms order by due_at, id`,
 )
 
-/** The tables and functions of `postgresStore`. All text above is part of version 3. */
+/**
+ * Versions 1 to 3 of the schema. All text above is part of version 3. Only nodes of release 0.2.0 call
+ * `load_entities` and `write_entities`.
+ */
 export const LAYOUT: PostgresLayout = {
   versionTable: 'migrations',
   tables: {

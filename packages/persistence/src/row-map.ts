@@ -2,6 +2,8 @@ import { isKeyBefore } from './rows.ts'
 import { SortedSet } from './sorted-set.ts'
 import type { Row, RowChange, RowRange } from './store.ts'
 
+type Bounds = Pick<RowRange, 'from' | 'to'>
+
 /** Rows in memory, in key order. */
 export class RowMap {
   readonly #values = new Map<string, Uint8Array>()
@@ -12,11 +14,15 @@ export class RowMap {
   }
 
   /** The rows with `from <= key < to`. The map must not change during the iteration. */
-  *between({ from, to, reverse }: Pick<RowRange, 'from' | 'to' | 'reverse'>): Generator<Row> {
+  *between({ from, to, reverse }: Bounds & Pick<RowRange, 'reverse'>): Generator<Row> {
     for (const key of reverse === true ? this.#keys.before(to) : this.#keys.from(from)) {
       if (isKeyBefore(key, from) || !isKeyBefore(key, to)) return
       yield { key, bytes: this.#values.get(key) as Uint8Array }
     }
+  }
+
+  all(): Row[] {
+    return Array.from(this.#keys.from(''), (key) => ({ key, bytes: this.get(key) as Uint8Array }))
   }
 
   apply(change: RowChange): void {
@@ -30,4 +36,35 @@ export class RowMap {
       this.#values.delete(key)
     }
   }
+}
+
+/** Disjoint ranges and distinct keys that have the effect of `changes`, if the puts are applied last. */
+export function netChanges(changes: readonly RowChange[]): {
+  readonly ranges: readonly Bounds[]
+  readonly deletes: readonly string[]
+  readonly puts: readonly Row[]
+} {
+  const puts = new RowMap()
+  const deletes = new Set<string>()
+  const ranges: Bounds[] = []
+  for (const change of changes) {
+    puts.apply(change)
+    if (change.type === 'Put') deletes.delete(change.key)
+    else if (change.type === 'Delete') deletes.add(change.key)
+    else if (isKeyBefore(change.from, change.to)) ranges.push(change)
+  }
+  return { ranges: merged(ranges), deletes: [...deletes], puts: puts.all() }
+}
+
+function merged(ranges: readonly Bounds[]): Bounds[] {
+  const disjoint: { from: string; to: string }[] = []
+  const sorted = ranges.toSorted((a, b) =>
+    a.from === b.from ? 0 : isKeyBefore(a.from, b.from) ? -1 : 1,
+  )
+  for (const { from, to } of sorted) {
+    const last = disjoint.at(-1)
+    if (last === undefined || isKeyBefore(last.to, from)) disjoint.push({ from, to })
+    else if (isKeyBefore(last.to, to)) last.to = to
+  }
+  return disjoint
 }

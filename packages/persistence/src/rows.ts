@@ -1,5 +1,5 @@
 import { PersistenceError } from './errors.ts'
-import type { RowRange, Write } from './store.ts'
+import { type RowRange, utf8Length, type Write } from './store.ts'
 
 /** The maximum size of a row's key in UTF-8. */
 export const ROW_KEY_BYTES_MAX = 1_024
@@ -16,7 +16,11 @@ export function refusalOf({ rows, expiresAt, fence, removes, state }: Write): st
     return `expiresAt must be whole epoch milliseconds, got ${expiresAt}`
   if (
     fence !== undefined &&
-    !(typeof fence.group === 'string' && Number.isSafeInteger(fence.generation))
+    !(
+      typeof fence.group === 'string' &&
+      Number.isSafeInteger(fence.generation) &&
+      fence.generation >= 0
+    )
   ) {
     return 'a fence needs a group and the generation that load returned'
   }
@@ -62,16 +66,6 @@ export function pageOf<T extends { readonly bytes: Uint8Array }>(
     if (page.length >= limit || bytes >= bytesMax) break
   }
   return page
-}
-
-/** The size of a well-formed string in UTF-8. */
-export function utf8Length(text: string): number {
-  let length = text.length
-  for (let i = 0; i < text.length; i++) {
-    const unit = text.charCodeAt(i)
-    if (unit >= 0x80) length += unit < 0x800 || (unit >= 0xd800 && unit < 0xe000) ? 1 : 2
-  }
-  return length
 }
 
 function isWellFormed(text: unknown): boolean {

@@ -204,8 +204,18 @@ export function bytesIn({ state, events, rows }: Pick<Write, 'state' | 'events' 
   for (const { bytes } of events) sum += bytes.length
   if (rows === undefined) return sum
   for (const change of rows) {
-    if (change.type === 'DeleteRange') sum += change.from.length + change.to.length
-    else sum += change.key.length + (change.type === 'Put' ? change.bytes.length : 0)
+    if (change.type === 'DeleteRange') sum += utf8Length(change.from) + utf8Length(change.to)
+    else sum += utf8Length(change.key) + (change.type === 'Put' ? change.bytes.length : 0)
   }
   return sum
+}
+
+/** The size of a well-formed string in UTF-8. */
+export function utf8Length(text: string): number {
+  let length = text.length
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i)
+    if (unit >= 0x80) length += unit < 0x800 || (unit >= 0xd800 && unit < 0xe000) ? 1 : 2
+  }
+  return length
 }

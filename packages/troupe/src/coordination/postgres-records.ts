@@ -4,7 +4,7 @@ import {
   type PostgresLayout,
   postgresMigrationSql,
 } from '@troupe/actor/spi'
-import { postgresLayout as entityLayout } from '@troupe/persistence/postgres'
+import { postgresLayout as entityLayout, postgresRowsLayout } from '@troupe/persistence/postgres'
 import { postgresLayout as keyLayout } from '@troupe/replicator/postgres'
 import pg from 'pg'
 import { TroupeError } from '../errors.ts'
@@ -106,4 +106,4 @@ const LAYOUT: PostgresLayout = {
   ],
 }
 
-const APP_LAYOUTS = [entityLayout, keyLayout, LAYOUT]
+const APP_LAYOUTS = [entityLayout, postgresRowsLayout, keyLayout, LAYOUT]

@@ -1,0 +1,62 @@
+import { createHash } from 'node:crypto'
+import * as lmdb from 'lmdb'
+import { ROW_KEY_BYTES_MAX } from './rows.ts'
+
+/** `lmdb` exports these, but its type declarations omit them. */
+const { bufferToKeyValue, keyValueToBuffer } = lmdb as unknown as {
+  readonly bufferToKeyValue: (bytes: Buffer) => unknown
+  readonly keyValueToBuffer: (key: unknown) => Buffer
+}
+
+/** The bytes that `lmdb` stores for a key. */
+export function encodedKey(key: string | readonly (string | number)[]): Buffer {
+  return keyValueToBuffer(key)
+}
+
+/** The bytes that start every key `[first, …]`. */
+export function prefixOf(first: string | number): Buffer {
+  return encodedKey([first, '']).subarray(0, -1)
+}
+
+/**
+ * Decodes a string that ends a key. `lmdb` escapes U+0000 to U+0004 only in strings of fewer than 64
+ * characters, but its decoder expects that of every string, and so splits or changes longer ones.
+ */
+export function textOfKey(bytes: Buffer): string {
+  if (isEscaped(bytes)) {
+    const text = bufferToKeyValue(bytes) as string
+    if (text.length < ESCAPED_LENGTH_LIMIT) return text
+  }
+  return bytes.toString('utf8', bytes[0] === STRING_MARK ? 1 : 0)
+}
+
+/** Decodes a key `[time, id]`. */
+export function timeAndIdOfKey(bytes: Buffer): [time: number, id: string] {
+  const time = bufferToKeyValue(Buffer.from(bytes.subarray(0, NUMBER_BYTES))) as number
+  return [time, textOfKey(bytes.subarray(NUMBER_BYTES + 1))]
+}
+
+/** Starts the keys of an entity's rows. A hash, because an id and a key together can exceed LMDB's limit. */
+export function rowPrefixOf(id: string): Buffer {
+  return createHash('sha256').update(id, 'utf16le').digest()
+}
+
+/** A row's key or a bound in UTF-8. A bound is cut one byte after the longest key, which keeps its order. */
+export function boundOf(key: string): Buffer {
+  return Buffer.from(key).subarray(0, ROW_KEY_BYTES_MAX + 1)
+}
+
+function isEscaped(bytes: Buffer): boolean {
+  for (let i = 0; i < bytes.length; i++) {
+    const byte = bytes[i] as number
+    if (byte < ESCAPE || (byte === ESCAPE && (bytes[++i] ?? Infinity) > ESCAPE)) return false
+  }
+  return true
+}
+
+export const ROW_PREFIX_BYTES = 32
+const NUMBER_BYTES = 9
+const ESCAPE = 4
+const ESCAPED_LENGTH_LIMIT = 64
+/** Precedes a string that is empty or starts with a control character. */
+const STRING_MARK = 27

@@ -1,0 +1,196 @@
+import { reasonOf } from '@troupe/actor'
+import { PersistenceError } from './errors.ts'
+import { netChanges } from './row-map.ts'
+import { isRowKey } from './rows.ts'
+import {
+  bytesIn,
+  type Encoded,
+  type Loaded,
+  type LoadFence,
+  type RowChange,
+  type Write,
+  type WriteOutcome,
+} from './store.ts'
+
+/** What a batch does about a lock of another transaction: waits briefly, skips the item, or waits. */
+export type Locks = 'Brief' | 'Skip' | 'Wait'
+
+/** A database function that takes a batch. */
+export interface Operation<Item, Result> {
+  readonly name: string
+  values(items: readonly Item[], locks: Locks): unknown[]
+  /** `replies` are the rows that the function returned for this item. */
+  result(item: Item, replies: readonly Reply[]): Result
+  refused(error: unknown): Result
+}
+
+/** Each function returns some of these columns. A `bigint` arrives as text: the server may round floats. */
+export interface Reply {
+  readonly place: number
+  readonly is_locked?: boolean
+  readonly revision: string
+  readonly epoch: string
+  readonly generation: string | null
+  readonly state: Uint8Array | null
+  readonly version: number
+  readonly state_revision: string
+  readonly key_index: number
+  readonly bytes: Uint8Array | null
+}
+
+export const LOADS: Operation<
+  { readonly id: string; readonly epoch: number; readonly fence: LoadFence | undefined },
+  Loaded
+> = {
+  name: 'load_records',
+  values: (loads, locks) => [
+    locks,
+    JSON.stringify(
+      loads.map(({ id, epoch, fence }, place) => ({
+        place,
+        id,
+        epoch,
+        grp: fence?.group,
+        claims: fence === undefined || fence.claimsId,
+      })),
+    ),
+  ],
+  result({ epoch, fence }, replies) {
+    const reply = replies[0] as Reply
+    if (Number(reply.epoch) > epoch) return { type: 'Fenced', epoch: Number(reply.epoch) }
+    const { state: bytes, version } = reply
+    const state =
+      bytes === null ? undefined : { bytes, version, revision: Number(reply.state_revision) }
+    const generation = fence && { generation: Number(reply.generation) }
+    return { type: 'Loaded', revision: Number(reply.revision), state, ...generation }
+  },
+  refused(error) {
+    throw invalidQuery(error)
+  },
+}
+
+export const WRITES: Operation<Write, WriteOutcome> = {
+  name: 'write_records',
+  values(writes, locks) {
+    const data = new Data(writes.reduce((sum, write) => sum + bytesIn(write), 0))
+    const pack = ({ bytes, version }: Encoded): number[] => [data.add(bytes), bytes.length, version]
+    const items = writes.map((write, place) => {
+      const { state, events, tags, fence, rows } = write
+      const item = {
+        place,
+        id: write.id,
+        epoch: write.epoch,
+        base: write.after,
+        due: write.dueAt,
+        expires: write.expiresAt,
+        forget: write.forgetUpTo || undefined,
+        tags: tags.length > 0 ? tags.map(wellFormed) : undefined,
+        deletes: state === null || undefined,
+        state: state ? pack(state) : undefined,
+        events: events.length > 0 ? events.flatMap(pack) : undefined,
+        grp: fence?.group,
+        gen: fence?.generation,
+        removes: write.removes === true || undefined,
+      }
+      return rows === undefined || rows.length === 0 ? item : { ...item, ...packRows(rows, data) }
+    })
+    return [locks, JSON.stringify(items), groupsToLock(writes), data.bytes]
+  },
+  result({ epoch }, [reply]) {
+    if (reply === undefined) return { type: 'Written' }
+    if (Number(reply.epoch) > epoch) return { type: 'Fenced', epoch: Number(reply.epoch) }
+    const generation = reply.generation !== null && { generation: Number(reply.generation) }
+    return { type: 'Conflict', revision: Number(reply.revision), ...generation }
+  },
+  refused: (error) => ({
+    type: 'Refused',
+    reason: `PostgreSQL rejected the change: ${reasonOf(error)}; check its id, tags and size`,
+  }),
+}
+
+export const GETS: Operation<
+  { readonly id: string; readonly keys: readonly string[] },
+  readonly (Uint8Array | undefined)[]
+> = {
+  name: 'read_rows',
+  values: (gets) => [
+    JSON.stringify(
+      gets.map(({ id, keys }, place) => ({
+        place,
+        id,
+        keys: keys.map((key) => (isRowKey(key) ? Buffer.from(key).toString('hex') : null)),
+      })),
+    ),
+  ],
+  result({ keys }, replies) {
+    const values = keys.map((): Uint8Array | undefined => undefined)
+    for (const reply of replies) values[reply.key_index] = reply.bytes ?? undefined
+    return values
+  },
+  refused(error) {
+    throw invalidQuery(error)
+  },
+}
+
+export function invalidQuery(cause: unknown): PersistenceError {
+  return new PersistenceError(
+    'INVALID_ID',
+    `PostgreSQL rejected the id or query: ${reasonOf(cause)}; correct it`,
+    { cause },
+  )
+}
+
+/** All values of a batch in one binary parameter: an array of bytea would travel as hexadecimal text. */
+class Data {
+  readonly #buffer: Buffer
+  #end = 0
+
+  constructor(bytesMax: number) {
+    this.#buffer = Buffer.allocUnsafe(bytesMax)
+  }
+
+  get bytes(): Buffer {
+    return this.#buffer.subarray(0, this.#end)
+  }
+
+  /** Returns the start, counted from 1. */
+  add(bytes: Uint8Array): number {
+    this.#buffer.set(bytes, this.#end)
+    this.#end += bytes.length
+    return this.#end - bytes.length + 1
+  }
+
+  addText(text: string): [start: number, length: number] {
+    const length = this.#buffer.write(text, this.#end)
+    this.#end += length
+    return [this.#end - length + 1, length]
+  }
+}
+
+function packRows(changes: readonly RowChange[], data: Data): Record<string, number[]> {
+  const { ranges, deletes, puts } = netChanges(changes)
+  return {
+    ranges: ranges.flatMap(({ from, to }) => [...data.addText(from), ...data.addText(to)]),
+    drops: deletes.flatMap((key) => data.addText(key)),
+    puts: puts.flatMap(({ key, bytes }) => [...data.addText(key), data.add(bytes), bytes.length]),
+  }
+}
+
+/** The groups in which `writes` may create a record (shared lock) or remove one (exclusive lock), as JSON. */
+function groupsToLock(writes: readonly Write[]): string | null {
+  const groups = new Map<string, boolean>()
+  for (const { fence, after, removes } of writes) {
+    if (fence === undefined) continue
+    if (removes === true) groups.set(fence.group, true)
+    else if (after === 0 && !groups.has(fence.group)) groups.set(fence.group, false)
+  }
+  if (groups.size === 0) return null
+  return JSON.stringify(
+    Array.from(groups, ([name, isExclusive]) => ({ name, is_exclusive: isExclusive })),
+  )
+}
+
+/** Replaces lone surrogates, as encoding a searched tag in UTF-8 does. */
+function wellFormed(tag: unknown): string {
+  return String(tag).replaceAll(/\p{Cs}/gu, '\uFFFD')
+}
