@@ -49,20 +49,29 @@ interface Head {
   readonly isKept?: boolean
 }
 
-/** A write whose values are ranges of `Commit.records`. */
-export interface Change extends Omit<
-  Write,
-  'events' | 'state' | 'rows' | 'removes' | 'forgetUpTo' | 'fence'
-> {
-  readonly fence: Write['fence']
-  readonly events: readonly Range[]
-  readonly state: Range | null | undefined
+/** A write whose values are ranges of `Commit.records`. A tuple, because JSON without names is faster. */
+export type Change = readonly [
+  id: string,
+  epoch: number,
+  after: number,
+  tags: readonly string[],
+  /** An empty list keeps the stored state. */
+  state: Range | readonly [] | null,
+  group: string | null,
+  generation: number,
+  more: MoreChanges,
+]
+
+/** The parts that many writes lack. */
+interface MoreChanges extends Pick<Write, 'dueAt' | 'expiresAt'> {
+  readonly events: readonly Range[] | undefined
+  /** The bounds of the keys of the events to forget. */
+  readonly forgets: Bounds | undefined
   readonly rows: readonly PackedRowChange[] | undefined
   /** For a removal: the bounds of the keys of the entity's rows and events. */
   readonly removes: { readonly rows: Bounds; readonly events: Bounds } | undefined
-  /** The bounds of the keys of the events to forget. */
-  readonly forgets: Bounds | undefined
 }
+
 export type PackedRowChange =
   | readonly [type: 'Put', key: Range, value: Range]
   | readonly [type: 'Delete', key: Range]
@@ -155,12 +164,12 @@ export function serveCommits(
   const noExtras: Extras = [0, null]
   const noHead: Head = { revision: 0, epoch: 0, tags: [] }
 
-  function groupOf(fence: { readonly group: string } | undefined): Group {
-    return (fence && groups.get(fence.group)) ?? { epoch: 0, generation: 0 }
+  function groupOf(name: string | null): Group {
+    return (name === null ? undefined : groups.get(name)) ?? { epoch: 0, generation: 0 }
   }
 
   function claim({ id, epoch, fence }: Claim): null {
-    const group = groupOf(fence)
+    const group = groupOf(fence?.group ?? null)
     if (epoch < group.epoch) return null
     if (fence !== undefined && epoch > group.epoch) groups.putSync(fence.group, { ...group, epoch })
     const head = heads.get(id)
@@ -174,45 +183,45 @@ export function serveCommits(
 
   /** The group stands in for an absent record. */
   function apply(change: Change, records: Uint8Array): WriteOutcome | null {
-    const { id, epoch, after, state, fence } = change
+    const [id, epoch, after, newTags, state, groupName, fenceGeneration, more] = change
     const found = heads.get(id)
     const head = found ?? noHead
-    const group = found === undefined ? groupOf(fence) : undefined
+    const group = found === undefined ? groupOf(groupName) : undefined
     const newest = (group ?? head).epoch
     if (epoch < newest) return { type: 'Fenced', epoch: newest }
     if (after !== head.revision) return { type: 'Conflict', revision: head.revision }
     const before = (found && extras.get(id)) ?? noExtras
     const generation = group?.generation ?? before[0]
-    if (fence !== undefined) {
-      if (group !== undefined && fence.generation !== generation)
+    if (groupName !== null) {
+      if (group !== undefined && fenceGeneration !== generation)
         return { type: 'Conflict', revision: 0, generation }
-      if (fence.generation < generation) return { type: 'Conflict', revision: head.revision }
+      if (fenceGeneration < generation) return { type: 'Conflict', revision: head.revision }
     }
     if (state === null) states.removeSync(id)
-    else if (state !== undefined) states.putSync(id, records.subarray(...state))
-    const kept = state === null ? [] : change.tags
+    else if (state.length === 2) states.putSync(id, records.subarray(...state))
+    const kept = state === null ? [] : newTags
     setTags(id, head.tags, kept)
-    if (change.removes !== undefined && fence !== undefined) {
-      removeRange(rows, change.removes.rows, records)
-      removeEvents(change.removes.events, records)
+    if (more.removes !== undefined && groupName !== null) {
+      removeRange(rows, more.removes.rows, records)
+      removeEvents(more.removes.events, records)
       setDue(id, undefined)
       setExtras(id, before, noExtras)
       heads.removeSync(id)
-      const last = groupOf(fence)
+      const last = groupOf(groupName)
       const next = { epoch: Math.max(last.epoch, epoch), generation: last.generation + 1 }
-      groups.putSync(fence.group, next)
+      groups.putSync(groupName, next)
       return null
     }
     let at = after
-    for (const event of change.events) events.putSync([id, ++at], records.subarray(...event))
-    if (change.forgets !== undefined) removeEvents(change.forgets, records)
-    for (const row of change.rows ?? []) {
+    for (const event of more.events ?? []) events.putSync([id, ++at], records.subarray(...event))
+    if (more.forgets !== undefined) removeEvents(more.forgets, records)
+    for (const row of more.rows ?? []) {
       if (row[0] === 'Put') rows.putSync(records.subarray(...row[1]), records.subarray(...row[2]))
       else if (row[0] === 'Delete') rows.removeSync(records.subarray(...row[1]))
       else removeRange(rows, row[1], records)
     }
-    setDue(id, change.dueAt)
-    setExtras(id, before, [generation, change.expiresAt ?? null])
+    setDue(id, more.dueAt)
+    setExtras(id, before, [generation, more.expiresAt ?? null])
     heads.putSync(id, {
       revision: Math.max(at, after + 1),
       epoch,
@@ -282,7 +291,7 @@ export function serveCommits(
         commits.push(next.message as Commit)
       return commits.map(({ changes, records }) =>
         (JSON.parse(changes) as (Change | Claim)[]).map((change) =>
-          'after' in change ? apply(change, records) : claim(change),
+          'id' in change ? claim(change) : apply(change, records),
         ),
       )
     }

@@ -116,28 +116,28 @@ function commitOf(items: readonly (Write | Claim)[]): Commit {
 }
 
 function changeOf(write: Write, records: Records): Change {
-  const { id, epoch, after, forgetUpTo, tags, dueAt, expiresAt, fence } = write
-  return {
-    id,
-    epoch,
-    after,
-    tags,
-    dueAt,
-    expiresAt,
-    fence,
-    events: write.events.map((event, i) => records.addStored(event, after + i + 1)),
-    state: write.state && records.addStored(write.state, revisionAfter(write)),
+  const { id, epoch, after, state, events, forgetUpTo, tags, fence, rows } = write
+  const packed =
+    state === undefined ? ([] as const) : state && records.addStored(state, revisionAfter(write))
+  const more = {
+    dueAt: write.dueAt,
+    expiresAt: write.expiresAt,
+    events:
+      events.length > 0
+        ? events.map((event, i) => records.addStored(event, after + i + 1))
+        : undefined,
     forgets: forgetUpTo > 0 ? eventBounds(id, forgetUpTo + 1, records) : undefined,
-    rows: write.rows?.length ? packRows(id, write.rows, records) : undefined,
+    rows: rows !== undefined && rows.length > 0 ? packRows(id, rows, records) : undefined,
     removes: write.removes === true ? removalOf(id, records) : undefined,
   }
+  return [id, epoch, after, tags, packed, fence?.group ?? null, fence?.generation ?? 0, more]
 }
 
 function eventBounds(id: string, end: number, records: Records): Bounds {
   return [records.add(encodedKey([id, 0])), records.add(encodedKey([id, end]))]
 }
 
-function removalOf(id: string, records: Records): Change['removes'] {
+function removalOf(id: string, records: Records): { rows: Bounds; events: Bounds } {
   const prefix = rowPrefixOf(id)
   // No key in UTF-8 starts with this byte.
   const rows = [records.add(prefix), records.add(prefix, Uint8Array.of(0xff))] as const

@@ -74,10 +74,9 @@ export const WRITES: Operation<Write, WriteOutcome> = {
   values(writes, locks) {
     const data = new Data(writes.reduce((sum, write) => sum + bytesIn(write), 0))
     const pack = ({ bytes, version }: Encoded): number[] => [data.add(bytes), bytes.length, version]
-    const items = writes.map((write, place) => {
+    const items = writes.map((write) => {
       const { state, events, tags, fence, rows } = write
       const item = {
-        place,
         id: write.id,
         epoch: write.epoch,
         base: write.after,
@@ -88,7 +87,10 @@ export const WRITES: Operation<Write, WriteOutcome> = {
         deletes: state === null || undefined,
         state: state ? pack(state) : undefined,
         events: events.length > 0 ? events.flatMap(pack) : undefined,
-        grp: fence?.group,
+        grp:
+          locks !== 'Brief' || write.after === 0 || write.removes === true
+            ? fence?.group
+            : undefined,
         gen: fence?.generation,
         removes: write.removes === true || undefined,
       }

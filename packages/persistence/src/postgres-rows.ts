@@ -59,9 +59,18 @@ const TRIGGER_FUNCTIONS = `
     end $function$;
     revoke execute on function SCHEMA.reindex_tags, SCHEMA.erase_rows from public`
 
-/** Changes only the catalog. The functions of version 3 leave both columns as they are. */
+/**
+ * Changes only the catalog. The functions of version 3 leave both columns as they are. Records that are
+ * inserted without an earlier claim would fill their pages, and leave no room for heap-only updates.
+ */
 const ALTER_ENTITIES = `
     alter table SCHEMA.entities add column generation bigint, add column expires_at bigint;
+    if not exists (
+      select from pg_class c, unnest(c.reloptions) as setting
+      where c.reltype = pg_typeof(null::SCHEMA.entities) and setting like 'fillfactor=%'
+    ) then
+      alter table SCHEMA.entities set (fillfactor = 85);
+    end if;
     drop trigger index_tags on SCHEMA.entities;
     create trigger index_tags after insert or delete or update of id, tags, is_kept on SCHEMA.entities
       for each row execute function SCHEMA.reindex_tags();
@@ -212,7 +221,8 @@ const CHANGE_ROWS = `owner := ${hashOf('w.id')};
 /**
  * Returns the writes that were not stored. Values are ranges of `data`: a state is [start, length, version],
  * and events are a sequence of such triples. `groups` lists the groups in which a record may be created or
- * removed. The first update is the usual case, and fires no trigger.
+ * removed. The first update is the usual case, and fires no trigger. It needs no group, so the first attempt
+ * omits the name; if the record then turns out to be absent, the write is reported as locked and sent again.
  */
 const WRITE = postgresFunction(
   'write_records',
@@ -229,14 +239,16 @@ const WRITE = postgresFunction(
         end loop;
       end if;
       <<items>> for w in
-        select place, id, epoch, base, due, expires, forget, events, grp, gen, removes, ranges, drops, puts,
+        select n::int - 1 as place, id, epoch, base, due, expires, forget, events, grp, gen, removes, ranges, drops, puts,
           coalesce(tags, '{}') as tags, deletes is null as is_kept,
           base + greatest(cardinality(events) / 3, 1) as revision,
           substr(data, state[1], state[2]) as state, state[3] as version
-        from json_to_recordset(writes) as c (place int, id text, epoch bigint, base bigint, due bigint,
-          expires bigint, forget bigint, tags text[], deletes boolean, state int[], events int[],
-          grp text, gen bigint, removes boolean, ranges int[], drops int[], puts int[])
-        order by id collate "C", place
+        from rows from (json_to_recordset(writes) as (id text, epoch bigint, base bigint, due bigint,
+            expires bigint, forget bigint, tags text[], deletes boolean, state int[], events int[],
+            grp text, gen bigint, removes boolean, ranges int[], drops int[], puts int[]))
+          with ordinality as c (id, epoch, base, due, expires, forget, tags, deletes, state, events,
+            grp, gen, removes, ranges, drops, puts, n)
+        order by id collate "C", n
       loop
         ${skipLocked('(w.base = 0 or w.removes)')};
         if w.base > 0 then
@@ -255,6 +267,8 @@ const WRITE = postgresFunction(
               if w.grp is not null then
                 select 0::bigint as revision, epoch, generation, null::bigint as expires_at
                   into e from SCHEMA.entity_groups where name = w.grp;
+              elsif w.gen is not null then
+                ${REPORT_LOCKED};
               end if;
               e.revision := 0;
               e.epoch := coalesce(e.epoch, 0);
