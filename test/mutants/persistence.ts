@@ -6,6 +6,7 @@ const states = ['test/persistence/durable-state.test']
 const events = ['test/persistence/event-sourced.test']
 const memory = ['test/persistence/memory-store.test']
 const postgres = ['test/processes/postgres-store.test']
+const postgresRows = ['test/processes/postgres-rows.test']
 const lmdb = ['test/processes/persistence-lmdb-store.test']
 
 /** What actors have in a store, and who may change it. */
@@ -118,15 +119,15 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'a store in memory lets an older owner write',
     file: at('memory-store'),
-    search: '      if (write.epoch < entity.epoch) return',
-    replacement: '      if (write.epoch < entity.epoch - 1e9) return',
+    search: '  const newest = (entity ?? group).epoch\n',
+    replacement: '  const newest = 0\n',
     tests: memory,
   },
   {
     name: 'PostgreSQL lets an older owner write',
-    file: at('postgres-tables'),
-    search: ' and e.epoch <= w.epoch;',
-    replacement: ';',
+    file: at('postgres-rows'),
+    search: 'revision = w.base and epoch <= w.epoch and',
+    replacement: 'revision = w.base and',
     tests: postgres,
   },
   {
@@ -139,8 +140,64 @@ export const persistenceMutants: readonly Mutant[] = [
   {
     name: 'LMDB lets an older owner write',
     file: at('lmdb-tables'),
-    search: "    if (epoch < head.epoch) return { type: 'Fenced', epoch: head.epoch }\n",
+    search: "    if (epoch < newest) return { type: 'Fenced', epoch: newest }\n",
     replacement: '',
+    tests: lmdb,
+  },
+  {
+    name: 'group fence: in memory an older owner creates a record',
+    file: at('memory-store'),
+    search: '(entity ?? group).epoch',
+    replacement: 'entity?.epoch ?? 0',
+    tests: memory,
+  },
+  {
+    name: 'group fence: in memory a delayed write changes a re-created record',
+    file: at('memory-store'),
+    search: 'fence.generation < entity.generation',
+    replacement: 'false',
+    tests: memory,
+  },
+  {
+    name: 'group fence: in LMDB a removal keeps the generation',
+    file: at('lmdb-tables'),
+    search: 'last.generation + 1',
+    replacement: 'last.generation',
+    tests: lmdb,
+  },
+  {
+    name: 'group fence: in LMDB a removal forgets its epoch',
+    file: at('lmdb-tables'),
+    search: 'Math.max(last.epoch, epoch)',
+    replacement: 'last.epoch',
+    tests: lmdb,
+  },
+  {
+    name: 'group fence: in PostgreSQL a delayed write changes a re-created record',
+    file: at('postgres-rows'),
+    search: ' and (w.gen < generation) is not true',
+    replacement: '',
+    tests: postgres,
+  },
+  {
+    name: 'group fence: in PostgreSQL a creation does not lock its group',
+    file: at('postgres-rows'),
+    search: 'where name = g.name for share;',
+    replacement: 'where name = g.name;',
+    tests: postgresRows,
+  },
+  {
+    name: 'group fence: in PostgreSQL a removal takes a shared lock',
+    file: at('postgres-batches'),
+    search: 'groups.set(fence.group, true)',
+    replacement: 'groups.set(fence.group, false)',
+    tests: postgresRows,
+  },
+  {
+    name: 'LMDB lists an id under the first part of its tag',
+    file: at('lmdb-store'),
+    search: 'if (!isAmbiguous ||',
+    replacement: 'if (true ||',
     tests: lmdb,
   },
   {

@@ -150,8 +150,8 @@ export const shardReportMutants: readonly Mutant[] = [
     name: 'two persistent actors write over each other',
     report: 'actor-ts #1166',
     file: 'packages/persistence/src/memory-store.ts',
-    search: '      if (write.after !== entity.revision) return',
-    replacement: '      if (write.after > entity.revision) return',
+    search: '  if (after !== revision) return',
+    replacement: '  if (after > revision) return',
     tests: ['test/persistence/durable-state.test'],
   },
   {

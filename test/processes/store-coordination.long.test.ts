@@ -150,7 +150,7 @@ describe.skipIf(!programs)('a start on PostgreSQL', () => {
     await refused(url, () => node(as(url, 'app')), /permission denied.*troupe migrate --role/)
   })
 
-  it.each(['migrations', 'replica_migrations', 'coordination_migrations'])(
+  it.each(['migrations', 'row_migrations', 'replica_migrations', 'coordination_migrations'])(
     'refuses a newer version in %s before it migrates anything',
     async (table) => {
       const url = await newDatabase()

@@ -123,13 +123,16 @@ describe('a persistence file whose check takes many turns of the event loop', ()
 })
 
 it('persistence refuses a newer format, and a file of durable keys', async () => {
-  const [newer, keys] = [newPath(), newPath()]
-  const file = open({ path: newer })
-  file.openDB({ name: 'meta', encoding: 'json' }).putSync('format', { version: 3 })
-  await file.close()
+  for (const mark of ['format', 'extended-format']) {
+    const newer = newPath()
+    const file = open({ path: newer })
+    file.openDB({ name: 'meta', encoding: 'json' }).putSync(mark, { version: 4 })
+    await file.close()
+    await expectRefused(newer, (path) => fill.persistence(path), 'format version 4')
+  }
+  const keys = newPath()
   await fill.keys(keys)
 
-  await expectRefused(newer, (path) => fill.persistence(path), 'format version 3')
   await expectRefused(keys, (path) => fill.persistence(path), 'holds durable keys')
 })
 

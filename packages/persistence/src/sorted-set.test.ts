@@ -14,6 +14,8 @@ it('pages like a sorted array while chunks split and empty', () => {
 
   for (let after = -1; after < 10_100; after += 97) {
     expect(set.after(after, 700)).toEqual(sorted.filter((n) => n > after).slice(0, 700))
+    expect([...set.from(after)]).toEqual(sorted.filter((n) => n >= after))
+    expect([...set.before(after)]).toEqual(sorted.filter((n) => n < after).toReversed())
   }
   for (const n of model) set.delete(n)
   expect(set.isEmpty).toBe(true)
