@@ -105,6 +105,8 @@ export class Watchdog {
       'Exited',
       (node) => `called process.exit() on node ${node}`,
     )
+    // Waiting for the store is not the execution's doing.
+    Atomics.store(this.attribution.cells, CELL.token, 0)
     this.#finishWrites()
   }
 
