@@ -17,7 +17,7 @@ export const crashGuardMutants: readonly Mutant[] = [
   mutant(
     'crash guard: waiting for a CPU counts as blocking',
     'block-detector',
-    ' || suspect.ownMs < afterMs / 2',
+    ' || suspect.ownMs < ownMs',
     '',
   ),
   mutant(

@@ -47,8 +47,9 @@ describe('the block detector', () => {
     },
   )
 
-  it('blames an execution that has half a CPU just as early', () => {
-    expect(verdicts({ ms: 3_000, cpu: 0.5 })).toContain('Blocked 2000')
+  it('blames an execution that gets little CPU time before its node is evicted', () => {
+    expect(verdicts({ ms: 3_000, cpu: 0.25 })).toContain('Blocked 2000')
+    expect(verdicts({ ms: 4_000, cpu: 0.125 })).toContain('Blocked 3200')
   })
 
   it('adds up the callbacks of one execution while the event loop does not turn', () => {
@@ -70,7 +71,7 @@ describe('the block detector', () => {
       { ms: 60_000, intervalMs: 60_000, state: 'Waiting' },
       { ms: 200, state: 'Waiting' },
     ],
-    ['the thread waits for a CPU', { ms: 10_000, cpu: 0.02 }],
+    ['the thread waits for a CPU', { ms: 10_000, cpu: 0.01 }],
     ['the whole process is starved', { ms: 20_000, intervalMs: 1_000, state: 'Unknown' }],
     ['the inspector is open', { ms: 20_000, state: 'Waiting', isDebugged: true }],
     ['a native debugger has stopped the thread', { ms: 800 }, { ms: 20_000, state: 'Stopped' }],

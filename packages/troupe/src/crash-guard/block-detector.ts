@@ -22,16 +22,17 @@ export type Verdict = 'Slow' | 'Blocked' | 'Stuck'
 /**
  * Decides whether one execution blocks the event loop, from a sample every `intervalMs`. Pure.
  *
- * Only observed time counts, so a process pause adds at most two intervals. Half of that time must be the
- * execution's own: it computed, or waited for something other than a CPU.
+ * Only observed time counts, so a process pause adds at most two intervals. Part of that time must be the
+ * execution's own: it computed, or waited for something other than a CPU. That part is small enough to catch
+ * an endless loop that gets an eighth of a CPU before its node is evicted.
  *
  * The watchdog runs this function from its source text, so it must use nothing else from this module.
  */
 export function blockDetector(intervalMs: number): (sample: Sample) => Verdict | undefined {
-  const stages: readonly (readonly [Verdict, number])[] = [
-    ['Slow', 1_000],
-    ['Blocked', 2_000],
-    ['Stuck', 15_000],
+  const stages: readonly (readonly [verdict: Verdict, blockedMs: number, ownMs: number])[] = [
+    ['Slow', 1_000, 200],
+    ['Blocked', 2_000, 400],
+    ['Stuck', 15_000, 400],
   ]
   let last: Sample | undefined
   let suspect = { token: 0, blockedMs: 0, ownMs: 0, stage: 0 }
@@ -53,8 +54,8 @@ export function blockDetector(intervalMs: number): (sample: Sample) => Verdict |
     if (thread === undefined) suspect.ownMs += elapsedMs === stepMs ? stepMs : 0
     else if (thread.state === 'Waiting') suspect.ownMs += stepMs
     else suspect.ownMs += Math.min(stepMs, thread.cpuMs - (before.thread ?? thread).cpuMs)
-    const [verdict, afterMs = Infinity] = stages[suspect.stage] ?? []
-    if (suspect.blockedMs < afterMs || suspect.ownMs < afterMs / 2) return undefined
+    const [verdict, blockedMs = Infinity, ownMs = Infinity] = stages[suspect.stage] ?? []
+    if (suspect.blockedMs < blockedMs || suspect.ownMs < ownMs) return undefined
     suspect.stage++
     return verdict
   }
