@@ -45,7 +45,7 @@ export interface Write {
   /** When `due` lists the entity, in whole epoch milliseconds. Each write replaces it; undefined clears it. */
   readonly dueAt?: number | undefined
   /** Changes of the entity's rows, applied in order. Needs `PersistenceStore.rows`. */
-  readonly rows?: readonly RowChange[]
+  readonly rows?: readonly RowChange[] | undefined
   /** When `RowStore.expiring` lists the entity, in whole epoch milliseconds. Each write replaces it. */
   readonly expiresAt?: number | undefined
   /**
@@ -53,7 +53,7 @@ export interface Write {
    * group has no higher epoch and still has this generation. An existing record is changed only if it was
    * created in this generation or an earlier one.
    */
-  readonly fence?: { readonly group: string; readonly generation: number }
+  readonly fence?: { readonly group: string; readonly generation: number } | undefined
   /**
    * Erases the record with its events, rows, tags and index entries, and increments the generation of the
    * group. Needs `fence` and the state null.

@@ -1,4 +1,4 @@
-import type { Behavior } from '@troupe/actor'
+import type { ActorRef, Behavior } from '@troupe/actor'
 import { checkName, checkNames } from '@troupe/actor/spi'
 import { ShardingError } from './errors.ts'
 import { kafkaPartitionOf, type ShardId, shardOf } from './shard-id.ts'
@@ -39,6 +39,16 @@ export interface EntityType<in M> {
    * @internal
    */
   readonly isDaemon?: boolean
+  /**
+   * Called when an entity starts, before its behavior. `admits` then sees each message that is sent to the entity's
+   * id, in the sender's turn. One that it does not admit stays out of the mailbox.
+   *
+   * @internal
+   */
+  readonly intake?: (
+    entity: EntityContext,
+    self: ActorRef<never>,
+  ) => { admits(message: unknown): boolean }
 }
 
 /** What a type of entities may do otherwise. */

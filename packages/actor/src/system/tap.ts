@@ -125,3 +125,34 @@ export function withCarried<T>(system: ActorSystem, carried: unknown, send: () =
     tap.forwarding = outer
   }
 }
+
+/** The current observer context as headers that can be stored, if it has any and they are small. */
+export function traceOf(
+  actor: ActorRef<never>,
+  message: unknown,
+): Readonly<Record<string, string>> | undefined {
+  const { tap } = (actor as ActorCell).dispatcher
+  const headers = tap?.toHeaders(tap.told(actor, message))
+  if (typeof headers !== 'object' || headers === null) return undefined
+  if (![Object.prototype, null].includes(Object.getPrototypeOf(headers) as object)) return undefined
+  let room = TRACE_LENGTH_MAX
+  const fitting = Object.entries(headers).filter(([name, text]) => {
+    const length = typeof text === 'string' ? name.length + text.length : Infinity
+    return length <= room && (room -= length) >= 0
+  })
+  return fitting.length > 0 ? Object.fromEntries(fitting) : undefined
+}
+
+/** Runs `work` as the observer's handling of `message`, which was told to `actor` with `carried`. */
+export function handleObserved(
+  actor: ActorRef<never>,
+  message: unknown,
+  carried: unknown,
+  work: () => unknown,
+): unknown {
+  const { observer } = (actor as ActorCell).system
+  if (observer?.handling === undefined) return work()
+  return observer.handling(message, actor, carried, work)
+}
+
+const TRACE_LENGTH_MAX = 512

@@ -8,10 +8,12 @@ import { ActorCell, type Gate, mailboxSize, Special, stopAfterMailbox } from '@t
 export class EntityCell extends ActorCell {
   /** The direct message that was handled last, in case the handler stashes it. */
   direct: unknown = undefined
+  intake: { admits(message: unknown): boolean } | undefined = undefined
   /** Whether routed messages may be unhandled; or the marker queued behind them. */
   private routed: boolean | Gate = false
 
   route(message: unknown): void {
+    if (this.intake?.admits(message) === false) return
     const { tap } = this.dispatcher
     this.routed = true
     if (tap === null) this.enqueue(message)

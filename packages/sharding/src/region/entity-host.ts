@@ -19,7 +19,7 @@ import {
   withCarried,
 } from '@troupe/actor/spi'
 import { HeldMessages } from '@troupe/cluster/spi'
-import type { EntityType } from '../entity-type.ts'
+import type { EntityContext, EntityType } from '../entity-type.ts'
 import type { Environment } from '../environment.ts'
 import type { Envelope } from '../messages.ts'
 import { passivationBy } from '../passivation/passivation-order.ts'
@@ -211,18 +211,18 @@ export class EntityHost<M> {
   #start(entityId: string, shard: ShardId, epoch: number): Entity {
     const region = this.#context.self
     const type = this.#type
-    const behavior = Behaviors.setup<M>((context) =>
-      type.behavior({
-        id: entityId,
-        typeName: type.name,
-        shard,
-        epoch,
-        passivate: () => region.tell({ type: 'Passivate', entityId, ref: context.self }),
-      }),
-    )
+    const contextOf = (self: ActorRef<never>): EntityContext => ({
+      id: entityId,
+      typeName: type.name,
+      shard,
+      epoch,
+      passivate: () => region.tell({ type: 'Passivate', entityId, ref: self }),
+    })
+    const behavior = Behaviors.setup<M>(({ self }) => type.behavior(contextOf(self)))
     const patient = gated(behavior, this.#gatekeeper)
     const name = nameFor(entityId)
     const ref = this.#context.spawn(patient, name, this.#spawnOptions) as EntityCell
+    ref.intake = type.intake?.(contextOf(ref), ref)
     this.#context.watch(ref)
     const entity = this.#entities.started(entityId, shard, ref)
     const tooMany = this.#entities.makeRoomFor(entity, hasPendingWork)
