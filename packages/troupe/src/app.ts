@@ -79,6 +79,8 @@ export interface App<E = Entities, Deps = unknown> {
   readonly durableKeys?: readonly string[]
   /** Opens replicated keys to `troupe/edge` clients. Default: closed. */
   readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
+  /** How many reminders and sends a node runs at once. Default 256. */
+  readonly workConcurrency?: number
   /** Runs on each node when it starts: spawn other actors here. */
   setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
   /** Returns the app's own routes, which `troupe dev` and `troupe start` serve. */
@@ -119,7 +121,10 @@ export function checkApp(value: unknown): asserts value is App {
       taken.add(name)
     }
   }
-  const { deps = {}, durableKeys = [] } = app
+  const { deps = {}, durableKeys = [], workConcurrency = 1 } = app
+  if (!Number.isSafeInteger(workConcurrency) || workConcurrency < 1) {
+    throw invalid(`workConcurrency must be a whole number of at least 1, got ${workConcurrency}`)
+  }
   if (typeof deps !== 'object' || Object.values(deps).some((each) => typeof each !== 'function')) {
     throw invalid('deps must hold one factory for each dependency: { mailer: (node) => … }')
   }
@@ -139,6 +144,7 @@ const OPTIONS: Readonly<Record<keyof App, true>> = {
   deps: true,
   durableKeys: true,
   edge: true,
+  workConcurrency: true,
   setup: true,
   http: true,
 }

@@ -21,6 +21,8 @@ export interface Self<State, Reminder extends string = string, Deps = unknown> {
   readonly data: DistributedData
   /** This node's dependencies, from `defineApp`. */
   readonly deps: Deps
+  /** Aborts when the changes of this run can no longer be committed: after a timeout, a throw or a failover. */
+  readonly signal: AbortSignal
   /** Milliseconds since 1970. */
   now(): number
   /** A random UUID. */

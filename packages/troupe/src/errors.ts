@@ -3,6 +3,7 @@ export type TroupeErrorCode =
   | 'BAD_REQUEST'
   | 'CALL_CYCLE'
   | 'CALL_ENDED'
+  | 'CALL_ENDS_NODE'
   | 'CALL_EXPIRED'
   | 'CALL_TIMED_OUT'
   | 'FORBIDDEN'

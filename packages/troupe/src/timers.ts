@@ -1,5 +1,5 @@
 import type { ActorSystem, Platform, TimerTask } from '@troupe/actor'
-import { timerTask } from '@troupe/actor/spi'
+import { detached, timerTask } from '@troupe/actor/spi'
 
 /** Clocks and timers for code outside of actors. No timer outlives the system. */
 export class Timers {
@@ -7,6 +7,8 @@ export class Timers {
   /** Each with what to do if the system terminates first. */
   readonly #running = new Map<TimerTask, (() => void) | undefined>()
   #isStopped = false
+  /** When stored work began in this turn of the event loop, and the end of that turn. */
+  #slice: { readonly startedAt: number; readonly end: Promise<void> } | undefined
 
   constructor(system: ActorSystem) {
     this.#platform = system.platform
@@ -55,6 +57,19 @@ export class Timers {
     }
   }
 
+  /** Whether stored work has had its share of this turn of the event loop. If so, await `yield` and ask again. */
+  mustYield(): boolean {
+    const startedAt = this.elapsed()
+    if (this.#slice !== undefined) return startedAt - this.#slice.startedAt > SLICE_MS
+    const end = detached(() => this.sleep(0).then(() => void (this.#slice = undefined)))
+    this.#slice = { startedAt, end }
+    return false
+  }
+
+  async yield(): Promise<void> {
+    await this.#slice?.end
+  }
+
   /** The pause of a polling loop, which a test that skips idle time may lengthen. */
   idle(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.after(delayMs, resolve, resolve, 'FireOnce'))
@@ -74,3 +89,5 @@ export class Timers {
     })
   }
 }
+
+const SLICE_MS = 10

@@ -98,6 +98,7 @@ export async function inspect(
   }
   const entity = await client.request<Inspection>(entityPath(type, id))
   if (options.json) return printJson(entity)
+  const { running, waitingCalls } = entity
   const state =
     'state' in entity
       ? show(entity.state, { depth: null })
@@ -105,6 +106,10 @@ export async function inspect(
   printTable([
     ['node', entity.node],
     ['state', entity.isStored ? state : `${state} (initial state, not stored)`],
+    ...(running
+      ? [['running', `${running.name}, since ${new Date(running.startedAt).toISOString()}`]]
+      : []),
+    ...(waitingCalls ? [['waiting calls', String(waitingCalls)]] : []),
     ['reminders', String(entity.reminderCount)],
     ...entity.reminders.map(pendingRow),
     ['outbox', String(entity.outboxCount)],

@@ -8,17 +8,22 @@ import {
   type CallKey,
   type Command,
   digest,
+  HOLDER_CHECK_MS,
   IDEMPOTENCY_KEY,
   KEY_RETENTION_MS,
+  type Outcome,
   type Reply,
   type Request,
+  seriesOf,
+  UNTIL_RELEASED,
 } from './protocol.ts'
 import { toError } from './failure.ts'
-import { qualified, type Send } from './record.ts'
+import { qualified, type Target } from './record.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
 import { decode, encode } from '../values.ts'
 import type { AppMetrics } from './metrics.ts'
+import type { Batch, Release } from './work/outbox.ts'
 import type { Timers } from '../timers.ts'
 
 export interface StartedType {
@@ -39,6 +44,9 @@ interface OpenCall {
 export class Caller {
   /** By type name, and by the key in `entities` where that differs. */
   readonly types: Map<string, StartedType> = new Map()
+  /** Calls that start now come from the app's `setup`. */
+  isInSetup = true
+  readonly #system: ActorSystem
   readonly #uid: string
   readonly #timers: Timers
   readonly #metrics: AppMetrics
@@ -48,6 +56,7 @@ export class Caller {
   #sequence = 0
 
   constructor(system: ActorSystem, timers: Timers, metrics: AppMetrics) {
+    this.#system = system
     this.#uid = system.uid
     this.#timers = timers
     this.#metrics = metrics
@@ -92,13 +101,16 @@ export class Caller {
     return { type: definition.name, id, method, args, timeoutMs, signal: options?.signal, key }
   }
 
-  /** Resolves with the method's result once that is durable. */
+  /** Resolves with the method's result once that is durable; for a batch of sends, with the reply. */
   async send(request: Request): Promise<unknown> {
-    const { type, id, method, args, timeoutMs, signal, key, chain } = request
+    const { type, id, method, args, timeoutMs, signal, key, chain, attemptKey, more } = request
     const ref = this.ref(type, id)
     const timers = this.#timers
-    const metrics = this.#metrics.methods.get(type)?.get(method)
-    const target = qualified(type, id)
+    const isBatch = more !== undefined
+    const metrics = isBatch ? undefined : this.#metrics.methods.get(type)?.get(method)
+    // Calls can overtake a batch, so batches have a session of their own.
+    const target = isBatch ? `${qualified(type, id)}\0` : qualified(type, id)
+    const isSetup = request.isSetup ?? this.isInSetup
     const sequence = ++this.#sequence
     const startedAt = timers.elapsed()
     const deadline = timers.now() + timeoutMs
@@ -112,8 +124,8 @@ export class Caller {
     const open = this.#open.get(target) ?? []
     if (open.push(call) === 1) this.#open.set(target, open)
     if (!this.#isResending) void detached(() => this.#resend())
-    const create = (replyTo: ActorRef<Reply>): Call =>
-      (call.message = {
+    const create = (replyTo: ActorRef<Reply>): Call => {
+      let message: Call = {
         type: 'Call',
         method,
         args,
@@ -125,7 +137,12 @@ export class Caller {
         key,
         chain,
         replyTo,
-      })
+      }
+      if (attemptKey !== undefined) message = { ...message, attemptKey }
+      if (isSetup) message = { ...message, isSetup }
+      return (call.message = isBatch ? this.#asBatch(message, request) : message)
+    }
+    let troubleSince: number | undefined
     let reason: string | undefined
     try {
       for (let leftMs = timeoutMs; leftMs > 0;) {
@@ -134,19 +151,25 @@ export class Caller {
           reply = await ref.ask(create, { timeoutMs: leftMs, signal })
         } catch (error) {
           signal?.throwIfAborted()
-          this.#checkRetryable(error, request, call.attempts > 1)
+          this.#checkRetryable(error, request, isBatch || call.attempts > 1)
           if (error.code !== 'ASK_TIMED_OUT') reason = error.message
         }
         if (call.attempts > 1 && reply?.type !== 'Retry' && reply?.isVolatile) reply = undefined
+        if (isBatch && reply !== undefined && reply.type !== 'Retry') return reply
         if (reply?.type === 'Result') return decode(reply.value)
         if (reply?.type === 'Failure') throw toError(reply)
         reason = reply?.reason ?? reason
         call.message = undefined
         leftMs = startedAt + timeoutMs - timers.elapsed()
-        await timers.sleep(
-          Math.max(Math.min(10 * 2 ** call.attempts, PAUSE_MS_MAX, leftMs), 0),
-          signal,
-        )
+        let pauseMs = Math.min(10 * 2 ** call.attempts, PAUSE_MS_MAX)
+        if (isBatch) {
+          // A batch waits for a busy target for as long as it takes, but reports a fault that lasts.
+          troubleSince = reply?.isBusy ? undefined : (troubleSince ?? timers.elapsed())
+          if (timers.elapsed() - (troubleSince ?? Infinity) >= CALL_TIMEOUT_MS)
+            throw new Error(reason ?? 'the entity did not reply')
+          pauseMs *= 0.5 + 1.5 * this.#system.platform.random.next()
+        }
+        await timers.sleep(Math.max(Math.min(pauseMs, leftMs), 0), signal)
         leftMs = Math.floor(startedAt + timeoutMs - timers.elapsed())
         call.resendAt = timers.elapsed() + RESEND_MS
       }
@@ -178,23 +201,74 @@ export class Caller {
       for (const call of [...this.#open.values()].flat()) {
         if (call.message === undefined || call.resendAt > now) continue
         call.resendAt = now + RESEND_MS * Math.min(call.attempts++, 3)
-        call.ref.tell({ ...call.message, isRetry: true })
+        const repeat = { ...call.message, isRetry: true }
+        if (repeat.more === undefined) call.ref.tell(repeat)
+        else call.ref.tell({ ...repeat, more: [], deadline: this.#timers.now() + CALL_TIMEOUT_MS })
       }
     }
     this.#isResending = false
   }
 
-  /** Tells targets to forget these sends. If that message is lost, the target keeps their receipts. */
-  release(sends: readonly Send[]): void {
-    const targets = new Map<string, { send: Send; keys: string[] }>()
-    for (const send of sends) {
-      const name = qualified(send.type, send.id)
-      const target = targets.get(name) ?? { send, keys: [] }
-      target.keys.push(send.callId)
-      targets.set(name, target)
+  /** Attempts a batch of the entity `holder`. With a `reason`, the send after the delivered ones has failed. */
+  async deliver(
+    { type, id, sends, isInherited, isSetup }: Batch,
+    holder: string,
+    signal: AbortSignal,
+  ): Promise<{ readonly delivered: number; readonly reason: string | undefined }> {
+    const [{ callId, method, args, trace }, ...more] = sends
+    const startedAt = this.#timers.elapsed()
+    const checkAt = this.#timers.now() + HOLDER_CHECK_MS
+    const key = { id: callId, until: UNTIL_RELEASED, holder, checkAt }
+    let [delivered, reason]: [number, string | undefined] = [0, undefined]
+    try {
+      const timeoutMs = BATCH_WAIT_MS + 2 * this.type(type).definition.methodTimeoutMs
+      const request = { type, id, method, args, trace, more, key, timeoutMs, signal, isSetup }
+      const reply = (await this.send({ ...request, isRetry: isInherited })) as Outcome & {
+        readonly delivered?: number
+      }
+      delivered = reply.delivered ?? Number(reply.type === 'Result')
+      if (reply.type === 'Failure') reason = reply.message
+    } catch (error) {
+      reason = reasonOf(error)
     }
-    for (const { send, keys } of targets.values()) {
-      this.ref(send.type, send.id).tell({ type: 'Release', keys })
+    if (signal.aborted) return { delivered, reason }
+    const [methods, ms] = [this.#metrics.methods.get(type), this.#timers.elapsed() - startedAt]
+    for (const [i, send] of sends.slice(0, delivered + Number(reason !== undefined)).entries()) {
+      const metrics = methods?.get(send.method)
+      metrics?.finished(ms)
+      if (metrics && i === delivered) metrics.errors++
+    }
+    return { delivered, reason }
+  }
+
+  /** Tells a target to forget sends. If this message is lost, the target asks later. */
+  release({ type, id, keys }: Release): void {
+    detached(() => this.ref(type, id).tell({ type: 'Release', keys }))
+  }
+
+  /** Those of `work` that the entity has durably finished or cancelled. None if it does not say. */
+  async finishedWork({ type, id }: Target, work: readonly string[]): Promise<readonly string[]> {
+    try {
+      const reply = await this.ref(type, id).ask<Reply>(
+        (replyTo) => ({ type: 'Holds', work, replyTo }),
+        { timeoutMs: HOLDS_TIMEOUT_MS },
+      )
+      const held = new Set(reply.type === 'Result' ? (JSON.parse(reply.value) as string[]) : work)
+      return work.filter((each) => !held.has(each))
+    } catch {
+      return []
+    }
+  }
+
+  /** Each attempt and repeat of a batch has a new deadline, so it can wait for a slow target. */
+  #asBatch(message: Call, { key, trace, more }: Request): Call {
+    return {
+      ...message,
+      type: seriesOf((key as CallKey).id) === undefined ? 'Call' : 'Deliver',
+      caller: `${this.#uid}s`,
+      deadline: this.#timers.now() + CALL_TIMEOUT_MS,
+      trace,
+      more,
     }
   }
 
@@ -235,5 +309,7 @@ const OPTIONS: Readonly<Record<keyof CallOptions, true>> = {
   timeout: true,
   signal: true,
 }
+const BATCH_WAIT_MS = 3_600_000
+const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500

@@ -1,39 +1,42 @@
-import { type ActorRef, type Behavior, Behaviors, type Next } from '@troupe/actor'
-import { limitHandlers } from '@troupe/actor/spi'
+import {
+  type ActorContext,
+  type ActorRef,
+  type Behavior,
+  Behaviors,
+  type Next,
+  reasonOf,
+} from '@troupe/actor'
+import { detached, limitHandlers, renewHandlerLimit } from '@troupe/actor/spi'
 import { type EntityContext, EntityType } from '@troupe/sharding'
+import type { Blame } from '../crash-guard/guard.ts'
 import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
-import { decode, encode } from '../values.ts'
 import type { Environment } from './environment.ts'
-import { inspect } from './inspection.ts'
-import {
-  type Call,
-  CLIENT_KEY,
-  type Command,
-  fromStored,
-  IDEMPOTENCY_KEY,
-  type Reply,
-  toStored,
-  UNTIL_RELEASED,
-} from './protocol.ts'
 import { toFailure } from './failure.ts'
-import { RECEIPTS_MAX } from './receipt-log.ts'
-import { postpone, qualified } from './record.ts'
-import type { Known } from './sessions.ts'
-import { type Owner, reminderId, StoredEntity, storeFailure } from './stored-entity.ts'
-import { Transaction } from './transaction.ts'
-import { validate } from './validation.ts'
+import type { Run, Verdict } from './history/call-history.ts'
+import { type Arrival, Inbox } from './inbox.ts'
+import { inspect } from './inspection.ts'
+import { busy, type Call, type Command, kindOf, NOTHING, type Reply } from './protocol.ts'
+import { qualified } from './record.ts'
+import { MethodRun } from './run-method.ts'
+import { StoredEntity, storeFailure } from './stored-entity.ts'
+import { WorkDriver, type Worker } from './work/work-driver.ts'
 
-/** The sharded actor type that runs a definition. */
-export function entityType(environment: Environment, definition: Definition): EntityType<Command> {
-  const behavior = (entity: EntityContext): Behavior<Command> =>
+/** The sharded actor type that runs a definition. `capacity` bounds the waiting calls of an entity; 0 does not. */
+export function entityType(
+  environment: Environment,
+  definition: Definition,
+  capacity: number,
+): EntityType<Command> {
+  const actors = new WeakMap<object, EntityActor>()
+  const behavior = (): Behavior<Command> =>
     Behaviors.setup((context) => {
       // Loads, writes and methods have their own timeouts, which fail one call and not the actor.
       limitHandlers(
         context,
         3 * definition.methodTimeoutMs + environment.persistence.settings.recoveryTimeoutMs,
       )
-      const actor = new EntityActor(environment, definition, entity, context.self)
+      const actor = actors.get(context.self) as EntityActor
       return Behaviors.receive(
         (command) => actor.receive(command),
         (signal) => {
@@ -42,281 +45,279 @@ export function entityType(environment: Environment, definition: Definition): En
         },
       )
     })
-  return EntityType.create<Command>(definition.name, behavior, { stopMessage: { type: 'Stop' } })
+  return {
+    ...EntityType.create<Command>(definition.name, behavior, { stopMessage: { type: 'Stop' } }),
+    intake(context, self) {
+      const actor = new EntityActor(environment, definition, capacity, context, self)
+      actors.set(self, actor)
+      return actor
+    },
+  }
 }
 
-interface Run {
-  readonly reply: Reply
-  readonly hasChanged: boolean
-}
-
-/** Runs the calls and reminders of one entity, one at a time. A synchronous method needs no promise. */
-class EntityActor implements Owner {
+/** Runs the calls and stored work of one entity, one at a time. A synchronous method needs no promise. */
+class EntityActor implements Worker {
   readonly environment: Environment
   readonly definition: Definition
   readonly id: string
+  readonly shard: number
   readonly epoch: number
+  readonly self: ActorRef<Command>
+  readonly inbox: Inbox = new Inbox()
+  readonly #capacity: number
   readonly #context: EntityContext
-  readonly #self: ActorRef<Command>
   #entity: StoredEntity | undefined
+  #loading: Promise<StoredEntity> | undefined
+  #driver: WorkDriver | undefined
+  /** The requests that are being served beside the mailbox. */
+  #beside: Promise<unknown> | undefined
   #isOver = false
 
   constructor(
     environment: Environment,
     definition: Definition,
+    capacity: number,
     context: EntityContext,
-    self: ActorRef<Command>,
+    self: ActorRef<never>,
   ) {
     this.environment = environment
     this.definition = definition
     this.id = context.id
+    this.shard = context.shard
     this.epoch = context.epoch
+    this.self = self as ActorRef<Command>
+    this.#capacity = capacity || Infinity
     this.#context = context
-    this.#self = self
+  }
+
+  /** Sees each message before the mailbox does. Only the first attempt of a call goes there. */
+  admits(message: unknown): boolean {
+    const command = message as Command
+    switch (command.type) {
+      case 'Call':
+      case 'Deliver':
+        return this.#admitsCall(command)
+      case 'Wake':
+        this.#wake(command.replyTo)
+        return false
+      case 'Inspect':
+        this.#report(command.replyTo, (entity) => inspect(entity, this.inbox.count))
+        return false
+      case 'Holds':
+        this.#report(command.replyTo, (entity) => heldWork(entity, command.work))
+        return false
+      case 'Release':
+        this.#work.release(command.keys)
+        return false
+      // These never come by the entity's id. Neither does a message of a later release reach the mailbox.
+      case 'Work':
+      case 'Stop':
+      default:
+        return false
+    }
   }
 
   receive(command: Command): Next<Command> {
+    if (command.type === 'Stop') return this.#close().then(() => Behaviors.stopped)
+    if (command.type === 'Work') return this.#work.turn().then(() => Behaviors.same)
     const entity = this.#entity
-    if (command.type === 'Stop') {
-      return entity?.close().then(() => Behaviors.stopped) ?? Behaviors.stopped
-    }
+    const arrival = this.inbox.get(command as Call)
     const isReady =
-      command.type === 'Call' &&
       entity !== undefined &&
       entity.failure === undefined &&
       !entity.isSaturated &&
-      (entity.reminders.size === 0 || entity.nextReminderAt > entity.now())
-    const pending = isReady ? this.#call(entity, command) : this.#prepareAndHandle(command)
+      entity.freshAt > arrival.arrivedAt &&
+      kindOf(arrival.call) !== 'Send' &&
+      entity.history.knows(arrival.call, arrival.arrivedAt)
+    const pending = isReady ? this.#call(entity, arrival) : this.#prepareAndCall(arrival)
     return pending?.then(() => Behaviors.same) ?? Behaviors.same
+  }
+
+  async ready(): Promise<StoredEntity> {
+    if (this.#entity?.isSaturated) await this.#entity.durable()
+    return await this.#load()
+  }
+
+  plan(): void {
+    const entity = this.#entity
+    if (this.#isOver || entity === undefined) return
+    entity.deliver()
+    const isIdle =
+      Math.min(entity.remindAt, entity.sendAt) === Infinity && entity.sweepAt > entity.now()
+    if (this.#driver !== undefined || !isIdle) this.#work.plan(entity)
+  }
+
+  keepAlive(): void {
+    renewHandlerLimit(this.self as unknown as ActorContext<never>)
   }
 
   fenced(newerEpoch: number): void {
     if (this.#isOver) return
     this.#isOver = true
     const id = qualified(this.definition.name, this.id)
-    this.environment.persistence.fenced(id, this.#self.path, this.epoch, newerEpoch)
+    this.environment.persistence.fenced(id, this.self.path, this.epoch, newerEpoch)
     this.#context.passivate()
   }
 
   stopped(): void {
     this.#isOver = true
+    this.#driver?.stop()
     this.#entity?.discard({ type: 'Retry', reason: 'the entity has stopped' })
   }
 
-  async #prepareAndHandle(command: Exclude<Command, { type: 'Stop' }>): Promise<void> {
-    let entity: StoredEntity
-    try {
-      entity = await this.#load()
-    } catch (error) {
-      if ('replyTo' in command) command.replyTo.tell(storeFailure(error))
-      return
-    }
-    switch (command.type) {
-      case 'Call':
-        // A call after a deadline sees its effect, even if the scheduler is late.
-        await this.#runReminders(entity, command.chain)
-        return this.#call(entity, command)
-      case 'Wake':
-        await this.#runReminders(entity, undefined)
-        entity.deliver()
-        if (entity.state === undefined) entity.changed()
-        return respond(entity, command.replyTo, NOTHING)
-      case 'Inspect':
-        return respond(entity, command.replyTo, { type: 'Result', value: inspect(entity) })
-      case 'Release':
-        return entity.release(command.keys)
-    }
+  get #work(): WorkDriver {
+    return (this.#driver ??= new WorkDriver(this))
   }
 
-  async #load(): Promise<StoredEntity> {
+  #admitsCall(call: Call): boolean {
+    const { inbox, environment } = this
+    if (call.isRetry && inbox.merge(call)) return false
+    const isSend = kindOf(call) === 'Send'
+    if (environment.isInSetup && call.isSetup !== true) call.replyTo.tell(STARTING)
+    // Sends wait in their outbox, and leave half of the places to calls.
+    else if (
+      inbox.characters >= MAILBOX_CHARACTERS ||
+      (isSend && inbox.count >= this.#capacity / 2)
+    )
+      call.replyTo.tell(FULL)
+    else if (inbox.count >= this.#capacity)
+      environment.system.deadLetters.drop(call, this.self, 'MailboxFull')
+    else {
+      inbox.add(call, environment.timers.now())
+      return true
+    }
+    return false
+  }
+
+  #wake(replyTo: ActorRef<Reply>): void {
+    const { isInSetup, workLimit } = this.environment
+    const hasBacklog = workLimit.waitingOf(this.definition.name) >= WAITING_ENTITIES_MAX
+    if (isInSetup) return replyTo.tell(STARTING)
+    if (hasBacklog && this.#entity === undefined) return replyTo.tell(BACKLOG)
+    this.#serveBeside(replyTo, async (entity) => {
+      entity.woken()
+      this.plan()
+      return (await entity.durable()) ?? NOTHING
+    })
+  }
+
+  /** Replies with a view of the entity and its work, once what it shows is durable. */
+  #report(replyTo: ActorRef<Reply>, view: (entity: StoredEntity) => string): void {
+    this.#serveBeside(replyTo, async (entity) => {
+      await Promise.all([entity.readReminders(), entity.readOutbox()])
+      const value = view(entity)
+      return (await entity.durable()) ?? { type: 'Result', value }
+    })
+  }
+
+  #serveBeside(replyTo: ActorRef<Reply>, serve: (entity: StoredEntity) => Promise<Reply>): void {
+    const served = detached(() => this.#load().then(serve).catch(storeFailure))
+    this.#beside = Promise.all([this.#beside, served.then((reply) => replyTo.tell(reply))]).then(
+      () => {},
+    )
+  }
+
+  #load(): Promise<StoredEntity> {
     const before = this.#entity
-    if (before?.isSaturated) await before.durable()
-    if (before !== undefined && before.failure === undefined) return before
-    const entity = this.#isOver ? undefined : await StoredEntity.load(this)
+    if (before !== undefined && before.failure === undefined) return Promise.resolve(before)
+    return (this.#loading ??= this.#reload(before).finally(() => (this.#loading = undefined)))
+  }
+
+  async #reload(before: StoredEntity | undefined): Promise<StoredEntity> {
+    const entity = this.#isOver ? undefined : await StoredEntity.load(this, before !== undefined)
     if (entity === undefined || this.#isOver)
       throw new Error('the entity is moving to another node')
     // The unconfirmed write may still arrive. Taking its revision first makes the store refuse it.
     if (before?.failure?.type === 'Retry') entity.changed()
-    entity.deliver()
-    return (this.#entity = entity)
+    this.#entity = entity
+    this.plan()
+    return entity
   }
 
-  #call(entity: StoredEntity, call: Call): Promise<void> | undefined {
-    const now = entity.now()
-    const known = entity.sessions.find(call, now)
-    const reply = entity.failure ?? earlierReply(entity, call, known, now)
-    if (reply !== undefined) return respond(entity, call.replyTo, reply)
-    if (typeof known === 'object')
-      return conclude(entity, call, { reply: known.reply, hasChanged: false }, now)
-    const { key, method: name } = call
-    const self = new Transaction(entity, call, call.chain)
-    const outcome = this.#run(entity, self, name, key?.until !== UNTIL_RELEASED, () => {
-      const method = this.definition.method(name)
-      const schemas = this.definition.schemas.get(name)
-      const args = decode(call.args) as unknown[]
-      if (schemas === undefined) return method(self, ...args)
-      const label = `${this.definition.name}.${name}`
-      return validate(schemas, args, label).then((checked) => method(self, ...checked))
-    })
-    const finish = (run: Run): undefined => {
-      // Nested calls may have changed other entities, and a second run could choose different ones.
-      const isFinal =
-        self.hasCalled && run.reply.type === 'Result' && key?.id.startsWith(IDEMPOTENCY_KEY)
-      conclude(entity, call, isFinal ? { ...run, hasChanged: true } : run, now)
-    }
-    // The change and its call id must enter the same write, so nothing is awaited between them.
-    return outcome instanceof Promise
-      ? outcome.then((settle) => finish(settle()))
-      : finish(outcome())
+  async #close(): Promise<void> {
+    this.#driver?.stop()
+    await this.#beside
+    await this.#entity?.close()
   }
 
-  async #runReminders(entity: StoredEntity, chain: Call['chain']): Promise<void> {
-    const startedAt = entity.now()
-    if (entity.nextReminderAt > startedAt) return
-    const due = [...entity.reminders.values()].filter(({ dueAt }) => dueAt <= startedAt)
-    for (const reminder of due.sort((a, b) => a.dueAt - b.dueAt)) {
-      if (entity.failure || entity.now() - startedAt > this.definition.methodTimeoutMs) break
-      if (entity.reminders.get(reminderId(reminder)) !== reminder) continue
-      const { name, key } = reminder
-      const self = new Transaction(entity, reminder, chain)
-      const settle = await this.#run(entity, self, name, false, () =>
-        this.definition.reminder(name)(self, key),
-      )
-      const { reply } = settle()
-      if (reply.type === 'Result') {
-        this.environment.metrics.reminders++
-        continue
-      }
-      postpone(reminder, reply.type === 'Retry' ? reply.reason : reply.message, entity.now())
-      entity.changed()
-      this.environment.metrics.reminderFailures++
-      const { failures, lastError: reason } = reminder
-      entity.log.warn({ reminder: name, failures, reason }, 'reminder failed; it will be retried')
-    }
-    entity.nextReminderAt = Math.min(...Array.from(entity.reminders.values(), ({ dueAt }) => dueAt))
-  }
-
-  /** Runs application code under its timeout. The returned function commits or discards its changes. */
-  #run(
-    entity: StoredEntity,
-    self: Transaction,
-    name: string,
-    hasResult: boolean,
-    code: () => unknown,
-  ): (() => Run) | Promise<() => Run> {
-    const fail = (error: unknown): Run => {
-      self.end()
-      const reply = toFailure(error)
-      if (reply.kind === 'Other') {
-        const fields = { method: name, callId: self.callId, err: error }
-        entity.log.error(fields, 'method threw an unexpected error; its changes were discarded')
-      }
-      return { reply, hasChanged: false }
-    }
-    const succeed = (result: unknown): Run => {
-      try {
-        const isEmpty = !hasResult || result === undefined
-        const reply: Reply = isEmpty ? NOTHING : { type: 'Result', value: encode(result, 'result') }
-        const hasChanged = self.commit()
-        self.end()
-        return { reply, hasChanged }
-      } catch (error) {
-        return fail(error)
-      }
-    }
-    let result: unknown
+  async #prepareAndCall(arrival: Arrival): Promise<void> {
+    const { inbox } = this
+    let entity: StoredEntity
     try {
-      result = code()
-      if (typeof (result as Promise<unknown> | undefined)?.then !== 'function')
-        return () => succeed(result)
+      entity = await this.ready()
     } catch (error) {
-      return () => fail(error)
+      return this.#refuse(arrival, storeFailure(error))
     }
-    return new Promise((resolve) => {
-      const { timers, system } = this.environment
-      // With jitter, one of two entities that wait for each other gives way first, and the other finishes.
-      const timeoutMs = this.definition.methodTimeoutMs * (1 + system.platform.random.next() / 10)
-      const cancel = timers.after(timeoutMs, () =>
-        resolve(() => this.#timedOut(entity, self, name)),
-      )
-      void Promise.resolve(result)
-        .then(
-          (value) => resolve(() => succeed(value)),
-          (error: unknown) => resolve(() => fail(error)),
-        )
-        .then(cancel)
-    })
+    if (kindOf(arrival.call) === 'Send') return this.#work.receive(entity, arrival)
+    // A call after a deadline sees its effect, even if the scheduler is late.
+    if (entity.freshAt <= arrival.arrivedAt && !(await this.#work.runBefore(entity, arrival)))
+      return this.#refuse(arrival, busy('the node is leaving'))
+    const { history } = entity
+    const now = entity.now()
+    if (!history.knows(arrival.call, now)) {
+      const calls = [arrival.call, ...inbox.first(LOOKAHEAD)]
+      await entity.lookUp(calls.flatMap((call) => history.idsOf(call, now)))
+    }
+    if (entity.failure !== undefined) return this.#refuse(arrival, entity.failure)
+    return this.#call(entity, arrival)
   }
 
-  #timedOut(entity: StoredEntity, self: Transaction, method: string): Run {
-    self.end()
-    const { openCalls } = self
-    entity.log.warn(
-      { method, openCalls },
-      'method exceeded methodTimeout; its changes were discarded',
+  #call(entity: StoredEntity, arrival: Arrival): Promise<void> | undefined {
+    const { call, isRerun } = arrival
+    const now = entity.now()
+    this.inbox.start(arrival)
+    const verdict = entity.history.decide(call, now)
+    if (verdict !== undefined) return this.#reply(entity, arrival, verdict, now)
+    const run = new MethodRun(entity, call, isRerun)
+    const conclude = (outcome: Run): undefined =>
+      this.#reply(entity, arrival, entity.history.conclude(arrival.call, outcome, now), now)
+    const start = (blame?: Blame): Promise<void> | undefined => {
+      if (blame !== undefined) return conclude(refusalFor(run, blame))
+      const settle = run.start(call.chain)
+      return settle instanceof Promise ? settle.then((end) => conclude(end())) : conclude(settle())
+    }
+    // Stored work repeats its nested calls as new calls.
+    const mayHaveRun = isRerun || call.key?.holder !== undefined
+    const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined
+    if (blame === undefined) return start()
+    return blame.then(start, (error: unknown) =>
+      conclude({ reply: { type: 'Retry', reason: reasonOf(error) }, hasChanged: false }),
     )
-    const reason = `${method} of ${entity.storeId} did not finish within its methodTimeout of ${this.definition.methodTimeoutMs} ms`
-    // The other entity may be failing over, or waiting for this one. A retry gets past both.
-    const reply: Reply =
-      openCalls > 0
-        ? { type: 'Retry', reason: `${reason} while it waited for another entity` }
-        : toFailure(new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`))
-    return { reply, hasChanged: false }
+  }
+
+  #reply(entity: StoredEntity, arrival: Arrival, verdict: Verdict, now: number): undefined {
+    const { reply, needsWrite } = verdict
+    const { replyTo } = arrival.call
+    if (needsWrite) entity.changed()
+    entity.history.forget(arrival.call, now)
+    this.inbox.finish(arrival)
+    const bytes = reply.type === 'Result' ? reply.value.length : 0
+    entity.whenDurable((failure) => replyTo.tell(failure ?? reply), bytes)
+  }
+
+  #refuse(arrival: Arrival, reply: Reply): void {
+    this.inbox.finish(arrival)
+    arrival.call.replyTo.tell(reply)
   }
 }
 
-/** Remembers the outcome of a call, and replies when that is durable. */
-function conclude(
-  entity: StoredEntity,
-  call: Call,
-  { reply, hasChanged }: Run,
-  now: number,
-): undefined {
-  if (reply.type === 'Retry') return respond(entity, call.replyTo, reply)
-  const { key } = call
-  // A send counts even without a change: repeated after later sends, it might change something.
-  const isApplied = hasChanged || (reply.type === 'Result' && key?.until === UNTIL_RELEASED)
-  // Another attempt of a retried call may still arrive. It must not succeed after the caller was refused.
-  const isStored =
-    isApplied ||
-    (call.isRetry && (reply.type === 'Failure' || reply.value.length <= REFUSAL_LENGTH_MAX))
-  entity.sessions.add(call, reply, isStored, now)
-  if (key !== undefined && (isApplied || (isStored && key.id.startsWith(CLIENT_KEY)))) {
-    entity.receipts.add({ ...key, value: toStored(reply) })
-  }
-  if (isStored) entity.changed()
-  respond(entity, call.replyTo, isStored || call.isRetry ? reply : { ...reply, isVolatile: true })
+function refusalFor({ name, entity }: MethodRun, { reason }: Blame): Run {
+  const message = `${name} of ${entity} is not run again, because an earlier attempt ${reason}; the call changed nothing. Fix the method, or move long computations to a worker thread`
+  return { reply: toFailure(new TroupeError('CALL_ENDS_NODE', message)), hasChanged: false }
 }
 
-/** A longer result without a change is taken for a read, which is not worth storing. */
-const REFUSAL_LENGTH_MAX = 4_096
-
-function respond(entity: StoredEntity, replyTo: ActorRef<Reply>, reply: Reply): undefined {
-  entity.whenDurable((failure) => replyTo.tell(failure ?? reply))
+/** Those of `work` that are the call id of a reminder or send of the entity, encoded. */
+function heldWork({ reminders, outbox }: StoredEntity, work: readonly string[]): string {
+  const held = new Set([...reminders.all().map(({ callId }) => callId), ...outbox.ids()])
+  return JSON.stringify(work.filter((id) => held.has(id)))
 }
 
-/** The reply for a call that must not run: a retry, or one whose id cannot be tracked. */
-function earlierReply(
-  entity: StoredEntity,
-  call: Call,
-  known: Known | 'Expired' | undefined,
-  now: number,
-): Reply | undefined {
-  if (known === 'Expired') {
-    const message = `the call reached ${entity.storeId} after its deadline, and an earlier attempt may have been applied; check the nodes for clock skew`
-    return toFailure(new TroupeError('CALL_EXPIRED', message))
-  }
-  if (known?.isStored) return known.reply
-  if (call.key === undefined) return undefined
-  const receipt = entity.receipts.find(call.key.id, now)
-  if (receipt === undefined) {
-    if (entity.receipts.hasRoom(now)) return undefined
-    const message = `${entity.storeId} already remembers ${RECEIPTS_MAX} call ids, so the call was not run; retry later, or spread the calls over more entities`
-    return toFailure(new TroupeError('TOO_MANY_CALL_IDS', message))
-  }
-  if (receipt.fingerprint === call.key.fingerprint) return fromStored(receipt.value)
-  const message = `this idempotency key was already used on ${entity.storeId} with another method or other arguments; use a new key for a new call`
-  return toFailure(new TroupeError('IDEMPOTENCY_KEY_REUSED', message))
-}
-
-const NOTHING: Reply = { type: 'Result', value: encode(undefined, 'result') }
+const STARTING = busy('the node is still in the setup of the app')
+const FULL = busy('too many calls are waiting for the entity')
+const BACKLOG = busy('too much stored work is waiting on the node')
+/** Beyond this, callers hold their calls and try again. */
+const MAILBOX_CHARACTERS = 64 * 1024 * 1024
+/** Entities of one type whose work waits for a permit. Further ones stay in the store. */
+const WAITING_ENTITIES_MAX = 2_000
+/** Waiting calls whose receipts are read together. Each may have a result of 1 MiB. */
+const LOOKAHEAD = 48

@@ -2,11 +2,13 @@ import type { Persistence } from '@troupe/persistence'
 import type { NodeContext } from '../app.ts'
 import type { CrashGuard } from '../crash-guard/guard.ts'
 import type { Caller } from './caller.ts'
+import type { Capacity } from './history/call-history.ts'
+import type { WorkLimit } from './work/work-limit.ts'
 import type { AppMetrics } from './metrics.ts'
 import type { Timers } from '../timers.ts'
 
 /** What the entities of one node share. */
-export interface Environment extends NodeContext {
+export interface Environment extends NodeContext, Capacity {
   readonly persistence: Persistence
   readonly hasDueIndex: boolean
   readonly deps: unknown
@@ -14,4 +16,9 @@ export interface Environment extends NodeContext {
   readonly guard: CrashGuard
   readonly timers: Timers
   readonly metrics: AppMetrics
+  /** Until the app's `setup` has finished, the node runs only the calls that a `setup` has caused. */
+  readonly isInSetup: boolean
+  readonly workLimit: WorkLimit
+  /** One permit, for work that may have ended a node. */
+  readonly suspectLimit: WorkLimit
 }

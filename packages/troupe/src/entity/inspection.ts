@@ -19,6 +19,10 @@ export interface Inspection {
   readonly outbox: readonly PendingWork[]
   /** All undelivered sends. */
   readonly outboxCount: number
+  /** The async method or reminder that is running, and since when, in milliseconds since 1970. */
+  readonly running?: { readonly name: string; readonly startedAt: number } | undefined
+  /** Calls and batches of sends that wait for the entity. */
+  readonly waitingCalls?: number | undefined
 }
 
 /** A scheduled reminder or an undelivered send. */
@@ -38,17 +42,19 @@ export interface PendingWork {
 }
 
 /** An encoded `Inspection` that fits into one reply. */
-export function inspect(entity: StoredEntity): string {
+export function inspect(entity: StoredEntity, waitingCalls: number): string {
   const { environment, definition } = entity.owner
   const state = entity.state ?? definition.initialState
   const stateBytes = Buffer.byteLength(state)
-  const { sends } = entity.outbox
+  const sends = entity.outbox.all()
+  const { running } = entity
   return JSON.stringify({
     node: environment.name,
     isStored: entity.state !== undefined,
     state: stateBytes <= 0.75 * VALUE_BYTES_MAX ? JSON.parse(state) : undefined,
     stateBytes,
-    reminders: [...entity.reminders.values()]
+    reminders: entity.reminders
+      .all()
       .sort((a, b) => a.dueAt - b.dueAt)
       .slice(0, SHOWN)
       .map(({ name, key, dueAt, everyMs, failures, lastError }) => ({
@@ -59,7 +65,7 @@ export function inspect(entity: StoredEntity): string {
         failures,
         lastError,
       })),
-    reminderCount: entity.reminders.size,
+    reminderCount: entity.reminders.count,
     outbox: sends
       .sort((a, b) => (b.failures ?? 0) - (a.failures ?? 0))
       .slice(0, SHOWN)
@@ -71,6 +77,8 @@ export function inspect(entity: StoredEntity): string {
         lastError,
       })),
     outboxCount: sends.length,
+    running: running && { name: running.name, startedAt: running.startedAt },
+    waitingCalls,
   } satisfies Inspection)
 }
 

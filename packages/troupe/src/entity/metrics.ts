@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/actor'
 import { type Figure, MetricSources } from '@troupe/actor/spi'
 import { LATENCY_BUCKETS_MS } from '../latency-buckets.ts'
+import type { WorkLimit } from './work/work-limit.ts'
 
 /** The calls that this node has made to one method, from request to reply, retries included. */
 export class MethodMetrics {
@@ -30,9 +31,10 @@ export class AppMetrics {
   sendFailures = 0
   wakeFailures = 0
 
-  constructor(system: ActorSystem) {
+  constructor(system: ActorSystem, workLimit: WorkLimit) {
     this.#sources = MetricSources.get(system)
     this.#sources.add<AppMetrics>({ counts: () => this, figures: NODE_FIGURES })
+    this.#sources.add({ counts: () => workLimit, figures: WORK_FIGURES })
   }
 
   addType(type: string, names: Iterable<string>): void {
@@ -76,4 +78,13 @@ const NODE_FIGURES: readonly Figure<AppMetrics>[] = [
     'Failed attempts to wake an entity with a due reminder or send.',
     (m) => m.wakeFailures,
   ],
+]
+
+const WORK_FIGURES: readonly Figure<WorkLimit>[] = [
+  [
+    'app_work_running',
+    'Reminders and sends that hold a permit of workConcurrency.',
+    (m) => m.running,
+  ],
+  ['app_work_waiting', 'Entities whose due work waits for such a permit.', (m) => m.waiting],
 ]

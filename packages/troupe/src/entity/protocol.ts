@@ -1,6 +1,7 @@
 /** Messages between callers and entities. Values travel encoded, so local and remote calls behave alike. */
 import type { ActorRef } from '@troupe/actor'
 import { createHash } from 'node:crypto'
+import { encode } from '../values.ts'
 import type { Failure } from './failure.ts'
 
 export type Command =
@@ -8,12 +9,17 @@ export type Command =
   /** Runs due reminders and sends. */
   | { readonly type: 'Wake'; readonly replyTo: ActorRef<Reply> }
   | { readonly type: 'Inspect'; readonly replyTo: ActorRef<Reply> }
+  /** Asks which of these reminders and sends can still be retried. 0.2.0 does not reply. */
+  | { readonly type: 'Holds'; readonly work: readonly string[]; readonly replyTo: ActorRef<Reply> }
   /** The sender has stored that these sends were delivered, and will not repeat them. */
   | { readonly type: 'Release'; readonly keys: readonly string[] }
+  /** From the entity to itself: the turn of its stored work has come. */
+  | { readonly type: 'Work' }
   | { readonly type: 'Stop' }
 
 export interface Call {
-  readonly type: 'Call'
+  /** `Deliver` carries numbered sends. 0.2.0 ignores it, because it could not recognize their repeats. */
+  readonly type: 'Call' | 'Deliver'
   readonly method: string
   readonly args: string
   /** The incarnation of the calling node. With `sequence`, the id of the call. */
@@ -28,6 +34,25 @@ export interface Call {
   /** The entities that are waiting for this call, outermost first. */
   readonly chain: readonly string[] | undefined
   readonly replyTo: ActorRef<Reply>
+  /** The client's id of a call whose `key` is an idempotency key. */
+  readonly attemptKey?: CallKey | undefined
+  /** An app's `setup` caused the call, so a node that is not ready yet may run it. */
+  readonly isSetup?: boolean | undefined
+  /** Of a send: the trace that caused it. */
+  readonly trace?: Trace | undefined
+  /** Of a send: those that follow it. 0.2.0 applies only the first. */
+  readonly more?: readonly Send[] | undefined
+}
+
+/** The headers of an observer, such as W3C Trace Context. */
+export type Trace = Readonly<Record<string, string>>
+
+/** One call of `self.send`. */
+export interface Send {
+  readonly callId: string
+  readonly method: string
+  readonly args: string
+  readonly trace?: Trace | undefined
 }
 
 /** The id of a call that another node may repeat. */
@@ -37,15 +62,62 @@ export interface CallKey {
   readonly until: number
   /** A hash of method and arguments, for keys that the application chose. */
   readonly fingerprint?: string | undefined
+  /** The entity whose reminder or send can repeat the call. The id is remembered until that has finished. */
+  readonly holder?: string | undefined
+  /** The call id of that reminder or send, unless it is `id`. */
+  readonly work?: string | undefined
+  /** When to ask the holder. */
+  readonly checkAt?: number | undefined
+}
+
+export type CallKind = 'Plain' | 'Client' | 'Idempotent' | 'Nested' | 'Send'
+
+export function kindOf({ key }: Pick<Call, 'key'>): CallKind {
+  if (key === undefined) return 'Plain'
+  if (key.until === UNTIL_RELEASED) return 'Send'
+  if (key.id.startsWith(CLIENT_KEY)) return 'Client'
+  return key.id.startsWith(IDEMPOTENCY_KEY) ? 'Idempotent' : 'Nested'
+}
+
+/** The sends of a series go to one target in order, so the target remembers only the last number. */
+export function seriesId(random: string): string {
+  return SERIES_KEY + random
+}
+
+export function numberedId(series: string, number: number): string {
+  return `${series}.${number}`
+}
+
+/** Undefined for a send that has a receipt of its own. */
+export function seriesOf(callId: string): string | undefined {
+  return callId.startsWith(SERIES_KEY) ? callId.slice(0, callId.lastIndexOf('.')) : undefined
+}
+
+export function numberOf(callId: string): number {
+  return Number(callId.slice(callId.lastIndexOf('.') + 1))
 }
 
 export type Outcome = { readonly type: 'Result'; readonly value: string } | Failure
 
 export type Reply =
   /** `isVolatile`: the outcome was not stored, so a second attempt that is under way could end differently. */
-  | (Outcome & { readonly isVolatile?: true })
-  /** The outcome is unknown. The caller repeats the call with the same id. */
-  | { readonly type: 'Retry'; readonly reason: string }
+  | (Outcome & {
+      readonly isVolatile?: true
+      /** How many sends were applied. Without it: one for a result, none for a failure. */
+      readonly delivered?: number
+    })
+  /** The caller repeats the call with the same id. `isBusy`: this is backpressure and not a fault. */
+  | { readonly type: 'Retry'; readonly reason: string; readonly isBusy?: true }
+
+/** The result of a method that returns nothing. */
+export const NOTHING: Outcome & { readonly type: 'Result' } = {
+  type: 'Result',
+  value: encode(undefined, 'result'),
+}
+
+export function busy(reason: string): Reply {
+  return { type: 'Retry', reason, isBusy: true }
+}
 
 /** A call to make. */
 export interface Request {
@@ -61,6 +133,10 @@ export interface Request {
   readonly chain?: readonly string[] | undefined
   /** An earlier attempt went through another node. */
   readonly isRetry?: boolean
+  /** Default: whether this node is in its `setup`. */
+  readonly isSetup?: boolean | undefined
+  readonly trace?: Trace | undefined
+  readonly more?: readonly Send[] | undefined
 }
 
 /** How long after its deadline a call is still accepted and remembered, to allow for clock skew. */
@@ -69,6 +145,9 @@ export const SKEW_MS = 30_000
 export const CLIENT_KEY = 'client:'
 /** Starts the keys that the application chose. */
 export const IDEMPOTENCY_KEY = 'key:'
+const SERIES_KEY = 'series:'
+/** The pause before each question to the holder of a call id. */
+export const HOLDER_CHECK_MS: number = 3_600_000
 /** How long idempotency keys are remembered. */
 export const KEY_RETENTION_MS: number = 24 * 3_600_000
 /** `CallKey.until` of a send, which is remembered until its sender releases it. */
@@ -83,6 +162,12 @@ export function toStored(outcome: Outcome): StoredOutcome {
 
 export function fromStored(value: StoredOutcome): Outcome {
   return typeof value === 'string' ? { type: 'Result', value } : value
+}
+
+/** About the number of characters that the outcome takes. */
+export function sizeOf(value: StoredOutcome): number {
+  if (typeof value === 'string') return value.length
+  return value.message.length + (value.details?.length ?? 0) + (value.stack?.length ?? 0)
 }
 
 /** A 132-bit hash in URL-safe characters. */

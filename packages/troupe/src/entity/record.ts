@@ -1,11 +1,21 @@
 /**
- * What the store holds for one entity (format 1). The stored state is one JSON object with the fields
- * of `EntityRecord` and `"troupe": 1`, under the version of the entity type. The stored events are
- * the receipt log.
+ * What the store holds for one entity.
+ *
+ * Format 1: the stored state is one JSON object with the fields of `EntityRecord` and `"troupe": 1`, under
+ * the version of the entity type. The stored events are the receipt log.
+ *
+ * Format 2 is the same with `"troupe": 2`, and applies while the entity has rows:
+ *
+ * | Key | Value |
+ * |---|---|
+ * | `r/ID` | `[order, Reminder]` |
+ * | `s/NUMBER` | a `StoredParcel` of sends to one target |
+ * | `c/ID` | a `Receipt` |
+ * | `x/TIME/ID` | expiry of that receipt: its id if it has a holder, else empty |
  */
 import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
-import type { StoredOutcome } from './protocol.ts'
+import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
 
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
@@ -13,19 +23,26 @@ export interface EntityRecord {
   /** Encoded. Undefined before the first change and after `delete`. */
   readonly state?: string | undefined
   readonly reminders?: readonly Reminder[] | undefined
-  readonly outbox?: readonly Send[] | undefined
+  readonly outbox?: readonly StoredSend[] | undefined
   readonly sessions?: readonly StoredSession[] | undefined
   /** The latest deadline of any session that was dropped. */
   readonly forgotten?: number | undefined
   readonly hasReceipts?: true | undefined
+  /** The call id of stored work whose attempt has begun. 0.2.0 drops this field and the next. */
+  readonly running?: string | undefined
+  readonly suspects?: readonly Suspect[] | undefined
+  readonly reminderRows?: ReminderSummary | undefined
+  readonly sendRows?: OutboxSummary | undefined
+  /** No receipt in the rows expires before this time. */
+  readonly receiptRows?: number | undefined
 }
 
 /** Work that is repeated until it succeeds. */
 export interface Retried {
   /** When the next attempt is due. */
-  dueAt: number
-  failures?: number
-  lastError?: string
+  readonly dueAt: number
+  readonly failures?: number | undefined
+  readonly lastError?: string | undefined
 }
 
 export interface Reminder extends Retried {
@@ -36,21 +53,59 @@ export interface Reminder extends Retried {
   /** When this run was first due. */
   readonly at: number
   readonly everyMs?: number | undefined
+  /** A later occurrence of a repeating reminder. */
+  readonly isRepeat?: true | undefined
+  readonly trace?: Trace | undefined
 }
 
-export interface Send extends Retried {
-  readonly callId: string
+export interface Target {
   readonly type: string
   readonly id: string
-  readonly method: string
-  readonly args: string
 }
 
+export interface StoredSend extends Send, Target, Retried {}
+
+export interface StoredParcel extends Target, Retried {
+  readonly sends: readonly (readonly [
+    callId: string,
+    method: string,
+    args: string,
+    trace?: Trace,
+  ])[]
+}
+
+/** Stored work that was running when its node ended. */
+export interface Suspect {
+  readonly callId: string
+  readonly crashes: number
+  readonly notBefore: number
+  /** The time of the last report of the crash guard that was counted. */
+  readonly blamedAt?: number | undefined
+}
+
+export interface ReminderSummary {
+  /** At least the number of rows. */
+  readonly count: number
+  /** No reminder is due before this time. */
+  readonly dueAt: number
+  /** The same for reminders that have not failed. */
+  readonly freshAt?: number | undefined
+  readonly nextOrder: number
+}
+
+export interface OutboxSummary {
+  readonly count: number
+  readonly characters: number
+  readonly dueAt: number
+  readonly nextParcel: number
+}
+
+/** A result of null is a receipt in the rows. */
 export type StoredSession = readonly [
   caller: string,
   floor: number,
   deadline: number,
-  results: readonly (readonly [sequence: number, value: StoredOutcome])[],
+  results: readonly (readonly [sequence: number, value: StoredOutcome | null])[],
 ]
 
 /** The id of an entity in the store, and the form of its tags. Type names contain no `|`. */
@@ -58,43 +113,69 @@ export function qualified(type: string, name: string): string {
   return `${type}|${name}`
 }
 
+export function unqualified(storeId: string): Target {
+  const bar = storeId.indexOf('|')
+  return { type: storeId.slice(0, bar), id: storeId.slice(bar + 1) }
+}
+
 /** Marks entities with pending work in a store that has no due-time index. */
 export const DUE_TAG = '|due'
 
-/** Exponential backoff from 1 second to 5 minutes. */
-export function postpone(work: Retried, reason: string, now: number): void {
-  work.failures = (work.failures ?? 0) + 1
-  work.lastError = reason.slice(0, 300)
-  work.dueAt = now + Math.min(500 * 2 ** work.failures, 300_000)
+export interface KeyRange {
+  readonly from: string
+  readonly to: string
+}
+
+/** All rows whose key starts with `letter/`. */
+export function rowsOf(letter: string): KeyRange {
+  return { from: `${letter}/`, to: `${letter}0` }
+}
+
+/** A short, well-formed stand-in for any id, for use in a row key. */
+export function rowId(id: string): string {
+  return /^[ -}]{1,100}$/.test(id) ? id : `~${digest(JSON.stringify(id))}`
+}
+
+/** Sorts as the number does. */
+export function sortable(number: number): string {
+  return String(number).padStart(16, '0')
+}
+
+export function hasRows({ reminderRows, sendRows, receiptRows }: EntityRecord): boolean {
+  return reminderRows !== undefined || sendRows !== undefined || receiptRows !== undefined
 }
 
 export function encodeRecord(record: EntityRecord, version: number): Encoded {
-  const { state, reminders, outbox, sessions, forgotten, hasReceipts } = record
+  const { state } = record
   // Joined by hand, because the state is JSON already.
-  const pending = field('reminders', reminders) + field('outbox', outbox)
-  const callIds =
-    field('sessions', sessions) + field('forgotten', forgotten) + field('hasReceipts', hasReceipts)
-  const text = `{"troupe":${FORMAT}${pending}${callIds}${state === undefined ? '' : `,"state":${state}`}}`
-  return { bytes: Buffer.from(text), version }
-}
-
-function field(name: string, value: unknown): string {
-  return value === undefined ? '' : `,"${name}":${JSON.stringify(value)}`
+  let text = `{"troupe":${hasRows(record) ? 2 : 1}`
+  for (const name in record) {
+    const value = record[name as keyof EntityRecord]
+    if (value !== undefined && name !== 'state') text += `,"${name}":${JSON.stringify(value)}`
+  }
+  return {
+    bytes: Buffer.from(`${text}${state === undefined ? '' : `,"state":${state}`}}`),
+    version,
+  }
 }
 
 export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {
   const json = parseBytes(bytes) as (EntityRecord & { readonly troupe?: unknown }) | null
   if (typeof json?.troupe !== 'number') throw new Error('it was not written by entity()')
-  if (json.troupe > FORMAT) {
-    const message = `${id} is stored in format ${json.troupe}, and this node reads format ${FORMAT}; upgrade Troupe`
+  if (json.troupe > FORMAT_MAX) {
+    const message = `${id} is stored in format ${json.troupe}, and this node reads format ${FORMAT_MAX}; upgrade Troupe`
     throw new TroupeError('STATE_TOO_NEW', message)
   }
   return { ...json, state: JSON.stringify(json.state) }
+}
+
+export function toBytes(json: unknown): Uint8Array {
+  return Buffer.from(JSON.stringify(json))
 }
 
 export function parseBytes(bytes: Uint8Array): unknown {
   return JSON.parse(decoder.decode(bytes))
 }
 
-const FORMAT = 1
+const FORMAT_MAX = 2
 const decoder = new TextDecoder('utf-8', { fatal: true })

@@ -1,72 +1,96 @@
-import { type Logger, reasonOf } from '@troupe/actor'
-import type { Stored, Write } from '@troupe/persistence'
+import { type ActorRef, type Logger, reasonOf } from '@troupe/actor'
+import { detached } from '@troupe/actor/spi'
+import type { Row, RowChange, Stored, Write } from '@troupe/persistence'
 import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
-import { CALL_TIMEOUT_MS } from '../handles.ts'
 import { decode, encode } from '../values.ts'
 import type { Environment } from './environment.ts'
-import { Outbox } from './outbox.ts'
-import { type Reply, SKEW_MS, UNTIL_RELEASED } from './protocol.ts'
 import { toFailure } from './failure.ts'
-import { ReceiptLog } from './receipt-log.ts'
+import { CallHistory } from './history/call-history.ts'
+import { type Command, type Reply, UNTIL_RELEASED } from './protocol.ts'
 import {
   decodeRecord,
   DUE_TAG,
   encodeRecord,
   type EntityRecord,
+  hasRows,
+  type KeyRange,
   qualified,
-  type Reminder,
-  type Send,
   STATE_BYTES_MAX,
 } from './record.ts'
-import { Sessions } from './sessions.ts'
+import { Attempts } from './work/attempts.ts'
+import { type Batch, Outbox } from './work/outbox.ts'
+import { REMINDER_ROWS, Reminders } from './work/reminders.ts'
 
 /** The actor for which an entity is loaded. */
 export interface Owner {
   readonly environment: Environment
   readonly definition: Definition
   readonly id: string
+  readonly shard: number
   readonly epoch: number
+  readonly self: ActorRef<Command>
   /** The store knows a later owner. */
   fenced(newerEpoch: number): void
+  /** The time of the entity's next work may have changed. */
+  plan(): void
+}
+
+/** The method or reminder that an entity is running. */
+export interface Running {
+  readonly name: string
+  readonly startedAt: number
+  /** Its changes can no longer be committed. */
+  abort(reason: string): void
 }
 
 /** Called without an argument when the changes are durable, else with the reply for their callers. */
 type Waiter = (failure?: Reply) => void
 
 /**
- * One entity in memory, and the driver of its writes and its outbox.
+ * One entity in memory, and the driver of its reads, its writes and its outbox.
  *
  * Memory may be ahead of the store. One write is in flight at a time, and the changes made meanwhile
- * share the next one. Nothing that has seen a change leaves the entity before `whenDurable`. If a write
- * fails, all waiters fail together and this object is discarded.
+ * share the next one. Nothing that has seen a change leaves the entity before `whenDurable`. If a read or
+ * write fails, all waiters fail together and this object is discarded.
  */
 export class StoredEntity {
   readonly owner: Owner
   readonly storeId: string
+  readonly loadedAt: number
   /** Encoded. Undefined when the entity has no stored state. */
   state: string | undefined
   tags: readonly string[] = []
-  /** By `reminderId`. */
-  readonly reminders: Map<string, Reminder> = new Map()
-  /** No reminder is due before this time. */
-  nextReminderAt = 0
-  readonly sessions: Sessions
+  readonly history: CallHistory
+  /** Set while an async method or reminder runs. */
+  running: Running | undefined
   /** Set once this object must no longer be used. */
   failure: Reply | undefined
-  #receipts: ReceiptLog | undefined
+  /** Has changes that can wait for the next write. */
+  isUntidy = false
+  #reminders: Reminders | undefined
   #outbox: Outbox | undefined
+  #attempts: Attempts | undefined
   #revision: number
-  #hasUnwrittenReleases = false
+  #generation: number | undefined
+  /** When the store's indexes list this entity. Unknown before the first write. */
+  #listedAt = 0
   /** The waiters of the write in flight and of the next one; undefined if there is no such write. */
   #writing: Waiter[] | undefined
   #next: Waiter[] | undefined
+  /** The size of the replies that wait for a write. */
+  #waitingBytes = 0
+  #readingReminders: Promise<unknown> | undefined
+  #readingOutbox: Promise<unknown> | undefined
+  #deliveries: Set<AbortController> | undefined
 
   /** Rejects with a TroupeError if the stored data cannot be used, and with another error if a retry may help. */
-  static async load(owner: Owner): Promise<StoredEntity> {
-    const { persistence } = owner.environment
+  static async load(owner: Owner, isReload: boolean): Promise<StoredEntity> {
+    const { persistence, mayUseRows } = owner.environment
     const id = qualified(owner.definition.name, owner.id)
-    const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch))
+    // An owner on 0.2.0 knows only the fence of each id.
+    const fence = persistence.hasRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
+    const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
     if (loaded.type === 'Fenced') {
       owner.fenced(loaded.epoch)
       throw new Error(`${id} has moved to another node`)
@@ -81,28 +105,64 @@ export class StoredEntity {
     }
     return readable(id, () => {
       if (events.length > 0 && !state) throw new Error('it was written by EventSourced')
-      return new StoredEntity(owner, record, events, revision)
+      if (hasRows(record) && !persistence.hasRows)
+        throw new Error('it has rows, and the store has no `rows`')
+      const entity = new StoredEntity(owner, record, events, revision, isReload)
+      entity.#generation = loaded.generation
+      return entity
     })
   }
 
-  private constructor(owner: Owner, record: EntityRecord, events: Stored[], revision: number) {
+  private constructor(
+    owner: Owner,
+    record: EntityRecord,
+    events: Stored[],
+    revision: number,
+    isReload: boolean,
+  ) {
     this.owner = owner
     this.storeId = qualified(owner.definition.name, owner.id)
+    const now = (this.loadedAt = this.now())
     this.state = record.state
-    this.sessions = new Sessions(record)
+    this.history = new CallHistory(this.storeId, owner.environment, record, events, now)
     this.#revision = revision
     if (record.state !== undefined) this.tags = this.tagsOf(decode(record.state))
-    for (const each of record.reminders ?? []) this.reminders.set(reminderId(each), each)
-    if (record.outbox !== undefined) this.#outbox = new Outbox(record.outbox)
-    if (events.length > 0) this.#receipts = new ReceiptLog(events, this.now())
+    if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
+    if (record.outbox ?? record.sendRows) this.#outbox = new Outbox(record, now)
+    if (record.running ?? record.suspects) this.#attempts = new Attempts(record, isReload, now)
   }
 
-  get receipts(): ReceiptLog {
-    return (this.#receipts ??= new ReceiptLog([], this.now()))
+  get reminders(): Reminders {
+    return (this.#reminders ??= new Reminders({}))
   }
 
   get outbox(): Outbox {
-    return (this.#outbox ??= new Outbox([]))
+    return (this.#outbox ??= new Outbox({}, this.now()))
+  }
+
+  get attempts(): Attempts {
+    return (this.#attempts ??= new Attempts({}, false, this.now()))
+  }
+
+  /** No reminder is due before this time. */
+  get remindAt(): number {
+    return this.#reminders?.dueAt ?? Infinity
+  }
+
+  /** No reminder has to run before a call that arrived before this time. */
+  get freshAt(): number {
+    return this.#reminders?.freshAt ?? Infinity
+  }
+
+  get sendAt(): number {
+    return this.#outbox?.dueAt ?? Infinity
+  }
+
+  /** When to erase expired receipts. The delay lets one write erase many. */
+  get sweepAt(): number {
+    const { earliest } = this.history
+    if (earliest >= UNTIL_RELEASED) return Infinity
+    return Math.ceil(earliest) + (this.state === undefined ? 60_000 : 600_000)
   }
 
   get log(): Logger {
@@ -112,7 +172,11 @@ export class StoredEntity {
 
   /** Whether further calls should wait in the mailbox until the store has caught up. */
   get isSaturated(): boolean {
-    return ((this.#next ?? this.#writing)?.length ?? 0) >= WAITERS_MAX
+    const waiters = this.#next ?? this.#writing
+    return (
+      waiters !== undefined &&
+      (waiters.length >= WAITERS_MAX || this.#waitingBytes >= WAITING_BYTES_MAX)
+    )
   }
 
   now(): number {
@@ -125,7 +189,13 @@ export class StoredEntity {
     if (tags === undefined) return [name]
     const own = tags(state)
     if (Array.isArray(own) && own.every(isTag)) {
-      return [name, ...new Set(own.map((tag) => qualified(name, tag)))]
+      const distinct = new Set<string>()
+      for (const tag of own) {
+        if (distinct.add(tag).size <= TAGS_MAX) continue
+        const message = `${name} would have more than ${TAGS_MAX} tags; return fewer from its tags function`
+        throw new TroupeError('VALUE_TOO_LARGE', message)
+      }
+      return [name, ...Array.from(distinct, (tag) => qualified(name, tag))]
     }
     throw new TroupeError(
       'INVALID_VALUE',
@@ -140,32 +210,76 @@ export class StoredEntity {
     if (this.#writing === undefined) void this.#writeAll()
   }
 
-  whenDurable(waiter: Waiter): void {
+  /** `bytes` is what the waiter holds in memory. */
+  whenDurable(waiter: Waiter, bytes = 0): void {
     const waiters = this.#next ?? this.#writing
-    if (waiters === undefined) waiter(this.failure)
-    else waiters.push(waiter)
+    if (waiters === undefined) return waiter(this.failure)
+    waiters.push(waiter)
+    this.#waitingBytes += bytes
   }
 
   durable(): Promise<Reply | undefined> {
     return new Promise((resolve) => this.whenDurable(resolve))
   }
 
-  /** Stored with the next write: until then the receipts are only kept longer than needed. */
-  release(keys: readonly string[]): void {
-    for (const key of keys) {
-      if (this.#receipts?.release(key, this.now())) this.#hasUnwrittenReleases = true
-    }
+  /** The scheduler has found this entity in an index. Unless work is about to write, the entry is out of date. */
+  woken(): void {
+    this.deliver()
+    const now = this.now()
+    const hasWork = Math.min(this.remindAt, this.sweepAt) <= now || this.#outbox?.isDelivering
+    if (!hasWork && this.#listedAt <= now && this.#revision > 0) this.changed()
+  }
+
+  /** Reads the receipts with these ids for `history`. */
+  async lookUp(ids: Iterable<string>): Promise<void> {
+    const { rows } = this.history
+    const keys = rows.lookUp(ids)
+    if (keys.length === 0) return
+    await this.#read(
+      () => this.owner.environment.persistence.getRows(this.storeId, keys),
+      (values) => rows.found(keys, values),
+    )
+  }
+
+  /** Up to `limit` rows; none if the read fails. */
+  async firstRows(range: KeyRange, limit: number): Promise<readonly Row[]> {
+    const { persistence } = this.owner.environment
+    const read = (): Promise<readonly Row[]> =>
+      persistence.rowRange(this.storeId, { ...range, limit, bytesMax: PAGE_BYTES })
+    return (await this.#read(read, (rows) => rows)) ?? []
+  }
+
+  async readReminders(): Promise<void> {
+    if (this.#reminders?.isRead !== false) return
+    await (this.#readingReminders ??= this.#read(
+      () => this.#allRows(REMINDER_ROWS),
+      (rows) => this.reminders.read(rows),
+    ))
+  }
+
+  async readOutbox(): Promise<void> {
+    const range = this.#outbox?.unreadRows
+    if (range === undefined) return
+    await (this.#readingOutbox ??= this.#read(
+      () => this.#allRows(range),
+      (rows) => this.outbox.read(rows, this.now()),
+    ).then(() => this.#proceed()))
   }
 
   /** Starts the sends that are due. */
   deliver(): void {
-    if (this.#outbox === undefined || this.failure !== undefined) return
-    for (const send of this.#outbox.start(this.now())) void this.#send(send)
+    const outbox = this.#outbox
+    if (outbox === undefined || this.failure !== undefined || outbox.dueAt > this.now()) return
+    // A batch belongs to the traces of its sends, not to that of the caller.
+    detached(() => {
+      if (outbox.unreadRows !== undefined) void this.readOutbox()
+      for (const batch of outbox.start(this.now())) void this.#send(batch)
+    })
   }
 
   /** Finishes the pending writes. */
   async close(): Promise<void> {
-    if (this.#hasUnwrittenReleases) this.changed()
+    if (this.isUntidy) this.changed()
     await this.durable()
     this.discard({ type: 'Retry', reason: `${this.storeId} has stopped` })
   }
@@ -175,27 +289,57 @@ export class StoredEntity {
     const waiters = [...(this.#writing ?? []), ...(this.#next ?? [])]
     this.#writing = this.#next = undefined
     for (const waiter of waiters) waiter(failure)
+    // The next owner may finish these sends and have their receipts erased. No repeat must follow that.
+    for (const delivery of this.#deliveries ?? []) delivery.abort()
+    this.running?.abort(failure.type === 'Retry' ? failure.reason : 'the state was not stored')
   }
 
-  async #send(send: Send): Promise<void> {
-    const { caller, metrics } = this.owner.environment
-    const { type, id, method, args } = send
-    try {
-      const key = { id: send.callId, until: UNTIL_RELEASED }
-      await caller.send({ type, id, method, args, key, timeoutMs: CALL_TIMEOUT_MS })
-      this.outbox.delivered(send)
-    } catch (error) {
-      if (this.failure !== undefined) return
-      this.outbox.failed(send, reasonOf(error), this.now())
+  #proceed(): void {
+    this.deliver()
+    this.owner.plan()
+  }
+
+  async #send(batch: Batch): Promise<void> {
+    const { caller, metrics, system } = this.owner.environment
+    const delivery = new AbortController()
+    ;(this.#deliveries ??= new Set()).add(delivery)
+    const { delivered, reason } = await caller.deliver(batch, this.storeId, delivery.signal)
+    this.#deliveries.delete(delivery)
+    if (this.failure !== undefined) return
+    const failed = reason === undefined ? reason : { reason, jitter: system.platform.random.next() }
+    const { failures, lastError } = this.outbox.finished(batch, delivered, failed, this.now())
+    if (failed !== undefined) {
+      const [target, method] = [qualified(batch.type, batch.id), batch.sends[delivered]?.method]
       metrics.sendFailures++
       this.log.warn(
-        { target: qualified(type, id), method, failures: send.failures, reason: send.lastError },
+        { target, method, failures, reason: lastError },
         'send failed; it will be retried, and later sends to this target wait',
       )
-      this.changed()
     }
-    this.deliver()
-    if (this.outbox.needsWrite) this.changed()
+    this.#proceed()
+    if (failed !== undefined || this.outbox.needsWrite) this.changed()
+  }
+
+  async #allRows({ from, to }: KeyRange): Promise<Row[]> {
+    const { persistence } = this.owner.environment
+    const rows: Row[] = []
+    for (let range = { from, to, limit: PAGE, bytesMax: PAGE_BYTES }; ;) {
+      const page = await persistence.rowRange(this.storeId, range)
+      const last = page.at(-1)
+      if (last === undefined) return rows
+      rows.push(...page)
+      range = { ...range, from: `${last.key}\0` }
+    }
+  }
+
+  async #read<T, R>(read: () => Promise<T>, use: (value: T) => R): Promise<R | undefined> {
+    try {
+      const value = await read()
+      return readable(this.storeId, () => use(value))
+    } catch (error) {
+      this.discard(storeFailure(error))
+      return undefined
+    }
   }
 
   async #writeAll(): Promise<void> {
@@ -206,10 +350,15 @@ export class StoredEntity {
       while (this.#next !== undefined) {
         const waiters = (this.#writing = this.#next)
         this.#next = undefined
-        const sends = this.#outbox?.sends ?? []
-        const delivered = this.#outbox?.takeDelivered() ?? []
-        const write = this.#write(sends)
-        const outcome = await persistence.write(write)
+        const bytes = this.#waitingBytes
+        const write = this.#write()
+        let outcome = await persistence.write(write)
+        // An entity of this shard was removed since the load. This one is still absent, so the write stands.
+        for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
+          if (outcome.generation === undefined || this.failure !== undefined) break
+          this.#generation = outcome.generation
+          outcome = await persistence.write({ ...write, fence: this.#fence })
+        }
         if (this.failure !== undefined) return
         if (outcome.type === 'Fenced') this.owner.fenced(outcome.epoch)
         if (outcome.type === 'Refused') {
@@ -217,10 +366,12 @@ export class StoredEntity {
           throw new TroupeError('STATE_REFUSED', message)
         }
         if (outcome.type !== 'Written') throw new Error(`${this.storeId} has another writer`)
-        this.#revision += Math.max(write.events.length, 1)
-        this.#outbox?.committed(sends)
-        this.deliver()
-        if (delivered.length > 0) caller.release(delivered)
+        this.#revision = write.removes ? 0 : this.#revision + Math.max(write.events.length, 1)
+        this.#waitingBytes = this.#next === undefined ? 0 : this.#waitingBytes - bytes
+        this.history.written()
+        this.#reminders?.written()
+        for (const release of this.#outbox?.written(this.now()) ?? []) caller.release(release)
+        this.#proceed()
         for (const waiter of waiters) waiter()
         this.#writing = undefined
       }
@@ -229,49 +380,65 @@ export class StoredEntity {
     }
   }
 
-  #write(sends: readonly Send[]): Write {
+  get #fence(): Write['fence'] {
+    const generation = this.#generation
+    return generation === undefined ? undefined : { group: groupOf(this.owner), generation }
+  }
+
+  #write(): Write {
     const { definition, epoch, environment } = this.owner
+    const { mayUseRows, hasDueIndex } = environment
     const { storeId: id, state } = this
-    const after = this.#revision
-    const now = this.now()
-    const sessions = this.sessions.stored(now)
-    this.#hasUnwrittenReleases = false
-    let dueAt = this.#outbox?.dueAt(now) ?? Infinity
-    for (const reminder of this.reminders.values()) dueAt = Math.min(dueAt, reminder.dueAt)
+    const [after, fence, now] = [this.#revision, this.#fence, this.now()]
+    const changes: RowChange[] = []
+    const history = this.history.write(after, now, changes)
+    const record: EntityRecord = {
+      ...this.#reminders?.write(mayUseRows, changes),
+      ...this.#outbox?.write(mayUseRows, now, changes),
+      ...this.#attempts?.write(now),
+      sessions: history.sessions,
+      forgotten: history.forgotten,
+      hasReceipts: history.hasReceipts,
+      receiptRows: history.receiptRows,
+      state,
+    }
+    const rows = changes.length > 0 ? changes : undefined
+    this.isUntidy = false
+    let dueAt = Math.min(this.remindAt, this.#outbox?.wakeAt(now) ?? Infinity)
     if (state === undefined && dueAt === Infinity) {
       // A deleted entity keeps its call ids until no retry can come, and is then woken to remove them.
-      const deadlines = sessions.map(([, , deadline]) => deadline + SKEW_MS)
-      dueAt = Math.max(this.#receipts?.lastExpiry() ?? 0, ...deadlines) + 1
-      if (dueAt <= now) {
-        this.#receipts = undefined
-        return { id, epoch, after, events: [], state: null, forgetUpTo: after, tags: [] }
+      const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)
+      if (endAt < now && !record.hasReceipts && !hasRows(record)) {
+        this.#listedAt = Infinity
+        const removes = mayUseRows && fence !== undefined
+        const nothing = { events: [], state: null, forgetUpTo: after, tags: [] }
+        return { id, epoch, after, fence, ...nothing, ...(removes ? { removes } : { rows }) }
       }
-    }
-    const log = this.#receipts?.write(after, now)
-    const record: EntityRecord = {
-      state,
-      reminders: this.reminders.size > 0 ? [...this.reminders.values()] : undefined,
-      outbox: sends.length > 0 ? sends : undefined,
-      sessions,
-      forgotten: this.sessions.forgotten,
-      hasReceipts: this.#receipts?.isEmpty === false || undefined,
+      // In bursts, because each removal makes the pending creations of its shard repeat their write.
+      dueAt = Math.ceil(Math.min(this.sweepAt, endAt < now ? Infinity : endAt + 1) / 5_000) * 5_000
     }
     const isPending = dueAt < UNTIL_RELEASED
+    const expiresAt = fence === undefined ? Infinity : this.sweepAt
+    this.#listedAt = Math.min(dueAt, expiresAt)
     return {
       id,
       epoch,
       after,
-      events: log?.events ?? [],
+      events: history.events,
       state: encodeRecord(record, definition.version),
-      forgetUpTo: log?.forgetUpTo ?? 0,
-      tags: isPending && !environment.hasDueIndex ? [...this.tags, DUE_TAG] : this.tags,
-      dueAt: isPending && environment.hasDueIndex ? dueAt : undefined,
+      forgetUpTo: history.forgetUpTo,
+      tags: isPending && !hasDueIndex ? [...this.tags, DUE_TAG] : this.tags,
+      dueAt: isPending && hasDueIndex ? dueAt : undefined,
+      expiresAt: expiresAt < Infinity ? expiresAt : undefined,
+      fence,
+      rows,
     }
   }
 }
 
-export function reminderId({ name, key }: Pick<Reminder, 'name' | 'key'>): string {
-  return `${name}\0${key}`
+/** One fence in the store covers the absent entities of a shard. */
+function groupOf({ definition, shard }: Owner): string {
+  return qualified(definition.name, String(shard))
 }
 
 export function isTag(tag: unknown): tag is string {
@@ -311,4 +478,8 @@ function readable<T>(id: string, read: () => T): T {
 }
 
 const PAGE = 1_000
+const PAGE_BYTES = 4 * 1024 * 1024
 const WAITERS_MAX = 1_024
+const WAITING_BYTES_MAX = 8 * 1024 * 1024
+const CREATIONS_MAX = 20
+const TAGS_MAX = 100_000

@@ -1,36 +1,61 @@
 import type { Logger } from '@troupe/actor'
-import { checkNames } from '@troupe/actor/spi'
+import { checkNames, traceOf } from '@troupe/actor/spi'
 import type { DistributedData } from '@troupe/replicator'
 import { type Duration, durationMs } from '../duration.ts'
 import type { CallOptions, Entity, Handle, ReminderOptions, Self, Sender } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { byName } from '../handles.ts'
 import { decode, encode } from '../values.ts'
-import { type Call, digest, KEY_RETENTION_MS, SKEW_MS, UNTIL_RELEASED } from './protocol.ts'
-import { qualified, type Reminder, type Send, STATE_BYTES_MAX } from './record.ts'
-import { isTag, reminderId, type StoredEntity } from './stored-entity.ts'
+import {
+  type Call,
+  type CallKey,
+  digest,
+  HOLDER_CHECK_MS,
+  KEY_RETENTION_MS,
+  kindOf,
+  SKEW_MS,
+  type Trace,
+} from './protocol.ts'
+import { qualified, type Reminder, STATE_BYTES_MAX } from './record.ts'
+import { isTag, type StoredEntity } from './stored-entity.ts'
+import { refuseInvalid } from './validation.ts'
+import { checkOutboxSize, type NewSend } from './work/outbox.ts'
+import { reminderId, REMINDERS_MAX } from './work/reminders.ts'
+
+export type Cause = Call | Reminder
+
+export function isReminder(cause: Cause): cause is Reminder {
+  return 'at' in cause
+}
 
 /** The `self` of one method or reminder run. It collects changes; only `commit` applies them. */
 export class Transaction implements Self<unknown> {
   readonly #entity: StoredEntity
-  readonly #cause: Call | Reminder
+  readonly #cause: Cause
   readonly #chain: readonly string[] | undefined
   #draft: unknown = UNREAD
+  #isAssigned = false
   #isDeleted = false
   #isOpen = true
   /** An undefined value cancels the reminder. */
   #reminders: Map<string, Reminder | undefined> | undefined
-  #sends: Send[] | undefined
+  #scheduledCount = 0
+  #sends: NewSend[] | undefined
+  #sendCharacters = 0
+  /** A limit was exceeded. The call fails even if the method has caught this. */
+  #excess: Error | undefined
+  #abort: AbortController | undefined
+  #abortReason: string | undefined
   /** How often each method of each other entity was called. */
   #callCounts: Map<string, number> | undefined
   /** Nested calls without a reply yet. */
   openCalls = 0
 
-  constructor(entity: StoredEntity, cause: Call | Reminder, chain: readonly string[] | undefined) {
+  constructor(entity: StoredEntity, cause: Cause, chain: readonly string[] | undefined) {
     this.#entity = entity
     this.#cause = cause
     this.#chain = chain
-    if ('at' in cause) this.#reminders = new Map([[reminderId(cause), this.#nextRun(cause)]])
+    if (isReminder(cause)) this.#reminders = new Map([[reminderId(cause), this.#nextRun(cause)]])
   }
 
   get state(): unknown {
@@ -42,6 +67,7 @@ export class Transaction implements Self<unknown> {
   set state(state: unknown) {
     this.#checkOpen()
     this.#draft = state
+    this.#isAssigned = true
   }
 
   get id(): string {
@@ -50,7 +76,7 @@ export class Transaction implements Self<unknown> {
 
   get callId(): string {
     const cause = this.#cause
-    if ('at' in cause) return cause.callId
+    if (isReminder(cause)) return cause.callId
     if (cause.key === undefined) return `${cause.caller}.${cause.sequence}`
     // Keys are unique only for one entity.
     return digest(`${this.#entity.storeId}\0${cause.key.id}`)
@@ -58,6 +84,18 @@ export class Transaction implements Self<unknown> {
 
   get hasCalled(): boolean {
     return this.#callCounts !== undefined
+  }
+
+  /** Whether the entity's reminders have to be read before `commit`. */
+  get needsReminders(): boolean {
+    const changes = this.#isDeleted ? undefined : this.#reminders
+    return changes !== undefined && this.#entity.reminders.mustRead(changes.size)
+  }
+
+  get signal(): AbortSignal {
+    this.#abort ??= new AbortController()
+    if (this.#abortReason !== undefined) this.abort(this.#abortReason)
+    return this.#abort.signal
   }
 
   get log(): Logger {
@@ -101,18 +139,18 @@ export class Transaction implements Self<unknown> {
     const delay = typeof when === 'object' ? when?.getTime?.() - now : when
     const at = now + durationMs(typeof delay === 'number' ? Math.max(delay, 0) : delay, setting)
     const everyMs = every === undefined ? undefined : durationMs(every, 'every', 1)
-    const reminder = { name, key, callId: this.#newId(), at, dueAt: at, everyMs }
-    this.#reminders ??= new Map()
-    this.#reminders.set(reminderId(reminder), reminder)
+    const trace = this.#trace
+    this.#schedule(
+      { name, key },
+      { name, key, callId: this.#newId(), at, dueAt: at, everyMs, trace },
+    )
+    this.#checkLimit(() => this.#checkReminderCount(this.#scheduledCount))
   }
 
   cancelReminder(name: string, options: Pick<ReminderOptions, 'key'> = {}): void {
     this.#checkOpen()
     checkNames(options, { key: true }, TroupeError)
-    const id = reminderId({ name, key: options.key ?? '' })
-    this.#reminders ??= new Map()
-    if (this.#entity.reminders.has(id)) this.#reminders.set(id, undefined)
-    else this.#reminders.delete(id)
+    this.#schedule({ name, key: options.key ?? '' }, undefined)
   }
 
   call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods> {
@@ -129,10 +167,15 @@ export class Transaction implements Self<unknown> {
   send<Methods>(type: Entity<Methods>, id: string): Sender<Methods> {
     return byName((method) => (...values: unknown[]) => {
       this.#checkOpen()
-      const { caller } = this.#entity.owner.environment
+      const { owner, storeId } = this.#entity
+      const { caller } = owner.environment
       const { type: name, args } = caller.prepare(type.name ?? type, id, method, values)
-      this.#sends ??= []
-      this.#sends.push({ callId: this.#newId(), type: name, id, method, args, dueAt: 0 })
+      const schemas = caller.type(name).definition.schemas.get(method)
+      if (schemas) refuseInvalid(schemas, decode(args) as unknown[], `${name}.${method}`)
+      const sends = (this.#sends ??= [])
+      this.#sendCharacters += args.length
+      this.#checkLimit(() => checkOutboxSize(sends.length + 1, this.#sendCharacters, storeId))
+      sends.push({ type: name, id, method, args, trace: this.#trace })
     })
   }
 
@@ -140,39 +183,97 @@ export class Transaction implements Self<unknown> {
     this.#checkOpen()
     this.#isDeleted = true
     this.#draft = UNREAD
-    this.#reminders = new Map([...this.#entity.reminders.keys()].map((id) => [id, undefined]))
+    this.#isAssigned = false
+    this.#reminders = undefined
+    this.#scheduledCount = 0
   }
 
-  end(): void {
+  /** Ends the transaction without a commit. */
+  end(reason: string): void {
     this.#isOpen = false
+    this.abort(reason)
+  }
+
+  abort(reason: string): void {
+    this.#abortReason ??= reason
+    const message = `the changes of this run can no longer be committed: ${this.#abortReason}`
+    this.#abort?.abort(new TroupeError('CALL_ENDED', message))
   }
 
   /** Applies all changes to the entity in memory, or throws and applies none. False if there are none. */
   commit(): boolean {
+    if (this.#excess !== undefined) throw this.#excess
     const entity = this.#entity
     const base = this.#base
     const text = this.#draft === UNREAD ? base : encode(this.#draft, 'state', STATE_BYTES_MAX)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
+    // An assigned state is stored even if it equals the initial one, which a later release may change.
     const exists =
       text !== base ||
+      this.#isAssigned ||
       schedules ||
       (!this.#isDeleted && (entity.state !== undefined || this.#sends !== undefined))
     const state = exists ? text : undefined
-    if (state === entity.state && !this.#reminders?.size && this.#sends === undefined) return false
-    const keepsTags =
-      state === entity.state || (entity.state !== undefined && !entity.owner.definition.tags)
-    const tags = !exists ? [] : keepsTags ? entity.tags : entity.tagsOf(this.state)
-    if (schedules) this.#checkReminderCount()
-    if (this.#sends !== undefined) entity.outbox.add(this.#sends, entity.storeId)
+    const clears = this.#isDeleted && entity.remindAt < Infinity
+    const hasChanged =
+      state !== entity.state || clears || !!this.#reminders?.size || this.#sends !== undefined
+    if (hasChanged) this.#apply(state, clears, schedules)
+    this.#isOpen = false
+    return hasChanged
+  }
+
+  #apply(state: string | undefined, clears: boolean, schedules: boolean): void {
+    const entity = this.#entity
+    const { definition, environment } = entity.owner
+    const keepsTags = state === entity.state || (entity.state !== undefined && !definition.tags)
+    const tags = state === undefined ? [] : keepsTags ? entity.tags : entity.tagsOf(this.state)
+    if (schedules && !clears && entity.reminders.isRead) {
+      let { count } = entity.reminders
+      for (const [id, reminder] of this.#reminders ?? [])
+        count += Number(reminder !== undefined) - Number(entity.reminders.mayHave(id))
+      this.#checkReminderCount(count)
+    }
+    if (this.#sends !== undefined) {
+      entity.outbox.add(this.#sends, {
+        entity: entity.storeId,
+        mayUseRows: environment.mayUseRows,
+        isSetup: this.#isSetup,
+        newId: () => this.#newId(),
+      })
+    }
     entity.state = state
     entity.tags = tags
-    for (const [id, reminder] of this.#reminders ?? []) {
-      if (reminder === undefined) entity.reminders.delete(id)
-      else entity.reminders.set(id, reminder)
-      entity.nextReminderAt = Math.min(entity.nextReminderAt, reminder?.dueAt ?? Infinity)
-    }
+    if (clears) entity.reminders.clear()
+    for (const [id, reminder] of this.#reminders ?? []) entity.reminders.set(id, reminder)
     entity.changed()
-    return true
+  }
+
+  /** Undefined cancels the reminder. */
+  #schedule(name: Pick<Reminder, 'name' | 'key'>, reminder: Reminder | undefined): void {
+    const id = reminderId(name)
+    const changes = (this.#reminders ??= new Map<string, Reminder | undefined>())
+    this.#scheduledCount += Number(reminder !== undefined) - Number(changes.get(id) !== undefined)
+    const isNeeded =
+      reminder !== undefined || (!this.#isDeleted && this.#entity.reminders.mayHave(id))
+    if (isNeeded) changes.set(id, reminder)
+    else changes.delete(id)
+  }
+
+  #checkLimit(check: () => void): void {
+    try {
+      if (this.#excess === undefined) return check()
+    } catch (error) {
+      this.#excess = error as Error
+    }
+    throw this.#excess
+  }
+
+  get #trace(): Trace | undefined {
+    return traceOf(this.#entity.owner.self, this.#cause)
+  }
+
+  get #isSetup(): boolean {
+    return !isReminder(this.#cause) && this.#cause.isSetup === true
   }
 
   get #base(): string {
@@ -201,43 +302,55 @@ export class Transaction implements Self<unknown> {
     this.#callCounts ??= new Map()
     const count = (this.#callCounts.get(`${target}\0${method}`) ?? 0) + 1
     this.#callCounts.set(`${target}\0${method}`, count)
+    const holder = this.#holder(request.timeoutMs)
     const key = request.key ?? {
       id: `${this.callId}/${method}/${count}`,
-      until: this.#retriedUntil,
+      until: this.#retriedUntil + request.timeoutMs + SKEW_MS,
       // A reused idempotency key must not get the result of a nested call with other arguments.
-      fingerprint: 'at' in this.#cause ? undefined : this.#cause.key?.fingerprint,
+      fingerprint: isReminder(this.#cause) ? undefined : this.#cause.key?.fingerprint,
     }
     this.openCalls++
     try {
       if ((await this.#entity.durable()) !== undefined) {
         throw new TroupeError('CALL_ENDED', 'the state that this method has read was not stored')
       }
-      return await caller.send({ ...request, key, chain })
+      return await caller.send({
+        ...request,
+        key: { ...key, ...holder },
+        chain,
+        isSetup: this.#isSetup,
+      })
     } finally {
       this.openCalls--
     }
   }
 
+  /** Until when a run of this method can make a nested call, unless stored work is the cause. */
   get #retriedUntil(): number {
     const cause = this.#cause
-    if ('at' in cause || cause.key?.until === UNTIL_RELEASED) return this.now() + KEY_RETENTION_MS
-    return Math.max(cause.key?.until ?? 0, cause.deadline + SKEW_MS)
+    if (isReminder(cause) || kindOf(cause) === 'Send') return this.now() + KEY_RETENTION_MS
+    const startsBy = Math.max(cause.key?.until ?? 0, cause.deadline + SKEW_MS)
+    return startsBy + Math.ceil(1.1 * this.#entity.owner.definition.methodTimeoutMs)
+  }
+
+  /** Stored work is retried without a time limit, so the ids of its nested calls are held until it has finished. */
+  #holder(timeoutMs: number): Pick<CallKey, 'holder' | 'work' | 'checkAt'> | undefined {
+    const cause = this.#cause
+    const holder = isReminder(cause) ? this.#entity.storeId : cause.key?.holder
+    if (holder === undefined) return undefined
+    const work = isReminder(cause) ? cause.callId : (cause.key?.work ?? cause.key?.id)
+    return { holder, work, checkAt: this.now() + timeoutMs + HOLDER_CHECK_MS }
   }
 
   #nextRun({ name, key, at: last, everyMs }: Reminder): Reminder | undefined {
     if (everyMs === undefined) return undefined
     const at = last + everyMs * (Math.floor(Math.max(this.now() - last, 0) / everyMs) + 1)
-    return { name, key, callId: this.#newId(), at, dueAt: at, everyMs }
+    return { name, key, callId: this.#newId(), at, dueAt: at, everyMs, isRepeat: true }
   }
 
-  #checkReminderCount(): void {
-    const { reminders, storeId } = this.#entity
-    let count = reminders.size
-    for (const [id, reminder] of this.#reminders ?? []) {
-      count += Number(reminder !== undefined) - Number(reminders.has(id))
-    }
+  #checkReminderCount(count: number): void {
     if (count <= REMINDERS_MAX) return
-    const message = `${storeId} would have more than ${REMINDERS_MAX} reminders; spread them over more entities`
+    const message = `${this.#entity.storeId} would have more than ${REMINDERS_MAX} reminders; spread them over more entities`
     throw new TroupeError('VALUE_TOO_LARGE', message)
   }
 
@@ -257,4 +370,3 @@ export class Transaction implements Self<unknown> {
 const UNREAD = Symbol('unread')
 /** The year 2001 as a timestamp, and 31 years as a delay. */
 const TIMESTAMP_MIN = 1e12
-const REMINDERS_MAX = 10_000

@@ -9,6 +9,7 @@ import {
   type ShardingSettings,
   type Shards,
 } from '@troupe/sharding'
+import { getHeapStatistics } from 'node:v8'
 import type { App, AppNode, Client, Entities, ListQuery, NodeContext, ShardedType } from '../app.ts'
 import { type NodeCall, withAttempt } from '../attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
@@ -25,7 +26,8 @@ import { entityClient, type Transport } from '../handles.ts'
 import { decode, VALUE_BYTES_MAX } from '../values.ts'
 import { Caller } from '../entity/caller.ts'
 import { AppMetrics } from '../entity/metrics.ts'
-import { Scheduler } from '../entity/scheduler.ts'
+import { Scheduler } from '../entity/work/scheduler.ts'
+import { WorkLimit } from '../entity/work/work-limit.ts'
 import { Timers } from '../timers.ts'
 
 /** Link limits under which the largest call fits into one message. */
@@ -76,15 +78,15 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly client: Client<Entities> = {}
   /** Every entity type, by its key in `entities`. */
   readonly shards: Map<string, Shards<never>> = new Map()
-  /** Until `open`. Meanwhile the node hosts shards of `entity()` types only if no other node is ready. */
-  isInSetup = true
+  readonly workLimit: WorkLimit
+  readonly suspectLimit: WorkLimit = new WorkLimit(1)
+  readonly resultBytesMax: number = getHeapStatistics().heap_size_limit / 8
 
   /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
     const node = new RunningNode(app, cluster, options)
     await node.#createDeps(options.deps ?? {})
     node.#startEntities(options.sharding)
-    if (node.caller.types.size > 0) void new Scheduler(node).run()
     await app.setup?.(node)
     if (options.opensLater !== true) node.open()
     return node
@@ -105,15 +107,26 @@ export class RunningNode implements AppNode, Environment, Transport {
     )
     this.hasDueIndex = store.due !== undefined
     this.timers = new Timers(system)
-    this.metrics = new AppMetrics(system)
+    this.workLimit = new WorkLimit(app.workConcurrency ?? 256)
+    this.metrics = new AppMetrics(system, this.workLimit)
     this.caller = new Caller(system, this.timers, this.metrics)
     this.guard = guard ?? NO_GUARD
   }
 
   /** Ends the setup: from now on the node takes its share of the shards. */
   open(): void {
-    this.isInSetup = false
+    this.caller.isInSetup = false
+    if (this.caller.types.size > 0) new Scheduler(this).start()
     ClusterSharding.get(this.system).endStandby()
+  }
+
+  /** Until `open`. Meanwhile the node hosts shards of `entity()` types only if no other node is ready. */
+  get isInSetup(): boolean {
+    return this.caller.isInSetup
+  }
+
+  get mayUseRows(): boolean {
+    return this.persistence.hasRows && this.cluster.allReadRows
   }
 
   /** Whether calls through this node are served. */
@@ -198,9 +211,10 @@ export class RunningNode implements AppNode, Environment, Transport {
     const client = this.client as Record<string, unknown>
     for (const [key, entry] of Object.entries(this.app.entities)) {
       if (entry instanceof Definition) {
-        const mailboxCapacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
-        const shards = sharding.start(entityType(this, entry), {
-          settings: { ...settings, mailboxCapacity },
+        const capacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
+        const shards = sharding.start(entityType(this, entry, capacity), {
+          // The entity counts its waiting calls itself.
+          settings: { ...settings, mailboxCapacity: 0 },
           standby: true,
           finishing: settings?.leaveTimeoutMs === undefined ? FINISHING : undefined,
         })

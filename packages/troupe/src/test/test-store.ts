@@ -42,13 +42,21 @@ export class TestStore {
       }
     }
     const due = store.due?.bind(store)
+    const { rows } = store
     return withMethods(store, {
       close: async () => {},
-      load: (id, epoch) => remote(() => read(() => store.load(id, epoch))),
+      load: (...args) => remote(() => read(() => store.load(...args))),
       write: (write) => remote(() => this.#write(write)),
       events: (id, after, limit) => read(() => store.events(id, after, limit)),
       ids: (query) => read(() => store.ids(query)),
       ...(due && { due: (query) => read(() => due(query)) }),
+      ...(rows && {
+        rows: {
+          get: (id, keys) => remote(() => read(() => rows.get(id, keys))),
+          range: (id, range) => remote(() => read(() => rows.range(id, range))),
+          expiring: (query) => read(() => rows.expiring(query)),
+        },
+      }),
     })
   }
 

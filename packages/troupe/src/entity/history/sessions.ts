@@ -2,17 +2,20 @@ import {
   type Call,
   fromStored,
   type Outcome,
+  sizeOf,
   SKEW_MS,
   type StoredOutcome,
   toStored,
-} from './protocol.ts'
-import type { EntityRecord, StoredSession } from './record.ts'
+} from '../protocol.ts'
+import type { EntityRecord, StoredSession } from '../record.ts'
 
 /**
  * Recognizes the retries of calling nodes. Each call says which earlier calls its node has finished
  * with, so an entity keeps replies only for calls in flight, however many it has served. Pure.
  */
 export class Sessions {
+  /** About the characters of the replies. */
+  bytes = 0
   readonly #sessions = new Map<string, Session>()
   #forgotten: number | undefined
 
@@ -21,7 +24,9 @@ export class Sessions {
     for (const [caller, floor, deadline, results] of sessions) {
       const replies: Session['replies'] = new Map()
       for (const [sequence, value] of results) {
-        replies.set(sequence, { reply: fromStored(value), isStored: true })
+        const reply = value === null ? undefined : fromStored(value)
+        replies.set(sequence, { reply, isStored: true })
+        this.bytes += bytesOf(reply)
       }
       this.#sessions.set(caller, { floor, deadline, replies })
     }
@@ -38,48 +43,61 @@ export class Sessions {
     if (known !== undefined) return known
     const isExpired =
       call.sequence < (session?.floor ?? 0) ||
-      call.deadline + SKEW_MS < now ||
+      isOverdue(call, now) ||
       // Holds even if the node that dropped the session had a wrong clock.
       (call.isRetry && call.deadline <= (this.#forgotten ?? -Infinity))
     return isExpired ? 'Expired' : undefined
   }
 
-  /** Without `isStored` the reply stays in memory only. */
-  add(call: Call, reply: Outcome, isStored: boolean, now: number): void {
+  /** Notes that `call` has ended. Without `known` its reply is kept elsewhere, or not at all. */
+  add(call: Call, known: Known | undefined, now: number): void {
     let session = this.#sessions.get(call.caller)
     if (session === undefined) {
-      this.#expire(now)
+      this.expire(now)
       session = { floor: 0, deadline: 0, replies: new Map() }
       this.#sessions.set(call.caller, session)
     }
     session.deadline = Math.max(session.deadline, call.deadline)
     if (call.floor > session.floor) {
       session.floor = call.floor
-      for (const sequence of session.replies.keys()) {
+      for (const [sequence, { reply }] of session.replies) {
         if (sequence >= call.floor) break
+        this.bytes -= bytesOf(reply)
         session.replies.delete(sequence)
       }
     }
-    session.replies.set(call.sequence, { reply, isStored })
+    if (known === undefined) return
+    if (call.isRetry) this.bytes -= bytesOf(session.replies.get(call.sequence)?.reply)
+    this.bytes += bytesOf(known.reply)
+    session.replies.set(call.sequence, known)
   }
 
   /** What the next write has to store. */
-  stored(now: number): StoredSession[] {
-    this.#expire(now)
+  stored(now: number, hasRows: boolean): StoredSession[] {
+    this.expire(now)
     const stored: StoredSession[] = []
     for (const [caller, { floor, deadline, replies }] of this.#sessions) {
-      const results: [number, StoredOutcome][] = []
+      const results: [number, StoredOutcome | null][] = []
       for (const [sequence, { reply, isStored }] of replies) {
-        if (isStored) results.push([sequence, toStored(reply)])
+        if (isStored && (hasRows || reply !== undefined))
+          results.push([sequence, reply === undefined ? null : toStored(reply)])
       }
       stored.push([caller, floor, deadline, results])
     }
     return stored
   }
 
-  #expire(now: number): void {
-    for (const [caller, { deadline }] of this.#sessions) {
+  /** When the last session expires; -Infinity if there is none. */
+  lastExpiry(): number {
+    let last = -Infinity
+    for (const { deadline } of this.#sessions.values()) last = Math.max(last, deadline + SKEW_MS)
+    return last
+  }
+
+  expire(now: number): void {
+    for (const [caller, { deadline, replies }] of this.#sessions) {
       if (deadline + SKEW_MS >= now) continue
+      for (const { reply } of replies.values()) this.bytes -= bytesOf(reply)
       this.#sessions.delete(caller)
       this.#forgotten = Math.max(this.#forgotten ?? 0, deadline)
     }
@@ -93,6 +111,16 @@ interface Session {
 }
 
 export interface Known {
-  readonly reply: Outcome
+  /** Undefined if it is a receipt in the rows. */
+  readonly reply: Outcome | undefined
+  /** Otherwise it is in memory only. */
   readonly isStored: boolean
+}
+
+export function isOverdue({ deadline }: Call, now: number): boolean {
+  return deadline + SKEW_MS < now
+}
+
+function bytesOf(reply: Outcome | undefined): number {
+  return reply === undefined ? 0 : sizeOf(toStored(reply))
 }

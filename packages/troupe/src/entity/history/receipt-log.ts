@@ -1,0 +1,144 @@
+import type { Encoded, Stored, Write } from '@troupe/persistence'
+import { sizeOf } from '../protocol.ts'
+import { parseBytes, toBytes } from '../record.ts'
+import { expiryOf, isLive, type Receipt } from './receipt.ts'
+
+/**
+ * Receipts that are stored as events and all held in memory (format 1). Pure.
+ *
+ * A write appends its new receipts as events and drops expired events from the front, so its cost does
+ * not depend on how many are remembered. A long-lived receipt would block the front. So each time the
+ * log has doubled, the following writes copy the live receipts to the end, a few at a time.
+ */
+export class ReceiptLog {
+  /** About the memory that the receipts take. */
+  bytes = 0
+  /** No stored receipt expires before this time. */
+  earliest: number = Infinity
+  readonly #receipts = new Map<string, Receipt>()
+  /** By revision, oldest first. */
+  readonly #events = new Map<number, readonly Receipt[]>()
+  readonly #unwritten = new Map<string, Receipt>()
+  /** Receipts in `#events`, including expired and replaced ones. */
+  #length = 0
+  #compactedLength: number
+  #compactUpTo = 0
+  #isSwept = false
+
+  constructor(events: readonly Stored[], now: number) {
+    for (const { revision, bytes } of events) {
+      const receipts = parseBytes(bytes) as Receipt[]
+      this.#events.set(revision, receipts)
+      this.#length += receipts.length
+      for (const receipt of receipts) this.#set(receipt)
+    }
+    this.#findEarliest()
+    this.dropExpired(now)
+    this.#compactedLength = this.#receipts.size
+  }
+
+  get isEmpty(): boolean {
+    return this.#events.size === 0
+  }
+
+  get size(): number {
+    return this.#receipts.size
+  }
+
+  find(id: string, now: number): Receipt | undefined {
+    const receipt = this.#receipts.get(id)
+    return isLive(receipt, now) ? receipt : undefined
+  }
+
+  add(receipt: Receipt): void {
+    this.#set(receipt)
+    this.#unwritten.set(receipt.id, receipt)
+    this.earliest = Math.min(this.earliest, expiryOf(receipt))
+  }
+
+  /** Frees memory only. */
+  dropExpired(now: number): void {
+    for (const receipt of this.#receipts.values()) this.#keep(receipt, now)
+  }
+
+  /** Has the next write erase what has expired. Receipts whose holder is to be asked go through `renew`. */
+  sweep(now: number, renew: (held: Receipt) => Receipt): void {
+    this.dropExpired(now)
+    for (const receipt of this.#receipts.values()) {
+      if (expiryOf(receipt) < now) this.add(renew(receipt))
+    }
+    this.#findEarliest()
+    this.#isSwept = true
+  }
+
+  /** The log's part of the write that follows `revision`. */
+  write(revision: number, now: number): Pick<Write, 'events' | 'forgetUpTo'> {
+    const appended = [...this.#unwritten.values()].filter((each) => this.#keep(each, now))
+    this.#unwritten.clear()
+    const rewrites = this.#isSwept && this.bytes <= REWRITE_BYTES_MAX
+    const hasDoubled = this.#length > 2 * this.#compactedLength + EVENT_RECEIPTS
+    if (rewrites || (this.#compactUpTo === 0 && hasDoubled)) this.#compactUpTo = revision
+    let forgetUpTo = 0
+    let budget = this.#isSwept ? Infinity : 4 * (appended.length + 1)
+    this.#isSwept = false
+    for (const [at, receipts] of this.#events) {
+      if (this.#compactUpTo > 0 && at > this.#compactUpTo) this.#endCompaction()
+      if (budget <= 0 || appended.length > COPIES_MAX) break
+      const live = receipts.filter((receipt) => this.#keep(receipt, now))
+      if (live.length > 0 && this.#compactUpTo === 0) break
+      appended.push(...live)
+      this.#events.delete(at)
+      this.#length -= receipts.length
+      budget -= receipts.length
+      forgetUpTo = at
+    }
+    const isCompacted = this.#events.size === 0
+    const events: Encoded[] = []
+    for (let i = 0; i < appended.length; i += EVENT_RECEIPTS) {
+      const receipts = appended.slice(i, i + EVENT_RECEIPTS)
+      events.push({ bytes: toBytes(receipts), version: 1 })
+      this.#events.set(revision + events.length, receipts)
+    }
+    this.#length += appended.length
+    if (isCompacted) this.#endCompaction()
+    return { events, forgetUpTo }
+  }
+
+  #endCompaction(): void {
+    this.#compactUpTo = 0
+    this.#compactedLength = this.#length
+  }
+
+  #set(receipt: Receipt): void {
+    const before = this.#receipts.get(receipt.id)
+    this.bytes += bytesOf(receipt) - (before === undefined ? 0 : bytesOf(before))
+    this.#receipts.set(receipt.id, receipt)
+  }
+
+  /** Whether the receipt is still needed. Drops it from memory if it has expired. */
+  #keep(receipt: Receipt, now: number): boolean {
+    const { id } = receipt
+    if (this.#receipts.get(id) !== receipt) return false
+    const bytes = bytesOf(receipt)
+    if (isLive(receipt, now)) return true
+    this.#receipts.delete(id)
+    this.bytes -= bytes
+    return false
+  }
+
+  #findEarliest(): void {
+    this.earliest = Infinity
+    for (const receipt of this.#receipts.values())
+      this.earliest = Math.min(this.earliest, expiryOf(receipt))
+  }
+}
+
+export function bytesOf({ id, value }: Receipt): number {
+  return id.length + sizeOf(value) + 40
+}
+
+const EVENT_RECEIPTS = 32
+/** A sweep erases only the front of a larger log. */
+const REWRITE_BYTES_MAX = 1024 * 1024
+/** More than a log of `REWRITE_BYTES_MAX` can hold. */
+const COPIES_MAX = 30_000

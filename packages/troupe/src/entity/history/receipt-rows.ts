@@ -1,0 +1,124 @@
+import type { Row, RowChange } from '@troupe/persistence'
+import { type KeyRange, parseBytes, rowId, rowsOf, sortable, toBytes } from '../record.ts'
+import { expiryOf, type Receipt } from './receipt.ts'
+
+/**
+ * Receipts that are stored as rows (format 2). Memory holds only unwritten changes, and the receipts that
+ * were looked up for the calls at the front of the mailbox. Pure.
+ *
+ * Lookups and sweeps must not overlap each other or a change.
+ */
+export class ReceiptRows {
+  /** No receipt expires before this time. Undefined when there are no rows. */
+  earliest: number | undefined
+  /** By row id, like the maps below. An undefined value means that there is no such receipt. */
+  readonly #known = new Map<string, Receipt | undefined>()
+  #unwritten = new Map<string, Change>()
+  #writing: ReadonlyMap<string, Change> | undefined
+
+  constructor(earliest: number | undefined) {
+    this.earliest = earliest
+  }
+
+  knows(id: string): boolean {
+    return this.earliest === undefined || this.#known.has(rowId(id))
+  }
+
+  /** Starts a lookup. Returns the row keys to read and pass to `found`. */
+  lookUp(ids: Iterable<string>): string[] {
+    const keys = new Set<string>()
+    for (const id of ids) {
+      const row = rowId(id)
+      if (this.#known.has(row)) continue
+      const change = this.#unwritten.get(row) ?? this.#writing?.get(row)
+      if (change === undefined) keys.add(RECEIPTS.from + row)
+      else this.#known.set(row, change.receipt)
+    }
+    return [...keys]
+  }
+
+  found(keys: readonly string[], values: readonly (Uint8Array | undefined)[]): void {
+    for (const [i, key] of keys.entries()) {
+      const bytes = values[i]
+      this.#known.set(key.slice(RECEIPTS.from.length), bytes && (parseBytes(bytes) as Receipt))
+    }
+  }
+
+  /** After a lookup. The receipt may have expired. */
+  get(id: string): Receipt | undefined {
+    return this.#known.size === 0 ? undefined : this.#known.get(rowId(id))
+  }
+
+  /** Frees the result of a lookup. */
+  forget(id: string): void {
+    if (this.#known.size > 0) this.#known.delete(rowId(id))
+  }
+
+  /** An id that may have a row must have been looked up. */
+  put(receipt: Receipt): void {
+    const row = rowId(receipt.id)
+    const before = this.#known.get(row)
+    this.#change(row, receipt, before && expiryKey(row, before))
+    this.earliest = Math.min(this.earliest ?? Infinity, expiryOf(receipt))
+  }
+
+  /**
+   * Erases the expired receipts of the first `page` of `EXPIRIES`, read while no change was unwritten.
+   * Returns the ids of those whose holder is to be asked: look them up, and `put` each again.
+   */
+  sweep(page: readonly Row[], isLastPage: boolean, now: number): string[] {
+    const held: string[] = []
+    for (const { key, bytes } of page) {
+      const [, time, row] = /^x\/(\d+)\/(.*)$/.exec(key) as unknown as [string, string, string]
+      this.earliest = Number(time)
+      if (this.earliest >= now || held.length === HELD_MAX) return held
+      if (bytes.length > 0) held.push(parseBytes(bytes) as string)
+      else this.#change(row, undefined, key)
+    }
+    if (isLastPage) this.earliest = held.length > 0 ? now : undefined
+    return held
+  }
+
+  /** Adds the changes to the next write. */
+  write(rows: RowChange[]): void {
+    if (this.#unwritten.size === 0) return
+    for (const [row, { receipt, storedExpiry }] of this.#unwritten) {
+      const key = RECEIPTS.from + row
+      if (storedExpiry !== undefined) rows.push({ type: 'Delete', key: storedExpiry })
+      if (receipt === undefined) rows.push({ type: 'Delete', key })
+      else {
+        const bytes = receipt.holder === undefined ? EMPTY : toBytes(receipt.id)
+        rows.push({ type: 'Put', key, bytes: toBytes(receipt) })
+        rows.push({ type: 'Put', key: expiryKey(row, receipt), bytes })
+      }
+    }
+    this.#writing = this.#unwritten
+    this.#unwritten = new Map()
+  }
+
+  written(): void {
+    this.#writing = undefined
+  }
+
+  #change(row: string, receipt: Receipt | undefined, expiry: string | undefined): void {
+    const earlier = this.#unwritten.get(row)
+    this.#unwritten.set(row, { receipt, storedExpiry: earlier ? earlier.storedExpiry : expiry })
+    if (this.#known.has(row)) this.#known.set(row, receipt)
+  }
+}
+
+interface Change {
+  readonly receipt: Receipt | undefined
+  /** The expiry row that this change replaces. */
+  readonly storedExpiry: string | undefined
+}
+
+function expiryKey(row: string, receipt: Receipt): string {
+  return `${EXPIRIES.from}${sortable(Math.floor(expiryOf(receipt)))}/${row}`
+}
+
+export const EXPIRIES: KeyRange = rowsOf('x')
+const RECEIPTS = rowsOf('c')
+/** Each may have a result of 1 MiB. */
+const HELD_MAX = 32
+const EMPTY = new Uint8Array(0)

@@ -1,0 +1,143 @@
+import { handleObserved } from '@troupe/actor/spi'
+import type { Execution } from '../crash-guard/guard.ts'
+import { TroupeError } from '../errors.ts'
+import { decode, encode } from '../values.ts'
+import { toFailure } from './failure.ts'
+import type { Run } from './history/call-history.ts'
+import { kindOf, NOTHING, type Reply } from './protocol.ts'
+import type { StoredEntity } from './stored-entity.ts'
+import { type Cause, isReminder, Transaction } from './transaction.ts'
+import { validate } from './validation.ts'
+
+/** Commits or discards the changes of a run. Nothing may be awaited between this and remembering the outcome. */
+export type Settle = () => Run
+
+/** One attempt of a call, send or reminder. */
+export class MethodRun implements Execution {
+  readonly isRetry: boolean
+  readonly #entity: StoredEntity
+  readonly #cause: Cause
+
+  constructor(entity: StoredEntity, cause: Cause, isRetry: boolean) {
+    this.#entity = entity
+    this.#cause = cause
+    this.isRetry = isRetry
+  }
+
+  get entity(): string {
+    return this.#entity.storeId
+  }
+
+  get name(): string {
+    return isReminder(this.#cause) ? this.#cause.name : this.#cause.method
+  }
+
+  get attemptId(): string {
+    const cause = this.#cause
+    if (isReminder(cause)) return cause.callId
+    return (cause.attemptKey ?? cause.key)?.id ?? `${cause.caller}.${cause.sequence}`
+  }
+
+  /** Runs the application's code under its timeout. Synchronous code needs no promise. */
+  start(chain: readonly string[] | undefined): Settle | Promise<Settle> {
+    const self = new Transaction(this.#entity, this.#cause, chain)
+    let result: unknown
+    try {
+      result = this.#isStoredWork ? this.#invokeInTrace(self) : this.#invoke(self)
+      if (typeof (result as Promise<unknown> | undefined)?.then !== 'function')
+        return this.#returned(self, result)
+    } catch (error) {
+      return () => this.#fail(self, error)
+    }
+    const entity = this.#entity
+    const { environment, definition } = entity.owner
+    const running = {
+      name: this.name,
+      startedAt: entity.now(),
+      abort: (reason: string) => self.abort(reason),
+    }
+    entity.running = running
+    return new Promise((resolve) => {
+      const end = (settle: Settle | Promise<Settle>): void => {
+        if (entity.running === running) entity.running = undefined
+        cancel()
+        resolve(settle)
+      }
+      // With jitter, one of two entities that wait for each other gives way first, and the other finishes.
+      const jitter = environment.system.platform.random.next() / 10
+      const cancel = environment.timers.after(definition.methodTimeoutMs * (1 + jitter), () =>
+        end(() => this.#timedOut(self)),
+      )
+      Promise.resolve(result).then(
+        (value) => end(this.#returned(self, value)),
+        (error: unknown) => end(() => this.#fail(self, error)),
+      )
+    })
+  }
+
+  get #isStoredWork(): boolean {
+    return isReminder(this.#cause) || kindOf(this.#cause) === 'Send'
+  }
+
+  #invokeInTrace(self: Transaction): unknown {
+    const { definition, self: actor } = this.#entity.owner
+    const message = { type: `${definition.name}.${this.name}` }
+    return handleObserved(actor, message, this.#cause.trace, () => this.#invoke(self))
+  }
+
+  #invoke(self: Transaction): unknown {
+    const cause = this.#cause
+    const { definition, environment } = this.#entity.owner
+    const { guard } = environment
+    if (isReminder(cause))
+      return guard.run(this, () => definition.reminder(cause.name)(self, cause.key))
+    const method = definition.method(cause.method)
+    const schemas = definition.schemas.get(cause.method)
+    const run = (args: readonly unknown[]): unknown => guard.run(this, () => method(self, ...args))
+    const args = decode(cause.args) as unknown[]
+    if (schemas === undefined) return run(args)
+    const label = `${definition.name}.${cause.method}`
+    const checked = guard.run(this, () => validate(schemas, args, label))
+    return checked instanceof Promise ? checked.then(run) : run(checked)
+  }
+
+  #returned(self: Transaction, result: unknown): Settle | Promise<Settle> {
+    const settle = (): Run => this.#succeed(self, result)
+    return self.needsReminders ? this.#entity.readReminders().then(() => settle) : settle
+  }
+
+  #succeed(self: Transaction, result: unknown): Run {
+    try {
+      const isEmpty = result === undefined || this.#isStoredWork
+      const reply: Reply = isEmpty ? NOTHING : { type: 'Result', value: encode(result, 'result') }
+      return { reply, hasChanged: self.commit(), hasCalled: self.hasCalled }
+    } catch (error) {
+      return this.#fail(self, error)
+    }
+  }
+
+  #fail(self: Transaction, error: unknown): Run {
+    self.end('the method has failed')
+    const reply = toFailure(error)
+    if (reply.kind === 'Other') {
+      const fields = { method: this.name, callId: self.callId, err: error }
+      this.#entity.log.error(fields, 'method threw an unexpected error; its changes were discarded')
+    }
+    return { reply, hasChanged: false }
+  }
+
+  #timedOut(self: Transaction): Run {
+    const { name: method } = this
+    const { storeId, owner, log } = this.#entity
+    const { openCalls } = self
+    const reason = `${method} of ${storeId} did not finish within its methodTimeout of ${owner.definition.methodTimeoutMs} ms`
+    self.end(reason)
+    log.warn({ method, openCalls }, 'method exceeded methodTimeout; its changes were discarded')
+    // The other entity may be failing over, or waiting for this one. A retry gets past both.
+    const reply: Reply =
+      openCalls > 0
+        ? { type: 'Retry', reason: `${reason} while it waited for another entity` }
+        : toFailure(new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`))
+    return { reply, hasChanged: false }
+  }
+}

@@ -1,0 +1,65 @@
+/** Erases the receipts that no retry needs any more. Runs in the entity's turn. */
+import { detached } from '@troupe/actor/spi'
+import { EXPIRIES } from '../history/receipt-rows.ts'
+import type { Receipt } from '../history/receipt.ts'
+import { unqualified } from '../record.ts'
+import type { StoredEntity } from '../stored-entity.ts'
+
+/** No further attempt will be made under these ids. */
+export async function releaseReceipts(entity: StoredEntity, ids: readonly string[]): Promise<void> {
+  const { history } = entity
+  for (let i = 0; i < ids.length && entity.failure === undefined; i += LOOKUP_MAX) {
+    const some = ids.slice(i, i + LOOKUP_MAX)
+    if (history.hasRows) await entity.lookUp(some)
+    for (const id of some) {
+      if (history.release(id, entity.now())) entity.isUntidy = true
+      history.rows.forget(id)
+    }
+    // A lost release is made up for when the holder is asked, so it need not cost a write of its own.
+    if (entity.isUntidy && (history.hasRows || entity.state === undefined)) entity.changed()
+  }
+}
+
+/** Erases a page of expired receipts. Those of finished reminders and sends go to `release` later. */
+export async function sweepReceipts(
+  entity: StoredEntity,
+  release: (ids: readonly string[]) => void,
+): Promise<void> {
+  const { history } = entity
+  let heldRows: string[] = []
+  if (history.hasRows) {
+    await entity.durable()
+    const page = await entity.firstRows(EXPIRIES, PAGE)
+    heldRows = history.rows.sweep(page, page.length < PAGE, entity.now())
+    await entity.lookUp(heldRows)
+  }
+  if (entity.failure !== undefined) return
+  const held = history.sweep(heldRows, entity.now())
+  for (const id of heldRows) history.rows.forget(id)
+  entity.changed()
+  const byHolder = new Map<string, Map<string, string[]>>()
+  for (const { id, holder, work = id } of held as Required<Receipt>[]) {
+    const works = byHolder.get(holder as string) ?? new Map<string, string[]>()
+    byHolder.set(holder as string, works.set(work, [...(works.get(work) ?? []), id]))
+  }
+  if (byHolder.size > 0) void detached(() => askHolders(entity, byHolder, release))
+}
+
+async function askHolders(
+  entity: StoredEntity,
+  byHolder: ReadonlyMap<string, ReadonlyMap<string, readonly string[]>>,
+  release: (ids: readonly string[]) => void,
+): Promise<void> {
+  for (const [holder, works] of byHolder) {
+    const all = [...works.keys()]
+    for (let i = 0; i < all.length && entity.failure === undefined; i += PAGE) {
+      const { caller } = entity.owner.environment
+      const finished = await caller.finishedWork(unqualified(holder), all.slice(i, i + PAGE))
+      if (finished.length > 0) release(finished.flatMap((work) => works.get(work) ?? []))
+    }
+  }
+}
+
+const PAGE = 1_000
+/** The receipt of a nested call may have a result of 1 MiB. */
+const LOOKUP_MAX = 64

@@ -1,0 +1,403 @@
+import { Heap } from '@troupe/actor/spi'
+import type { Row, RowChange } from '@troupe/persistence'
+import { TroupeError } from '../../errors.ts'
+import { numberedId, type Send, seriesId, seriesOf } from '../protocol.ts'
+import {
+  type EntityRecord,
+  type KeyRange,
+  type OutboxSummary,
+  parseBytes,
+  qualified,
+  type Retried,
+  rowsOf,
+  sortable,
+  type StoredParcel,
+  type StoredSend,
+  type Target,
+  toBytes,
+} from '../record.ts'
+import { afterFailure } from './attempts.ts'
+
+/** A send of a transaction. It gets its id when that commits. */
+export interface NewSend extends Target, Omit<Send, 'callId'> {}
+
+/** Sends to one target that travel together. Report it back to `finished`. */
+export interface Batch extends Target {
+  readonly sends: readonly [Send, ...Send[]]
+  /** An earlier owner of the sender may have attempted it. */
+  readonly isInherited: boolean
+  readonly isSetup: boolean
+}
+
+/** Ids that a target may forget. */
+export interface Release extends Target {
+  readonly keys: readonly string[]
+}
+
+/**
+ * The sends of one entity that are not confirmed yet: a queue for each target, and one batch in flight in each.
+ * Pure.
+ *
+ * A few are part of the record, and each has its own receipt at the target, as 0.2.0 expects. More are rows, with one
+ * parcel in each. Sends that are added then are numbered, so that their target stores one receipt for all of them.
+ */
+export class Outbox {
+  /** Sends that are not confirmed. */
+  count = 0
+  #characters = 0
+  readonly #queues = new Map<string, Queue>()
+  /** Queues with a stored parcel in front and no batch in flight, by the time of their turn. */
+  readonly #waiting = new Heap<Queue>()
+  #inFlight = 0
+  /** Set while the rows have not been read. They precede all parcels in memory. */
+  #unread: OutboxSummary | undefined
+  /** Set while the sends are rows: the parcels that the next write changes. */
+  #dirty: Set<Parcel> | undefined
+  #nextParcel = 0
+  /** Parcels below these numbers are in a write, and are durable. */
+  #closedBelow = 0
+  #storedBelow = 0
+  /** Queues whose first parcel is not durable yet. */
+  #unstored: Queue[] = []
+  #deliveredSinceWrite = 0
+  #releases: Release[] = []
+  #writingReleases: Release[] = []
+
+  constructor({ outbox = [], sendRows }: EntityRecord, now: number) {
+    for (const { type, id, callId, method, args, trace, dueAt, failures, lastError } of outbox) {
+      const parcel = this.#append(
+        this.#queueOf({ type, id }),
+        { callId, method, args, trace },
+        false,
+      )
+      parcel.isInherited = true
+      if (parcel.sends.length === 1) parcel.retry = { dueAt, failures, lastError }
+    }
+    if (sendRows !== undefined) {
+      this.#unread = sendRows
+      this.#dirty = new Set()
+      this.count = sendRows.count
+      this.#characters = sendRows.characters
+      this.#nextParcel = sendRows.nextParcel
+    }
+    this.#closedBelow = this.#nextParcel
+    this.written(now)
+  }
+
+  /** The rows to pass to `read`; undefined when memory has all sends. */
+  get unreadRows(): KeyRange | undefined {
+    return this.#unread && { from: SEND_ROWS.from, to: parcelKey(this.#unread.nextParcel) }
+  }
+
+  get isDelivering(): boolean {
+    return this.#inFlight > 0
+  }
+
+  /** When `start` has something to do, or the rows have to be read. */
+  get dueAt(): number {
+    if (this.#unread !== undefined) return this.#queues.size > 0 ? 0 : this.#unread.dueAt
+    if (this.#inFlight >= IN_FLIGHT_MAX) return Infinity
+    return this.#waiting.first?.parcels[0]?.retry.dueAt ?? Infinity
+  }
+
+  /** A write stores all sends of the record, so a long list is written only after a fifth of it was delivered. */
+  get needsWrite(): boolean {
+    const delivered = this.#deliveredSinceWrite
+    return (
+      delivered > 0 &&
+      (this.#dirty !== undefined || this.#inFlight === 0 || delivered * 4 >= this.count)
+    )
+  }
+
+  /** By target, and in order for each. */
+  all(): StoredSend[] {
+    return [...this.#queues.values()].flatMap(({ type, id, parcels }) =>
+      parcels.flatMap(({ sends, retry }) =>
+        sends.map((send, i) => ({ ...send, type, id, ...(i === 0 ? retry : UNTRIED) })),
+      ),
+    )
+  }
+
+  /** The ids of all sends and their series. */
+  ids(): string[] {
+    return this.all().flatMap(({ callId }) => [callId, seriesOf(callId) ?? callId])
+  }
+
+  /** Adds all of them, or throws OUTBOX_FULL. They start after the write that stores them. */
+  add(sends: readonly NewSend[], options: AddOptions): void {
+    const characters = sends.reduce((sum, { args }) => sum + args.length, this.#characters)
+    checkOutboxSize(this.count + sends.length, characters, options.entity)
+    if (options.mayUseRows) this.#growIntoRows(this.count + sends.length, characters)
+    const isNumbered = options.mayUseRows && this.#dirty !== undefined
+    for (const send of sends) {
+      const queue = this.#queueOf(send)
+      const callId = isNumbered
+        ? numberedId((queue.series ??= seriesId(options.newId())), ++queue.lastNumber)
+        : options.newId()
+      const { method, args, trace } = send
+      this.#append(queue, { callId, method, args, trace }, options.isSetup)
+    }
+  }
+
+  read(rows: readonly Row[], now: number): void {
+    if (this.#unread === undefined) return
+    const older = new Map<Queue, Parcel[]>()
+    const stored = rows.map(({ key, bytes }) => ({ key, ...(parseBytes(bytes) as StoredParcel) }))
+    for (const { key, type, id, sends: tuples, ...retry } of stored) {
+      const queue = this.#queueOf({ type, id })
+      const sends = tuples.map(([callId, method, args, trace]) => ({ callId, method, args, trace }))
+      const number = Number(key.slice(SEND_ROWS.from.length))
+      const parcel = newParcel(queue, number, seriesOf((sends[0] as Send).callId), false)
+      Object.assign(parcel, { sends, retry, size: sizeOfAll(sends), isInherited: true })
+      if (older.get(queue)?.push(parcel) === undefined) older.set(queue, [parcel])
+    }
+    for (const [queue, parcels] of older) queue.parcels = [...parcels, ...queue.parcels]
+    this.#unread = undefined
+    this.#unstored = [...this.#queues.values()]
+    this.#offerStored(now)
+  }
+
+  /** The batches to attempt now. */
+  start(now: number): Batch[] {
+    const batches: Batch[] = []
+    while (this.#unread === undefined && this.dueAt <= now) {
+      const { type, id, parcels } = this.#waiting.removeAt(0) as Queue
+      const { series, isSetup, isInherited, retry } = parcels[0] as Parcel
+      const sends: Send[] = []
+      let size = 0
+      for (const parcel of parcels) {
+        size += parcel.size
+        const fits = size <= BATCH_SIZE_MAX && parcel.number < this.#storedBelow
+        if (sends.length > 0 && !(fits && parcel.series === series && parcel.isSetup === isSetup))
+          break
+        sends.push(...parcel.sends)
+      }
+      // After a failure, the rest would most likely travel in vain.
+      if (retry.failures) sends.length = 1
+      this.#inFlight++
+      batches.push({ type, id, sends: sends as [Send], isSetup, isInherited })
+    }
+    return batches
+  }
+
+  /** The first `delivered` sends of the batch were applied. With a `failure`, the next one is postponed. */
+  finished(batch: Batch, delivered: number, failure: Failed | undefined, now: number): Retried {
+    const queue = this.#queueOf(batch)
+    this.#inFlight--
+    if (delivered > 0) this.#remove(queue, delivered)
+    const [first] = queue.parcels
+    if (first === undefined) {
+      this.#queues.delete(qualified(queue.type, queue.id))
+      return UNTRIED
+    }
+    if (failure !== undefined) {
+      first.retry = afterFailure(first.retry, failure.reason, now, failure.jitter)
+      first.isInherited = false
+      this.#dirty?.add(first)
+    }
+    this.#offer(queue, now)
+    return first.retry
+  }
+
+  /** When to wake the entity: for a retry, or in case its node stops during an attempt. */
+  wakeAt(now: number): number {
+    // Whole seconds, so that most writes leave the store's index as it is.
+    const recoveryAt = Math.ceil(now / RECOVERY_MS + 1) * RECOVERY_MS
+    const dueAt = this.dueAt > now ? this.dueAt : recoveryAt
+    return this.#inFlight > 0 || this.#unstored.length > 0 ? Math.min(dueAt, recoveryAt) : dueAt
+  }
+
+  /** The outbox's part of the next write. */
+  write(
+    mayUseRows: boolean,
+    now: number,
+    rows: RowChange[],
+  ): Pick<EntityRecord, 'outbox' | 'sendRows'> {
+    const { count } = this
+    if (mayUseRows) this.#growIntoRows(count, this.#characters)
+    this.#closedBelow = this.#nextParcel
+    this.#deliveredSinceWrite = 0
+    this.#writingReleases = this.#releases
+    this.#releases = []
+    if (this.#dirty === undefined) return { outbox: count > 0 ? this.all() : undefined }
+    for (const parcel of this.#dirty) rows.push(rowOf(parcel))
+    this.#dirty = count > 0 ? new Set() : undefined
+    if (count === 0) return {}
+    const [characters, nextParcel] = [this.#characters, this.#nextParcel]
+    return { sendRows: { count, characters, dueAt: this.wakeAt(now), nextParcel } }
+  }
+
+  /** That write is durable. Returns the ids that will not be sent again. */
+  written(now: number): Release[] {
+    this.#storedBelow = this.#closedBelow
+    if (this.#unread === undefined) this.#offerStored(now)
+    return this.#writingReleases.splice(0)
+  }
+
+  #growIntoRows(count: number, characters: number): void {
+    if (count <= INLINE_SENDS_MAX && characters <= INLINE_CHARACTERS_MAX) return
+    this.#dirty ??= new Set([...this.#queues.values()].flatMap(({ parcels }) => parcels))
+  }
+
+  #queueOf({ type, id }: Target): Queue {
+    const target = qualified(type, id)
+    let queue = this.#queues.get(target)
+    if (queue === undefined) {
+      this.#queues.set(
+        target,
+        (queue = { type, id, parcels: [], series: undefined, lastNumber: 0 }),
+      )
+      this.#unstored.push(queue)
+    }
+    return queue
+  }
+
+  #append(queue: Queue, send: Send, isSetup: boolean): Parcel {
+    const series = seriesOf(send.callId)
+    const size = sizeOf(send)
+    let parcel = queue.parcels.at(-1)
+    const fits =
+      parcel !== undefined &&
+      parcel.number >= this.#closedBelow &&
+      parcel.size + size <= PARCEL_SIZE_MAX &&
+      parcel.series === series &&
+      parcel.isSetup === isSetup
+    if (parcel === undefined || !fits)
+      queue.parcels.push((parcel = newParcel(queue, this.#nextParcel++, series, isSetup)))
+    parcel.sends.push(send)
+    parcel.size += size
+    this.#dirty?.add(parcel)
+    this.count++
+    this.#characters += send.args.length
+    return parcel
+  }
+
+  #remove(queue: Queue, count: number): void {
+    const { type, id, parcels } = queue
+    const { series } = parcels[0] as Parcel
+    const keys: string[] = []
+    for (let left = count; left > 0;) {
+      const parcel = parcels[0] as Parcel
+      for (const send of parcel.sends.splice(0, left)) {
+        left--
+        parcel.size -= sizeOf(send)
+        this.#characters -= send.args.length
+        if (series === undefined) keys.push(send.callId)
+      }
+      parcel.retry = UNTRIED
+      this.#dirty?.add(parcel)
+      if (parcel.sends.length === 0) parcels.shift()
+    }
+    if (series !== undefined && !parcels.some((parcel) => parcel.series === series)) {
+      // A series that was released is never continued: its receipt is about to expire.
+      if (queue.series === series) queue.series = undefined
+      keys.push(series)
+    }
+    if (keys.length > 0) this.#releases.push({ type, id, keys })
+    this.count -= count
+    this.#deliveredSinceWrite += count
+  }
+
+  #offerStored(now: number): void {
+    for (const queue of this.#unstored.splice(0)) this.#offer(queue, now)
+  }
+
+  /** A queue goes behind those that are due already, so that busy targets do not starve the others. */
+  #offer(queue: Queue, now: number): void {
+    const { number, retry } = queue.parcels[0] as Parcel
+    if (number < this.#storedBelow) this.#waiting.push(queue, Math.max(retry.dueAt, now))
+    else this.#unstored.push(queue)
+  }
+}
+
+export interface AddOptions {
+  /** For errors. */
+  readonly entity: string
+  readonly mayUseRows: boolean
+  readonly isSetup: boolean
+  readonly newId: () => string
+}
+
+interface Failed {
+  readonly reason: string
+  readonly jitter: number
+}
+
+interface Queue extends Target {
+  parcels: Parcel[]
+  series: string | undefined
+  lastNumber: number
+}
+
+/** Sends to one target that were stored by one write. */
+interface Parcel {
+  readonly target: Target
+  readonly number: number
+  readonly series: string | undefined
+  /** Made during the app's `setup`. Not stored. */
+  readonly isSetup: boolean
+  readonly sends: Send[]
+  size: number
+  /** Of the first send. */
+  retry: Retried
+  isInherited: boolean
+}
+
+function newParcel(
+  target: Target,
+  number: number,
+  series: string | undefined,
+  isSetup: boolean,
+): Parcel {
+  return { target, number, series, isSetup, sends: [], size: 0, retry: UNTRIED, isInherited: false }
+}
+
+function rowOf({ target: { type, id }, number, sends, retry }: Parcel): RowChange {
+  const key = parcelKey(number)
+  if (sends.length === 0) return { type: 'Delete', key }
+  const stored: StoredParcel = {
+    type,
+    id,
+    ...retry,
+    sends: sends.map(({ callId, method, args, trace }) =>
+      trace === undefined ? [callId, method, args] : [callId, method, args, trace],
+    ),
+  }
+  return { type: 'Put', key, bytes: toBytes(stored) }
+}
+
+function parcelKey(number: number): string {
+  return SEND_ROWS.from + sortable(number)
+}
+
+/** About the characters that a send takes in a message. */
+function sizeOf({ method, args, trace }: Send): number {
+  return (
+    method.length + args.length + (trace === undefined ? 80 : 80 + JSON.stringify(trace).length)
+  )
+}
+
+function sizeOfAll(sends: readonly Send[]): number {
+  return sends.reduce((sum, send) => sum + sizeOf(send), 0)
+}
+
+export function checkOutboxSize(count: number, characters: number, entity: string): void {
+  if (count <= SENDS_MAX && characters <= CHARACTERS_MAX) return
+  throw new TroupeError(
+    'OUTBOX_FULL',
+    `the outbox of ${entity} would exceed ${SENDS_MAX} sends or 8 MiB, so the call changed nothing; retry later, and look for a failing send with troupe inspect`,
+  )
+}
+
+/** More sends than these become rows. */
+export const INLINE_SENDS_MAX = 64
+const INLINE_CHARACTERS_MAX = 64 * 1024
+const SEND_ROWS = rowsOf('s')
+const SENDS_MAX = 10_000
+const CHARACTERS_MAX = 8 * 1024 * 1024
+const PARCEL_SIZE_MAX = 32 * 1024
+/** At three bytes for a character, a batch still fits into one message. */
+const BATCH_SIZE_MAX = 300 * 1024
+const IN_FLIGHT_MAX = 128
+const RECOVERY_MS = 1_000
+const UNTRIED: Retried = { dueAt: 0 }

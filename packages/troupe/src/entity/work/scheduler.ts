@@ -1,0 +1,149 @@
+import { ActorError, reasonOf } from '@troupe/actor'
+import { SparingLog } from '@troupe/actor/spi'
+import type { Due, DueQuery } from '@troupe/persistence'
+import type { Environment } from '../environment.ts'
+import type { Reply } from '../protocol.ts'
+import { DUE_TAG, unqualified } from '../record.ts'
+import { backoffMs } from './attempts.ts'
+
+/**
+ * Wakes entities whose reminders or sends are due, or whose receipts have expired, from the store's indexes. Work
+ * that is not due costs no memory. Only the entity's own write removes an entry, so a lost or repeated wake is harmless.
+ *
+ * The cluster's leader polls. The other nodes look for long overdue entries now and then, because the
+ * leader may not reach the store, or may not know a new entity type during a rolling deploy.
+ */
+export class Scheduler {
+  readonly #environment: Environment
+  readonly #log: SparingLog
+  /** Until when a type's nodes have asked for no further wakes. */
+  readonly #pausedTypes = new Map<string, number>()
+  #waking = 0
+
+  constructor(environment: Environment) {
+    this.#environment = environment
+    this.#log = new SparingLog(environment.system.log, environment.system.platform.clock)
+  }
+
+  /** Polls until the node stops. */
+  start(): void {
+    const { persistence, hasDueIndex } = this.#environment
+    const tagged = async ({ after, limit }: DueQuery): Promise<readonly Due[]> => {
+      const ids = await persistence.ids({ tag: DUE_TAG, limit, ...(after && { after: after.id }) })
+      return ids.map((id) => ({ id, dueAt: 0 }))
+    }
+    if (hasDueIndex) void this.#poll((query) => persistence.due(query), POLL_MS, WAKING_MAX)
+    else void this.#poll(tagged, 1_000, WAKING_MAX)
+    if (!persistence.hasRows) return
+    // An owner on 0.2.0 would leave its entry in the index.
+    const expiring = async (query: DueQuery): Promise<readonly Due[]> =>
+      this.#environment.mayUseRows ? await persistence.expiring(query) : []
+    void this.#poll(expiring, EXPIRY_POLL_MS, EXPIRING_MAX)
+  }
+
+  async #poll(index: Index, pollMs: number, wakingMax: number): Promise<void> {
+    const { cluster, system, timers } = this.#environment
+    let entries = new Map<string, Entry>()
+    let members = ''
+    for (let round = 1; !timers.isStopped && !system.coordinatedShutdown.reason; round++) {
+      const isLeader = cluster.state.leader?.uid === cluster.self.uid
+      // A new member may run a release that can load what failed.
+      const before = members
+      if (entries.size > 0) members = cluster.state.members.map(({ node }) => node.uid).join()
+      if (members !== before) for (const entry of entries.values()) entry.notBefore = 0
+      if (isLeader || (round % 10 === 0 && cluster.selfMember)) {
+        const until = timers.now() - (isLeader ? 0 : OVERDUE_MS + 2 * pollMs)
+        // Persistence logs and counts the failures of its store. The next round tries again.
+        entries = await this.#scan(index, until, entries, wakingMax).catch(() => entries)
+      }
+      await timers.idle(isLeader && entries.size < ENTRIES_MAX ? pollMs : Math.max(pollMs, 1_000))
+    }
+  }
+
+  /** Returns the entries that are still listed. */
+  async #scan(
+    index: Index,
+    until: number,
+    known: ReadonlyMap<string, Entry>,
+    wakingMax: number,
+  ): Promise<Map<string, Entry>> {
+    const { timers } = this.#environment
+    const listed = new Map<string, Entry>()
+    for (let after: Due | undefined; ;) {
+      const page = await index({ until, after, limit: PAGE })
+      for (const { id, dueAt } of page) {
+        const earlier = known.get(id)
+        const entry =
+          earlier?.dueAt === dueAt ? earlier : { dueAt, notBefore: 0, wakes: 0, failures: 0 }
+        while (this.#waking >= wakingMax && !timers.isStopped) await timers.sleep(5)
+        if (timers.isStopped) return listed
+        const now = timers.elapsed()
+        const isPaused = (this.#pausedTypes.get(unqualified(id).type) ?? 0) > now
+        if (!isPaused && entry.notBefore <= now) void this.#wake(id, entry)
+        if (entry.wakes > 0 && listed.size < ENTRIES_MAX) listed.set(id, entry)
+      }
+      if (page.length < PAGE) return listed
+      after = page.at(-1)
+    }
+  }
+
+  async #wake(storeId: string, entry: Entry): Promise<void> {
+    const { caller, metrics, system, timers } = this.#environment
+    const { type, id } = unqualified(storeId)
+    let reason: string | undefined
+    let isUnanswered = false
+    this.#waking++
+    entry.notBefore = Infinity
+    entry.wakes++
+    try {
+      const reply = await caller
+        .ref(type, id)
+        .ask<Reply>((replyTo) => ({ type: 'Wake', replyTo }), { timeoutMs: WAKE_MS })
+      if (reply.type === 'Failure') reason = reply.message
+      else if (reply.type === 'Retry' && !reply.isBusy) reason = reply.reason
+      else if (reply.type === 'Retry') this.#pausedTypes.set(type, timers.elapsed() + REPEAT_MS)
+    } catch (error) {
+      reason = reasonOf(error)
+      isUnanswered = error instanceof ActorError
+    }
+    this.#waking--
+    const now = timers.elapsed()
+    // The entry stays listed while its work runs or waits, and is woken again in case that node ends.
+    entry.notBefore = now + Math.min(REPEAT_MS * entry.wakes, REPEAT_MS_MAX)
+    entry.silentSince = isUnanswered ? (entry.silentSince ?? now) : undefined
+    if (reason === undefined) entry.failures = 0
+    // A shard that is moving may wait for a slow method.
+    if (reason === undefined || now - (entry.silentSince ?? -Infinity) < SILENCE_MS) return
+    if (!isUnanswered)
+      entry.notBefore = now + backoffMs(++entry.failures, system.platform.random.next())
+    metrics.wakeFailures++
+    if (system.coordinatedShutdown.reason) return
+    const fields = { id: storeId, reason, failures: metrics.wakeFailures }
+    this.#log.warn(fields, 'due reminder or send is delayed; it stays stored and will be retried')
+  }
+}
+
+type Index = (query: DueQuery) => Promise<readonly Due[]>
+
+/** What this node has done about an entry of an index. Times are monotonic. */
+interface Entry {
+  readonly dueAt: number
+  notBefore: number
+  wakes: number
+  /** Loads that have failed in a row. */
+  failures: number
+  silentSince?: number | undefined
+}
+
+export const POLL_MS = 250
+const EXPIRY_POLL_MS = 10_000
+const REPEAT_MS = 1_000
+const REPEAT_MS_MAX = 4_000
+const OVERDUE_MS = 10_000
+const WAKE_MS = 5_000
+const SILENCE_MS = 45_000
+const PAGE = 500
+const WAKING_MAX = 2_000
+/** Expiry is not urgent, and leaves most wakes to due work. */
+const EXPIRING_MAX = 100
+const ENTRIES_MAX = 200_000

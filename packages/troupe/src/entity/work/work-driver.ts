@@ -1,0 +1,340 @@
+import { reasonOf } from '@troupe/actor'
+import { tellLast } from '@troupe/actor/spi'
+import { TroupeError } from '../../errors.ts'
+import { toFailure } from '../failure.ts'
+import type { Arrival, Inbox } from '../inbox.ts'
+import { busy, type Call, type CallKey, NOTHING, type Reply, type Send } from '../protocol.ts'
+import type { Reminder, Suspect } from '../record.ts'
+import { MethodRun } from '../run-method.ts'
+import { type Owner, type StoredEntity, storeFailure } from '../stored-entity.ts'
+import { afterFailure } from './attempts.ts'
+import { releaseReceipts, sweepReceipts } from './housekeeping.ts'
+import { reminderId } from './reminders.ts'
+import type { WorkLimit } from './work-limit.ts'
+
+/** The actor whose work is driven. */
+export interface Worker extends Owner {
+  readonly inbox: Inbox
+  /** The entity, once the store has caught up with it. */
+  ready(): Promise<StoredEntity>
+  /** Restarts the time that the actor's current message may take. */
+  keepAlive(): void
+}
+
+/**
+ * Runs the stored work of one entity: its reminders, the sends that it receives, and the expiry of its receipts.
+ *
+ * Work takes its turn in the mailbox, one reminder or batch at a time, so it cannot shut out calls. It needs a permit
+ * of the node, and calls go ahead while it waits for one. The exception is `runBefore`.
+ */
+export class WorkDriver {
+  readonly #actor: Worker
+  /** A `Work` message is in the mailbox or being handled. */
+  #hasTurn = false
+  #timerAt = Infinity
+  #cancelTimer: (() => void) | undefined
+  #waitsFor: WorkLimit | undefined
+  #granted: WorkLimit | undefined
+  /** Batches that wait for a permit. */
+  readonly #parked: Arrival[] = []
+  #releases: string[] = []
+  #prefersBatch = false
+  #lastReminderEndedAt = 0
+  #hasRunOverdue = false
+  #isStopped = false
+
+  constructor(actor: Worker) {
+    this.#actor = actor
+  }
+
+  /** Asks for a turn if work is due, and sets a timer for work that is due soon. Later work is left to the scheduler. */
+  plan(entity: StoredEntity | undefined): void {
+    const needsPermit = this.#waitsFor === undefined
+    if (this.#releases.length > 0 || (this.#parked.length > 0 && needsPermit)) this.#askForTurn()
+    if (entity === undefined || entity.failure !== undefined || this.#isStopped) return
+    const now = entity.now()
+    const { remindAt, sendAt } = entity
+    if (this.#mayStart && (entity.sweepAt <= now || (remindAt <= now && needsPermit)))
+      this.#askForTurn()
+    const at = Math.min(remindAt > now ? remindAt : Infinity, sendAt > now ? sendAt : Infinity)
+    if (at >= this.#timerAt || at > now + SOON_MS) return
+    this.#cancelTimer?.()
+    this.#timerAt = at
+    this.#cancelTimer = this.#actor.environment.timers.after(at - now, () => {
+      this.#timerAt = Infinity
+      this.#actor.plan()
+    })
+  }
+
+  /** A dropped id is released when its holder is asked. */
+  release(ids: readonly string[]): void {
+    if (this.#releases.length < RELEASES_MAX) this.#releases = this.#releases.concat(ids)
+    this.#askForTurn()
+  }
+
+  /** Handles the `Work` message. */
+  async turn(): Promise<void> {
+    const releases = this.#releases.splice(0)
+    try {
+      const entity = await this.#actor.ready()
+      if (releases.length > 0) await releaseReceipts(entity, releases)
+      if (this.#mayStart && entity.sweepAt <= entity.now())
+        await sweepReceipts(entity, (ids) => this.release(ids))
+      if (this.#isLeaving) this.#refuseParked(busy(LEAVING))
+      await this.#runNext(entity)
+    } catch (error) {
+      this.#refuseParked(storeFailure(error))
+    } finally {
+      this.#returnGranted()
+      this.#hasTurn = false
+      this.#actor.plan()
+    }
+  }
+
+  /**
+   * Runs the reminders that precede a call: the first attempts that were due when it arrived. Later occurrences do so
+   * only briefly, and not for a call that has waited for a reminder already. False if the call has to go elsewhere.
+   */
+  async runBefore(entity: StoredEntity, { arrivedAt, call }: Arrival): Promise<boolean> {
+    if (entity.freshAt > arrivedAt || this.#actor.environment.isInSetup) return true
+    await entity.readReminders()
+    const startedAt = entity.now()
+    const withRepeats = arrivedAt > this.#lastReminderEndedAt
+    while (entity.failure === undefined) {
+      const isBrief = entity.now() - startedAt < BRIEF_MS
+      const reminder = entity.reminders.before(arrivedAt, withRepeats && isBrief)
+      if (reminder === undefined) break
+      if (!isBrief && this.#isLeaving) return false
+      await this.#runReminder(entity, reminder, call.chain)
+    }
+    this.#actor.keepAlive()
+    return isBriefSince(startedAt, entity) || !this.#isLeaving
+  }
+
+  /** Handles a batch of sends that has reached the front of the mailbox. */
+  async receive(entity: StoredEntity, arrival: Arrival): Promise<void> {
+    const permit = this.#acquire(entity, (arrival.call.key as CallKey).id)
+    if (permit === undefined) return void this.#parked.push(arrival)
+    try {
+      await this.#runBatch(entity, arrival)
+    } finally {
+      permit.release(this.#typeIn(permit))
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#cancelTimer?.()
+    this.#waitsFor?.cancel(this.#typeIn(this.#waitsFor), this.#grant)
+    this.#returnGranted()
+    this.#refuseParked(busy('the entity has stopped'))
+  }
+
+  get #isLeaving(): boolean {
+    return this.#actor.environment.system.coordinatedShutdown.reason !== undefined
+  }
+
+  get #mayStart(): boolean {
+    return !this.#actor.environment.isInSetup && !this.#isLeaving
+  }
+
+  #askForTurn(): void {
+    if (this.#hasTurn || this.#isStopped) return
+    this.#hasTurn = true
+    tellLast(this.#actor.self, WORK)
+  }
+
+  async #runNext(entity: StoredEntity): Promise<void> {
+    const mayRemind = this.#mayStart && entity.remindAt <= entity.now()
+    if (mayRemind) await entity.readReminders()
+    if (entity.failure !== undefined) return this.#refuseParked(entity.failure)
+    const reminder = mayRemind ? entity.reminders.next(entity.now()) : undefined
+    const batch = reminder === undefined || this.#prefersBatch ? this.#parked[0] : undefined
+    const callId = batch?.call.key?.id ?? reminder?.callId
+    // The rows may have shown that the index is out of date.
+    if (callId === undefined) return mayRemind ? entity.changed() : undefined
+    const permit = this.#acquire(entity, callId)
+    if (permit === undefined) return
+    this.#prefersBatch = batch === undefined
+    try {
+      if (batch === undefined) await this.#runReminder(entity, reminder as Reminder, undefined)
+      else await this.#runBatch(entity, this.#parked.shift() as Arrival)
+    } finally {
+      permit.release(this.#typeIn(permit))
+    }
+  }
+
+  async #runReminder(
+    entity: StoredEntity,
+    reminder: Reminder,
+    chain: Call['chain'],
+  ): Promise<void> {
+    const { metrics, system, timers } = this.#actor.environment
+    const { callId, name } = reminder
+    this.#actor.keepAlive()
+    if (!entity.reminders.isDurable(reminder)) await entity.durable()
+    const isOverdue = reminder.dueAt < entity.loadedAt - OVERDUE_MS
+    const isRisky = entity.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
+    this.#hasRunOverdue ||= isOverdue
+    const run = new MethodRun(entity, reminder, isOverdue || isRisky)
+    const postponed = isRisky ? await this.#storeAttempt(entity, run) : undefined
+    while (timers.mustYield()) await timers.yield()
+    if (entity.failure !== undefined) return
+    let reason = postponed && whyPostponed(postponed)
+    if (reason === undefined) {
+      const { reply } = (await run.start(chain))()
+      if (isRisky) entity.attempts.end(callId)
+      this.#lastReminderEndedAt = entity.now()
+      if (reply.type === 'Result') return void metrics.reminders++
+      reason = reply.type === 'Retry' ? reply.reason : reply.message
+    }
+    const retry = afterFailure(reminder, reason, entity.now(), system.platform.random.next())
+    const dueAt = postponed?.notBefore ?? retry.dueAt
+    entity.reminders.set(reminderId(reminder), { ...reminder, ...retry, dueAt })
+    entity.changed()
+    metrics.reminderFailures++
+    const fields = { reminder: name, failures: retry.failures, reason: retry.lastError }
+    entity.log.warn(fields, 'reminder failed; it will be retried')
+  }
+
+  /** Applies the sends in order, up to the first that fails. It ends early to let waiting calls have their turn. */
+  async #runBatch(entity: StoredEntity, arrival: Arrival): Promise<void> {
+    const { inbox, environment } = this.#actor
+    const { history, attempts } = entity
+    const { timers } = environment
+    const more = arrival.call.more ?? []
+    const callOf = (i: number): Call => (i === 0 ? arrival.call : asCall(arrival.call, more[i - 1]))
+    inbox.start(arrival)
+    let reply: Reply = (await this.runBefore(entity, arrival)) ? NOTHING : busy(LEAVING)
+    let [delivered, hasRun] = [0, false]
+    let ids: string[] = []
+    const startedAt = entity.now()
+    for (; reply.type === 'Result' && delivered <= more.length; delivered++) {
+      const call = callOf(delivered)
+      const callId = (call.key as CallKey).id
+      if (delivered > 0 && (!isBriefSince(startedAt, entity) || attempts.isSuspect(callId))) break
+      if (!history.knows(call, startedAt)) {
+        const rest = Array.from({ length: more.length + 1 - delivered }, (_, i) => delivered + i)
+        ids = rest.flatMap((i) => history.idsOf(callOf(i), startedAt))
+        await entity.lookUp(ids)
+      }
+      if (entity.failure !== undefined) break
+      let verdict = history.decide(call, entity.now())
+      if (verdict === undefined) {
+        const isRisky = attempts.mustStore(callId, arrival.isRerun, !hasRun)
+        const run = new MethodRun(entity, call, arrival.isRerun || isRisky)
+        const postponed = isRisky ? await this.#storeAttempt(entity, run) : undefined
+        while (timers.mustYield()) await timers.yield()
+        if (entity.failure !== undefined) break
+        hasRun = true
+        if (postponed !== undefined) {
+          const refusal = new TroupeError('CALL_ENDS_NODE', whyPostponed(postponed))
+          verdict = { reply: toFailure(refusal), needsWrite: true }
+        } else {
+          const outcome = run.start(undefined)
+          const settle = outcome instanceof Promise ? await outcome : outcome
+          verdict = history.conclude(call, settle(), entity.now())
+          if (isRisky) attempts.end(callId)
+          if (isRisky) entity.changed()
+        }
+      }
+      if (verdict.needsWrite) entity.changed()
+      reply = verdict.reply
+      if (reply.type !== 'Result') break
+    }
+    for (const id of ids) history.rows.forget(id)
+    history.forget(arrival.call, startedAt)
+    inbox.finish(arrival)
+    const { replyTo } = arrival.call
+    const outcome = reply.type === 'Retry' && delivered > 0 ? NOTHING : reply
+    entity.whenDurable((failure) => replyTo.tell(failure ?? ({ ...outcome, delivered } as Reply)))
+    this.#actor.plan()
+  }
+
+  /** Stores that the attempt begins, unless earlier crashes postpone it. */
+  async #storeAttempt(entity: StoredEntity, run: MethodRun): Promise<Postponed | undefined> {
+    const { attempts } = entity
+    const { attemptId } = run
+    let reason: string | undefined
+    try {
+      const blame = await this.#actor.environment.guard.blame(run)
+      if (blame !== undefined) attempts.blamed(attemptId, blame.at, entity.now())
+      reason = blame?.reason
+    } catch (error) {
+      entity.discard({ type: 'Retry', reason: reasonOf(error) })
+    }
+    const suspect = attempts.postponed(attemptId, entity.now())
+    if (suspect !== undefined) return { ...suspect, reason }
+    attempts.begin(attemptId)
+    entity.changed()
+    await entity.durable()
+    return undefined
+  }
+
+  /** Undefined if the work has to wait. It then gets a turn when a permit is free. */
+  #acquire({ attempts }: StoredEntity, callId: string): WorkLimit | undefined {
+    const { workLimit, suspectLimit } = this.#actor.environment
+    const limit = attempts.isSuspect(callId) ? suspectLimit : workLimit
+    if (this.#granted === limit) {
+      this.#granted = undefined
+      return limit
+    }
+    this.#returnGranted()
+    if (this.#waitsFor !== undefined || this.#isStopped) return undefined
+    if (limit.tryAcquire(this.#typeIn(limit))) return limit
+    this.#waitsFor = limit
+    limit.wait(this.#typeIn(limit), this.#grant)
+    return undefined
+  }
+
+  readonly #grant = (): void => {
+    this.#granted = this.#waitsFor
+    this.#waitsFor = undefined
+    this.#askForTurn()
+  }
+
+  #returnGranted(): void {
+    const granted = this.#granted
+    this.#granted = undefined
+    granted?.release(this.#typeIn(granted))
+  }
+
+  /** Suspects of all types share one permit. */
+  #typeIn(limit: WorkLimit): string {
+    return limit === this.#actor.environment.workLimit ? this.#actor.definition.name : ''
+  }
+
+  #refuseParked(reply: Reply): void {
+    for (const arrival of this.#parked.splice(0)) {
+      this.#actor.inbox.finish(arrival)
+      arrival.call.replyTo.tell(reply)
+    }
+  }
+}
+
+interface Postponed extends Suspect {
+  readonly reason: string | undefined
+}
+
+function whyPostponed({ crashes, notBefore, reason }: Postponed): string {
+  const cause = reason ?? `was running when its node ended, ${crashes} times in a row`
+  return `an earlier attempt ${cause}; the next one is postponed until ${new Date(notBefore).toISOString()}`
+}
+
+function asCall(first: Call, send: Send | undefined): Call {
+  const { callId: id, method, args, trace } = send as Send
+  return { ...first, method, args, trace, key: { ...(first.key as CallKey), id } }
+}
+
+function isBriefSince(startedAt: number, entity: StoredEntity): boolean {
+  return entity.now() - startedAt < BRIEF_MS
+}
+
+const WORK = { type: 'Work' } as const
+const LEAVING = 'the node is leaving'
+/** Work within this time gets a timer. */
+const SOON_MS = 10_000
+const BRIEF_MS = 1_000
+/** A reminder that was due this long before its entity was loaded may have ended the previous owner. */
+const OVERDUE_MS = 1_000
+const RELEASES_MAX = 10_000

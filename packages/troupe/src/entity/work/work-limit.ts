@@ -1,0 +1,77 @@
+/**
+ * Bounds the reminders and sends that one node runs at once, fairly across entity types. Pure.
+ *
+ * A freed permit goes to the waiting type that has the fewest. A type that has none may exceed the limit by one, so
+ * that the hanging work of other types cannot stop it.
+ */
+export class WorkLimit {
+  running = 0
+  waiting = 0
+  readonly #limit: number
+  readonly #types = new Map<string, Share>()
+
+  constructor(limit: number) {
+    this.#limit = limit
+  }
+
+  /** If true, call `release` later. */
+  tryAcquire(type: string): boolean {
+    const share = this.#shareOf(type)
+    if (share.waiters.size > 0 || !this.#hasRoom(share)) return false
+    share.running++
+    this.running++
+    return true
+  }
+
+  /** After `tryAcquire` has failed. `grant` then holds a permit. */
+  wait(type: string, grant: () => void): void {
+    this.#shareOf(type).waiters.add(grant)
+    this.waiting++
+  }
+
+  cancel(type: string, grant: () => void): void {
+    if (this.#shareOf(type).waiters.delete(grant)) this.waiting--
+  }
+
+  waitingOf(type: string): number {
+    return this.#shareOf(type).waiters.size
+  }
+
+  release(type: string): void {
+    this.#shareOf(type).running--
+    this.running--
+    for (let share = this.#next(); share !== undefined; share = this.#next()) {
+      const [grant] = share.waiters as unknown as [() => void]
+      share.waiters.delete(grant)
+      share.running++
+      this.running++
+      this.waiting--
+      grant()
+    }
+  }
+
+  #next(): Share | undefined {
+    if (this.waiting === 0) return undefined
+    let next: Share | undefined
+    for (const share of this.#types.values()) {
+      if (share.waiters.size > 0 && share.running < (next?.running ?? Infinity)) next = share
+    }
+    return next !== undefined && this.#hasRoom(next) ? next : undefined
+  }
+
+  #hasRoom(share: Share): boolean {
+    return this.running < this.#limit || share.running === 0
+  }
+
+  #shareOf(type: string): Share {
+    let share = this.#types.get(type)
+    if (share === undefined) this.#types.set(type, (share = { running: 0, waiters: new Set() }))
+    return share
+  }
+}
+
+interface Share {
+  running: number
+  /** Oldest first. */
+  readonly waiters: Set<() => void>
+}
