@@ -1,0 +1,84 @@
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { beforeEach, expect, it, onTestFinished } from 'vitest'
+import { postgresPrograms, startPostgres } from './postgres-server.ts'
+import { troupeDev, troupeStart } from './troupe-command.ts'
+
+const APP = `
+import { appendFileSync } from 'node:fs'
+import { defineApp, entity } from 'troupe'
+const count = () => appendFileSync(new URL('runs', import.meta.url), '.')
+const report = entity('report', {
+  state: 0,
+  methods: {
+    pid: () => process.pid,
+    render() {
+      count()
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+    },
+    parse() {
+      count()
+      return new Promise(() => setTimeout(() => { throw new Error('malformed attachment') }, 1))
+    },
+  },
+})
+export default defineApp({ name: 'reports', entities: { report } })`
+
+interface Reports {
+  report(
+    id: string,
+    options?: { timeout: string },
+  ): Record<'pid' | 'render' | 'parse', () => Promise<number>>
+}
+
+const programs = postgresPrograms()
+const TOKEN = 'the-token-of-the-reports-test'
+const PATIENT = { timeout: '60s' }
+let folder: string
+const runs = () => statSync(join(folder, 'runs')).size
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'troupe-reports-'))
+  writeFileSync(join(folder, 'app.ts'), APP)
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+})
+
+/** A blocked node ignores SIGTERM. */
+async function startNode(variables: Record<string, string>) {
+  const node = await troupeStart(folder, variables)
+  onTestFinished(async () => void (await node.stop('SIGKILL')))
+  return node
+}
+
+it.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
+  'refuses a call that has blocked one node, on %s',
+  async (kind) => {
+    const server = kind === 'PostgreSQL' ? await startPostgres(programs!) : undefined
+    onTestFinished(() => server?.stop())
+    const variables = { TROUPE_STORE: server?.url ?? join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+    const owner = await startNode(variables)
+    const pid = await (owner.client as unknown as Reports).report('annual').pid()
+    const caller = await startNode(variables)
+    const client = caller.client as unknown as Reports
+    let id = 0
+    while ((await client.report(`${id}`).pid()) !== pid) id++
+    await expect(client.report(`${id}`, PATIENT).render()).rejects.toMatchObject({
+      code: 'CALL_ENDS_NODE',
+      message: expect.stringContaining('blocked the event loop'),
+    })
+    expect(runs()).toBe(1)
+    expect(await client.report(`${id}`).pid()).not.toBe(pid)
+  },
+)
+
+it('refuses a call whose callback has ended two nodes of troupe dev', async () => {
+  await using dev = await troupeDev(folder)
+  const client = dev.client as unknown as Reports
+  await expect(client.report('annual', PATIENT).parse()).rejects.toMatchObject({
+    code: 'CALL_ENDS_NODE',
+    message: expect.stringContaining('threw an uncaught exception'),
+  })
+  expect(runs()).toBeLessThanOrEqual(2)
+  expect(await client.report('annual').pid()).toBeGreaterThan(0)
+})
