@@ -152,14 +152,16 @@ describe('a node that leaves', () => {
     const { client } = app.t.nodes[0]
     const results = Promise.all([
       client.job(target).run('target', [{ ms: 20_000 }]),
-      client.job(caller).run('caller', [{ ms: 1_000 }, { job: [target, []] }]),
+      client.job(caller).run('caller', [{ ms: 50 }, { job: [target, []] }]),
     ])
     await app.t.clock.advance(100)
 
-    expect(await app.leave(1)).toBeLessThan(23_000)
+    const left = app.leave(1)
+    await app.t.clock.advance(20_200)
 
+    expect(app.finished).toEqual(['target', `caller/${target}`, 'caller'])
     expect(await results).toEqual([1, 1])
-    expect(app.started).toEqual(['target', 'caller', `caller/${target}`])
+    await left
   })
 
   it('finishes a late method and its nested calls when it is the last node', async () => {
