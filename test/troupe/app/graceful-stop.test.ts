@@ -164,6 +164,23 @@ describe('a node that leaves', () => {
     await left
   })
 
+  it('serves nested calls to one entity one after the other, without waiting for a repeat', async () => {
+    await using app = await jobs({ sharding: { shards: 3 } })
+    const [first, second, target] = app.idsOn(1)
+    const steps = [{ ms: 10_000 }, { job: [target, [{ ms: 1_500 }]] }] as const
+    const results = Promise.all(
+      [first, second].map((id) => app.t.nodes[0].client.job(id).run(id, steps)),
+    )
+    await app.t.clock.advance(100)
+
+    const left = app.leave(1)
+    await app.t.clock.advance(13_300)
+
+    expect(app.finished).toHaveLength(4)
+    expect(await results).toEqual([1, 1])
+    await left
+  })
+
   it('finishes a late method and its nested calls when it is the last node', async () => {
     await using app = await jobs({ nodes: 1 })
     const [id, other] = app.idsOn(0)
