@@ -131,10 +131,16 @@ describe('a takedown', () => {
     )
   })
 
-  it('works while the store is down', async () => {
-    const { admin, cluster, shown } = await startAds(SHOES)
+  it('is unconfirmed while the store is down, and completes when it is back', async () => {
+    const { admin, cluster, serve, shown, wait } = await startAds(SHOES)
     cluster.store.fail()
-    expect((await admin('POST /campaigns/shoes/pause')).status).toBe(200)
+    expect(await admin('POST /campaigns/shoes/pause')).toMatchObject({
+      status: 503,
+      body: { code: 'UNCONFIRMED' },
+    })
+    expect(serve(0)).toBeUndefined()
+    cluster.store.heal()
+    await wait(30)
     expect(shown()).toBe(NOWHERE)
   })
 

@@ -6,19 +6,15 @@
 import { checkNames } from '@troupe/actor/spi'
 import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
-import {
-  checkSimulation,
-  faults,
-  type PlayOptions,
-  type Simulation,
-} from '@troupe/testkit/simulator'
+import { checkSimulation, type PlayOptions } from '@troupe/testkit/simulator'
 import { type App, checkApp, type RequiredDeps } from '../app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../coordination/open-store.ts'
-import { type Backend, harness, startAll, whenAllReady } from './harness.ts'
+import { harness, startAll, whenAllReady } from './harness.ts'
+import { injectFaults } from './inject-faults.ts'
 import { RealBackend } from './real-time.ts'
-import type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions } from './types.ts'
+import type { SimulatedApp, TestApp, TestAppOptions } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
 export type { Inspection, PendingWork } from '../entity/inspection.ts'
@@ -116,35 +112,6 @@ export async function simulateApp<E, Deps>(
       })
     },
   )
-}
-
-async function injectFaults(
-  simulation: Simulation,
-  backend: Backend,
-  options: AppFaultOptions,
-  round: number,
-): Promise<void> {
-  const { clock, cluster, nodes } = simulation
-  const { store = true, ...others } = options
-  const random = simulation.random(`faults ${round}`)
-  const plan = faults.plan(random, { ...others, nodes })
-  const slotMs = plan.durationMs / 3
-  const outages = Array.from({ length: store ? 3 : 0 }, (_, slot) => ({
-    atMs: Math.floor((slot + random.next() / 2) * slotMs),
-    forMs: Math.floor((random.next() / 2) * slotMs),
-    share: [0.1, 0.3, 1][random.below(3)] as number,
-  }))
-  await Promise.all([
-    faults.play(simulation, plan),
-    ...simulation.workload(`store faults ${round}`, outages).map(async ({ atMs, forMs, share }) => {
-      await clock.advance(atMs)
-      backend.store.failingShare = share
-      await clock.advance(forMs)
-      backend.store.failingShare = 0
-    }),
-  ])
-  await clock.until(() => cluster.isFormed(), '5m', 'a cluster of all nodes')
-  await whenAllReady(backend)
 }
 
 function checked(app: unknown, options: TestAppOptions, names: object): App {

@@ -161,13 +161,13 @@ class RealMachine implements Machine {
         seeds,
       })
       this.port = Number(cluster.self.address.split(':').at(-1))
-      const store = backend.store.viewOf(async () => {
+      const travel = async (): Promise<void> => {
         if (incarnation.hasCrashed) throw nodeStopped(this)
-      })
+      }
       this.node = await RunningNode.start(backend.app, cluster, {
         name,
-        store,
-        keyStore: this.#keyStore,
+        store: backend.store.viewOf(travel),
+        keyStore: backend.store.keysOf(this.#keyStore, travel),
         deps,
         sharding,
       })

@@ -1,14 +1,18 @@
 import type { Random } from '@troupe/actor'
 import type { PersistenceStore, Write, WriteOutcome } from '@troupe/persistence'
+import type { DurableStore } from '@troupe/replicator'
 import { withMethods } from '../coordination/open-store.ts'
 
 /** The store that the nodes of a test share. It injects faults and tracks when work falls due. */
 export class TestStore {
   readonly #store: PersistenceStore
   readonly #random: Random
+  readonly #stalled = new Set<Promise<unknown>>()
   /** By entity. */
   readonly dueTimes: Map<string, number> = new Map()
   failingShare = 0
+  /** While set, half of the failing calls stall for as long as this takes. It must outlast the caller's node. */
+  stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined
 
   /** `store` is open. */
@@ -32,7 +36,7 @@ export class TestStore {
   viewOf(travel: () => Promise<void>): PersistenceStore {
     const store = this.#store
     const read = <T>(act: () => Promise<T>): Promise<T> =>
-      this.#fails() ? Promise.reject(injected()) : act()
+      this.#fails() ? this.#failure(travel) : act()
     const remote = async <T>(act: () => Promise<T>): Promise<T> => {
       await travel()
       try {
@@ -46,7 +50,7 @@ export class TestStore {
     return withMethods(store, {
       close: async () => {},
       load: (...args) => remote(() => read(() => store.load(...args))),
-      write: (write) => remote(() => this.#write(write)),
+      write: (write) => remote(() => this.#write(write, travel)),
       events: (id, after, limit) => read(() => store.events(id, after, limit)),
       ids: (query) => read(() => store.ids(query)),
       ...(due && { due: (query) => read(() => due(query)) }),
@@ -60,17 +64,57 @@ export class TestStore {
     })
   }
 
+  /** One node's durable keys. They fail with the entities, as they do in one database. */
+  keysOf(keys: DurableStore, travel: () => Promise<void>): DurableStore {
+    return {
+      load: () => (this.#fails() ? this.#failure(travel) : keys.load()),
+      write: (changes) => {
+        if (!this.#fails()) return keys.write(changes)
+        if (this.#random.below(2) === 0) return this.#failure(travel)
+        return keys.write(changes).then(() => this.#failure(travel))
+      },
+      close: () => keys.close(),
+    }
+  }
+
+  /** Resolves when the calls that are stalled now have ended. */
+  async drained(): Promise<void> {
+    await Promise.allSettled(this.#stalled)
+  }
+
   close(): Promise<void> {
     return this.#store.close()
   }
 
-  async #write(write: Write): Promise<WriteOutcome> {
-    const fails = this.#fails()
-    if (fails && this.#random.below(2) === 0) throw injected()
+  async #write(write: Write, travel: () => Promise<void>): Promise<WriteOutcome> {
+    if (!this.#fails()) return await this.#apply(write)
+    if (this.#random.below(2) === 0) return await this.#failure(travel)
+    const landed = this.#stalling(() => this.#apply(write))
+    if (landed === undefined) await this.#apply(write)
+    // Otherwise the connection breaks at once, and later writes overtake this one.
+    else if (this.#random.below(2) === 0) await landed
+    throw injected()
+  }
+
+  async #apply(write: Write): Promise<WriteOutcome> {
     const outcome = await this.#store.write(write)
     if (outcome.type === 'Written') this.#setDue(write.id, write.dueAt)
-    if (fails) throw injected()
     return outcome
+  }
+
+  async #failure(travel: () => Promise<void>): Promise<never> {
+    await this.#stalling(async () => {})?.then(travel)
+    throw injected()
+  }
+
+  /** Runs `act` after a stall. Undefined, without running it, if this call does not stall. */
+  #stalling(act: () => Promise<unknown>): Promise<unknown> | undefined {
+    if (this.stall === undefined || this.#random.below(2) === 0) return undefined
+    const stalled = this.stall().then(act)
+    const forget = (): void => void this.#stalled.delete(stalled)
+    this.#stalled.add(stalled)
+    stalled.then(forget, forget)
+    return stalled
   }
 
   #setDue(id: string, dueAt: number | undefined): void {

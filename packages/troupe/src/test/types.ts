@@ -58,7 +58,10 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   }
   /** Store faults. */
   readonly store: {
-    /** Fails this share of store calls (default 1). Half of the failing writes are stored nonetheless. */
+    /**
+     * Fails this share of store calls (default 1), including those for durable keys. Half of the failing
+     * writes are stored nonetheless.
+     */
     fail(share?: number): void
     /** Ends the failures. */
     heal(): void
@@ -97,6 +100,6 @@ export interface SimulatedApp<E = unknown, Deps = unknown> extends TestApp<E, De
 
 /** Which faults `SimulatedApp.faults` injects. */
 export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCoreOnly'> {
-  /** Whether the store fails too. Default true. */
+  /** Whether the store fails too: calls are refused or hang, and failed writes may land late. Default true. */
   readonly store?: boolean
 }

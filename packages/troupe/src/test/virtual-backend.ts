@@ -31,18 +31,26 @@ export async function virtualBackend(
   const origin = cluster.nodes[0].wall.at(world.now) - world.now
   const now = (): number => Math.floor(origin + world.now)
   // These timers do nothing. They keep fastForward from skipping past work that is due.
-  store.onDue = function hold(id, dueAt): void {
+  // While all nodes are down they rest, so that an outage of days takes no steps.
+  const resting = new Map<string, number>()
+  const hold = (id: string, dueAt: number): void =>
     world.after(dueAt > now() ? dueAt - now() + 1 : POLL_MS, () => {
-      if (store.dueTimes.get(id) === dueAt) hold(id, dueAt)
+      if (store.dueTimes.get(id) !== dueAt) return
+      if (cluster.nodes.some(({ isRunning }) => isRunning)) hold(id, dueAt)
+      else resting.set(id, dueAt)
     })
-  }
+  store.onDue = hold
   await store.readDueTimes()
   const started = new WeakMap<object, RunningNode>()
   await cluster.onStart(async (node) => {
     const { system, name, disk } = node
     const timers = new Timers(system)
-    const view = store.viewOf(() => timers.sleep(store.failingShare > 0 ? random.below(50) : 0.5))
-    const options = { name, deps, sharding, store: view, keyStore: new MemoryStore(disk) }
+    const travel = (): Promise<void> =>
+      timers.sleep(store.failingShare > 0 ? random.below(50) : 0.5)
+    const keyStore = store.keysOf(new MemoryStore(disk), travel)
+    const options = { name, deps, sharding, store: store.viewOf(travel), keyStore }
+    for (const [id, dueAt] of resting) hold(id, dueAt)
+    resting.clear()
     node.supervise()
     started.set(system, await RunningNode.start(app, node.cluster, options))
   })
