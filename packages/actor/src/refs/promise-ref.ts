@@ -317,7 +317,12 @@ export interface Whereabouts {
 }
 
 function abortBy(signal: AbortSignal, ref: PromiseRef): void {
-  const abort = (): void => ref.settle(Promise.reject(signal.reason))
+  const abort = (): void => {
+    const rejected = Promise.reject(signal.reason)
+    // The asker's promise may adopt it only in a later turn, and until then it would count as unhandled.
+    rejected.catch(() => {})
+    ref.settle(rejected)
+  }
   signal.addEventListener('abort', abort)
   ;(ref.rare ??= new Rare()).stopListening = () => signal.removeEventListener('abort', abort)
 }

@@ -409,10 +409,19 @@ export class StoredEntity {
       // A deleted entity keeps its call ids until no retry can come, and is then woken to remove them.
       const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)
       if (endAt < now && !record.hasReceipts && !hasRows(record)) {
-        this.#listedAt = Infinity
         const removes = mayUseRows && fence !== undefined
+        // A record that has to stay for a member without rows is listed, to be removed when that has gone.
+        const expiresAt = removes || fence === undefined ? undefined : now
+        this.#listedAt = expiresAt ?? Infinity
         const nothing = { events: [], state: null, forgetUpTo: after, tags: [] }
-        return { id, epoch, after, fence, ...nothing, ...(removes ? { removes } : { rows }) }
+        return {
+          id,
+          epoch,
+          after,
+          fence,
+          ...nothing,
+          ...(removes ? { removes } : { rows, expiresAt }),
+        }
       }
       // In bursts, because each removal makes the pending creations of its shard repeat their write.
       dueAt = Math.ceil(Math.min(this.sweepAt, endAt < now ? Infinity : endAt + 1) / 5_000) * 5_000

@@ -1,0 +1,50 @@
+import { Behaviors } from '@troupe/actor'
+import { defineApp, entity } from 'troupe'
+import { memoryStore } from 'troupe/persistence'
+import { testApp } from 'troupe/test'
+import { TestCluster } from 'troupe/testkit/cluster'
+import { expect, it, onTestFinished } from 'vitest'
+
+it('removes an entity that was deleted while a member could not read rows', async () => {
+  const note = entity('note', {
+    state: '',
+    methods: {
+      put: (self, text: string) => void (self.state = text),
+      drop: (self) => self.delete(),
+    },
+  })
+  const app = defineApp({ name: 'notes', entities: { note } })
+  const store = memoryStore()
+  // Any record fences epoch 0.
+  const hasRecord = async () => (await store.load('note|a', 0)).type === 'Fenced'
+  const old = await testApp(app, { store, cluster: { disabledFeatures: ['EntityRows'] } })
+  await old.nodes[0].client.note('a').put('text')
+  await old.nodes[0].client.note('a').drop()
+  await old.clock.advance('2m')
+  await old.stop()
+  expect(await hasRecord()).toBe(true)
+
+  await using t = await testApp(app, { store })
+  await t.clock.advance('30s')
+
+  expect(await hasRecord()).toBe(false)
+})
+
+it('leaves no unhandled rejection when an ask is aborted before the next turn', async () => {
+  const unhandled: unknown[] = []
+  const note = (reason: unknown) => void unhandled.push(reason)
+  process.on('unhandledRejection', note)
+  onTestFinished(() => void process.off('unhandledRejection', note))
+  await using cluster = await TestCluster.start({ nodes: 1 })
+  const silent = cluster.nodes[0].system.systemActorOf(Behaviors.ignore, 'silent')
+  const abort = new AbortController()
+
+  const asked = cluster.clock.advance('10ms').then(() => {
+    const reply = silent.ask(() => ({ type: 'Ping' }), { timeoutMs: 1_000, signal: abort.signal })
+    abort.abort()
+    return reply
+  })
+
+  await expect(cluster.run(asked)).rejects.toThrow('aborted')
+  expect(unhandled).toEqual([])
+})
