@@ -131,7 +131,9 @@ export class CallHistory {
       const message = `${this.#entity} remembers too many call ids and results, so the call was not run; retry later, return smaller results, or use a store with rows`
       // An earlier attempt may still arrive, so a retry cannot be told that the call is not applied.
       if (call.isRetry) return { reply: { type: 'Retry', reason: message }, needsWrite: false }
-      return refusal('TOO_MANY_CALL_IDS', message)
+      // A retry that is under way may find room.
+      const failure = toFailure(new TroupeError('TOO_MANY_CALL_IDS', message))
+      return { reply: { ...failure, isVolatile: true }, needsWrite: false }
     }
     return known?.reply && this.conclude(call, { reply: known.reply, hasChanged: false }, now)
   }

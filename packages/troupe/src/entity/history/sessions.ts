@@ -67,8 +67,7 @@ export class Sessions {
       }
     }
     if (known === undefined) return
-    if (call.isRetry) this.bytes -= bytesOf(session.replies.get(call.sequence)?.reply)
-    this.bytes += bytesOf(known.reply)
+    this.bytes += bytesOf(known.reply) - bytesOf(session.replies.get(call.sequence)?.reply)
     session.replies.set(call.sequence, known)
   }
 

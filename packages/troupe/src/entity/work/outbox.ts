@@ -118,9 +118,10 @@ export class Outbox {
     )
   }
 
-  /** The ids of all sends and their series. */
+  /** The ids of all sends and their series, including delivered ones that no write has removed yet. */
   ids(): string[] {
-    return this.all().flatMap(({ callId }) => [callId, seriesOf(callId) ?? callId])
+    const waiting = this.all().flatMap(({ callId }) => [callId, seriesOf(callId) ?? callId])
+    return [...waiting, ...this.#releases.flatMap(({ keys }) => keys)]
   }
 
   /** Adds all of them, or throws OUTBOX_FULL. They start after the write that stores them. */

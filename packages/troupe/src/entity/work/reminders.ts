@@ -93,10 +93,8 @@ export class Reminders {
 
   /** Undefined cancels the reminder. */
   set(id: string, reminder: Reminder | undefined): void {
-    const before = this.#entries.get(id)
-    if (before !== undefined) this.#queueOf(before.reminder).removeAt(before.index)
-    if (reminder === undefined) this.#entries.delete(id)
-    else this.#insert(reminder, before?.order ?? this.#nextOrder++, this.#writes + 1)
+    this.#remove(id)
+    if (reminder !== undefined) this.#insert(reminder, this.#nextOrder++, this.#writes + 1)
     this.#dirty?.add(id)
     this.#unread?.changed.add(id)
   }
@@ -111,9 +109,13 @@ export class Reminders {
     const unread = this.#unread
     if (unread === undefined) return
     const stored = rows.map(({ bytes }) => parseBytes(bytes) as [number, Reminder])
+    // The queues and the record keep the order of insertion, so newer reminders go behind the rows.
+    const newer = [...this.#entries.values()]
+    for (const { reminder } of newer) this.#remove(reminderId(reminder))
     for (const [order, reminder] of stored.sort(([a], [b]) => a - b)) {
       if (!unread.changed.has(reminderId(reminder))) this.#insert(reminder, order, 0)
     }
+    for (const { reminder, order, write } of newer) this.#insert(reminder, order, write)
     this.#unread = undefined
   }
 
@@ -150,6 +152,12 @@ export class Reminders {
     const entry = { reminder, order, write, index: -1 }
     this.#entries.set(reminderId(reminder), entry)
     this.#queueOf(reminder).push(entry, reminder.dueAt)
+  }
+
+  #remove(id: string): void {
+    const entry = this.#entries.get(id)
+    if (entry !== undefined) this.#queueOf(entry.reminder).removeAt(entry.index)
+    this.#entries.delete(id)
   }
 
   #queueOf({ failures, isRepeat }: Reminder): Heap<Entry> {
