@@ -1,0 +1,66 @@
+import type { RowChange } from '@troupe/persistence'
+import { expect, it } from 'vitest'
+import { FakeStore, forSeeds, START } from '../machines.test-support.ts'
+import { EXPIRIES, ReceiptRows } from './receipt-rows.ts'
+import type { Receipt } from './receipt.ts'
+
+const IDS = ['a', 'a/1', 'b', 'é\0', '\uD800', '\uD801', '~', 'x'.repeat(2_000)]
+
+it('looks up the latest receipt during writes, and stores two rows for each until it is swept', () => {
+  forSeeds(8, (dice) => {
+    const [store, model, rows] = [
+      new FakeStore(),
+      new Map<string, Receipt>(),
+      new ReceiptRows(undefined),
+    ]
+    let [now, inFlight]: [number, RowChange[]] = [START, []]
+    const advance = (): void => {
+      store.apply({ rows: inFlight })
+      rows.written()
+      rows.write((inFlight = []))
+    }
+    const replace = (id: string): void => {
+      const keys = rows.knows(id) ? [] : rows.lookUp([id])
+      rows.found(
+        keys,
+        keys.map((key) => store.rows.get(key)),
+      )
+      expect(rows.get(id)).toEqual(model.get(id))
+      model.set(id, { id, until: now + dice.below(50), value: String(now) })
+      rows.put(model.get(id) as Receipt)
+      if (dice.oneIn(2)) rows.forget(id)
+    }
+    const sweep = (): void => {
+      advance()
+      advance()
+      expect(store.rows.size).toBe(2 * model.size)
+      for (let page = store.range(EXPIRIES); (rows.earliest ?? now) < now; page = page.slice(3))
+        rows.sweep(page.slice(0, 3), page.length < 3, now)
+      for (const { id, until } of model.values()) if (until < now) model.delete(id)
+      expect(rows.earliest === undefined).toBe(model.size === 0)
+    }
+    for (let i = 0; i < 150; i++)
+      dice.run([5, () => replace(dice.pick(IDS))], [3, advance], [2, () => (now += 10)], [1, sweep])
+
+    now += 50
+    sweep()
+    sweep()
+    expect(store.rows.size).toBe(0)
+  })
+})
+
+it('names a bounded number of held receipts in one sweep, and erases none of them', () => {
+  const [store, rows] = [new FakeStore(), new ReceiptRows(undefined)]
+  const changes: RowChange[] = []
+  for (let i = 0; i < 40; i++)
+    rows.put({ id: `r${i}`, until: 0, value: '1', holder: 'h', checkAt: START + i })
+  rows.write(changes)
+  store.apply({ rows: changes.splice(0) })
+  rows.written()
+
+  expect(rows.sweep(store.range(EXPIRIES), true, START + 99)).toEqual(
+    Array.from({ length: 32 }, (_, i) => `r${i}`),
+  )
+  rows.write(changes)
+  expect([changes, rows.earliest]).toEqual([[], START + 32])
+})

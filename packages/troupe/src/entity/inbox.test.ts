@@ -1,0 +1,47 @@
+import { expect, it } from 'vitest'
+import { type Arrival, Inbox } from './inbox.ts'
+import { callOf, forSeeds, START } from './machines.test-support.ts'
+import type { Call } from './protocol.ts'
+
+it('counts each waiting call once, also when callers use the same sequence numbers', () => {
+  forSeeds(4, (dice) => {
+    const inbox = new Inbox()
+    const model = new Map<string, { arrival: Arrival; call: Call; size: number }>()
+    for (let i = 0; i < 100; i++) {
+      const more = dice.pick([undefined, [{ callId: 's', method: 'm', args: '[1]' }]])
+      const call = callOf({ caller: dice.pick(['a', 'b', 'c']), sequence: dice.below(3), more })
+      const id = `${call.caller}${call.sequence}`
+      const known = model.get(id)
+      expect(inbox.merge({ ...call, isRetry: true })).toBe(known !== undefined)
+      if (known === undefined)
+        model.set(id, { arrival: inbox.add(call, START), call, size: more ? 5 : 2 })
+      else if (dice.oneIn(2)) {
+        inbox.start(inbox.get(known.call))
+        known.size = 0
+      } else {
+        inbox.finish(known.arrival)
+        model.delete(id)
+      }
+
+      const sizes = [...model.values()].map(({ size }) => size).filter(Boolean)
+      expect([inbox.count, inbox.characters]).toEqual([
+        sizes.length,
+        sizes.reduce((a, b) => a + b, 0),
+      ])
+      expect(inbox.first(2).map(({ caller, sequence }) => caller + sequence)).toEqual(
+        [...model.keys()].slice(0, 2),
+      )
+    }
+  })
+})
+
+it('gives a call the reply address and deadline of its repeat, and keeps its sends', () => {
+  const inbox = new Inbox()
+  const more = [{ callId: 's', method: 'm', args: '[]' }]
+  const arrival = inbox.add(callOf({ more }), START)
+  const repeat = callOf({ isRetry: true, deadline: START + 1e6, more: [] })
+  inbox.merge(repeat)
+
+  expect(arrival).toMatchObject({ call: { ...repeat, more }, arrivedAt: START, isRerun: false })
+  expect(arrival.call.replyTo).toBe(repeat.replyTo)
+})
