@@ -1,6 +1,7 @@
 import { askingMutants } from './asking.ts'
 import { brokenLinkMutants } from './broken-links.ts'
 import { budgetMutants } from './budgets.ts'
+import { callMutants } from './calls.ts'
 import { crashGuardMutants } from './crash-guard.ts'
 import { deliveryMutants } from './deliveries.ts'
 import { deployMutants } from './deploys.ts'
@@ -25,6 +26,7 @@ export const mutants: readonly Mutant[] = [
   ...askingMutants,
   ...brokenLinkMutants,
   ...budgetMutants,
+  ...callMutants,
   ...crashGuardMutants,
   ...deliveryMutants,
   ...deployMutants,
