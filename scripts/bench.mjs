@@ -1,8 +1,8 @@
-// npm run bench [-- SUITE... [--json | --markdown] [--list] [--quick] [--cpu-time] [--case NAME] [--peers]]
+// npm run bench [-- SUITE... [--json | --markdown] [--list] [--quick] [--cpu-time] [--case NAME] [--peers] [--against DIR]]
 // Without names: all suites, each in a process of its own. See test/bench/README.md.
 import './lib/node-version.mjs'
 import { readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { fromSources, root, runNode } from './lib/run.mjs'
 import { installPeers } from './lib/bench-peers.mjs'
@@ -29,6 +29,7 @@ if (problem !== undefined) {
   for (const flag of ['json', 'markdown', 'quick', 'cpu-time'])
     if (flags[flag]) passedOn.push(`--${flag}`)
   if (flags.case !== undefined) passedOn.push('--case', flags.case)
+  if (flags.against !== undefined) passedOn.push('--against', resolve(flags.against))
   if (flags.peers) {
     const peers = join(folder, 'peers')
     const skipped = await installPeers(peers)
@@ -56,13 +57,14 @@ function parse(args) {
         quick: { type: 'boolean' },
         'cpu-time': { type: 'boolean' },
         case: { type: 'string' },
+        against: { type: 'string' },
         peers: { type: 'boolean' },
       },
     })
   } catch (error) {
     const unknown = /'(-[^']*)'/.exec(error.message)?.[1]
     const there =
-      'there are --json, --markdown, --list, --quick, --cpu-time, --peers and --case NAME'
+      'there are --json, --markdown, --list, --quick, --cpu-time, --peers, --against DIR and --case NAME'
     return {
       problem:
         error.code === 'ERR_PARSE_ARGS_UNKNOWN_OPTION'

@@ -51,6 +51,8 @@ export interface BenchOptions {
   readonly quick: boolean
   /** A folder with peers in its `node_modules`. */
   readonly peersFolder: string | undefined
+  /** Another built checkout, as the baseline of the cases that support one. */
+  readonly against: string | undefined
 }
 
 /**

@@ -1,4 +1,4 @@
-// Runs one suite: main.ts SUITE_FILE SUITE [--json | --markdown] [--quick] [--case NAME] [--peers DIR]
+// Runs one suite: main.ts SUITE_FILE SUITE [--json | --markdown] [--quick] [--case NAME] [--peers DIR] [--against DIR]
 // Started by scripts/bench.mjs, which checks the arguments. Each case runs in a process of its own,
 // this file again with `--only NUMBER`: what the compiler learned from one does not slow down the next.
 import { fork } from 'node:child_process'
@@ -20,7 +20,7 @@ const wanted = valueOf('--case')
 const peersFolder = valueOf('--peers')
 
 const { suite } = (await import(pathToFileURL(file).href)) as { readonly suite: Suite }
-const cases = suite({ quick, peersFolder })
+const cases = suite({ quick, peersFolder, against: valueOf('--against') })
 
 // Whoever reads the lines may have enough of them (`| head`).
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
