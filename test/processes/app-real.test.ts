@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -5,8 +6,9 @@ import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { defineApp, entity, start } from 'troupe'
+import type { Observer } from 'troupe/actor'
 import { testApp } from 'troupe/test'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 
 const counter = entity('counter', {
   state: 0,
@@ -84,4 +86,38 @@ it('refuses a mistyped store URL without repeating its password', async () => {
   await expect(start(app, { store: 'postgress://me:secret@127.0.0.1/shop' })).rejects.toMatchObject(
     { code: 'INVALID_SETTING', message: expect.not.stringContaining('secret') },
   )
+})
+
+it('runs stored work in the trace that caused it, also after a restart', async () => {
+  const current = new AsyncLocalStorage<unknown>()
+  const spans: unknown[] = []
+  const observer: Observer = {
+    told: () => current.getStore(),
+    handling(message, _recipient, carried, handle) {
+      const { type } = message as { type?: string }
+      if (type?.startsWith('counter.')) spans.push([type, carried])
+      return current.run(carried, handle)
+    },
+  }
+  const sender = entity('sender', {
+    state: 0,
+    methods: { post: (self) => self.send(counter, 'a').add() },
+  })
+  const traced = defineApp({ name: 'traced', entities: { counter, sender } })
+  const options = { store: folder(), observer, logger }
+  {
+    await using node = await start(traced, options)
+    await Promise.all(
+      ['a', 'b'].map((id) => current.run({ id }, () => node.client.sender('a').post())),
+    )
+    await vi.waitUntil(() => spans.length === 2, 30_000)
+    await current.run({ id: 'c' }, () => node.client.counter('a').schedule(1_500))
+  }
+  await using _ = await start(traced, options)
+  await vi.waitUntil(() => spans.length === 3, 30_000)
+  expect(spans).toEqual([
+    ['counter.add', { id: 'a' }],
+    ['counter.add', { id: 'b' }],
+    ['counter.reset', { id: 'c' }],
+  ])
 })

@@ -173,15 +173,12 @@ class EntityActor implements Worker {
     const { inbox, environment } = this
     if (call.isRetry && inbox.merge(call)) return false
     const isSend = kindOf(call) === 'Send'
+    const isFull = inbox.count >= this.#capacity
+    // Sends can wait in their outbox. They take at most half of the places, and always get one.
+    const mustWait = isSend && inbox.batches > 0 && (isFull || inbox.batches >= this.#capacity / 2)
     if (environment.isInSetup && call.isSetup !== true) call.replyTo.tell(STARTING)
-    // Sends wait in their outbox, and leave half of the places to calls.
-    else if (
-      inbox.characters >= MAILBOX_CHARACTERS ||
-      (isSend && inbox.count >= this.#capacity / 2)
-    )
-      call.replyTo.tell(FULL)
-    else if (inbox.count >= this.#capacity)
-      environment.system.deadLetters.drop(call, this.self, 'MailboxFull')
+    else if (mustWait || inbox.characters >= MAILBOX_CHARACTERS) call.replyTo.tell(FULL)
+    else if (isFull && !isSend) environment.system.deadLetters.drop(call, this.self, 'MailboxFull')
     else {
       inbox.add(call, environment.timers.now())
       return true

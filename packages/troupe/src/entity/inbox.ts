@@ -1,4 +1,4 @@
-import type { Call } from './protocol.ts'
+import { type Call, kindOf } from './protocol.ts'
 
 /** A call from its arrival to the end of its method. */
 export interface Arrival {
@@ -16,6 +16,8 @@ export interface Arrival {
 export class Inbox {
   /** Calls that wait. */
   count = 0
+  /** Those of them that are batches of sends. */
+  batches = 0
   characters = 0
   /** Oldest first. By sequence number, or with the caller's name if another caller has that number. */
   readonly #arrivals = new Map<number | string, Arrival>()
@@ -36,6 +38,7 @@ export class Inbox {
     const arrival = { call, arrivedAt: now, isRerun: call.isRetry, slot, size }
     this.#arrivals.set(slot, arrival)
     this.count++
+    if (kindOf(call) === 'Send') this.batches++
     this.characters += size
     return arrival
   }
@@ -48,6 +51,7 @@ export class Inbox {
   start(arrival: Arrival): void {
     if (arrival.size === 0) return
     this.count--
+    if (kindOf(arrival.call) === 'Send') this.batches--
     this.characters -= arrival.size
     arrival.size = 0
   }

@@ -40,7 +40,12 @@ export class MethodRun implements Execution {
 
   /** Runs the application's code under its timeout. Synchronous code needs no promise. */
   start(chain: readonly string[] | undefined): Settle | Promise<Settle> {
-    const self = new Transaction(this.#entity, this.#cause, chain)
+    const self = new Transaction(
+      this.#entity,
+      this.#cause,
+      chain,
+      this.isRetry && this.#isStoredWork,
+    )
     let result: unknown
     try {
       result = this.#isStoredWork ? this.#invokeInTrace(self) : this.#invoke(self)

@@ -61,6 +61,8 @@ export class StoredEntity {
   /** Encoded. Undefined when the entity has no stored state. */
   state: string | undefined
   tags: readonly string[] = []
+  /** Written in place of the migrated state until a method commits a change, so that a rollback can still read it. */
+  unmigrated: Unmigrated | undefined
   readonly history: CallHistory
   /** Set while an async method or reminder runs. */
   running: Running | undefined
@@ -96,7 +98,7 @@ export class StoredEntity {
       throw new Error(`${id} has moved to another node`)
     }
     const { state, revision } = loaded
-    const record = state ? readable(id, () => upgrade(owner.definition, state, id)) : {}
+    const record: Upgraded = state ? readable(id, () => upgrade(owner.definition, state, id)) : {}
     const events: Stored[] = []
     for (let hasMore = record.hasReceipts ?? revision > (state?.revision ?? 0); hasMore;) {
       const page = await persistence.events(id, events.at(-1)?.revision ?? 0, PAGE)
@@ -109,6 +111,7 @@ export class StoredEntity {
         throw new Error('it has rows, and the store has no `rows`')
       const entity = new StoredEntity(owner, record, events, revision, isReload)
       entity.#generation = loaded.generation
+      entity.unmigrated = record.unmigrated
       return entity
     })
   }
@@ -388,7 +391,10 @@ export class StoredEntity {
   #write(): Write {
     const { definition, epoch, environment } = this.owner
     const { mayUseRows, hasDueIndex } = environment
-    const { storeId: id, state } = this
+    const { storeId: id, unmigrated } = this
+    const state = unmigrated?.state ?? this.state
+    // Any release can read an entity without state.
+    const version = state === undefined ? 1 : (unmigrated?.version ?? definition.version)
     const [after, fence, now] = [this.#revision, this.#fence, this.now()]
     const changes: RowChange[] = []
     const history = this.history.write(after, now, changes)
@@ -434,7 +440,7 @@ export class StoredEntity {
       epoch,
       after,
       events: history.events,
-      state: encodeRecord(record, definition.version),
+      state: encodeRecord(record, version),
       forgetUpTo: history.forgetUpTo,
       tags: isPending && !hasDueIndex ? [...this.tags, DUE_TAG] : this.tags,
       dueAt: isPending && hasDueIndex ? dueAt : undefined,
@@ -461,7 +467,14 @@ export function storeFailure(error: unknown): Reply {
   return { type: 'Retry', reason: reasonOf(error) + (cause ? `: ${reasonOf(cause)}` : '') }
 }
 
-function upgrade(definition: Definition, stored: Stored, id: string): EntityRecord {
+interface Unmigrated {
+  readonly state: string
+  readonly version: number
+}
+
+type Upgraded = EntityRecord & { readonly unmigrated?: Unmigrated }
+
+function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   const { version, migrate } = definition
   if (stored.version > version) {
     throw new TroupeError(
@@ -473,7 +486,8 @@ function upgrade(definition: Definition, stored: Stored, id: string): EntityReco
   if (stored.version === version || record.state === undefined) return record
   const state = migrate?.(decode(record.state), stored.version)
   if (state === undefined) throw new Error(`migrate returned nothing for version ${stored.version}`)
-  return { ...record, state: encode(state, 'migrated state', STATE_BYTES_MAX) }
+  const unmigrated = { state: record.state, version: stored.version }
+  return { ...record, state: encode(state, 'migrated state', STATE_BYTES_MAX), unmigrated }
 }
 
 function readable<T>(id: string, read: () => T): T {

@@ -33,6 +33,8 @@ export class Transaction implements Self<unknown> {
   readonly #entity: StoredEntity
   readonly #cause: Cause
   readonly #chain: readonly string[] | undefined
+  /** An earlier run may have made the same nested calls, and one of them may have ended the node. */
+  readonly #isRerun: boolean
   #draft: unknown = UNREAD
   #isAssigned = false
   #isDeleted = false
@@ -51,7 +53,13 @@ export class Transaction implements Self<unknown> {
   /** Nested calls without a reply yet. */
   openCalls = 0
 
-  constructor(entity: StoredEntity, cause: Cause, chain: readonly string[] | undefined) {
+  constructor(
+    entity: StoredEntity,
+    cause: Cause,
+    chain: readonly string[] | undefined,
+    isRerun: boolean,
+  ) {
+    this.#isRerun = isRerun
     this.#entity = entity
     this.#cause = cause
     this.#chain = chain
@@ -242,6 +250,7 @@ export class Transaction implements Self<unknown> {
       })
     }
     entity.state = state
+    entity.unmigrated = undefined
     entity.tags = tags
     if (clears) entity.reminders.clear()
     for (const [id, reminder] of this.#reminders ?? []) entity.reminders.set(id, reminder)
@@ -319,6 +328,7 @@ export class Transaction implements Self<unknown> {
         key: { ...key, ...holder },
         chain,
         isSetup: this.#isSetup,
+        isRetry: this.#isRerun,
       })
     } finally {
       this.openCalls--

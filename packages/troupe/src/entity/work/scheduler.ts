@@ -32,16 +32,16 @@ export class Scheduler {
       const ids = await persistence.ids({ tag: DUE_TAG, limit, ...(after && { after: after.id }) })
       return ids.map((id) => ({ id, dueAt: 0 }))
     }
-    if (hasDueIndex) void this.#poll((query) => persistence.due(query), POLL_MS, WAKING_MAX)
-    else void this.#poll(tagged, 1_000, WAKING_MAX)
+    if (hasDueIndex) void this.#poll((query) => persistence.due(query), POLL_MS, 'Work')
+    else void this.#poll(tagged, 1_000, 'Work')
     if (!persistence.hasRows) return
     // An owner on 0.2.0 would leave its entry in the index.
     const expiring = async (query: DueQuery): Promise<readonly Due[]> =>
       this.#environment.mayUseRows ? await persistence.expiring(query) : []
-    void this.#poll(expiring, EXPIRY_POLL_MS, EXPIRING_MAX)
+    void this.#poll(expiring, EXPIRY_POLL_MS, 'Expiry')
   }
 
-  async #poll(index: Index, pollMs: number, wakingMax: number): Promise<void> {
+  async #poll(index: Index, pollMs: number, purpose: Purpose): Promise<void> {
     const { cluster, system, timers } = this.#environment
     let entries = new Map<string, Entry>()
     let members = ''
@@ -54,7 +54,7 @@ export class Scheduler {
       if (isLeader || (round % 10 === 0 && cluster.selfMember)) {
         const until = timers.now() - (isLeader ? 0 : OVERDUE_MS + 2 * pollMs)
         // Persistence logs and counts the failures of its store. The next round tries again.
-        entries = await this.#scan(index, until, entries, wakingMax).catch(() => entries)
+        entries = await this.#scan(index, until, entries, purpose).catch(() => entries)
       }
       await timers.idle(isLeader && entries.size < ENTRIES_MAX ? pollMs : Math.max(pollMs, 1_000))
     }
@@ -65,21 +65,24 @@ export class Scheduler {
     index: Index,
     until: number,
     known: ReadonlyMap<string, Entry>,
-    wakingMax: number,
+    purpose: Purpose,
   ): Promise<Map<string, Entry>> {
-    const { timers } = this.#environment
+    const { timers, caller } = this.#environment
+    const wakingMax = purpose === 'Work' ? WAKING_MAX : EXPIRING_MAX
     const listed = new Map<string, Entry>()
     for (let after: Due | undefined; ;) {
       const page = await index({ until, after, limit: PAGE })
       for (const { id, dueAt } of page) {
+        const { type } = unqualified(id)
+        if (purpose === 'Expiry' && !caller.types.has(type)) continue
         const earlier = known.get(id)
         const entry =
           earlier?.dueAt === dueAt ? earlier : { dueAt, notBefore: 0, wakes: 0, failures: 0 }
         while (this.#waking >= wakingMax && !timers.isStopped) await timers.sleep(5)
         if (timers.isStopped) return listed
         const now = timers.elapsed()
-        const isPaused = (this.#pausedTypes.get(unqualified(id).type) ?? 0) > now
-        if (!isPaused && entry.notBefore <= now) void this.#wake(id, entry)
+        const isPaused = (this.#pausedTypes.get(type) ?? 0) > now
+        if (!isPaused && entry.notBefore <= now) void this.#wake(id, entry, purpose)
         if (entry.wakes > 0 && listed.size < ENTRIES_MAX) listed.set(id, entry)
       }
       if (page.length < PAGE) return listed
@@ -87,7 +90,7 @@ export class Scheduler {
     }
   }
 
-  async #wake(storeId: string, entry: Entry): Promise<void> {
+  async #wake(storeId: string, entry: Entry, purpose: Purpose): Promise<void> {
     const { caller, metrics, system, timers } = this.#environment
     const { type, id } = unqualified(storeId)
     let reason: string | undefined
@@ -116,12 +119,16 @@ export class Scheduler {
     if (reason === undefined || now - (entry.silentSince ?? -Infinity) < SILENCE_MS) return
     if (!isUnanswered)
       entry.notBefore = now + backoffMs(++entry.failures, system.platform.random.next())
+    if (purpose === 'Expiry') return
     metrics.wakeFailures++
     if (system.coordinatedShutdown.reason) return
     const fields = { id: storeId, reason, failures: metrics.wakeFailures }
     this.#log.warn(fields, 'due reminder or send is delayed; it stays stored and will be retried')
   }
 }
+
+/** A late expiry delays nothing that the application waits for, so it is not reported. */
+type Purpose = 'Work' | 'Expiry'
 
 type Index = (query: DueQuery) => Promise<readonly Due[]>
 

@@ -35,6 +35,10 @@ export class WorkDriver {
   #cancelTimer: (() => void) | undefined
   #waitsFor: WorkLimit | undefined
   #granted: WorkLimit | undefined
+  #cancelGrantTimer: (() => void) | undefined
+  /** It had to return a permit because its turn was too far off, and is first in line for the next. */
+  #isOwed = false
+  #onGrant: (() => void) | undefined
   /** Batches that wait for a permit. */
   readonly #parked: Arrival[] = []
   #releases: string[] = []
@@ -75,14 +79,17 @@ export class WorkDriver {
   /** Handles the `Work` message. */
   async turn(): Promise<void> {
     const releases = this.#releases.splice(0)
+    let entity: StoredEntity | undefined
     try {
-      const entity = await this.#actor.ready()
+      entity = await this.#actor.ready()
       if (releases.length > 0) await releaseReceipts(entity, releases)
       if (this.#mayStart && entity.sweepAt <= entity.now())
         await sweepReceipts(entity, (ids) => this.release(ids))
       if (this.#isLeaving) this.#refuseParked(busy(LEAVING))
       await this.#runNext(entity)
     } catch (error) {
+      // Otherwise the same turn would be planned again at once.
+      entity?.discard(storeFailure(error))
       this.#refuseParked(storeFailure(error))
     } finally {
       this.#returnGranted()
@@ -153,8 +160,17 @@ export class WorkDriver {
     const callId = batch?.call.key?.id ?? reminder?.callId
     // The rows may have shown that the index is out of date.
     if (callId === undefined) return mayRemind ? entity.changed() : undefined
-    const permit = this.#acquire(entity, callId)
+    let permit = this.#acquire(entity, callId)
+    if (permit === undefined && this.#isOwed) {
+      // A busy entity is never idle when a permit is free, so it holds its turn briefly for one.
+      await new Promise<void>((resolve) => {
+        this.#onGrant = resolve
+        this.#actor.environment.timers.after(BRIEF_MS, resolve, resolve)
+      })
+      if (this.#granted !== undefined) permit = this.#acquire(entity, callId)
+    }
     if (permit === undefined) return
+    this.#isOwed = false
     this.#prefersBatch = batch === undefined
     try {
       if (batch === undefined) await this.#runReminder(entity, reminder as Reminder, undefined)
@@ -277,25 +293,32 @@ export class WorkDriver {
     const limit = attempts.isSuspect(callId) ? suspectLimit : workLimit
     if (this.#granted === limit) {
       this.#granted = undefined
+      this.#cancelGrantTimer?.()
       return limit
     }
     this.#returnGranted()
     if (this.#waitsFor !== undefined || this.#isStopped) return undefined
     if (limit.tryAcquire(this.#typeIn(limit))) return limit
     this.#waitsFor = limit
-    limit.wait(this.#typeIn(limit), this.#grant)
+    limit.wait(this.#typeIn(limit), this.#grant, this.#isOwed)
     return undefined
   }
 
   readonly #grant = (): void => {
     this.#granted = this.#waitsFor
     this.#waitsFor = undefined
+    this.#cancelGrantTimer = this.#actor.environment.timers.after(GRANT_MS, () => {
+      this.#isOwed = true
+      this.#returnGranted()
+    })
+    this.#onGrant?.()
     this.#askForTurn()
   }
 
   #returnGranted(): void {
     const granted = this.#granted
     this.#granted = undefined
+    this.#cancelGrantTimer?.()
     granted?.release(this.#typeIn(granted))
   }
 
@@ -334,6 +357,8 @@ const WORK = { type: 'Work' } as const
 const LEAVING = 'the node is leaving'
 /** Work within this time gets a timer. */
 const SOON_MS = 10_000
+/** How long a permit is reserved for an entity whose turn waits behind calls. */
+const GRANT_MS = 20
 const BRIEF_MS = 1_000
 /** A reminder that was due this long before its entity was loaded may have ended the previous owner. */
 const OVERDUE_MS = 1_000

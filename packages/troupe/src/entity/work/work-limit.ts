@@ -23,9 +23,11 @@ export class WorkLimit {
     return true
   }
 
-  /** After `tryAcquire` has failed. `grant` then holds a permit. */
-  wait(type: string, grant: () => void): void {
-    this.#shareOf(type).waiters.add(grant)
+  /** After `tryAcquire` has failed. `grant` then holds a permit. `goesFirst`: it has waited its turn before. */
+  wait(type: string, grant: () => void, goesFirst = false): void {
+    const share = this.#shareOf(type)
+    if (goesFirst) share.waiters = new Set([grant, ...share.waiters])
+    else share.waiters.add(grant)
     this.waiting++
   }
 
@@ -73,5 +75,5 @@ export class WorkLimit {
 interface Share {
   running: number
   /** Oldest first. */
-  readonly waiters: Set<() => void>
+  waiters: Set<() => void>
 }
