@@ -44,11 +44,11 @@ export async function dividedWork(world: Simulation): Promise<void> {
       await clock.advance(2_000 + draws.below(8_000))
       const running = nodes.filter(({ isStarted }) => isStarted)
       const manager = running[draws.below(running.length)]
-      // It may take effect although nobody confirms it in time.
-      await processes
+      const rescaled = processes
         .get(manager?.name ?? '')
         ?.rescale(1 + draws.below(8), { timeoutMs: 1_000 })
-        .catch(() => {})
+      // It may take effect although nobody confirms it in time. It never settles if its process ends first.
+      if (rescaled !== undefined) await manager?.whileRunning(rescaled).catch(() => {})
     }
   })()
   await faults.play(world, faults.plan(random('faults'), { nodes, duration: '25s' }))
