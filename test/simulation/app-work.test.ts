@@ -1,0 +1,85 @@
+/* oxlint-disable typescript/unbound-method -- the replaced methods are called with their `this` */
+import { memoryStore, type PersistenceStore } from 'troupe/persistence'
+import { afterEach, expect, it, vi } from 'vitest'
+import { CallHistory } from '../../packages/troupe/src/entity/history/call-history.ts'
+import { ReceiptRows } from '../../packages/troupe/src/entity/history/receipt-rows.ts'
+import { seriesOf } from '../../packages/troupe/src/entity/protocol.ts'
+import { Attempts } from '../../packages/troupe/src/entity/work/attempts.ts'
+import { WorkDriver } from '../../packages/troupe/src/entity/work/work-driver.ts'
+import { Caller } from '../../packages/troupe/src/entity/caller.ts'
+import { simulateWork } from './app-work.ts'
+
+afterEach(() => {
+  vi.restoreAllMocks()
+  vi.unstubAllEnvs()
+})
+
+it('applies calls and stored work once and in order, and leaves nothing behind', async () => {
+  const reached = await simulateWork({ seeds: 3 })
+  for (const rows of ['sendRows', 'reminderRows', 'receiptRows']) {
+    expect(reached[rows], rows).toBeGreaterThan(0)
+    expect(reached[`${rows} ended`], rows).toBe(reached[rows])
+  }
+  expect(reached['removed']).toBeGreaterThan(0)
+})
+
+const WITHOUT: Record<string, readonly [failure: RegExp, disable: () => void]> = {
+  'the numbers of a series': [
+    /send \d+ of \d was applied twice/,
+    () => {
+      const { decide } = CallHistory.prototype
+      vi.spyOn(CallHistory.prototype, 'decide').mockImplementation(function (
+        this: CallHistory,
+        call,
+        now,
+      ) {
+        return seriesOf(call.key?.id ?? '') ? undefined : decide.call(this, call, now)
+      })
+    },
+  ],
+  'the holders of nested calls': [
+    /charged the wallet/,
+    () => {
+      const { send } = Caller.prototype
+      vi.spyOn(Caller.prototype, 'send').mockImplementation(function (this: Caller, request) {
+        const { key, chain } = request
+        if (key === undefined || chain === undefined) return send.call(this, request)
+        return send.call(this, { ...request, key: { id: key.id, until: key.until } })
+      })
+    },
+  ],
+  "the store's generation fence": [
+    /was applied twice|differs from its history/,
+    () => {
+      const prototype = Object.getPrototypeOf(memoryStore()) as PersistenceStore
+      const { write } = prototype
+      vi.spyOn(prototype, 'write').mockImplementation(async function (this: unknown, change) {
+        const outcome = await write.call(this, change)
+        if (outcome.type !== 'Conflict' || outcome.generation === undefined) return outcome
+        const fence = { ...change.fence!, generation: outcome.generation }
+        return await write.call(this, { ...change, fence })
+      })
+    },
+  ],
+  'receipts in rows': [
+    /applied twice|charged the wallet/,
+    () => void vi.spyOn(ReceiptRows.prototype, 'found').mockReturnValue(),
+  ],
+  'stored attempts': [
+    /ended \d+ nodes/,
+    () => void vi.spyOn(Attempts.prototype, 'mustStore').mockReturnValue(false),
+  ],
+  'reminders before later calls': [
+    /overtook a reminder/,
+    () => void vi.spyOn(WorkDriver.prototype, 'runBefore').mockResolvedValue(true),
+  ],
+}
+
+it.each(Object.entries(WITHOUT))('fails without %s', async (_, [failure, disable]) => {
+  // Always the same seeds, and no second run for a trace.
+  vi.stubEnv('TROUPE_SEED', undefined)
+  vi.stubEnv('TROUPE_SEEDS', undefined)
+  vi.stubEnv('TROUPE_BRIEF', '1')
+  disable()
+  await expect(simulateWork({ seeds: 20 })).rejects.toThrow(failure)
+})
