@@ -27,7 +27,8 @@ function commit(reminders: Reminders, store: FakeStore, mayUseRows = true): RowC
 /** Removes all reminders in the order in which they run. */
 function runAll(reminders: Reminders): string[] {
   const keys: string[] = []
-  for (let next = reminders.next(99); next !== undefined; next = reminders.next(99)) {
+  for (let left = reminders.count; left > 0; left--) {
+    const next = reminders.next(99) as Reminder
     keys.push(next.key)
     reminders.set(idOf(next.key), undefined)
   }
