@@ -17,7 +17,7 @@ const node = await start(defineApp({ name: 'bench', entities: { account } }), {
 })
 let total = 0
 
-process.on('message', async ({ entities, ms, isKeyed }) => {
+async function round({ entities, ms, isKeyed }) {
   const [startedAt, before] = [performance.now(), total]
   const options = () => (isKeyed ? { idempotencyKey: `${total}` } : undefined)
   await Promise.all(
@@ -31,6 +31,8 @@ process.on('message', async ({ entities, ms, isKeyed }) => {
     Array.from({ length: entities }, (_, id) => node.client.account(`${id}`).count()),
   )
   process.send({ rate, total, stored: counts.reduce((sum, count) => sum + count, 0) })
-})
+}
+
+process.on('message', (message) => void round(message))
 process.on('disconnect', () => void node.stop())
 process.send('ready')

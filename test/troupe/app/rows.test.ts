@@ -271,6 +271,18 @@ describe('erasing expired results', () => {
     expect(await t.client.note('a').add()).toBe(2)
   })
 
+  it('keeps no entity in memory', async () => {
+    const { store, contentOf } = await storeWithResult()
+    await using t = await testApp(release(1), { store, nodes: 1 })
+    const { system } = t.nodes[0]
+    const actors = () => system.metrics.actorsStarted - system.metrics.actorsStopped
+    await t.clock.advance('1m')
+    const before = actors()
+    while ((await contentOf('note|a')).others > 0) await t.clock.advance('30s')
+    await t.clock.advance('1s')
+    expect(actors()).toBe(before)
+  })
+
   it('raises no warning for a type that the app no longer has', async () => {
     const { store } = await storeWithResult()
     const { logger, phrases } = complaints()

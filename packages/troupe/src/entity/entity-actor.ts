@@ -71,6 +71,9 @@ class EntityActor implements Worker {
   #driver: WorkDriver | undefined
   /** The requests that are being served beside the mailbox. */
   #beside: Promise<unknown> | undefined
+  #besideCount = 0
+  /** No call has come, so it passivates when it has done what it was woken for. */
+  #isTemporary = true
   #isOver = false
 
   constructor(
@@ -101,6 +104,7 @@ class EntityActor implements Worker {
         this.#wake(command.replyTo)
         return false
       case 'Inspect':
+        this.#isTemporary = false
         this.#report(command.replyTo, (entity) => inspect(entity, this.inbox.count))
         return false
       case 'Holds':
@@ -145,6 +149,12 @@ class EntityActor implements Worker {
     const isIdle =
       Math.min(entity.remindAt, entity.sendAt) === Infinity && entity.sweepAt > entity.now()
     if (this.#driver !== undefined || !isIdle) this.#work.plan(entity)
+    if (!this.#isTemporary || this.#besideCount > 0 || this.#driver?.isIdle === false) return
+    // Otherwise all entities whose work or receipts fell due during an outage would be in memory at once.
+    const now = entity.now()
+    if (entity.wakeAt(now) < now + STAYS_MS) return
+    this.#isTemporary = false
+    this.#context.passivate()
   }
 
   keepAlive(): void {
@@ -180,6 +190,7 @@ class EntityActor implements Worker {
     else if (mustWait || inbox.characters >= MAILBOX_CHARACTERS) call.replyTo.tell(FULL)
     else if (isFull && !isSend) environment.system.deadLetters.drop(call, this.self, 'MailboxFull')
     else {
+      this.#isTemporary = false
       inbox.add(call, environment.timers.now())
       return true
     }
@@ -208,10 +219,13 @@ class EntityActor implements Worker {
   }
 
   #serveBeside(replyTo: ActorRef<Reply>, serve: (entity: StoredEntity) => Promise<Reply>): void {
-    const served = detached(() => this.#load().then(serve).catch(storeFailure))
-    this.#beside = Promise.all([this.#beside, served.then((reply) => replyTo.tell(reply))]).then(
-      () => {},
-    )
+    const served = async (): Promise<void> => {
+      replyTo.tell(await this.#load().then(serve).catch(storeFailure))
+      this.#besideCount--
+      this.plan()
+    }
+    this.#besideCount++
+    this.#beside = Promise.all([this.#beside, detached(served)]).then(() => {})
   }
 
   #load(): Promise<StoredEntity> {
@@ -316,5 +330,7 @@ const BACKLOG = busy('too much stored work is waiting on the node')
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
 /** Entities of one type whose work waits for a permit. Further ones stay in the store. */
 const WAITING_ENTITIES_MAX = 2_000
+/** An entity without calls stays active for work within this time. */
+const STAYS_MS = 60_000
 /** Waiting calls whose receipts are read together. Each may have a result of 1 MiB. */
 const LOOKAHEAD = 48

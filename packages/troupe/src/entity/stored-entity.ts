@@ -161,6 +161,11 @@ export class StoredEntity {
     return this.#outbox?.dueAt ?? Infinity
   }
 
+  /** When the entity has to be active again for a reminder or send. */
+  wakeAt(now: number): number {
+    return Math.min(this.remindAt, this.#outbox?.wakeAt(now) ?? Infinity)
+  }
+
   /** When to erase expired receipts. The delay lets one write erase many. */
   get sweepAt(): number {
     const { earliest } = this.history
@@ -410,7 +415,7 @@ export class StoredEntity {
     }
     const rows = changes.length > 0 ? changes : undefined
     this.isUntidy = false
-    let dueAt = Math.min(this.remindAt, this.#outbox?.wakeAt(now) ?? Infinity)
+    let dueAt = this.wakeAt(now)
     if (state === undefined && dueAt === Infinity) {
       // A deleted entity keeps its call ids until no retry can come, and is then woken to remove them.
       const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)

@@ -20,11 +20,11 @@ export async function releaseReceipts(entity: StoredEntity, ids: readonly string
   }
 }
 
-/** Erases a page of expired receipts. Those of finished reminders and sends go to `release` later. */
+/** Erases a page of expired receipts. `asking` asks the holders of the others, and passes the ids of finished work to `release`. */
 export async function sweepReceipts(
   entity: StoredEntity,
   release: (ids: readonly string[]) => void,
-): Promise<void> {
+): Promise<{ readonly asking?: Promise<void> }> {
   const { history } = entity
   let heldRows: string[] = []
   if (history.hasRows) {
@@ -33,7 +33,7 @@ export async function sweepReceipts(
     heldRows = history.rows.sweep(page, page.length < PAGE, entity.now())
     await entity.lookUp(heldRows)
   }
-  if (entity.failure !== undefined) return
+  if (entity.failure !== undefined) return {}
   const held = history.sweep(heldRows, entity.now())
   for (const id of heldRows) history.rows.forget(id)
   entity.changed()
@@ -42,7 +42,7 @@ export async function sweepReceipts(
     const works = byHolder.get(holder as string) ?? new Map<string, string[]>()
     byHolder.set(holder as string, works.set(work, [...(works.get(work) ?? []), id]))
   }
-  if (byHolder.size > 0) void detached(() => askHolders(entity, byHolder, release))
+  return byHolder.size > 0 ? { asking: detached(() => askHolders(entity, byHolder, release)) } : {}
 }
 
 async function askHolders(

@@ -42,6 +42,8 @@ export class WorkDriver {
   /** Batches that wait for a permit. */
   readonly #parked: Arrival[] = []
   #releases: string[] = []
+  /** Sweeps that wait for the replies of holders. */
+  #askingCount = 0
   #prefersBatch = false
   #lastReminderEndedAt = 0
   #hasRunOverdue = false
@@ -49,6 +51,10 @@ export class WorkDriver {
 
   constructor(actor: Worker) {
     this.#actor = actor
+  }
+
+  get isIdle(): boolean {
+    return !this.#hasTurn && this.#askingCount === 0
   }
 
   /** Asks for a turn if work is due, and sets a timer for work that is due soon. Later work is left to the scheduler. */
@@ -83,8 +89,7 @@ export class WorkDriver {
     try {
       entity = await this.#actor.ready()
       if (releases.length > 0) await releaseReceipts(entity, releases)
-      if (this.#mayStart && entity.sweepAt <= entity.now())
-        await sweepReceipts(entity, (ids) => this.release(ids))
+      if (this.#mayStart && entity.sweepAt <= entity.now()) await this.#sweep(entity)
       if (this.#isLeaving) this.#refuseParked(busy(LEAVING))
       await this.#runNext(entity)
     } catch (error) {
@@ -149,6 +154,16 @@ export class WorkDriver {
     if (this.#hasTurn || this.#isStopped) return
     this.#hasTurn = true
     tellLast(this.#actor.self, WORK)
+  }
+
+  async #sweep(entity: StoredEntity): Promise<void> {
+    const { asking } = await sweepReceipts(entity, (ids) => this.release(ids))
+    if (asking === undefined) return
+    this.#askingCount++
+    void asking.then(() => {
+      this.#askingCount--
+      this.#actor.plan()
+    })
   }
 
   async #runNext(entity: StoredEntity): Promise<void> {
