@@ -117,6 +117,21 @@ describe('a reminder', () => {
     expect(new Set(states.map(({ runs }) => runs)).size).toBe(1)
   })
 
+  it('whose change the store refuses fails with backoff, and can be cancelled', async () => {
+    const { store } = watchedStore()
+    const write: typeof store.write = (change) =>
+      Buffer.from(change.state?.bytes ?? []).includes('"isClosed":true')
+        ? Promise.resolve({ type: 'Refused', reason: 'against the rules' })
+        : store.write(change)
+    await using t = await testApp(app, { store: { ...store, write }, nodes: 1 })
+    await t.client.job('a').plan('close', 0)
+    await t.clock.advance('1m')
+    const [reminder] = (await t.inspect('job', 'a')).reminders
+    expect(reminder?.lastError).toContain('against the rules')
+    expect(reminder?.failures).toBeLessThan(8)
+    await t.client.job('a').cancel('close', [''])
+  })
+
   it('of an entity that cannot be loaded is attempted with backoff', async () => {
     const release = (version: number) => {
       const trial = entity('trial', {
@@ -211,7 +226,51 @@ describe('a node', () => {
   })
 })
 
+describe('a setup', () => {
+  it('sees the due reminder of an entity that it calls', async () => {
+    let isClosed: boolean | undefined
+    await using t = await testApp(
+      { ...app, setup: async ({ client }) => ({ isClosed } = await client.job('a').get()) },
+      { nodes: 1 },
+    )
+    await t.client.job('a').plan('close', 5_000)
+    t.nodes[0].crash()
+    await t.clock.advance('10s')
+    await t.restart()
+    expect(isClosed).toBe(true)
+  })
+
+  it('can wait for a send that is queued behind an older one', async () => {
+    let balance: number | undefined
+    await using t = await testApp(
+      {
+        ...app,
+        async setup({ client }) {
+          if (balance === undefined) return
+          await client.job('a').get()
+          await sleep(3_000)
+          await client.job('a').pay('a', 5)
+          while ((balance = await client.wallet('a').get()) < 5) await sleep(100)
+        },
+      },
+      { nodes: 1 },
+    )
+    await t.client.job('a').paySlowly('a', 1_000)
+    balance = 0
+    await t.restart()
+    expect(balance).toBe(6)
+  })
+})
+
 describe('a send', () => {
+  it('does not wait for the busy targets of its sender', async () => {
+    await using t = await testApp(app, { nodes: 1 })
+    await Promise.all(keys(130).map((id) => t.client.job('a').paySlowly(id, 60_000)))
+    await t.client.job('a').pay('idle', 1)
+    await t.clock.advance('5s')
+    expect(await t.client.wallet('idle').get()).toBe(1)
+  })
+
   it("is refused if the target's schema refuses its arguments", async () => {
     await using t = await testApp(app, { nodes: 1 })
     await expect(t.client.job('a').pay('a', 2.5)).rejects.toMatchObject({

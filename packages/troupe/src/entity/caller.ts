@@ -211,10 +211,11 @@ export class Caller {
 
   /** Attempts a batch of the entity `holder`. With a `reason`, the send after the delivered ones has failed. */
   async deliver(
-    { type, id, sends, isInherited, isSetup }: Batch,
+    batch: Batch,
     holder: string,
     signal: AbortSignal,
   ): Promise<{ readonly delivered: number; readonly reason: string | undefined }> {
+    const { type, id, sends, isInherited: isRetry } = batch
     const [{ callId, method, args, trace }, ...more] = sends
     const startedAt = this.#timers.elapsed()
     const checkAt = this.#timers.now() + HOLDER_CHECK_MS
@@ -222,8 +223,22 @@ export class Caller {
     let [delivered, reason]: [number, string | undefined] = [0, undefined]
     try {
       const timeoutMs = BATCH_WAIT_MS + 2 * this.type(type).definition.methodTimeoutMs
-      const request = { type, id, method, args, trace, more, key, timeoutMs, signal, isSetup }
-      const reply = (await this.send({ ...request, isRetry: isInherited })) as Outcome & {
+      const request = {
+        type,
+        id,
+        method,
+        args,
+        trace,
+        more,
+        key,
+        timeoutMs,
+        signal,
+        isRetry,
+        get isSetup() {
+          return batch.isSetup
+        },
+      }
+      const reply = (await this.send(request)) as Outcome & {
         readonly delivered?: number
       }
       delivered = reply.delivered ?? Number(reply.type === 'Result')
@@ -261,7 +276,7 @@ export class Caller {
   }
 
   /** Each attempt and repeat of a batch has a new deadline, so it can wait for a slow target. */
-  #asBatch(message: Call, { key, trace, more }: Request): Call {
+  #asBatch(message: Call, { key, trace, more, isSetup }: Request): Call {
     return {
       ...message,
       type: seriesOf((key as CallKey).id) === undefined ? 'Call' : 'Deliver',
@@ -269,6 +284,7 @@ export class Caller {
       deadline: this.#timers.now() + CALL_TIMEOUT_MS,
       trace,
       more,
+      isSetup,
     }
   }
 

@@ -70,6 +70,8 @@ export class StoredEntity {
   failure: Reply | undefined
   /** Has changes that can wait for the next write. */
   isUntidy = false
+  /** When the results from before a deletion expire. They are erased then, even if the entity has a state again. */
+  #scrubAt = 0
   #reminders: Reminders | undefined
   #outbox: Outbox | undefined
   #attempts: Attempts | undefined
@@ -129,7 +131,8 @@ export class StoredEntity {
     this.state = record.state
     this.history = new CallHistory(this.storeId, owner.environment, record, events, now)
     this.#revision = revision
-    if (record.state !== undefined) this.tags = this.tagsOf(decode(record.state))
+    if (record.state === undefined) this.deleted()
+    else this.tags = this.tagsOf(decode(record.state))
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
     if (record.outbox ?? record.sendRows) this.#outbox = new Outbox(record, now)
     if (record.running ?? record.suspects) this.#attempts = new Attempts(record, isReload, now)
@@ -209,6 +212,10 @@ export class StoredEntity {
       'INVALID_VALUE',
       `tags of ${name} must return an array of strings, each with up to 200 characters and no control characters`,
     )
+  }
+
+  deleted(): void {
+    this.#scrubAt = Math.ceil(this.history.sessionsEndAt) + 1
   }
 
   /** Schedules a write of everything that is in memory. */
@@ -308,10 +315,15 @@ export class StoredEntity {
   }
 
   async #send(batch: Batch): Promise<void> {
-    const { caller, metrics, system } = this.owner.environment
+    const { caller, metrics, system, timers } = this.owner.environment
+    const cancel = timers.after(SLOW_BATCH_MS, () => {
+      this.outbox.markSlow(batch)
+      this.deliver()
+    })
     const delivery = new AbortController()
     ;(this.#deliveries ??= new Set()).add(delivery)
     const { delivered, reason } = await caller.deliver(batch, this.storeId, delivery.signal)
+    cancel()
     this.#deliveries.delete(delivery)
     if (this.failure !== undefined) return
     const failed = reason === undefined ? reason : { reason, jitter: system.platform.random.next() }
@@ -438,7 +450,8 @@ export class StoredEntity {
       dueAt = Math.ceil(Math.min(this.sweepAt, endAt < now ? Infinity : endAt + 1) / 5_000) * 5_000
     }
     const isPending = dueAt < UNTIL_RELEASED
-    const expiresAt = fence === undefined ? Infinity : this.sweepAt
+    const scrubAt = this.#scrubAt > now ? this.#scrubAt : Infinity
+    const expiresAt = fence === undefined ? Infinity : Math.min(this.sweepAt, scrubAt)
     this.#listedAt = Math.min(dueAt, expiresAt)
     return {
       id,
@@ -509,5 +522,6 @@ const PAGE = 1_000
 const PAGE_BYTES = 4 * 1024 * 1024
 const WAITERS_MAX = 1_024
 const WAITING_BYTES_MAX = 8 * 1024 * 1024
+const SLOW_BATCH_MS = 2_000
 const CREATIONS_MAX = 20
 const TAGS_MAX = 100_000

@@ -252,6 +252,7 @@ export class Transaction implements Self<unknown> {
     entity.state = state
     entity.unmigrated = undefined
     entity.tags = tags
+    if (this.#isDeleted) entity.deleted()
     if (clears) entity.reminders.clear()
     for (const [id, reminder] of this.#reminders ?? []) entity.reminders.set(id, reminder)
     entity.changed()
@@ -282,7 +283,9 @@ export class Transaction implements Self<unknown> {
   }
 
   get #isSetup(): boolean {
-    return !isReminder(this.#cause) && this.#cause.isSetup === true
+    // During a setup, a reminder runs only in front of one of its calls.
+    if (isReminder(this.#cause)) return this.#entity.owner.environment.isInSetup
+    return this.#cause.isSetup === true
   }
 
   get #base(): string {

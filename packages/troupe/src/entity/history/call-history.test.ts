@@ -247,8 +247,8 @@ describe('what is remembered of a run', () => {
   })
 
   it.each<[Kind, string, number]>([
-    ['send', 'x', 5 * MINUTE],
-    ['heldNested', 'x/pay/1', 5 * MINUTE],
+    ['send', 'x', 2 * MINUTE],
+    ['heldNested', 'x/pay/1', 2 * MINUTE],
     ['idempotent', 'key:x', DAY],
   ])('keeps a released id for attempts that are under way: %s', (kind, id, keptMs) => {
     const entity = new Entity()

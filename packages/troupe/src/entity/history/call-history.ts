@@ -1,5 +1,6 @@
 import type { RowChange, Stored, Write } from '@troupe/persistence'
 import { TroupeError, type TroupeErrorCode } from '../../errors.ts'
+import { CALL_TIMEOUT_MS } from '../../handles.ts'
 import { toFailure } from '../failure.ts'
 import {
   type Call,
@@ -305,4 +306,5 @@ const SESSION_RESULT_LENGTH = 256
 const READ_LENGTH_MIN = 4_096
 /** For a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
-const RELEASED_MS = 300_000
+/** A released send can still be accepted until its deadline, on a clock that is behind. */
+const RELEASED_MS = CALL_TIMEOUT_MS + 2 * SKEW_MS

@@ -16,8 +16,8 @@ export function afterFailure(work: Retried, reason: string, now: number, jitter:
  *
  * Work that is on time just runs. Work that a new owner finds overdue may have ended the previous owner, so its
  * attempt is stored before it runs. An owner that finds a stored attempt counts a crash for that work, which makes
- * it a suspect. A node runs its suspects one at a time, so that a further crash has one cause, and each further
- * crash postpones the suspect for longer.
+ * it a suspect. From its second crash a suspect is postponed, each time for longer, and a node runs such suspects one
+ * at a time, so that a further crash has one cause.
  */
 export class Attempts {
   #running: string | undefined
@@ -33,8 +33,9 @@ export class Attempts {
     this.#count(running, (this.#find(running)?.crashes ?? 0) + 1, now)
   }
 
-  isSuspect(callId: string): boolean {
-    return this.#suspects.length > 0 && this.#find(callId) !== undefined
+  /** A single crash most likely had another cause. */
+  mustRunAlone(callId: string): boolean {
+    return (this.#find(callId)?.crashes ?? 0) >= 2
   }
 
   /**
@@ -42,7 +43,7 @@ export class Attempts {
    * a later one ends the node, the next owner finds either that attempt or the culprit in first place.
    */
   mustStore(callId: string, isOverdue: boolean, isFirst: boolean): boolean {
-    return this.isSuspect(callId) || (isOverdue && (isFirst || this.#isCareful))
+    return this.#find(callId) !== undefined || (isOverdue && (isFirst || this.#isCareful))
   }
 
   /** The crash guard has named this work as the cause of an incident at `at`. */
@@ -81,7 +82,6 @@ export class Attempts {
   }
 
   #count(callId: string, crashes: number, now: number, at?: number): void {
-    // The first crash most likely had another cause.
     const pauseMs = crashes < 2 ? 0 : Math.min(10_000 * 5 ** (crashes - 2), PAUSE_MS_MAX)
     const blamedAt = at ?? this.#find(callId)?.blamedAt
     const others = this.#suspects.filter((suspect) => suspect.callId !== callId)

@@ -26,6 +26,7 @@ export interface Batch extends Target {
   readonly sends: readonly [Send, ...Send[]]
   /** An earlier owner of the sender may have attempted it. */
   readonly isInherited: boolean
+  /** The app's `setup` may be waiting for these sends or later ones. This can become true while it is in flight. */
   readonly isSetup: boolean
 }
 
@@ -49,6 +50,8 @@ export class Outbox {
   /** Queues with a stored parcel in front and no batch in flight, by the time of their turn. */
   readonly #waiting = new Heap<Queue>()
   #inFlight = 0
+  /** Batches in flight that no longer count toward the limit. */
+  readonly #slow = new Set<Batch>()
   /** Set while the rows have not been read. They precede all parcels in memory. */
   #unread: OutboxSummary | undefined
   /** Set while the sends are rows: the parcels that the next write changes. */
@@ -65,11 +68,7 @@ export class Outbox {
 
   constructor({ outbox = [], sendRows }: EntityRecord, now: number) {
     for (const { type, id, callId, method, args, trace, dueAt, failures, lastError } of outbox) {
-      const parcel = this.#append(
-        this.#queueOf({ type, id }),
-        { callId, method, args, trace },
-        false,
-      )
+      const parcel = this.#append(this.#queueOf({ type, id }), { callId, method, args, trace })
       parcel.isInherited = true
       if (parcel.sends.length === 1) parcel.retry = { dueAt, failures, lastError }
     }
@@ -96,7 +95,7 @@ export class Outbox {
   /** When `start` has something to do, or the rows have to be read. */
   get dueAt(): number {
     if (this.#unread !== undefined) return this.#queues.size > 0 ? 0 : this.#unread.dueAt
-    if (this.#inFlight >= IN_FLIGHT_MAX) return Infinity
+    if (this.#inFlight - this.#slow.size >= IN_FLIGHT_MAX) return Infinity
     return this.#waiting.first?.parcels[0]?.retry.dueAt ?? Infinity
   }
 
@@ -136,7 +135,8 @@ export class Outbox {
         ? numberedId((queue.series ??= seriesId(options.newId())), ++queue.lastNumber)
         : options.newId()
       const { method, args, trace } = send
-      this.#append(queue, { callId, method, args, trace }, options.isSetup)
+      queue.hasSetup ||= options.isSetup
+      this.#append(queue, { callId, method, args, trace })
     }
   }
 
@@ -148,7 +148,7 @@ export class Outbox {
       const queue = this.#queueOf({ type, id })
       const sends = tuples.map(([callId, method, args, trace]) => ({ callId, method, args, trace }))
       const number = Number(key.slice(SEND_ROWS.from.length))
-      const parcel = newParcel(queue, number, seriesOf((sends[0] as Send).callId), false)
+      const parcel = newParcel(queue, number, seriesOf((sends[0] as Send).callId))
       Object.assign(parcel, { sends, retry, size: sizeOfAll(sends), isInherited: true })
       if (older.get(queue)?.push(parcel) === undefined) older.set(queue, [parcel])
     }
@@ -162,29 +162,44 @@ export class Outbox {
   start(now: number): Batch[] {
     const batches: Batch[] = []
     while (this.#unread === undefined && this.dueAt <= now) {
-      const { type, id, parcels } = this.#waiting.removeAt(0) as Queue
-      const { series, isSetup, isInherited, retry } = parcels[0] as Parcel
+      const queue = this.#waiting.removeAt(0) as Queue
+      const { type, id, parcels } = queue
+      const { series, isInherited, retry } = parcels[0] as Parcel
       const sends: Send[] = []
       let size = 0
       for (const parcel of parcels) {
         size += parcel.size
-        const fits = size <= BATCH_SIZE_MAX && parcel.number < this.#storedBelow
-        if (sends.length > 0 && !(fits && parcel.series === series && parcel.isSetup === isSetup))
-          break
+        const fits = sends.length < queue.sendsMax && size <= BATCH_SIZE_MAX && parcel.number < this.#storedBelow
+        if (sends.length > 0 && !(fits && parcel.series === series)) break
         sends.push(...parcel.sends)
       }
       // After a failure, the rest would most likely travel in vain.
-      if (retry.failures) sends.length = 1
+      sends.length = retry.failures ? 1 : Math.min(sends.length, queue.sendsMax)
       this.#inFlight++
-      batches.push({ type, id, sends: sends as [Send], isSetup, isInherited })
+      batches.push({
+        type,
+        id,
+        sends: sends as [Send],
+        isInherited,
+        get isSetup() {
+          return queue.hasSetup
+        },
+      })
     }
     return batches
+  }
+
+  /** A batch in flight waits for a busy target, which must not hold up the others. */
+  markSlow(batch: Batch): void {
+    this.#slow.add(batch)
   }
 
   /** The first `delivered` sends of the batch were applied. With a `failure`, the next one is postponed. */
   finished(batch: Batch, delivered: number, failure: Failed | undefined, now: number): Retried {
     const queue = this.#queueOf(batch)
     this.#inFlight--
+    this.#slow.delete(batch)
+    queue.sendsMax = delivered < batch.sends.length ? Math.max(2 * delivered, 2) : Infinity
     if (delivered > 0) this.#remove(queue, delivered)
     const [first] = queue.parcels
     if (first === undefined) {
@@ -246,14 +261,14 @@ export class Outbox {
     if (queue === undefined) {
       this.#queues.set(
         target,
-        (queue = { type, id, parcels: [], series: undefined, lastNumber: 0 }),
+        (queue = { type, id, parcels: [], series: undefined, lastNumber: 0, sendsMax: Infinity, hasSetup: false }),
       )
       this.#unstored.push(queue)
     }
     return queue
   }
 
-  #append(queue: Queue, send: Send, isSetup: boolean): Parcel {
+  #append(queue: Queue, send: Send): Parcel {
     const series = seriesOf(send.callId)
     const size = sizeOf(send)
     let parcel = queue.parcels.at(-1)
@@ -261,10 +276,9 @@ export class Outbox {
       parcel !== undefined &&
       parcel.number >= this.#closedBelow &&
       parcel.size + size <= PARCEL_SIZE_MAX &&
-      parcel.series === series &&
-      parcel.isSetup === isSetup
+      parcel.series === series
     if (parcel === undefined || !fits)
-      queue.parcels.push((parcel = newParcel(queue, this.#nextParcel++, series, isSetup)))
+      queue.parcels.push((parcel = newParcel(queue, this.#nextParcel++, series)))
     parcel.sends.push(send)
     parcel.size += size
     this.#dirty?.add(parcel)
@@ -328,6 +342,10 @@ interface Queue extends Target {
   parcels: Parcel[]
   series: string | undefined
   lastNumber: number
+  /** Limits the next batch for a target that took only a part of the last: a slow one, or one on 0.2.0. */
+  sendsMax: number
+  /** The app's `setup` has added to it. Not stored. */
+  hasSetup: boolean
 }
 
 /** Sends to one target that were stored by one write. */
@@ -335,8 +353,6 @@ interface Parcel {
   readonly target: Target
   readonly number: number
   readonly series: string | undefined
-  /** Made during the app's `setup`. Not stored. */
-  readonly isSetup: boolean
   readonly sends: Send[]
   size: number
   /** Of the first send. */
@@ -344,13 +360,8 @@ interface Parcel {
   isInherited: boolean
 }
 
-function newParcel(
-  target: Target,
-  number: number,
-  series: string | undefined,
-  isSetup: boolean,
-): Parcel {
-  return { target, number, series, isSetup, sends: [], size: 0, retry: UNTRIED, isInherited: false }
+function newParcel(target: Target, number: number, series: string | undefined): Parcel {
+  return { target, number, series, sends: [], size: 0, retry: UNTRIED, isInherited: false }
 }
 
 function rowOf({ target: { type, id }, number, sends, retry }: Parcel): RowChange {

@@ -44,6 +44,8 @@ export class WorkDriver {
   #releases: string[] = []
   /** Sweeps that wait for the replies of holders. */
   #askingCount = 0
+  /** Reminders whose change the store has refused, with the reason. Their next turn records that failure. */
+  readonly #refused = new Map<string, string>()
   #prefersBatch = false
   #lastReminderEndedAt = 0
   #hasRunOverdue = false
@@ -108,7 +110,7 @@ export class WorkDriver {
    * only briefly, and not for a call that has waited for a reminder already. False if the call has to go elsewhere.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Arrival): Promise<boolean> {
-    if (entity.freshAt > arrivedAt || this.#actor.environment.isInSetup) return true
+    if (entity.freshAt > arrivedAt) return true
     await entity.readReminders()
     const startedAt = entity.now()
     const withRepeats = arrivedAt > this.#lastReminderEndedAt
@@ -211,14 +213,21 @@ export class WorkDriver {
     const postponed = isRisky ? await this.#storeAttempt(entity, run) : undefined
     while (timers.mustYield()) await timers.yield()
     if (entity.failure !== undefined) return
-    let reason = postponed && whyPostponed(postponed)
+    let reason = postponed ? whyPostponed(postponed) : this.#refused.get(callId)
+    this.#refused.delete(callId)
     if (reason === undefined) {
       const { reply } = (await run.start(chain))()
-      if (isRisky) entity.attempts.end(callId)
       this.#lastReminderEndedAt = entity.now()
-      if (reply.type === 'Result') return void metrics.reminders++
+      if (reply.type === 'Result') {
+        if (isRisky) entity.attempts.end(callId)
+        metrics.reminders++
+        return entity.whenDurable((failure) => {
+          if (failure?.type === 'Failure') this.#refused.set(callId, failure.message)
+        })
+      }
       reason = reply.type === 'Retry' ? reply.reason : reply.message
     }
+    if (isRisky && postponed === undefined) entity.attempts.end(callId)
     const retry = afterFailure(reminder, reason, entity.now(), system.platform.random.next())
     const dueAt = postponed?.notBefore ?? retry.dueAt
     entity.reminders.set(reminderId(reminder), { ...reminder, ...retry, dueAt })
@@ -243,7 +252,7 @@ export class WorkDriver {
     for (; reply.type === 'Result' && delivered <= more.length; delivered++) {
       const call = callOf(delivered)
       const callId = (call.key as CallKey).id
-      if (delivered > 0 && (!isBriefSince(startedAt, entity) || attempts.isSuspect(callId))) break
+      if (delivered > 0 && (!isBriefSince(startedAt, entity) || attempts.mustRunAlone(callId))) break
       if (!history.knows(call, startedAt)) {
         const rest = Array.from({ length: more.length + 1 - delivered }, (_, i) => delivered + i)
         ids = rest.flatMap((i) => history.idsOf(callOf(i), startedAt))
@@ -305,7 +314,7 @@ export class WorkDriver {
   /** Undefined if the work has to wait. It then gets a turn when a permit is free. */
   #acquire({ attempts }: StoredEntity, callId: string): WorkLimit | undefined {
     const { workLimit, suspectLimit } = this.#actor.environment
-    const limit = attempts.isSuspect(callId) ? suspectLimit : workLimit
+    const limit = attempts.mustRunAlone(callId) ? suspectLimit : workLimit
     if (this.#granted === limit) {
       this.#granted = undefined
       this.#cancelGrantTimer?.()
