@@ -181,7 +181,7 @@ class EntityActor implements Worker {
 
   #admitsCall(call: Call): boolean {
     const { inbox, environment } = this
-    if (call.isRetry && inbox.merge(call)) return false
+    if (inbox.merge(call)) return false
     const isSend = kindOf(call) === 'Send'
     const isFull = inbox.count >= this.#capacity
     // Sends can wait in their outbox. They take at most half of the places, and always get one.
@@ -307,6 +307,7 @@ class EntityActor implements Worker {
   }
 
   #refuse(arrival: Arrival, reply: Reply): void {
+    this.#entity?.history.forget(arrival.call, arrival.arrivedAt)
     this.inbox.finish(arrival)
     arrival.call.replyTo.tell(reply)
   }

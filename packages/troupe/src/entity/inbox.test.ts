@@ -45,3 +45,12 @@ it('gives a call the reply address and deadline of its repeat, and keeps its sen
   expect(arrival).toMatchObject({ call: { ...repeat, more }, arrivedAt: START, isRerun: false })
   expect(arrival.call.replyTo).toBe(repeat.replyTo)
 })
+
+it('keeps the reply address and deadline of a retry when the first attempt arrives after it', () => {
+  const inbox = new Inbox()
+  const retry = callOf({ isRetry: true, deadline: START + 9 })
+  const arrival = inbox.add(retry, START)
+
+  expect(inbox.merge(callOf({ deadline: START }))).toBe(true)
+  expect([arrival.call, inbox.count]).toEqual([retry, 1])
+})

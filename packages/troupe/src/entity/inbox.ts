@@ -22,11 +22,12 @@ export class Inbox {
   /** Oldest first. By sequence number, or with the caller's name if another caller has that number. */
   readonly #arrivals = new Map<number | string, Arrival>()
 
-  /** False if no earlier attempt of `repeat` is here. */
+  /** False if no other attempt of `repeat` is here. */
   merge(repeat: Call): boolean {
     const arrival = this.#find(repeat)
     if (arrival === undefined) return false
-    const { replyTo, deadline } = repeat
+    // The first attempt can arrive after its retry.
+    const { replyTo, deadline } = repeat.isRetry ? repeat : arrival.call
     arrival.call = { ...arrival.call, replyTo, deadline, isRetry: true }
     return true
   }

@@ -87,6 +87,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     const node = new RunningNode(app, cluster, options)
     await node.#createDeps(options.deps ?? {})
     node.#startEntities(options.sharding)
+    // The first read starts asking the other members, so that the answer is there for the first entity.
+    if (node.caller.types.size > 0) void node.mayUseRows
     await app.setup?.(node)
     if (options.opensLater !== true) node.open()
     return node

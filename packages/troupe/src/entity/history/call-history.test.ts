@@ -260,6 +260,22 @@ describe('what is remembered of a run', () => {
     expect(entity.history.earliest).toBe(START + keptMs)
   })
 
+  it('does not ask the holder before the deadline of the latest attempt', () => {
+    const entity = new Entity()
+    const call = attempt('heldNested')
+    const checkedAt = (checkAt: number): Call => ({
+      ...call,
+      key: { ...(call.key as CallKey), checkAt },
+    })
+    entity.runs(checkedAt(START + HOUR))
+    entity.runs({ ...checkedAt(START + 3 * HOUR), caller: 'b' })
+
+    entity.now += 2 * HOUR
+    expect(entity.sweep()).toEqual([])
+    entity.now += 2 * HOUR
+    expect(entity.sweep()).toEqual(['x/pay/1'])
+  })
+
   it('moves results that overflow the sessions into rows, and erases them with their session', () => {
     const entity = new Entity()
     const calls = [1, 2, 3].map((sequence) => callOf({ sequence }))

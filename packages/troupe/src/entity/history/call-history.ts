@@ -225,8 +225,12 @@ export class CallHistory {
       receipt.holder === undefined &&
       kindOf({ key }) !== 'Idempotent' &&
       (key.holder !== undefined || key.until > receipt.until + SKEW_MS)
+    // The holder is not asked while a copy of this attempt can still be accepted.
+    const isCheckedEarly =
+      (key.checkAt ?? 0) - HOLDER_CHECK_MS + SKEW_MS > (receipt.checkAt ?? Infinity)
     if (outlives) this.#put({ ...key, value: receipt.value }, now)
-    return { reply: fromStored(receipt.value), needsWrite: outlives }
+    else if (isCheckedEarly) this.#put({ ...receipt, checkAt: key.checkAt }, now)
+    return { reply: fromStored(receipt.value), needsWrite: outlives || isCheckedEarly }
   }
 
   /** A send counts even without a change: repeated after later sends, it might change something. */

@@ -37,8 +37,13 @@ it('postpones work for longer with each crash after the first, and clears it onc
   expect([attempts.write(START), attempts.lastExpiry(START)]).toEqual([{}, -Infinity])
 })
 
+it('runs work alone from its second crash', () => {
+  const once = crashIn(fresh(), 'w')
+  expect([once.mustRunAlone('w'), crashIn(once, 'w').mustRunAlone('w')]).toEqual([false, true])
+})
+
 it('counts no crash when the same actor reloads', () => {
-  expect(crashIn(fresh(), 'w', true).isSuspect('w')).toBe(false)
+  expect(crashIn(fresh(), 'w', true).mustStore('w', false, false)).toBe(false)
 })
 
 it('stores the first overdue attempt, and after a crash every overdue or suspect one', () => {
@@ -68,11 +73,11 @@ it('keeps the latest 64 suspects, for a day after their pause', () => {
   for (let i = 0; i < 70; i++) attempts = crashIn(attempts, `w${i}`)
   const end = attempts.lastExpiry(START)
 
-  expect([attempts.isSuspect('w5'), attempts.isSuspect('w6'), end]).toEqual([
-    false,
-    true,
-    START + 24 * HOUR,
-  ])
+  expect([
+    attempts.mustStore('w5', false, false),
+    attempts.mustStore('w6', false, false),
+    end,
+  ]).toEqual([false, true, START + 24 * HOUR])
   expect(attempts.write(end).suspects).toHaveLength(64)
   expect(attempts.write(end + 1)).toEqual({})
 })

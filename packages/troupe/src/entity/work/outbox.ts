@@ -169,7 +169,8 @@ export class Outbox {
       let size = 0
       for (const parcel of parcels) {
         size += parcel.size
-        const fits = sends.length < queue.sendsMax && size <= BATCH_SIZE_MAX && parcel.number < this.#storedBelow
+        const hasRoom = sends.length < queue.sendsMax && size <= BATCH_SIZE_MAX
+        const fits = hasRoom && parcel.number < this.#storedBelow
         if (sends.length > 0 && !(fits && parcel.series === series)) break
         sends.push(...parcel.sends)
       }
@@ -261,7 +262,15 @@ export class Outbox {
     if (queue === undefined) {
       this.#queues.set(
         target,
-        (queue = { type, id, parcels: [], series: undefined, lastNumber: 0, sendsMax: Infinity, hasSetup: false }),
+        (queue = {
+          type,
+          id,
+          parcels: [],
+          series: undefined,
+          lastNumber: 0,
+          sendsMax: Infinity,
+          hasSetup: false,
+        }),
       )
       this.#unstored.push(queue)
     }

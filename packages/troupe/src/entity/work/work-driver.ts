@@ -252,7 +252,8 @@ export class WorkDriver {
     for (; reply.type === 'Result' && delivered <= more.length; delivered++) {
       const call = callOf(delivered)
       const callId = (call.key as CallKey).id
-      if (delivered > 0 && (!isBriefSince(startedAt, entity) || attempts.mustRunAlone(callId))) break
+      if (delivered > 0 && (!isBriefSince(startedAt, entity) || attempts.mustRunAlone(callId)))
+        break
       if (!history.knows(call, startedAt)) {
         const rest = Array.from({ length: more.length + 1 - delivered }, (_, i) => delivered + i)
         ids = rest.flatMap((i) => history.idsOf(callOf(i), startedAt))
