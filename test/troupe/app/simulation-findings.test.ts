@@ -48,3 +48,37 @@ it('leaves no unhandled rejection when an ask is aborted before the next turn', 
   await expect(cluster.run(asked)).rejects.toThrow('aborted')
   expect(unhandled).toEqual([])
 })
+
+it.each(['remind', 'send'] as const)(
+  'postpones work that fails and ends its node in turns, after %s',
+  async (start) => {
+    let [attempts, crashes] = [0, 0]
+    const work = (node: string): Promise<never> => {
+      if (++attempts % 3 === 0) throw new Error('the service is away')
+      crashes++
+      t.nodes.find(({ name }) => name === node)!.crash()
+      return new Promise(() => {})
+    }
+    const job = entity('job', {
+      state: 0,
+      deps: {} as { node: string },
+      methods: {
+        remind: (self) => self.remind('work', '1s'),
+        send: (self): void => self.send(job, 'target').work(),
+        work: (self) => work(self.deps.node),
+      },
+      reminders: { work: (self) => work(self.deps.node) },
+    })
+    const app = defineApp({ name: 'jobs', entities: { job }, deps: { node: ({ name }) => name } })
+    await using t = await testApp(app)
+    await t.client.job('a')[start]()
+
+    for (const end = t.clock.now() + 240_000; t.clock.now() < end;) {
+      await t.clock.advance('2s')
+      for (const node of t.nodes) if (!node.isRunning) await node.restart()
+    }
+
+    expect(attempts).toBeGreaterThan(3)
+    expect(crashes).toBeLessThanOrEqual(5)
+  },
+)

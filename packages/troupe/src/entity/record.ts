@@ -81,6 +81,8 @@ export interface Suspect {
   readonly notBefore: number
   /** The time of the last report of the crash guard that was counted. */
   readonly blamedAt?: number | undefined
+  /** Its latest attempt has failed without ending its node. */
+  readonly hasSurvived?: true | undefined
 }
 
 export interface ReminderSummary {

@@ -23,7 +23,7 @@ it('backs off from 1 second to 5 minutes, less up to a quarter', () => {
   })
 })
 
-it('postpones work for longer with each crash after the first, and clears it once an attempt ends', () => {
+it('postpones work for longer with each crash after the first, and clears it once an attempt succeeds', () => {
   let attempts = fresh()
   const pauses = Array.from(
     { length: 8 },
@@ -33,7 +33,7 @@ it('postpones work for longer with each crash after the first, and clears it onc
   expect(pauses).toEqual([0, 10, 50, 250, 1_250, 6_250, 21_600, 21_600])
   expect(attempts.postponed('w', START + 6 * HOUR)).toBeUndefined()
   attempts.begin('w')
-  attempts.end('w')
+  attempts.end('w', true)
   expect([attempts.write(START), attempts.lastExpiry(START)]).toEqual([{}, -Infinity])
 })
 

@@ -35,7 +35,8 @@ export class Attempts {
 
   /** A single crash most likely had another cause. */
   mustRunAlone(callId: string): boolean {
-    return (this.#find(callId)?.crashes ?? 0) >= 2
+    const suspect = this.#find(callId)
+    return suspect !== undefined && suspect.crashes >= 2 && suspect.hasSurvived !== true
   }
 
   /**
@@ -63,10 +64,16 @@ export class Attempts {
     this.#running = callId
   }
 
-  /** The attempt has ended, with any outcome, and the node is still there. */
-  end(callId: string): void {
+  /**
+   * The attempt has ended, and the node is still there. Work that has failed need not run alone, but keeps its
+   * count of crashes: it may have failed before it reached the harmful code.
+   */
+  end(callId: string, hasSucceeded: boolean): void {
     this.#running = undefined
-    this.#suspects = this.#suspects.filter((suspect) => suspect.callId !== callId)
+    this.#suspects = this.#suspects.flatMap((suspect) => {
+      if (suspect.callId !== callId) return [suspect]
+      return hasSucceeded ? [] : [{ ...suspect, hasSurvived: true }]
+    })
   }
 
   /** When an entity without state may forget all of this; -Infinity if there is nothing. */

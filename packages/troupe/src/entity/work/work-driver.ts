@@ -219,7 +219,7 @@ export class WorkDriver {
       const { reply } = (await run.start(chain))()
       this.#lastReminderEndedAt = entity.now()
       if (reply.type === 'Result') {
-        if (isRisky) entity.attempts.end(callId)
+        if (isRisky) entity.attempts.end(callId, true)
         metrics.reminders++
         return entity.whenDurable((failure) => {
           if (failure?.type === 'Failure') this.#refused.set(callId, failure.message)
@@ -227,7 +227,7 @@ export class WorkDriver {
       }
       reason = reply.type === 'Retry' ? reply.reason : reply.message
     }
-    if (isRisky && postponed === undefined) entity.attempts.end(callId)
+    if (isRisky && postponed === undefined) entity.attempts.end(callId, false)
     const retry = afterFailure(reminder, reason, entity.now(), system.platform.random.next())
     const dueAt = postponed?.notBefore ?? retry.dueAt
     entity.reminders.set(reminderId(reminder), { ...reminder, ...retry, dueAt })
@@ -275,7 +275,7 @@ export class WorkDriver {
           const outcome = run.start(undefined)
           const settle = outcome instanceof Promise ? await outcome : outcome
           verdict = history.conclude(call, settle(), entity.now())
-          if (isRisky) attempts.end(callId)
+          if (isRisky) attempts.end(callId, verdict.reply.type === 'Result')
           if (isRisky) entity.changed()
         }
       }
@@ -365,7 +365,7 @@ interface Postponed extends Suspect {
 }
 
 function whyPostponed({ crashes, notBefore, reason }: Postponed): string {
-  const cause = reason ?? `was running when its node ended, ${crashes} times in a row`
+  const cause = reason ?? `was running when its node ended, ${crashes} times so far`
   return `an earlier attempt ${cause}; the next one is postponed until ${new Date(notBefore).toISOString()}`
 }
 
