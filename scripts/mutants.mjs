@@ -174,7 +174,7 @@ function runTests(copy, { tests, simulation, report }, seedsMax, firstSeed = 1) 
     const late = setTimeout(
       () => {
         // The whole group: a worker that runs for ever does not hear its parent.
-        process.kill(-child.pid, 'SIGKILL')
+        process.kill(-Number(child.pid), 'SIGKILL')
         resolve({ outcome: 'late', output })
       },
       isSimulated ? SIMULATION_TIMEOUT_MS : TIMEOUT_MS,
