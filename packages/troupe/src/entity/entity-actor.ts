@@ -314,7 +314,7 @@ class EntityActor implements Worker {
 }
 
 function refusalFor({ name, entity }: MethodRun, { reason }: Blame): Run {
-  const message = `${name} of ${entity} is not run again, because an earlier attempt ${reason}; the call changed nothing. Fix the method, or move long computations to a worker thread`
+  const message = `${name} of ${entity} is not run again, because an earlier attempt ${reason}; the entity is unchanged. Fix the method, or move long computations to a worker thread`
   return { reply: toFailure(new TroupeError('CALL_ENDS_NODE', message)), hasChanged: false }
 }
 
