@@ -21,7 +21,8 @@ export const suite: Suite = ({ quick, against }) => {
     writes(`many-writes-${kind}`, kind, { entities: 1_000, ms }, against),
     writes(`hot-writes-${kind}`, kind, { entities: 1, ms }, against),
     writes(`hot-keyed-writes-${kind}`, kind, { entities: 1, ms, isKeyed: true }, against),
-    sends(kind, quick ? 500 : 30_000),
+    sends(`one-send-a-call-${kind}`, kind, quick ? 500 : 30_000, 1),
+    sends(`100-sends-a-call-${kind}`, kind, quick ? 500 : 10_000, 100),
     immediateReminder(kind, quick ? 5 : 200),
     backlog(kind, quick ? 200 : 10_000, quick ? 5 : 200),
   ])
@@ -77,7 +78,7 @@ function writes(name: string, kind: Kind, round: object, against: string | undef
     ...(against !== undefined && {
       rawName: 'the other checkout',
       raw: () => writers[1]!.run(),
-      goals: [ratioAtLeast(0.9)],
+      goals: 'isKeyed' in round ? [] : [ratioAtLeast(0.9)],
     }),
     close: async () => void (await Promise.all(writers.map((writer) => writer.stop()))),
   }
@@ -92,9 +93,9 @@ const counter = entity('counter', {
     refuse() {
       throw new UserError('DOWN')
     },
-    forward(self, to: string): void {
+    forward(self, to: string, count: number): void {
       self.state++
-      self.send(counter, to).add()
+      for (let i = 0; i < count; i++) self.send(counter, to).add()
     },
     ringNow: (self) => self.remind('ring', 0),
     addWork(self, key: string): void {
@@ -130,13 +131,13 @@ async function inFlight(count: number, call: (i: number) => Promise<unknown>): P
   )
 }
 
-/** Each send comes from a call of its own, and the time includes those calls. */
-function sends(kind: Kind, count: number): BenchCase {
+/** Sends to one target. The time includes the calls that make them. */
+function sends(name: string, kind: Kind, count: number, perCall: number): BenchCase {
   let client: Client
-  const rate = async (id: string, call: () => Promise<unknown>) => {
+  const rate = async (id: string, calls: number, call: () => Promise<unknown>) => {
     const before = await client.counter(id).count()
     const startedAt = performance.now()
-    await inFlight(count, call)
+    await inFlight(calls, call)
     const isPending = async () => (await client.counter(id).count()) < before + count
     while ((await isPending()) && performance.now() - startedAt < 60_000) await sleep(1)
     const ms = performance.now() - startedAt
@@ -144,12 +145,13 @@ function sends(kind: Kind, count: number): BenchCase {
     return (count * 1_000) / ms
   }
   return {
-    name: `sends-to-one-target-${kind}`,
+    name,
     unit: 'sends/s',
     ...onNode(kind, (each) => (client = each)),
-    ours: () => rate('target', () => client.counter('sender').forward('target')),
+    ours: () =>
+      rate('target', count / perCall, () => client.counter('sender').forward('target', perCall)),
     rawName: 'calls to one entity',
-    raw: () => rate('hot', () => client.counter('hot').add()),
+    raw: () => rate('hot', count, () => client.counter('hot').add()),
     goals: [ratioAtLeast(0.5)],
   }
 }

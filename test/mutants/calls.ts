@@ -159,7 +159,7 @@ export const callMutants: readonly Mutant[] = [
   mutant(
     'calls of two nodes with one sequence number are merged',
     'inbox',
-    'arrival?.call.caller === call.caller',
-    'arrival !== undefined',
+    'return `${caller}.${sequence}`',
+    'return `${sequence}`',
   ),
 ]

@@ -26,6 +26,7 @@ export function checkEncodable(value: unknown, name: string): void {
 
 /** A fresh copy of the encoded value. Throws SyntaxError for bad JSON, INVALID_VALUE for a bad tag. */
 export function decode(text: string): unknown {
+  if (text === '[]') return []
   const json: unknown = JSON.parse(text)
   return text.includes('$type') ? fromJson(json, 0) : json
 }

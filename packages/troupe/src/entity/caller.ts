@@ -104,13 +104,15 @@ export class Caller {
   /** Resolves with the method's result once that is durable; for a batch of sends, with the reply. */
   async send(request: Request): Promise<unknown> {
     const { type, id, method, args, timeoutMs, signal, key, chain, attemptKey, more } = request
-    const ref = this.ref(type, id)
     const timers = this.#timers
     const isBatch = more !== undefined
     const metrics = isBatch ? undefined : this.#metrics.methods.get(type)?.get(method)
     // Calls can overtake a batch, so batches have a session of their own.
     const target = isBatch ? `${qualified(type, id)}\0` : qualified(type, id)
     const isSetup = request.isSetup ?? this.isInSetup
+    const open = this.#open.get(target) ?? []
+    // A ref remembers where its entity runs.
+    const ref = open[0]?.ref ?? this.ref(type, id)
     const sequence = ++this.#sequence
     const startedAt = timers.elapsed()
     const deadline = timers.now() + timeoutMs
@@ -121,7 +123,6 @@ export class Caller {
       message: undefined,
       resendAt: startedAt + RESEND_MS,
     }
-    const open = this.#open.get(target) ?? []
     if (open.push(call) === 1) this.#open.set(target, open)
     if (!this.#isResending) void detached(() => this.#resend())
     const create = (replyTo: ActorRef<Reply>): Call => {

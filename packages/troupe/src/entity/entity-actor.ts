@@ -280,20 +280,31 @@ class EntityActor implements Worker {
     const verdict = entity.history.decide(call, now)
     if (verdict !== undefined) return this.#reply(entity, arrival, verdict, now)
     const run = new MethodRun(entity, call, isRerun)
-    const conclude = (outcome: Run): undefined =>
-      this.#reply(entity, arrival, entity.history.conclude(arrival.call, outcome, now), now)
-    const start = (blame?: Blame): Promise<void> | undefined => {
-      if (blame !== undefined) return conclude(refusalFor(run, blame))
-      const settle = run.start(call.chain)
-      return settle instanceof Promise ? settle.then((end) => conclude(end())) : conclude(settle())
-    }
     // Stored work repeats its nested calls as new calls.
     const mayHaveRun = isRerun || call.key?.holder !== undefined
     const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined
-    if (blame === undefined) return start()
-    return blame.then(start, (error: unknown) =>
-      conclude({ reply: { type: 'Retry', reason: reasonOf(error) }, hasChanged: false }),
+    if (blame === undefined) return this.#run(entity, arrival, run, now)
+    const refuse = (reply: Reply): undefined =>
+      this.#conclude(entity, arrival, { reply, hasChanged: false }, now)
+    return blame.then(
+      (found) => (found ? refuse(refusalFor(run, found)) : this.#run(entity, arrival, run, now)),
+      (error: unknown) => refuse({ type: 'Retry', reason: reasonOf(error) }),
     )
+  }
+
+  #run(
+    entity: StoredEntity,
+    arrival: Arrival,
+    run: MethodRun,
+    now: number,
+  ): Promise<void> | undefined {
+    const settle = run.start(arrival.call.chain)
+    if (typeof settle === 'function') return this.#conclude(entity, arrival, settle(), now)
+    return settle.then((end) => this.#conclude(entity, arrival, end(), now))
+  }
+
+  #conclude(entity: StoredEntity, arrival: Arrival, outcome: Run, now: number): undefined {
+    return this.#reply(entity, arrival, entity.history.conclude(arrival.call, outcome, now), now)
   }
 
   #reply(entity: StoredEntity, arrival: Arrival, verdict: Verdict, now: number): undefined {
@@ -313,9 +324,9 @@ class EntityActor implements Worker {
   }
 }
 
-function refusalFor({ name, entity }: MethodRun, { reason }: Blame): Run {
+function refusalFor({ name, entity }: MethodRun, { reason }: Blame): Reply {
   const message = `${name} of ${entity} is not run again, because an earlier attempt ${reason}; the entity is unchanged. Fix the method, or move long computations to a worker thread`
-  return { reply: toFailure(new TroupeError('CALL_ENDS_NODE', message)), hasChanged: false }
+  return toFailure(new TroupeError('CALL_ENDS_NODE', message))
 }
 
 /** Those of `work` that are the call id of a reminder or send of the entity, encoded. */

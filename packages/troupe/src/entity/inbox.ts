@@ -7,9 +7,10 @@ export interface Arrival {
   readonly arrivedAt: number
   /** It was a retry when it arrived, so another owner may have run it. */
   readonly isRerun: boolean
-  readonly slot: number | string
   /** Zero once it has left the mailbox. */
   size: number
+  previous: Arrival | undefined
+  next: Arrival | undefined
 }
 
 /** Knows the calls that wait for an entity or run in it, so that their repeats take no place. Pure. */
@@ -19,25 +20,34 @@ export class Inbox {
   /** Those of them that are batches of sends. */
   batches = 0
   characters = 0
-  /** Oldest first. By sequence number, or with the caller's name if another caller has that number. */
-  readonly #arrivals = new Map<number | string, Arrival>()
+  #oldest: Arrival | undefined
+  #newest: Arrival | undefined
+  /** By `idOf`. First attempts that run in order need none, so it exists only while others are here. */
+  #index: Map<string, Arrival> | undefined
+  /** Arrivals that are retries, or have been repeated. */
+  #retries = 0
 
   /** False if no other attempt of `repeat` is here. */
   merge(repeat: Call): boolean {
-    const arrival = this.#find(repeat)
+    const arrival = repeat.isRetry || this.#retries > 0 ? this.#find(repeat) : undefined
     if (arrival === undefined) return false
     // The first attempt can arrive after its retry.
     const { replyTo, deadline } = repeat.isRetry ? repeat : arrival.call
+    if (!arrival.call.isRetry) this.#retries++
     arrival.call = { ...arrival.call, replyTo, deadline, isRetry: true }
     return true
   }
 
-  add(call: Call, now: number): Arrival {
-    const slot = this.#arrivals.has(call.sequence) ? longSlot(call) : call.sequence
+  add(call: Call, arrivedAt: number): Arrival {
     let size = call.args.length
     if (call.more !== undefined) for (const { args } of call.more) size += args.length
-    const arrival = { call, arrivedAt: now, isRerun: call.isRetry, slot, size }
-    this.#arrivals.set(slot, arrival)
+    const previous = this.#newest
+    const arrival = { call, arrivedAt, isRerun: call.isRetry, size, previous, next: undefined }
+    if (previous === undefined) this.#oldest = arrival
+    else previous.next = arrival
+    this.#newest = arrival
+    this.#index?.set(idOf(call), arrival)
+    if (call.isRetry) this.#retries++
     this.count++
     if (kindOf(call) === 'Send') this.batches++
     this.characters += size
@@ -45,7 +55,7 @@ export class Inbox {
   }
 
   get(call: Call): Arrival {
-    return this.#find(call) as Arrival
+    return (this.#oldest?.call === call ? this.#oldest : this.#find(call)) as Arrival
   }
 
   /** Frees the place of a call. Its repeats are still merged. */
@@ -58,25 +68,37 @@ export class Inbox {
   }
 
   finish(arrival: Arrival): void {
+    const { call, previous, next } = arrival
     this.start(arrival)
-    this.#arrivals.delete(arrival.slot)
+    if (previous === undefined) this.#oldest = next
+    else previous.next = next
+    if (next === undefined) this.#newest = previous
+    else next.previous = previous
+    arrival.previous = arrival.next = undefined
+    if (call.isRetry) this.#retries--
+    if (this.#retries === 0 && previous === undefined) this.#index = undefined
+    else this.#index?.delete(idOf(call))
   }
 
   /** The oldest calls. */
   first(count: number): Call[] {
     const calls: Call[] = []
-    for (const { call } of this.#arrivals.values()) if (calls.push(call) === count) break
+    for (let each = this.#oldest; each && calls.length < count; each = each.next)
+      calls.push(each.call)
     return calls
   }
 
   #find(call: Call): Arrival | undefined {
-    if (this.#arrivals.size === 0) return undefined
-    const arrival = this.#arrivals.get(call.sequence)
-    if (arrival?.call.caller === call.caller) return arrival
-    return this.#arrivals.get(longSlot(call))
+    if (this.#oldest === undefined) return undefined
+    if (this.#index === undefined) {
+      this.#index = new Map()
+      for (let each: Arrival | undefined = this.#oldest; each; each = each.next)
+        this.#index.set(idOf(each.call), each)
+    }
+    return this.#index.get(idOf(call))
   }
 }
 
-function longSlot({ caller, sequence }: Call): string {
+function idOf({ caller, sequence }: Call): string {
   return `${caller}.${sequence}`
 }

@@ -21,7 +21,7 @@ import {
 import type { EntityRecord } from '../record.ts'
 import { bytesOf, ReceiptLog } from './receipt-log.ts'
 import { ReceiptRows } from './receipt-rows.ts'
-import { isLive, type Receipt } from './receipt.ts'
+import { isLive, type Receipt, receiptOf } from './receipt.ts'
 import { isOverdue, Sessions } from './sessions.ts'
 
 /** What a node allows its entities. */
@@ -153,7 +153,7 @@ export class CallHistory {
     const isStored = isApplied || (call.isRetry && (reply.type === 'Failure' || isSmall))
     const key = isApplied || kind === 'Client' ? call.key : call.attemptKey
     const hasReceipt = isStored && key !== undefined
-    if (hasReceipt) this.#put({ ...key, value }, now)
+    if (hasReceipt) this.#put(receiptOf(key, value), now)
     if (!isStored) this.#sessions.add(call, isSmall ? { reply, isStored } : undefined, now)
     else if (hasReceipt && key.until >= call.deadline + SKEW_MS)
       this.#sessions.add(call, undefined, now)
@@ -228,7 +228,7 @@ export class CallHistory {
     // The holder is not asked while a copy of this attempt can still be accepted.
     const isCheckedEarly =
       (key.checkAt ?? 0) - HOLDER_CHECK_MS + SKEW_MS > (receipt.checkAt ?? Infinity)
-    if (outlives) this.#put({ ...key, value: receipt.value }, now)
+    if (outlives) this.#put(receiptOf(key, receipt.value), now)
     else if (isCheckedEarly) this.#put({ ...receipt, checkAt: key.checkAt }, now)
     return { reply: fromStored(receipt.value), needsWrite: outlives || isCheckedEarly }
   }

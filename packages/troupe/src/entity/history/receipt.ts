@@ -14,3 +14,8 @@ export function isLive(receipt: Receipt | undefined, now: number): receipt is Re
 export function expiryOf({ checkAt, until }: Receipt): number {
   return checkAt ?? until
 }
+
+export function receiptOf(key: CallKey, value: StoredOutcome): Receipt {
+  const { id, until, fingerprint, holder, work, checkAt } = key
+  return { id, until, fingerprint, holder, work, checkAt, value }
+}

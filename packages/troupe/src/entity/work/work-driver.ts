@@ -371,7 +371,25 @@ function whyPostponed({ crashes, notBefore, reason }: Postponed): string {
 
 function asCall(first: Call, send: Send | undefined): Call {
   const { callId: id, method, args, trace } = send as Send
-  return { ...first, method, args, trace, key: { ...(first.key as CallKey), id } }
+  const { type, caller, sequence, floor, isRetry, deadline, chain, replyTo, isSetup } = first
+  const { until, holder, checkAt } = first.key as CallKey
+  // Listed by hand, because a spread costs a tenth of a send.
+  const key = { id, until, holder, checkAt }
+  return {
+    type,
+    method,
+    args,
+    caller,
+    sequence,
+    floor,
+    isRetry,
+    deadline,
+    key,
+    chain,
+    replyTo,
+    isSetup,
+    trace,
+  }
 }
 
 function isBriefSince(startedAt: number, entity: StoredEntity): boolean {
