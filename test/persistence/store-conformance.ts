@@ -110,6 +110,25 @@ export function aPersistenceStore(name: string, open: () => PersistenceStore): v
       expect(await store.load(id, 4)).toMatchObject({ revision: n + 1 })
     })
 
+    it('peeks at an entity of any epoch, and leaves its fence where it is', async () => {
+      await store.write(write('peeked', 0, 'one', { epoch: 5, state: encoded('one', 2) }))
+      await store.write(write('peeked', 1, '', { epoch: 5, state: undefined }))
+      const [found, absent] = await Promise.all([store.peek?.('peeked'), store.peek?.('unpeeked')])
+
+      expect([found?.revision, found?.state?.revision, textOf(found?.state)]).toEqual([
+        2,
+        1,
+        'one v2',
+      ])
+      expect(absent).toEqual({ revision: 0, state: undefined })
+      expect(await store.load('peeked', 4)).toEqual({ type: 'Fenced', epoch: 5 })
+      expect(await store.write(write('peeked', 2, '', { epoch: 5, state: null }))).toEqual({
+        type: 'Written',
+      })
+      expect(await store.peek?.('peeked')).toEqual({ revision: 3, state: undefined })
+      expect(await store.write(write('unpeeked', 0, 'first'))).toEqual({ type: 'Written' })
+    })
+
     it('takes a write of a newer epoch without a load, and fences the older one by it', async () => {
       await store.write(write('unloaded', 0, 'one', { epoch: 1 }))
       await store.write(write('unloaded', 1, 'two', { epoch: 2 }))

@@ -21,6 +21,7 @@ export {
   type IdQuery,
   type Loaded,
   type LoadFence,
+  type Peeked,
   type PersistenceStore,
   type Row,
   type RowChange,

@@ -31,6 +31,7 @@ import {
   type IdQuery,
   type Loaded,
   type LoadFence,
+  type Peeked,
   type PersistenceStore,
   type Row,
   type RowRange,
@@ -182,6 +183,13 @@ class LmdbStore implements PersistenceStore {
       const revision = head?.revision ?? 0
       return { type: 'Loaded', revision, state: state && unpack(state), ...generation }
     }
+  }
+
+  async peek(id: string): Promise<Peeked> {
+    checkKey(id)
+    const { heads, states } = this.#latest()
+    const state = states.get(id)
+    return { revision: heads.get(id)?.revision ?? 0, state: state && unpack(state) }
   }
 
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {

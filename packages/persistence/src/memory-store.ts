@@ -8,6 +8,7 @@ import {
   type IdQuery,
   type Loaded,
   type LoadFence,
+  type Peeked,
   type PersistenceStore,
   revisionAfter,
   type RowStore,
@@ -18,7 +19,7 @@ import {
 
 /** One call of a store, to decide whether it should fail. */
 export interface StoreCall {
-  /** Which method. A read of rows is reported as `Events`. */
+  /** Which method. `peek` and a read of rows are reported as `Events`. */
   readonly type: 'Load' | 'Events' | 'Write'
   /** Of which entity. */
   readonly id: string
@@ -91,6 +92,13 @@ class MemoryStore implements PersistenceStore {
       if (epoch > 0 && (fence === undefined || fence.claimsId)) this.#entities.set(id, entity)
       const { revision, state } = entity
       return { type: 'Loaded', revision, state, ...(fence && { generation }) }
+    })
+  }
+
+  peek(id: string): Promise<Peeked> {
+    return this.#call({ type: 'Events', id }, () => {
+      const entity = this.#entities.get(id)
+      return { revision: entity?.revision ?? 0, state: entity?.state }
     })
   }
 

@@ -17,6 +17,7 @@ import type {
   IdQuery,
   Loaded,
   LoadFence,
+  Peeked,
   PersistenceStore,
   Row,
   RowRange,
@@ -213,6 +214,16 @@ export class Persistence {
     // Only entities with an epoch move between nodes.
     if (epoch > 0 && this.#store.identity !== undefined) await this.#sharing.check(id)
     return loaded
+  }
+
+  /** The latest revision and state of an entity, without fencing its owner. INVALID_SETTING if the store has no `peek`. */
+  async peek(id: string): Promise<Peeked> {
+    const peek = this.#store.peek?.bind(this.#store)
+    if (peek !== undefined) return await this.#call(() => peek(id))
+    throw new PersistenceError(
+      'INVALID_SETTING',
+      `${this.#where} has no peek() method, so only the owner of an entity can read it; implement it, or use a built-in store`,
+    )
   }
 
   /** Up to `limit` events of an entity that follow revision `after`, oldest first. */

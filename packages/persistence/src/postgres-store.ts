@@ -22,6 +22,7 @@ import {
   LOADS,
   type Locks,
   type Operation,
+  PEEKS,
   type Reply,
   WRITES,
 } from './postgres-batches.ts'
@@ -36,6 +37,7 @@ import {
   type IdQuery,
   type Loaded,
   type LoadFence,
+  type Peeked,
   type PersistenceStore,
   type Row,
   type RowRange,
@@ -86,6 +88,7 @@ class PostgresStore implements PersistenceStore {
   readonly place: string
   readonly #database: PostgresDatabase
   readonly #loads = this.#batcher(LOADS)
+  readonly #peeks = this.#batcher(PEEKS)
   readonly #writes = this.#batcher(WRITES)
   readonly #gets = this.#batcher(GETS)
   readonly rows: RowStore = {
@@ -131,6 +134,10 @@ class PostgresStore implements PersistenceStore {
     return this.#loads.add({ id, epoch, fence }, 0)
   }
 
+  peek(id: string): Promise<Peeked> {
+    return this.#peeks.add(id, 0)
+  }
+
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
     const rows = await this.#read<Encoded & { revision: string }>('read_events', [id, after, limit])
     return rows.map(({ revision, version, bytes }) => ({
@@ -159,7 +166,9 @@ class PostgresStore implements PersistenceStore {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#loads.drain(), this.#writes.drain(), this.#gets.drain()])
+    await Promise.all(
+      [this.#loads, this.#peeks, this.#writes, this.#gets].map((batcher) => batcher.drain()),
+    )
     await this.#database.close()
   }
 

@@ -26,6 +26,14 @@ export type Loaded =
   /** Somebody with a higher epoch has it now. */
   | { readonly type: 'Fenced'; readonly epoch: number }
 
+/** An entity as a reader sees it that does not own it. */
+export interface Peeked {
+  /** Of the last write; 0 if there was none, or the entity was removed. */
+  readonly revision: number
+  /** Undefined if there is none, or it was deleted. */
+  readonly state: Stored | undefined
+}
+
 /** One change of one entity: all of it is stored, or nothing. */
 export interface Write {
   /** Which entity. */
@@ -179,6 +187,8 @@ export interface PersistenceStore {
    * With `fence` it raises the epoch of the group, and creates no record unless `claimsId` is set.
    */
   load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded>
+  /** The newest state of an entity, whatever its epoch. Fences and creates nothing. Only the repair tools need it. */
+  peek?(id: string): Promise<Peeked>
   /** Events of an entity after that revision, oldest first, at most `limit`. */
   events(id: string, after: number, limit: number): Promise<readonly Stored[]>
   /** Stores a change. Rejects when it is not known whether that has worked. */

@@ -46,6 +46,7 @@ export class TestStore {
       }
     }
     const due = store.due?.bind(store)
+    const peek = store.peek?.bind(store)
     const { rows } = store
     return withMethods(store, {
       close: async () => {},
@@ -54,6 +55,7 @@ export class TestStore {
       events: (id, after, limit) => read(() => store.events(id, after, limit)),
       ids: (query) => read(() => store.ids(query)),
       ...(due && { due: (query) => read(() => due(query)) }),
+      ...(peek && { peek: (id) => remote(() => read(() => peek(id))) }),
       ...(rows && {
         rows: {
           get: (id, keys) => remote(() => read(() => rows.get(id, keys))),
