@@ -2,6 +2,7 @@ import { durationMs } from '../duration.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, type Transport } from '../handles.ts'
 import { decode, encode } from '../values.ts'
+import { pathWithId } from './http-ids.ts'
 
 /** Talks to a gateway with nothing but `fetch`. Runs in browsers too. */
 export class GatewayClient implements Transport {
@@ -48,12 +49,22 @@ export class GatewayClient implements Transport {
       headers['troupe-timeout'] = String(leftMs)
       const offsetMs = this.#clockOffsetMs
       headers['troupe-deadline'] = String(Math.max(Date.now() + offsetMs + leftMs, 1))
+      let waitMs: number
       try {
         // The gateway gets time to report the cause of a timeout.
         return await this.request(path, { method: 'POST', headers, body }, leftMs + 500, signal)
       } catch (error) {
-        if (!this.#mayRetry(error, offsetMs)) throw error
-        if (performance.now() + pauseMs >= deadline) {
+        const reply =
+          error instanceof TroupeError && error.cause instanceof ForeignReply
+            ? error.cause
+            : undefined
+        if (!this.#mayRetry(error, offsetMs)) {
+          if (reply !== undefined && 'troupe-retry' in headers)
+            (error as Error).message += '. An earlier attempt may have been applied'
+          throw error
+        }
+        waitMs = Math.max(pauseMs, reply?.retryAfterMs ?? 0)
+        if (performance.now() + waitMs >= deadline) {
           throw new TroupeError(
             'CALL_TIMED_OUT',
             `${type}.${method} timed out and may or may not be applied: ${error.message}`,
@@ -62,7 +73,7 @@ export class GatewayClient implements Transport {
         }
       }
       headers['troupe-retry'] = '1'
-      await new Promise((resolve) => setTimeout(resolve, pauseMs))
+      await sleep(waitMs, signal)
     }
   }
 
@@ -131,15 +142,30 @@ export class GatewayClient implements Transport {
 /** Half of the clock skew that a gateway tolerates. */
 const CLOCK_ERROR_MS_MAX = 15_000
 
+/** A 0.2.0 gateway sends no `Troupe-Time`. These are the codes that it sends with 429 or 5xx. */
+const GATEWAY_CODE =
+  /^(CALL_(CYCLE|ENDED|EXPIRED|TIMED_OUT)|INTERNAL|INVALID_DEFINITION|(MAIL|OUT)BOX_FULL|METHOD_TIMED_OUT|NODE_STOPPED|START_FAILED|STATE_(REFUSED|TOO_NEW|UNREADABLE)|TOO_MANY_CALL_IDS|UNKNOWN_REMINDER|UNREACHABLE)$/
+
 export function entityPath(type: string, id: string, method?: string): string {
-  if (typeof id !== 'string' || /\p{Cs}/u.test(id))
-    throw new TroupeError('INVALID_ENTITY_ID', 'an entity id must be a well-formed string')
-  const isDots = /^\.{0,2}$/.test(id)
-  const segments = [type, isDots ? '-' : id, ...(method === undefined ? [] : [method])]
-  return `entities/${segments.map(encodeURIComponent).join('/')}${isDots ? `?id=${id}` : ''}`
+  return pathWithId(['entities', type], id, ...(method === undefined ? [] : [method]))
 }
 
-function resultOf({ status, headers, url }: Response, text: string): unknown {
+/** The cause of an error whose reply came from a proxy or another server. */
+class ForeignReply extends Error {
+  /** From `Retry-After`, which holds seconds or a date; 0 without it. */
+  readonly retryAfterMs: number
+
+  constructor({ status, headers }: Response) {
+    super(`status ${status}`)
+    const text = headers.get('retry-after') ?? ''
+    const now = Date.parse(headers.get('date') ?? '') || Date.now()
+    const ms = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - now
+    this.retryAfterMs = ms > 0 ? ms : 0
+  }
+}
+
+function resultOf(response: Response, text: string): unknown {
+  const { status, headers, url } = response
   let body: { result?: unknown; error?: Partial<UserError> } = {}
   try {
     body = Object(decode(text)) as typeof body
@@ -149,13 +175,35 @@ function resultOf({ status, headers, url }: Response, text: string): unknown {
   if (status === 200 && 'result' in body)
     return headers.has('troupe-result') ? undefined : body.result
   const { code, message = '', details } = body.error ?? {}
-  if (code === undefined) {
-    throw new TroupeError(
-      status >= 502 && status <= 504 ? 'UNREACHABLE' : 'NOT_FOUND',
-      `${url} replied with status ${status}, and not as a Troupe gateway; check the URL`,
-    )
+  const isTransient = status === 408 || status === 429 || status >= 500
+  // API gateways send errors of the same shape, with codes of their own.
+  if (
+    typeof code === 'string' &&
+    (!isTransient || headers.has('troupe-time') || GATEWAY_CODE.test(code))
+  ) {
+    throw status === 422
+      ? new UserError(code, message, details)
+      : new TroupeError(code as TroupeErrorCode, message)
   }
-  throw status === 422
-    ? new UserError(code, message, details)
-    : new TroupeError(code as TroupeErrorCode, message)
+  const cause = new ForeignReply(response)
+  const wait =
+    cause.retryAfterMs > 0 ? ` (retry after ${Math.ceil(cause.retryAfterMs / 1_000)} s)` : ''
+  throw new TroupeError(
+    isTransient ? 'UNREACHABLE' : 'NOT_FOUND',
+    `${url} replied with status ${status}${wait}, and not as a Troupe gateway; check the ${isTransient ? 'proxy and the ' : ''}URL`,
+    { cause },
+  )
+}
+
+/** Ends early when `signal` aborts. */
+function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer)
+      signal?.removeEventListener('abort', end)
+      resolve()
+    }
+    const timer = setTimeout(end, signal?.aborted ? 0 : ms)
+    signal?.addEventListener('abort', end)
+  })
 }

@@ -10,6 +10,7 @@ import { CALL_TIMEOUT_MS } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { checkEncodable, decode, encode, VALUE_BYTES_MAX } from '../values.ts'
 import { dashboardFile } from './dashboard-file.ts'
+import { idOf } from './http-ids.ts'
 import { type ClusterReport, type Fault, FAULTS, type NodeAnswer, type Query } from './reports.ts'
 
 /** What the routes serve: one node, or the launcher in front of several. */
@@ -57,7 +58,8 @@ export function gateway(backend: Backend, access: Access): HttpListener {
     access === 'local' || hasToken(c, access.token ?? '')
   // The page holds no data. Without the token it is the body of a 401, and asks for one.
   routes.get('*', async (c, next) => {
-    if (c.req.path === '/_troupe') return c.redirect('/_troupe/')
+    // Relative, so that it keeps the path prefix of a proxy.
+    if (c.req.path === '/_troupe') return c.redirect('_troupe/')
     const name = c.req.path.slice('/_troupe/'.length) || 'index.html'
     const file = await dashboardFile(name)
     if (file === undefined) return next()
@@ -81,8 +83,6 @@ export function gateway(backend: Backend, access: Access): HttpListener {
 }
 
 function addEntityRoutes(routes: Hono, backend: Backend): void {
-  // URL parsers remove the segments `.` and `..`, so such ids come in the query.
-  const idOf = (c: Context): string => c.req.query('id') ?? c.req.param('id') ?? ''
   routes.post('/entities/:type/:id/:method', async (c) => {
     const { type, method } = c.req.param()
     const key = c.req.header('idempotency-key')
@@ -90,14 +90,10 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
     const options = { idempotencyKey: key && percentDecoded(key), timeout }
     const attempt = attemptOf(c)
     const args = await argumentsOf(c)
-    let result: unknown
-    try {
-      if (attempt?.deadline !== undefined)
-        checkDeadline(attempt.deadline, timeout ?? CALL_TIMEOUT_MS, backend.now())
-      result = await backend.call({ type, id: idOf(c), method, args, options, attempt })
-    } finally {
-      c.header('troupe-time', String(Math.floor(backend.now())))
-    }
+    if (attempt?.deadline !== undefined)
+      checkDeadline(attempt.deadline, timeout ?? CALL_TIMEOUT_MS, backend.now())
+    const result = await backend.call({ type, id: idOf(c.req), method, args, options, attempt })
+    addTime(c, backend)
     if (result === undefined) c.header('troupe-result', 'undefined')
     return c.body(`{"result":${encode(result ?? null, 'result')}}`, 200, JSON_HEADERS)
   })
@@ -107,7 +103,7 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
     }),
   )
   routes.get('/entities/:type/:id', async (c) =>
-    reply(c, await backend.inspect(c.req.param('type'), idOf(c))),
+    reply(c, await backend.inspect(c.req.param('type'), idOf(c.req))),
   )
   routes.get('/entities/:type', async (c) => {
     const { tag, after, limit = '100' } = c.req.query()
@@ -149,6 +145,11 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
 
 function reply(c: Context, result: unknown): Response {
   return c.body(`{"result":${encode(result, 'result', Infinity)}}`, 200, JSON_HEADERS)
+}
+
+/** Also tells a client that an error comes from a gateway, and not from a proxy. */
+function addTime(c: Context, backend: Backend): void {
+  c.header('troupe-time', String(Math.floor(backend.now())))
 }
 
 function attemptOf(c: Context): Attempt | undefined {
@@ -193,6 +194,7 @@ async function argumentsOf(c: Context): Promise<unknown[]> {
 }
 
 function errorResponse(c: Context, error: Error, backend: Backend, access: Access): Response {
+  addTime(c, backend)
   const respond = (status: number, fields: object): Response =>
     c.body(`{"error":${encode(fields, 'error', Infinity)}}`, status as 400, {
       ...JSON_HEADERS,

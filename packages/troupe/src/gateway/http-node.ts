@@ -104,7 +104,7 @@ function metricsOf({ system, name }: RunningNode): () => Promise<string> {
 }
 
 const noRoutes: HttpListener = ({ url }, response) => {
-  if (url === '/') response.writeHead(302, { location: '/_troupe/' }).end()
+  if (url === '/') response.writeHead(302, { location: '_troupe/' }).end()
   else refuse(response, 404, 'NOT_FOUND', 'this app has no routes; add http(node) to defineApp')
 }
 

@@ -1,0 +1,46 @@
+/**
+ * How an entity id travels in a URL. Proxies decode a path, resolve `..` and merge slashes, but
+ * leave the query alone. So only plain ids go in the path; others go in `?id=`.
+ */
+import { TroupeError } from '../errors.ts'
+
+/** Stands in the path for an id that is in the query. */
+const PLACEHOLDER = '@id'
+/** The placeholder of 0.2.0 clients. Without a query it is an ordinary id. */
+const OLD_PLACEHOLDER = '-'
+const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/
+
+/** The relative URL `BEFORE/ID/AFTER`. Read the id with `idOf`. */
+export function pathWithId(before: readonly string[], id: string, ...after: string[]): string {
+  if (typeof id !== 'string' || /\p{Cs}/u.test(id))
+    throw new TroupeError('INVALID_ENTITY_ID', 'an entity id must be a well-formed string')
+  const pathWith = (segment: string): string =>
+    [...before.map(encodeURIComponent), segment, ...after.map(encodeURIComponent)].join('/')
+  return PLAIN_ID.test(id)
+    ? pathWith(encodeURIComponent(id))
+    : `${pathWith(PLACEHOLDER)}?id=${encodeURIComponent(id)}`
+}
+
+/** The entity id of a request to a route with an `:id` parameter. Throws BAD_REQUEST. */
+export function idOf(request: {
+  readonly url: string
+  param(name: 'id'): string | undefined
+  queries(name: 'id'): string[] | undefined
+}): string {
+  const inPath = request.param('id') ?? ''
+  const [inQuery, ...others] = request.queries('id') ?? []
+  if (inQuery === undefined) {
+    // A 0.2.0 client percent-encodes an id that equals the placeholder.
+    if (inPath !== PLACEHOLDER || request.url.includes('/%40id')) return inPath
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `the path has ${PLACEHOLDER}, but ?id= is missing; a proxy must pass the query on`,
+    )
+  }
+  if (others.length === 0 && [PLACEHOLDER, OLD_PLACEHOLDER, inQuery].includes(inPath))
+    return inQuery
+  throw new TroupeError(
+    'BAD_REQUEST',
+    `the request names more than one entity; put the id in the path, or ${PLACEHOLDER} in the path and the id in ?id=`,
+  )
+}
