@@ -136,7 +136,24 @@ export const callMutants: readonly Mutant[] = [
   mutant(
     'unread rows bring back a cancelled reminder',
     'work/reminders',
-    'if (!unread.changed.has(reminderId(reminder))) ',
+    ' && !this.#changed.has(reminderId(row[1]))',
+  ),
+  mutant(
+    'a stale index entry stands for its replacement',
+    'work/reminders',
+    'row?.[0] === order',
+    'row !== undefined',
+  ),
+  mutant(
+    'a new reminder overtakes unread ones with its due time',
+    'work/reminders',
+    'entry.reminder.dueAt < this.unreadAt',
+    'entry.reminder.dueAt <= this.unreadAt',
+  ),
+  mutant(
+    'a page returns reminders that are in memory already',
+    'work/reminders',
+    'if (order >= this.#ownOrder) continue',
   ),
   mutant(
     'reminder rows stay after the return to the record',

@@ -80,6 +80,23 @@ describe('the cost of a call', () => {
   })
 })
 
+describe('a new owner', () => {
+  it('reads no more for a due reminder when ten times as many wait', async () => {
+    const bytesFor = async (count: number) => {
+      const { store, counts } = watchedStore()
+      await using t = await testApp(app, { store, nodes: 1 })
+      await t.client.shop('a').plan(keys(count), 864e5)
+      await t.client.shop('a').plan(['due'], 600_000)
+      await t.restart()
+      const before = counts.bytesRead
+      await t.clock.advance('11m')
+      expect(await t.client.shop('a').rung()).toEqual(['due'])
+      return counts.bytesRead - before
+    }
+    expect(await bytesFor(9_000)).toBeLessThan(1.1 * (await bytesFor(900)))
+  })
+})
+
 describe('an entity with rows', () => {
   it('returns large results again from the store, and loads few of them', async () => {
     const { store, counts } = watchedStore()

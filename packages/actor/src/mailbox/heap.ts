@@ -21,8 +21,9 @@ export class Heap<T> {
     return this.#nodes.map(({ item }) => item)
   }
 
-  push(item: T, key: number): void {
-    const node = { item, key, order: this.#count++ }
+  /** `order` decides between equal keys. Pass it for all items or for none. */
+  push(item: T, key: number, order: number = this.#count++): void {
+    const node = { item, key, order }
     this.#put(this.#rise(this.size, node), node)
   }
 

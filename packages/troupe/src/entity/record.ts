@@ -9,6 +9,7 @@
  * | Key | Value |
  * |---|---|
  * | `r/ID` | `[order, Reminder]` |
+ * | `q/QUEUE/TIME/ORDER` | the key of a reminder's row; stale unless that row has this order |
  * | `s/NUMBER` | a `StoredParcel` of sends to one target |
  * | `c/ID` | a `Receipt` |
  * | `x/TIME/ID` | expiry of that receipt: its id if it has a holder, else empty |
@@ -86,12 +87,10 @@ export interface Suspect {
 }
 
 export interface ReminderSummary {
-  /** At least the number of rows. */
+  /** The number of index entries, and so at least that of the reminders. */
   readonly count: number
-  /** No reminder is due before this time. */
-  readonly dueAt: number
-  /** The same for reminders that have not failed. */
-  readonly freshAt?: number | undefined
+  /** No first attempt, later occurrence or retry is due before these times; null if there is none. */
+  readonly dueAts: readonly (number | null)[]
   readonly nextOrder: number
 }
 

@@ -20,7 +20,7 @@ import {
 } from './record.ts'
 import { Attempts } from './work/attempts.ts'
 import { type Batch, Outbox } from './work/outbox.ts'
-import { REMINDER_ROWS, Reminders } from './work/reminders.ts'
+import { type Page, reminderKeys, Reminders } from './work/reminders.ts'
 
 /** The actor for which an entity is loaded. */
 export interface Owner {
@@ -264,12 +264,29 @@ export class StoredEntity {
     return (await this.#read(read, (rows) => rows)) ?? []
   }
 
+  /** Reads all reminders. */
   async readReminders(): Promise<void> {
-    if (this.#reminders?.isRead !== false) return
-    await (this.#readingReminders ??= this.#read(
-      () => this.#allRows(REMINDER_ROWS),
-      (rows) => this.reminders.read(rows),
-    ))
+    for (let page; this.failure === undefined && (page = this.#reminders?.nextPage());)
+      await this.readReminderPage(page)
+  }
+
+  /** One page is read at a time, so the caller has to check whether it still needs this one. */
+  readReminderPage(page: Page): Promise<unknown> {
+    const { persistence } = this.owner.environment
+    const { from, to, limit } = page
+    const read = async (): Promise<[readonly Row[], readonly (Uint8Array | undefined)[]]> => {
+      const index = await persistence.rowRange(this.storeId, {
+        from,
+        to,
+        limit,
+        bytesMax: PAGE_BYTES,
+      })
+      const keys = readable(this.storeId, () => reminderKeys(index))
+      return [index, keys.length === 0 ? [] : await persistence.getRows(this.storeId, keys)]
+    }
+    return (this.#readingReminders ??= this.#read(read, (rows) =>
+      this.reminders.read(page, ...rows),
+    ).finally(() => (this.#readingReminders = undefined)))
   }
 
   async readOutbox(): Promise<void> {

@@ -97,7 +97,7 @@ export class Transaction implements Self<unknown> {
   /** Whether the entity's reminders have to be read before `commit`. */
   get needsReminders(): boolean {
     const changes = this.#isDeleted ? undefined : this.#reminders
-    return changes !== undefined && this.#entity.reminders.mustRead(changes.size)
+    return changes !== undefined && this.#entity.reminders.mustRead(changes)
   }
 
   get signal(): AbortSignal {

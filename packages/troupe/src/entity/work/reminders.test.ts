@@ -2,7 +2,14 @@ import type { RowChange } from '@troupe/persistence'
 import { expect, it } from 'vitest'
 import { FakeStore, forSeeds } from '../machines.test-support.ts'
 import type { Reminder } from '../record.ts'
-import { REMINDER_ROWS, reminderId, Reminders, REMINDERS_MAX } from './reminders.ts'
+import {
+  type Page,
+  REMINDER_ROWS,
+  reminderId,
+  reminderKeys,
+  Reminders,
+  REMINDERS_MAX,
+} from './reminders.ts'
 
 const idOf = (key: string): string => reminderId({ name: 'r', key })
 
@@ -24,72 +31,119 @@ function commit(reminders: Reminders, store: FakeStore, mayUseRows = true): RowC
   return rows
 }
 
-/** Removes all reminders in the order in which they run. */
-function runAll(reminders: Reminders): string[] {
+/** Reads a page now. The returned function hands it over, and returns its size. */
+function fetchPage(reminders: Reminders, store: FakeStore, page: Page): () => number {
+  const index = store.range(page).slice(0, page.limit)
+  const values = reminderKeys(index).map((key) => store.rows.get(key))
+  return () => (reminders.read(page, index, values), index.length)
+}
+
+function readAll(reminders: Reminders, store: FakeStore): void {
+  for (let page; (page = reminders.nextPage());) fetchPage(reminders, store, page)()
+}
+
+/** Removes the reminder whose turn is next. */
+function runNext(reminders: Reminders, store: FakeStore): string | undefined {
+  for (let page; (page = reminders.pageFor(99, 'All'));) fetchPage(reminders, store, page)()
+  const key = reminders.next(99)?.key
+  if (key !== undefined) reminders.set(idOf(key), undefined)
+  return key
+}
+
+function runAll(reminders: Reminders, store: FakeStore): string[] {
   const keys: string[] = []
-  for (let left = reminders.count; left > 0; left--) {
-    const next = reminders.next(99) as Reminder
-    keys.push(next.key)
-    reminders.set(idOf(next.key), undefined)
-  }
+  for (let key; (key = runNext(reminders, store));) keys.push(key)
   return keys
 }
 
-it('runs reminders by due time and then in the order of scheduling, wherever they were stored', () => {
-  forSeeds(20, (dice) => {
+it('runs reminders by due time, kind and order of scheduling, wherever they were stored', () => {
+  const kinds = [{}, {}, {}, { isRepeat: true }, { failures: 1 }] as const
+  const rank = ({ dueAt, isRepeat, failures }: Reminder): number =>
+    3 * dueAt + (failures ? 2 : isRepeat ? 1 : 0)
+  forSeeds(40, (dice) => {
     const store = new FakeStore()
     let reminders = new Reminders({})
-    let [model, stored] = [new Map<string, number>(), new Map<string, number>()]
-    const read = (): void => reminders.read(store.range(REMINDER_ROWS))
+    let [model, stored] = [new Map<string, Reminder>(), new Map<string, Reminder>()]
+    let handOver: (() => number) | undefined
+    const inOrder = (): string[] =>
+      [...model.values()].sort((a, b) => rank(a) - rank(b)).map(({ key }) => key)
     const change = (count: number, cancels: boolean): void => {
       for (let i = 0; i < count; i++) {
-        const key = `k${dice.below(120)}`
+        const key = `k${dice.below(200)}`
         if (model.delete(key)) expect(reminders.mayHave(idOf(key))).toBe(true)
         if (cancels) reminders.set(idOf(key), undefined)
-        else model.set(key, set(reminders, key, dice.below(4)).dueAt)
+        else model.set(key, set(reminders, key, dice.below(4), dice.pick(kinds)))
       }
+    }
+    const run = (count: number): void => {
+      for (const key of inOrder().slice(0, count)) {
+        expect(runNext(reminders, store)).toBe(key)
+        model.delete(key)
+      }
+    }
+    const startRead = (): void => {
+      const page = reminders.pageFor(99, 'All')
+      handOver = page && fetchPage(reminders, store, page)
     }
     const write = (): void => {
       commit(reminders, store, !dice.oneIn(4))
       stored = new Map(model)
       const { reminders: inline = [], reminderRows } = store.record
-      expect([inline.length, store.rows.size]).toEqual(
-        reminderRows ? [0, model.size] : [model.size, 0],
+      expect([inline.length, store.range(REMINDER_ROWS).length, store.rows.size]).toEqual(
+        reminderRows ? [0, model.size, model.size + reminderRows.count] : [model.size, 0, 0],
       )
     }
-    for (let i = 0; i < 60; i++) {
+    for (let i = 0; i < 80; i++) {
       dice.run(
-        [10, () => change(dice.pick([1, 3, 60]), false)],
-        [4, () => change(dice.pick([1, 150]), true)],
-        [12, write],
-        [3, read],
-        [6, () => ([reminders, model] = [new Reminders(store.load()), new Map(stored)])],
+        [10, () => change(dice.pick([1, 3, 100]), false)],
+        [4, () => change(dice.pick([1, 20, 300]), true)],
+        [8, () => run(dice.pick([1, 40]))],
+        [14, write],
+        [4, startRead],
+        [4, () => handOver?.()],
+        [1, () => readAll(reminders, store)],
+        [8, () => ([reminders, model] = [new Reminders(store.load()), new Map(stored)])],
         [1, () => (reminders.clear(), model.clear())],
       )
       expect(reminders.count).toBeGreaterThanOrEqual(model.size)
-      expect(reminders.freshAt).toBeLessThanOrEqual(Math.min(...model.values()))
+      expect(reminders.dueAt).toBeLessThanOrEqual(
+        Math.min(...Array.from(model.values(), ({ dueAt }) => dueAt)),
+      )
     }
-    read()
 
-    expect(runAll(reminders)).toEqual([...model].sort(([, a], [, b]) => a - b).map(([key]) => key))
+    expect(runAll(reminders, store)).toEqual(inOrder())
     commit(reminders, store)
     expect([store.load(), store.rows.size]).toEqual([{ troupe: 1 }, 0])
   })
 })
 
-it('writes one row for a change without reading the others, until the limit is near', () => {
+it('changes a reminder without reading the others, until the limit is near', () => {
   const [store, before] = [new FakeStore(), new Reminders({})]
   for (let i = 0; i < 100; i++) set(before, `k${i}`, 5)
   commit(before, store)
   const reminders = new Reminders(store.load())
-  set(reminders, 'new', 5)
+  const reminder = set(reminders, 'new', 5)
+  const adding = (count: number): Map<string, Reminder> =>
+    new Map(Array.from({ length: count }, (_, i) => [`${i}`, reminder]))
 
-  expect(commit(reminders, store)).toHaveLength(1)
+  expect(commit(reminders, store)).toHaveLength(2)
   expect(
-    [REMINDERS_MAX - 101, REMINDERS_MAX - 100].map((count) => reminders.mustRead(count)),
+    [REMINDERS_MAX - 101, REMINDERS_MAX - 100].map((count) => reminders.mustRead(adding(count))),
   ).toEqual([false, true])
-  reminders.read(store.range(REMINDER_ROWS))
-  expect(runAll(reminders).at(-1)).toBe('new')
+  expect(runAll(reminders, store).at(-1)).toBe('new')
+})
+
+it('reads one page to find a first attempt, however many retries and later reminders there are', () => {
+  const [store, before] = [new FakeStore(), new Reminders({})]
+  for (let i = 0; i < 1_000; i++) set(before, `retry${i}`, 1, { failures: 1 })
+  for (let i = 0; i < 1_000; i++) set(before, `k${i}`, 5 + i)
+  commit(before, store)
+  const reminders = new Reminders(store.load())
+
+  expect(reminders.pageFor(4, 'Fresh')).toBeUndefined()
+  expect(fetchPage(reminders, store, reminders.pageFor(5, 'Fresh') as Page)()).toBe(32)
+  expect(reminders.pageFor(5, 'Fresh')).toBeUndefined()
+  expect(reminders.before(5, true)?.key).toBe('k0')
 })
 
 it('puts first attempts before a call, later occurrences on request, and retries never', () => {

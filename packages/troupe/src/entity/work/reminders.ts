@@ -5,27 +5,34 @@ import {
   type KeyRange,
   parseBytes,
   type Reminder,
-  type ReminderSummary,
   rowId,
   rowsOf,
+  sortable,
   toBytes,
 } from '../record.ts'
 
 /**
  * The reminders of one entity, and the order in which they run. Pure.
  *
- * A few are part of the record. More are rows, which are read only when one is due or their number has to be
- * checked. Until then, changes are written without knowing what they replace.
+ * A few are part of the record. More are rows, each with an entry in an index by queue and due time. They are read
+ * a page at a time as they fall due. A reminder is changed without reading what it replaces, which leaves a stale
+ * index entry; the page that meets such an entry deletes it.
  */
 export class Reminders {
   readonly #entries = new Map<string, Entry>()
-  /** By due time: first attempts, later occurrences of repeating reminders, and retries. */
-  readonly #queues = [queue(), queue(), queue()] as const
-  /** Set while the rows have not been read. `changed` has the ids that they must not overwrite. */
-  #unread: (ReminderSummary & { readonly changed: Set<string> }) | undefined
+  /** First attempts, later occurrences of repeating reminders, and retries. */
+  readonly #queues = [new Queue(0), new Queue(1), new Queue(2)] as const
+  /** Index entries that have not been read, stale ones included. */
+  #unreadCount = 0
+  /** Until all rows are read: the ids that they must not overwrite. */
+  readonly #changed = new Set<string>()
   /** Set while the reminders are rows: the ids that the next write changes. */
   #dirty: Set<string> | undefined
+  /** Index entries that the next write deletes. */
+  #stale: string[] = []
   #erasesRows = false
+  /** Reminders from this order on were scheduled since the record was read. */
+  readonly #ownOrder: number = 0
   #nextOrder = 0
   #writes = 0
   #durableWrites = 0
@@ -33,57 +40,73 @@ export class Reminders {
   constructor({ reminders = [], reminderRows }: EntityRecord) {
     for (const reminder of reminders) this.#insert(reminder, this.#nextOrder++, 0)
     if (reminderRows === undefined) return
-    this.#unread = { ...reminderRows, changed: new Set() }
+    for (const queue of this.#queues) queue.unreadAt = reminderRows.dueAts[queue.number] ?? Infinity
+    this.#unreadCount = reminderRows.count
     this.#dirty = new Set()
-    this.#nextOrder = reminderRows.nextOrder
+    this.#ownOrder = this.#nextOrder = reminderRows.nextOrder
   }
 
   get isRead(): boolean {
-    return this.#unread === undefined
+    return this.#queues.every(({ unreadAt }) => unreadAt === Infinity)
   }
 
   /** An upper bound until the rows are read. */
   get count(): number {
-    return this.#entries.size + (this.#unread?.count ?? 0)
+    return this.#entries.size + this.#unreadCount
   }
 
   /** No reminder is due before this time. */
   get dueAt(): number {
-    const [, , retries] = this.#queues
-    return Math.min(this.freshAt, dueAtOf(retries), this.#unread?.dueAt ?? Infinity)
+    return Math.min(this.freshAt, this.#queues[2].dueAt)
   }
 
   /** The same for reminders that have not failed. */
   get freshAt(): number {
-    const [firsts, repeats] = this.#queues
-    return Math.min(dueAtOf(firsts), dueAtOf(repeats), this.#unread?.freshAt ?? Infinity)
+    return Math.min(this.#queues[0].dueAt, this.#queues[1].dueAt)
   }
 
+  /** Those that are in memory, in the order of scheduling. */
   all(): Reminder[] {
-    return Array.from(this.#entries.values(), ({ reminder }) => reminder)
+    const entries = [...this.#entries.values()].sort((a, b) => a.order - b.order)
+    return entries.map(({ reminder }) => reminder)
   }
 
   mayHave(id: string): boolean {
-    return this.#entries.has(id) || (this.#unread !== undefined && !this.#unread.changed.has(id))
+    return this.#entries.has(id) || (!this.isRead && !this.#changed.has(id))
   }
 
-  /** Whether the rows have to be read before `changes` more are applied, to keep within the limit. */
-  mustRead(changes: number): boolean {
-    const unread = this.#unread
-    return unread !== undefined && unread.count + unread.changed.size + changes > REMINDERS_MAX
+  /** Whether all rows have to be read before `changes` are applied, to keep within the limit. */
+  mustRead(changes: ReadonlyMap<string, Reminder | undefined>): boolean {
+    if (this.isRead) return false
+    let { count } = this
+    for (const [id, reminder] of changes) if (reminder && !this.#entries.has(id)) count++
+    return Math.max(count, this.#changed.size) > REMINDERS_MAX
   }
 
-  /** The reminder whose turn is next, if it is due. */
+  /** The reminder whose turn is next, if it is due. Read `pageFor(now, 'All')` first. */
   next(now: number): Reminder | undefined {
     const dueAt = this.dueAt
-    return dueAt > now ? undefined : this.#queues.find((q) => dueAtOf(q) === dueAt)?.first?.reminder
+    return dueAt > now ? undefined : this.#queues.find((queue) => queue.dueAt === dueAt)?.first
   }
 
   /** The next reminder that runs before a call that arrived at `arrivedAt`. A retry never does. */
   before(arrivedAt: number, withRepeats: boolean): Reminder | undefined {
     const [firsts, repeats] = this.#queues
-    const first = withRepeats && dueAtOf(repeats) < dueAtOf(firsts) ? repeats : firsts
-    return dueAtOf(first) <= arrivedAt ? first.first?.reminder : undefined
+    const queue = withRepeats && repeats.dueAt < firsts.dueAt ? repeats : firsts
+    return queue.dueAt <= arrivedAt ? queue.first : undefined
+  }
+
+  /** The index entries to read before the next reminder that is due at `time` is known. */
+  pageFor(time: number, kinds: Kinds): Page | undefined {
+    const queue = this.#queues.find(
+      (each) => each.number <= LAST_QUEUE[kinds] && each.unreadAt <= time && !each.first,
+    )
+    return queue?.page(DUE_PAGE)
+  }
+
+  /** The next page on the way to `isRead`. */
+  nextPage(): Page | undefined {
+    return this.#queues.find(({ unreadAt }) => unreadAt < Infinity)?.page(FULL_PAGE)
   }
 
   /** A reminder must not run before it is stored: its call id could still be lost. */
@@ -93,10 +116,16 @@ export class Reminders {
 
   /** Undefined cancels the reminder. */
   set(id: string, reminder: Reminder | undefined): void {
-    this.#remove(id)
+    const old = this.#entries.get(id)
+    if (old !== undefined) {
+      const queue = this.#queueOf(old.reminder)
+      queue.heap.removeAt(old.index)
+      this.#entries.delete(id)
+      if (this.#dirty?.has(id) === false) this.#stale.push(queue.keyOf(old))
+    }
     if (reminder !== undefined) this.#insert(reminder, this.#nextOrder++, this.#writes + 1)
     this.#dirty?.add(id)
-    this.#unread?.changed.add(id)
+    if (!this.isRead) this.#changed.add(id)
   }
 
   clear(): void {
@@ -104,39 +133,52 @@ export class Reminders {
     this.#leaveRows()
   }
 
-  /** Takes all of `REMINDER_ROWS`, read at any time since the record was. */
-  read(rows: readonly Row[]): void {
-    const unread = this.#unread
-    if (unread === undefined) return
-    const stored = rows.map(({ bytes }) => parseBytes(bytes) as [number, Reminder])
-    // The queues and the record keep the order of insertion, so newer reminders go behind the rows.
-    const newer = [...this.#entries.values()]
-    for (const { reminder } of newer) this.#remove(reminderId(reminder))
-    for (const [order, reminder] of stored.sort(([a], [b]) => a - b)) {
-      if (!unread.changed.has(reminderId(reminder))) this.#insert(reminder, order, 0)
+  /** Takes the index entries of a page and the values at their `reminderKeys`, read at any time since the record. */
+  read(page: Page, index: readonly Row[], values: readonly (Uint8Array | undefined)[]): void {
+    const queue = this.#queues.find((each) => each.number === page.queue)
+    if (queue === undefined || queue.unreadAt === Infinity || queue.from !== page.from) return
+    for (const [i, { key }] of index.entries()) {
+      const [, , dueAt, order] = key.split('/').map(Number) as [number, number, number, number]
+      queue.from = `${key}\0`
+      queue.unreadAt = Math.max(queue.unreadAt, dueAt)
+      if (order >= this.#ownOrder) continue
+      this.#unreadCount--
+      const bytes = values[i]
+      const row = bytes && (parseBytes(bytes) as [number, Reminder])
+      if (row?.[0] === order && !this.#changed.has(reminderId(row[1])))
+        this.#insert(row[1], order, 0)
+      else this.#stale.push(key)
     }
-    for (const { reminder, order, write } of newer) this.#insert(reminder, order, write)
-    this.#unread = undefined
+    if (index.length < page.limit) queue.unreadAt = Infinity
+    if (this.isRead) this.#forgetUnread()
   }
 
   /** The reminders' part of the next write. */
   write(mayUseRows: boolean, rows: RowChange[]): Pick<EntityRecord, 'reminders' | 'reminderRows'> {
-    const { count, dueAt, freshAt } = this
+    const { count } = this
     this.#writes++
     if (this.isRead && count <= INLINE_REMINDERS_MAX / 2) this.#leaveRows()
     if (count > INLINE_REMINDERS_MAX && mayUseRows) this.#dirty ??= new Set(this.#entries.keys())
-    if (this.#erasesRows) rows.push({ type: 'DeleteRange', ...REMINDER_ROWS })
+    if (this.#erasesRows)
+      for (const range of [INDEX_ROWS, REMINDER_ROWS]) rows.push({ type: 'DeleteRange', ...range })
     this.#erasesRows = false
     if (this.#dirty === undefined) return { reminders: count > 0 ? this.all() : undefined }
+    for (const key of this.#stale.splice(0)) rows.push({ type: 'Delete', key })
     for (const id of this.#dirty) {
       const key = REMINDER_ROWS.from + rowId(id)
       const entry = this.#entries.get(id)
       if (entry === undefined) rows.push({ type: 'Delete', key })
-      else rows.push({ type: 'Put', key, bytes: toBytes([entry.order, entry.reminder]) })
+      else {
+        const indexKey = this.#queueOf(entry.reminder).keyOf(entry)
+        rows.push(
+          { type: 'Put', key, bytes: toBytes([entry.order, entry.reminder]) },
+          { type: 'Put', key: indexKey, bytes: toBytes(key) },
+        )
+      }
     }
     this.#dirty.clear()
-    const fresh = freshAt < Infinity ? freshAt : undefined
-    return { reminderRows: { count, dueAt, freshAt: fresh, nextOrder: this.#nextOrder } }
+    const dueAts = this.#queues.map(({ dueAt }) => (dueAt < Infinity ? dueAt : null))
+    return { reminderRows: { count, dueAts, nextOrder: this.#nextOrder } }
   }
 
   written(): void {
@@ -145,25 +187,72 @@ export class Reminders {
 
   #leaveRows(): void {
     this.#erasesRows ||= this.#dirty !== undefined
-    this.#dirty = this.#unread = undefined
+    this.#dirty = undefined
+    this.#stale = []
+    this.#forgetUnread()
+  }
+
+  #forgetUnread(): void {
+    for (const queue of this.#queues) queue.unreadAt = Infinity
+    this.#unreadCount = 0
+    this.#changed.clear()
   }
 
   #insert(reminder: Reminder, order: number, write: number): void {
     const entry = { reminder, order, write, index: -1 }
     this.#entries.set(reminderId(reminder), entry)
-    this.#queueOf(reminder).push(entry, reminder.dueAt)
+    this.#queueOf(reminder).heap.push(entry, reminder.dueAt, order)
   }
 
-  #remove(id: string): void {
-    const entry = this.#entries.get(id)
-    if (entry !== undefined) this.#queueOf(entry.reminder).removeAt(entry.index)
-    this.#entries.delete(id)
-  }
-
-  #queueOf({ failures, isRepeat }: Reminder): Heap<Entry> {
+  #queueOf({ failures, isRepeat }: Reminder): Queue {
     return this.#queues[failures ? 2 : isRepeat ? 1 : 0]
   }
 }
+
+/** The reminders of one kind by due time: those in memory, and how far their index has been read. */
+class Queue {
+  readonly number: number
+  readonly heap: Heap<Entry> = new Heap(moved)
+  /** No unread entry is due before this time. Infinity if there is none. */
+  unreadAt = Infinity
+  /** No unread entry has a lower key. */
+  from = ''
+
+  constructor(number: number) {
+    this.number = number
+  }
+
+  get dueAt(): number {
+    return Math.min(this.heap.first?.reminder.dueAt ?? Infinity, this.unreadAt)
+  }
+
+  /** Undefined if an unread one may be earlier. */
+  get first(): Reminder | undefined {
+    const entry = this.heap.first
+    if (entry === undefined) return undefined
+    const isFirst = entry.reminder.dueAt < this.unreadAt || this.keyOf(entry) < this.from
+    return isFirst ? entry.reminder : undefined
+  }
+
+  keyOf({ reminder, order }: Entry): string {
+    return `q/${this.number}/${sortable(reminder.dueAt)}/${sortable(order)}`
+  }
+
+  page(limit: number): Page {
+    const { from, to } = rowsOf(`q/${this.number}`)
+    return { queue: this.number, from: (this.from ||= from), to, limit }
+  }
+}
+
+export interface Page extends KeyRange {
+  readonly queue: number
+  readonly limit: number
+}
+
+/** First attempts; those and later occurrences; retries too. */
+export type Kinds = keyof typeof LAST_QUEUE
+
+const LAST_QUEUE = { Firsts: 0, Fresh: 1, All: 2 } as const
 
 interface Entry {
   readonly reminder: Reminder
@@ -174,16 +263,13 @@ interface Entry {
   index: number
 }
 
-function queue(): Heap<Entry> {
-  return new Heap(moved)
-}
-
 function moved(entry: Entry, index: number): void {
   entry.index = index
 }
 
-function dueAtOf({ first }: Heap<Entry>): number {
-  return first?.reminder.dueAt ?? Infinity
+/** The keys of the rows that index entries point to. */
+export function reminderKeys(index: readonly Row[]): string[] {
+  return index.map(({ bytes }) => parseBytes(bytes) as string)
 }
 
 export function reminderId({ name, key }: Pick<Reminder, 'name' | 'key'>): string {
@@ -191,6 +277,9 @@ export function reminderId({ name, key }: Pick<Reminder, 'name' | 'key'>): strin
 }
 
 export const REMINDER_ROWS: KeyRange = rowsOf('r')
+const INDEX_ROWS = rowsOf('q')
+const DUE_PAGE = 32
+const FULL_PAGE = 1_000
 export const REMINDERS_MAX = 10_000
 /** More reminders than this become rows. */
 export const INLINE_REMINDERS_MAX = 64

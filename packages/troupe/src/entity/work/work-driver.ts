@@ -111,11 +111,15 @@ export class WorkDriver {
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Arrival): Promise<boolean> {
     if (entity.freshAt > arrivedAt) return true
-    await entity.readReminders()
     const startedAt = entity.now()
     const withRepeats = arrivedAt > this.#lastReminderEndedAt
     while (entity.failure === undefined) {
       const isBrief = entity.now() - startedAt < BRIEF_MS
+      const page = entity.reminders.pageFor(arrivedAt, withRepeats && isBrief ? 'Fresh' : 'Firsts')
+      if (page !== undefined) {
+        await entity.readReminderPage(page)
+        continue
+      }
       const reminder = entity.reminders.before(arrivedAt, withRepeats && isBrief)
       if (reminder === undefined) break
       if (!isBrief && this.#isLeaving) return false
@@ -169,10 +173,15 @@ export class WorkDriver {
   }
 
   async #runNext(entity: StoredEntity): Promise<void> {
-    const mayRemind = this.#mayStart && entity.remindAt <= entity.now()
-    if (mayRemind) await entity.readReminders()
+    const now = entity.now()
+    const mayRemind = this.#mayStart && entity.remindAt <= now
+    while (mayRemind && entity.failure === undefined) {
+      const page = entity.reminders.pageFor(now, 'All')
+      if (page === undefined) break
+      await entity.readReminderPage(page)
+    }
     if (entity.failure !== undefined) return this.#refuseParked(entity.failure)
-    const reminder = mayRemind ? entity.reminders.next(entity.now()) : undefined
+    const reminder = mayRemind ? entity.reminders.next(now) : undefined
     const batch = reminder === undefined || this.#prefersBatch ? this.#parked[0] : undefined
     const callId = batch?.call.key?.id ?? reminder?.callId
     // The rows may have shown that the index is out of date.
