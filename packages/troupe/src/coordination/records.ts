@@ -42,3 +42,9 @@ export async function renameApp(records: Records, app: string): Promise<void> {
 }
 
 const APP = 'app'
+
+export const ROSTER = 'roster'
+/** Stands in for the roster where the store is not the arbiter. */
+export const TIMELINE = 'timeline'
+/** The records that describe running nodes, not data. An export leaves them out. */
+export const LIVENESS_RECORDS: readonly string[] = [ROSTER, TIMELINE]
