@@ -15,7 +15,13 @@ const IDS = ['1', '2', '3', '4', '5', '6', '7', '8']
  */
 export async function arbitrated(nodes: number, seed: number, started = nodes) {
   let record: Awaited<ReturnType<Arbiter['read']>>
-  const store = { cut: new Set<SimulatedNode>(), delayMs: 4, failingShare: 0, writes: 0 }
+  const store = {
+    cut: new Set<SimulatedNode>(),
+    delayMs: 4,
+    failingShare: 0,
+    writes: 0,
+    requests: 0,
+  }
   const violations = new Set<string>()
   const latest = new Map<string, number>()
   const running = new Map<SimulatedNode, { shards: Shards<Message>; single: ActorRef<Message> }>()
@@ -23,6 +29,7 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
   /** A request takes effect even if its sender has crashed or given up, and its reply may be lost. */
   const request = <T>(node: SimulatedNode, apply: () => T) =>
     new Promise<T>((resolve, reject) => {
+      store.requests++
       const { timers } = node.system.platform
       const reply = (fire: () => void) =>
         timers.start(
@@ -117,8 +124,8 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
 }
 
 /** Overlapping faults of nodes, links and the store. Afterwards all nodes form one cluster that serves. */
-export async function arbiterUnderFaults(seed: number) {
-  const { cluster, clock, store, alive, owners, refs, end } = await arbitrated(2 + (seed % 4), seed)
+export async function arbiterUnderFaults(seed: number, count = 2 + (seed % 4)) {
+  const { cluster, clock, store, alive, owners, refs, end } = await arbitrated(count, seed)
   const { nodes, network, world } = cluster
   const random = cluster.random('faults')
   const pick = <T>(items: readonly T[]) => items[random.below(items.length)]!
