@@ -112,7 +112,9 @@ export function aPersistenceStore(name: string, open: () => PersistenceStore): v
 
     it('peeks at an entity of any epoch, and leaves its fence where it is', async () => {
       await store.write(write('peeked', 0, 'one', { epoch: 5, state: encoded('one', 2) }))
-      await store.write(write('peeked', 1, '', { epoch: 5, state: undefined }))
+      await store.write(
+        write('peeked', 1, '', { epoch: 5, state: undefined, tags: ['a, "b"', 'NULL'] }),
+      )
       const [found, absent] = await Promise.all([store.peek?.('peeked'), store.peek?.('unpeeked')])
 
       expect([found?.revision, found?.state?.revision, textOf(found?.state)]).toEqual([
@@ -120,13 +122,25 @@ export function aPersistenceStore(name: string, open: () => PersistenceStore): v
         1,
         'one v2',
       ])
-      expect(absent).toEqual({ revision: 0, state: undefined })
+      expect(found?.tags).toEqual(['a, "b"', 'NULL'])
+      expect(absent).toEqual({ revision: 0, state: undefined, tags: [], generation: 0 })
       expect(await store.load('peeked', 4)).toEqual({ type: 'Fenced', epoch: 5 })
       expect(await store.write(write('peeked', 2, '', { epoch: 5, state: null }))).toEqual({
         type: 'Written',
       })
-      expect(await store.peek?.('peeked')).toEqual({ revision: 3, state: undefined })
+      expect(await store.peek?.('peeked')).toEqual({ ...absent, revision: 3 })
       expect(await store.write(write('unpeeked', 0, 'first'))).toEqual({ type: 'Written' })
+    })
+
+    it('tells an entity from the one that was removed before it', async () => {
+      const fence = (generation: number) => ({ group: 'peeked group', generation })
+      await store.write(write('reborn', 0, 'first', { fence: fence(0) }))
+      const first = await store.peek?.('reborn')
+      await store.write(write('reborn', 1, '', { fence: fence(0), state: null, removes: true }))
+      await store.write(write('reborn', 0, 'second', { fence: fence(1) }))
+
+      expect(first).toMatchObject({ revision: 1, generation: 0 })
+      expect(await store.peek?.('reborn')).toMatchObject({ revision: 1, generation: 1 })
     })
 
     it('takes a write of a newer epoch without a load, and fences the older one by it', async () => {

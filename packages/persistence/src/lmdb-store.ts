@@ -187,9 +187,10 @@ class LmdbStore implements PersistenceStore {
 
   async peek(id: string): Promise<Peeked> {
     checkKey(id)
-    const { heads, states } = this.#latest()
+    const { heads, states, extras } = this.#latest()
+    const { revision = 0, tags = [] } = heads.get(id) ?? {}
     const state = states.get(id)
-    return { revision: heads.get(id)?.revision ?? 0, state: state && unpack(state) }
+    return { revision, state: state && unpack(state), tags, generation: extras.get(id)?.[0] ?? 0 }
   }
 
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {

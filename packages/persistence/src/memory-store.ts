@@ -97,8 +97,8 @@ class MemoryStore implements PersistenceStore {
 
   peek(id: string): Promise<Peeked> {
     return this.#call({ type: 'Events', id }, () => {
-      const entity = this.#entities.get(id)
-      return { revision: entity?.revision ?? 0, state: entity?.state }
+      const { revision, state, tags, generation } = this.#entities.get(id) ?? newEntity(0)
+      return { revision, state, tags: tags.filter((tag) => tag !== undefined), generation }
     })
   }
 

@@ -7,8 +7,8 @@ import {
   type Encoded,
   type Loaded,
   type LoadFence,
-  type Peeked,
   type RowChange,
+  type Stored,
   type Write,
   type WriteOutcome,
 } from './store.ts'
@@ -59,31 +59,17 @@ export const LOADS: Operation<
   result({ epoch, fence }, replies) {
     const reply = replies[0] as Reply
     if (Number(reply.epoch) > epoch) return { type: 'Fenced', epoch: Number(reply.epoch) }
+    const state = stateOf(reply)
     const generation = fence && { generation: Number(reply.generation) }
-    return { type: 'Loaded', ...recordOf(reply), ...generation }
+    return { type: 'Loaded', revision: Number(reply.revision), state, ...generation }
   },
   refused(error) {
     throw invalidQuery(error)
   },
 }
 
-/** A load in epoch 0 changes and locks nothing. */
-export const PEEKS: Operation<string, Peeked> = {
-  name: LOADS.name,
-  values: (ids, locks) =>
-    LOADS.values(
-      ids.map((id) => ({ id, epoch: 0, fence: undefined })),
-      locks,
-    ),
-  result: (_, replies) => recordOf(replies[0] as Reply),
-  refused(error) {
-    throw invalidQuery(error)
-  },
-}
-
-function recordOf({ revision, state: bytes, version, state_revision }: Reply): Peeked {
-  const state = bytes === null ? undefined : { bytes, version, revision: Number(state_revision) }
-  return { revision: Number(revision), state }
+export function stateOf({ state: bytes, version, state_revision }: Reply): Stored | undefined {
+  return bytes === null ? undefined : { bytes, version, revision: Number(state_revision) }
 }
 
 export const WRITES: Operation<Write, WriteOutcome> = {

@@ -22,8 +22,8 @@ import {
   LOADS,
   type Locks,
   type Operation,
-  PEEKS,
   type Reply,
+  stateOf,
   WRITES,
 } from './postgres-batches.ts'
 import { ROWS_LAYOUT } from './postgres-rows.ts'
@@ -88,7 +88,6 @@ class PostgresStore implements PersistenceStore {
   readonly place: string
   readonly #database: PostgresDatabase
   readonly #loads = this.#batcher(LOADS)
-  readonly #peeks = this.#batcher(PEEKS)
   readonly #writes = this.#batcher(WRITES)
   readonly #gets = this.#batcher(GETS)
   readonly rows: RowStore = {
@@ -134,8 +133,13 @@ class PostgresStore implements PersistenceStore {
     return this.#loads.add({ id, epoch, fence }, 0)
   }
 
-  peek(id: string): Promise<Peeked> {
-    return this.#peeks.add(id, 0)
+  async peek(id: string): Promise<Peeked> {
+    const [row] = await this.#database
+      .query<Reply & Pick<Peeked, 'tags'>>(PEEK, [id])
+      .catch(rethrowRead)
+    if (row === undefined) return { revision: 0, state: undefined, tags: [], generation: 0 }
+    const { revision, tags, generation } = row
+    return { revision: Number(revision), state: stateOf(row), tags, generation: Number(generation) }
   }
 
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
@@ -166,9 +170,7 @@ class PostgresStore implements PersistenceStore {
   }
 
   async close(): Promise<void> {
-    await Promise.all(
-      [this.#loads, this.#peeks, this.#writes, this.#gets].map((batcher) => batcher.drain()),
-    )
+    await Promise.all([this.#loads.drain(), this.#writes.drain(), this.#gets.drain()])
     await this.#database.close()
   }
 
@@ -197,9 +199,7 @@ class PostgresStore implements PersistenceStore {
   }
 
   #read<Found>(name: string, values: unknown[]): Promise<Found[]> {
-    return this.#database.call<Found>(name, values).catch((error: unknown) => {
-      throw isAboutValues(error) ? invalidQuery(error) : error
-    })
+    return this.#database.call<Found>(name, values).catch(rethrowRead)
   }
 
   #batcher<Item, Result>(operation: Operation<Item, Result>): Batcher<Item, Result> {
@@ -251,6 +251,10 @@ class PostgresStore implements PersistenceStore {
   }
 }
 
+function rethrowRead(error: unknown): never {
+  throw isAboutValues(error) ? invalidQuery(error) : error
+}
+
 /** Data exception, constraint violation, program limit: the same values would fail again. */
 function isAboutValues(error: unknown): boolean {
   return /^(22|23|54)/.test(codeOf(error))
@@ -271,6 +275,8 @@ function whole(value: number): number {
 
 const OPTIONS = { url: true, pool: true, connectionsMax: true, schema: true } as const
 const LAYOUTS = [LAYOUT, ROWS_LAYOUT]
+const PEEK = `select revision, state, version, state_revision, generation,
+  case when is_kept then tags else '{}' end as tags from SCHEMA.entities where id = $1`
 const LOCK_TIMEOUT = '55P03'
 const BRIEF_MS = 250
 /** A value is read as hexadecimal text, and V8 limits a string to 512 MiB. */

@@ -32,6 +32,10 @@ export interface Peeked {
   readonly revision: number
   /** Undefined if there is none, or it was deleted. */
   readonly state: Stored | undefined
+  /** Of the last write; none without a state. */
+  readonly tags: readonly string[]
+  /** Of its group when the record was created, so it differs after a removal. 0 in a store without rows. */
+  readonly generation: number
 }
 
 /** One change of one entity: all of it is stored, or nothing. */
