@@ -1,5 +1,6 @@
 import type { AcceptanceTest } from './acceptance-test.ts'
 import { appTests } from './app-tests.ts'
+import { arbiterAtScale } from './arbiter-at-scale.ts'
 import { linkTests } from './links.ts'
 import { memoryTests } from './memory.ts'
 import { replicatedTests } from './replicated.ts'
@@ -11,6 +12,7 @@ import { suites } from './suites.ts'
 /** All of them, in the order in which `npm run acceptance` lists them. */
 export const acceptanceTests: readonly AcceptanceTest[] = [
   ...simulatedTests,
+  ...arbiterAtScale,
   ...linkTests,
   ...memoryTests,
   ...replicatedTests,
