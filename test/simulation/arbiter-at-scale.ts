@@ -37,7 +37,7 @@ export async function failoverAtScale(fault: Fault, seed: number) {
   const survivors = byAge.slice(count)
   const rates: number[] = []
   const sample = (before: number): void =>
-    void cluster.world.after(1_000, () => {
+    cluster.world.after(1_000, () => {
       rates.push(store.requests - before)
       sample(store.requests)
     })
