@@ -1,6 +1,7 @@
 import type { ActorContext, ActorRef, ActorSystem, Extension, Network } from '@troupe/actor'
 import { MetricSources } from '@troupe/actor/spi'
 import { ArbiterDriver } from './arbiter/arbiter-driver.ts'
+import { SharedStore } from './arbiter/shared-store.ts'
 import type { ClusterEvent, ClusterState } from './cluster-events.ts'
 import { type DowningReport, noReport } from './downing/report.ts'
 import { type DowningRules, downingRules, removalMarginMs } from './downing/settings.ts'
@@ -118,6 +119,10 @@ export class Cluster {
       membershipActor(this.remoting, this.settings, this.#node, this.#arbiter),
       'cluster',
     )
+    SharedStore.get(this.system).attach(this.remoting, this.#node, (reason) => {
+      this.#node.shutDown(reason)
+      this.#tell({ type: 'ShutDown', reason })
+    })
     const { coordinatedShutdown } = this.system
     coordinatedShutdown.phaseTimeout('cluster-leave', this.settings.leaveTimeoutMs + 1_000)
     coordinatedShutdown.addTask('cluster-leave', 'leave the cluster', () => this.#leaveInOrder())

@@ -1,4 +1,5 @@
 /** For the packages next door (replicator, sharding, testkit). May change without notice. */
+export { SharedStore } from './arbiter/shared-store.ts'
 export { differingOptions } from './differing-options.ts'
 export { byAge } from './membership/gossip.ts'
 export { HeldMessages, type Permission } from './fencing/held-messages.ts'

@@ -6,6 +6,7 @@ import type { PersistenceStore } from '@troupe/persistence'
 import type { ShardingSettings } from '@troupe/sharding'
 import { type App, type AppNode, checkApp } from './app.ts'
 import type { Records } from './coordination/records.ts'
+import { StoreWatch } from './coordination/store-watch.ts'
 import { lockFolder } from './coordination/lock-file.ts'
 import { startGuard } from './crash-guard/node-guard.ts'
 import { TroupeError } from './errors.ts'
@@ -55,10 +56,13 @@ export async function startNode(
     throw new TroupeError('INVALID_SETTING', message)
   }
   let records: Records | undefined
+  let watch: StoreWatch | undefined
+  const isFolder = typeof setting === 'string' && !isPostgres(setting)
   const arbiter: Arbiter = {
-    read: () => (records as Records).read(ROSTER),
-    swap: (version, value) => (records as Records).swap(ROSTER, version, value),
+    read: () => (watch as StoreWatch).read(),
+    swap: (version, value) => (watch as StoreWatch).swap(version, value),
     newSlot: name,
+    cannotFailOver: isFolder,
   }
   const isArbitrated = typeof setting === 'string' && cluster?.seeds === undefined
   const settings = {
@@ -71,17 +75,20 @@ export async function startNode(
   signal?.throwIfAborted()
   const system = ActorSystem.create(Behaviors.empty, app.name, rest)
   const opening = openAppStore(setting, app.name)
-  system.coordinatedShutdown.addTask('actor-system-terminate', 'close the coordination store', () =>
-    records?.close(),
-  )
+  system.coordinatedShutdown.addTask('actor-system-terminate', 'close the coordination store', () => {
+    watch?.stop()
+    return records?.close()
+  })
   const step = <T>(work: Promise<T>): Promise<T> => unlessAborted(work, signal)
   try {
     const opened = await step(opening)
-    const { store } = opened
     records = opened.records
-    if (isArbitrated && !isPostgres(setting)) {
+    if (isArbitrated && isFolder) {
       void system.whenTerminated.then(await lockFolder(setting, 'nodes'))
     }
+    watch = records && new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
+    if (watch !== undefined) await step(watch.start(opened.store.identity))
+    const store = watch?.guardStore(opened.store) ?? opened.store
     const member = await Cluster.start(system, settings)
     const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'
     const keyStore = hasKeys ? await keyStoreOf(setting, slot) : undefined
@@ -91,7 +98,7 @@ export async function startNode(
       RunningNode.start(app, member, {
         name: nodeName,
         store,
-        keyStore,
+        keyStore: keyStore && watch?.guardKeys(keyStore),
         deps,
         sharding,
         opensLater,
@@ -137,7 +144,6 @@ export async function whenReady(node: RunningNode): Promise<void> {
   }
 }
 
-const ROSTER = 'roster'
 const READY_MS = 120_000
 const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
   store: true,

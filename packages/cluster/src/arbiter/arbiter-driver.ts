@@ -7,6 +7,7 @@ import type { UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
 import { type ArbiterEffect, Arbitration, ROUND_MS } from './arbitration.ts'
 import { type Arbiter, decodeRoster, encodeRoster, type Roster, withoutNodes } from './roster.ts'
+import { SharedStore } from './shared-store.ts'
 
 /** Gives `Arbitration` time, the store and the network. One round runs at a time. */
 export class ArbiterDriver {
@@ -14,6 +15,7 @@ export class ArbiterDriver {
   readonly #system: ActorSystem
   readonly #remoting: Remoting
   readonly #store: Arbiter
+  readonly #shared: SharedStore
   readonly #node: LocalNode
   readonly #timer: TimerTask = timerTask(() => this.#tick())
   #membership: ActorRef<ArbiterEffect> | undefined
@@ -25,10 +27,11 @@ export class ArbiterDriver {
   #ticks = 0
 
   constructor(remoting: Remoting, store: Arbiter, leaseMs: number, node: LocalNode) {
-    this.machine = new Arbitration(remoting.self, leaseMs, store.newSlot)
+    this.machine = new Arbitration(remoting.self, leaseMs, store)
     this.#system = remoting.system
     this.#remoting = remoting
     this.#store = store
+    this.#shared = SharedStore.get(remoting.system)
     this.#node = node
     node.arbitration = this.machine
     remoting.register(beatProtocol, (from, { hasStore, wantsReply }) => {
@@ -61,15 +64,24 @@ export class ArbiterDriver {
     if (this.machine.own?.isMember !== true) this.#run()
   }
 
+  /** Resolves after a round that started after this call, whether it succeeded or not. */
+  async refresh(): Promise<void> {
+    await this.#running
+    this.#run()
+    await this.#running
+  }
+
   /** Removes this node's entry, so that no other waits for its lease. The node must be fenced permanently. */
   async release(): Promise<void> {
     this.#phase = 'Stopped'
     this.#system.platform.timers.cancel(this.#timer)
+    if (this.#shared.stopReason !== undefined) return
     const { uid } = this.#remoting.self
     const remove = async (): Promise<void> => {
       await this.#running
       for (let attempt = 0; this.#hasWritten && attempt < ATTEMPTS_MAX; attempt++) {
         const read = decodeRoster(await this.#store.read())
+        if (this.machine.wentBack(read) !== undefined) return
         const next = withoutNodes(read, (entry) => entry.uid === uid)
         if (next.nodes.length === read.nodes.length) return
         if (await this.#store.swap(read.version, encodeRoster(next))) return
@@ -122,10 +134,14 @@ export class ArbiterDriver {
       const round = { startedAt: this.#now(), members: this.#node.state.members }
       const read = decodeRoster(await this.#limited(this.#store.read()))
       if (this.#phase !== 'Active') return
+      const evidence = this.machine.wentBack(read)
+      if (evidence !== undefined) this.#shared.wentBack(evidence)
+      if (this.#shared.stopReason !== undefined) return
       const next = this.machine.propose(read, round, this.#now())
       const isStored = next === read || (await this.#write(read, next))
       if (this.#phase !== 'Active') return
-      if (isStored) return this.#confirmed(this.machine.confirmed(next, round, this.#now()))
+      if (isStored)
+        return this.#confirmed(this.machine.confirmed(next, next !== read, round, this.#now()))
     }
   }
 

@@ -1,6 +1,7 @@
 import { isVoting, type Member } from '../membership/member.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import {
+  type Arbiter,
   encodeRoster,
   type Entry,
   partitionLosers,
@@ -22,9 +23,13 @@ export interface Round {
   readonly members: readonly Member[]
 }
 
+type Store = Pick<Arbiter, 'newSlot' | 'cannotFailOver'>
+
 /** What this node has observed of another, in its own monotonic time. */
 interface Peer {
   entry: Entry
+  /** It has written to this store since this node started. An entry alone may come from a backup. */
+  isProven: boolean
   isHeard: boolean
   heardAt: number
   hadStoreAt: number
@@ -39,18 +44,31 @@ interface Peer {
  * roster. Any node may suspect a silent one, which refutes that in its next round. A suspicion that a node
  * has seen unchanged for longer than `leaseMs` proves that the lease has ended, and the entry is removed.
  *
+ * A deposed primary still serves reads. So a lease counts from the latest time after which the store is known
+ * to have committed a write, and a member that sees no other writes rewrites the roster unchanged.
+ *
+ * A copy of the store lists the nodes of the original. So a new node suspects every node that it finds, and
+ * registers when each has refuted that in this store or has expired.
+ *
  * Invariant: a node that is not in the roster holds no lease. It rests on compare-and-swap and on clock
  * rates within `DRIFT`. Beats, wall clocks and the other timings only affect which node goes, and when.
  */
 export class Arbitration {
   readonly #self: UniqueAddress
   readonly #leaseMs: number
-  readonly #newSlot: string | undefined
+  readonly #store: Store
   readonly #peers = new Map<string, Peer>()
   readonly #toExpel = new Set<string>()
   #own: Entry | undefined
   #leaseUntil = -Infinity
   #confirmedAt = -Infinity
+  /** The version and the start of the last confirmed round. */
+  #last = { version: 0, startedAt: -Infinity }
+  /** The store has committed a write after this time. */
+  #committedAt = -Infinity
+  /** A write has been proposed since the last confirmed round. */
+  #hasProposed = false
+  #hasRead = false
   /** Since when rounds have succeeded without a gap. An outage of the store counts against no peer. */
   #contactSince = 0
   #losers = { uids: '', since: 0 }
@@ -58,10 +76,10 @@ export class Arbitration {
   /** When the roster last listed every member. */
   #completeAt = 0
 
-  constructor(self: UniqueAddress, leaseMs: number, newSlot?: string) {
+  constructor(self: UniqueAddress, leaseMs: number, store: Store = {}) {
     this.#self = self
     this.#leaseMs = leaseMs
-    this.#newSlot = newSlot
+    this.#store = store
   }
 
   /** Entities and singletons may run before this time. */
@@ -76,6 +94,17 @@ export class Arbitration {
 
   get peers(): readonly Entry[] {
     return Array.from(this.#peers.values(), ({ entry }) => entry)
+  }
+
+  /** Whether the roster had this other node when it was last read. */
+  lists(uid: string): boolean {
+    return this.#peers.has(uid)
+  }
+
+  /** The evidence, if `read` is older than a roster that this node has seen. */
+  wentBack({ version }: Roster): string | undefined {
+    if (version >= this.#last.version) return undefined
+    return `the roster was at version ${this.#last.version}, and is now at ${version}`
   }
 
   hasStore(now: number): boolean {
@@ -118,14 +147,24 @@ export class Arbitration {
       if (losers.includes(entry.uid) || this.#toExpel.has(entry.uid))
         return { ...suspected, isExpelled: true }
       if (entry.uid === this.#self.uid) return this.#renewed(entry, now)
-      return this.#isSuspect(entry, now) ? suspected : entry
+      return this.#isSuspect(entry, now) || this.#mustProve(entry) ? suspected : entry
     })
     const next = this.#admitted({ ...alive, nodes, version }, round, now)
-    return encodeRoster(next) === encodeRoster(read) ? read : next
+    if (encodeRoster(next) === encodeRoster(read) && !this.#needsCommit(read, round)) return read
+    this.#hasProposed = true
+    return next
   }
 
   /** The store held `roster`, the result of `propose`, at some time during the round. */
-  confirmed(roster: Roster, round: Round, now: number): readonly ArbiterEffect[] {
+  confirmed(
+    roster: Roster,
+    isWritten: boolean,
+    round: Round,
+    now: number,
+  ): readonly ArbiterEffect[] {
+    this.#committedAt = isWritten ? round.startedAt : this.#committedAfter(roster, round)
+    this.#last = { version: roster.version, startedAt: round.startedAt }
+    this.#hasProposed = false
     this.#confirmedAt = now
     this.#observe(roster, now)
     const reason = this.#whyOut(roster)
@@ -141,7 +180,7 @@ export class Arbitration {
       node,
     }))
     if (own.isMember) {
-      this.#leaseUntil = round.startedAt + this.#leaseMs
+      this.#leaseUntil = this.#committedAt + this.#leaseMs
       if (!wasMember && roster.founder === own.uid) effects.push({ type: 'FormCluster' })
     } else {
       const seeds = roster.nodes.filter(({ isMember }) => isMember).map(({ address }) => address)
@@ -150,6 +189,28 @@ export class Arbitration {
       this.#seeds = seeds.join()
     }
     return effects
+  }
+
+  /** What a read proves. Another node's write came after the start of the previous round. */
+  #committedAfter({ version }: Roster, { startedAt }: Round): number {
+    if (this.#store.cannotFailOver === true) return startedAt
+    return version > this.#last.version ? this.#last.startedAt : this.#committedAt
+  }
+
+  #needsCommit(read: Roster, round: Round): boolean {
+    if (this.#own?.isMember !== true) return false
+    // A slow node loses every race against the others. Their writes serve it as well.
+    if (this.#hasProposed && read.version > this.#last.version) return false
+    // Fewer writes give a slow node the time to refute a suspicion.
+    const isRefuting = read.nodes.some(({ suspectedIn }) => suspectedIn !== 0)
+    const ageMs = round.startedAt - this.#committedAfter(read, round)
+    return ageMs > (isRefuting ? this.#leaseMs / 2 : COMMIT_AGE_MS)
+  }
+
+  /** A peer without contact to its store cannot refute anything, and gets the usual time to reconnect. */
+  #mustProve({ uid }: Entry): boolean {
+    const { isProven, isHeard, heardAt, hadStoreAt } = this.#peers.get(uid) as Peer
+    return !isProven && isHeard && hadStoreAt === heardAt
   }
 
   /** A member registers before it joins, so one that was known before the read is not merely new. */
@@ -170,6 +231,7 @@ export class Arbitration {
       if (entry.uid === this.#self.uid) continue
       const peer = this.#peers.get(entry.uid) ?? {
         entry,
+        isProven: this.#hasRead,
         isHeard: false,
         heardAt: now,
         hadStoreAt: now,
@@ -177,10 +239,14 @@ export class Arbitration {
         refutedAt: -Infinity,
       }
       if (entry.suspectedIn !== peer.entry.suspectedIn) peer.suspectedAt = now
-      if (entry.refutations !== peer.entry.refutations) peer.refutedAt = now
+      if (entry.refutations !== peer.entry.refutations) {
+        peer.refutedAt = now
+        peer.isProven = true
+      }
       peer.entry = entry
       this.#peers.set(entry.uid, peer)
     }
+    this.#hasRead = true
   }
 
   #ownIn({ nodes }: Roster): Entry | undefined {
@@ -225,15 +291,17 @@ export class Arbitration {
     return now - Math.max(this.#losers.since, this.#contactSince) >= SETTLE_MS ? losers : []
   }
 
-  /** Registers this node once it has heard all others, and makes it a member once it is Up or none is left. */
+  /** Registers this node once all others are heard and proven, and makes it a member once it is Up or none is left. */
   #admitted(before: Roster, { members }: Round, now: number): Roster {
     const self = this.#self
-    const isLinked = (entry: Entry): boolean =>
-      this.#peers.get(entry.uid)?.isHeard === true && !this.#isSuspect(entry, now)
+    const isLinked = (entry: Entry): boolean => {
+      const { isHeard, isProven } = this.#peers.get(entry.uid) as Peer
+      return isHeard && isProven && !this.#isSuspect(entry, now)
+    }
     let roster = before
     if (this.#ownIn(roster) === undefined) {
       if (!roster.nodes.every(isLinked)) return roster
-      roster = withNode(roster, self, this.#leaseMs, this.#newSlot)
+      roster = withNode(roster, self, this.#leaseMs, this.#store.newSlot)
     }
     const isUp = members.some((member) => member.node.uid === self.uid && isVoting(member))
     if (!roster.nodes.some(({ isMember }) => isMember)) {
@@ -253,6 +321,8 @@ export const ROUND_MS = 500
 /** The highest ratio between the rates of two nodes' monotonic clocks. */
 const DRIFT = 1.1
 const SILENT_MS = 2 * ROUND_MS
+/** Lets one round pass without a commit. */
+const COMMIT_AGE_MS = 1.5 * ROUND_MS
 const GAP_MS = 3 * ROUND_MS
 /** How long a refutation counts as a sign of life. */
 const ALIVE_MS = 4 * ROUND_MS

@@ -11,6 +11,12 @@ export interface Arbiter {
   swap(version: number, value: string): Promise<boolean>
   /** The name for this node's storage slot if no vacant one exists. Default `node-1`, `node-2` and so on. */
   readonly newSlot?: string | undefined
+  /**
+   * The store has no standby that could replace it, so a read renews a lease and a healthy cluster writes nothing.
+   *
+   * @internal
+   */
+  readonly cannotFailOver?: boolean | undefined
 }
 
 /** The content of the arbiter's record. */

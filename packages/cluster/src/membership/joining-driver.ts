@@ -1,8 +1,10 @@
+import { SharedStore } from '../arbiter/shared-store.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import { type ClusterSettings, joinConfigOf } from '../settings.ts'
 import type { MembershipEnvironment } from './environment.ts'
 import { membersAt } from './gossip.ts'
 import { describeDifferences } from './join-config.ts'
+import { STORE_IDENTITY } from './join-gate.ts'
 import { Joining, type JoiningEffect } from './joining.ts'
 import type { MemberStatus } from './member.ts'
 import { membershipProtocol, type MembershipMessage } from './messages.ts'
@@ -152,7 +154,10 @@ export class JoiningDriver {
   }
 
   #ask(addresses: readonly string[]): void {
-    const question = { type: 'InitJoin', config: joinConfigOf(this.#env.settings) } as const
+    const config = new Map(joinConfigOf(this.#env.settings))
+    const { proof } = SharedStore.get(this.#env.remoting.system)
+    if (proof !== undefined) config.set(STORE_IDENTITY, proof.identity)
+    const question = { type: 'InitJoin', config } as const
     for (const address of addresses)
       this.#env.remoting.post({ address }, membershipProtocol, question)
   }

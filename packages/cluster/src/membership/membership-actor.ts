@@ -8,6 +8,7 @@ import {
 import { livenessMs } from '@troupe/actor/spi'
 import type { ArbiterDriver } from '../arbiter/arbiter-driver.ts'
 import type { ArbiterEffect } from '../arbiter/arbitration.ts'
+import { SharedStore } from '../arbiter/shared-store.ts'
 import { type ClusterEvent, eventsBetween, stateOf } from '../cluster-events.ts'
 import { DowningDriver } from '../downing/driver.ts'
 import { HeartbeatsDriver } from '../failure-detection/heartbeats-driver.ts'
@@ -20,6 +21,7 @@ import type { DriverMessage, MembershipEnvironment } from './environment.ts'
 import { logEvent } from './event-log.ts'
 import { survivorsOf } from './gossip-targets.ts'
 import { emptyGossip, type Gossip, unreachableOf } from './gossip.ts'
+import { JoinGate, type JoinVerdict, USES_A_COPY } from './join-gate.ts'
 import { JoiningDriver } from './joining-driver.ts'
 import { Membership, type MembershipEffect } from './membership.ts'
 import { type MembershipMessage, membershipProtocol } from './messages.ts'
@@ -43,10 +45,13 @@ export type MembershipCommand =
   /** Everything that leaving means on this node has been done. */
   | { readonly type: 'ExitingDone'; readonly replyTo: ActorRef<'Done'> }
 
+type Join = MembershipMessage & { readonly type: 'Join' }
+
 type Message =
   | MembershipCommand
   | DriverMessage
   | { readonly type: 'FromPeer'; readonly from: UniqueAddress; readonly message: MembershipMessage }
+  | { readonly type: 'JoinChecked'; readonly from: UniqueAddress; readonly join: Join; readonly verdict: JoinVerdict }
   | { readonly type: 'ToldRemoved'; readonly by: UniqueAddress }
   | { readonly type: 'AppVersionKnown'; readonly appVersion: string }
   | { readonly type: 'AppVersionFailed'; readonly err: unknown }
@@ -93,6 +98,7 @@ class MembershipDriver implements MembershipEnvironment {
   readonly #arbiter: ArbiterDriver | undefined
   readonly #stall: StallDriver
   readonly #joining: JoiningDriver
+  readonly #gate: JoinGate
   readonly #heartbeats: HeartbeatsDriver
   readonly #downing: DowningDriver
   readonly #subscribers: Subscribers
@@ -119,6 +125,7 @@ class MembershipDriver implements MembershipEnvironment {
     this.#arbiter = arbiter
     this.#subscribers = new Subscribers(context, this.self)
     this.#joining = new JoiningDriver(this)
+    this.#gate = new JoinGate(arbiter, SharedStore.get(context.system).proof)
     this.#heartbeats = new HeartbeatsDriver(this)
     this.#stall = new StallDriver(this, this.#heartbeats)
     this.#downing = new DowningDriver(this, this.#heartbeats)
@@ -180,6 +187,9 @@ class MembershipDriver implements MembershipEnvironment {
     switch (message.type) {
       case 'FromPeer':
         this.#fromPeer(message.from, message.message)
+        return
+      case 'JoinChecked':
+        this.#joinChecked(message.from, message.join, message.verdict)
         return
       case 'HeartbeatAnswered':
         this.#heartbeats.answered(message.by, message.at)
@@ -331,16 +341,39 @@ class MembershipDriver implements MembershipEnvironment {
         if (this.membership.isMember) this.#joining.welcomed()
         return
       case 'InitJoin':
+        this.#gate.introduced(from, message.config)
+        this.#receive(from, message)
+        return
       case 'Join':
+        this.#checkJoin(from, message)
+        return
       case 'Status':
       case 'Gossip':
       case 'ExitingConfirmed':
-        this.perform(this.membership.receive(from, message))
-        this.perform(this.membership.leadIfConverged(this.wallMs()))
+        this.#receive(from, message)
         return
       default:
         message satisfies never
     }
+  }
+
+  #receive(from: UniqueAddress, message: MembershipMessage): void {
+    this.perform(this.membership.receive(from, message))
+    this.perform(this.membership.leadIfConverged(this.wallMs()))
+  }
+
+  #checkJoin(from: UniqueAddress, join: Join): void {
+    const check = this.#gate.check(from)
+    if (check === 'Admit') return this.#receive(from, join)
+    const checked = (verdict: JoinVerdict): Message => ({ type: 'JoinChecked', from, join, verdict })
+    this.context.pipeToSelf(check, checked, () => checked('Ignore'))
+  }
+
+  #joinChecked(from: UniqueAddress, join: Join, verdict: JoinVerdict): void {
+    if (verdict === 'Admit') return this.#receive(from, join)
+    this.remoting.refused('StoreNotShared')
+    if (verdict === 'Refuse')
+      this.remoting.post(from, membershipProtocol, { type: 'InitJoinAck', differing: [USES_A_COPY] })
   }
 
   perform(effects: readonly MembershipEffect[]): void {

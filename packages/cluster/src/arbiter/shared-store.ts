@@ -1,0 +1,70 @@
+import type { ActorSystem, Extension } from '@troupe/actor'
+import { record, string } from '@troupe/crdt/wire'
+import type { Protocol } from '../links/protocol.ts'
+import type { LocalNode } from '../local-node.ts'
+import { sameNode } from '../node-address.ts'
+import type { Remoting } from '../remote/remoting.ts'
+
+/** Tells a store from its copies in a cluster with seeds. */
+export interface StoreProof {
+  /** Equal for a store and its copies. */
+  readonly identity: string
+  /** Whether the node with this uid, which writes it to its store before it joins, has written it to this one. */
+  hasSeen(uid: string): Promise<boolean>
+}
+
+/** What the cluster and the code that owns its store tell each other. One per system. */
+export class SharedStore {
+  /** Set before the cluster starts. */
+  proof: StoreProof | undefined
+  #stopReason: string | undefined
+  #stop: ((evidence: string) => void) | undefined
+
+  static get(system: ActorSystem): SharedStore {
+    return system.extension(extension)
+  }
+
+  /** Set once the store is known to have gone back in time. Nothing may be written to it from then on. */
+  get stopReason(): string | undefined {
+    return this.#stopReason
+  }
+
+  /** Stops all members, because any of them may hold state that the store has lost. */
+  wentBack(evidence: string): void {
+    if (this.#stopReason !== undefined) return
+    this.#stopReason = `the store has gone back in time (${evidence}); it was restored, or a failover lost commits. After a restore under running nodes, stop all nodes and restore again`
+    this.#stop?.(evidence)
+  }
+
+  /** `shutDown` stops this node without a handoff. */
+  attach(remoting: Remoting, node: LocalNode, shutDown: (reason: string) => void): void {
+    const { self, system } = remoting
+    remoting.register(wentBackProtocol, (from, { evidence }) => {
+      if (node.state.members.some((member) => sameNode(member.node, from))) this.wentBack(evidence)
+    })
+    this.#stop = (evidence) => {
+      system.log.error(
+        { evidence },
+        'the store has gone back in time; stopping all nodes. After a restore under running nodes, restore again while they are stopped',
+      )
+      const message = { evidence: evidence.slice(0, EVIDENCE_MAX) }
+      for (const member of node.state.members)
+        if (!sameNode(member.node, self)) remoting.post(member.node, wentBackProtocol, message)
+      shutDown(this.#stopReason as string)
+    }
+  }
+}
+
+const extension: Extension<SharedStore> = { name: 'shared-store', create: () => new SharedStore() }
+
+/** In UTF-16 code units. */
+const EVIDENCE_MAX = 2_000
+
+const wentBackProtocol: Protocol<{ readonly evidence: string }> = {
+  name: 'store-went-back',
+  stream: 'control',
+  codec: () => record({ evidence: string({ maxBytes: 3 * EVIDENCE_MAX }) }),
+  expiresAfterMs: 5_000,
+  isRepeated: true,
+  isUrgent: true,
+}
