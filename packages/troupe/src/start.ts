@@ -75,10 +75,14 @@ export async function startNode(
   signal?.throwIfAborted()
   const system = ActorSystem.create(Behaviors.empty, app.name, rest)
   const opening = openAppStore(setting, app.name)
-  system.coordinatedShutdown.addTask('actor-system-terminate', 'close the coordination store', () => {
-    watch?.stop()
-    return records?.close()
-  })
+  system.coordinatedShutdown.addTask(
+    'actor-system-terminate',
+    'close the coordination store',
+    () => {
+      watch?.stop()
+      return records?.close()
+    },
+  )
   const step = <T>(work: Promise<T>): Promise<T> => unlessAborted(work, signal)
   try {
     const opened = await step(opening)
@@ -86,7 +90,9 @@ export async function startNode(
     if (isArbitrated && isFolder) {
       void system.whenTerminated.then(await lockFolder(setting, 'nodes'))
     }
-    watch = records && new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
+    watch =
+      records &&
+      new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
     if (watch !== undefined) await step(watch.start(opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store
     const member = await Cluster.start(system, settings)

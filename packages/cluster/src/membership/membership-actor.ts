@@ -51,7 +51,12 @@ type Message =
   | MembershipCommand
   | DriverMessage
   | { readonly type: 'FromPeer'; readonly from: UniqueAddress; readonly message: MembershipMessage }
-  | { readonly type: 'JoinChecked'; readonly from: UniqueAddress; readonly join: Join; readonly verdict: JoinVerdict }
+  | {
+      readonly type: 'JoinChecked'
+      readonly from: UniqueAddress
+      readonly join: Join
+      readonly verdict: JoinVerdict
+    }
   | { readonly type: 'ToldRemoved'; readonly by: UniqueAddress }
   | { readonly type: 'AppVersionKnown'; readonly appVersion: string }
   | { readonly type: 'AppVersionFailed'; readonly err: unknown }
@@ -365,7 +370,12 @@ class MembershipDriver implements MembershipEnvironment {
   #checkJoin(from: UniqueAddress, join: Join): void {
     const check = this.#gate.check(from)
     if (check === 'Admit') return this.#receive(from, join)
-    const checked = (verdict: JoinVerdict): Message => ({ type: 'JoinChecked', from, join, verdict })
+    const checked = (verdict: JoinVerdict): Message => ({
+      type: 'JoinChecked',
+      from,
+      join,
+      verdict,
+    })
     this.context.pipeToSelf(check, checked, () => checked('Ignore'))
   }
 
@@ -373,7 +383,10 @@ class MembershipDriver implements MembershipEnvironment {
     if (verdict === 'Admit') return this.#receive(from, join)
     this.remoting.refused('StoreNotShared')
     if (verdict === 'Refuse')
-      this.remoting.post(from, membershipProtocol, { type: 'InitJoinAck', differing: [USES_A_COPY] })
+      this.remoting.post(from, membershipProtocol, {
+        type: 'InitJoinAck',
+        differing: [USES_A_COPY],
+      })
   }
 
   perform(effects: readonly MembershipEffect[]): void {

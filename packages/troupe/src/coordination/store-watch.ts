@@ -130,7 +130,8 @@ export class StoreWatch {
     else if (outcome.type === 'Conflict' && outcome.revision < after) {
       // Only a writer with a fence builds on confirmed revisions alone. Revision 0 also follows a removal.
       if (fence === undefined || outcome.revision === 0) this.#distrust()
-      else this.#shared.wentBack(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
+      else
+        this.#shared.wentBack(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
     }
     return outcome
   }
