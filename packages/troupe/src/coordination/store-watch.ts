@@ -120,8 +120,8 @@ export class StoreWatch {
     const checking = this.read().then(async () => {
       if (failures !== this.#failures) await this.read()
     })
-    const done = (): void => void (this.#checking = undefined)
-    checking.then(done, done)
+    const reopen = (): void => void (this.#checking = undefined)
+    checking.then(reopen, reopen)
     return checking
   }
 
