@@ -140,7 +140,7 @@ export const GETS: Operation<
 export function invalidQuery(cause: unknown): PersistenceError {
   return new PersistenceError(
     'INVALID_ID',
-    `PostgreSQL rejected the id or query: ${reasonOf(cause)}; correct it`,
+    `PostgreSQL rejected the id or query, so use another: ${reasonOf(cause)}`,
     { cause },
   )
 }

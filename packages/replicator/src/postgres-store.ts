@@ -174,7 +174,7 @@ const OPENING = 'select opening from SCHEMA.replicas where node = $1'
 const OPEN = `
   insert into SCHEMA.replicas as replica (node, opening) values ($1, $2)
   on conflict (node) do update set opening = $2, last_write = 0 where replica.opening < $2
-  returning 1`
+  returning DURABLE_COMMIT`
 
 const RECORDS = 'select id, bytes from SCHEMA.replica_records where node = $1'
 

@@ -1,5 +1,6 @@
 import { reasonOf } from '../errors.ts'
 import {
+  DURABLE_COMMIT,
   functionsOf,
   MIGRATION_TIMEOUT_MS,
   type PostgresLayout,
@@ -136,13 +137,18 @@ export class PostgresDatabase {
     return version
   }
 
-  /** Runs one statement. Errors have the SQLSTATE as `code`. Read `bigint` columns with `Number()`. */
+  /**
+   * Runs one statement. Errors have the SQLSTATE as `code`. Read `bigint` columns with `Number()`.
+   * A statement that writes must evaluate the expression `DURABLE_COMMIT`, for example in `returning`.
+   */
   async query<Row>(
     text: string,
     values: unknown[] = [],
     timeoutMs: number = this.timeoutMs,
   ): Promise<Row[]> {
-    const sql = text.replaceAll('SCHEMA', () => this.#quoted)
+    const sql = text
+      .replaceAll('DURABLE_COMMIT', DURABLE_COMMIT)
+      .replaceAll('SCHEMA', () => this.#quoted)
     for (let attempt = 1; ; attempt++) {
       try {
         return (await this.#send(sql, values, timeoutMs)) as Row[]
@@ -153,14 +159,17 @@ export class PostgresDatabase {
     }
   }
 
-  /** Calls a function that `postgresFunction` has defined. */
+  /** Calls a function that `postgresFunction` has defined. Its changes are flushed when it resolves. */
   call<Row>(
     name: string,
     values: unknown[],
     lockTimeoutMs: number = this.timeoutMs,
   ): Promise<Row[]> {
-    const all = [Math.min(Math.ceil(lockTimeoutMs), INT_MAX), ...values]
-    return this.query(`select * from SCHEMA.${name}(${all.map((_, i) => `$${i + 1}`).join()})`, all)
+    // An argument is evaluated even if the function returns no row, and released functions stay as they are.
+    const first = 'case when DURABLE_COMMIT is not null then $1::int end'
+    const list = [first, ...values.map((_, i) => `$${i + 2}`)].join()
+    const timeout = Math.min(Math.ceil(lockTimeoutMs), INT_MAX)
+    return this.query(`select * from SCHEMA.${name}(${list})`, [timeout, ...values])
   }
 
   /** Closes its own connections. The application's pool stays open. */
@@ -170,17 +179,19 @@ export class PostgresDatabase {
 
   async #send(sql: string, values: unknown[], timeoutMs: number): Promise<unknown[]> {
     const connecting = this.#pool().connect()
+    let client: PostgresClient | undefined
     let timer: NodeJS.Timeout | undefined
     const timeout = new Promise<never>((_, reject) => {
       const expire = (): void =>
         reject(
           new Error(
-            `PostgreSQL did not respond within ${timeoutMs} ms; check the network, its load and its locks`,
+            client === undefined && this.#options.pool !== undefined
+              ? `the application's pool provided no connection within ${timeoutMs} ms; check the network, and raise the pool's max`
+              : `PostgreSQL did not respond within ${timeoutMs} ms; check the network, its load and its locks. Behind a pooler, raise its pool size, or use transaction mode: in session mode a node needs up to 13 server connections`,
           ),
         )
       timer = setTimeout(expire, Math.min(timeoutMs, INT_MAX))
     })
-    let client: PostgresClient | undefined
     try {
       client = await Promise.race([connecting, timeout])
       // A broken connection rejects its query and also emits an event, which must have a listener.
@@ -244,7 +255,7 @@ function explained(error: unknown, prefix = ''): Error {
     code === '25006'
       ? 'the database is read-only'
       : reasonOf(error instanceof AggregateError ? error.errors[0] : error)
-  const action = ACTIONS.find(([pattern]) => pattern.test(code || fact))?.[1]
+  const action = ACTIONS.find(([pattern]) => pattern.test(`${code}: ${fact}`))?.[1]
   return Object.assign(new Error(prefix + fact + (action === undefined ? '' : `; ${action}`)), {
     code,
   })
@@ -259,7 +270,49 @@ function ignore(): void {}
 
 const GRANT = 'have a privileged role run the script of migrationSql({ role })'
 const ACTIONS: readonly (readonly [RegExp, string])[] = [
-  [/^(28|SASL)/, 'check the user and password in the URL'],
+  [
+    /^(\w*SELF_SIGNED_CERT\w*|UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)\w+|CERT_SIGNATURE_FAILURE):/,
+    "the server's TLS certificate is from an unknown authority, and the driver verifies it also with sslmode=require. " +
+      'Get the CA file from your provider, and put sslmode=verify-full&sslrootcert=FILE in the URL; sslmode=no-verify encrypts without verifying',
+  ],
+  [
+    /^ERR_TLS_CERT_ALTNAME_INVALID/,
+    "use a host name of the server's TLS certificate in the URL, or check only its authority with uselibpqcompat=true&sslmode=verify-ca&sslrootcert=FILE",
+  ],
+  [
+    /^CERT_(HAS_EXPIRED|NOT_YET_VALID)/,
+    "renew the server's TLS certificate or the file in sslrootcert, and check this machine's clock",
+  ],
+  [
+    /^(ENOENT|EACCES|EISDIR): .*, (open|read)\b/,
+    'sslrootcert, sslcert and sslkey in the URL must name files that the node can read',
+  ],
+  [
+    /^ERR_O?SSL_|^28000: .*certificate/,
+    'check the TLS client certificate and its key: sslcert=FILE&sslkey=FILE in the URL',
+  ],
+  [
+    /^: The server does not support SSL/,
+    'turn on TLS in the server or pooler, or put sslmode=disable in the URL if the network is trusted',
+  ],
+  [
+    /^(28000|08P01|XX000): .*(no encryption|SSL off|SSL.* required|insecure)/,
+    'if the server requires TLS, put sslmode=verify-full in the URL, with sslrootcert=FILE for a private authority; otherwise allow this host and user in pg_hba.conf',
+  ],
+  [
+    /^53300/,
+    'a node opens up to 13 connections: raise max_connections or the CONNECTION LIMIT of the role or database, or use PgBouncer in transaction mode',
+  ],
+  [
+    /^(08P01|XX000): .*(no more connections|query_wait_timeout|max.?client)/i,
+    "a node opens up to 13 connections: raise the pooler's max_client_conn and pool size, and prefer transaction mode",
+  ],
+  [
+    /^: timeout exceeded when trying to connect/,
+    "every connection of the pool is busy: check the load and locks of PostgreSQL, and the pool's size",
+  ],
+  [/^22P05: .* in encoding /, 'move to a database with the encoding UTF8 to store this text'],
+  [/^28|^: SASL/, 'check the user and password in the URL'],
   [/^3D000/, 'create the database, or correct the URL'],
   [
     /^(ECONNREFUSED|ENOTFOUND|ENOENT|EAI_AGAIN|E\w+UNREACH)/,

@@ -63,6 +63,7 @@ declare
   applied int;
   added record;
 begin
+  perform ${DURABLE_COMMIT};
   set local lock_timeout = '30s';
   perform pg_advisory_xact_lock(hashtext('troupe ' || ${text}));
   -- Running nodes queue behind a migration that waits for a table.
@@ -125,5 +126,13 @@ function escaped(name: string, prefix: string): string {
     (char) => prefix + char.charCodeAt(0).toString(16).padStart(4, '0'),
   )
 }
+
+/**
+ * An expression that makes the current transaction wait for its flush. It replaces only `off`: every other
+ * value flushes, and says which standbys to wait for. The setting ends with the transaction, so it needs no
+ * session and reaches no other client of a pooler.
+ */
+export const DURABLE_COMMIT =
+  "set_config('synchronous_commit', coalesce(nullif(current_setting('synchronous_commit'), 'off'), 'on'), true)"
 
 export const MIGRATION_TIMEOUT_MS = 1_800_000

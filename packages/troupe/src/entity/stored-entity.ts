@@ -1,6 +1,12 @@
 import { type ActorRef, type Logger, reasonOf } from '@troupe/actor'
 import { detached } from '@troupe/actor/spi'
-import type { Row, RowChange, Stored, Write } from '@troupe/persistence'
+import {
+  PersistenceError,
+  type Row,
+  type RowChange,
+  type Stored,
+  type Write,
+} from '@troupe/persistence'
 import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
@@ -499,6 +505,9 @@ export function isTag(tag: unknown): tag is string {
 export function storeFailure(error: unknown): Reply {
   if (error instanceof TroupeError) return toFailure(error)
   const { cause } = error as Error
+  // The store rejects this id, so no retry can load it.
+  if (cause instanceof PersistenceError && cause.code === 'INVALID_ID')
+    return toFailure(new TroupeError('INVALID_ENTITY_ID', cause.message))
   return { type: 'Retry', reason: reasonOf(error) + (cause ? `: ${reasonOf(cause)}` : '') }
 }
 
