@@ -113,7 +113,8 @@ async function runDockerfile(folder: string) {
       TROUPE_TOKEN: randomUUID(),
       TROUPE_PORT: port,
       TROUPE_URL: url,
-      TROUPE_ADVERTISED_HOST: '127.0.0.1',
+      TROUPE_HOST: '127.0.0.1',
+      TROUPE_CLUSTER_HOST: '127.0.0.1',
     })
     await using node = program(folder, JSON.parse(all('CMD')[0]!), env)
     await node.line('node is ready')

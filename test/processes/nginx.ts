@@ -1,10 +1,10 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect } from 'vitest'
+import { freePorts } from './real-nodes.ts'
 
 const NGINX = '/usr/sbin/nginx'
 export const hasNginx = existsSync(NGINX)
@@ -12,10 +12,7 @@ export const hasNginx = existsSync(NGINX)
 /** An nginx on loopback. `locations` is the inside of its server block. */
 export async function startNginx(locations: string) {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-nginx-'))
-  const probe = createServer().listen(0, '127.0.0.1')
-  await once(probe, 'listening')
-  const { port } = probe.address() as AddressInfo
-  await once(probe.close(), 'close')
+  const port = (await freePorts(1))[0]!
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi']
     .map((name) => `${name}_temp_path ${name};`)
     .join(' ')

@@ -3,8 +3,9 @@ import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** Where the programs of PostgreSQL are; undefined when it is not installed. */
+/** Where the programs of PostgreSQL are; undefined when it is not installed. `POSTGRES_BIN` selects another version. */
 export function postgresPrograms(): string | undefined {
+  if (process.env['POSTGRES_BIN']) return process.env['POSTGRES_BIN']
   const packaged = '/usr/lib/postgresql'
   const versions = existsSync(packaged) ? readdirSync(packaged) : []
   const folders = versions.map((version) => join(packaged, version, 'bin'))
@@ -14,7 +15,12 @@ export function postgresPrograms(): string | undefined {
 }
 
 /** A server of its own in a temporary folder, reached by a socket in there or at `host`. `stop` removes everything. */
-export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off', host = '') {
+export async function startPostgres(
+  programs: string,
+  fsync: 'on' | 'off' = 'off',
+  host = '',
+  port = 5432,
+) {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-postgres-'))
   const user = ownerOf(folder)
   const data = join(folder, 'data')
@@ -31,6 +37,8 @@ export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off
     `listen_addresses=${host}`,
     '-c',
     `fsync=${fsync}`,
+    '-p',
+    String(port),
     '-k',
     folder,
     '-D',
@@ -45,7 +53,19 @@ export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off
       ? `postgresql://postgres@localhost${port}/postgres?host=${encodeURIComponent(folder)}`
       : `postgresql://postgres@${host}${port}/postgres`
   return {
-    url: urlAt(''),
+    url: urlAt(port === 5432 ? '' : `:${port}`),
+    /** Accepts TLS with this certificate from now on, and only TLS for the role `with_tls`. */
+    async useTls({ key, cert }: { key: string; cert: string }): Promise<void> {
+      await stop('SIGINT')
+      for (const [name, text] of Object.entries({ 'server.key': key, 'server.crt': cert })) {
+        writeFileSync(join(data, name), text, { mode: 0o600 })
+        chownSync(join(data, name), user.uid ?? -1, user.gid ?? -1)
+      }
+      const only = 'hostnossl all with_tls all reject\n'
+      writeFileSync(join(data, 'pg_hba.conf'), only + rules)
+      settings.push('-c', 'ssl=on')
+      stop = await run()
+    },
     /** Ends the server without a checkpoint, so that `restart` has to recover. */
     crash: () => stop('SIGQUIT'),
     async restart(): Promise<void> {
@@ -55,11 +75,12 @@ export async function startPostgres(programs: string, fsync: 'on' | 'off' = 'off
     async pooled(
       mode: 'session' | 'transaction' = 'transaction',
       connections = 20,
+      setting = '',
     ): Promise<string> {
       await stopPooler?.('SIGKILL')
       const lines = [
-        `[databases]\npostgres = host=${folder} user=postgres`,
-        `[pgbouncer]\nlisten_addr = ${host}\nunix_socket_dir = ${folder}\nauth_type = any\npool_mode = ${mode}\ndefault_pool_size = ${connections}\n`,
+        `[databases]\npostgres = host=${folder} port=${port} user=postgres`,
+        `[pgbouncer]\nlisten_addr = ${host}\nunix_socket_dir = ${folder}\nauth_type = any\npool_mode = ${mode}\ndefault_pool_size = ${connections}\n${setting}\n`,
       ]
       writeFileSync(join(folder, 'pgbouncer.ini'), lines.join('\n'))
       stopPooler = await serve(pgBouncer() ?? 'pgbouncer', ['pgbouncer.ini'], folder, 'process up')

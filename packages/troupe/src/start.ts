@@ -8,10 +8,11 @@ import { type App, type AppNode, checkApp } from './app.ts'
 import type { Records } from './coordination/records.ts'
 import { StoreWatch } from './coordination/store-watch.ts'
 import { lockFolder } from './coordination/lock-file.ts'
+import { reportStore } from './coordination/store-report.ts'
 import { startGuard } from './crash-guard/node-guard.ts'
 import { TroupeError } from './errors.ts'
 import { isPostgres, keyStoreOf, openAppStore } from './coordination/open-store.ts'
-import { durableKeysOf, LINK_SETTINGS, type NodeOptions, RunningNode } from './node/running-node.ts'
+import { durableKeysOf, LINK_SETTINGS, RunningNode } from './node/running-node.ts'
 
 /** Options of `start`. */
 export interface StartOptions<Deps = unknown> extends Pick<
@@ -44,7 +45,7 @@ export async function start<E, Deps>(
 export async function startNode(
   app: unknown,
   options: StartOptions,
-  { opensLater = false }: Pick<NodeOptions, 'opensLater'> = {},
+  { opensLater = false, isDev = false }: { opensLater?: boolean; isDev?: boolean } = {},
 ): Promise<RunningNode> {
   checkApp(app)
   checkNames(options, OPTIONS, TroupeError)
@@ -87,6 +88,7 @@ export async function startNode(
   try {
     const opened = await step(opening)
     records = opened.records
+    await step(reportStore(system.log, setting, records, isDev))
     if (isArbitrated && isFolder) {
       void system.whenTerminated.then(await lockFolder(setting, 'nodes'))
     }

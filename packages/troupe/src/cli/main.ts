@@ -39,7 +39,11 @@ program
   .addOption(
     fromEnv('--port <port>', 'the HTTP port').argParser(wholeNumber(0, 65_535)).default(7070),
   )
-  .addOption(fromEnv('--host <host>', 'the address of the HTTP port').default('0.0.0.0'))
+  .addOption(
+    fromEnv('--host <host>', 'the address of the HTTP port; :: for IPv6 and IPv4').default(
+      '0.0.0.0',
+    ),
+  )
   .addOption(fromEnv('--token <token>', 'turns on the gateway and the dashboard'))
   .addOption(
     fromEnv(
@@ -59,6 +63,12 @@ program
       .argParser(wholeNumber(0, 65_535))
       .default(0),
   )
+  .addOption(
+    fromEnv(
+      '--cluster-host <host>',
+      'the address of the cluster port (default: all with a secret or TLS, else loopback)',
+    ),
+  )
   .addOption(fromEnv('--advertised-host <host>', 'the address at which other nodes reach this one'))
   .addOption(
     fromEnv(
@@ -68,6 +78,15 @@ program
   )
   .addOption(fromEnv('--tls-key <file>', 'its private key'))
   .addOption(fromEnv('--tls-ca <file>', 'the authority that signs the certificates of all nodes'))
+  .addOption(
+    // A start after a crash waits 1.1 times this long for the old leases, and has 120 s.
+    fromEnv(
+      '--acceptable-pause-ms <ms>',
+      'how long a node may pause before it is evicted; failover grows with it',
+    )
+      .argParser(wholeNumber(2_000, 90_000))
+      .default(4_000),
+  )
   .addOption(
     fromEnv('--drain-ms <ms>', 'how long requests are still served after SIGTERM')
       .argParser(wholeNumber(0, 600_000))

@@ -8,6 +8,7 @@ import { type ServedNode, serveNode } from '../gateway/http-node.ts'
 import { loadApp } from '../launcher/load-app.ts'
 import { unlessAborted } from '../start.ts'
 import { followTls, readTls, type TlsFlags } from './certificates.ts'
+import { clusterHosts } from './cluster-hosts.ts'
 
 interface StartFlags extends TlsFlags {
   readonly store: string
@@ -18,7 +19,9 @@ interface StartFlags extends TlsFlags {
   readonly name?: string
   readonly seeds?: string
   readonly clusterPort: number
+  readonly clusterHost?: string
   readonly advertisedHost?: string
+  readonly acceptablePauseMs: number
   readonly drainMs: number
   readonly logLevel: string
 }
@@ -34,12 +37,13 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
   const cluster = {
     port: flags.clusterPort,
     ...(flags.seeds && { seeds: flags.seeds.split(',').map((seed) => seed.trim()) }),
-    ...(isProtected && {
-      secret,
-      tls,
-      host: flags.advertisedHost?.includes(':') ? '::' : '0.0.0.0',
-    }),
-    advertisedHost: flags.advertisedHost ?? (isProtected ? ownAddress() : undefined),
+    ...(isProtected && { secret, tls }),
+    ...clusterHosts(
+      flags,
+      isProtected,
+      Object.values(networkInterfaces()).flatMap((each) => each ?? []),
+    ),
+    acceptablePauseMs: flags.acceptablePauseMs,
   }
   let served: ServedNode
   try {
@@ -83,9 +87,4 @@ async function load(file: string): Promise<App> {
     rmSync(folder, { recursive: true })
     await (await import('esbuild')).stop()
   }
-}
-
-function ownAddress(): string {
-  const addresses = Object.values(networkInterfaces()).flat()
-  return addresses.find((each) => each?.family === 'IPv4' && !each.internal)?.address ?? '127.0.0.1'
 }

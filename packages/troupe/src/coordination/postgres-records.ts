@@ -26,6 +26,10 @@ export class PostgresRecords implements Records {
     this.#layouts = isApp ? APP_LAYOUTS : [LAYOUT]
   }
 
+  get database(): PostgresDatabase {
+    return this.#database
+  }
+
   async check(): Promise<boolean> {
     const versions = new Map<PostgresLayout, number>()
     for (const layout of this.#layouts) versions.set(layout, await this.#database.check(layout))

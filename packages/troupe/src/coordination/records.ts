@@ -1,9 +1,12 @@
+import type { PostgresDatabase } from '@troupe/actor/spi'
 import { TroupeError } from '../errors.ts'
 
 /** Small named values with linearizable compare-and-swap: the app's name, the node roster and leases. */
 export interface Records {
   /** For messages; without credentials. */
   readonly place: string
+  /** Set if the records are in PostgreSQL. */
+  readonly database?: PostgresDatabase
   /** Rejects if the store cannot be used, and changes nothing. False if `read` has to wait for `open`. */
   check(): Promise<boolean>
   /** Creates or migrates what is missing. A PostgreSQL `role` is granted what a node needs. */

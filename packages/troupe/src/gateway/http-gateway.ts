@@ -44,11 +44,13 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   routes.get('/ready', (c) =>
     backend.isReady() ? c.json({ ready: true }) : c.json({ ready: false }, 503),
   )
-  routes.get('/metrics', async (c) =>
-    c.body(await backend.metrics(), 200, {
-      'content-type': 'text/plain; version=0.0.4; charset=utf-8',
-    }),
-  )
+  routes.get('/metrics', async (c) => {
+    const text = await backend.metrics()
+    const type = text.endsWith('\n# EOF\n')
+      ? 'application/openmetrics-text; version=1.0.0'
+      : 'text/plain; version=0.0.4'
+    return c.body(text, 200, { 'content-type': `${type}; charset=utf-8` })
+  })
   if (access !== 'local' && access.token === undefined) {
     routes.all('*', () => {
       throw new TroupeError('NOT_FOUND', 'the gateway and the dashboard are off; set TROUPE_TOKEN')

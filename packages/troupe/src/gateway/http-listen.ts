@@ -9,6 +9,9 @@ export async function listen(server: Server, host: string, port: number): Promis
     await once(server.listen(port, host), 'listening')
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException
+    // `::` stands for all addresses, also on a machine without IPv6.
+    if (host === '::' && (code === 'EAFNOSUPPORT' || code === 'EADDRNOTAVAIL'))
+      return listen(server, '0.0.0.0', port)
     const problem =
       code === 'EADDRINUSE'
         ? `port ${port} is in use; stop the program that holds it, or choose another with --port`

@@ -69,7 +69,7 @@ export async function serveNode(
   const port = await listen(server, http.host, http.port)
   let node: RunningNode | undefined
   try {
-    node = await startNode(app, options, { opensLater: true })
+    node = await startNode(app, options, { opensLater: true, isDev: http.access === 'local' })
     appRoutes = node.app.http === undefined ? noRoutes : await node.app.http(node)
     if (typeof appRoutes !== 'function') {
       throw new TroupeError(
@@ -97,7 +97,14 @@ function metricsOf({ system, name }: RunningNode): () => Promise<string> {
     register.setDefaultLabels({ node_name: name })
     if (!shared.getSingleMetric('process_cpu_seconds_total')) collectDefaultMetrics({ register })
     registerActorMetrics(register, system)
-    return { metrics: async () => (await register.metrics()) + (await shared.metrics()) }
+    return {
+      async metrics() {
+        // An app that uses exemplars has switched to OpenMetrics, which allows one `# EOF` and no empty line.
+        register.setContentType(shared.contentType)
+        const [own, ofApp] = await Promise.all([register.metrics(), shared.metrics()])
+        return own.replace(/# EOF\n$/, '') + ofApp.trimStart()
+      },
+    }
   }
   let registry: ReturnType<typeof create> | undefined
   return async () => (await (registry ??= create())).metrics()

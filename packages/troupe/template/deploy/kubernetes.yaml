@@ -35,6 +35,8 @@ spec:
           envFrom:
             - secretRef: { name: shop }
           env:
+            # Probes and the Service use the pod's address, which may be IPv6 or IPv4.
+            - { name: TROUPE_HOST, value: '::' }
             - name: TROUPE_ADVERTISED_HOST
               valueFrom:
                 fieldRef: { fieldPath: status.podIP }

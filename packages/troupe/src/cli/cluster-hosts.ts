@@ -1,0 +1,36 @@
+import { isIPv4, isIPv6 } from 'node:net'
+import type { NetworkInterfaceInfo } from 'node:os'
+import { TroupeError } from '../errors.ts'
+
+type Address = Pick<NetworkInterfaceInfo, 'address' | 'internal'>
+
+/** The address that the cluster port of `troupe start` binds, and the one that other nodes dial. */
+export function clusterHosts(
+  flags: { readonly clusterHost?: string; readonly advertisedHost?: string },
+  isProtected: boolean,
+  addresses: readonly Address[],
+): { readonly host: string; readonly advertisedHost: string | undefined } {
+  const { advertisedHost } = flags
+  const host = flags.clusterHost || (isProtected ? undefined : '127.0.0.1')
+  if (!isProtected && !/^(localhost|::1|127(\.\d+){3})$/.test(host ?? '')) {
+    throw new TroupeError(
+      'INVALID_SETTING',
+      `--cluster-host ${host} lets other machines join the cluster; set --secret or the TLS flags, or use a loopback address`,
+    )
+  }
+  if (host !== undefined && host !== '0.0.0.0' && host !== '::') return { host, advertisedHost }
+  const own = ownAddress(
+    host === '0.0.0.0' ? addresses.filter((each) => !isIPv6(each.address)) : addresses,
+  )
+  const advertised = advertisedHost ?? own
+  // A name that is advertised on a machine without IPv4 resolves to IPv6.
+  const needsIPv6 = isIPv6(advertised) || (isIPv6(own) && !isIPv4(advertised))
+  return { host: host ?? (needsIPv6 ? '::' : '0.0.0.0'), advertisedHost: advertised }
+}
+
+/** Prefers IPv4. Link-local addresses come last: IPv6 needs a zone for them, and IPv6-only hosts often have one for IPv4. */
+function ownAddress(addresses: readonly Address[]): string {
+  const external = addresses.filter(({ internal }) => !internal).map(({ address }) => address)
+  const routable = external.filter((address) => !/^(169\.254\.|fe[89ab].:)/i.test(address))
+  return routable.find(isIPv4) ?? routable[0] ?? external.find(isIPv4) ?? '127.0.0.1'
+}
