@@ -216,6 +216,11 @@ export class Persistence {
     return loaded
   }
 
+  /** Whether the store has `peek`. */
+  get canPeek(): boolean {
+    return typeof this.#store.peek === 'function'
+  }
+
   /** The latest revision and state of an entity, without fencing its owner. INVALID_SETTING if the store has no `peek`. */
   async peek(id: string): Promise<Peeked> {
     const peek = this.#store.peek?.bind(this.#store)

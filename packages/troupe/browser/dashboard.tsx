@@ -8,10 +8,12 @@ import { Entities } from './entities.tsx'
 import { Keys } from './keys.tsx'
 import { Nodes } from './nodes.tsx'
 import { Card, Problem, withFields } from './parts.tsx'
+import { StuckWork } from './work.tsx'
 
 const PAGES = {
   '#cluster': 'Cluster',
   '#entities': 'Entities',
+  '#work': 'Stuck work',
   '#data': 'Replicated data',
   '#dead-letters': 'Dead letters',
 }
@@ -74,6 +76,7 @@ function Dashboard(): JSX.Element {
           {report && page === '#entities' && (
             <Entities types={report.types.filter(({ methods }) => methods)} />
           )}
+          {page === '#work' && <StuckWork />}
           {page === '#data' && <Keys />}
           {cluster && page === '#dead-letters' && <DeadLetters cluster={cluster} />}
         </main>

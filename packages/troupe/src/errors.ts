@@ -19,6 +19,7 @@ export type TroupeErrorCode =
   | 'NODE_STOPPED'
   | 'NOT_FOUND'
   | 'OUTBOX_FULL'
+  | 'REPAIR_REFUSED'
   | 'START_FAILED'
   | 'STATE_REFUSED'
   | 'STATE_TOO_NEW'

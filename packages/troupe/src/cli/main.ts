@@ -4,6 +4,8 @@ import { FAULTS } from '../gateway/reports.ts'
 import { explain } from '../launcher/explain.ts'
 import { installation } from './installation.ts'
 import { call, fault, inspect, status } from './remote.ts'
+import { changeWork, inspectRaw, listWork, purge } from './repair.ts'
+import { printableLines } from './terminal.ts'
 
 const program = new Command('troupe')
   .description('Durable entities on a cluster of Node.js processes')
@@ -129,7 +131,44 @@ remote('inspect', "list the ids of a type, or show one entity's node, state and 
   .argument('[id]', 'the entity id')
   .option('--tag <tag>', 'list only ids with this tag')
   .option('--json', 'print JSON')
-  .action(inspect)
+  .addOption(
+    new Option('--raw', 'print what the store holds as JSON, without loading the entity').conflicts(
+      'tag',
+    ),
+  )
+  .action((type: string, id: string | undefined, options, command: Command) => {
+    if (!options.raw) return inspect(type, id, options)
+    return id === undefined
+      ? command.error('error: --raw needs an id')
+      : inspectRaw(type, id, options)
+  })
+
+const work = remote('work', 'list the stored reminders and sends')
+  .option('--type <type>', 'only those of this entity type')
+  .option('--failing', 'only those whose last attempt failed')
+  .option('--json', 'print JSON')
+  .configureHelp({ showGlobalOptions: true })
+  .action(listWork)
+
+for (const [action, description] of [
+  ['retry', 'run a reminder or send now'],
+  ['drop', 'discard a reminder or send, and log what it held'],
+] as const) {
+  work
+    .command(action)
+    .description(description)
+    .argument('<type>', 'the entity type')
+    .argument('<id>', 'the entity id')
+    .argument('<work-id>', 'as troupe work lists it')
+    .action((type: string, id: string, workId: string) =>
+      changeWork(action, { type, id, workId }, work.opts()),
+    )
+}
+
+remote('purge', 'erase everything that is stored for one entity')
+  .argument('<type>', 'the entity type')
+  .argument('<id>', 'the entity id')
+  .action(purge)
 
 remote('node', 'inject a fault into a troupe dev cluster')
   .addArgument(new Argument('<fault>', 'what to do').choices(FAULTS))
@@ -162,5 +201,5 @@ try {
 } catch (error) {
   const { code = 'error' } = Object(error) as { code?: string }
   // The app may have left handles open.
-  process.stderr.write(`${code}: ${explain(error)}\n`, () => process.exit(1))
+  process.stderr.write(printableLines(`${code}: ${explain(error)}\n`), () => process.exit(1))
 }

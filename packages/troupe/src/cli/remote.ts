@@ -7,10 +7,14 @@ import { entityPath, GatewayClient } from '../gateway/http-client.ts'
 import type { ClusterReport, Fault } from '../gateway/reports.ts'
 import { entityClient } from '../handles.ts'
 import { decode, encode } from '../values.ts'
+import { printable, printableLines, tableLines } from './terminal.ts'
 
-interface Options extends CallOptions {
+export interface Connection {
   readonly url: string
   readonly token?: string
+}
+
+interface Options extends Connection, CallOptions {
   readonly json?: boolean
   readonly tag?: string
 }
@@ -46,8 +50,9 @@ export async function call(
     )
   } catch (error) {
     if (!(error instanceof UserError)) throw error
-    console.error(error.message === error.code ? error.code : `${error.code}: ${error.message}`)
-    if (error.details !== undefined) console.error(encode(error.details, 'details'))
+    const text = error.message === error.code ? error.code : `${error.code}: ${error.message}`
+    console.error(printableLines(text))
+    if (error.details !== undefined) console.error(printable(encode(error.details, 'details')))
     process.exitCode = 1
   }
 }
@@ -92,7 +97,7 @@ export async function inspect(
     const ids: string[] = []
     for await (const each of entityClient(client, type).list({ tag: options.tag })) {
       if (options.json) ids.push(each)
-      else console.log(each)
+      else console.log(printable(each))
     }
     return options.json ? printJson(ids) : undefined
   }
@@ -140,23 +145,16 @@ function pendingRow({ name, key, dueAt, everyMs, failures, lastError }: PendingW
   return ['', parts.filter(Boolean).join('  ')]
 }
 
-function clientOf({ url, token }: Options): GatewayClient {
+export function clientOf({ url, token }: Connection): GatewayClient {
   // The reader of a pipe may stop early, as `head` does.
   process.stdout.on('error', () => process.exit())
   return new GatewayClient(url, token)
 }
 
 function printJson(value: unknown): void {
-  console.log(encode(value, 'result', Infinity))
+  console.log(printable(encode(value, 'result', Infinity)))
 }
 
 function printTable(rows: readonly (readonly string[])[]): void {
-  const width = (column: number): number => Math.max(...rows.map((row) => row[column]?.length ?? 0))
-  for (const row of rows)
-    console.log(
-      row
-        .map((cell, i) => cell.padEnd(width(i)))
-        .join('  ')
-        .trimEnd(),
-    )
+  console.log(tableLines(rows.map((row) => row.map(printableLines))).join('\n'))
 }

@@ -11,12 +11,22 @@ import { type EntityContext, EntityType } from '@troupe/sharding'
 import type { Blame } from '../crash-guard/guard.ts'
 import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
+import { CALL_TIMEOUT_MS } from '../handles.ts'
+import { repairEntity } from '../repair/repair-driver.ts'
 import type { Environment } from './environment.ts'
 import { toFailure } from './failure.ts'
 import type { Run, Verdict } from './history/call-history.ts'
 import { type Arrival, Inbox } from './inbox.ts'
 import { inspect } from './inspection.ts'
-import { busy, type Call, type Command, kindOf, NOTHING, type Reply } from './protocol.ts'
+import {
+  busy,
+  type Call,
+  type Command,
+  kindOf,
+  NOTHING,
+  type Repair,
+  type Reply,
+} from './protocol.ts'
 import { qualified } from './record.ts'
 import { MethodRun } from './run-method.ts'
 import { StoredEntity, storeFailure } from './stored-entity.ts'
@@ -68,6 +78,10 @@ class EntityActor implements Worker {
   readonly #context: EntityContext
   #entity: StoredEntity | undefined
   #loading: Promise<StoredEntity> | undefined
+  /** While it is set, nothing is loaded or started. */
+  #repairing: Promise<Reply> | undefined
+  /** A call with a deadline up to this time may have been applied before a purge erased its receipt. */
+  #purgedUntil = 0
   #driver: WorkDriver | undefined
   /** The requests that are being served beside the mailbox. */
   #beside: Promise<unknown> | undefined
@@ -110,6 +124,9 @@ class EntityActor implements Worker {
       case 'Holds':
         this.#report(command.replyTo, (entity) => heldWork(entity, command.work))
         return false
+      case 'Repair':
+        this.#replyBeside(command.replyTo, () => this.#repair(command.repair))
+        return false
       case 'Release':
         this.#work.release(command.keys)
         return false
@@ -129,6 +146,7 @@ class EntityActor implements Worker {
     const isReady =
       entity !== undefined &&
       entity.failure === undefined &&
+      this.#repairing === undefined &&
       !entity.isSaturated &&
       entity.freshAt > arrival.arrivedAt &&
       kindOf(arrival.call) !== 'Send' &&
@@ -219,8 +237,12 @@ class EntityActor implements Worker {
   }
 
   #serveBeside(replyTo: ActorRef<Reply>, serve: (entity: StoredEntity) => Promise<Reply>): void {
+    this.#replyBeside(replyTo, () => this.#load().then(serve))
+  }
+
+  #replyBeside(replyTo: ActorRef<Reply>, serve: () => Promise<Reply>): void {
     const served = async (): Promise<void> => {
-      replyTo.tell(await this.#load().then(serve).catch(storeFailure))
+      replyTo.tell(await serve().catch(storeFailure))
       this.#besideCount--
       this.plan()
     }
@@ -228,7 +250,32 @@ class EntityActor implements Worker {
     this.#beside = Promise.all([this.#beside, detached(served)]).then(() => {})
   }
 
+  async #repair(repair: Repair): Promise<Reply> {
+    if (this.environment.isInSetup) return STARTING
+    if (this.#repairing !== undefined || this.#isOver)
+      return busy('the entity is being repaired or moved')
+    const onPurge = (): void => {
+      this.#purgedUntil = this.environment.timers.now() + CALL_TIMEOUT_MS
+      this.#isTemporary = false
+    }
+    const reply = await (this.#repairing = Promise.allSettled([this.#loading])
+      .then(() => repairEntity(this, this.#entity, repair, onPurge))
+      .catch(storeFailure)
+      .finally(() => (this.#repairing = undefined)))
+    try {
+      const entity = await this.#load()
+      // Corrects the indexes, and keeps an unconfirmed write of the repair from landing later.
+      entity.changed()
+      await entity.durable()
+    } catch (error) {
+      // Work cannot run without the state.
+      if (repair.action === 'Retry') throw error
+    }
+    return reply
+  }
+
   #load(): Promise<StoredEntity> {
+    if (this.#repairing !== undefined) return this.#repairing.then(() => this.#load())
     const before = this.#entity
     if (before !== undefined && before.failure === undefined) return Promise.resolve(before)
     return (this.#loading ??= this.#reload(before).finally(() => (this.#loading = undefined)))
@@ -279,6 +326,8 @@ class EntityActor implements Worker {
     this.inbox.start(arrival)
     const verdict = entity.history.decide(call, now)
     if (verdict !== undefined) return this.#reply(entity, arrival, verdict, now)
+    if (isRerun && call.deadline <= this.#purgedUntil)
+      return this.#reply(entity, arrival, { reply: purged(entity.storeId), needsWrite: false }, now)
     const run = new MethodRun(entity, call, isRerun)
     // Stored work repeats its nested calls as new calls.
     const mayHaveRun = isRerun || call.key?.holder !== undefined
@@ -327,6 +376,11 @@ class EntityActor implements Worker {
 function refusalFor({ name, entity }: MethodRun, { reason }: Blame): Reply {
   const message = `${name} of ${entity} is not run again, because an earlier attempt ${reason}; the entity is unchanged. Fix the method, or move long computations to a worker thread`
   return toFailure(new TroupeError('CALL_ENDS_NODE', message))
+}
+
+function purged(id: string): Reply {
+  const message = `${id} was purged while the call was being retried, so it was not run again; an earlier attempt may have been applied and erased`
+  return toFailure(new TroupeError('CALL_EXPIRED', message))
 }
 
 /** Those of `work` that are the call id of a reminder or send of the entity, encoded. */

@@ -13,9 +13,17 @@ export type Command =
   | { readonly type: 'Holds'; readonly work: readonly string[]; readonly replyTo: ActorRef<Reply> }
   /** The sender has stored that these sends were delivered, and will not repeat them. */
   | { readonly type: 'Release'; readonly keys: readonly string[] }
+  /** From an operator. 0.2.0 does not reply. */
+  | { readonly type: 'Repair'; readonly repair: Repair; readonly replyTo: ActorRef<Reply> }
   /** From the entity to itself: the turn of its stored work has come. */
   | { readonly type: 'Work' }
   | { readonly type: 'Stop' }
+
+/** Each names exactly what it applies to, so a repeated or delayed one does no harm. */
+export type Repair =
+  | { readonly action: 'Retry' | 'Drop'; readonly workId: string }
+  /** `generation` is that of the stored record. */
+  | { readonly action: 'Purge'; readonly generation: number }
 
 export interface Call {
   /** `Deliver` carries numbered sends. 0.2.0 ignores it, because it could not recognize their repeats. */

@@ -44,6 +44,8 @@ export interface Retried {
   readonly dueAt: number
   readonly failures?: number | undefined
   readonly lastError?: string | undefined
+  /** Of a send: when its first attempt failed. 0.2.0 does not set it. */
+  readonly since?: number | undefined
 }
 
 export interface Reminder extends Retried {
@@ -152,7 +154,8 @@ export function encodeRecord(record: EntityRecord, version: number): Encoded {
   let text = `{"troupe":${hasRows(record) ? 2 : 1}`
   for (const name in record) {
     const value = record[name as keyof EntityRecord]
-    if (value !== undefined && name !== 'state') text += `,"${name}":${JSON.stringify(value)}`
+    if (value !== undefined && name !== 'state' && name !== 'troupe')
+      text += `,"${name}":${JSON.stringify(value)}`
   }
   return {
     bytes: Buffer.from(`${text}${state === undefined ? '' : `,"state":${state}`}}`),

@@ -4,8 +4,8 @@ import { TroupeError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
 import { toFailure } from './failure.ts'
 import type { Run } from './history/call-history.ts'
-import { kindOf, NOTHING, type Reply } from './protocol.ts'
-import type { StoredEntity } from './stored-entity.ts'
+import { busy, kindOf, NOTHING, type Reply } from './protocol.ts'
+import type { Running, StoredEntity } from './stored-entity.ts'
 import { type Cause, isReminder, Transaction } from './transaction.ts'
 import { validate } from './validation.ts'
 
@@ -56,13 +56,16 @@ export class MethodRun implements Execution {
     }
     const entity = this.#entity
     const { environment, definition } = entity.owner
-    const running = {
-      name: this.name,
-      startedAt: entity.now(),
-      abort: (reason: string) => self.abort(reason),
-    }
-    entity.running = running
     return new Promise((resolve) => {
+      const running: Running = (entity.running = {
+        name: this.name,
+        startedAt: entity.now(),
+        abort: (reason) => self.abort(reason),
+        interrupt(reason) {
+          self.end(reason)
+          end(() => ({ reply: busy(reason), hasChanged: false }))
+        },
+      })
       const end = (settle: Settle | Promise<Settle>): void => {
         if (entity.running === running) entity.running = undefined
         cancel()

@@ -1,6 +1,8 @@
 import { type ActorRef, type Logger, reasonOf } from '@troupe/actor'
 import { detached } from '@troupe/actor/spi'
 import {
+  type Loaded,
+  type Persistence,
   PersistenceError,
   type Row,
   type RowChange,
@@ -48,6 +50,8 @@ export interface Running {
   readonly startedAt: number
   /** Its changes can no longer be committed. */
   abort(reason: string): void
+  /** Ends its turn without waiting for it. A caller tries again. */
+  interrupt(reason: string): void
 }
 
 /** Called without an argument when the changes are durable, else with the reply for their callers. */
@@ -96,15 +100,9 @@ export class StoredEntity {
 
   /** Rejects with a TroupeError if the stored data cannot be used, and with another error if a retry may help. */
   static async load(owner: Owner, isReload: boolean): Promise<StoredEntity> {
-    const { persistence, mayUseRows } = owner.environment
+    const { persistence } = owner.environment
     const id = qualified(owner.definition.name, owner.id)
-    // An owner on 0.2.0 knows only the fence of each id.
-    const fence = persistence.hasRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
-    const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
-    if (loaded.type === 'Fenced') {
-      owner.fenced(loaded.epoch)
-      throw new Error(`${id} has moved to another node`)
-    }
+    const loaded = await claim(owner)
     const { state, revision } = loaded
     const record: Upgraded = state ? readable(id, () => upgrade(owner.definition, state, id)) : {}
     const events: Stored[] = []
@@ -279,17 +277,7 @@ export class StoredEntity {
   /** One page is read at a time, so the caller has to check whether it still needs this one. */
   readReminderPage(page: Page): Promise<unknown> {
     const { persistence } = this.owner.environment
-    const { from, to, limit } = page
-    const read = async (): Promise<[readonly Row[], readonly (Uint8Array | undefined)[]]> => {
-      const index = await persistence.rowRange(this.storeId, {
-        from,
-        to,
-        limit,
-        bytesMax: PAGE_BYTES,
-      })
-      const keys = readable(this.storeId, () => reminderKeys(index))
-      return [index, keys.length === 0 ? [] : await persistence.getRows(this.storeId, keys)]
-    }
+    const read = (): Promise<IndexPage> => readIndexPage(persistence, this.storeId, page)
     return (this.#readingReminders ??= this.#read(read, (rows) =>
       this.reminders.read(page, ...rows),
     ).finally(() => (this.#readingReminders = undefined)))
@@ -363,16 +351,11 @@ export class StoredEntity {
     if (failed !== undefined || this.outbox.needsWrite) this.changed()
   }
 
-  async #allRows({ from, to }: KeyRange): Promise<Row[]> {
-    const { persistence } = this.owner.environment
+  async #allRows(range: KeyRange): Promise<Row[]> {
     const rows: Row[] = []
-    for (let range = { from, to, limit: PAGE, bytesMax: PAGE_BYTES }; ;) {
-      const page = await persistence.rowRange(this.storeId, range)
-      const last = page.at(-1)
-      if (last === undefined) return rows
+    for await (const page of rowPages(this.owner.environment.persistence, this.storeId, range))
       rows.push(...page)
-      range = { ...range, from: `${last.key}\0` }
-    }
+    return rows
   }
 
   async #read<T, R>(read: () => Promise<T>, use: (value: T) => R): Promise<R | undefined> {
@@ -492,8 +475,47 @@ export class StoredEntity {
   }
 }
 
+/** Fences earlier owners, and returns what is stored. */
+export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
+  const { persistence, mayUseRows } = owner.environment
+  const id = qualified(owner.definition.name, owner.id)
+  // An owner on 0.2.0 knows only the fence of each id.
+  const fence = persistence.hasRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
+  const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
+  if (loaded.type === 'Loaded') return loaded
+  owner.fenced(loaded.epoch)
+  throw new Error(`${id} has moved to another node`)
+}
+
+export async function* rowPages(
+  persistence: Persistence,
+  id: string,
+  { from, to }: KeyRange,
+): AsyncGenerator<readonly Row[]> {
+  for (let range = { from, to, limit: PAGE, bytesMax: PAGE_BYTES }; ;) {
+    const page = await persistence.rowRange(id, range)
+    const last = page.at(-1)
+    if (last === undefined) return
+    yield page
+    range = { ...range, from: `${last.key}\0` }
+  }
+}
+
+/** Entries of the index of reminders, and the rows that they point to. */
+type IndexPage = [index: readonly Row[], values: readonly (Uint8Array | undefined)[]]
+
+export async function readIndexPage(
+  persistence: Persistence,
+  id: string,
+  { from, to, limit }: Page,
+): Promise<IndexPage> {
+  const index = await persistence.rowRange(id, { from, to, limit, bytesMax: PAGE_BYTES })
+  const keys = readable(id, () => reminderKeys(index))
+  return [index, keys.length === 0 ? [] : await persistence.getRows(id, keys)]
+}
+
 /** One fence in the store covers the absent entities of a shard. */
-function groupOf({ definition, shard }: Owner): string {
+export function groupOf({ definition, shard }: Owner): string {
   return qualified(definition.name, String(shard))
 }
 
@@ -518,7 +540,7 @@ interface Unmigrated {
 
 type Upgraded = EntityRecord & { readonly unmigrated?: Unmigrated }
 
-function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
+export function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   const { version, migrate } = definition
   if (stored.version > version) {
     throw new TroupeError(
@@ -534,7 +556,7 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   return { ...record, state: encode(state, 'migrated state', STATE_BYTES_MAX), unmigrated }
 }
 
-function readable<T>(id: string, read: () => T): T {
+export function readable<T>(id: string, read: () => T): T {
   try {
     return read()
   } catch (cause) {

@@ -8,13 +8,14 @@ import { type Attempt, checkDeadline } from '../attempt.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
+import { addRepairRoutes } from '../repair/http-routes.ts'
 import { checkEncodable, decode, encode, VALUE_BYTES_MAX } from '../values.ts'
 import { dashboardFile } from './dashboard-file.ts'
 import { idOf } from './http-ids.ts'
 import { type ClusterReport, type Fault, FAULTS, type NodeAnswer, type Query } from './reports.ts'
 
 /** What the routes serve: one node, or the launcher in front of several. */
-export interface Backend extends Pick<RunningNode, 'call' | 'ids' | 'inspect'> {
+export interface Backend extends Pick<RunningNode, 'call' | 'ids' | 'inspect' | 'repair'> {
   isReady(): boolean
   /** The wall clock that deadlines refer to. */
   now(): number
@@ -81,6 +82,7 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   })
   addEntityRoutes(routes, backend)
   addClusterRoutes(routes, backend)
+  addRepairRoutes(routes, async (c, request) => reply(c, await backend.repair(request)))
   return getRequestListener(routes.fetch, { overrideGlobalObjects: false })
 }
 
@@ -273,6 +275,7 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   UNKNOWN_ENTITY: 404,
   UNKNOWN_METHOD: 404,
   IDEMPOTENCY_KEY_REUSED: 409,
+  REPAIR_REFUSED: 409,
   VALUE_TOO_LARGE: 413,
   MAILBOX_FULL: 429,
   OUTBOX_FULL: 429,

@@ -48,6 +48,7 @@ export async function serveNode(
     call: (...args) => started().node.call(...args),
     ids: (...args) => started().node.ids(...args),
     inspect: (...args) => started().node.inspect(...args),
+    repair: (request) => started().node.repair(request),
     gather: (query) => started().monitor.gather(query),
     metrics: () => started().metrics(),
     logError: (fields, phrase) => served?.node.system.log.error(fields, phrase),
@@ -89,7 +90,7 @@ export async function serveNode(
 }
 
 /** Loads prom-client at the first scrape. Includes its default registry, where apps add their own series. */
-function metricsOf({ system, name }: RunningNode): () => Promise<string> {
+function metricsOf({ system, name, workGauges }: RunningNode): () => Promise<string> {
   const create = async (): Promise<{ metrics(): Promise<string> }> => {
     const { Registry, collectDefaultMetrics, register: shared } = await import('prom-client')
     const { registerActorMetrics } = await import('@troupe/actor/prometheus')
@@ -107,7 +108,10 @@ function metricsOf({ system, name }: RunningNode): () => Promise<string> {
     }
   }
   let registry: ReturnType<typeof create> | undefined
-  return async () => (await (registry ??= create())).metrics()
+  return async () => {
+    await workGauges.refresh()
+    return (await (registry ??= create())).metrics()
+  }
 }
 
 const noRoutes: HttpListener = ({ url }, response) => {

@@ -28,6 +28,9 @@ import { Caller } from '../entity/caller.ts'
 import { AppMetrics } from '../entity/metrics.ts'
 import { Scheduler } from '../entity/work/scheduler.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
+import { RepairTools } from '../repair/repair-tools.ts'
+import type { RepairRequest } from '../repair/reports.ts'
+import { WorkGauges } from '../repair/work-gauges.ts'
 import { Timers } from '../timers.ts'
 
 /** Link limits under which the largest call fits into one message. */
@@ -72,6 +75,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly hasDueIndex: boolean
   readonly timers: Timers
   readonly metrics: AppMetrics
+  readonly workGauges: WorkGauges
   readonly caller: Caller
   readonly guard: CrashGuard
   readonly deps: Record<string, unknown> = {}
@@ -113,6 +117,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.metrics = new AppMetrics(system, this.workLimit)
     this.caller = new Caller(system, this.timers, this.metrics)
     this.guard = guard ?? NO_GUARD
+    this.workGauges = new WorkGauges(this)
   }
 
   /** Ends the setup: from now on the node takes its share of the shards. */
@@ -182,6 +187,10 @@ export class RunningNode implements AppNode, Environment, Transport {
     throw reply.type === 'Retry'
       ? new TroupeError('STATE_UNREADABLE', reply.reason)
       : toError(reply)
+  }
+
+  repair(request: RepairRequest): Promise<unknown> {
+    return new RepairTools(this).serve(request)
   }
 
   async stop(): Promise<void> {

@@ -2,7 +2,7 @@ import type { EntityRecord, Retried, Suspect } from '../record.ts'
 
 /** Exponential backoff from 1 second to 5 minutes. `jitter`, from 0 to 1, takes up to a quarter off. */
 export function backoffMs(failures: number, jitter: number): number {
-  return Math.round(Math.min(500 * 2 ** failures, 300_000) * (1 - jitter / 4))
+  return Math.round(Math.min(500 * 2 ** failures, BACKOFF_MS_MAX) * (1 - jitter / 4))
 }
 
 /** `work` after a failed attempt. */
@@ -101,9 +101,10 @@ export class Attempts {
   }
 }
 
+export const BACKOFF_MS_MAX = 300_000
 /** What a first report of the crash guard counts as: a pause of about four minutes. */
 const BLAMED_CRASHES = 4
-const PAUSE_MS_MAX = 6 * 3_600_000
+export const PAUSE_MS_MAX: number = 6 * 3_600_000
 /** A suspect that does not come up for this long was cancelled. */
 const KEPT_MS = 24 * 3_600_000
 const SUSPECTS_MAX = 64

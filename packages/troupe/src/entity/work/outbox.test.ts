@@ -154,7 +154,15 @@ it('stores a few sends, and any number without rows, in the format of 0.2.0', ()
   expect(JSON.parse(Buffer.from(encodeRecord(sender.store.record, 1).bytes).toString())).toEqual({
     troupe: 1,
     outbox: [
-      { ...send, callId: 'id1', args: '1', dueAt: START + 1_000, failures: 1, lastError: 'no' },
+      {
+        ...send,
+        callId: 'id1',
+        args: '1',
+        dueAt: START + 1_000,
+        failures: 1,
+        lastError: 'no',
+        since: 1_700_000_000_000,
+      },
       { ...send, callId: 'id2', args: '2', dueAt: 0 },
     ],
   })

@@ -67,10 +67,10 @@ export class Outbox {
   #writingReleases: Release[] = []
 
   constructor({ outbox = [], sendRows }: EntityRecord, now: number) {
-    for (const { type, id, callId, method, args, trace, dueAt, failures, lastError } of outbox) {
+    for (const { type, id, callId, method, args, trace, ...retry } of outbox) {
       const parcel = this.#append(this.#queueOf({ type, id }), { callId, method, args, trace })
       parcel.isInherited = true
-      if (parcel.sends.length === 1) parcel.retry = { dueAt, failures, lastError }
+      if (parcel.sends.length === 1) parcel.retry = retry
     }
     if (sendRows !== undefined) {
       this.#unread = sendRows
@@ -208,7 +208,8 @@ export class Outbox {
       return UNTRIED
     }
     if (failure !== undefined) {
-      first.retry = afterFailure(first.retry, failure.reason, now, failure.jitter)
+      const { since = now } = first.retry
+      first.retry = { ...afterFailure(first.retry, failure.reason, now, failure.jitter), since }
       first.isInherited = false
       this.#dirty?.add(first)
     }
@@ -413,7 +414,7 @@ export function checkOutboxSize(count: number, characters: number, entity: strin
 /** More sends than these become rows. */
 export const INLINE_SENDS_MAX = 64
 const INLINE_CHARACTERS_MAX = 64 * 1024
-const SEND_ROWS = rowsOf('s')
+export const SEND_ROWS: KeyRange = rowsOf('s')
 const SENDS_MAX = 10_000
 const CHARACTERS_MAX = 8 * 1024 * 1024
 const PARCEL_SIZE_MAX = 32 * 1024

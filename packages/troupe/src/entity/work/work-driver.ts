@@ -234,6 +234,7 @@ export class WorkDriver {
           if (failure?.type === 'Failure') this.#refused.set(callId, failure.message)
         })
       }
+      if (entity.failure !== undefined) return
       reason = reply.type === 'Retry' ? reply.reason : reply.message
     }
     if (isRisky && postponed === undefined) entity.attempts.end(callId, false)

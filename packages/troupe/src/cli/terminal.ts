@@ -1,0 +1,25 @@
+/** Output that may hold users' text. None of it can move the cursor, set a title or reorder a line. */
+
+/** Writes control characters as `\uXXXX`. Compact JSON stays valid and keeps its meaning. */
+export function printable(text: string): string {
+  return text.replaceAll(
+    /[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+}
+
+export function printableLines(text: string): string {
+  return text.split('\n').map(printable).join('\n')
+}
+
+/** Aligns columns. `widths` holds those of earlier rows of the table, and is updated. */
+export function tableLines(rows: readonly (readonly string[])[], widths: number[] = []): string[] {
+  for (const row of rows)
+    for (const [i, cell] of row.entries()) widths[i] = Math.max(widths[i] ?? 0, cell.length)
+  return rows.map((row) =>
+    row
+      .map((cell, i) => cell.padEnd(widths[i] as number))
+      .join('  ')
+      .trimEnd(),
+  )
+}

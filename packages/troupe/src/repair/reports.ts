@@ -1,0 +1,82 @@
+/** What the repair tools ask of a node, and what it replies. Plain JSON. */
+
+export type RepairRequest =
+  | { readonly action: 'List'; readonly query: WorkQuery }
+  | ({ readonly type: string; readonly id: string } & (
+      | { readonly action: 'Retry' | 'Drop'; readonly workId: string }
+      | { readonly action: 'Purge'; readonly generation: number }
+      | { readonly action: 'Record' }
+      | { readonly action: 'Rows'; readonly after: string | undefined }
+      | { readonly action: 'Events'; readonly after: number }
+    ))
+
+export interface WorkQuery {
+  readonly type?: string | undefined
+  readonly isFailing: boolean
+  /** `next` of the previous page. */
+  readonly after?: WorkCursor | undefined
+}
+
+export interface WorkCursor {
+  readonly id: string
+  readonly dueAt: number
+}
+
+export interface WorkPage {
+  readonly work: readonly WorkItem[]
+  /** Entities with work of which a part or all cannot be listed. */
+  readonly unreadable: readonly Unreadable[]
+  /** Null after the last page. A page before that may be empty. */
+  readonly next: WorkCursor | null
+}
+
+/** A stored reminder or send. */
+export interface WorkItem {
+  readonly type: string
+  readonly id: string
+  /** Names one occurrence of a reminder, or one send, and never another. */
+  readonly workId: string
+  readonly kind: 'reminder' | 'send'
+  /** The reminder, or the method of the send. */
+  readonly name: string
+  /** The key of the reminder, or `TYPE/ID` of the send's target. */
+  readonly key: string
+  /** Attempts that have failed. */
+  readonly attempts: number
+  /** The next attempt, in milliseconds since 1970. */
+  readonly dueAt: number
+  /** When a reminder first fell due, or a send first failed. */
+  readonly since: number
+  readonly lastError: string | null
+}
+
+export interface Unreadable {
+  readonly type: string
+  readonly id: string
+  readonly reason: string
+}
+
+/** Stored bytes: valid JSON as it is, other text, or anything else. */
+export type RawBytes =
+  | { readonly json: string }
+  | { readonly text: string }
+  | { readonly base64: string }
+
+export interface RawRecord {
+  /** The name of the type in the store. */
+  readonly type: string
+  readonly revision: number
+  /** Differs from that of an entity that had this id and was erased. */
+  readonly generation: number
+  readonly version: number | null
+  readonly tags: readonly string[]
+  readonly record: RawBytes | null
+}
+
+/** A row by its key, or an event by its revision. An empty page is the last. */
+export type RawPage = readonly (readonly [key: string | number, value: RawBytes])[]
+
+export interface Repaired {
+  /** False if there was nothing left to do: an earlier request did it, or the work has finished. */
+  readonly isApplied: boolean
+}

@@ -1,0 +1,96 @@
+import { detached, type Figure, MetricSources } from '@troupe/actor/spi'
+import type { Environment } from '../entity/environment.ts'
+import { BACKOFF_MS_MAX, PAUSE_MS_MAX } from '../entity/work/attempts.ts'
+import type { WorkCursor } from './reports.ts'
+import { listWork } from './work-reader.ts'
+
+interface Census {
+  due: number
+  failing: number
+  /** When the oldest of the due work fell due; Infinity without any. */
+  since: number
+}
+
+/**
+ * The depth and age of the stored work of the whole cluster. The store is read only while the metrics are scraped,
+ * and for at most a twentieth of the time.
+ */
+export class WorkGauges {
+  readonly #environment: Environment
+  #latest: Counted
+  #counting: Promise<void> | undefined
+  #notBefore = 0
+
+  constructor(environment: Environment) {
+    this.#environment = environment
+    const counts = (): Counted => (void this.#start(), this.#latest)
+    MetricSources.get(environment.system).add({ counts, figures: FIGURES })
+  }
+
+  /** Waits briefly for a new count, if one is due. */
+  async refresh(): Promise<void> {
+    const counting = this.#start()
+    if (counting !== undefined)
+      await Promise.race([counting, this.#environment.timers.sleep(WAIT_MS)])
+  }
+
+  #start(): Promise<void> | undefined {
+    const { timers, persistence, caller } = this.#environment
+    const startedAt = timers.elapsed()
+    if (startedAt < this.#notBefore || !persistence.canPeek || caller.types.size === 0)
+      return undefined
+    // Persistence reports a failing store. The last count stands meanwhile.
+    return (this.#counting ??= detached(() => this.#count())
+      .catch(() => {})
+      .then(() => {
+        this.#counting = undefined
+        this.#notBefore = startedAt + Math.max(EVERY_MS, 20 * (timers.elapsed() - startedAt))
+      }))
+  }
+
+  async #count(): Promise<void> {
+    const { timers } = this.#environment
+    const at = timers.now()
+    const census: Census = { due: 0, failing: 0, since: Infinity }
+    let after: WorkCursor | undefined
+    // Only work that has ended nodes waits for longer than the backoff, among reminders that are far off.
+    for (let farPages = 0; farPages <= FAR_PAGES_MAX && !timers.isStopped;) {
+      const page = await listWork(this.#environment, { isFailing: false, after }, at + PAUSE_MS_MAX)
+      census.failing += page.unreadable.length
+      for (const { kind, attempts, dueAt, since } of page.work) {
+        if (attempts === 0 && kind === 'reminder' && dueAt > at) continue
+        census.due++
+        if (attempts > 0) census.failing++
+        census.since = Math.min(census.since, since)
+      }
+      if (page.next === null) break
+      after = page.next
+      if (after.dueAt > at + BACKOFF_MS_MAX) farPages++
+    }
+    this.#latest = { ...census, at }
+  }
+}
+
+type Counted = (Census & { readonly at: number }) | undefined
+
+const FIGURES: readonly Figure<Counted>[] = [
+  [
+    'app_stored_work_due',
+    'Undelivered sends, and reminders that are due or wait for a retry, in the whole cluster.',
+    (c) => c?.due,
+  ],
+  [
+    'app_stored_work_failing',
+    'Reminders and sends whose last attempt failed, and unreadable records with work, in the whole cluster.',
+    (c) => c?.failing,
+  ],
+  [
+    'app_stored_work_age_seconds',
+    'How long the oldest due reminder or send has been waiting, in the whole cluster.',
+    (c) => c && Math.max(c.at - c.since, 0) / 1e3,
+  ],
+]
+
+const EVERY_MS = 5_000
+const WAIT_MS = 1_000
+const FAR_PAGES_MAX = 10

@@ -1,0 +1,123 @@
+/** Reads stored work from the store. It activates no entity and moves no fence. */
+import { reasonOf } from '@troupe/actor'
+import type { Due, Stored } from '@troupe/persistence'
+import type { Environment } from '../entity/environment.ts'
+import { decodeRecord, DUE_TAG, type EntityRecord, unqualified } from '../entity/record.ts'
+import { readable, rowPages, upgrade } from '../entity/stored-entity.ts'
+import { PAUSE_MS_MAX } from '../entity/work/attempts.ts'
+import { SEND_ROWS } from '../entity/work/outbox.ts'
+import { REMINDER_ROWS } from '../entity/work/reminders.ts'
+import { decode } from '../values.ts'
+import type { Unreadable, WorkItem, WorkPage, WorkQuery } from './reports.ts'
+import { WorkItems } from './work-items.ts'
+
+export interface EntityWork {
+  readonly items: readonly WorkItem[]
+  /** Why some or all are missing. */
+  readonly damage: string | undefined
+}
+
+/** Entities in the order of their next work, each with all of its work. A page is bounded in size and time. */
+export async function listWork(
+  environment: Environment,
+  query: WorkQuery,
+  // No attempt is postponed for longer. The rest allows for clock skew.
+  until: number = query.isFailing
+    ? environment.timers.now() + PAUSE_MS_MAX + 60_000
+    : Number.MAX_SAFE_INTEGER,
+): Promise<WorkPage> {
+  const { timers } = environment
+  const startedAt = timers.elapsed()
+  const work: WorkItem[] = []
+  const unreadable: Unreadable[] = []
+  const index = await dueEntities(environment, until, query.after)
+  const wanted = index.filter(
+    ({ id }) => (query.type ?? unqualified(id).type) === unqualified(id).type,
+  )
+  for (let i = 0; i < wanted.length; i += READS_MAX) {
+    const entries = wanted.slice(i, i + READS_MAX)
+    const found = await Promise.all(entries.map((entry) => readWork(environment, entry)))
+    for (const [n, { items, damage }] of found.entries()) {
+      for (const item of items) if (item.attempts > 0 || !query.isFailing) work.push(item)
+      if (damage !== undefined)
+        unreadable.push({ ...unqualified((entries[n] as Due).id), reason: damage })
+    }
+    const isFull = work.length >= PAGE_ITEMS || timers.elapsed() - startedAt >= PAGE_MS
+    if (isFull) return { work, unreadable, next: entries.at(-1) as Due }
+  }
+  return { work, unreadable, next: index[INDEX_PAGE - 1] ?? null }
+}
+
+/** Rejects only if the store fails. */
+export async function readWork(environment: Environment, { id, dueAt }: Due): Promise<EntityWork> {
+  const { persistence, timers } = environment
+  const { state } = await persistence.peek(id)
+  if (state === undefined) return { items: [], damage: undefined }
+  let damage: string | undefined
+  const tolerate = (read: () => void): void => {
+    try {
+      readable(id, read)
+    } catch (error) {
+      damage ??= reasonOf(error).slice(0, REASON_MAX)
+    }
+  }
+  let record: EntityRecord = {}
+  tolerate(() => (record = decodeRecord(state, id)))
+  const now = timers.now()
+  const items = new WorkItems(unqualified(id), record, Math.min(dueAt || now, now))
+  tolerate(() => record.reminders?.forEach((each) => tolerate(() => items.addReminder(each))))
+  if (record.reminderRows !== undefined) {
+    for await (const page of rowPages(persistence, id, REMINDER_ROWS))
+      for (const row of page) tolerate(() => items.addReminderRow(row))
+  }
+  items.all.sort((a, b) => a.dueAt - b.dueAt)
+  tolerate(() => record.outbox?.forEach((each) => tolerate(() => items.addSend(each))))
+  if (record.sendRows !== undefined) {
+    for await (const page of rowPages(persistence, id, SEND_ROWS))
+      for (const row of page) tolerate(() => items.addSendRow(row))
+  }
+  // A failed load counts as an attempt, but the entity cannot store that.
+  const isDue = (item: WorkItem): boolean => item.dueAt <= now
+  const lastError = items.all.some(isDue) ? whyNotLoaded(environment, id, state, record) : undefined
+  if (lastError === undefined) return { items: items.all, damage }
+  const failed = (item: WorkItem): WorkItem => ({ ...item, attempts: item.attempts + 1, lastError })
+  return { items: items.all.map((item) => (isDue(item) ? failed(item) : item)), damage }
+}
+
+async function dueEntities(
+  { persistence, hasDueIndex }: Environment,
+  until: number,
+  after: Due | undefined,
+): Promise<readonly Due[]> {
+  if (hasDueIndex) return await persistence.due({ until, after, limit: INDEX_PAGE })
+  const query = { tag: DUE_TAG, limit: INDEX_PAGE, ...(after && { after: after.id }) }
+  return (await persistence.ids(query)).map((id) => ({ id, dueAt: 0 }))
+}
+
+/** Undefined if this node could load the state. */
+function whyNotLoaded(
+  { caller }: Environment,
+  id: string,
+  stored: Stored,
+  record: EntityRecord,
+): string | undefined {
+  try {
+    const { definition } = caller.type(unqualified(id).type)
+    readable(id, () => {
+      const { state } =
+        stored.version === definition.version ? record : upgrade(definition, stored, id)
+      const value = state === undefined ? state : decode(state)
+      if (state !== undefined) definition.tags?.(value)
+    })
+    return undefined
+  } catch (error) {
+    return reasonOf(error).slice(0, REASON_MAX)
+  }
+}
+
+const INDEX_PAGE = 1_000
+/** Leaves most connections of a pool to calls. */
+const READS_MAX = 4
+const PAGE_ITEMS = 500
+const PAGE_MS = 2_000
+const REASON_MAX = 300
