@@ -23,6 +23,7 @@ import {
 } from '../compat/shop.ts'
 import { root } from '../repo/repository.ts'
 import { postgresPrograms } from './postgres-server.ts'
+import { succeed } from './troupe-command.ts'
 
 const programs = postgresPrograms()
 const POLL = { timeout: 50_000 }
@@ -34,6 +35,17 @@ describe.each(APP_RELEASES)('release %s', (release) => {
   it.skipIf(programs === undefined)(
     'left an app in PostgreSQL that continues after a crash',
     async () => expectAppContinues(await restore(release, 'app', programs as string)),
+  )
+
+  it.skipIf(programs === undefined)(
+    'left an app that continues after export and import',
+    async () => {
+      const { url, ...fixture } = await restore(release, 'app', programs as string)
+      const troupe = [process.execPath, join(root, 'packages/troupe/bin/troupe.js')]
+      await succeed(fixture.folder, [...troupe, 'export', '--store', url, '--out', 'shop.jsonl'])
+      await succeed(fixture.folder, [...troupe, 'import', '--store', 'store', 'shop.jsonl'])
+      await expectAppContinues(fixture, { hasLease: false })
+    },
   )
 
   it('left an ad server folder whose catalog, spend and click links hold', async () => {
@@ -49,12 +61,12 @@ describe.each(APP_RELEASES)('release %s', (release) => {
   })
 })
 
-async function expectAppContinues({
-  expected,
-  ...where
-}: ReturnType<typeof unpack> & { url?: string }) {
+async function expectAppContinues(
+  { expected, ...where }: ReturnType<typeof unpack> & { url?: string },
+  { hasLease = true } = {},
+) {
   const place = { ...where, ageMs: Date.now() - expected.recordedAt - 60_000 }
-  await expectLeaseHeld(place)
+  if (hasLease) await expectLeaseHeld(place)
   await expect(startShop(place, { name: 'other' })).rejects.toThrow('belongs to the app "shop"')
   const shop = await startShop(place)
   onTestFinished(() => shop.stop())

@@ -32,8 +32,12 @@ export function textOfKey(bytes: Buffer): string {
 
 /** Decodes a key `[time, id]`. */
 export function timeAndIdOfKey(bytes: Buffer): [time: number, id: string] {
-  const time = bufferToKeyValue(Buffer.from(bytes.subarray(0, NUMBER_BYTES))) as number
-  return [time, textOfKey(bytes.subarray(NUMBER_BYTES + 1))]
+  return [numberOfKey(bytes), textOfKey(bytes.subarray(NUMBER_BYTES + 1))]
+}
+
+/** Decodes a number that starts a key. */
+export function numberOfKey(bytes: Buffer): number {
+  return bufferToKeyValue(Buffer.from(bytes.subarray(0, NUMBER_BYTES))) as number
 }
 
 /** Starts the keys of an entity's rows. A hash, because an id and a key together can exceed LMDB's limit. */
@@ -54,6 +58,8 @@ function isEscaped(bytes: Buffer): boolean {
   return true
 }
 
+/** Keys of LMDB have at most 1,978 bytes, and a character up to three. */
+export const KEY_LENGTH_MAX = 650
 export const ROW_PREFIX_BYTES = 32
 const NUMBER_BYTES = 9
 const ESCAPE = 4

@@ -14,12 +14,14 @@ import { PersistenceError } from './errors.ts'
 import {
   boundOf,
   encodedKey,
+  KEY_LENGTH_MAX,
   prefixOf,
   ROW_PREFIX_BYTES,
   rowPrefixOf,
   textOfKey,
   timeAndIdOfKey,
 } from './lmdb-keys.ts'
+import { BASE_VERSION, checkVersions, LAYOUT, VERSION } from './lmdb-layout.ts'
 import { type Claim, MODE, openTables, type Tables } from './lmdb-tables.ts'
 import { LmdbWriter, unpack } from './lmdb-writer.ts'
 import { checkBounds, isRowKey, pageOf, refusalOf } from './rows.ts'
@@ -322,18 +324,11 @@ function migrate(root: RootDatabase): Format {
   const meta = root.openDB<Partial<Format>, string>({ name: 'meta', encoding: 'json' })
   const found = meta.get('format') as Format | undefined
   const extended = meta.get('extended-format')
-  if (found !== undefined && found.version !== BASE_VERSION) throw newerFormat(found.version)
-  if (extended !== undefined && extended.version !== VERSION) throw newerFormat(extended.version)
+  checkVersions(found?.version, extended?.version)
   const format = found ?? { version: BASE_VERSION, identity: randomUUID() }
   if (found === undefined) meta.putSync('format', format)
   if (extended === undefined) meta.putSync('extended-format', { version: VERSION })
   return format
-}
-
-function newerFormat(version: number | undefined): Error {
-  return new Error(
-    `it has format version ${version}, newer than version ${VERSION} of this release, and was left unchanged; run a newer release`,
-  )
 }
 
 function checkKey(id: string): void {
@@ -351,9 +346,11 @@ function notOpen(): PersistenceError {
   )
 }
 
-const VERSION = 3
-/** The oldest version whose readers can still use the file. */
-const BASE_VERSION = 2
-/** Keys of LMDB have at most 1,978 bytes, and a character up to three. */
-const KEY_LENGTH_MAX = 650
 const LONG_GROUP = `the name of a group in LMDB has at most ${KEY_LENGTH_MAX} characters`
+
+/**
+ * The layout of the file, for `troupe export` and `troupe import`.
+ *
+ * @internal
+ */
+export const lmdbLayout: typeof LAYOUT = LAYOUT

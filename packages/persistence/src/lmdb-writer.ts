@@ -193,6 +193,15 @@ class Records {
   }
 }
 
+/** The inverse of `unpack`. */
+export function pack({ bytes, version, revision }: Stored): Uint8Array {
+  const packed = Buffer.allocUnsafe(HEADER_BYTES + bytes.length)
+  packed.writeUInt32BE(version)
+  packed.writeDoubleBE(revision, 4)
+  packed.set(bytes, HEADER_BYTES)
+  return packed
+}
+
 /** A stored record: the version, the revision, the bytes. */
 export function unpack(packed: Uint8Array): Stored {
   const view = new DataView(packed.buffer, packed.byteOffset)

@@ -115,6 +115,22 @@ program
   .option('--rename-app <name>', 'hand the store over to the app with this name')
   .action(async (options) => (await import('./migrate.ts')).migrate(options))
 
+program
+  .command('export')
+  .description('write a snapshot of a store to a file, also while nodes run')
+  .addOption(fromEnv('--store <store>', 'a folder or a PostgreSQL URL').makeOptionMandatory())
+  .addOption(new Option('--out <file>', 'the file to write, as JSON Lines').makeOptionMandatory())
+  .action(async (options) => (await import('./transfer.ts')).exportCommand(options))
+
+program
+  .command('import')
+  .description('fill an empty store from a file of troupe export')
+  .argument('<file>', 'the export file')
+  .addOption(fromEnv('--store <store>', 'a folder or a PostgreSQL URL').makeOptionMandatory())
+  .action(async (file: string, options) =>
+    (await import('./transfer.ts')).importCommand(file, options),
+  )
+
 remote('call', 'call a method and print its result as JSON')
   .argument('<type>', 'the entity type')
   .argument('<id>', 'the entity id')

@@ -28,6 +28,7 @@ export interface StoredRecord {
 export async function checkOwner(records: Records, app: string): Promise<boolean> {
   const owner = (await records.read(APP))?.value
   if (owner === undefined || owner === app) return owner === app
+  refuseUnfinishedImport(records, owner)
   throw new TroupeError(
     'START_FAILED',
     `the store (${records.place}) belongs to the app ${JSON.stringify(owner)}, not to ${JSON.stringify(app)}; give each app its own database or folder, or after a rename stop all nodes and run troupe migrate --rename-app ${app}`,
@@ -40,11 +41,24 @@ export async function claim(records: Records, app: string): Promise<void> {
 }
 
 export async function renameApp(records: Records, app: string): Promise<void> {
-  if (!(await records.swap(APP, (await records.read(APP))?.version ?? 0, app)))
+  const { version = 0, value } = (await records.read(APP)) ?? {}
+  refuseUnfinishedImport(records, value)
+  if (!(await records.swap(APP, version, app)))
     throw new Error('another process has just changed the name of the app; try again')
 }
 
-const APP = 'app'
+function refuseUnfinishedImport({ place }: Records, owner: string | undefined): void {
+  if (owner !== UNFINISHED_IMPORT) return
+  throw new TroupeError(
+    'START_FAILED',
+    `an import into the store (${place}) has not finished; wait for it, or run troupe import again`,
+  )
+}
+
+export const APP = 'app'
+/** The app's name during an import. Release 0.2.0 shows it when it refuses the store. */
+export const UNFINISHED_IMPORT =
+  '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
 
 export const ROSTER = 'roster'
 /** Stands in for the roster where the store is not the arbiter. */

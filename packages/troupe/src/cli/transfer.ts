@@ -1,0 +1,70 @@
+import { constants } from 'node:os'
+import { isPostgres } from '../coordination/open-store.ts'
+import { type Counts, quoted } from '../transfer/items.ts'
+import { exportStore, importStore, type Progress } from '../transfer/transfer.ts'
+
+export async function exportCommand({ store, out }: { store: string; out: string }): Promise<void> {
+  const stop = new AbortController()
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) {
+    process.once(signal, () => {
+      stop.abort()
+      process.exit(128 + constants.signals[signal])
+    })
+  }
+  const createdAt = new Date().toISOString()
+  const { place, counts } = await showingProgress((progress) =>
+    exportStore(store, out, { createdAt, progress, signal: stop.signal }),
+  )
+  process.stdout.write(`Exported ${inWords(counts)} from the store (${place}) to ${out}.\n`)
+}
+
+export async function importCommand(file: string, { store }: { store: string }): Promise<void> {
+  const { place, counts, slots } = await showingProgress((progress) =>
+    importStore(store, file, progress),
+  )
+  process.stdout.write(
+    `Imported ${inWords(counts)} into the store (${place}).\n` +
+      'Nodes that start on it run its pending reminders and sends, outside effects included.\n',
+  )
+  const [first] = slots
+  if (first === undefined || slots.includes('node-1') || isPostgres(store)) return
+  process.stdout.write(
+    `For troupe dev to read the durable keys, rename ${quoted(`keys-${encodeURIComponent(first)}.mdb`)} to "keys-node-1.mdb".\n`,
+  )
+}
+
+/** On stderr: one line that is redrawn on a terminal, and otherwise a new line every few seconds. */
+async function showingProgress<T>(work: (progress: Progress) => Promise<T>): Promise<T> {
+  const { stderr } = process
+  const isTerminal = stderr.isTTY && process.env['TERM'] !== 'dumb'
+  let shown = { at: performance.now(), phase: '' }
+  try {
+    return await work((phase, counts, share) => {
+      const at = performance.now()
+      const isNew = phase !== shown.phase && (isTerminal || shown.phase !== '')
+      if (!isNew && at - shown.at < (isTerminal ? 100 : 5_000)) return
+      shown = { at, phase }
+      const percent = share === undefined ? '' : ` ${Math.floor(share * 100)}%`
+      const line = `${phase}${percent}: ${inWords(counts)}`
+      stderr.write(
+        isTerminal ? `${CLEAR}${line.slice(0, (stderr.columns || 80) - 1)}` : `${line}\n`,
+      )
+    })
+  } finally {
+    if (isTerminal) stderr.write(CLEAR)
+  }
+}
+
+function inWords({ entity, row, event, slot }: Counts): string {
+  const parts = [counted(entity, 'entity', 'entities')]
+  if (row > 0) parts.push(counted(row, 'row'))
+  if (event > 0) parts.push(counted(event, 'event'))
+  if (slot > 0) parts.push(`durable keys of ${counted(slot, 'node')}`)
+  return parts.join(', ')
+}
+
+function counted(count: number, one: string, many = `${one}s`): string {
+  return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
+}
+
+const CLEAR = '\r\u001B[K'

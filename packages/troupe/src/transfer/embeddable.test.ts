@@ -1,0 +1,44 @@
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { isEmbeddable } from './embeddable.ts'
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}
+
+it('accepts the output of JSON.stringify', () => {
+  const json = fc.json({
+    maxDepth: 5,
+    stringUnit: fc.constantFrom('a', '"', '\\', '\n', '\0', 'é', '😀'),
+  })
+  fc.assert(
+    fc.property(json, (text) => isEmbeddable(Buffer.from(text))),
+    { seed: 1 },
+  )
+})
+
+it('agrees with JSON.parse on all short sequences of tokens', () => {
+  const tokens = [...'{}[],:"\\-+.e01 '.split(''), '"a"', 'null', 'tru', '\\u00e9']
+  const differing: string[] = []
+  const visit = (text: string, left: number): void => {
+    if (isEmbeddable(Buffer.from(text)) !== isJson(text)) differing.push(text)
+    if (left > 0) for (const token of tokens) visit(text + token, left - 1)
+  }
+  visit('', 3)
+  for (const start of ['{"a":', '[1', '"', '-1']) visit(start, 3)
+  expect(differing).toEqual([])
+})
+
+it.each([
+  ['a line break', Buffer.from('[1,\n2]')],
+  ['a carriage return', Buffer.from('1\r')],
+  ['invalid UTF-8', Buffer.of(0x22, 0xff, 0x22)],
+  ['a lone surrogate', Buffer.from(JSON.stringify('\uD800'))],
+  ['deep nesting', Buffer.from('['.repeat(50_000) + ']'.repeat(50_000))],
+  ['further fields', Buffer.from('1,"id":"other"')],
+])('refuses %s', (_, bytes) => expect(isEmbeddable(bytes)).toBe(false))

@@ -1,0 +1,111 @@
+/**
+ * What a store holds, independent of its layout. Values are opaque bytes.
+ *
+ * Fences (epochs, groups, generations), leases, the roster and the store's identity belong to the cluster
+ * that ran on the store, and are left out. Indexes are rebuilt from the entities.
+ */
+export type Item = Entity | Event | Row | Slot | Key | Setting
+
+export interface Entity {
+  readonly kind: 'entity'
+  readonly id: string
+  readonly revision: number
+  /** Programs without type checks have stored tags that are not strings. */
+  readonly tags: readonly (string | number | boolean | null)[]
+  /** It keeps its revision, but is not listed. */
+  readonly deleted?: true | undefined
+  readonly dueAt?: number | undefined
+  readonly expiresAt?: number | undefined
+  /** In epoch microseconds. Only PostgreSQL notes it, for operators. */
+  readonly writtenAtUs?: number | undefined
+  /** These three are the state; all of them are present, or none. */
+  readonly version?: number | undefined
+  readonly stateRevision?: number | undefined
+  readonly bytes?: Buffer | undefined
+}
+
+export interface Event {
+  readonly kind: 'event'
+  readonly id: string
+  readonly revision: number
+  readonly version: number
+  readonly writtenAtUs?: number | undefined
+  readonly bytes: Buffer
+}
+
+export interface Row {
+  readonly kind: 'row'
+  readonly id: string
+  readonly key: string
+  readonly bytes: Buffer
+}
+
+/** A node slot that has durable keys. New nodes inherit the slots in the order of these items. */
+export interface Slot {
+  readonly kind: 'slot'
+  readonly slot: string
+  readonly bytes?: undefined
+}
+
+/** One record of a slot's durable keys. */
+export interface Key {
+  readonly kind: 'key'
+  readonly slot: string
+  readonly number: number
+  readonly bytes: Buffer
+}
+
+/** A coordination record that outlives its cluster. */
+export interface Setting {
+  readonly kind: 'setting'
+  readonly name: string
+  readonly value: string
+  readonly bytes?: undefined
+}
+
+export type Counts = Record<Item['kind'], number>
+
+export function noCounts(): Counts {
+  return { entity: 0, event: 0, row: 0, slot: 0, key: 0, setting: 0 }
+}
+
+/** Reads a store without changing it. */
+export interface Source {
+  readonly place: string
+  /** Emits one snapshot. `expect` gets the approximate number of items, if that is known. */
+  read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void>
+  close(): Promise<void>
+}
+
+/** Fills an empty store. No node starts on it between `begin` and the end of `finish`. */
+export interface Target {
+  readonly place: string
+  /** Rejects if the store is in use or not empty. Changes nothing. */
+  check(): Promise<void>
+  /** Why this kind of store cannot hold `item`; undefined if it can. */
+  refusalOf(item: Item): string | undefined
+  begin(): Promise<void>
+  write(items: readonly Exclude<Item, Slot | Setting>[]): Promise<void>
+  /** Stores the coordination records. Only the app's name, or its absence, admits nodes again. */
+  finish(records: ReadonlyMap<string, string>): Promise<void>
+  close(): Promise<void>
+}
+
+/** Names an item in a message. */
+export function describe(item: Item): string {
+  if (item.kind === 'setting') return `the setting ${quoted(item.name)}`
+  if (item.kind === 'slot') return `the node slot ${quoted(item.slot)}`
+  if (item.kind === 'key') return `record ${item.number} of the node slot ${quoted(item.slot)}`
+  const entity = `the entity ${quoted(item.id)}`
+  if (item.kind === 'entity') return entity
+  return `${item.kind === 'row' ? `the row ${quoted(item.key)}` : `event ${item.revision}`} of ${entity}`
+}
+
+/** Safe for a terminal, and shortened. */
+export function quoted(text: unknown): string {
+  const json = JSON.stringify(text).replaceAll(
+    /[\p{Cc}\p{Bidi_Control}]/gu,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  )
+  return json.length > 200 ? `${json.slice(0, 150)}…${json.slice(-40)}` : json
+}

@@ -1,0 +1,46 @@
+/** The files of a store folder. */
+import { existsSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { checkLmdbFile } from '@troupe/actor/spi'
+import { lmdbLayout } from '@troupe/persistence/lmdb'
+import { open, type RootDatabase } from 'lmdb'
+import type { LmdbPages, Tree } from './lmdb-pages.ts'
+
+export const STATE_FILE = 'state.mdb'
+
+export function keyFileOf(slot: string): string {
+  return `keys-${encodeURIComponent(slot)}.mdb`
+}
+
+export function slotsIn(folder: string): string[] {
+  return (existsSync(folder) ? readdirSync(folder) : []).flatMap((name) => {
+    const slot = /^keys-(.+)\.mdb$/.exec(name)?.[1]
+    return slot === undefined ? [] : decodeURIComponent(slot)
+  })
+}
+
+/** Whoever opens the state file or commits to it holds the write lock of this file: see `lmdbStore`. */
+export function openGate(folder: string): RootDatabase {
+  const path = join(folder, `${STATE_FILE}-gate`)
+  checkLmdbFile(path)
+  return open({ path, ...lmdbLayout.MODE })
+}
+
+/** The format mark of a state file. An import sets `version` to a text that no release accepts. */
+export interface Mark {
+  readonly version?: number | string
+  readonly identity?: string
+  /** Names the import that may write. */
+  readonly importId?: string
+}
+
+/** Throws for a newer format. */
+export function markOf(pages: LmdbPages, tables: ReadonlyMap<string, Tree>): Mark {
+  const [mark = {}, extended] = ['format', 'extended-format'].map((name) => {
+    const key = lmdbLayout.encodedKey(name)
+    const value = pages.cursor(tables.get('meta'), key).take(key)
+    return value && (JSON.parse(value.toString()) as Mark)
+  })
+  if (mark.importId === undefined) lmdbLayout.checkVersions(mark.version, extended?.version)
+  return mark
+}

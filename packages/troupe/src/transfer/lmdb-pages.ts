@@ -1,0 +1,224 @@
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
+import { endianness } from 'node:os'
+
+/** A B-tree of an LMDB file. */
+export interface Tree {
+  /** Negative if it is empty. */
+  readonly root: number
+  readonly entries: number
+}
+
+/**
+ * Reads an LMDB file (data version 2) with plain reads, and takes no lock. The `lmdb` package does not suit an
+ * export: it maps the file, so that the process grows by all that it reads, and opening a file while a node
+ * commits to it can undo that commit.
+ *
+ * Later commits reuse pages. The caller either holds a read transaction, or uses `readLatest`.
+ */
+export class LmdbPages {
+  readonly #path: string
+  readonly #file: number
+  readonly #branches = new Map<number, Buffer>()
+  #pageBytes = 0
+
+  constructor(path: string) {
+    if (endianness() !== 'LE' || !process.arch.endsWith('64'))
+      throw new Error('a folder can be read only on a 64-bit little-endian machine')
+    this.#path = path
+    this.#file = openSync(path, 'r')
+  }
+
+  /** The main tree of the latest commit. */
+  latest(): Tree {
+    return mainOf(this.#headers())
+  }
+
+  /** Repeats `read` until no commit has happened during it, which proves that its pages were not reused. */
+  readLatest<T>(read: (main: Tree) => T): T {
+    for (const deadline = performance.now() + RETRY_MS; performance.now() < deadline;) {
+      const before = this.#headers()
+      const isUnchanged = (): boolean => this.#headers().equals(before)
+      this.#branches.clear()
+      try {
+        const result = read(mainOf(before))
+        if (isUnchanged()) return result
+      } catch (error) {
+        if (isUnchanged()) throw error
+      }
+    }
+    throw new Error(`${this.#path} changes too fast to be read; try again under less load`)
+  }
+
+  /** The named trees in `main`. */
+  tables(main: Tree): ReadonlyMap<string, Tree> {
+    const tables = new Map<string, Tree>()
+    for (const cursor = this.cursor(main); cursor.key !== undefined; cursor.next()) {
+      const value = cursor.value()
+      if (value.length !== TREE.bytes) throw new Error(`${this.#path} does not hold entities`)
+      tables.set(cursor.key.toString().replace(/\0$/, ''), treeAt(value, 0))
+    }
+    return tables
+  }
+
+  /** Starts at the first key that is not below `from` in the order of bytes. */
+  cursor(tree: Tree | undefined, from?: Buffer): Cursor {
+    return new Cursor(this, tree?.root ?? -1, from)
+  }
+
+  page(number: number): Buffer {
+    const known = this.#branches.get(number)
+    if (known !== undefined) return known
+    const page = this.#read(number * this.#pageBytes, this.#pageBytes)
+    const kind = page.readUInt16LE(PAGE.flags) & (BRANCH | LEAF)
+    if (page.readUIntLE(0, 6) !== number || (kind !== BRANCH && kind !== LEAF)) throw this.damaged()
+    if (kind === BRANCH) {
+      if (this.#branches.size === BRANCHES_MAX) this.#branches.clear()
+      this.#branches.set(number, page)
+    }
+    return page
+  }
+
+  /** A value that has pages of its own. */
+  overflow(number: number, length: number): Buffer {
+    const position = number * this.#pageBytes + PAGE.bytes
+    if (position + length > fstatSync(this.#file).size) throw this.damaged()
+    return this.#read(position, length)
+  }
+
+  damaged(): Error {
+    return new Error(`${this.#path} is damaged or truncated; restore it from a backup`)
+  }
+
+  close(): void {
+    closeSync(this.#file)
+  }
+
+  /** Both header pages, or nothing for a file that is being created. */
+  #headers(): Buffer {
+    if (this.#pageBytes === 0 && fstatSync(this.#file).size === 0) return Buffer.alloc(0)
+    const first = this.#read(0, META.bytes)
+    if (first.readUInt32LE(META.magic) !== 0xbeefc0de || first.readUInt16LE(META.version) !== 2)
+      throw this.damaged()
+    this.#pageBytes = first.readUInt16LE(META.pageBytes) || 0x10000
+    return Buffer.concat([first, this.#read(this.#pageBytes, META.bytes)])
+  }
+
+  #read(position: number, length: number): Buffer {
+    const bytes = Buffer.allocUnsafe(length)
+    for (let at = 0; at < length;) {
+      const count = readSync(this.#file, bytes, at, Math.min(length - at, 2 ** 30), position + at)
+      if (count === 0) throw this.damaged()
+      at += count
+    }
+    return bytes
+  }
+}
+
+/** A position in a tree. Keys and values stay valid after it has moved. */
+export class Cursor {
+  /** Undefined after the last entry. */
+  key: Buffer | undefined
+  readonly #pages: LmdbPages
+  /** From the root to the leaf. */
+  readonly #path: { readonly page: Buffer; index: number }[] = []
+
+  constructor(pages: LmdbPages, root: number, from: Buffer | undefined) {
+    this.#pages = pages
+    if (root < 0) return
+    this.#descend(root, from)
+    this.#settle()
+  }
+
+  next(): void {
+    ;(this.#path.at(-1) as { index: number }).index++
+    this.#settle()
+  }
+
+  value(): Buffer {
+    const { page, index } = this.#path.at(-1) as { page: Buffer; index: number }
+    const node = nodeAt(page, index)
+    const length = page.readUInt32LE(node)
+    const start = keyEnd(page, node)
+    if (page.readUInt16LE(node + NODE.flags) & OVERFLOW)
+      return this.#pages.overflow(page.readUIntLE(start, 6), length)
+    if (start + length > page.length) throw this.#pages.damaged()
+    return page.subarray(start, start + length)
+  }
+
+  /** Returns the value and moves on, if the cursor is at `key`. */
+  take(key: Buffer): Buffer | undefined {
+    if (this.key?.equals(key) !== true) return undefined
+    const value = this.value()
+    this.next()
+    return value
+  }
+
+  #descend(top: number, from?: Buffer): void {
+    for (let number = top; this.#path.length < DEPTH_MAX;) {
+      const page = this.#pages.page(number)
+      const isLeaf = isLeafPage(page)
+      // The first key of a branch is empty. Its child holds what is below the second.
+      let low = isLeaf ? 0 : 1
+      for (let high = from === undefined ? low : countOf(page); low < high;) {
+        const middle = (low + high) >> 1
+        const node = nodeAt(page, middle)
+        const order = from?.compare(page, node + NODE.bytes, keyEnd(page, node)) ?? 0
+        if (order > 0 || (order === 0 && !isLeaf)) low = middle + 1
+        else high = middle
+      }
+      this.#path.push({ page, index: isLeaf ? low : low - 1 })
+      if (isLeaf) return
+      number = page.readUIntLE(nodeAt(page, low - 1), 6)
+    }
+    throw this.#pages.damaged()
+  }
+
+  /** Moves from the end of a page to the next entry. */
+  #settle(): void {
+    for (let step; (step = this.#path.at(-1));) {
+      const { page, index } = step
+      if (index >= countOf(page)) {
+        this.#path.pop()
+        const parent = this.#path.at(-1)
+        if (parent !== undefined) parent.index++
+      } else if (isLeafPage(page)) {
+        const node = nodeAt(page, index)
+        this.key = page.subarray(node + NODE.bytes, keyEnd(page, node))
+        return
+      } else this.#descend(page.readUIntLE(nodeAt(page, index), 6))
+    }
+    this.key = undefined
+  }
+}
+
+function mainOf(headers: Buffer): Tree {
+  if (headers.length === 0) return { root: -1, entries: 0 }
+  const isFirst =
+    headers.readBigUInt64LE(META.commit) >= headers.readBigUInt64LE(META.bytes + META.commit)
+  return treeAt(headers, (isFirst ? 0 : META.bytes) + META.main)
+}
+
+function treeAt(bytes: Buffer, start: number): Tree {
+  return {
+    root: Number(bytes.readBigInt64LE(start + TREE.root)),
+    entries: Number(bytes.readBigInt64LE(start + TREE.entries)),
+  }
+}
+
+const isLeafPage = (page: Buffer): boolean => (page.readUInt16LE(PAGE.flags) & LEAF) !== 0
+const countOf = (page: Buffer): number => page.readUInt16LE(PAGE.lower) >> 1
+const nodeAt = (page: Buffer, index: number): number =>
+  PAGE.bytes + page.readUInt16LE(PAGE.bytes + index * 2)
+const keyEnd = (page: Buffer, node: number): number =>
+  node + NODE.bytes + page.readUInt16LE(node + NODE.keyBytes)
+
+const PAGE = { flags: 18, lower: 20, bytes: 24 }
+const META = { magic: 24, version: 28, pageBytes: 48, main: 96, commit: 152, bytes: 160 }
+const NODE = { flags: 4, keyBytes: 6, bytes: 8 }
+const TREE = { entries: 32, root: 40, bytes: 48 }
+const BRANCH = 1
+const LEAF = 2
+const OVERFLOW = 1
+const DEPTH_MAX = 32
+const BRANCHES_MAX = 2_048
+const RETRY_MS = 10_000

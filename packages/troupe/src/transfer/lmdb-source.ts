@@ -1,0 +1,236 @@
+import { existsSync, statSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { setImmediate } from 'node:timers/promises'
+import { lmdbCheckSteps } from '@troupe/actor/spi'
+import { lmdbLayout } from '@troupe/persistence/lmdb'
+import { open, type RootDatabase, type Transaction } from 'lmdb'
+import { FolderRecords } from '../coordination/folder-store.ts'
+import { type Item, type Key, quoted, type Source } from './items.ts'
+import { keyFileOf, markOf, openGate, slotsIn, STATE_FILE } from './lmdb-folder.ts'
+import { LmdbPages, type Tree } from './lmdb-pages.ts'
+import { RECORDS, settingItems, slotItems } from './settings.ts'
+
+const { encodedKey, numberOfKey, rowPrefixOf, textOfKey, unpack, MODE } = lmdbLayout
+
+/** Reads a folder, also while nodes use it. */
+export class FolderSource implements Source {
+  readonly place: string
+  readonly #slots = new Map<string, KeyReader>()
+  #gate: RootDatabase | undefined
+  #snapshot: Snapshot | undefined
+  #root: RootDatabase | undefined
+  #reader: Transaction | undefined
+  #pages: LmdbPages | undefined
+
+  constructor(folder: string) {
+    this.place = resolve(folder)
+  }
+
+  /**
+   * Durable keys are in files of their own. They are read first, and their last changes are read while the
+   * gate holds back commits of entities, so that both are of one moment.
+   */
+  async read(emit: (item: Item) => void, expect: (items: number) => void): Promise<void> {
+    const path = join(this.place, STATE_FILE)
+    const records = await this.#records()
+    const settings = settingItems(records)
+    const hasState = existsSync(path) && statSync(path).size > 0
+    if (!hasState && slotsIn(this.place).length === 0)
+      throw new Error(`there is no ${STATE_FILE} in it; check --store`)
+    let count = 0
+    const emitAll = async (items: Iterable<Item>): Promise<void> => {
+      let work = 0
+      for (const item of items) {
+        emit(item)
+        count++
+        // Lets the process see a signal.
+        if ((work += 256 + (item.bytes?.length ?? 0)) < 2 ** 20) continue
+        work = 0
+        await setImmediate()
+      }
+    }
+    await emitAll(settings)
+    // The second round leaves little to read under the gate.
+    for (let round = 0; round < 2; round++) await emitAll(this.#newKeys())
+    if (hasState) {
+      this.#gate = openGate(this.place)
+      const last = this.#gate.transactionSync(() => {
+        this.#snapshot = this.#pin(path)
+        return [...this.#newKeys()]
+      })
+      await emitAll(last)
+    }
+    const slots = [...this.#slots].filter(([, { hasRecords }]) => hasRecords).map(([slot]) => slot)
+    await emitAll(slotItems(slots, records))
+    const snapshot = this.#snapshot
+    if (snapshot === undefined) return
+    for (const name of ['heads', 'rows', 'events']) count += snapshot.tables.get(name)?.entries ?? 0
+    expect(count)
+    await emitAll(entitiesOf(snapshot))
+    await emitAll(eventsOf(snapshot))
+  }
+
+  async close(): Promise<void> {
+    this.#reader?.done()
+    await this.#root?.close()
+    await this.#gate?.close()
+    this.#pages?.close()
+    for (const { pages } of this.#slots.values()) pages.close()
+  }
+
+  async #records(): Promise<ReadonlyMap<string, string>> {
+    const records = new Map<string, string>()
+    for (const name of RECORDS) {
+      const record = await new FolderRecords(this.place).read(name)
+      if (record !== undefined) records.set(name, record.value)
+    }
+    return records
+  }
+
+  *#newKeys(): Generator<Key> {
+    for (const slot of slotsIn(this.place)) {
+      const reader = this.#slots.get(slot) ?? new KeyReader(this.place, slot)
+      this.#slots.set(slot, reader)
+      yield* reader.news()
+    }
+  }
+
+  /** Under the gate, so the read transaction keeps the pages of the latest commit. */
+  #pin(path: string): Snapshot {
+    const check = lmdbCheckSteps(path)
+    check.next()
+    check.return()
+    const root = (this.#root = open({ path, ...MODE, readOnly: true }))
+    this.#reader = root.useReadTransaction()
+    const pages = (this.#pages = new LmdbPages(path))
+    const tables = pages.tables(pages.latest())
+    if (markOf(pages, tables).importId !== undefined)
+      throw new Error('an import into it has not finished; run troupe import again')
+    const { decoder } = root as unknown as { decoder: { decode(bytes: Buffer): unknown } }
+    return { pages, tables, decode: (bytes) => bytes && decoder.decode(bytes) }
+  }
+}
+
+interface Snapshot {
+  readonly pages: LmdbPages
+  readonly tables: ReadonlyMap<string, Tree>
+  /** MessagePack, as `lmdb` writes it. */
+  readonly decode: (bytes: Buffer | undefined) => unknown
+}
+
+/**
+ * Follows the key file of a running node, which has no gate and so must not be opened with `lmdb`.
+ *
+ * A node numbers its records upwards, and deletes one only when a later one replaces it. So the records up to
+ * the end of a commit include all of that commit, and the others among them merge without effect.
+ */
+class KeyReader {
+  readonly pages: LmdbPages
+  readonly #slot: string
+  #last: Buffer | undefined
+
+  constructor(folder: string, slot: string) {
+    this.pages = new LmdbPages(join(folder, keyFileOf(slot)))
+    this.#slot = slot
+  }
+
+  get hasRecords(): boolean {
+    return this.#last !== undefined
+  }
+
+  /** The records after those of earlier calls. */
+  *news(): Generator<Key> {
+    for (let isAtEnd = false; !isAtEnd;) {
+      const step = this.pages.readLatest((main) => this.#step(main))
+      for (const [key, bytes] of step.found) {
+        this.#last = key
+        const number = numberOfKey(key)
+        if (!Number.isSafeInteger(number)) throw this.pages.damaged()
+        yield { kind: 'key', slot: this.#slot, number, bytes }
+      }
+      isAtEnd = step.isAtEnd
+    }
+  }
+
+  /** Short, to fit between two commits. */
+  #step(main: Tree): { found: [key: Buffer, value: Buffer][]; isAtEnd: boolean } {
+    const found: [Buffer, Buffer][] = []
+    const cursor = this.pages.cursor(main, this.#last)
+    if (this.#last !== undefined && cursor.key?.equals(this.#last) === true) cursor.next()
+    for (let bytes = 0; cursor.key !== undefined && bytes < STEP_BYTES; cursor.next()) {
+      const value = cursor.value()
+      found.push([cursor.key, value])
+      bytes += value.length + 100
+    }
+    return { found, isAtEnd: cursor.key === undefined }
+  }
+}
+
+/** Each entity, followed by its rows. The tables that are keyed by id are read side by side. */
+function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
+  const [heads, states, dueTimes, extras] = [
+    pages.cursor(tables.get('heads')),
+    pages.cursor(tables.get('states')),
+    pages.cursor(tables.get('due-times')),
+    pages.cursor(tables.get('extras')),
+  ]
+  const rows = tables.get('rows')
+  let rowsLeft = rows?.entries ?? 0
+  for (let key; (key = heads.key); heads.next()) {
+    const head = decode(heads.value()) as { revision: number; tags: string[]; isKept?: boolean }
+    const packed = states.take(key)
+    const dueAt = decode(dueTimes.take(key)) as number | null | undefined
+    const extra = decode(extras.take(key)) as [unknown, expiresAt: number | null] | undefined
+    // Only a fence.
+    if (head.revision === 0) continue
+    const id = idOf(key)
+    const state = packed && unpack(packed)
+    yield {
+      kind: 'entity',
+      id,
+      revision: head.revision,
+      tags: head.tags,
+      deleted: head.isKept === true ? undefined : true,
+      dueAt: dueAt ?? undefined,
+      expiresAt: extra?.[1] ?? undefined,
+      version: state?.version,
+      stateRevision: state?.revision,
+      bytes: state?.bytes as Buffer | undefined,
+    }
+    if (rowsLeft === 0) continue
+    const prefix = rowPrefixOf(id)
+    const cursor = pages.cursor(rows, prefix)
+    for (; cursor.key && prefix.compare(cursor.key, 0, prefix.length) === 0; cursor.next()) {
+      rowsLeft--
+      yield {
+        kind: 'row',
+        id,
+        key: cursor.key.toString('utf8', prefix.length),
+        bytes: cursor.value(),
+      }
+    }
+  }
+  if (rowsLeft !== 0 || [states, dueTimes, extras].some(({ key }) => key !== undefined))
+    throw new Error(
+      `${STATE_FILE} has rows or states that belong to no entity; restore it from a backup`,
+    )
+}
+
+function* eventsOf({ pages, tables }: Snapshot): Generator<Item> {
+  const revisionBytes = encodedKey(['a', 1]).length - 1
+  for (const cursor = pages.cursor(tables.get('events')); cursor.key; cursor.next()) {
+    const { revision, version, bytes } = unpack(cursor.value())
+    const id = idOf(cursor.key.subarray(0, -revisionBytes))
+    yield { kind: 'event', id, revision, version, bytes: bytes as Buffer }
+  }
+}
+
+function idOf(key: Buffer): string {
+  const plain = key.toString('latin1')
+  if (/^[ -~]+$/.test(plain)) return plain
+  const id = textOfKey(Buffer.from(key))
+  if (encodedKey(id).equals(key)) return id
+  throw new Error(`the id ${quoted(id)} is damaged; restore ${STATE_FILE} from a backup`)
+}
+
+const STEP_BYTES = 8_192
