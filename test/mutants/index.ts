@@ -17,6 +17,7 @@ import { reportMutants } from './reports.ts'
 import { routingMutants } from './routing.ts'
 import { shardReportMutants } from './shard-reports.ts'
 import { singletonAndShardMutants } from './singletons-and-shards.ts'
+import { storeCopyMutants } from './store-copies.ts'
 import { supervisionMutants } from './supervision.ts'
 import { timeMutants } from './time.ts'
 import { watchingMutants } from './watching.ts'
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...routingMutants,
   ...shardReportMutants,
   ...singletonAndShardMutants,
+  ...storeCopyMutants,
   ...supervisionMutants,
   ...timeMutants,
   ...watchingMutants,

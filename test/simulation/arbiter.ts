@@ -7,6 +7,14 @@ import { expect } from 'vitest'
 
 type Message = { type: 'Work' } | { type: 'Who'; replyTo: ActorRef<string> }
 
+/** A write to a database that cannot commit hangs, and no read shows it. */
+export interface Database {
+  record: Awaited<ReturnType<Arbiter['read']>>
+  canCommit: boolean
+  /** The newest instance of each entity and singleton. A standby shares it with its primary. */
+  readonly latest: Map<string, number>
+}
+
 const IDS = ['1', '2', '3', '4', '5', '6', '7', '8']
 
 /**
@@ -14,7 +22,10 @@ const IDS = ['1', '2', '3', '4', '5', '6', '7', '8']
  * five times a second, and an instance that works after its successor has begun is a violation.
  */
 export async function arbitrated(nodes: number, seed: number, started = nodes) {
-  let record: Awaited<ReturnType<Arbiter['read']>>
+  const database: Database = { record: undefined, canCommit: true, latest: new Map() }
+  /** The nodes that use another database. */
+  const elsewhere = new Map<SimulatedNode, Database>()
+  const databaseOf = (node: SimulatedNode) => elsewhere.get(node) ?? database
   const store = {
     cut: new Set<SimulatedNode>(),
     delayMs: 4,
@@ -23,7 +34,6 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
     requests: 0,
   }
   const violations = new Set<string>()
-  const latest = new Map<string, number>()
   const running = new Map<SimulatedNode, { shards: Shards<Message>; single: ActorRef<Message> }>()
 
   /** A request takes effect even if its sender has crashed or given up, and its reply may be lost. */
@@ -45,16 +55,21 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
       })
     })
   const arbiterOf = (node: SimulatedNode): Arbiter => ({
-    read: () => request(node, () => record),
-    swap: (version, value) =>
-      request(node, () => {
-        if ((record?.version ?? 0) !== version) return false
-        record = { version: (store.writes = version + 1), value }
+    read: () => request(node, () => databaseOf(node).record),
+    swap(version, value) {
+      const target = databaseOf(node)
+      if (!target.canCommit) return new Promise(() => {})
+      return request(node, () => {
+        if ((target.record?.version ?? 0) !== version) return false
+        target.record = { version: version + 1, value }
+        store.writes++
         return true
-      }),
+      })
+    },
   })
   const worker = (node: SimulatedNode, id: string) =>
     Behaviors.setup<Message>(({ timers }) => {
+      const { latest } = databaseOf(node)
       let instance: number | undefined
       timers.startTimerWithFixedDelay('work', { type: 'Work' }, 200)
       return Behaviors.receive((message) => {
@@ -120,7 +135,7 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
     cluster.stop()
     expect([...violations]).toEqual([])
   }
-  return { cluster, clock, store, byAge, alive, formed, owners, refs, end, [Symbol.dispose]: end }
+  return { cluster, clock, store, database, elsewhere, byAge, alive, formed, owners, refs, end, [Symbol.dispose]: end }
 }
 
 /** Overlapping faults of nodes, links and the store. Afterwards all nodes form one cluster that serves. */
