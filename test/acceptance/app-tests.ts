@@ -2,6 +2,7 @@ import { simulateBank } from '../simulation/app-bank.ts'
 import { type AcceptanceTest, grouped, played } from './acceptance-test.ts'
 import { appDeploy } from './app-deploy.ts'
 import { appSoak } from './app-soak.ts'
+import { restoreDrill } from './restore-drill.ts'
 
 export const appTests: readonly AcceptanceTest[] = [
   played({
@@ -23,4 +24,5 @@ export const appTests: readonly AcceptanceTest[] = [
   }),
   appDeploy,
   appSoak,
+  restoreDrill,
 ]

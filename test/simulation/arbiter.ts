@@ -135,7 +135,20 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
     cluster.stop()
     expect([...violations]).toEqual([])
   }
-  return { cluster, clock, store, database, elsewhere, byAge, alive, formed, owners, refs, end, [Symbol.dispose]: end }
+  return {
+    cluster,
+    clock,
+    store,
+    database,
+    elsewhere,
+    byAge,
+    alive,
+    formed,
+    owners,
+    refs,
+    end,
+    [Symbol.dispose]: end,
+  }
 }
 
 /** Overlapping faults of nodes, links and the store. Afterwards all nodes form one cluster that serves. */

@@ -39,16 +39,19 @@ describe.each(SEEDS)('seed %i', (seed) => {
   it('members ignore a node on a copy that asks for no proof, as 0.2 does', async () => {
     using run = await arbitrated(5, seed, 3)
     // Nodes that appear after the first read count as proven.
-    const { propose } = Arbitration.prototype
+    const propose = Reflect.get(Arbitration.prototype, 'propose')
     const primed = new WeakSet<Arbitration>()
-    using _ = vi
-      .spyOn(Arbitration.prototype, 'propose')
-      .mockImplementation(function (this: Arbitration, read, round, now) {
-        if (this.own === undefined && !primed.has(this))
-          propose.call(this, { ...read, nodes: [] }, round, now)
-        primed.add(this)
-        return propose.call(this, read, round, now)
-      })
+    using _ = vi.spyOn(Arbitration.prototype, 'propose').mockImplementation(function (
+      this: Arbitration,
+      read,
+      round,
+      now,
+    ) {
+      if (this.own === undefined && !primed.has(this))
+        propose.call(this, { ...read, nodes: [] }, round, now)
+      primed.add(this)
+      return propose.call(this, read, round, now)
+    })
     await startOnCopy(run)
     const refusals = run.byAge.map(({ cluster }) => cluster.metrics.dropped.get('StoreNotShared'))
     expect(refusals.some(Boolean)).toBe(true)
