@@ -12,6 +12,7 @@ import { mailboxMutants } from './mailbox.ts'
 import { membershipMutants } from './membership.ts'
 import type { Mutant } from './mutant.ts'
 import { persistenceMutants } from './persistence.ts'
+import { repairMutants } from './repairs.ts'
 import { replicationMutants } from './replication.ts'
 import { reportMutants } from './reports.ts'
 import { routingMutants } from './routing.ts'
@@ -37,6 +38,7 @@ export const mutants: readonly Mutant[] = [
   ...mailboxMutants,
   ...membershipMutants,
   ...persistenceMutants,
+  ...repairMutants,
   ...replicationMutants,
   ...reportMutants,
   ...routingMutants,

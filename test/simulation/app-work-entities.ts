@@ -131,6 +131,36 @@ const note = entity('note', {
   reminders: { expire: (self) => self.delete() },
 })
 
+export type TrayState = number[]
+
+const tray = entity('tray', {
+  state: [] as TrayState,
+  methods: {
+    put: (self, number: number) => void self.state.push(number),
+    jam() {
+      throw new UserError('JAMMED')
+    },
+  },
+})
+
+/** Its sends are stuck until an operator drops those that jam. */
+const desk = entity('desk', {
+  state: 0,
+  methods: {
+    fill(self, count: number) {
+      for (let i = 0; i < count; i++) {
+        if (i % Math.ceil(count / 3) === 1) self.send(tray, self.id).jam()
+        self.send(tray, self.id).put(self.state++)
+      }
+    },
+  },
+})
+
+const file = entity('file', {
+  state: [] as string[],
+  methods: { put: (self, text: string) => void self.state.push(text) },
+})
+
 function ledgerOf(version: number) {
   const state: LedgerState = {
     applied: [],
@@ -191,6 +221,7 @@ function ledgerOf(version: number) {
           self.send(worker, `${op}`)[change.by === 'Send' ? 'run' : 'schedule'](change.job)
         return `${applied.length - 1}`.padEnd(resultLength)
       },
+      spare: (self, key: string) => self.remind('spare', '300d', { key }),
       receive(self, from: string, number: number, _padding: string) {
         if (self.deps.outside.isBroken(`sends to ${self.id}`)) throw new UserError('BROKEN')
         self.deps.outside.passes('Send')
@@ -202,6 +233,7 @@ function ledgerOf(version: number) {
       },
     },
     reminders: {
+      spare: (self) => void self.state.errors.push('a spare reminder ran'),
       beat(self, key) {
         const { beats, errors } = self.state
         if (beats[key] === undefined) errors.push(`reminder ${key} ran after its cancellation`)
@@ -226,7 +258,7 @@ function ledgerOf(version: number) {
 export function releaseOf(version: number, outsideOf: (node: string) => Outside) {
   return defineApp({
     name: 'work',
-    entities: { ledger: ledgerOf(version), worker, relay, wallet, note, audit },
+    entities: { ledger: ledgerOf(version), worker, relay, wallet, note, audit, desk, tray, file },
     deps: { outside: ({ name }) => outsideOf(name) },
   })
 }

@@ -20,7 +20,8 @@ it('applies calls and stored work once and in order, and leaves nothing behind',
     expect(reached[rows], rows).toBeGreaterThan(0)
     expect(reached[`${rows} ended`], rows).toBe(reached[rows])
   }
-  expect(reached['removed']).toBeGreaterThan(0)
+  for (const situation of ['removed', 'dropped', 'purged'])
+    expect(reached[situation], situation).toBeGreaterThan(0)
 })
 
 const WITHOUT: Record<string, readonly [failure: RegExp, disable: () => void]> = {

@@ -1,5 +1,5 @@
 /**
- * Calls, sends and reminders under faults, backlogs, bad handlers, rollbacks and days of outage.
+ * Calls, sends and reminders under faults, backlogs, bad handlers, repairs, rollbacks and days of outage.
  *
  * It assembles the parts of `simulateApp` itself, because it also pauses nodes, changes their release,
  * delays the attempts of clients and looks into the store.
@@ -27,6 +27,7 @@ import {
   type Place,
   releaseOf,
 } from './app-work-entities.ts'
+import { Operator } from './app-work-repairs.ts'
 
 const LEDGERS = ['0', '1', '2']
 const STORM_MS = 60_000
@@ -140,7 +141,11 @@ class Run {
     await whenAllReady(this.#backend)
     this.#app = harness(app, this.#backend) as never
 
-    await this.#storm()
+    const operator = new Operator(this.#simulation, this.#backend, this.#store, (situation) =>
+      this.#count(situation),
+    )
+    await this.#storm(operator)
+    await operator.check()
     await this.#lateWrites()
     await this.#outage()
     await this.#checkLedgers()
@@ -150,7 +155,7 @@ class Run {
   }
 
   /** A minute of everything at once. Afterwards only jobs are still broken, and all other work must finish. */
-  async #storm(): Promise<void> {
+  async #storm(operator: Operator): Promise<void> {
     const { clock, workload, seed } = this.#simulation
     const random = this.#random
     const troubles: Job['trouble'][] = ['Fails', 'Fails', 'RelayFails', 'Hangs']
@@ -198,6 +203,7 @@ class Run {
         { kinds: ['Partition', 'OneWayCut', 'Slow', 'BreakLinks', 'Crash', 'Pause'] },
         1,
       ),
+      operator.work(LEDGERS, STORM_MS),
       ...workload('calls', calls).map((call) => this.#callLedger(call)),
       ...workload('notes', notes).map(async ({ op, atMs, id, reminders }) => {
         await clock.advance(atMs)

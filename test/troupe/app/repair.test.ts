@@ -190,7 +190,7 @@ it('lists in pages without a load, past damaged records and types that are gone'
       events: [],
       state,
       forgetUpTo: 0,
-      tags: [],
+      tags: [id.slice(0, 4)],
       dueAt,
     })
   }
@@ -216,7 +216,8 @@ it('lists in pages without a load, past damaged records and types that are gone'
   })
   const [gone, ...others] = await work({ type: 'gone' })
   expect([gone?.attempts, others]).toEqual([1, []])
-  await expect(change('Drop', gone!)).rejects.toThrow(/no longer has the type gone/)
+  await expect(change('Drop', gone!)).rejects.toThrow(/If it was removed, deploy it again/)
+  await expect(work({ type: 'usre' })).rejects.toMatchObject({ code: 'UNKNOWN_ENTITY' })
   expect(load).not.toHaveBeenCalled()
 })
 

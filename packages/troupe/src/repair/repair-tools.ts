@@ -7,7 +7,16 @@ import type { Repair, Reply } from '../entity/protocol.ts'
 import { decodeRecord, qualified, type Target } from '../entity/record.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
-import type { RawBytes, RawPage, RawRecord, Repaired, RepairRequest, WorkItem } from './reports.ts'
+import type {
+  RawBytes,
+  RawPage,
+  RawRecord,
+  Repaired,
+  RepairRequest,
+  WorkItem,
+  WorkPage,
+  WorkQuery,
+} from './reports.ts'
 import { workIdOf } from './work-items.ts'
 import { listWork, readWork } from './work-reader.ts'
 
@@ -34,10 +43,7 @@ export class RepairTools {
   }
 
   #serve(request: RepairRequest): Promise<unknown> {
-    if (request.action === 'List') {
-      const { query } = request
-      return listWork(this.#environment, { ...query, type: query.type && this.#nameOf(query.type) })
-    }
+    if (request.action === 'List') return this.#list(request.query)
     const entity = { type: this.#nameOf(request.type), id: request.id }
     switch (request.action) {
       case 'Record':
@@ -57,6 +63,15 @@ export class RepairTools {
   /** The store may hold types that the app no longer has. */
   #nameOf(type: string): string {
     return this.#environment.caller.types.get(type)?.definition.name ?? type
+  }
+
+  async #list(query: WorkQuery): Promise<WorkPage> {
+    const { persistence, caller } = this.#environment
+    const type = query.type && this.#nameOf(query.type)
+    // A mistyped name must not look like a type without work.
+    if (type !== undefined && (await persistence.ids({ tag: type, limit: 1 })).length === 0)
+      caller.type(type)
+    return await listWork(this.#environment, { ...query, type })
   }
 
   async #peek({ type, id }: Target): Promise<Peeked> {
@@ -140,7 +155,7 @@ export class RepairTools {
   async #askOwner({ type, id }: Target, repair: Repair): Promise<Repaired> {
     const { caller, cluster, timers } = this.#environment
     if (!caller.types.has(type)) {
-      const message = `the app no longer has the type ${type}, so no node owns its entities and nothing was changed; deploy it again as entity('${type}', { state: {}, methods: {} })`
+      const message = `the app has no entity() type ${type}, so no node owns its entities and nothing was changed. If it was removed, deploy it again as entity('${type}', { state: {}, methods: {} })`
       throw new TroupeError('UNKNOWN_ENTITY', message)
     }
     const ref = caller.ref(type, id)
