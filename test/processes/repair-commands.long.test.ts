@@ -32,7 +32,7 @@ it.skipIf(programs === undefined)(
   'repairs an entity under troupe start on PostgreSQL',
   async () => {
     const postgres = await startPostgres(programs!)
-    await using _ = { [Symbol.asyncDispose]: async () => void (await postgres.stop()) }
+    await using _ = { [Symbol.asyncDispose]: () => postgres.stop() }
     await using node = await troupeStart(folder, {
       TROUPE_STORE: postgres.url,
       TROUPE_TOKEN: TOKEN,
