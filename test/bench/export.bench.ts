@@ -38,6 +38,8 @@ function transfer(kind: 'postgres' | 'folder', programs: string, count: number):
     psql(
       'postgres',
       '-c',
+      'set client_min_messages = warning',
+      '-c',
       'drop database if exists target',
       '-c',
       'create database target',

@@ -511,6 +511,13 @@ describe.skipIf(programs === undefined)('PostgreSQL', () => {
     },
   )
 
+  it('in another encoding than UTF8 is refused by the first text beyond ASCII', async () => {
+    await sql(server().url, `create database latin encoding 'LATIN1' template template0`)
+    await expect(imported(server().url.replace('/postgres?', '/latin?'), FROZEN)).rejects.toThrow(
+      /line 8: .*"web-1\/é" does not fit: .*UTF8.*Nothing was imported/,
+    )
+  })
+
   it('has no column that export and import do not know', async () => {
     const store = await newStore('postgres')
     await claim(store)

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import * as lmdb from 'lmdb'
 import { ROW_KEY_BYTES_MAX } from './rows.ts'
 
@@ -42,7 +42,7 @@ export function numberOfKey(bytes: Buffer): number {
 
 /** Starts the keys of an entity's rows. A hash, because an id and a key together can exceed LMDB's limit. */
 export function rowPrefixOf(id: string): Buffer {
-  return createHash('sha256').update(id, 'utf16le').digest()
+  return hash('sha256', Buffer.from(id, 'utf16le'), 'buffer')
 }
 
 /** A row's key or a bound in UTF-8. A bound is cut one byte after the longest key, which keeps its order. */

@@ -161,8 +161,7 @@ export class Decoder {
         `the file has export format ${format}, and this release reads format ${FORMAT}; run a newer release`,
       )
     }
-    const [, problem = 'this is not the first line of a file from troupe export'] =
-      MISTAKES.find(([sign]) => text.startsWith(sign)) ?? []
+    const [, problem = NO_HEADER] = MISTAKES.find(([sign]) => text.startsWith(sign)) ?? []
     throw this.#error(problem)
   }
 
@@ -297,6 +296,8 @@ const PART_BYTES = 768 * 1_024
 const HEAD_LENGTH_MAX = 16 * 1_024 * 1_024
 const LINE_BYTES_MAX = 3 * HEAD_LENGTH_MAX + 2 * INLINE_BYTES_MAX
 const COPY_AGAIN = 'copy the file again without editing it, or export the store again'
+const NO_HEADER =
+  'this is not the first line of a file from troupe export; use that file as it was written, without reformatting it'
 const UTF_16 = 'the file was converted to UTF-16; use the original, or convert it to UTF-8'
 /** By the first bytes of the file. */
 const MISTAKES = [

@@ -176,6 +176,10 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   ]
   const rows = tables.get('rows')
   let rowsLeft = rows?.entries ?? 0
+  // The first bits of the prefixes in use, which spare most entities a search.
+  const prefixes = new Uint8Array(2 ** 23)
+  for (const cursor = pages.cursor(rows); cursor.key; cursor.next())
+    prefixes[cursor.key.readUInt32BE() >>> 9] = 1
   for (let key; (key = heads.key); heads.next()) {
     const head = decode(heads.value()) as { revision: number; tags: string[]; isKept?: boolean }
     const packed = states.take(key)
@@ -199,6 +203,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
     }
     if (rowsLeft === 0) continue
     const prefix = rowPrefixOf(id)
+    if (prefixes[prefix.readUInt32BE() >>> 9] === 0) continue
     const cursor = pages.cursor(rows, prefix)
     for (; cursor.key && prefix.compare(cursor.key, 0, prefix.length) === 0; cursor.next()) {
       rowsLeft--

@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto'
-import { existsSync, readdirSync, renameSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { checkLmdbFile } from '@troupe/actor/spi'
 import { lmdbLayout } from '@troupe/persistence/lmdb'
@@ -188,7 +188,10 @@ export class FolderTarget implements Target {
     const opened: RootDatabase[] = []
     try {
       return (this.#gate as RootDatabase).transactionSync(() => {
-        const root = open({ path: this.#path, ...MODE })
+        // A map that has to grow is mapped twice.
+        const mapSize =
+          (statSync(this.#path, { throwIfNoEntry: false })?.size ?? 0) + 2 * BATCH_WEIGHT
+        const root = open({ path: this.#path, ...MODE, mapSize })
         opened.push(root)
         const meta = root.openDB<Mark, string>({ name: 'meta', encoding: 'json' })
         return root.transactionSync(() => change(root, meta, opened))
@@ -233,14 +236,16 @@ function putEntity(tables: Tables, entity: Entity): void {
   }
 }
 
-/** About the memory that an item takes in a commit. A key at a random place of its table takes whole pages. */
+/** About the memory that an item takes in a commit. A key at a random place of its table maps several pages. */
 function weightOf(item: Entity | Event | Row | Key, previous: Item | undefined): number {
   let places = 0
-  if (item.kind === 'entity')
-    places =
-      item.tags.length / 4 + Number(item.dueAt !== undefined) + Number(item.expiresAt !== undefined)
-  else if (item.kind === 'row' && (previous?.kind !== 'row' || previous.id !== item.id)) places = 4
-  return 1_024 + 4 * (item.bytes?.length ?? 0) + places * 8_192
+  if (item.kind === 'entity') {
+    const known = previous?.kind === 'entity' ? previous.tags : []
+    places = item.tags.filter((tag, i) => tag !== known[i]).length
+    places += Number(item.dueAt !== undefined) + Number(item.expiresAt !== undefined)
+  } else if (item.kind === 'row' && (previous?.kind !== 'row' || previous.id !== item.id))
+    places = 2
+  return 1_024 + 4 * (item.bytes?.length ?? 0) + places * 20_480
 }
 
 const BATCH_WEIGHT = 32 * 1_024 * 1_024

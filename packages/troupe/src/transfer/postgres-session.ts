@@ -44,6 +44,13 @@ export class PostgresSession {
       select set_config(name, '0', true) from pg_settings where name = 'transaction_timeout'`)
   }
 
+  /** Also drops the connection, which might not survive a long pause. */
+  async commit(): Promise<void> {
+    await this.query('commit')
+    this.#client?.release(true)
+    this.#client = undefined
+  }
+
   async query<Row>(text: string, values?: unknown[]): Promise<Row[]> {
     return (await (this.#client as pg.PoolClient).query(text, values)).rows as Row[]
   }
@@ -263,7 +270,8 @@ export class CopyRows {
 
   #word(value: number): this {
     this.#reserve(4)
-    this.#end = this.#buffer.writeInt32BE(value, this.#end)
+    // Faster than `writeInt32BE`, which checks its arguments.
+    for (let shift = 24; shift >= 0; shift -= 8) this.#buffer[this.#end++] = value >> shift
     return this
   }
 

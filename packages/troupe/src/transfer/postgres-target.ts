@@ -1,4 +1,5 @@
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
+import { notOpened } from '../coordination/open-store.ts'
 import { PostgresRecords } from '../coordination/postgres-records.ts'
 import { APP, UNFINISHED_IMPORT } from '../coordination/records.ts'
 import {
@@ -27,7 +28,11 @@ export class PostgresTarget implements Target {
     row: new CopyRows('entity_rows', ['id_hash', 'key', 'bytes']),
     key: new CopyRows('replica_records', ['node', 'id', 'bytes']),
   }
-  #owner: { readonly id: string; readonly hash: Buffer } | undefined
+  readonly #tags = new CopyRows('entity_tags', ['tag_hash', 'id'])
+  readonly #hashes = new Map<string, Buffer>()
+  /** Building an index at the end is faster than maintaining it. */
+  #createIndexes = ''
+  #notText = NOT_TEXT
   /** The server stores one batch while the next is built. */
   #sending: Promise<void> = Promise.resolve()
 
@@ -39,27 +44,29 @@ export class PostgresTarget implements Target {
 
   async check(): Promise<void> {
     await this.#session.begin('read committed, read only')
-    await this.#checkEmpty()
+    await this.#checkEmpty({ isLocked: false })
     const [foreign] = await this.#session.query<{ owner: string }>(FOREIGN_OWNER)
     if (foreign !== undefined)
       throw new Error(`its tables belong to the role ${quoted(foreign.owner)}; import as that role`)
-    await this.#session.query('commit')
+    const [found] = await this.#session.query<{ server_encoding: string }>('show server_encoding')
+    if (!/^(UTF8|SQL_ASCII)$/.test(found?.server_encoding ?? '')) this.#notText = /[\0\P{ASCII}]/u
+    await this.#session.commit()
   }
 
   refusalOf(item: Item): string | undefined {
     if ((item.bytes?.length ?? 0) > VALUE_BYTES_MAX)
       return `its value has ${item.bytes?.length} bytes, and a node can read ${VALUE_BYTES_MAX} from PostgreSQL`
-    if (item.kind === 'setting') return textRefusal('value', item.value)
-    if (item.kind === 'slot' || item.kind === 'key') return textRefusal('name', item.slot)
+    if (item.kind === 'setting') return this.#textRefusal('value', item.value)
+    if (item.kind === 'slot' || item.kind === 'key') return this.#textRefusal('name', item.slot)
     if (item.kind !== 'row' && (item.version ?? 0) >= 2 ** 31)
       return `its version ${item.version} is too large for PostgreSQL`
     if (item.kind === 'entity') {
       const time = [item.dueAt, item.expiresAt].find((each = 0) => !isBigint(each))
       if (time !== undefined) return `PostgreSQL cannot store its due time ${time}`
-      const tag = item.tags.find((each) => typeof each === 'string' && NOT_TEXT.test(each))
-      if (tag !== undefined) return textRefusal(`tag ${quoted(tag)}`, tag as string)
+      const tag = item.tags.find((each) => typeof each === 'string' && this.#notText.test(each))
+      if (tag !== undefined) return this.#textRefusal(`tag ${quoted(tag)}`, tag as string)
     }
-    return textRefusal('id', item.id)
+    return this.#textRefusal('id', item.id)
   }
 
   async begin(): Promise<void> {
@@ -68,16 +75,21 @@ export class PostgresTarget implements Target {
     try {
       await records.check()
       await records.open()
+    } catch (cause) {
+      throw notOpened(this.place, cause)
     } finally {
       await records.close()
     }
     // The first transaction sets the mark, and the second stores the data.
     await this.#lock()
     await session.query(PUT_RECORD, [APP, UNFINISHED_IMPORT])
-    await session.query('commit')
+    await session.commit()
     await this.#lock()
     await session.query(PUT_RECORD, [APP, UNFINISHED_IMPORT])
     await session.query('alter table troupe.entities disable trigger index_tags')
+    const indexes = await session.query<{ drop_sql: string; create_sql: string }>(INDEXES)
+    await session.query(indexes.map((index) => index.drop_sql).join(';'))
+    this.#createIndexes = indexes.map((index) => index.create_sql).join(';')
   }
 
   async write(items: readonly (Entity | Event | Row | Key)[]): Promise<void> {
@@ -91,13 +103,13 @@ export class PostgresTarget implements Target {
           .boolean(item.deleted !== true)
         rows.texts(item.tags).bytes(item.bytes).int(item.version).bigint(item.stateRevision)
         rows.time(item.writtenAtUs).bigint(item.dueAt).bigint(item.expiresAt)
+        if (item.deleted !== true) this.#index(item)
+        if (this.#tags.size >= BATCH_BYTES) await this.#send(this.#tags)
       } else if (item.kind === 'event') {
         rows.text(item.id).bigint(item.revision).int(item.version)
         rows.time(item.writtenAtUs).bytes(item.bytes)
       } else if (item.kind === 'row') {
-        if (this.#owner?.id !== item.id)
-          this.#owner = { id: item.id, hash: createHash('sha256').update(item.id).digest() }
-        rows.bytes(this.#owner.hash).text(item.key).bytes(item.bytes)
+        rows.bytes(this.#hashOf(item.id)).text(item.key).bytes(item.bytes)
       } else rows.text(item.slot).bigint(item.number).bytes(item.bytes)
       if (rows.size >= BATCH_BYTES) await this.#send(rows)
     }
@@ -105,19 +117,20 @@ export class PostgresTarget implements Target {
 
   async finish(records: ReadonlyMap<string, string>): Promise<void> {
     const session = this.#session
-    for (const rows of Object.values(this.#rows)) await this.#send(rows)
+    for (const rows of [...Object.values(this.#rows), this.#tags]) await this.#send(rows)
     await this.#sending
-    await session.query(INDEXES)
+    await session.query(this.#createIndexes)
+    await session.query(COMPLETE)
     await session.query('delete from troupe.coordination where name = $1', [APP])
     for (const record of records) await session.query(PUT_RECORD, record)
-    await session.query('commit')
+    await session.commit()
   }
 
   close(): Promise<void> {
     return this.#session.close()
   }
 
-  /** Starts a transaction in which the store is empty, and only this import can write. Reads go on. */
+  /** Starts a transaction in which the store is empty, and only this import can write. */
   async #lock(): Promise<void> {
     await this.#session.begin('read committed')
     await this.#session.query(LOCK).catch((cause: unknown) => {
@@ -126,15 +139,17 @@ export class PostgresTarget implements Target {
         'it is in use by a node or by another import, or the server is still undoing one; try again when that has ended'
       throw new Error(message, { cause })
     })
-    await this.#checkEmpty()
+    await this.#checkEmpty({ isLocked: true })
   }
 
-  async #checkEmpty(): Promise<void> {
+  async #checkEmpty({ isLocked }: { isLocked: boolean }): Promise<void> {
     const session = this.#session
     const tables = await session.tables()
     const [app] = tables.has('coordination')
       ? await session.query<{ value: string }>(READ_RECORD, [APP])
       : []
+    // A running import would block these reads.
+    if (app?.value === UNFINISHED_IMPORT && !isLocked) return
     let refusal = refusalOfOwner(app?.value)
     for (const table of app === undefined ? [...DATA_TABLES, 'coordination'] : DATA_TABLES) {
       if (refusal !== undefined || !tables.has(table)) continue
@@ -142,6 +157,27 @@ export class PostgresTarget implements Target {
       if (rows.length > 0) refusal = `it is in use or not empty: troupe.${table} has rows`
     }
     if (refusal !== undefined) throw new Error(`${refusal}; import into a new database`)
+  }
+
+  #textRefusal(what: string, text: string): string | undefined {
+    if (!this.#notText.test(text)) return undefined
+    return NOT_TEXT.test(text)
+      ? `its ${what} has a NUL or a lone surrogate, which PostgreSQL cannot store`
+      : `its ${what} is not ASCII, which needs a database with the encoding UTF8`
+  }
+
+  /** Does the work of the trigger `index_tags`. */
+  #index({ id, tags }: Entity): void {
+    const texts = tags.filter((tag) => tag !== null).map(String)
+    for (const tag of texts.length > 1 ? new Set(texts) : texts)
+      this.#tags.row().bytes(this.#hashOf(tag)).text(id)
+  }
+
+  #hashOf(text: string): Buffer {
+    if (this.#hashes.size === HASHES_MAX) this.#hashes.clear()
+    let found = this.#hashes.get(text)
+    if (found === undefined) this.#hashes.set(text, (found = hash('sha256', text, 'buffer')))
+    return found
   }
 
   async #send(rows: CopyRows): Promise<void> {
@@ -152,11 +188,6 @@ export class PostgresTarget implements Target {
   }
 }
 
-function textRefusal(what: string, text: string): string | undefined {
-  if (!NOT_TEXT.test(text)) return undefined
-  return `its ${what} has a NUL or a lone surrogate, which PostgreSQL cannot store`
-}
-
 function isBigint(value: number): boolean {
   return Number.isInteger(value) && Math.abs(value) < 2 ** 63
 }
@@ -164,6 +195,7 @@ function isBigint(value: number): boolean {
 const NOT_TEXT = /[\0\p{Cs}]/u
 /** As in `postgresStore`. */
 const VALUE_BYTES_MAX = 250 * 1_024 * 1_024
+const HASHES_MAX = 1_000
 const BATCH_BYTES = 512 * 1_024
 const ENTITY_COLUMNS =
   'id revision epoch is_kept tags state version state_revision written_at due_at expires_at'.split(
@@ -189,9 +221,15 @@ const PUT_RECORD = `
   insert into troupe.coordination as c (name, version, value, written_at) values ($1, 1, $2, clock_timestamp())
   on conflict (name) do update set version = c.version + 1, value = $2, written_at = clock_timestamp()`
 const INDEXES = `
-  insert into troupe.entity_tags (tag_hash, id)
-    select sha256(convert_to(tag, 'UTF8')), id from troupe.entities, unnest(tags) as tag
-    where is_kept and tag is not null group by 1, 2 order by 1, 2;
+  select coalesce('alter table ' || indrelid::regclass || ' drop constraint ' || quote_ident(conname),
+      'drop index ' || indexrelid::regclass) as drop_sql,
+    coalesce('alter table ' || indrelid::regclass || ' add constraint ' || quote_ident(conname) || ' '
+      || pg_get_constraintdef(c.oid), pg_get_indexdef(indexrelid)) as create_sql
+  from pg_index join pg_class i on i.oid = indexrelid
+    left join pg_constraint c on conindid = indexrelid and contype = 'p'
+  where relnamespace = 'troupe'::regnamespace and relname in (
+    'entities_pkey', 'entities_by_tag', 'entities_by_due_time', 'entity_tags_pkey', 'entity_rows_pkey', 'events_pkey')`
+const COMPLETE = `
   alter table troupe.entities enable trigger index_tags;
   insert into troupe.entity_expiries (expires_at, id)
     select expires_at, id from troupe.entities where expires_at is not null order by 1, 2;

@@ -103,8 +103,7 @@ async function read(
   const decoder = new Decoder((item, line) => {
     const refusal = target.refusalOf(item)
     if (refusal !== undefined) {
-      const remedy =
-        'import into the kind of store that it came from, or change it there and export again'
+      const remedy = 'import into another store, or change it in its source and export again'
       throw new LineError(line, `${describe(item)} does not fit: ${refusal}; ${remedy}`)
     }
     items.push(item)
