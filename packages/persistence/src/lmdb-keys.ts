@@ -42,7 +42,8 @@ export function numberOfKey(bytes: Buffer): number {
 
 /** Starts the keys of an entity's rows. A hash, because an id and a key together can exceed LMDB's limit. */
 export function rowPrefixOf(id: string): Buffer {
-  return hash('sha256', Buffer.from(id, 'utf16le'), 'buffer')
+  // A digest as text saves the allocation of a buffer outside the pool.
+  return Buffer.from(hash('sha256', Buffer.from(id, 'utf16le'), 'binary'), 'binary')
 }
 
 /** A row's key or a bound in UTF-8. A bound is cut one byte after the longest key, which keeps its order. */

@@ -222,9 +222,8 @@ type Change<T> = (root: RootDatabase, meta: Database<Mark, string>, opened: Root
 function putEntity(tables: Tables, entity: Entity): void {
   const { id, revision, tags, dueAt, expiresAt, bytes, version = 1, stateRevision = 0 } = entity
   const isKept = entity.deleted !== true
-  tables.heads.putSync(id, { revision, epoch: 0, tags: tags as string[], isKept })
-  if (bytes !== undefined)
-    tables.states.putSync(id, pack({ bytes, version, revision: stateRevision }))
+  put(tables.heads, id, { revision, epoch: 0, tags: tags as string[], isKept })
+  if (bytes !== undefined) put(tables.states, id, pack({ bytes, version, revision: stateRevision }))
   for (const tag of tags) tables.tags.putSync([tag as string, id], true)
   if (dueAt !== undefined) {
     tables.dueTimes.putSync(id, dueAt)
@@ -234,6 +233,12 @@ function putEntity(tables: Tables, entity: Entity): void {
     tables.extras.putSync(id, [0, expiresAt])
     tables.expiring.putSync([expiresAt, id], true)
   }
+}
+
+/** An export is mostly in the order of its ids. LMDB refuses to append a key that is not the last. */
+function put<V>(table: Database<V, string>, id: string, value: V): void {
+  const isAppended = table.putSync(id, value, APPEND) as unknown
+  if (isAppended !== true) table.putSync(id, value)
 }
 
 /** About the memory that an item takes in a commit. A key at a random place of its table maps several pages. */
@@ -249,6 +254,7 @@ function weightOf(item: Entity | Event | Row | Key, previous: Item | undefined):
 }
 
 const BATCH_WEIGHT = 32 * 1_024 * 1_024
+const APPEND = { append: true }
 const NOT_EMPTY = 'it is in use or not empty'
 const IN_USE = 'it is in use by a node or by another import; stop that, or import into a new folder'
 const TAKEN_OVER = 'another import has taken over the folder; wait for that one'
