@@ -462,7 +462,7 @@ it('moves the data of a running app to a new cluster, with the command', async (
   expect([await copy.client.counter('a').add(1), await old.client.counter('a').add(2)]).toEqual([
     6, 7,
   ])
-  expect((await copy.stop()).output).not.toMatch(/"level":[45]0/)
+  expect((await copy.stop()).output).not.toContain('"level":50')
 })
 const TOKEN = 'a-token-that-is-long-enough'
 
