@@ -63,5 +63,3 @@ export const UNFINISHED_IMPORT =
 export const ROSTER = 'roster'
 /** Stands in for the roster where the store is not the arbiter. */
 export const TIMELINE = 'timeline'
-/** The records that describe running nodes, not data. An export leaves them out. */
-export const LIVENESS_RECORDS: readonly string[] = [ROSTER, TIMELINE]
