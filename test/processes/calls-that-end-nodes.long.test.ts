@@ -21,6 +21,18 @@ const report = entity('report', {
       count()
       return new Promise(() => setTimeout(() => { throw new Error('malformed attachment') }, 1))
     },
+    quit() {
+      count()
+      process.exit(1)
+    },
+    delegate: (self) => self.call(report, 'part').quit(),
+    watch: (self) => self.remind('poll', 0, { every: '1s' }),
+  },
+  reminders: {
+    poll() {
+      count()
+      setTimeout(() => { throw new Error('malformed feed') }, 500)
+    },
   },
 })
 export default defineApp({ name: 'reports', entities: { report } })`
@@ -29,7 +41,7 @@ interface Reports {
   report(
     id: string,
     options?: { timeout: string },
-  ): Record<'pid' | 'render' | 'parse', () => Promise<number>>
+  ): Record<'pid' | 'render' | 'parse' | 'watch', () => Promise<number>>
 }
 
 const programs = postgresPrograms()
@@ -81,4 +93,36 @@ it('refuses a call whose callback has ended two nodes of troupe dev', async () =
   })
   expect(runs()).toBeLessThanOrEqual(2)
   expect(await client.report('annual').pid()).toBeGreaterThan(0)
+})
+
+it('refuses a nested call that has ended the node of its caller', async () => {
+  const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+  const attempt = async (headers: Record<string, string>) => {
+    const { url } = await startNode(variables)
+    const response = await fetch(`${url}/_troupe/entities/report/annual/delegate`, {
+      method: 'POST',
+      headers: {
+        authorization: `Bearer ${TOKEN}`,
+        'troupe-call-id': 'one-id-for-both-attempts',
+        ...headers,
+      },
+    })
+    return await response.text()
+  }
+  await expect(attempt({})).rejects.toThrow('fetch failed')
+  expect(await attempt({ 'troupe-retry': '1' })).toContain('CALL_ENDS_NODE')
+  expect(runs()).toBe(1)
+})
+
+it('postpones a repeating reminder whose callback ends the node after the commit', async () => {
+  const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+  const first = await startNode(variables)
+  await (first.client as unknown as Reports).report('feed').watch()
+  await first.ended
+  const second = await startNode(variables)
+  await second.ended
+  const before = runs()
+  const third = await startNode(variables)
+  expect(await third.line('is postponed')).toContain('threw an uncaught exception')
+  expect(runs()).toBe(before)
 })

@@ -4,7 +4,7 @@ export interface Execution {
   readonly entity: string
   /** The method or reminder. */
   readonly name: string
-  /** The same on every attempt of this call or stored work. It may be a getter that concatenates strings. */
+  /** The same on every attempt of this call or send, and on every occurrence of a reminder. It may be a getter that concatenates strings. */
   readonly attemptId: string
   /** An earlier attempt may have run on another node or incarnation. */
   readonly isRetry: boolean

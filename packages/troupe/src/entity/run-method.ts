@@ -34,18 +34,14 @@ export class MethodRun implements Execution {
 
   get attemptId(): string {
     const cause = this.#cause
-    if (isReminder(cause)) return cause.callId
+    // A callback can end the node after the commit, and the next occurrence has another call id.
+    if (isReminder(cause)) return `reminder/${cause.key}`
     return (cause.attemptKey ?? cause.key)?.id ?? `${cause.caller}.${cause.sequence}`
   }
 
   /** Runs the application's code under its timeout. Synchronous code needs no promise. */
   start(chain: readonly string[] | undefined): Settle | Promise<Settle> {
-    const self = new Transaction(
-      this.#entity,
-      this.#cause,
-      chain,
-      this.isRetry && this.#isStoredWork,
-    )
+    const self = new Transaction(this.#entity, this.#cause, chain, this.isRetry)
     let result: unknown
     try {
       result = this.#isStoredWork ? this.#invokeInTrace(self) : this.#invoke(self)

@@ -3,7 +3,15 @@ import { tellLast } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 import { toFailure } from '../failure.ts'
 import type { Arrival, Inbox } from '../inbox.ts'
-import { busy, type Call, type CallKey, NOTHING, type Reply, type Send } from '../protocol.ts'
+import {
+  busy,
+  type Call,
+  type CallKey,
+  NOTHING,
+  type Reply,
+  type Send,
+  SKEW_MS,
+} from '../protocol.ts'
 import type { Reminder, Suspect } from '../record.ts'
 import { MethodRun } from '../run-method.ts'
 import { type Owner, type StoredEntity, storeFailure } from '../stored-entity.ts'
@@ -219,7 +227,8 @@ export class WorkDriver {
     const isRisky = entity.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
     this.#hasRunOverdue ||= isOverdue
     const run = new MethodRun(entity, reminder, isOverdue || isRisky)
-    const postponed = isRisky ? await this.#storeAttempt(entity, run) : undefined
+    const since = reminder.at - SKEW_MS
+    const postponed = isRisky ? await this.#storeAttempt(entity, run, callId, since) : undefined
     while (timers.mustYield()) await timers.yield()
     if (entity.failure !== undefined) return
     let reason = postponed ? whyPostponed(postponed) : this.#refused.get(callId)
@@ -274,7 +283,7 @@ export class WorkDriver {
       if (verdict === undefined) {
         const isRisky = attempts.mustStore(callId, arrival.isRerun, !hasRun)
         const run = new MethodRun(entity, call, arrival.isRerun || isRisky)
-        const postponed = isRisky ? await this.#storeAttempt(entity, run) : undefined
+        const postponed = isRisky ? await this.#storeAttempt(entity, run, callId, 0) : undefined
         while (timers.mustYield()) await timers.yield()
         if (entity.failure !== undefined) break
         hasRun = true
@@ -302,21 +311,27 @@ export class WorkDriver {
     this.#actor.plan()
   }
 
-  /** Stores that the attempt begins, unless earlier crashes postpone it. */
-  async #storeAttempt(entity: StoredEntity, run: MethodRun): Promise<Postponed | undefined> {
+  /** Stores that the attempt begins, unless earlier crashes postpone it. Incidents before `since` belong to other work. */
+  async #storeAttempt(
+    entity: StoredEntity,
+    run: MethodRun,
+    callId: string,
+    since: number,
+  ): Promise<Postponed | undefined> {
     const { attempts } = entity
-    const { attemptId } = run
     let reason: string | undefined
     try {
       const blame = await this.#actor.environment.guard.blame(run)
-      if (blame !== undefined) attempts.blamed(attemptId, blame.at, entity.now())
-      reason = blame?.reason
+      if (blame !== undefined && blame.at >= since) {
+        attempts.blamed(callId, blame.at, entity.now())
+        reason = blame.reason
+      }
     } catch (error) {
       entity.discard({ type: 'Retry', reason: reasonOf(error) })
     }
-    const suspect = attempts.postponed(attemptId, entity.now())
+    const suspect = attempts.postponed(callId, entity.now())
     if (suspect !== undefined) return { ...suspect, reason }
-    attempts.begin(attemptId)
+    attempts.begin(callId)
     entity.changed()
     await entity.durable()
     return undefined
