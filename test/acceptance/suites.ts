@@ -1,6 +1,6 @@
 import type { AcceptanceTest } from './acceptance-test.ts'
 
-/** Tests that `npm test` runs as well, with more in them. */
+/** Tests that CI runs as well, with more in them. */
 export const suites: readonly AcceptanceTest[] = [
   {
     name: 'split-brain-table',

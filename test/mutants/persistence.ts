@@ -7,7 +7,7 @@ const events = ['test/persistence/event-sourced.test']
 const memory = ['test/persistence/memory-store.test']
 const postgres = ['test/processes/postgres-store.test']
 const postgresRows = ['test/processes/postgres-rows.test']
-const lmdb = ['test/processes/persistence-lmdb-store.test']
+const lmdb = ['test/processes/persistence-lmdb-store.long.test']
 
 /** What actors have in a store, and who may change it. */
 export const persistenceMutants: readonly Mutant[] = [
@@ -226,21 +226,21 @@ export const persistenceMutants: readonly Mutant[] = [
     file: at('lmdb-store'),
     search: 'steps.next().done !== true',
     replacement: 'steps.return().done !== true',
-    tests: ['test/processes/stored-files.test'],
+    tests: ['test/processes/stored-files.long.test'],
   },
   {
     name: 'store check: other writers reuse the pages that it reads',
     file: at('lmdb-store'),
     search: 'snapshot: root.useReadTransaction()',
     replacement: 'snapshot: { done() {} }',
-    tests: ['test/processes/stored-files.test'],
+    tests: ['test/processes/stored-files.long.test'],
   },
   {
     name: 'store check: a long one makes calls time out',
     file: at('lmdb-store'),
     search: 'scansOnOpen = true',
     replacement: 'scansOnOpen = false',
-    tests: ['test/processes/stored-files.test'],
+    tests: ['test/processes/stored-files.long.test'],
   },
   {
     name: 'one failed batch opens the circuit',

@@ -87,7 +87,7 @@ export const shardReportMutants: readonly Mutant[] = [
     file: at('region/region-actor'),
     search: '        this.#beginHandOver(message.replyTo)\n',
     replacement: "        message.replyTo.tell('Done')\n",
-    tests: ['test/sharding/rolling-restart.test'],
+    tests: ['test/sharding/rolling-restart.long.test'],
   },
   {
     name: 'shards of nodes that leave together stay until the time of both is up',
