@@ -10,6 +10,7 @@ import { StoreWatch } from './coordination/store-watch.ts'
 import { lockFolder } from './coordination/lock-file.ts'
 import { reportStore } from './coordination/store-report.ts'
 import { startGuard } from './crash-guard/node-guard.ts'
+import { Definition } from './entity.ts'
 import { TroupeError } from './errors.ts'
 import { isPostgres, keyStoreOf, openAppStore } from './coordination/open-store.ts'
 import { durableKeysOf, LINK_SETTINGS, RunningNode } from './node/running-node.ts'
@@ -95,7 +96,9 @@ export async function startNode(
     watch =
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
-    if (watch !== undefined) await step(watch.start(opened.store.identity))
+    // An imported copy has a new identity, and no other store will do for `entity()` types.
+    const isOneStore = Object.values(app.entities).some((each) => each instanceof Definition)
+    if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store
     const member = await Cluster.start(system, settings)
     const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'

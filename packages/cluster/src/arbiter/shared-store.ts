@@ -7,7 +7,7 @@ import type { Remoting } from '../remote/remoting.ts'
 
 /** Tells a store from its copies in a cluster with seeds. */
 export interface StoreProof {
-  /** Equal for a store and its copies. */
+  /** Equal on nodes that must share one store, also if one of them uses a copy. */
   readonly identity: string
   /** Whether the node with this uid, which writes it to its store before it joins, has written it to this one. */
   hasSeen(uid: string): Promise<boolean>

@@ -10,7 +10,7 @@ export type JoinVerdict = 'Admit' | 'Ignore' | 'Refuse'
 export class JoinGate {
   readonly #arbiter: ArbiterDriver | undefined
   readonly #proof: StoreProof | undefined
-  /** Uids of the latest applicants whose store is this one or a copy of it. */
+  /** Uids of the latest applicants that must use this store. */
   readonly #toProve = new Set<string>()
 
   constructor(arbiter: ArbiterDriver | undefined, proof: StoreProof | undefined) {
@@ -43,7 +43,7 @@ export const STORE_IDENTITY = 'troupe.store'
 
 export const USES_A_COPY: ConfigDifference = {
   name: 'store',
-  joining: 'a copy, which needs seeds of its own',
+  joining: 'a copy or another store, which needs seeds of its own',
   cluster: 'the store of the running cluster',
 }
 

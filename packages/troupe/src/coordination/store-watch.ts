@@ -45,7 +45,7 @@ export class StoreWatch {
     this.#timers = new Timers(system)
   }
 
-  /** Call it before the node joins. `identity` is that of the store for entities. */
+  /** Call it before the node joins. Nodes with an equal `identity` must share one store. */
   async start(identity = ''): Promise<void> {
     const { isArbiter, isFolder } = this.#options
     if (!isArbiter) {
