@@ -97,8 +97,8 @@ export function withMethods(
 export function isPostgres(setting: string): boolean {
   if (/^postgres(ql)?:\/\//i.test(setting)) return true
   // A mistyped URL must not become a folder, and is not repeated because it may hold a password.
-  if (typeof setting === 'string' && !/^\s*$|:\/\/|^postgres(ql)?:|\b(host|dbname)=/i.test(setting))
-    return false
+  const mistyped = /^\s*$|:\/\/|^postgres(ql)?:|\b(host|dbname|password)=|^[^/\\:]{2,}:.*@/i
+  if (typeof setting === 'string' && !mistyped.test(setting)) return false
   throw new TroupeError(
     'INVALID_SETTING',
     'store must be a folder or a URL like postgres://user:password@host:5432/database',
