@@ -11,6 +11,7 @@ import { defineApp, entity } from 'troupe'
 const count = () => appendFileSync(new URL('runs', import.meta.url), '.')
 const report = entity('report', {
   state: 0,
+  tags: (state) => (state < 0 ? (count(), process.exit(1)) : []),
   methods: {
     pid: () => process.pid,
     render() {
@@ -25,6 +26,7 @@ const report = entity('report', {
       count()
       process.exit(1)
     },
+    reset: (self) => void (self.state = -1),
     delegate: (self) => self.call(report, 'part').quit(),
     watch: (self) => self.remind('poll', 0, { every: '1s' }),
   },
@@ -95,11 +97,14 @@ it('refuses a call whose callback has ended two nodes of troupe dev', async () =
   expect(await client.report('annual').pid()).toBeGreaterThan(0)
 })
 
-it('refuses a nested call that has ended the node of its caller', async () => {
+it.each([
+  ['whose nested call has ended their common node', 'delegate', {}],
+  ['whose tags function has ended a node', 'reset', { 'troupe-retry': '1' }],
+])('refuses a call %s', async (_, method, firstHeaders) => {
   const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
   const attempt = async (headers: Record<string, string>) => {
     const { url } = await startNode(variables)
-    const response = await fetch(`${url}/_troupe/entities/report/annual/delegate`, {
+    const response = await fetch(`${url}/_troupe/entities/report/annual/${method}`, {
       method: 'POST',
       headers: {
         authorization: `Bearer ${TOKEN}`,
@@ -109,7 +114,7 @@ it('refuses a nested call that has ended the node of its caller', async () => {
     })
     return await response.text()
   }
-  await expect(attempt({})).rejects.toThrow('fetch failed')
+  await expect(attempt(firstHeaders)).rejects.toThrow('fetch failed')
   expect(await attempt({ 'troupe-retry': '1' })).toContain('CALL_ENDS_NODE')
   expect(runs()).toBe(1)
 })

@@ -106,8 +106,16 @@ export class MethodRun implements Execution {
   }
 
   #returned(self: Transaction, result: unknown): Settle | Promise<Settle> {
-    const settle = (): Run => this.#succeed(self, result)
+    const succeed = (): Run => this.#succeed(self, result)
+    const settle = this.isRetry ? (): Run => this.#guarded(succeed) : succeed
     return self.needsReminders ? this.#entity.readReminders().then(() => settle) : settle
+  }
+
+  /** A commit runs `tags` and encodes values, which can block too. The write that it starts is not followed. */
+  #guarded(commit: () => Run): Run {
+    const { entity, name, attemptId } = this
+    const { guard } = this.#entity.owner.environment
+    return guard.run({ entity, name, attemptId, isRetry: false }, commit)
   }
 
   #succeed(self: Transaction, result: unknown): Run {
