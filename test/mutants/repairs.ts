@@ -45,7 +45,7 @@ export const repairMutants: readonly Mutant[] = [
   mutant(
     'a retried call recreates a purged entity',
     'entity/entity-actor',
-    'call.deadline <= this.#purgedUntil',
+    'now <= this.#purgedUntil',
     'false',
   ),
 ]

@@ -80,7 +80,7 @@ class EntityActor implements Worker {
   #loading: Promise<StoredEntity> | undefined
   /** While it is set, nothing is loaded or started. */
   #repairing: Promise<Reply> | undefined
-  /** A call with a deadline up to this time may have been applied before a purge erased its receipt. */
+  /** Until this time, a retried call may have been applied before a purge erased its receipt. */
   #purgedUntil = 0
   #driver: WorkDriver | undefined
   /** The requests that are being served beside the mailbox. */
@@ -326,7 +326,7 @@ class EntityActor implements Worker {
     this.inbox.start(arrival)
     const verdict = entity.history.decide(call, now)
     if (verdict !== undefined) return this.#reply(entity, arrival, verdict, now)
-    if (isRerun && call.deadline <= this.#purgedUntil)
+    if (isRerun && now <= this.#purgedUntil)
       return this.#reply(entity, arrival, { reply: purged(entity.storeId), needsWrite: false }, now)
     const run = new MethodRun(entity, call, isRerun)
     // Stored work repeats its nested calls as new calls.
