@@ -1,4 +1,4 @@
-import { copyFileSync, mkdtempSync, rmSync } from 'node:fs'
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { tmpdir } from 'node:os'
@@ -77,6 +77,7 @@ it.skipIf(programs === undefined)(
       ['NOT_FOUND', 'inspect', 'order', id, '--raw'],
       ['NOT_FOUND', 'work', 'retry', 'wallet', id, stuck!.workId],
       ['UNKNOWN_ENTITY', 'purge', 'ordre', id],
+      ['UNKNOWN_ENTITY', 'purge', '', id],
     ])
       expect(await run(...args)).toEqual({ code: 1, output: expect.stringMatching(`^${code}: `) })
   },
@@ -140,5 +141,19 @@ describe('under troupe dev', () => {
 
     expect(await run('work', 'drop', 'order', 'deadly', deadly!.workId)).toMatchObject({ code: 0 })
     expect(await work()).toEqual([])
+  })
+
+  it('retries a send that has ended the node of its target, by the id of a later send', async () => {
+    const { run, work, client } = operatorOf(dev.url)
+    await client.order('bug').pay('first', 'exit')
+    await client.order('bug').pay('second', '')
+    await expect
+      .poll(() => work('--failing'), PATIENT)
+      .toMatchObject([{ id: 'bug', lastError: expect.stringContaining('is postponed') }])
+    writeFileSync(join(folder, 'first.fixed'), '')
+    const [, second] = await work()
+
+    expect(await run('work', 'retry', 'order', 'bug', second!.workId)).toMatchObject({ code: 0 })
+    await expect.poll(() => client.wallet('bug').get(), PATIENT).toEqual(['first', 'second'])
   })
 })

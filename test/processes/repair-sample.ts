@@ -1,11 +1,14 @@
 // An app with work that gets stuck.
+import { existsSync } from 'node:fs'
 import { defineApp, entity, UserError } from 'troupe'
 
 const wallet = entity('wallet', {
   state: [] as string[],
   methods: {
     charge(self, note: string, problem: string) {
-      if (problem !== '') throw new UserError('DECLINED', problem)
+      if (problem === 'exit') {
+        if (!existsSync(`${note}.fixed`)) process.exit(3)
+      } else if (problem !== '') throw new UserError('DECLINED', problem)
       self.state.push(note)
     },
     get: (self) => self.state,

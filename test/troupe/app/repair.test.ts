@@ -264,7 +264,7 @@ it('purges everything, refuses the retry of an older call, and spares a later en
   await app.client.user('u').plan('fail', 86_400_000, 100)
   await app.client.user('u').send([-1, ...range(100)])
   const call = app.client
-    .user('u')
+    .user('u', { timeout: '1h' })
     .wait(600_000)
     .catch((error: unknown) => error)
   await app.clock.advance(50)
@@ -315,4 +315,20 @@ it('measures depth and age, and takes neither slow work nor far reminders for fa
   await app.client.user('stuck').send([-1, 1, 2])
   await app.clock.advance('20m')
   expect(await gauges()).toEqual([3, 1, expect.closeTo(1_200, -1)])
+})
+
+it('shows failing work before a slow count ends, and counts work once that is attempted meanwhile', async () => {
+  const inner = keptStore()
+  const due: PersistenceStore['due'] = async (query) => {
+    if (query.after !== undefined) await sleep(2_000)
+    return await inner.due!(query)
+  }
+  await using app = await testApp(appOf(), { store: withMethods(inner, { due }), nodes: 1 })
+  const { gauges } = toolsOf(app)
+  await app.client.user('u').send([-1, ...range(599)])
+  await app.clock.advance(100)
+
+  expect((await gauges()).slice(0, 2)).toEqual([600, 1])
+  await app.clock.advance('30s')
+  expect((await gauges()).slice(0, 2)).toEqual([600, 1])
 })

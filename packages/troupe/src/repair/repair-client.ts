@@ -2,6 +2,7 @@
 import { TroupeError } from '../errors.ts'
 import type { GatewayClient } from '../gateway/http-client.ts'
 import { pathWithId } from '../gateway/http-ids.ts'
+import { Listed } from './listed.ts'
 import type {
   RawPage,
   RawRecord,
@@ -23,8 +24,8 @@ export class RepairClient {
 
   /** An entity whose next work is postponed during the listing may come up again. It is left out then. */
   async *work({ type, isFailing }: WorkQuery, signal?: AbortSignal): AsyncGenerator<WorkPage> {
-    const seen = new Set<string>()
-    const isNew = (entity: Entity): boolean => !seen.has(`${entity.type}|${entity.id}`)
+    const listed = new Listed()
+    const isNew = (entity: Entity): boolean => !listed.has(entity)
     for (let after: WorkCursor | null | undefined; after !== null;) {
       const query = new URLSearchParams({
         ...(type !== undefined && { type }),
@@ -34,9 +35,7 @@ export class RepairClient {
       const page: WorkPage = await this.#request(`repair/work?${query.toString()}`, 'GET', signal)
       after = page.next
       yield { ...page, work: page.work.filter(isNew), unreadable: page.unreadable.filter(isNew) }
-      // The earliest entities come first, and are those whose work is running.
-      for (const entity of [...page.work, ...page.unreadable])
-        if (seen.size < SEEN_MAX) seen.add(`${entity.type}|${entity.id}`)
+      listed.add(page)
     }
   }
 
@@ -79,9 +78,11 @@ export class RepairClient {
 }
 
 function pathOf({ type, id }: Entity, ...rest: string[]): string {
+  // Such a path would match no route, like that of a node without repair tools.
+  if (/^\.{0,2}$/.test(type))
+    throw new TroupeError('UNKNOWN_ENTITY', `${JSON.stringify(type)} is not an entity type`)
   return pathWithId(['repair', type], id, ...rest)
 }
 
 /** The gateway gets time to report the cause of a timeout. */
 const TIMEOUT_MS = 65_000
-const SEEN_MAX = 100_000

@@ -113,17 +113,19 @@ export class RepairTools {
   }
 
   async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
-    const { kind, key } = await this.#find(entity, workId)
-    if (action === 'Retry' && kind === 'send') {
+    const first = await this.#firstSend(entity, workId)
+    if (action === 'Retry' && first !== undefined) {
       // It is the target that postpones a send that has ended nodes.
-      const slash = key.indexOf('/')
-      const target = { type: key.slice(0, slash), id: key.slice(slash + 1) }
-      if (await this.#postpones(target, workId)) await this.#askOwner(target, { action, workId })
+      const slash = first.key.indexOf('/')
+      const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
+      if (await this.#postpones(target, first.workId))
+        await this.#askOwner(target, { action, workId: first.workId })
     }
     return await this.#askOwner(entity, { action, workId })
   }
 
-  async #find(entity: Target, workId: string): Promise<WorkItem> {
+  /** The first send to the target of this work; undefined for a reminder. Rejects if there is no such work. */
+  async #firstSend(entity: Target, workId: string): Promise<WorkItem | undefined> {
     const { type, id } = entity
     await this.#peek(entity)
     let damage: string | undefined
@@ -131,7 +133,9 @@ export class RepairTools {
     for (let reads = 0; reads < 2; reads++) {
       const found = await readWork(this.#environment, { id: qualified(type, id), dueAt: 0 })
       const item = found.items.find((each) => each.workId === workId)
-      if (item !== undefined) return item
+      if (item?.kind === 'reminder') return undefined
+      if (item !== undefined)
+        return found.items.find(({ kind, key }) => kind === 'send' && key === item.key)
       ;({ damage } = found)
     }
     if (damage !== undefined) throw new TroupeError('STATE_UNREADABLE', damage)

@@ -1,6 +1,7 @@
 import { detached, type Figure, MetricSources } from '@troupe/actor/spi'
 import type { Environment } from '../entity/environment.ts'
 import { BACKOFF_MS_MAX, PAUSE_MS_MAX } from '../entity/work/attempts.ts'
+import { Listed } from './listed.ts'
 import type { WorkCursor } from './reports.ts'
 import { listWork } from './work-reader.ts'
 
@@ -52,10 +53,13 @@ export class WorkGauges {
     const { timers } = this.#environment
     const at = timers.now()
     const census: Census = { due: 0, failing: 0, since: Infinity }
+    const listed = new Listed()
     let after: WorkCursor | undefined
     // Only work that has ended nodes waits for longer than the backoff, among reminders that are far off.
     for (let farPages = 0; farPages <= FAR_PAGES_MAX && !timers.isStopped;) {
-      const page = await listWork(this.#environment, { isFailing: false, after }, at + PAUSE_MS_MAX)
+      const query = { isFailing: false, after }
+      const page = await listWork(this.#environment, query, at + PAUSE_MS_MAX, listed)
+      listed.add(page)
       census.failing += page.unreadable.length
       for (const { kind, attempts, dueAt, since } of page.work) {
         if (attempts === 0 && kind === 'reminder' && dueAt > at) continue
@@ -64,6 +68,8 @@ export class WorkGauges {
         census.since = Math.min(census.since, since)
       }
       if (page.next === null) break
+      // A large backlog takes long to count, and the alerts must not wait for that.
+      if (census.failing > (this.#latest?.failing ?? 0)) this.#latest = { ...census, at }
       after = page.next
       if (after.dueAt > at + BACKOFF_MS_MAX) farPages++
     }

@@ -8,6 +8,7 @@ import { PAUSE_MS_MAX } from '../entity/work/attempts.ts'
 import { SEND_ROWS } from '../entity/work/outbox.ts'
 import { REMINDER_ROWS } from '../entity/work/reminders.ts'
 import { decode } from '../values.ts'
+import type { Listed } from './listed.ts'
 import type { Unreadable, WorkItem, WorkPage, WorkQuery } from './reports.ts'
 import { WorkItems } from './work-items.ts'
 
@@ -25,15 +26,17 @@ export async function listWork(
   until: number = query.isFailing
     ? environment.timers.now() + PAUSE_MS_MAX + 60_000
     : Number.MAX_SAFE_INTEGER,
+  skipped?: Listed,
 ): Promise<WorkPage> {
   const { timers } = environment
   const startedAt = timers.elapsed()
   const work: WorkItem[] = []
   const unreadable: Unreadable[] = []
   const index = await dueEntities(environment, until, query.after)
-  const wanted = index.filter(
-    ({ id }) => (query.type ?? unqualified(id).type) === unqualified(id).type,
-  )
+  const wanted = index.filter(({ id }) => {
+    const entity = unqualified(id)
+    return (query.type ?? entity.type) === entity.type && skipped?.has(entity) !== true
+  })
   for (let i = 0; i < wanted.length; i += READS_MAX) {
     const entries = wanted.slice(i, i + READS_MAX)
     const found = await Promise.all(entries.map((entry) => readWork(environment, entry)))
