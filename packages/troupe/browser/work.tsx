@@ -18,7 +18,7 @@ export function StuckWork(): JSX.Element {
   const { value: stuck, error } = useStuck(outcome)
   const change = async (action: 'retry' | 'drop', item: WorkItem): Promise<void> => {
     const label = `${item.kind} ${item.name} of ${item.type} / ${item.id}`
-    if (action === 'drop' && !confirm(`Drop the ${label}? It will never run.`)) return
+    if (action === 'drop' && !confirm(`Drop the ${label}? It will not be attempted again.`)) return
     setOutcome({ text: 'Waiting for the entity…' })
     try {
       const { isApplied } = await new RepairClient(api()).change(action, item)

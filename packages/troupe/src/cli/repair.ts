@@ -39,7 +39,8 @@ export async function changeWork(
   options: Connection,
 ): Promise<void> {
   const label = printable(`${work.workId} of ${work.type}/${work.id}`)
-  if (action === 'drop' && !(await confirm(`Drop ${label}? It will never run.`))) return
+  if (action === 'drop' && !(await confirm(`Drop ${label}? It will not be attempted again.`)))
+    return
   const { isApplied } = await repairOf(options).change(action, work)
   if (!isApplied) console.log(`${label} is no longer stored`)
   else if (action === 'drop') console.log(`dropped ${label}; its node has logged what it held`)
