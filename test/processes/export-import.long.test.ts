@@ -435,11 +435,26 @@ describe.each(KINDS)('%s', (kind) => {
   })
 })
 
-it('does not replace a file that is not an export', async () => {
+it('replaces no other file, and takes no name of the store', async () => {
   const store = await sampleStore('folder')
-  await expect(
-    exportStore(store, join(store, 'state.mdb'), { createdAt: '', progress() {} }),
-  ).rejects.toThrow('is not an export')
+  const exportTo = (name: string) =>
+    exportStore(store, join(store, name), { createdAt: '', progress() {} })
+  fs.writeFileSync(join(store, 'notes.txt'), 'mine')
+
+  await expect(exportTo('notes.txt')).rejects.toThrow('is not an export')
+  for (const name of ['state.mdb', 'state.mdb-gate-lock', 'keys-new.mdb', 'coordination/new'])
+    await expect(exportTo(name)).rejects.toThrow('is reserved')
+  await exportTo('backup.jsonl')
+})
+
+it('does not show a URL that was given as the file', async () => {
+  const url = 'postgres://app:hunter2@127.0.0.1/shop'
+  const refusal = /^the export file must be a local path[^@]*$/
+
+  await expect(exportStore(newPath(), url, { createdAt: '', progress() {} })).rejects.toThrow(
+    refusal,
+  )
+  await expect(imported(newPath(), url)).rejects.toThrow(refusal)
 })
 
 it('moves the data of a running app to a new cluster, with the command', async () => {

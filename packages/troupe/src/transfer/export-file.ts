@@ -1,7 +1,7 @@
 import { randomUUID } from 'node:crypto'
 import * as fs from 'node:fs'
 import { open } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { basename, dirname, join, relative } from 'node:path'
 import { MAGIC } from './format.ts'
 
 /** A file that only its owner can read, and that gets its name when it is complete and on disk. */
@@ -72,6 +72,17 @@ export async function openInput(path: string): Promise<InputFile> {
     },
     close: () => file.close(),
   }
+}
+
+/** Whether a node on this folder would take `path` for one of its own files. */
+export function isStoreFile(folder: string, path: string): boolean {
+  if (!fs.existsSync(folder)) return false
+  const real = fs.existsSync(path)
+    ? fs.realpathSync(path)
+    : join(fs.realpathSync(dirname(path)), basename(path))
+  return /^(coordination($|[\\/])|[^\\/]+\.mdb(-\w+)*$)/.test(
+    relative(fs.realpathSync(folder), real),
+  )
 }
 
 /** Makes the names in a folder durable. */

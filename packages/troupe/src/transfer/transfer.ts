@@ -2,7 +2,7 @@
 import { reasonOf } from '@troupe/actor'
 import { isPostgres } from '../coordination/open-store.ts'
 import { TroupeError } from '../errors.ts'
-import { DraftFile, type InputFile, openInput } from './export-file.ts'
+import { DraftFile, type InputFile, isStoreFile, openInput } from './export-file.ts'
 import { Decoder, Encoder, LineError } from './format.ts'
 import { type Counts, describe, type Item, type Source, type Target } from './items.ts'
 import { rosterOf } from './settings.ts'
@@ -25,11 +25,14 @@ export async function exportStore(
   out: string,
   { createdAt, progress, signal }: { createdAt: string; progress: Progress; signal?: AbortSignal },
 ): Promise<Summary> {
+  checkIsPath(out, 'EXPORT_FAILED')
   const source: Source = isPostgres(store)
     ? new (await import('./postgres-source.ts')).PostgresSource(store)
     : new (await import('./lmdb-source.ts')).FolderSource(store)
   let file: DraftFile | undefined
   try {
+    if (!isPostgres(store) && isStoreFile(store, out))
+      throw new Error('that name is reserved for a file of the store; choose another')
     const draft = (file = new DraftFile(out))
     signal?.addEventListener('abort', () => draft.discard())
     let [done, total] = [0, 0]
@@ -60,6 +63,7 @@ export async function importStore(
   path: string,
   progress: Progress,
 ): Promise<Summary & { readonly slots: readonly string[] }> {
+  checkIsPath(path, 'IMPORT_FAILED')
   const target: Target = isPostgres(store)
     ? new (await import('./postgres-target.ts')).PostgresTarget(store)
     : new (await import('./lmdb-target.ts')).FolderTarget(store)
@@ -91,6 +95,13 @@ export async function importStore(
   } finally {
     await Promise.allSettled([file?.close(), target.close()])
   }
+}
+
+/** A URL in place of the file is not repeated, because it may hold a password. */
+function checkIsPath(path: string, code: 'EXPORT_FAILED' | 'IMPORT_FAILED'): void {
+  if (!path.includes('://')) return
+  const message = 'the export file must be a local path, not a URL; pass the database in --store'
+  throw new TroupeError(code, message)
 }
 
 /** Hands on the items of each chunk, if `target` can hold them. */
