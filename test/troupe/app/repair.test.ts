@@ -332,3 +332,25 @@ it('shows failing work before a slow count ends, and counts work once that is at
   await app.clock.advance('30s')
   expect((await gauges()).slice(0, 2)).toEqual([600, 1])
 })
+
+it('keeps counting a blocked send while new work moves its entity past the count', async () => {
+  const inner = keptStore()
+  let onPage = async (): Promise<void> => {}
+  const due: PersistenceStore['due'] = async (query) => {
+    if (query.after !== undefined) await onPage()
+    return await inner.due!(query)
+  }
+  await using app = await testApp(appOf(), { store: withMethods(inner, { due }), nodes: 1 })
+  const { gauges } = toolsOf(app)
+  await app.client.user('u').send([-1])
+  await app.clock.advance('20m')
+  for (const i of range(4)) await app.client.user(`earlier ${i}`).plan('fail', 20_000, 125)
+  expect((await gauges())[1]).toBe(1)
+
+  await app.clock.advance('6s')
+  onPage = async () => {
+    onPage = async () => {}
+    await world.nodes[0]!.call({ type: 'user', id: 'u', method: 'plan', args: ['hang', 0] })
+  }
+  expect((await gauges())[1]).toBe(1)
+})

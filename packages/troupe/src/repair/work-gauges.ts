@@ -1,9 +1,10 @@
 import { detached, type Figure, MetricSources } from '@troupe/actor/spi'
 import type { Environment } from '../entity/environment.ts'
+import { qualified, unqualified } from '../entity/record.ts'
 import { BACKOFF_MS_MAX, PAUSE_MS_MAX } from '../entity/work/attempts.ts'
 import { Listed } from './listed.ts'
-import type { WorkCursor } from './reports.ts'
-import { listWork } from './work-reader.ts'
+import type { WorkCursor, WorkItem } from './reports.ts'
+import { listWork, readWork } from './work-reader.ts'
 
 interface Census {
   due: number
@@ -21,6 +22,8 @@ export class WorkGauges {
   #latest: Counted
   #counting: Promise<void> | undefined
   #notBefore = 0
+  /** Some entities with failing work, as of the last count. */
+  #failingIds: ReadonlySet<string> = new Set()
 
   constructor(environment: Environment) {
     this.#environment = environment
@@ -53,6 +56,17 @@ export class WorkGauges {
     const { timers } = this.#environment
     const at = timers.now()
     const census: Census = { due: 0, failing: 0, since: Infinity }
+    const failingIds = new Set<string>()
+    const add = (work: readonly WorkItem[]): void => {
+      for (const { type, id, kind, attempts, dueAt, since } of work) {
+        if (attempts === 0 && kind === 'reminder' && dueAt > at) continue
+        census.due++
+        census.since = Math.min(census.since, since)
+        if (attempts === 0) continue
+        census.failing++
+        if (failingIds.size < FAILING_IDS_MAX) failingIds.add(qualified(type, id))
+      }
+    }
     const listed = new Listed()
     let after: WorkCursor | undefined
     // Only work that has ended nodes waits for longer than the backoff, among reminders that are far off.
@@ -61,18 +75,19 @@ export class WorkGauges {
       const page = await listWork(this.#environment, query, at + PAUSE_MS_MAX, listed)
       listed.add(page)
       census.failing += page.unreadable.length
-      for (const { kind, attempts, dueAt, since } of page.work) {
-        if (attempts === 0 && kind === 'reminder' && dueAt > at) continue
-        census.due++
-        if (attempts > 0) census.failing++
-        census.since = Math.min(census.since, since)
-      }
+      add(page.work)
       if (page.next === null) break
       // A large backlog takes long to count, and the alerts must not wait for that.
       if (census.failing > (this.#latest?.failing ?? 0)) this.#latest = { ...census, at }
       after = page.next
       if (after.dueAt > at + BACKOFF_MS_MAX) farPages++
     }
+    // New work moves an entity to a place in the index that the count has passed. One miss would reset an alert.
+    for (const id of this.#failingIds) {
+      if (listed.has(unqualified(id)) || failingIds.size === FAILING_IDS_MAX) continue
+      add((await readWork(this.#environment, { id, dueAt: 0 })).items)
+    }
+    this.#failingIds = failingIds
     this.#latest = { ...census, at }
   }
 }
@@ -100,3 +115,4 @@ const FIGURES: readonly Figure<Counted>[] = [
 const EVERY_MS = 5_000
 const WAIT_MS = 1_000
 const FAR_PAGES_MAX = 10
+const FAILING_IDS_MAX = 100
