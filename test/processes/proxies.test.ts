@@ -72,6 +72,7 @@ describe('the id of a request', () => {
     ['-', '?id=..', '..'],
     ['-', '', '-'],
     ['%40id', '', '@id'],
+    ['@id', '', '@id'],
     ['a%2Fb', '', 'a/b'],
   ])('with %s in the path and the query %j is %s', async (segment, query, result) => {
     const url = `${await listen(echo())}/_troupe/entities/user/${segment}`

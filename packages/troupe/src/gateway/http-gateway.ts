@@ -96,7 +96,8 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
     const args = await argumentsOf(c)
     if (attempt?.deadline !== undefined)
       checkDeadline(attempt.deadline, timeout ?? CALL_TIMEOUT_MS, backend.now())
-    const result = await backend.call({ type, id: idOf(c.req), method, args, options, attempt })
+    const id = idOf(c.req, c.req.header('troupe-deadline') !== undefined)
+    const result = await backend.call({ type, id, method, args, options, attempt })
     addTime(c, backend)
     if (result === undefined) c.header('troupe-result', 'undefined')
     return c.body(`{"result":${encode(result ?? null, 'result')}}`, 200, JSON_HEADERS)
@@ -107,7 +108,7 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
     }),
   )
   routes.get('/entities/:type/:id', async (c) =>
-    reply(c, await backend.inspect(c.req.param('type'), idOf(c.req))),
+    reply(c, await backend.inspect(c.req.param('type'), idOf(c.req, false))),
   )
   routes.get('/entities/:type', async (c) => {
     const { tag, after, limit = '100' } = c.req.query()

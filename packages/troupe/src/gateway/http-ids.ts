@@ -21,17 +21,22 @@ export function pathWithId(before: readonly string[], id: string, ...after: stri
     : `${pathWith(PLACEHOLDER)}?id=${encodeURIComponent(id)}`
 }
 
-/** The entity id of a request to a route with an `:id` parameter. Throws BAD_REQUEST. */
-export function idOf(request: {
-  readonly url: string
-  param(name: 'id'): string | undefined
-  queries(name: 'id'): string[] | undefined
-}): string {
+/**
+ * The entity id of a request to a route with an `:id` parameter. Throws BAD_REQUEST.
+ *
+ * To a caller written for 0.2.0, the placeholder without a query is an ordinary id. Others have lost their query.
+ */
+export function idOf(
+  request: {
+    param(name: 'id'): string | undefined
+    queries(name: 'id'): string[] | undefined
+  },
+  knowsPlaceholder: boolean,
+): string {
   const inPath = request.param('id') ?? ''
   const [inQuery, ...others] = request.queries('id') ?? []
   if (inQuery === undefined) {
-    // A 0.2.0 client percent-encodes an id that equals the placeholder.
-    if (inPath !== PLACEHOLDER || request.url.includes('/%40id')) return inPath
+    if (inPath !== PLACEHOLDER || !knowsPlaceholder) return inPath
     throw new TroupeError(
       'BAD_REQUEST',
       `the path has ${PLACEHOLDER}, but ?id= is missing; a proxy must pass the query on`,

@@ -10,7 +10,7 @@ export function addRepairRoutes(
 ): void {
   const entity = (c: Context): { type: string; id: string } => ({
     type: typeOf(c.req.param('type') ?? ''),
-    id: idOf(c.req),
+    id: idOf(c.req, true),
   })
   routes.get('/repair/work', (c) => {
     const { type, failing } = c.req.query()
