@@ -14,6 +14,7 @@ const report = entity('report', {
   tags: (state) => (state < 0 ? (count(), process.exit(1)) : []),
   methods: {
     pid: () => process.pid,
+    add: (self) => ++self.state,
     render() {
       count()
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
@@ -130,4 +131,24 @@ it('postpones a repeating reminder whose callback ends the node after the commit
   const third = await startNode(variables)
   expect(await third.line('is postponed')).toContain('threw an uncaught exception')
   expect(runs()).toBe(before)
+})
+
+it('refuses an entity whose migrate has ended a node, until that function changes', async () => {
+  const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+  const reportOn = async (settings: string) => {
+    writeFileSync(join(folder, 'app.ts'), APP.replace('state: 0,', `state: 0, ${settings}`))
+    const node = await startNode(variables)
+    const response = await fetch(`${node.url}/_troupe/entities/report/annual/add`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${TOKEN}` },
+    })
+    return await response.text().finally(() => node.stop('SIGTERM'))
+  }
+  const harmful = 'version: 2, migrate: () => (count(), process.exit(1)),'
+  await reportOn('')
+  await expect(reportOn(harmful)).rejects.toThrow('fetch failed')
+
+  expect(await reportOn(harmful)).toMatch(/STATE_UNREADABLE.*migrate .*change that function/)
+  expect(runs()).toBe(1)
+  expect(await reportOn('version: 2, migrate: (state) => state + 10,')).toContain('12')
 })

@@ -11,21 +11,20 @@ import {
 } from '@troupe/persistence'
 import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
-import { decode, encode } from '../values.ts'
+import { decode } from '../values.ts'
 import type { Environment } from './environment.ts'
 import { toFailure } from './failure.ts'
 import { CallHistory } from './history/call-history.ts'
 import { type Command, type Reply, UNTIL_RELEASED } from './protocol.ts'
 import {
-  decodeRecord,
   DUE_TAG,
   encodeRecord,
   type EntityRecord,
   hasRows,
   type KeyRange,
   qualified,
-  STATE_BYTES_MAX,
 } from './record.ts'
+import { type Unmigrated, type Upgraded, upgraderOf } from './upgrade.ts'
 import { Attempts } from './work/attempts.ts'
 import { type Batch, Outbox } from './work/outbox.ts'
 import { type Page, reminderKeys, Reminders } from './work/reminders.ts'
@@ -100,11 +99,13 @@ export class StoredEntity {
 
   /** Rejects with a TroupeError if the stored data cannot be used, and with another error if a retry may help. */
   static async load(owner: Owner, isReload: boolean): Promise<StoredEntity> {
-    const { persistence } = owner.environment
+    const { guard, persistence } = owner.environment
     const id = qualified(owner.definition.name, owner.id)
     const loaded = await claim(owner)
     const { state, revision } = loaded
-    const record: Upgraded = state ? readable(id, () => upgrade(owner.definition, state, id)) : {}
+    const record: Upgraded = state
+      ? readable(id, await upgraderOf(guard, owner.definition, state, id))
+      : {}
     const events: Stored[] = []
     for (let hasMore = record.hasReceipts ?? revision > (state?.revision ?? 0); hasMore;) {
       const page = await persistence.events(id, events.at(-1)?.revision ?? 0, PAGE)
@@ -531,29 +532,6 @@ export function storeFailure(error: unknown): Reply {
   if (cause instanceof PersistenceError && cause.code === 'INVALID_ID')
     return toFailure(new TroupeError('INVALID_ENTITY_ID', cause.message))
   return { type: 'Retry', reason: reasonOf(error) + (cause ? `: ${reasonOf(cause)}` : '') }
-}
-
-interface Unmigrated {
-  readonly state: string
-  readonly version: number
-}
-
-type Upgraded = EntityRecord & { readonly unmigrated?: Unmigrated }
-
-export function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
-  const { version, migrate } = definition
-  if (stored.version > version) {
-    throw new TroupeError(
-      'STATE_TOO_NEW',
-      `${id} is stored in version ${stored.version}, and this node runs version ${version}; the state is untouched. Deploy the newer release`,
-    )
-  }
-  const record = decodeRecord(stored, id)
-  if (stored.version === version || record.state === undefined) return record
-  const state = migrate?.(decode(record.state), stored.version)
-  if (state === undefined) throw new Error(`migrate returned nothing for version ${stored.version}`)
-  const unmigrated = { state: record.state, version: stored.version }
-  return { ...record, state: encode(state, 'migrated state', STATE_BYTES_MAX), unmigrated }
 }
 
 export function readable<T>(id: string, read: () => T): T {

@@ -3,7 +3,8 @@ import { reasonOf } from '@troupe/actor'
 import type { Due, Stored } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
 import { decodeRecord, DUE_TAG, type EntityRecord, unqualified } from '../entity/record.ts'
-import { readable, rowPages, upgrade } from '../entity/stored-entity.ts'
+import { readable, rowPages } from '../entity/stored-entity.ts'
+import { upgraderOf } from '../entity/upgrade.ts'
 import { PAUSE_MS_MAX } from '../entity/work/attempts.ts'
 import { SEND_ROWS } from '../entity/work/outbox.ts'
 import { REMINDER_ROWS } from '../entity/work/reminders.ts'
@@ -81,7 +82,7 @@ export async function readWork(environment: Environment, { id, dueAt }: Due): Pr
   }
   // A failed load counts as an attempt, but the entity cannot store that.
   const isDue = (item: WorkItem): boolean => item.dueAt <= now
-  const lastError = items.all.some(isDue) ? whyNotLoaded(environment, id, state, record) : undefined
+  const lastError = items.all.some(isDue) ? await whyNotLoaded(environment, id, state) : undefined
   if (lastError === undefined) return { items: items.all, damage }
   const failed = (item: WorkItem): WorkItem => ({ ...item, attempts: item.attempts + 1, lastError })
   return { items: items.all.map((item) => (isDue(item) ? failed(item) : item)), damage }
@@ -98,17 +99,16 @@ async function dueEntities(
 }
 
 /** Undefined if this node could load the state. */
-function whyNotLoaded(
-  { caller }: Environment,
+async function whyNotLoaded(
+  { caller, guard }: Environment,
   id: string,
   stored: Stored,
-  record: EntityRecord,
-): string | undefined {
+): Promise<string | undefined> {
   try {
     const { definition } = caller.type(unqualified(id).type)
+    const upgrade = await upgraderOf(guard, definition, stored, id)
     readable(id, () => {
-      const { state } =
-        stored.version === definition.version ? record : upgrade(definition, stored, id)
+      const { state } = upgrade()
       const value = state === undefined ? state : decode(state)
       if (state !== undefined) definition.tags?.(value)
     })
