@@ -65,6 +65,13 @@ export const storeCopyMutants: readonly Mutant[] = [
     tests: watched,
   },
   {
+    name: 'an entity that was created again counts as a restore',
+    file: watch,
+    search: 'revision > 0 && generation <= fence.generation',
+    replacement: 'revision > 0 && generation >= 0',
+    tests: watched,
+  },
+  {
     name: 'a removed entity counts as a restore',
     file: watch,
     search: 'fence === undefined || outcome.revision === 0',

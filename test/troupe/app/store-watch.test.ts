@@ -1,5 +1,10 @@
 import { SharedStore } from '@troupe/cluster/spi'
-import { memoryStore, type Write, type WriteOutcome } from '@troupe/persistence'
+import {
+  memoryStore,
+  type PersistenceStore,
+  type Write,
+  type WriteOutcome,
+} from '@troupe/persistence'
 import { ActorTestKit } from '@troupe/testkit'
 import { cpSync, mkdtempSync, renameSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -23,7 +28,7 @@ const WRITE: Write = {
 }
 
 /** A watch with a record of its own, as under `seeds`. */
-async function watched(isFolder = false) {
+async function watched(isFolder = false, data?: PersistenceStore) {
   const kit = ActorTestKit.create()
   onTestFinished(() => kit[Symbol.asyncDispose]())
   const database = {
@@ -41,13 +46,15 @@ async function watched(isFolder = false) {
   const watch = new StoreWatch(kit.system, records, { isArbiter: false, isFolder })
   await watch.start()
   const store = watch.guardStore(
-    withMethods(memoryStore(), {
-      async write({ after }) {
-        if (database.outcome instanceof Error) throw database.outcome
-        database.writes.push(after)
-        return database.outcome
-      },
-    }),
+    data ??
+      withMethods(memoryStore(), {
+        peek: async () => ({ revision: 3, state: undefined, tags: [], generation: 0 }),
+        async write({ after }) {
+          if (database.outcome instanceof Error) throw database.outcome
+          database.writes.push(after)
+          return database.outcome
+        },
+      }),
   )
   return { clock: kit.clock, shared: SharedStore.get(kit.system), database, watch, store }
 }
@@ -104,6 +111,36 @@ describe('the watch of a store', () => {
     database.outcome = { type: 'Conflict', revision: 3 }
     await store.write(WRITE)
     expect(shared.stopReason).toContain('account|ada was at revision 5, and is now at 3')
+  })
+
+  it('lets no write through while it examines a lower revision', async () => {
+    const data = memoryStore()
+    const state = { bytes: new Uint8Array(1), version: 1 }
+    let late: Promise<unknown> | undefined
+    const peek = async (id: string) => {
+      await Promise.resolve()
+      await watch.read()
+      late = store.write({ ...WRITE, id: 'account|bob', after: 0, state }).catch(String)
+      await watch.read()
+      return data.peek!(id)
+    }
+    const { watch, store } = await watched(false, withMethods(data, { peek }))
+    await store.write({ ...WRITE, after: 0, state })
+    await store.write(WRITE)
+    expect(await late).toContain('gone back in time')
+    expect(await data.ids({ limit: 9 })).toEqual([WRITE.id])
+  })
+
+  it('does not stop for a delayed write to an entity that was removed and created again', async () => {
+    const { shared, store } = await watched(false, memoryStore())
+    const write = { ...WRITE, state: { bytes: new Uint8Array(1), version: 1 } }
+    for (const after of [0, 1, 2, 3, 4]) await store.write({ ...write, after })
+    await store.write({ ...write, state: null, removes: true })
+    const created = { ...write, after: 0, fence: { group: 'account|1', generation: 1 } }
+    await store.write(created)
+    expect(await store.write(write)).toEqual({ type: 'Conflict', revision: 1 })
+    expect(shared.stopReason).toBeUndefined()
+    expect(await store.write({ ...created, after: 1 })).toEqual({ type: 'Written' })
   })
 
   it.each([

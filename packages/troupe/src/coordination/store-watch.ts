@@ -29,7 +29,7 @@ export class StoreWatch {
   #trustedUntil = -Infinity
   /** Counts failed calls. A read restores trust only if none has failed meanwhile. */
   #failures = 0
-  /** The read that loads and writes are waiting for. */
+  /** The check that loads and writes are waiting for. */
   #checking: Promise<void> | undefined
   /** Data has been written since the version last rose. */
   #hasWritten = false
@@ -91,7 +91,7 @@ export class StoreWatch {
       load: (...args) => this.#whenTrusted(() => store.load(...args).catch(this.#failed)),
       write: (write) =>
         this.#whenTrusted(() =>
-          store.write(write).then((outcome) => this.#written(write, outcome), this.#failed),
+          store.write(write).then((outcome) => this.#written(store, write, outcome), this.#failed),
         ),
     })
   }
@@ -112,28 +112,43 @@ export class StoreWatch {
     // A call must not overtake those that wait.
     if (isTrusted && this.#checking === undefined && this.#shared.stopReason === undefined)
       return call()
-    return (this.#checking ??= this.#check()).then(call)
+    return (this.#checking ?? this.#hold(this.#check())).then(call)
   }
 
-  #check(): Promise<void> {
-    const failures = this.#failures
-    const checking = this.read().then(async () => {
-      if (failures !== this.#failures) await this.read()
-    })
-    const reopen = (): void => void (this.#checking = undefined)
+  #hold(check: Promise<unknown>): Promise<void> {
+    const checking = (this.#checking = check.then(() => this.#throwIfWentBack()))
+    const reopen = (): void => {
+      if (this.#checking === checking) this.#checking = undefined
+    }
     checking.then(reopen, reopen)
     return checking
   }
 
-  #written({ id, after, fence }: Write, outcome: WriteOutcome): WriteOutcome {
+  async #check(): Promise<void> {
+    const failures = this.#failures
+    await this.read()
+    if (failures !== this.#failures) await this.read()
+  }
+
+  #written(
+    store: PersistenceStore,
+    write: Write,
+    outcome: WriteOutcome,
+  ): WriteOutcome | Promise<WriteOutcome> {
     if (outcome.type === 'Written') this.#hasWritten = true
-    else if (outcome.type === 'Conflict' && outcome.revision < after) {
-      // Only a writer with a fence builds on confirmed revisions alone. Revision 0 also follows a removal.
-      if (fence === undefined || outcome.revision === 0) this.#distrust()
-      else
+    if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
+    this.#distrust()
+    const { id, after, fence } = write
+    // Only a writer with a fence builds on confirmed revisions alone. Revision 0 also follows a removal.
+    if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
+    const examined = store.peek(id).then(({ revision, generation }) => {
+      // A delayed write can meet an entity that was removed and created again, in a later generation.
+      if (revision > 0 && generation <= fence.generation)
         this.#shared.wentBack(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
-    }
-    return outcome
+    })
+    const settled = examined.catch(() => {})
+    void this.#hold(Promise.all([this.#checking, settled]).then(() => this.#check()))
+    return settled.then(() => outcome)
   }
 
   readonly #failed = (error: unknown): never => {
