@@ -21,13 +21,20 @@ const IDS = ['1', '2', '3', '4', '5', '6', '7', '8']
  * A cluster on default settings whose arbiter is a simulated database. Its entities and its singleton work
  * five times a second, and an instance that works after its successor has begun is a violation.
  */
-export async function arbitrated(nodes: number, seed: number, started = nodes) {
+export async function arbitrated(
+  nodes: number,
+  seed: number,
+  started = nodes,
+  acceptablePauseMs?: number,
+) {
   const database: Database = { record: undefined, canCommit: true, latest: new Map() }
   /** The nodes that use another database. */
   const elsewhere = new Map<SimulatedNode, Database>()
   const databaseOf = (node: SimulatedNode) => elsewhere.get(node) ?? database
   const store = {
     cut: new Set<SimulatedNode>(),
+    /** Each direction of a request takes `latencyMs`, and up to `delayMs` more. */
+    latencyMs: 1,
     delayMs: 4,
     failingShare: 0,
     writes: 0,
@@ -44,10 +51,10 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
       const reply = (fire: () => void) =>
         timers.start(
           { deadlineMs: 0, previous: null, next: null, slot: -1, fire },
-          1 + random.below(store.delayMs),
+          store.latencyMs + random.below(store.delayMs),
         )
       const fail = () => reply(() => reject(new Error('connection lost')))
-      cluster.world.after(1 + random.below(store.delayMs), () => {
+      cluster.world.after(store.latencyMs + random.below(store.delayMs), () => {
         if (store.cut.has(node)) return void (random.below(2) === 0 && fail())
         const result = apply()
         if (random.next() < store.failingShare) fail()
@@ -85,7 +92,10 @@ export async function arbitrated(nodes: number, seed: number, started = nodes) {
     seed,
     isTraced: process.env['TROUPE_TRACE'] !== undefined,
     seedNodes: async () => [],
-    settings: (node) => ({ arbiter: arbiterOf(node) }),
+    settings: (node) => ({
+      arbiter: arbiterOf(node),
+      ...(acceptablePauseMs && { acceptablePauseMs }),
+    }),
     start(node) {
       const { system } = node
       DistributedData.start(system, {})

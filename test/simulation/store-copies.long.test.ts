@@ -111,6 +111,15 @@ describe.each(SEEDS)('seed %i', (seed) => {
     expect(run.cluster.isFormed()).toBe(true)
   })
 
+  it('the shortest lease does not lapse with 200 ms to the store', async () => {
+    using run = await arbitrated(5, seed, 5, 2_000)
+    Object.assign(run.store, { latencyMs: 90, delayMs: 20 })
+    for (let step = 0; step < 600; step++) {
+      await run.clock.advance(50)
+      expect(names(run.byAge.filter(({ cluster }) => cluster.isFenced))).toEqual([])
+    }
+  })
+
   it('with store calls of up to 1.4 s, a node joins and no node is evicted', async () => {
     using run = await arbitrated(3, seed, 2)
     run.store.delayMs = 700

@@ -62,7 +62,9 @@ export class Arbitration {
   #own: Entry | undefined
   #leaseUntil = -Infinity
   #confirmedAt = -Infinity
-  /** The version and the start of the last confirmed round. */
+  /** The version of the last confirmed round. */
+  #confirmedVersion = 0
+  /** The last version seen, also in a round that lost its race, and the start of that round. */
   #last = { version: 0, startedAt: -Infinity }
   /** The store has committed a write after this time. */
   #committedAt = -Infinity
@@ -137,6 +139,8 @@ export class Arbitration {
   /** The roster to write in place of `read`, or `read` itself if nothing is to change. */
   propose(read: Roster, round: Round, now: number): Roster {
     if (round.startedAt - this.#confirmedAt > GAP_MS) this.#contactSince = now
+    this.#committedAt = this.#committedAfter(read, round)
+    this.#last = { version: read.version, startedAt: round.startedAt }
     this.#observe(read, now)
     if (this.#whyOut(read) !== undefined) return read
     const version = read.version + 1
@@ -162,7 +166,8 @@ export class Arbitration {
     round: Round,
     now: number,
   ): readonly ArbiterEffect[] {
-    this.#committedAt = isWritten ? round.startedAt : this.#committedAfter(roster, round)
+    if (isWritten) this.#committedAt = round.startedAt
+    this.#confirmedVersion = roster.version
     this.#last = { version: roster.version, startedAt: round.startedAt }
     this.#hasProposed = false
     this.#confirmedAt = now
@@ -200,11 +205,12 @@ export class Arbitration {
   #needsCommit(read: Roster, round: Round): boolean {
     if (this.#own?.isMember !== true) return false
     // A slow node loses every race against the others. Their writes serve it as well.
-    if (this.#hasProposed && read.version > this.#last.version) return false
+    if (this.#hasProposed && read.version > this.#confirmedVersion) return false
     // Fewer writes give a slow node the time to refute a suspicion.
     const isRefuting = read.nodes.some(({ suspectedIn }) => suspectedIn !== 0)
-    const ageMs = round.startedAt - this.#committedAfter(read, round)
-    return ageMs > (isRefuting ? this.#leaseMs / 2 : COMMIT_AGE_MS)
+    const ageMs = round.startedAt - this.#committedAt
+    const patientMs = Math.min(this.#leaseMs / 2, this.#leaseMs - RENEWAL_MS)
+    return ageMs > (isRefuting ? patientMs : COMMIT_AGE_MS)
   }
 
   /** A peer without contact to its store cannot refute anything, and gets the usual time to reconnect. */
@@ -323,6 +329,8 @@ const DRIFT = 1.1
 const SILENT_MS = 2 * ROUND_MS
 /** Lets one round pass without a commit. */
 const COMMIT_AGE_MS = 1.5 * ROUND_MS
+/** What a lease must have left for the next round and its write. */
+const RENEWAL_MS = 2.5 * ROUND_MS
 const GAP_MS = 3 * ROUND_MS
 /** How long a refutation counts as a sign of life. */
 const ALIVE_MS = 4 * ROUND_MS
