@@ -142,7 +142,9 @@ it('refuses an entity whose migrate has ended a node, until that function change
       method: 'POST',
       headers: { authorization: `Bearer ${TOKEN}` },
     })
-    return await response.text().finally(() => node.stop('SIGTERM'))
+    const text = await response.text()
+    await node.stop('SIGTERM')
+    return text
   }
   const harmful = 'version: 2, migrate: () => (count(), process.exit(1)),'
   await reportOn('')
