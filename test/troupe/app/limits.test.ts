@@ -30,7 +30,7 @@ it('calls beyond 64 MiB of waiting arguments stay with their caller, and are app
   const gate = new Promise<void>((resolve) => (open = resolve))
   const file = entity('file', {
     state: 0,
-    methods: { hold: () => gate, upload: (self, _: string) => ++self.state },
+    methods: { hold: () => gate, upload: (self, _text: string) => ++self.state },
   })
   await using t = await testApp(defineApp({ name: 'files', entities: { file } }), { nodes: 1 })
   const a = t.nodes[0].client.file('a')
