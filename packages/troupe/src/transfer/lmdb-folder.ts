@@ -19,7 +19,7 @@ export function slotsIn(folder: string): string[] {
   })
 }
 
-/** Whoever opens the state file or commits to it holds the write lock of this file: see `lmdbStore`. */
+/** A process that opens the state file or commits to it holds the write lock of this file: see `lmdbStore`. */
 export function openGate(folder: string): RootDatabase {
   const path = join(folder, `${STATE_FILE}-gate`)
   checkLmdbFile(path)

@@ -205,7 +205,7 @@ export class CopyRows {
     return this.#end
   }
 
-  /** Returns the rows so far, and starts anew. */
+  /** Returns the rows so far, and empties the buffer. */
   take(): Buffer {
     const rows = this.#buffer.subarray(0, this.#end)
     this.#buffer = Buffer.alloc(0)
