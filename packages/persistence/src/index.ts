@@ -12,6 +12,7 @@ export {
 export { type Latency, type PersistenceMetrics } from './metrics.ts'
 export { Persistence, type PersistenceOptions } from './persistence.ts'
 export { type OnCommand, type PersistentOptions } from './persistent-actor.ts'
+export { isKeyBefore } from './rows.ts'
 export { defaultPersistenceSettings, type PersistenceSettings } from './settings.ts'
 export { type PersistenceHealth } from './store-health.ts'
 export {

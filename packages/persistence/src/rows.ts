@@ -42,7 +42,7 @@ export function checkBounds({ from, to }: RowRange): void {
   if (!isWellFormed(from) || !isWellFormed(to)) throw new PersistenceError('INVALID_ID', BAD_BOUND)
 }
 
-/** The order of UTF-8 bytes. `<` compares UTF-16 code units, which puts U+10000 before U+E000. */
+/** The order of UTF-8 bytes. `<` compares UTF-16 code units, which puts U+10000 before U+E000. @internal */
 export function isKeyBefore(one: string, other: string): boolean {
   const length = Math.min(one.length, other.length)
   for (let i = 0; i < length; i++) {

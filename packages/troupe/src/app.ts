@@ -5,7 +5,16 @@ import type { DistributedData } from '@troupe/replicator'
 import type { EntityRef, EntityType, StartOptions } from '@troupe/sharding'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { checkEdgeOptions, type EdgeOptions } from './edge/server/options.ts'
-import { type CallOptions, checkName, Definition, type Entity, type Handle } from './entity.ts'
+import {
+  type CallOptions,
+  checkName,
+  Definition,
+  type Entity,
+  type Handle,
+  type Shape,
+} from './entity.ts'
+import type { StreamEntry, StreamOptions } from './entity/data/types.ts'
+import type { FindOptions, Found, IndexPrefix } from './entity/indexes/types.ts'
 import { TroupeError } from './errors.ts'
 
 /** A behavior-based entity type with its sharding options. */
@@ -18,11 +27,23 @@ export interface ShardedType<M> extends StartOptions {
 export type Entities = Readonly<Record<string, Entity | EntityType<never> | ShardedType<never>>>
 
 /** The entities of one type: call it with an id. */
-export interface EntityClient<Methods> {
+export interface EntityClient<Methods, S extends Shape = Shape> {
   /** The entity with this id. Every id exists, with the initial state. */
   (id: string, options?: CallOptions): Handle<Methods>
   /** The ids of the entities that have stored state, optionally only those with a tag. */
   list(query?: ListQuery): AsyncIterable<string>
+  /** Reads the committed entries of a stream, oldest first. It reads the store and activates nothing. */
+  stream<Name extends keyof S['streams'] & string>(
+    id: string,
+    name: Name,
+    options?: StreamOptions,
+  ): AsyncIterable<StreamEntry<S['streams'][Name]>>
+  /** The entities whose index entry starts with `prefix`, in its order. It reads the store and activates nothing. */
+  find<Name extends keyof S['indexes'] & string>(
+    index: Name,
+    prefix?: IndexPrefix<S['indexes'][Name]>,
+    options?: FindOptions,
+  ): AsyncIterable<Found<S['state']>>
 }
 
 /** Filters `list`. */
@@ -37,8 +58,8 @@ export interface ListQuery {
 export type Client<E> = {
   readonly [K in keyof E]: E[K] extends EntityType<infer M> | ShardedType<infer M>
     ? (id: string) => Pick<EntityRef<M>, 'tell' | 'ask'>
-    : E[K] extends Entity<infer Methods>
-      ? EntityClient<Methods>
+    : E[K] extends Entity<infer Methods, unknown, infer S>
+      ? EntityClient<Methods, S>
       : never
 }
 

@@ -3,12 +3,34 @@ import { checkNames } from '@troupe/actor/spi'
 import type { StandardSchema } from '@troupe/cluster'
 import type { DistributedData } from '@troupe/replicator'
 import { type Duration, durationMs } from './duration.ts'
+import type { Collection, StreamEntry, StreamOptions } from './entity/data/types.ts'
+import type { IndexTable } from './entity/indexes/types.ts'
 import { STATE_BYTES_MAX } from './entity/record.ts'
-import { TroupeError } from './errors.ts'
+import type { TaskDefinition, TaskOptions } from './entity/tasks/types.ts'
+import { TroupeError, type TroupeErrorCode } from './errors.ts'
 import { encode } from './values.ts'
 
+/** What an entity type declares besides its state. */
+export interface Parts {
+  /** The type of the values of each collection. */
+  readonly collections: unknown
+  /** The type of the entries of each stream. */
+  readonly streams: unknown
+  /** The names of the tasks. */
+  readonly tasks: string
+}
+
+/** The default of `Parts`, with which a `Self<State>` parameter accepts the `self` of any such entity. */
+// oxlint-disable-next-line typescript/no-explicit-any
+export type AnyParts = any
+
 /** The first parameter of every method and reminder. Valid until that function has finished. */
-export interface Self<State, Reminder extends string = string, Deps = unknown> {
+export interface Self<
+  State,
+  Reminder extends string = string,
+  Deps = unknown,
+  P extends Parts = AnyParts,
+> {
   /** A private copy of the state. Change or replace it; a throw discards the changes. */
   state: State
   /** The id of this entity. */
@@ -35,7 +57,24 @@ export interface Self<State, Reminder extends string = string, Deps = unknown> {
   call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
   /** Stores a call with the state. It is applied once after the commit, in order for each target. */
   send<Methods>(type: Entity<Methods>, id: string): Sender<Methods>
-  /** Removes the state and all reminders. Pending sends are still delivered. */
+  /** The keyed rows of one of the entity's `collections`. */
+  collection<Name extends keyof P['collections'] & string>(
+    name: Name,
+  ): Collection<P['collections'][Name]>
+  /** Appends a copy of the entry to one of the entity's `streams`, and returns its sequence number. */
+  append<Name extends keyof P['streams'] & string>(name: Name, entry: P['streams'][Name]): number
+  /** Reads a stream as it is now, with the entries that this transaction has appended. */
+  stream<Name extends keyof P['streams'] & string>(
+    name: Name,
+    options?: StreamOptions,
+  ): AsyncIterable<StreamEntry<P['streams'][Name]>>
+  /** Drops the entries of a stream up to and including the sequence number `upTo`. */
+  trim(name: keyof P['streams'] & string, upTo: number): void
+  /** Runs one of the entity's `tasks` after the commit. Replaces a run with the same name and key. */
+  start(name: P['tasks'], options?: TaskOptions): void
+  /** Cancels a run of a task, if there is one. None of its later commits is applied. */
+  cancelTask(name: P['tasks'], options?: TaskOptions): void
+  /** Removes the state, collections, streams, reminders and tasks. Pending sends are still delivered. */
   delete(): void
 }
 
@@ -72,18 +111,53 @@ export type Sender<Methods> = {
 }
 
 /** The definition of an entity type. */
-export interface EntityOptions<State, Methods, Reminder extends string, Deps> {
+export interface EntityOptions<
+  State,
+  Methods,
+  Reminder extends string,
+  Deps,
+  Collections = unknown,
+  Streams = unknown,
+  Indexes = unknown,
+  Task extends string = never,
+> {
   /** The initial state. Each entity gets its own copy. */
   readonly state: State
   /** Each call is a transaction. An entity runs one method at a time. */
-  readonly methods: Methods & MethodTable<NoInfer<State>, NoInfer<Reminder>, NoInfer<Deps>>
+  readonly methods: Methods &
+    MethodTable<
+      NoInfer<State>,
+      NoInfer<Reminder>,
+      NoInfer<Deps>,
+      PartsOf<Collections, Streams, Task>
+    >
   /** Handlers for `self.remind`. One that throws is retried with backoff. */
   readonly reminders?: {
     readonly [K in Reminder]: (
-      self: Self<NoInfer<State>, NoInfer<Reminder>, NoInfer<Deps>>,
+      self: Self<
+        NoInfer<State>,
+        NoInfer<Reminder>,
+        NoInfer<Deps>,
+        PartsOf<Collections, Streams, Task>
+      >,
       key: string,
       // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
     ) => any
+  }
+  /** Declares keyed rows and the type of their values: `{ items: {} as Item }`. The values are ignored. */
+  readonly collections?: Collections
+  /** Declares append-only logs and the type of their entries: `{ sales: {} as Sale }`. The values are ignored. */
+  readonly streams?: Streams
+  /** Functions from the state to the tuple under which `find` finds the entity. A changed function needs a new name. */
+  readonly indexes?: Indexes & IndexTable<NoInfer<State>>
+  /** Slow work for `self.start`. It runs while the entity takes calls. */
+  readonly tasks?: {
+    readonly [K in Task]: TaskDefinition<
+      NoInfer<State>,
+      NoInfer<Reminder>,
+      NoInfer<Deps>,
+      PartsOf<Collections, Streams, Task>
+    >
   }
   /** The tags under which `list({ tag })` finds an entity. */
   readonly tags?: (state: NoInfer<State>) => readonly string[]
@@ -104,32 +178,72 @@ export interface EntityOptions<State, Methods, Reminder extends string, Deps> {
   readonly methodTimeout?: Duration
 }
 
+/** The `Parts` of a definition. */
+export interface PartsOf<Collections, Streams, Task extends string> {
+  /** See `Parts`. */
+  readonly collections: NoInfer<Collections>
+  /** See `Parts`. */
+  readonly streams: NoInfer<Streams>
+  /** See `Parts`. */
+  readonly tasks: NoInfer<Task>
+}
+
 /**
  * Gives `self` its type. The compiler does not resolve a return type to compare it with `any`, which
  * lets it infer entities that call each other.
  */
-export interface MethodTable<State, Reminder extends string, Deps> {
+export interface MethodTable<State, Reminder extends string, Deps, P extends Parts = AnyParts> {
   // oxlint-disable-next-line typescript/no-explicit-any
-  readonly [name: string]: (self: Self<State, Reminder, Deps>, ...args: any[]) => any
+  readonly [name: string]: (self: Self<State, Reminder, Deps, P>, ...args: any[]) => any
+}
+
+/** What a client can read of an entity type without calling a method. */
+export interface Shape<State = unknown, Streams = unknown, Indexes = unknown> {
+  /** The type of the state. */
+  readonly state: State
+  /** The type of the entries of each stream. */
+  readonly streams: Streams
+  /** The index functions. */
+  readonly indexes: Indexes
 }
 
 /** An entity type, made by `entity`. */
-export interface Entity<Methods = unknown, Deps = unknown> {
+export interface Entity<Methods = unknown, Deps = unknown, S extends Shape = Shape> {
   /** Identifies the type in the store and in URLs. */
   readonly name: string
   /** Carries the types. Undefined at run time. */
   readonly '~types'?: readonly [Methods, Deps]
+  /** Carries the types. Undefined at run time. */
+  readonly '~shape'?: S
 }
 
 /** Defines a type of durable entities with typed methods. Pass it to `defineApp`. */
-export function entity<State, Methods, Reminder extends string = never, Deps = unknown>(
+export function entity<
+  State,
+  Methods,
+  Reminder extends string = never,
+  Deps = unknown,
+  Collections = unknown,
+  Streams = unknown,
+  Indexes = unknown,
+  Task extends string = never,
+>(
   name: string,
-  options: EntityOptions<State, Methods, Reminder, Deps>,
-): Entity<Methods, Deps> {
+  options: EntityOptions<State, Methods, Reminder, Deps, Collections, Streams, Indexes, Task>,
+): Entity<Methods, Deps, Shape<State, Streams, Indexes>> {
   return new Definition(name, options as unknown as AnyOptions)
 }
 
-type AnyOptions = EntityOptions<unknown, Record<string, unknown>, string, unknown>
+type AnyOptions = EntityOptions<
+  unknown,
+  Record<string, unknown>,
+  string,
+  unknown,
+  object,
+  object,
+  unknown,
+  string
+>
 export type Handler = (self: Self<unknown>, ...args: unknown[]) => unknown
 
 /** A checked definition. Lookups use maps, so inherited names such as `constructor` find nothing. */
@@ -140,6 +254,8 @@ export class Definition implements Entity<never, never> {
   readonly methods: ReadonlyMap<string, Handler>
   readonly reminders: ReadonlyMap<string, Handler>
   readonly schemas: ReadonlyMap<string, StandardSchema | readonly StandardSchema[] | undefined>
+  readonly collections: ReadonlySet<string>
+  readonly streams: ReadonlySet<string>
   readonly tags: AnyOptions['tags']
   readonly version: number
   readonly migrate: AnyOptions['migrate']
@@ -155,6 +271,8 @@ export class Definition implements Entity<never, never> {
     this.methods = this.#handlers(options.methods)
     this.reminders = this.#handlers(options.reminders ?? {})
     this.schemas = new Map(Object.entries(options.schemas ?? {}))
+    this.collections = new Set(this.#names(options, 'collections'))
+    this.streams = new Set(this.#names(options, 'streams'))
     this.tags = options.tags
     this.version = options.version ?? 1
     this.migrate = options.migrate
@@ -196,6 +314,51 @@ export class Definition implements Entity<never, never> {
     )
   }
 
+  /** The names of the features that need a store with rows. */
+  get rowFeatures(): readonly string[] {
+    return [
+      ...Array.from(this.collections, (name) => `collections.${name}`),
+      ...Array.from(this.streams, (name) => `streams.${name}`),
+    ]
+  }
+
+  /** Throws UNKNOWN_COLLECTION. */
+  checkCollection(name: string): void {
+    if (!this.collections.has(name))
+      throw this.#unknown('UNKNOWN_COLLECTION', 'collection', name, this.collections)
+  }
+
+  /** Throws UNKNOWN_STREAM. */
+  checkStream(name: string): void {
+    if (!this.streams.has(name)) throw this.#unknown('UNKNOWN_STREAM', 'stream', name, this.streams)
+  }
+
+  #unknown(
+    code: TroupeErrorCode,
+    kind: string,
+    name: string,
+    known: Iterable<string>,
+  ): TroupeError {
+    const given =
+      typeof name === 'string' ? JSON.stringify(name.slice(0, 100)) : `of type ${typeof name}`
+    return new TroupeError(
+      code,
+      `${this.name} has no ${kind} ${given}; it declares: ${[...known].join(', ') || 'none'}`,
+    )
+  }
+
+  /** The names become parts of keys in the store. */
+  #names(options: AnyOptions, part: 'collections' | 'streams' | 'indexes' | 'tasks'): string[] {
+    const table: unknown = options[part] ?? {}
+    this.#require(
+      typeof table === 'object' && !Array.isArray(table),
+      `${part} must be an object with one property for each name`,
+    )
+    const names = Object.keys(table as object)
+    for (const name of names) checkName(name, `each of the ${part} of ${this.name}`)
+    return names
+  }
+
   #handlers(table: object): ReadonlyMap<string, Handler> {
     const handlers = new Map<string, Handler>()
     for (const [name, handler] of Object.entries(table)) {
@@ -223,6 +386,10 @@ const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
   state: true,
   methods: true,
   reminders: true,
+  collections: true,
+  streams: true,
+  indexes: true,
+  tasks: true,
   tags: true,
   schemas: true,
   version: true,

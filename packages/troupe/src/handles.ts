@@ -1,6 +1,8 @@
 /** The objects through which callers reach entities, for any transport. Runs in browsers too. */
 import type { EntityClient, ListQuery } from './app.ts'
 import type { CallOptions } from './entity.ts'
+import { streamEntries, type StreamRequest } from './entity/data/stream-client.ts'
+import type { StreamOptions } from './entity/data/types.ts'
 
 export const CALL_TIMEOUT_MS = 60_000
 
@@ -12,11 +14,15 @@ export interface EntityCall {
   readonly options?: CallOptions | undefined
 }
 
+/** Asks for one page of what the store holds. No entity is activated. */
+export type PageRequest = StreamRequest
+
 /** What a client needs: a node, a test cluster or an HTTP gateway. */
 export interface Transport {
   call(call: EntityCall): Promise<unknown>
   /** One page of ids. A page shorter than `limit` is the last. */
   ids(type: string, query: ListQuery, limit: number): Promise<readonly string[]>
+  page(request: PageRequest): Promise<unknown>
 }
 
 /** An object that has every property, except those that `await` and `JSON.stringify` look for. */
@@ -45,7 +51,10 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
       after = page.at(-1)
     }
   }
-  return Object.assign(handle, { list })
+  const read = (request: PageRequest): Promise<unknown> => transport.page(request)
+  const stream = (id: string, name: string, options?: StreamOptions): AsyncIterable<unknown> =>
+    streamEntries(read, { type, id, name }, options)
+  return Object.assign(handle, { list, stream }) as unknown as EntityClient<unknown>
 }
 
 const PAGE = 1_000

@@ -16,15 +16,28 @@ export type { Duration } from './duration.ts'
 export type { EdgeAccess, EdgeCredentials, EdgeOptions, EdgeView } from './edge/server/options.ts'
 export { serveEdge } from './edge/server/websocket-server.ts'
 export {
+  type AnyParts,
   type CallOptions,
   type Entity,
   entity,
   type EntityOptions,
   type Handle,
   type MethodTable,
+  type Parts,
+  type PartsOf,
   type ReminderOptions,
   type Self,
   type Sender,
+  type Shape,
 } from './entity.ts'
+export type { Collection, EntriesOptions, StreamEntry, StreamOptions } from './entity/data/types.ts'
+export type {
+  FindOptions,
+  Found,
+  IndexPart,
+  IndexPrefix,
+  IndexTable,
+} from './entity/indexes/types.ts'
+export type { Task, TaskDefinition, TaskOptions } from './entity/tasks/types.ts'
 export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'
 export { start, type StartOptions } from './start.ts'

@@ -1,4 +1,4 @@
-import { type Client, defineApp, entity } from 'troupe'
+import { type Client, defineApp, entity, type Self } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
 
@@ -65,4 +65,86 @@ it('refuses a wrong definition and names the mistake', () => {
     'two entity types',
   )
   expect(() => defineApp({ name: 'a', entities: { x: { name: 'x' } } })).toThrow('entities.x')
+})
+
+const count = (self: Self<{ name: string }>) => self.state.name.length
+
+const shop = entity('shop', {
+  state: { name: '' },
+  collections: { items: {} as { cents: number } },
+  streams: { sales: {} as { sku: string } },
+  deps: {} as { mail: (to: string) => void },
+  indexes: {
+    byName: (state) => [state.name, state.name.length],
+    named: (state) => (state.name === '' ? undefined : [true]),
+  },
+  methods: {
+    async sell(self, sku: string) {
+      const item = await self.collection('items').get(sku)
+      // @ts-expect-error no such collection
+      self.collection('sales')
+      // @ts-expect-error wrong value
+      self.collection('items').set(sku, { cents: '5' })
+      // @ts-expect-error wrong entry
+      self.append('sales', { sku: 5 })
+      // @ts-expect-error no such task
+      self.start('restock!')
+      self.start('restock', { key: sku })
+      self.remind('close', count(self))
+      return { seq: self.append('sales', { sku }), cents: item?.cents }
+    },
+    supplied: (self) => self.call(supplier, 's').firstSale(),
+    async first(self) {
+      for await (const { entry } of self.stream('sales')) return entry.sku
+      return undefined
+    },
+  },
+  reminders: { close: (self) => self.trim('sales', 5) },
+  tasks: {
+    restock: {
+      attempts: 3,
+      async run(task) {
+        task.deps.mail(task.state.name)
+        expectTypeOf(await task.call(supplier, 's').ship(task.key)).toEqualTypeOf<number>()
+        const seq = await task.commit((self) => self.append('sales', { sku: task.key }))
+        expectTypeOf(seq).toEqualTypeOf<number>()
+        // @ts-expect-error no such stream
+        task.stream('items')
+      },
+      failed: (self, error) => void (self.state.name = error.message),
+    },
+  },
+})
+
+const supplier = entity('supplier', {
+  state: 0,
+  streams: { shipped: '' },
+  methods: {
+    ship: (self, sku: string) => self.append('shipped', sku),
+    firstSale: (self) => self.call(shop, 's').first(),
+  },
+  tasks: { offer: { run: (task) => task.call(shop, 's').sell('a') } },
+})
+
+it('infers collections, streams, indexes and tasks, also between entities that call each other', () => {
+  const read = async (client: Client<{ shop: typeof shop; customer: typeof customer }>) => {
+    // @ts-expect-error no such stream
+    client.shop.stream('s', 'items')
+    // @ts-expect-error customer has no streams
+    client.customer.stream('s', 'sales')
+    // @ts-expect-error no such index
+    client.shop.find('byAge')
+    // @ts-expect-error the first part is a string
+    client.shop.find('byName', [5])
+    // @ts-expect-error the index has two parts
+    client.shop.find('byName', ['a', 1, 2])
+    client.shop.find('named', [true])
+    for await (const { state } of client.shop.find('byName', ['a'])) return state
+    for await (const { entry } of client.shop.stream('s', 'sales')) return entry
+    return await client.shop('s').supplied()
+  }
+  expectTypeOf(read).returns.resolves.toEqualTypeOf<
+    { name: string } | { sku: string } | string | undefined
+  >()
+  expect(shop.name).toBe('shop')
 })

@@ -170,7 +170,8 @@ class EntityActor implements Worker {
     if (!this.#isTemporary || this.#besideCount > 0 || this.#driver?.isIdle === false) return
     // Otherwise all entities whose work or receipts fell due during an outage would be in memory at once.
     const now = entity.now()
-    if (entity.failure !== undefined || entity.wakeAt(now) < now + STAYS_MS) return
+    if (entity.failure !== undefined || entity.isErasing || entity.wakeAt(now) < now + STAYS_MS)
+      return
     this.#isTemporary = false
     this.#context.passivate()
   }

@@ -21,4 +21,6 @@ export interface Environment extends NodeContext, Capacity {
   readonly workLimit: WorkLimit
   /** One permit, for work that may have ended a node. */
   readonly suspectLimit: WorkLimit
+  /** Bounds the pages of hidden rows that are being erased. */
+  readonly eraseLimit: WorkLimit
 }

@@ -8,6 +8,7 @@
  *
  * | Key | Value |
  * |---|---|
+ * | `d/…` | collections and streams: see `data/layout.ts` |
  * | `r/ID` | `[order, Reminder]` |
  * | `q/QUEUE/TIME/ORDER` | the key of a reminder's row; stale unless that row has this order |
  * | `s/NUMBER` | a `StoredParcel` of sends to one target |
@@ -16,11 +17,14 @@
  */
 import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
+import type { DataSummary } from './data/layout.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
 
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
 export interface EntityRecord {
+  /** Comes first in the stored text, where the SQL views look for it. */
+  readonly data?: DataSummary | undefined
   /** Encoded. Undefined before the first change and after `delete`. */
   readonly state?: string | undefined
   readonly reminders?: readonly Reminder[] | undefined
@@ -144,8 +148,8 @@ export function sortable(number: number): string {
   return String(number).padStart(16, '0')
 }
 
-export function hasRows({ reminderRows, sendRows, receiptRows }: EntityRecord): boolean {
-  return reminderRows !== undefined || sendRows !== undefined || receiptRows !== undefined
+export function hasRows(record: EntityRecord): boolean {
+  return (record.data ?? record.reminderRows ?? record.sendRows ?? record.receiptRows) !== undefined
 }
 
 export function encodeRecord(record: EntityRecord, version: number): Encoded {

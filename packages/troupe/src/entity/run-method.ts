@@ -6,7 +6,7 @@ import { toFailure } from './failure.ts'
 import type { Run } from './history/call-history.ts'
 import { busy, kindOf, NOTHING, type Reply } from './protocol.ts'
 import type { Running, StoredEntity } from './stored-entity.ts'
-import { type Cause, isReminder, Transaction } from './transaction.ts'
+import { type Cause, isReminder, Transaction, WAITS_FOR_MEMBERS } from './transaction.ts'
 import { validate } from './validation.ts'
 
 /** Commits or discards the changes of a run. Nothing may be awaited between this and remembering the outcome. */
@@ -108,7 +108,13 @@ export class MethodRun implements Execution {
   #returned(self: Transaction, result: unknown): Settle | Promise<Settle> {
     const succeed = (): Run => this.#succeed(self, result)
     const settle = this.isRetry ? (): Run => this.#guarded(succeed) : succeed
-    return self.needsReminders ? this.#entity.readReminders().then(() => settle) : settle
+    const { needsReminders, needsWrite } = self
+    if (!needsReminders && !needsWrite) return settle
+    const entity = this.#entity
+    return Promise.all([
+      needsReminders ? entity.readReminders() : undefined,
+      needsWrite ? entity.durable() : undefined,
+    ]).then(() => settle)
   }
 
   /** A commit runs `tags` and encodes values, which can block too. The write that it starts is not followed. */
@@ -130,6 +136,7 @@ export class MethodRun implements Execution {
 
   #fail(self: Transaction, error: unknown): Run {
     self.end('the method has failed')
+    if (self.mustWait) return { reply: busy(WAITS_FOR_MEMBERS), hasChanged: false }
     const reply = toFailure(error)
     if (reply.kind === 'Other') {
       const fields = { method: this.name, callId: self.callId, err: error }

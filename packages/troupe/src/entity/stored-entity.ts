@@ -12,6 +12,8 @@ import {
 import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode } from '../values.ts'
+import { EntityData } from './data/entity-data.ts'
+import { eraseGarbage } from './data/eraser.ts'
 import type { Environment } from './environment.ts'
 import { toFailure } from './failure.ts'
 import { CallHistory } from './history/call-history.ts'
@@ -73,6 +75,10 @@ export class StoredEntity {
   /** Written in place of the migrated state until a method commits a change, so that a rollback can still read it. */
   unmigrated: Unmigrated | undefined
   readonly history: CallHistory
+  /** Undefined until the entity has had rows of collections or streams. */
+  data: EntityData | undefined
+  /** Hidden rows are being erased. */
+  isErasing = false
   /** Set while an async method or reminder runs. */
   running: Running | undefined
   /** Set once this object must no longer be used. */
@@ -138,6 +144,7 @@ export class StoredEntity {
     this.#revision = revision
     if (record.state === undefined) this.deleted()
     else this.tags = this.tagsOf(decode(record.state))
+    if (record.data) this.data = new EntityData(record.data)
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
     if (record.outbox ?? record.sendRows) this.#outbox = new Outbox(record, now)
     if (record.running ?? record.suspects) this.#attempts = new Attempts(record, isReload, now)
@@ -245,8 +252,10 @@ export class StoredEntity {
   /** The scheduler has found this entity in an index. Unless work is about to write, the entry is out of date. */
   woken(): void {
     this.deliver()
+    this.#erase()
     const now = this.now()
-    const hasWork = Math.min(this.remindAt, this.sweepAt) <= now || this.#outbox?.isDelivering
+    const hasWork =
+      Math.min(this.remindAt, this.sweepAt) <= now || this.#outbox?.isDelivering || this.isErasing
     if (!hasWork && this.#listedAt <= now && this.#revision > 0) this.changed()
   }
 
@@ -262,11 +271,28 @@ export class StoredEntity {
   }
 
   /** Up to `limit` rows; none if the read fails. */
-  async firstRows(range: KeyRange, limit: number): Promise<readonly Row[]> {
+  async firstRows(
+    range: KeyRange,
+    limit: number,
+    bytesMax: number = PAGE_BYTES,
+  ): Promise<readonly Row[]> {
     const { persistence } = this.owner.environment
     const read = (): Promise<readonly Row[]> =>
-      persistence.rowRange(this.storeId, { ...range, limit, bytesMax: PAGE_BYTES })
+      persistence.rowRange(this.storeId, { ...range, limit, bytesMax })
     return (await this.#read(read, (rows) => rows)) ?? []
+  }
+
+  /** A read for the application's code. If it fails, the call is retried, whatever the method does with the error. */
+  async readRows<T>(read: () => Promise<T>): Promise<T> {
+    const value = await this.#read(read, (rows) => rows)
+    if (this.failure !== undefined)
+      throw new TroupeError(
+        'CALL_ENDED',
+        `${this.storeId} has lost its store or moved, so the call will be retried`,
+      )
+    // Without its lease the node may have read a later owner's rows. The reply then waits for a write, which is fenced.
+    if (this.owner.environment.cluster.isFenced) this.changed()
+    return value as T
   }
 
   /** Reads all reminders. */
@@ -323,7 +349,18 @@ export class StoredEntity {
 
   #proceed(): void {
     this.deliver()
+    this.#erase()
     this.owner.plan()
+  }
+
+  #erase(): void {
+    const { data } = this
+    if (this.isErasing || data?.garbage === undefined || this.failure !== undefined) return
+    this.isErasing = true
+    void detached(() => eraseGarbage(this, data)).then(() => {
+      this.isErasing = false
+      this.#proceed()
+    })
   }
 
   async #send(batch: Batch): Promise<void> {
@@ -396,6 +433,7 @@ export class StoredEntity {
         this.#revision = write.removes ? 0 : this.#revision + Math.max(write.events.length, 1)
         this.#waitingBytes = this.#next === undefined ? 0 : this.#waitingBytes - bytes
         this.history.written()
+        this.data?.written()
         this.#reminders?.written()
         for (const release of this.#outbox?.written(this.now()) ?? []) caller.release(release)
         this.#proceed()
@@ -423,6 +461,7 @@ export class StoredEntity {
     const changes: RowChange[] = []
     const history = this.history.write(after, now, changes)
     const record: EntityRecord = {
+      data: this.data?.write(changes),
       ...this.#reminders?.write(mayUseRows, changes),
       ...this.#outbox?.write(mayUseRows, now, changes),
       ...this.#attempts?.write(now),
@@ -458,7 +497,8 @@ export class StoredEntity {
     }
     const isPending = dueAt < UNTIL_RELEASED
     const scrubAt = this.#scrubAt > now ? this.#scrubAt : Infinity
-    const expiresAt = fence === undefined ? Infinity : Math.min(this.sweepAt, scrubAt)
+    const eraseAt = this.data?.garbage === undefined ? Infinity : Math.floor(this.loadedAt)
+    const expiresAt = fence === undefined ? Infinity : Math.min(this.sweepAt, scrubAt, eraseAt)
     this.#listedAt = Math.min(dueAt, expiresAt)
     return {
       id,

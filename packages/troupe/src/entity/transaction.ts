@@ -6,6 +6,10 @@ import type { CallOptions, Entity, Handle, ReminderOptions, Self, Sender } from 
 import { TroupeError } from '../errors.ts'
 import { byName } from '../handles.ts'
 import { decode, encode } from '../values.ts'
+import { DataDraft } from './data/data-draft.ts'
+import { EntityData } from './data/entity-data.ts'
+import { ERA_LENGTH } from './data/layout.ts'
+import type { Collection, StreamEntry, StreamOptions } from './data/types.ts'
 import {
   type Call,
   type CallKey,
@@ -44,6 +48,7 @@ export class Transaction implements Self<unknown> {
   #scheduledCount = 0
   #sends: NewSend[] | undefined
   #sendCharacters = 0
+  #rows: DataDraft | undefined
   /** A limit was exceeded. The call fails even if the method has caught this. */
   #excess: Error | undefined
   #abort: AbortController | undefined
@@ -52,6 +57,8 @@ export class Transaction implements Self<unknown> {
   #callCounts: Map<string, number> | undefined
   /** Nested calls without a reply yet. */
   openCalls = 0
+  /** It has used a feature that has to wait until every member reads rows. */
+  mustWait = false
 
   constructor(
     entity: StoredEntity,
@@ -98,6 +105,11 @@ export class Transaction implements Self<unknown> {
   get needsReminders(): boolean {
     const changes = this.#isDeleted ? undefined : this.#reminders
     return changes !== undefined && this.#entity.reminders.mustRead(changes)
+  }
+
+  /** Whether the rows of earlier transactions have to be written before `commit`. */
+  get needsWrite(): boolean {
+    return this.#rows?.hasChanges === true && this.#entity.data?.isSaturated === true
   }
 
   get signal(): AbortSignal {
@@ -187,8 +199,32 @@ export class Transaction implements Self<unknown> {
     })
   }
 
+  collection(name: string): Collection<unknown> {
+    return this.#data.collection(name)
+  }
+
+  append(name: string, entry: unknown): number {
+    return this.#data.append(name, entry)
+  }
+
+  stream(name: string, options?: StreamOptions): AsyncIterable<StreamEntry<unknown>> {
+    return this.#data.stream(name, options)
+  }
+
+  trim(name: string, upTo: number): void {
+    this.#data.trim(name, upTo)
+  }
+
+  start(): void {
+    throw new TroupeError('INVALID_DEFINITION', 'tasks are not available yet')
+  }
+
+  cancelTask(): void {
+    this.start()
+  }
+
   delete(): void {
-    this.#checkOpen()
+    this.#data.clear()
     this.#isDeleted = true
     this.#draft = UNREAD
     this.#isAssigned = false
@@ -215,16 +251,23 @@ export class Transaction implements Self<unknown> {
     const base = this.#base
     const text = this.#draft === UNREAD ? base : encode(this.#draft, 'state', STATE_BYTES_MAX)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
+    const hasRows = this.#rows?.hasChanges === true
     // An assigned state is stored even if it equals the initial one, which a later release may change.
     const exists =
       text !== base ||
       this.#isAssigned ||
       schedules ||
+      hasRows ||
       (!this.#isDeleted && (entity.state !== undefined || this.#sends !== undefined))
     const state = exists ? text : undefined
     const clears = this.#isDeleted && entity.remindAt < Infinity
     const hasChanged =
-      state !== entity.state || clears || !!this.#reminders?.size || this.#sends !== undefined
+      state !== entity.state ||
+      hasRows ||
+      (this.#isDeleted && entity.data?.era !== undefined) ||
+      clears ||
+      !!this.#reminders?.size ||
+      this.#sends !== undefined
     if (hasChanged) this.#apply(state, clears, schedules)
     this.#isOpen = false
     return hasChanged
@@ -253,6 +296,11 @@ export class Transaction implements Self<unknown> {
     entity.unmigrated = undefined
     entity.tags = tags
     if (this.#isDeleted) entity.deleted()
+    if (this.#isDeleted) entity.data?.clear()
+    if (this.#rows?.hasChanges)
+      (entity.data ??= new EntityData({})).apply(this.#rows, () =>
+        this.#newId().slice(0, ERA_LENGTH),
+      )
     if (clears) entity.reminders.clear()
     for (const [id, reminder] of this.#reminders ?? []) entity.reminders.set(id, reminder)
     entity.changed()
@@ -276,6 +324,24 @@ export class Transaction implements Self<unknown> {
       this.#excess = error as Error
     }
     throw this.#excess
+  }
+
+  get #data(): DataDraft {
+    this.#checkOpen()
+    return (this.#rows ??= new DataDraft(this.#entity, {
+      checkOpen: () => this.#checkOpen(),
+      requireRows: () => this.#requireRows(),
+      refuse: (error) => {
+        throw (this.#excess ??= error)
+      },
+    }))
+  }
+
+  /** A member on 0.2.0 could not load the entity afterwards, so the call is retried until there is none. */
+  #requireRows(): void {
+    if (this.#entity.owner.environment.mayUseRows) return
+    this.mustWait = true
+    throw (this.#excess ??= new TroupeError('CALL_ENDED', WAITS_FOR_MEMBERS))
   }
 
   get #trace(): Trace | undefined {
@@ -380,6 +446,8 @@ export class Transaction implements Self<unknown> {
   }
 }
 
+export const WAITS_FOR_MEMBERS =
+  'collections, streams, indexes and tasks wait until every member of the cluster runs Troupe 0.3 or later'
 const UNREAD = Symbol('unread')
 /** The year 2001 as a timestamp, and 31 years as a delay. */
 const TIMESTAMP_MIN = 1e12

@@ -86,6 +86,14 @@ export class GatewayClient implements Transport {
     return this.request(`entities/${encodeURIComponent(type)}?${query.toString()}`)
   }
 
+  readonly page: Transport['page'] = ({ type, id, name, after, before, last, era }) => {
+    const path = pathWithId(['streams', type], id, name)
+    const query = new URLSearchParams()
+    for (const [option, value] of Object.entries({ after, before, last, era }))
+      if (value !== undefined) query.set(option, String(value))
+    return this.request(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
+  }
+
   /** One request. Resolves with `result`, or rejects with `error`. */
   async request<T>(
     path: string,

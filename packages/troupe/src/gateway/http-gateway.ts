@@ -15,7 +15,7 @@ import { idOf } from './http-ids.ts'
 import { type ClusterReport, type Fault, FAULTS, type NodeAnswer, type Query } from './reports.ts'
 
 /** What the routes serve: one node, or the launcher in front of several. */
-export interface Backend extends Pick<RunningNode, 'call' | 'ids' | 'inspect' | 'repair'> {
+export interface Backend extends Pick<RunningNode, 'call' | 'ids' | 'page' | 'inspect' | 'repair'> {
   isReady(): boolean
   /** The wall clock that deadlines refer to. */
   now(): number
@@ -107,6 +107,16 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
       allow: 'POST',
     }),
   )
+  routes.get('/streams/:type/:id/:name', async (c) => {
+    const { type, name } = c.req.param()
+    const [after, before, last] = ['after', 'before', 'last'].map((option) => {
+      const text = c.req.query(option)
+      if (text === undefined || /^\d+$/.test(text)) return text === undefined ? text : Number(text)
+      throw badRequest(`${option} must be a whole number`)
+    })
+    const stream = { type, id: idOf(c.req, true), name, era: c.req.query('era') }
+    return reply(c, await backend.page({ kind: 'Stream', ...stream, after, before, last }))
+  })
   routes.get('/entities/:type/:id', async (c) =>
     reply(c, await backend.inspect(c.req.param('type'), idOf(c.req, false))),
   )
@@ -268,6 +278,7 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   BAD_REQUEST: 400,
   INVALID_ARGUMENTS: 400,
   INVALID_ENTITY_ID: 400,
+  INVALID_KEY: 400,
   INVALID_SETTING: 400,
   INVALID_VALUE: 400,
   UNAUTHORIZED: 401,
@@ -275,8 +286,11 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   NOT_FOUND: 404,
   UNKNOWN_ENTITY: 404,
   UNKNOWN_METHOD: 404,
+  UNKNOWN_STREAM: 404,
   IDEMPOTENCY_KEY_REUSED: 409,
   REPAIR_REFUSED: 409,
+  STREAM_RESET: 410,
+  STREAM_TRIMMED: 410,
   VALUE_TOO_LARGE: 413,
   MAILBOX_FULL: 429,
   OUTBOX_FULL: 429,

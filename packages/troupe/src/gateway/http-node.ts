@@ -48,6 +48,7 @@ export async function serveNode(
     call: (...args) => started().node.call(...args),
     ids: (...args) => started().node.ids(...args),
     inspect: (...args) => started().node.inspect(...args),
+    page: (request) => started().node.page(request),
     repair: (request) => started().node.repair(request),
     gather: (query) => started().monitor.gather(query),
     metrics: () => started().metrics(),

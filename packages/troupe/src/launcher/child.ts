@@ -8,7 +8,7 @@ import type { Query } from '../gateway/reports.ts'
 import type { RunningNode } from '../node/running-node.ts'
 
 /** What a node process does for the launcher. */
-export interface NodeApi extends Pick<RunningNode, 'call' | 'ids' | 'inspect' | 'repair'> {
+export interface NodeApi extends Pick<RunningNode, 'call' | 'ids' | 'page' | 'inspect' | 'repair'> {
   load(file: string, source: string): Promise<void>
   /** Resolves with the HTTP port when the node serves calls. */
   start(config: NodeConfig): Promise<number>

@@ -65,6 +65,7 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
       ),
     ids: (...args) => onAnyNode((child, leftMs) => child.request(leftMs, 'ids', ...args)),
     inspect: (...args) => onAnyNode((child, leftMs) => child.request(leftMs, 'inspect', ...args)),
+    page: (request) => onAnyNode((child, leftMs) => child.request(leftMs, 'page', request)),
     repair: (request) => onAnyNode((child, leftMs) => child.request(leftMs, 'repair', request)),
     metrics: () => onAnyNode((child, leftMs) => child.request(leftMs, 'metrics')),
     gather: (query) =>

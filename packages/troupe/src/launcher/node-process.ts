@@ -57,6 +57,7 @@ const api: NodeApi = {
   call: (...args) => served.node.call(...args),
   ids: (...args) => served.node.ids(...args),
   inspect: (...args) => served.node.inspect(...args),
+  page: (request) => served.node.page(request),
   repair: (request) => served.node.repair(request),
   metrics: () => served.metrics(),
   answer: (query) => served.monitor.answer(query),

@@ -14,6 +14,7 @@ import type { App, AppNode, Client, Entities, ListQuery, NodeContext, ShardedTyp
 import { type NodeCall, withAttempt } from '../attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
 import { Definition } from '../entity.ts'
+import { readStreamPage } from '../entity/data/stream-reader.ts'
 import { entityType } from '../entity/entity-actor.ts'
 import type { Environment } from '../entity/environment.ts'
 import type { Inspection } from '../entity/inspection.ts'
@@ -22,7 +23,7 @@ import { toError } from '../entity/failure.ts'
 import { qualified } from '../entity/record.ts'
 import { isTag } from '../entity/stored-entity.ts'
 import { TroupeError } from '../errors.ts'
-import { entityClient, type Transport } from '../handles.ts'
+import { entityClient, type PageRequest, type Transport } from '../handles.ts'
 import { decode, VALUE_BYTES_MAX } from '../values.ts'
 import { Caller } from '../entity/caller.ts'
 import { AppMetrics } from '../entity/metrics.ts'
@@ -84,10 +85,12 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly shards: Map<string, Shards<never>> = new Map()
   readonly workLimit: WorkLimit
   readonly suspectLimit: WorkLimit = new WorkLimit(1)
+  readonly eraseLimit: WorkLimit = new WorkLimit(16)
   readonly resultBytesMax: number = getHeapStatistics().heap_size_limit / 8
 
   /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
+    checkStore(app, options.store)
     const node = new RunningNode(app, cluster, options)
     await node.#createDeps(options.deps ?? {})
     node.#startEntities(options.sharding)
@@ -177,6 +180,14 @@ export class RunningNode implements AppNode, Environment, Transport {
     return ids.map((id) => id.slice(name.length + 1))
   }
 
+  async page(request: PageRequest): Promise<unknown> {
+    const { definition } = this.caller.type(request.type)
+    const type = definition.name
+    this.caller.ref(type, request.id)
+    definition.checkStream(request.name)
+    return await readStreamPage(this.persistence, { ...request, type })
+  }
+
   async inspect(type: string, id: string): Promise<Inspection> {
     const reply = await askAgain<Command, Reply>(
       this.caller.ref(type, id),
@@ -245,6 +256,15 @@ export class RunningNode implements AppNode, Environment, Transport {
         client[key] = (id: string) => shards.entityRef(id)
       }
     }
+  }
+}
+
+function checkStore({ entities }: App, store: PersistenceStore): void {
+  if (store.rows !== undefined && store.peek !== undefined) return
+  for (const entry of Object.values(entities)) {
+    if (!(entry instanceof Definition) || entry.rowFeatures.length === 0) continue
+    const message = `entity ${entry.name} declares ${entry.rowFeatures.join(', ')}, and the store ${store.name} has no \`${store.rows ? 'peek' : 'rows'}\`; implement it, or use a built-in store`
+    throw new TroupeError('START_FAILED', message)
   }
 }
 

@@ -175,6 +175,8 @@ class Router implements Transport {
     }
   }
 
+  readonly page: Transport['page'] = (request) => this.on((node) => node.page(request))
+
   readonly ids: Transport['ids'] = (type, query, limit) =>
     this.on((node) => node.ids(type, query, limit))
 

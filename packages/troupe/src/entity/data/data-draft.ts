@@ -1,0 +1,208 @@
+import { isKeyBefore, type Row, type RowRange } from '@troupe/persistence'
+import { TroupeError } from '../../errors.ts'
+import { decode, encode } from '../../values.ts'
+import type { StoredEntity } from '../stored-entity.ts'
+import {
+  type Changes,
+  type DataChange,
+  type EntityData,
+  TRANSACTION_BYTES_MAX,
+  TRANSACTION_ROWS_MAX,
+} from './entity-data.ts'
+import {
+  type Bounds,
+  collectionPath,
+  decodeEntry,
+  EMPTY_STREAM,
+  encodeEntry,
+  entryPath,
+  entryPaths,
+  eraPrefix,
+  inEra,
+  KEY_BYTES_MAX,
+  startingWith,
+  textOf,
+  windowOf,
+} from './layout.ts'
+import { mergedRows, type Scan } from './merged-rows.ts'
+import { checkCount, checkOptionNames, checkStreamOptions } from './stream-client.ts'
+import type { Collection, EntriesOptions, StreamEntry, StreamOptions } from './types.ts'
+
+/** The transaction that a draft belongs to. */
+export interface DraftOwner {
+  checkOpen(): void
+  /** Throws while a member cannot read rows. */
+  requireRows(): void
+  /** Throws, and fails the call even if the method catches that. */
+  refuse(error: Error): never
+}
+
+/** One transaction's view of the collections and streams of its entity, and its changes to them. */
+export class DataDraft implements DataChange {
+  readonly rows: Map<string, string | undefined> = new Map()
+  readonly streams: Map<string, Bounds> = new Map()
+  bytes = 0
+  readonly #entity: StoredEntity
+  readonly #owner: DraftOwner
+  /** Undefined if the entity has no rows, or the transaction has deleted it. */
+  #base: EntityData | undefined
+
+  constructor(entity: StoredEntity, owner: DraftOwner) {
+    this.#entity = entity
+    this.#owner = owner
+    this.#base = entity.data?.era === undefined ? undefined : entity.data
+  }
+
+  get hasChanges(): boolean {
+    return this.rows.size > 0 || this.streams.size > 0
+  }
+
+  /** The transaction has deleted the entity. */
+  clear(): void {
+    this.#base = undefined
+    this.rows.clear()
+    this.streams.clear()
+    this.bytes = 0
+  }
+
+  collection(name: string): Collection<unknown> {
+    this.#entity.owner.definition.checkCollection(name)
+    const pathOf = (key: string): string => {
+      this.#owner.checkOpen()
+      return collectionPath(name, checkedKey(key, `a key of collection ${name}`))
+    }
+    return {
+      get: (key) => {
+        const value = this.#get(pathOf(key))
+        // A read that the method does not await must not end the process when it fails.
+        value.catch(() => {})
+        return value
+      },
+      set: (key, value) => this.#change(pathOf(key), encode(value, `the value for ${name}`)),
+      delete: (key) => this.#change(pathOf(key), undefined),
+      entries: (options = {}) => this.#entries(name, options),
+    }
+  }
+
+  append(name: string, entry: unknown): number {
+    const { trimmed, last } = this.#bounds(name)
+    const text = encodeEntry(this.#entity.now(), encode(entry, `the entry for ${name}`))
+    this.#change(entryPath(name, last + 1), text)
+    this.streams.set(name, { trimmed, last: last + 1 })
+    return last + 1
+  }
+
+  /** `upTo` may lie before the start or beyond the end, so that `trim(name, seq - 100)` needs no check. */
+  trim(name: string, upTo: number): void {
+    const { trimmed, last } = this.#bounds(name)
+    if (!Number.isInteger(upTo)) checkCount(upTo, 'upTo')
+    if (Math.min(upTo, last) > trimmed)
+      this.streams.set(name, { trimmed: Math.min(upTo, last), last })
+  }
+
+  stream(name: string, options: StreamOptions = {}): AsyncIterable<StreamEntry<unknown>> {
+    const bounds = this.#bounds(name)
+    checkStreamOptions(options)
+    const window = windowOf(bounds, options, `stream ${name} of ${this.#entity.storeId}`)
+    const limit = window.before - window.after - 1
+    return this.#scan({ ...entryPaths(name, window), reverse: false, limit }, decodeEntry)
+  }
+
+  #entries(name: string, options: EntriesOptions): AsyncIterable<[string, unknown]> {
+    this.#owner.checkOpen()
+    checkOptionNames(options, ['prefix', 'after', 'reverse', 'limit'])
+    const { prefix = '', after, reverse = false, limit = Infinity } = options
+    if (limit !== Infinity) checkCount(limit, 'limit')
+    if (typeof reverse !== 'boolean')
+      throw new TroupeError('INVALID_SETTING', 'reverse must be true or false')
+    let { from, to } = startingWith(collectionPath(name, checkedKey(prefix, 'prefix')))
+    if (after !== undefined) {
+      const path = collectionPath(name, checkedKey(after, 'after'))
+      if (reverse && isKeyBefore(path, to)) to = path
+      if (!reverse && !isKeyBefore(path, from)) from = `${path}\0`
+    }
+    const start = collectionPath(name, '').length
+    return this.#scan({ from, to, reverse, limit }, (path, text) => [
+      path.slice(start),
+      decode(text),
+    ])
+  }
+
+  #bounds(name: string): Bounds {
+    this.#entity.owner.definition.checkStream(name)
+    return this.streams.get(name) ?? this.#base?.bounds(name) ?? EMPTY_STREAM
+  }
+
+  #change(path: string, text: string | undefined): void {
+    const { rows } = this
+    if (rows.has(path)) this.bytes -= sizeOf(path, rows.get(path))
+    if (text === undefined && this.#base === undefined) return void rows.delete(path)
+    if (this.#entity.data === undefined) this.#owner.requireRows()
+    rows.set(path, text)
+    this.bytes += sizeOf(path, text)
+    if (rows.size <= TRANSACTION_ROWS_MAX && this.bytes <= TRANSACTION_BYTES_MAX) return
+    rows.clear()
+    const message = `one transaction of ${this.#entity.storeId} may change ${TRANSACTION_ROWS_MAX} rows with ${TRANSACTION_BYTES_MAX} bytes, so the call changed nothing; spread the changes over several calls, or over the commits of a task`
+    this.#owner.refuse(new TroupeError('VALUE_TOO_LARGE', message))
+  }
+
+  /** Oldest first. */
+  get #layers(): readonly Changes[] {
+    return [...(this.#base?.unwritten ?? []), this.rows]
+  }
+
+  async #get(path: string): Promise<unknown> {
+    const layer = this.#layers.findLast((each) => each.has(path))
+    const era = this.#base?.era
+    let text = layer?.get(path)
+    if (layer === undefined && era !== undefined) {
+      const { storeId, owner } = this.#entity
+      const keys = [eraPrefix(era) + path]
+      const [bytes] = await this.#read(() => owner.environment.persistence.getRows(storeId, keys))
+      text = bytes && textOf(bytes)
+    }
+    return text === undefined ? undefined : decode(text)
+  }
+
+  #scan<T>(scan: Scan, convert: (path: string, text: string) => T): AsyncIterable<T> {
+    const era = this.#base?.era
+    const { storeId, owner } = this.#entity
+    const read = async (range: RowRange): Promise<readonly Row[]> => {
+      if (era === undefined) return []
+      const stored = { ...range, ...inEra(era, range) }
+      const page = await this.#read(() => owner.environment.persistence.rowRange(storeId, stored))
+      const start = eraPrefix(era).length
+      return page.map(({ key, bytes }) => ({ key: key.slice(start), bytes }))
+    }
+    return converted(mergedRows(scan, this.#layers, read), convert)
+  }
+
+  async #read<T>(read: () => Promise<T>): Promise<T> {
+    this.#owner.checkOpen()
+    const value = await this.#entity.readRows(read)
+    // After its end, the entity's rows may have changed.
+    this.#owner.checkOpen()
+    return value
+  }
+}
+
+async function* converted<T>(
+  rows: AsyncIterable<readonly [string, string]>,
+  convert: (path: string, text: string) => T,
+): AsyncGenerator<T> {
+  for await (const [path, text] of rows) yield convert(path, text)
+}
+
+function checkedKey(key: string, name: string): string {
+  let problem: string | undefined
+  if (typeof key !== 'string') problem = `is of type ${typeof key}`
+  else if (Buffer.byteLength(key) > KEY_BYTES_MAX) problem = `has ${Buffer.byteLength(key)} bytes`
+  else if (/\p{Cs}/u.test(key)) problem = 'has a lone surrogate'
+  if (problem === undefined) return key
+  const message = `${name} ${problem}; use a well-formed string of at most ${KEY_BYTES_MAX} bytes in UTF-8`
+  throw new TroupeError('INVALID_KEY', message)
+}
+
+function sizeOf(path: string, text = ''): number {
+  return Buffer.byteLength(path) + Buffer.byteLength(text)
+}

@@ -1,0 +1,166 @@
+import type { RowChange } from '@troupe/persistence'
+import { type KeyRange, rowsOf } from '../record.ts'
+import {
+  type Bounds,
+  type DataSummary,
+  EMPTY_STREAM,
+  entryPath,
+  entryPaths,
+  eraPrefix,
+  inEra,
+  seqOf,
+  startingWith,
+} from './layout.ts'
+
+/** Encoded values by path. Undefined deletes the row. */
+export type Changes = ReadonlyMap<string, string | undefined>
+
+/** What one transaction has changed. */
+export interface DataChange {
+  readonly rows: Changes
+  readonly bytes: number
+  readonly streams: ReadonlyMap<string, Bounds>
+}
+
+/** Hidden rows that have yet to be erased. */
+export interface Garbage extends KeyRange {
+  /** Undefined for the rows of earlier eras. */
+  readonly stream: string | undefined
+  readonly deletions: number
+}
+
+/**
+ * The collections and streams of one entity. Pure.
+ *
+ * It holds only the changes that are not durable yet; all other rows are read from the store.
+ */
+export class EntityData {
+  /** Undefined until the first row, and after a deletion. */
+  era: string | undefined
+  readonly #streams = new Map<string, Stream>()
+  #erasing: string | undefined
+  #deletions = 0
+  #next = new Map<string, string | undefined>()
+  #nextBytes = 0
+  #writing: Changes = NO_CHANGES
+  /** The keys of hidden rows that the next write deletes. */
+  #erased: string[] = []
+
+  constructor({ era, streams = [], erasing }: DataSummary) {
+    this.era = era
+    this.#erasing = erasing
+    for (const [name, erased, trimmed, last] of streams)
+      this.#streams.set(name, { erased, trimmed, last })
+  }
+
+  /** Whether a further transaction has to wait for the store. */
+  get isSaturated(): boolean {
+    return this.#next.size >= TRANSACTION_ROWS_MAX || this.#nextBytes >= TRANSACTION_BYTES_MAX
+  }
+
+  /** The changes that the store may lack, oldest first. */
+  get unwritten(): readonly Changes[] {
+    return [this.#writing, this.#next]
+  }
+
+  get garbage(): Garbage | undefined {
+    const { era } = this
+    const deletions = this.#deletions
+    let from = this.#erasing
+    if (from !== undefined) {
+      const live = era === undefined ? undefined : startingWith(eraPrefix(era))
+      if (live !== undefined && from >= live.from && from < live.to) from = live.to
+      const to = live !== undefined && from < live.from ? live.from : ALL.to
+      return { from, to, stream: undefined, deletions }
+    }
+    for (const [stream, { erased, trimmed }] of this.#streams) {
+      if (erased === trimmed) continue
+      const paths = entryPaths(stream, { after: erased, before: trimmed + 1 })
+      return { ...inEra(era as string, paths), stream, deletions }
+    }
+    return undefined
+  }
+
+  bounds(name: string): Bounds {
+    return this.#streams.get(name) ?? EMPTY_STREAM
+  }
+
+  /** `newEra` is called for the entity's first rows. */
+  apply({ rows, bytes, streams }: DataChange, newEra: () => string): void {
+    this.era ??= newEra()
+    for (const [path, value] of rows) this.#next.set(path, value)
+    this.#nextBytes += bytes
+    for (const [name, { trimmed, last }] of streams) {
+      let erased = this.#streams.get(name)?.erased ?? 0
+      // A stream that keeps its newest entries trims a few at a time, which needs no further write.
+      if (trimmed - erased <= ERASED_AT_ONCE_MAX)
+        while (erased < trimmed) this.#next.set(entryPath(name, ++erased), undefined)
+      this.#streams.set(name, { erased, trimmed, last })
+    }
+  }
+
+  /** Hides all rows. */
+  clear(): void {
+    if (this.era === undefined) return
+    this.era = undefined
+    this.#streams.clear()
+    this.#next = new Map()
+    this.#nextBytes = 0
+    this.#writing = NO_CHANGES
+    this.#erasing = ALL.from
+    this.#deletions++
+  }
+
+  /** `keys` are the first rows of `garbage`, read after the change that hid them was durable. */
+  erase(garbage: Garbage, keys: readonly string[], isLastPage: boolean): void {
+    // An era that began during the read can lie within the range.
+    const live = garbage.stream === undefined && this.era !== undefined && eraPrefix(this.era)
+    for (const key of keys) if (live === false || !key.startsWith(live)) this.#erased.push(key)
+    if (garbage.deletions !== this.#deletions) return
+    const from = isLastPage ? garbage.to : `${keys.at(-1)}\0`
+    if (garbage.stream === undefined) {
+      this.#erasing = from === ALL.to ? undefined : from
+      return
+    }
+    const stream = this.#streams.get(garbage.stream) as Stream
+    const erased = isLastPage ? seqOf(garbage.to) - 1 : seqOf(keys.at(-1) as string)
+    this.#streams.set(garbage.stream, { ...stream, erased: Math.max(erased, stream.erased) })
+  }
+
+  /** Adds the changes to `changes`, and returns the part of the record. */
+  write(changes: RowChange[]): DataSummary | undefined {
+    const { era } = this
+    for (const key of this.#erased.splice(0)) changes.push({ type: 'Delete', key })
+    for (const [path, value] of this.#next) {
+      const key = eraPrefix(era as string) + path
+      changes.push(
+        value === undefined
+          ? { type: 'Delete', key }
+          : { type: 'Put', key, bytes: Buffer.from(value) },
+      )
+    }
+    this.#writing = this.#next
+    this.#next = new Map()
+    this.#nextBytes = 0
+    if (era === undefined && this.#erasing === undefined) return undefined
+    const streams = Array.from(
+      this.#streams,
+      ([name, { erased, trimmed, last }]) => [name, erased, trimmed, last] as const,
+    )
+    return { era, streams: streams.length > 0 ? streams : undefined, erasing: this.#erasing }
+  }
+
+  written(): void {
+    this.#writing = NO_CHANGES
+  }
+}
+
+interface Stream extends Bounds {
+  readonly erased: number
+}
+
+export const TRANSACTION_ROWS_MAX = 10_000
+export const TRANSACTION_BYTES_MAX: number = 8 * 1024 * 1024
+const ERASED_AT_ONCE_MAX = 100
+const NO_CHANGES: Changes = new Map()
+const ALL = rowsOf('d')

@@ -1,0 +1,45 @@
+/** The public types of collections and streams. */
+
+/** The rows of one collection of one entity. Changes are part of the transaction. */
+export interface Collection<Value> {
+  /** A copy of the value, or undefined if there is none. To change it, `set` it again. */
+  get(key: string): Promise<Value | undefined>
+  /** Stores a copy of the value. A key has at most 900 bytes in UTF-8, and a value 1 MiB. */
+  set(key: string, value: Value): void
+  /** Deletes the value, if there is one. */
+  delete(key: string): void
+  /** The entries as they are now, sorted by the UTF-8 bytes of their keys. They are read in pages. */
+  entries(options?: EntriesOptions): AsyncIterable<[key: string, value: Value]>
+}
+
+/** Options of `entries`. */
+export interface EntriesOptions {
+  /** Only keys that start with this string. */
+  readonly prefix?: string | undefined
+  /** Starts after this key, in the direction of the iteration. */
+  readonly after?: string | undefined
+  /** Starts at the highest key. Default false. */
+  readonly reverse?: boolean | undefined
+  /** The maximum number of entries. Default: all. */
+  readonly limit?: number | undefined
+}
+
+/** One entry of a stream. */
+export interface StreamEntry<Entry> {
+  /** Starts at 1 and has no gaps. */
+  readonly seq: number
+  /** When it was appended, in milliseconds since 1970. */
+  readonly at: number
+  /** A copy of the appended value. */
+  readonly entry: Entry
+}
+
+/** Selects entries of a stream. They come oldest first. Default: all that have not been trimmed. */
+export interface StreamOptions {
+  /** Only entries with a higher sequence number. Fails with STREAM_TRIMMED if one of them is gone. */
+  readonly after?: number | undefined
+  /** Only entries with a lower sequence number. */
+  readonly before?: number | undefined
+  /** Only this many of the newest entries that `after` and `before` select. */
+  readonly last?: number | undefined
+}

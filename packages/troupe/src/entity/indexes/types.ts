@@ -1,0 +1,38 @@
+/** The public types of indexes. */
+
+/** One part of an index entry. */
+export type IndexPart = string | number | boolean | Date
+
+/** Gives the index functions their parameter type, and makes their results tuples. */
+export interface IndexTable<State> {
+  readonly [name: string]: (state: State) => readonly [IndexPart, ...IndexPart[]] | undefined
+}
+
+/** The first parts, from none to all, of the tuples that an index function returns. */
+export type IndexPrefix<Index> = Index extends (state: never) => infer Parts
+  ? Readonly<Partial<Exclude<Parts, undefined>>>
+  : never
+
+/** Options of `find`. */
+export interface FindOptions {
+  /** The lowest value of the part that follows the prefix, inclusive. */
+  readonly from?: IndexPart | undefined
+  /** The highest value of the part that follows the prefix, exclusive. */
+  readonly to?: IndexPart | undefined
+  /** Starts at the highest entry. Default false. */
+  readonly reverse?: boolean | undefined
+  /** The maximum number of entities. Default: all. */
+  readonly limit?: number | undefined
+  /** Continues after the entity that had this cursor in the same query. */
+  readonly after?: string | undefined
+}
+
+/** An entity that `find` has found. */
+export interface Found<State> {
+  /** Its id. */
+  readonly id: string
+  /** Its stored state. */
+  readonly state: State
+  /** Pass it as `after` to continue from here. */
+  readonly cursor: string
+}
