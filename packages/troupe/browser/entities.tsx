@@ -5,6 +5,7 @@ import { entityPath } from '../src/gateway/http-client.ts'
 import type { TypeReport } from '../src/gateway/reports.ts'
 import { decode } from '../src/values.ts'
 import { api, type ApiError, asJson, errorText, usePolled } from './api.ts'
+import { EntityData } from './entity-data.tsx'
 import { Card, Choices, Problem, Table, withFields } from './parts.tsx'
 
 const PAGE = 15
@@ -155,6 +156,7 @@ function Entity({ type, id }: { type: TypeReport; id: string }): JSX.Element {
           <pre tabIndex={0} aria-label="State">
             {'state' in entity ? asJson(entity.state) : 'Too large to show.'}
           </pre>
+          <EntityData {...entity} />
           <h3>Reminders ({entity.reminderCount})</h3>
           <Table
             head={['Reminder', 'Key', 'Due', 'Failures']}

@@ -295,7 +295,9 @@ it('changes nothing while a member may run 0.2.0', async () => {
 })
 
 it('names the method that a store lacks', async () => {
-  await using app = await testApp(appOf(), { store: watchedStore().store })
+  await using app = await testApp(appOf(), {
+    store: { ...watchedStore().store, peek: undefined } as never,
+  })
 
   await expect(toolsOf(app).work()).rejects.toThrow(/has no peek\(\)/)
 })

@@ -27,6 +27,7 @@ export function watchedStore(before: (write: Write) => unknown = () => {}) {
     open: () => inner.open(),
     close: async () => {},
     ids: (query) => inner.ids(query),
+    peek: (id) => inner.peek!(id),
     due: (query) => inner.due!(query),
     events: (...args) => inner.events(...args).then(read),
     async load(...args) {

@@ -115,6 +115,7 @@ export async function inspect(
       ? [['running', `${running.name}, since ${new Date(running.startedAt).toISOString()}`]]
       : []),
     ...(waitingCalls ? [['waiting calls', String(waitingCalls)]] : []),
+    ...sampleRows(entity),
     ['reminders', String(entity.reminderCount)],
     ...entity.reminders.map(pendingRow),
     ['outbox', String(entity.outboxCount)],
@@ -132,6 +133,22 @@ export async function fault(
     method: 'POST',
   })
   console.log(`${name.replace(/e?$/, 'ed')} ${target ?? 'all nodes'}`)
+}
+
+function sampleRows({ collections = [], streams = [] }: Inspection): string[][] {
+  return [
+    ...collections.flatMap(({ name, rows, hasMore }) => [
+      [
+        `collection ${name}`,
+        hasMore ? `first ${rows.length} rows; --raw prints all` : String(rows.length),
+      ],
+      ...rows.map(({ key, json }) => ['', `${JSON.stringify(key)}  ${json}`]),
+    ]),
+    ...streams.flatMap(({ name, trimmed, last, entries }) => [
+      [`stream ${name}`, last > trimmed ? `entries ${trimmed + 1} to ${last}` : '0'],
+      ...entries.map(({ seq, at, json }) => ['', `${seq}  ${new Date(at).toISOString()}  ${json}`]),
+    ]),
+  ]
 }
 
 function pendingRow({ name, key, dueAt, everyMs, failures, lastError }: PendingWork): string[] {

@@ -13,6 +13,7 @@ import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
 import { repairEntity } from '../repair/repair-driver.ts'
+import { readSamples } from './data/samples.ts'
 import type { Environment } from './environment.ts'
 import { toFailure } from './failure.ts'
 import type { Run, Verdict } from './history/call-history.ts'
@@ -119,7 +120,9 @@ class EntityActor implements Worker {
         return false
       case 'Inspect':
         this.#isTemporary = false
-        this.#report(command.replyTo, (entity) => inspect(entity, this.inbox.count))
+        this.#report(command.replyTo, async (entity) =>
+          inspect(entity, this.inbox.count, await readSamples(entity)),
+        )
         return false
       case 'Holds':
         this.#report(command.replyTo, (entity) => heldWork(entity, command.work))
@@ -229,10 +232,13 @@ class EntityActor implements Worker {
   }
 
   /** Replies with a view of the entity and its work, once what it shows is durable. */
-  #report(replyTo: ActorRef<Reply>, view: (entity: StoredEntity) => string): void {
+  #report(
+    replyTo: ActorRef<Reply>,
+    view: (entity: StoredEntity) => string | Promise<string>,
+  ): void {
     this.#serveBeside(replyTo, async (entity) => {
       await Promise.all([entity.readReminders(), entity.readOutbox()])
-      const value = view(entity)
+      const value = await view(entity)
       return (await entity.durable()) ?? { type: 'Result', value }
     })
   }

@@ -1,8 +1,9 @@
 import { VALUE_BYTES_MAX } from '../values.ts'
+import type { DataSamples } from './data/samples.ts'
 import type { StoredEntity } from './stored-entity.ts'
 
 /** A view of one entity, for tests and operators. */
-export interface Inspection {
+export interface Inspection extends DataSamples {
   /** The name of the node that runs it. */
   readonly node: string
   /** False before the first change and after `delete`. */
@@ -42,7 +43,7 @@ export interface PendingWork {
 }
 
 /** An encoded `Inspection` that fits into one reply. */
-export function inspect(entity: StoredEntity, waitingCalls: number): string {
+export function inspect(entity: StoredEntity, waitingCalls: number, samples: DataSamples): string {
   const { environment, definition } = entity.owner
   const state = entity.state ?? definition.initialState
   const stateBytes = Buffer.byteLength(state)
@@ -53,6 +54,7 @@ export function inspect(entity: StoredEntity, waitingCalls: number): string {
     isStored: entity.state !== undefined,
     state: stateBytes <= 0.75 * VALUE_BYTES_MAX ? JSON.parse(state) : undefined,
     stateBytes,
+    ...samples,
     reminders: entity.reminders
       .all()
       .sort((a, b) => a.dueAt - b.dueAt)

@@ -20,6 +20,7 @@ import { SEND_ROWS } from '../entity/work/outbox.ts'
 import { Reminders } from '../entity/work/reminders.ts'
 import { TroupeError } from '../errors.ts'
 import { editWork } from './edit-work.ts'
+import { purgeRows } from './purge-rows.ts'
 import type { Repaired } from './reports.ts'
 
 /** `loaded` is discarded. `onPurge` precedes the write that erases the entity. Rejects like a load or write. */
@@ -41,14 +42,19 @@ export async function repairEntity(
     const change =
       repair.action === 'Purge' ? erasure(stored, repair) : await edit(owner, id, stored, repair)
     if (change === undefined) return result({ isApplied: false })
-    if (change.removes) onPurge()
+    const fence = generation === undefined ? undefined : { group: groupOf(owner), generation }
+    let after = stored.revision
+    if (change.removes) {
+      after = await purgeRows(owner, { after, fence }, onPurge)
+      onPurge()
+    }
     const outcome = await persistence.write({
       id,
       epoch: owner.epoch,
-      after: stored.revision,
+      after,
       events: [],
       forgetUpTo: 0,
-      fence: generation === undefined ? undefined : { group: groupOf(owner), generation },
+      fence,
       ...change,
     })
     if (outcome.type === 'Fenced') owner.fenced(outcome.epoch)
@@ -119,7 +125,7 @@ async function edit(
     state: encodeRecord(record, state.version),
     tags: isPending && !hasDueIndex ? [...ownTags, DUE_TAG] : ownTags,
     dueAt: isPending && hasDueIndex ? dueAt : undefined,
-    expiresAt: hasReceipts && persistence.hasRows ? now : undefined,
+    expiresAt: (hasReceipts || record.data !== undefined) && persistence.hasRows ? now : undefined,
     rows: rows.length > 0 ? rows : undefined,
   }
 }

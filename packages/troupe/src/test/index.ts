@@ -17,6 +17,7 @@ import { RealBackend } from './real-time.ts'
 import type { SimulatedApp, TestApp, TestAppOptions } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
+export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
 export type { Inspection, PendingWork } from '../entity/inspection.ts'
 export type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions, TestNode } from './types.ts'
 

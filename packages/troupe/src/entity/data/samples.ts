@@ -1,0 +1,86 @@
+/** A few rows of each collection and stream, for `inspect`. */
+import type { Row } from '@troupe/persistence'
+import type { StoredEntity } from '../stored-entity.ts'
+import { collectionPath, entryPaths, inEra, seqOf, startingWith, textOf } from './layout.ts'
+import { isLastPage } from './merged-rows.ts'
+
+/** The start of a collection. */
+export interface CollectionSample {
+  /** The name of the collection. */
+  readonly name: string
+  /** Up to 20 rows. `json` is the encoded value, cut after 200 characters. */
+  readonly rows: readonly { readonly key: string; readonly json: string }[]
+  /** Whether further rows may follow. */
+  readonly hasMore: boolean
+}
+
+/** The end of a stream. */
+export interface StreamSample {
+  /** The name of the stream. */
+  readonly name: string
+  /** Entries up to this sequence number were dropped. */
+  readonly trimmed: number
+  /** The latest sequence number. */
+  readonly last: number
+  /** Up to 20 entries, oldest first. `json` is the encoded entry, cut after 200 characters. */
+  readonly entries: readonly { readonly seq: number; readonly at: number; readonly json: string }[]
+}
+
+/** The part of an `Inspection`. */
+export interface DataSamples {
+  /** Present if the type declares collections. */
+  readonly collections?: readonly CollectionSample[] | undefined
+  /** Present if the type declares streams. */
+  readonly streams?: readonly StreamSample[] | undefined
+}
+
+/** Reads the store beside the calls, so the samples may be slightly older than the state. */
+export async function readSamples(entity: StoredEntity): Promise<DataSamples> {
+  const { definition } = entity.owner
+  const era = entity.data?.era
+  const names = [...definition.streams]
+  const bounds = names.map((name) => entity.data?.bounds(name) ?? { trimmed: 0, last: 0 })
+  const limit = Math.min(Math.floor(ROWS_MAX / (definition.collections.size + names.length)), SHOWN)
+  const hasRows = era !== undefined && limit > 0
+  if (hasRows) await entity.durable()
+  const collections: CollectionSample[] = []
+  for (const name of definition.collections) {
+    const paths = startingWith(collectionPath(name, ''))
+    const range = { ...inEra(era ?? '', paths), limit: limit + 1, bytesMax: READ_BYTES }
+    const page = hasRows ? await entity.firstRows(range, range.limit, range.bytesMax) : []
+    const rows = page.slice(0, limit).map(({ key, bytes }) => ({
+      key: shortened(key.slice(range.from.length)),
+      json: shortened(textOf(bytes)),
+    }))
+    collections.push({ name, rows, hasMore: !isLastPage(page, range) })
+  }
+  const streams: StreamSample[] = []
+  for (const [i, { trimmed, last }] of bounds.entries()) {
+    const name = names[i] as string
+    const paths = entryPaths(name, { after: trimmed, before: last + 1 })
+    const range = { ...inEra(era ?? '', paths), reverse: true }
+    const page = hasRows ? await entity.firstRows(range, limit, READ_BYTES) : []
+    streams.push({ name, trimmed, last, entries: page.map(entryOf).reverse() })
+  }
+  return {
+    collections: collections.length > 0 ? collections : undefined,
+    streams: streams.length > 0 ? streams : undefined,
+  }
+}
+
+function entryOf({ key, bytes }: Row): StreamSample['entries'][number] {
+  const text = textOf(bytes)
+  const comma = text.indexOf(',')
+  const json = shortened(text.slice(comma + 1, -1))
+  return { seq: seqOf(key), at: Number(text.slice(1, comma)), json }
+}
+
+function shortened(text: string): string {
+  return text.length <= LENGTH_MAX ? text : `${text.slice(0, LENGTH_MAX).replace(/\p{Cs}$/u, '')}…`
+}
+
+const SHOWN = 20
+const LENGTH_MAX = 200
+/** In all samples together, so that they fit into one reply beside the state. */
+const ROWS_MAX = 60
+const READ_BYTES = 256 * 1024

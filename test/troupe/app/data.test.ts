@@ -1,0 +1,196 @@
+import { defineApp, entity } from 'troupe'
+import { memoryStore, type Write } from 'troupe/persistence'
+import { testApp } from 'troupe/test'
+import { describe, expect, it, vi } from 'vitest'
+import { withMethods } from '../../../packages/troupe/src/coordination/open-store.ts'
+import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
+import { all } from './conformance/backend.ts'
+import { complaints, range, sleep, watchedStore } from './watched-store.ts'
+
+const shop = entity('shop', {
+  state: { calls: 0 },
+  collections: { items: '' },
+  streams: { sales: '' },
+  methods: {
+    fill(self, from: number, count: number, length = 1) {
+      for (let i = from; i < from + count; i++) {
+        self.collection('items').set(`k${i}`, 'x'.repeat(length))
+        self.append('sales', `secret ${i}`)
+      }
+    },
+    async sell(self, key: string) {
+      const items = self.collection('items')
+      items.set(key, `${await items.get(key)}y`)
+      const seq = self.append('sales', key)
+      return seq
+    },
+    keepLast: (self, count: number) => self.trim('sales', self.append('sales', '') - count),
+    async forgiving(self) {
+      self.state.calls++
+      const value = self.collection('items').get('k0')
+      return [await value.catch(() => 'missing'), self.state.calls]
+    },
+    forgiven(self) {
+      try {
+        self.append('sales', '')
+      } catch {
+        self.state.calls++
+      }
+    },
+    careless: (self) => void self.collection('items').get('k0'),
+    count: (self) => ++self.state.calls,
+    size: async (self) => (await all(self.collection('items').entries())).length,
+    remove: (self) => self.delete(),
+  },
+})
+let node: RunningNode
+const app = defineApp({
+  name: 'shops',
+  entities: { shop },
+  setup: (each) => void (node = each as unknown as RunningNode),
+})
+const NOTHING_LEFT = { revision: 0, format: undefined, others: 0, text: '' }
+
+async function filled(count: number, before?: (write: Write) => unknown) {
+  const watched = watchedStore(before)
+  const t = await testApp(app, { store: watched.store, nodes: 1 })
+  for (let i = 0; i < count; i += 5_000) await t.client.shop('s').fill(i, Math.min(count, 5_000))
+  const data = { from: 'd/', to: 'd0', limit: 1e6, bytesMax: Infinity }
+  const rows = async () => (await watched.inner.rows!.range('shop|s', data)).length
+  return Object.assign(t, { watched, rows })
+}
+
+it('reads and writes as much for a call with 5,000 rows as with 10, also on a new owner', async () => {
+  const cost = async (count: number) => {
+    await using t = await filled(count)
+    await t.restart()
+    const { counts } = t.watched
+    Object.assign(counts, { bytesRead: 0, bytesWritten: 0, writes: 0 })
+    expect(await t.client.shop('s').sell('k5')).toBe(count + 1)
+    expect(counts.writes).toBe(1)
+    return counts.bytesRead + counts.bytesWritten
+  }
+  expect((await cost(5_000)) / (await cost(10))).toBeLessThan(1.1)
+})
+
+describe('hidden rows', () => {
+  it('are erased in bounded writes after a deletion, until nothing is left', async () => {
+    const sizes: number[] = []
+    await using t = await filled(3_000, ({ rows = [] }) => sizes.push(rows.length))
+    sizes.length = 0
+    await t.client.shop('s').remove()
+    await t.clock.advance('5s')
+    expect([await t.rows(), sizes[0], Math.max(...sizes)]).toEqual([0, 0, 1_000])
+    await t.clock.advance('5m')
+    expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
+  })
+
+  it('are erased by the next owner without a call, and the rows of the recreated entity stay', async () => {
+    let delayMs = 0
+    await using t = await filled(5_000, () => sleep(delayMs))
+    delayMs = 100
+    await t.client.shop('s').remove()
+    await t.client.shop('s').fill(0, 3)
+    await t.restart()
+    expect(await t.rows()).toBeGreaterThan(1_000)
+    await t.clock.advance('30s')
+    expect([await t.rows(), await t.client.shop('s').size()]).toEqual([6, 3])
+  })
+
+  it('are erased after a trim: a few in its own write, and many in the background', async () => {
+    await using t = await filled(2_500)
+    await t.client.shop('s').keepLast(10)
+    await t.clock.advance('1s')
+    expect(await t.rows()).toBe(2_510)
+    const { writes } = t.watched.counts
+    await t.client.shop('s').keepLast(10)
+    await t.clock.advance('1s')
+    expect([await t.rows(), t.watched.counts.writes - writes]).toEqual([2_510, 1])
+  })
+})
+
+describe('a purge', () => {
+  const purge = () => node.repair({ action: 'Purge', type: 'shop', id: 's', generation: 0 })
+
+  it('erases many rows in several writes', async () => {
+    await using t = await filled(10_000)
+    const { writes } = t.watched.counts
+    expect(await t.run(purge())).toEqual({ isApplied: true })
+    expect(t.watched.counts.writes - writes).toBeGreaterThan(4)
+    expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
+  })
+
+  it('leaves an empty entity that erases the rest if its node crashes', async () => {
+    let isPurging = false
+    await using t = await filled(10_000, () => sleep(isPurging ? 1_000 : 0))
+    isPurging = true
+    void purge().catch(() => {})
+    await t.clock.advance(1_500)
+    await t.restart()
+    isPurging = false
+    expect(await t.rows()).toBeGreaterThan(0)
+    expect(await all(t.client.shop.stream('s', 'sales'))).toEqual([])
+    await t.clock.advance('1m')
+    expect(await t.watched.contentOf('shop|s')).toEqual(NOTHING_LEFT)
+  })
+})
+
+it('holds back transactions while 8 MiB of rows wait for the store', async () => {
+  const sizes: number[] = []
+  await using t = await filled(0, ({ rows = [] }) => (sizes.push(rows.length), sleep(50)))
+  await Promise.all(range(40).map((i) => t.client.shop('s').fill(i, 1, 1_000_000)))
+  expect([await t.rows(), Math.max(...sizes)]).toEqual([80, 18])
+})
+
+it('retries a call whose read has failed, even if the method catches the error', async () => {
+  const inner = memoryStore()
+  let failures = 0
+  const get = (id: string, keys: readonly string[]) =>
+    failures-- > 0 ? Promise.reject(new Error('away')) : inner.rows!.get(id, keys)
+  const store = withMethods(inner, { rows: withMethods(inner.rows!, { get }) })
+  await using t = await testApp(app, { store, nodes: 1 })
+  await t.client.shop('s').fill(0, 1)
+  failures = 2
+  expect(await t.client.shop('s').forgiving()).toEqual(['x', 1])
+  await t.client.shop('s').careless()
+  await t.clock.advance('1s')
+})
+
+it('makes only the calls that add rows wait while a member may run 0.2.0', async () => {
+  const { logger, phrases } = complaints()
+  const { store, contentOf } = watchedStore()
+  await using t = await testApp(app, { store, logger, nodes: 1 })
+  const members = vi.spyOn(node.cluster, 'allReadRows', 'get').mockReturnValue(false)
+  await expect(t.client.shop('s', { timeout: '2s' }).forgiven()).rejects.toThrow('every member')
+  const waiting = t.client.shop('s').sell('k')
+  expect([await t.client.shop('s').count(), await t.client.shop('s').size()]).toEqual([1, 0])
+  expect(await contentOf('shop|s')).toMatchObject({ format: 1 })
+  members.mockRestore()
+  expect([await waiting, phrases]).toEqual([1, []])
+})
+
+it('refuses a store without rows at start, and names what needs them', async () => {
+  const store = { ...watchedStore().store, rows: undefined } as never
+  await expect(testApp(app, { store, nodes: 1 })).rejects.toMatchObject({
+    code: 'START_FAILED',
+    message: expect.stringContaining('shop declares collections.items, streams.sales'),
+  })
+})
+
+it('shows the start of each collection and the end of each stream', async () => {
+  await using t = await filled(30)
+  await t.client.shop('s').fill(0, 1, 1_000)
+  await t.client.shop('s').keepLast(25)
+  const { collections: [items] = [], streams: [sales] = [] } = await t.inspect('shop', 's')
+  expect(items).toMatchObject({ name: 'items', hasMore: true, rows: { length: 20 } })
+  expect(items!.rows.slice(0, 2)).toEqual([
+    { key: 'k0', json: `"${'x'.repeat(199)}…` },
+    { key: 'k1', json: '"x"' },
+  ])
+  expect(sales).toMatchObject({ name: 'sales', trimmed: 7, last: 32, entries: { length: 20 } })
+  expect(sales!.entries.at(-2)).toEqual({ seq: 31, at: expect.any(Number), json: '"secret 0"' })
+  expect(await t.inspect('shop', 'absent')).toMatchObject({
+    collections: [{ rows: [], hasMore: false }],
+    streams: [{ last: 0, entries: [] }],
+  })
+})
