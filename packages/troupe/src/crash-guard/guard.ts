@@ -2,12 +2,14 @@
 export interface Execution {
   /** `TYPE|ID`. */
   readonly entity: string
-  /** The method or reminder. */
+  /** The method, reminder or task. */
   readonly name: string
   /** The same on every attempt of this call or send, and on every occurrence of a reminder. It may be a getter that concatenates strings. */
   readonly attemptId: string
   /** An earlier attempt may have run on another node or incarnation. */
   readonly isRetry: boolean
+  /** Such a retry is followed until it settles, however long that takes. */
+  readonly isLong?: boolean
 }
 
 /** The record that an earlier attempt blocked or ended its node. */

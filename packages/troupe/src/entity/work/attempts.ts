@@ -11,6 +11,11 @@ export function afterFailure(work: Retried, reason: string, now: number, jitter:
   return { dueAt: now + backoffMs(failures, jitter), failures, lastError: reason.slice(0, 300) }
 }
 
+/** How long work waits after it was running during this many crashes. */
+export function crashPauseMs(crashes: number): number {
+  return crashes < 2 ? 0 : Math.min(10_000 * 5 ** (crashes - 2), PAUSE_MS_MAX)
+}
+
 /**
  * Keeps the stored work of one entity from ending node after node. Pure.
  *
@@ -89,7 +94,7 @@ export class Attempts {
   }
 
   #count(callId: string, crashes: number, now: number, at?: number): void {
-    const pauseMs = crashes < 2 ? 0 : Math.min(10_000 * 5 ** (crashes - 2), PAUSE_MS_MAX)
+    const pauseMs = crashPauseMs(crashes)
     const blamedAt = at ?? this.#find(callId)?.blamedAt
     const others = this.#suspects.filter((suspect) => suspect.callId !== callId)
     const suspect = { callId, crashes, notBefore: now + pauseMs, blamedAt }
@@ -103,7 +108,7 @@ export class Attempts {
 
 export const BACKOFF_MS_MAX = 300_000
 /** What a first report of the crash guard counts as: a pause of about four minutes. */
-const BLAMED_CRASHES = 4
+export const BLAMED_CRASHES = 4
 export const PAUSE_MS_MAX: number = 6 * 3_600_000
 /** A suspect that does not come up for this long was cancelled. */
 const KEPT_MS = 24 * 3_600_000

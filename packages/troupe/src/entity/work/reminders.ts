@@ -17,11 +17,14 @@ import {
  * A few are part of the record. More are rows, each with an entry in an index by queue and due time. They are read
  * a page at a time as they fall due. A reminder is changed without reading what it replaces, which leaves a stale
  * index entry; the page that meets such an entry deletes it.
+ *
+ * With another `Layout`, it holds the runs of one task.
  */
 export class Reminders {
+  readonly #layout: Layout
   readonly #entries = new Map<string, Entry>()
   /** First attempts, later occurrences of repeating reminders, and retries. */
-  readonly #queues = [new Queue(0), new Queue(1), new Queue(2)] as const
+  readonly #queues: readonly [Queue, Queue, Queue]
   /** Index entries that have not been read, stale ones included. */
   #unreadCount = 0
   /** Until all rows are read: the ids that they must not overwrite. */
@@ -37,7 +40,9 @@ export class Reminders {
   #writes = 0
   #durableWrites = 0
 
-  constructor({ reminders = [], reminderRows }: EntityRecord) {
+  constructor({ reminders = [], reminderRows }: EntityRecord, layout: Layout = LAYOUT) {
+    const { index } = (this.#layout = layout)
+    this.#queues = [new Queue(0, index), new Queue(1, index), new Queue(2, index)]
     for (const reminder of reminders) this.#insert(reminder, this.#nextOrder++, 0)
     if (reminderRows === undefined) return
     for (const queue of this.#queues) queue.unreadAt = reminderRows.dueAts[queue.number] ?? Infinity
@@ -69,6 +74,11 @@ export class Reminders {
   all(): Reminder[] {
     const entries = [...this.#entries.values()].sort((a, b) => a.order - b.order)
     return entries.map(({ reminder }) => reminder)
+  }
+
+  /** False once it was replaced or cancelled. */
+  has(reminder: Reminder): boolean {
+    return this.#entries.get(reminderId(reminder))?.reminder === reminder
   }
 
   mayHave(id: string): boolean {
@@ -109,6 +119,12 @@ export class Reminders {
     return this.#queues.find(({ unreadAt }) => unreadAt < Infinity)?.page(FULL_PAGE)
   }
 
+  /** The next page of one queue, due or not. */
+  pageOf(number: QueueNumber): Page | undefined {
+    const queue = this.#queues[number]
+    return queue.unreadAt < Infinity ? queue.page(FULL_PAGE) : undefined
+  }
+
   /** A reminder must not run before it is stored: its call id could still be lost. */
   isDurable(reminder: Reminder): boolean {
     return (this.#entries.get(reminderId(reminder))?.write ?? 0) <= this.#durableWrites
@@ -138,7 +154,7 @@ export class Reminders {
     const queue = this.#queues.find((each) => each.number === page.queue)
     if (queue === undefined || queue.unreadAt === Infinity || queue.from !== page.from) return
     for (const [i, { key }] of index.entries()) {
-      const [, , dueAt, order] = key.split('/').map(Number) as [number, number, number, number]
+      const [dueAt, order] = key.split('/').slice(-2).map(Number) as [number, number]
       queue.from = `${key}\0`
       queue.unreadAt = Math.max(queue.unreadAt, dueAt)
       if (order >= this.#ownOrder) continue
@@ -156,16 +172,17 @@ export class Reminders {
   /** The reminders' part of the next write. */
   write(mayUseRows: boolean, rows: RowChange[]): Pick<EntityRecord, 'reminders' | 'reminderRows'> {
     const { count } = this
+    const { index, rows: own, inlineMax } = this.#layout
     this.#writes++
-    if (this.isRead && count <= INLINE_REMINDERS_MAX / 2) this.#leaveRows()
-    if (count > INLINE_REMINDERS_MAX && mayUseRows) this.#dirty ??= new Set(this.#entries.keys())
+    if (this.isRead && count <= inlineMax / 2) this.#leaveRows()
+    if (count > inlineMax && mayUseRows) this.#dirty ??= new Set(this.#entries.keys())
     if (this.#erasesRows)
-      for (const range of [INDEX_ROWS, REMINDER_ROWS]) rows.push({ type: 'DeleteRange', ...range })
+      for (const range of [index, own]) rows.push({ type: 'DeleteRange', ...range })
     this.#erasesRows = false
     if (this.#dirty === undefined) return { reminders: count > 0 ? this.all() : undefined }
     for (const key of this.#stale.splice(0)) rows.push({ type: 'Delete', key })
     for (const id of this.#dirty) {
-      const key = REMINDER_ROWS.from + rowId(id)
+      const key = own.from + rowId(id)
       const entry = this.#entries.get(id)
       if (entry === undefined) rows.push({ type: 'Delete', key })
       else {
@@ -204,22 +221,35 @@ export class Reminders {
     this.#queueOf(reminder).heap.push(entry, reminder.dueAt, order)
   }
 
-  #queueOf({ failures, isRepeat }: Reminder): Queue {
-    return this.#queues[failures ? 2 : isRepeat ? 1 : 0]
+  #queueOf(reminder: Reminder): Queue {
+    return this.#queues[this.#layout.queueOf(reminder)]
   }
 }
+
+/** Where entries are stored, and in which queue each one waits. */
+export interface Layout {
+  readonly rows: KeyRange
+  readonly index: KeyRange
+  /** More entries than this become rows. */
+  readonly inlineMax: number
+  readonly queueOf: (entry: Reminder) => QueueNumber
+}
+
+type QueueNumber = 0 | 1 | 2
 
 /** The reminders of one kind by due time: those in memory, and how far their index has been read. */
 class Queue {
   readonly number: number
+  readonly #index: KeyRange
   readonly heap: Heap<Entry> = new Heap(moved)
   /** No unread entry is due before this time. Infinity if there is none. */
   unreadAt = Infinity
   /** No unread entry has a lower key. */
   from = ''
 
-  constructor(number: number) {
+  constructor(number: number, index: KeyRange) {
     this.number = number
+    this.#index = index
   }
 
   get dueAt(): number {
@@ -235,11 +265,11 @@ class Queue {
   }
 
   keyOf({ reminder, order }: Entry): string {
-    return `q/${this.number}/${sortable(reminder.dueAt)}/${sortable(order)}`
+    return `${this.#index.from}${this.number}/${sortable(reminder.dueAt)}/${sortable(order)}`
   }
 
   page(limit: number): Page {
-    const { from, to } = rowsOf(`q/${this.number}`)
+    const { from, to } = rowsOf(`${this.#index.from}${this.number}`)
     return { queue: this.number, from: (this.from ||= from), to, limit }
   }
 }
@@ -277,9 +307,14 @@ export function reminderId({ name, key }: Pick<Reminder, 'name' | 'key'>): strin
 }
 
 export const REMINDER_ROWS: KeyRange = rowsOf('r')
-const INDEX_ROWS = rowsOf('q')
 const DUE_PAGE = 32
 const FULL_PAGE = 1_000
 export const REMINDERS_MAX = 10_000
 /** More reminders than this become rows. */
 export const INLINE_REMINDERS_MAX = 64
+const LAYOUT: Layout = {
+  rows: REMINDER_ROWS,
+  index: rowsOf('q'),
+  inlineMax: INLINE_REMINDERS_MAX,
+  queueOf: ({ failures, isRepeat }) => (failures ? 2 : isRepeat ? 1 : 0),
+}

@@ -117,7 +117,7 @@ export class WorkDriver {
    * Runs the reminders that precede a call: the first attempts that were due when it arrived. Later occurrences do so
    * only briefly, and not for a call that has waited for a reminder already. False if the call has to go elsewhere.
    */
-  async runBefore(entity: StoredEntity, { arrivedAt, call }: Arrival): Promise<boolean> {
+  async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
     if (entity.freshAt > arrivedAt) return true
     const startedAt = entity.now()
     const withRepeats = arrivedAt > this.#lastReminderEndedAt
@@ -383,6 +383,11 @@ export class WorkDriver {
       arrival.call.replyTo.tell(reply)
     }
   }
+}
+
+/** A call, a batch of sends, or a task's commit. */
+interface Waiting extends Pick<Arrival, 'arrivedAt'> {
+  readonly call: Pick<Call, 'chain'>
 }
 
 interface Postponed extends Suspect {

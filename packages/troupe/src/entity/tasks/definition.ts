@@ -1,0 +1,47 @@
+import { checkNames } from '@troupe/actor/spi'
+import { durationMs } from '../../duration.ts'
+import type { AnyParts } from '../../entity.ts'
+import { TroupeError } from '../../errors.ts'
+import type { TaskDefinition } from './types.ts'
+
+type Options = TaskDefinition<unknown, string, unknown, AnyParts>
+
+/** A task's definition with its defaults. */
+export interface CheckedTask extends Pick<Options, 'run'> {
+  readonly failed: Options['failed']
+  readonly attempts: number
+  readonly timeoutMs: number | undefined
+  readonly concurrency: number
+}
+
+/** Throws INVALID_DEFINITION or INVALID_SETTING. */
+export function checkTask(type: string, name: string, options: Options | undefined): CheckedTask {
+  const refuse = (problem: string): never => {
+    throw new TroupeError('INVALID_DEFINITION', `entity ${type}: tasks.${name}${problem}`)
+  }
+  if (typeof options !== 'object' || options === null) return refuse(' must be { run }')
+  checkNames(options, OPTIONS, TroupeError)
+  const { run, failed, timeout, attempts = Infinity, concurrency = CONCURRENCY } = options
+  if (typeof run !== 'function') refuse('.run must be a function')
+  if (failed !== undefined && typeof failed !== 'function') refuse('.failed must be a function')
+  if (attempts !== Infinity && !isCount(attempts))
+    refuse(`.attempts must be a whole number of at least 1, got ${String(attempts)}`)
+  if (!isCount(concurrency))
+    refuse(`.concurrency must be a whole number of at least 1, got ${String(concurrency)}`)
+  const setting = `tasks.${name}.timeout of ${type}`
+  const timeoutMs = timeout === undefined ? undefined : durationMs(timeout, setting, 1)
+  return { run: run.bind(options), failed: failed?.bind(options), attempts, timeoutMs, concurrency }
+}
+
+function isCount(value: number): boolean {
+  return Number.isSafeInteger(value) && value >= 1
+}
+
+const CONCURRENCY = 256
+const OPTIONS: Readonly<Record<keyof Options, true>> = {
+  run: true,
+  failed: true,
+  attempts: true,
+  timeout: true,
+  concurrency: true,
+}

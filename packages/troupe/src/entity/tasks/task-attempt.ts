@@ -1,0 +1,199 @@
+import type { Logger } from '@troupe/actor'
+import { handleObserved, traceOf } from '@troupe/actor/spi'
+import { setMaxListeners } from 'node:events'
+import type { Execution } from '../../crash-guard/guard.ts'
+import type { CallOptions, Self } from '../../entity.ts'
+import { TroupeError } from '../../errors.ts'
+import { byName } from '../../handles.ts'
+import { decode } from '../../values.ts'
+import { streamEntries } from '../data/stream-client.ts'
+import type { StreamOptions } from '../data/types.ts'
+import type { Trace } from '../protocol.ts'
+import type { StoredEntity } from '../stored-entity.ts'
+import type { CheckedTask } from './definition.ts'
+import type { StoredTask } from './stored-task.ts'
+import type { Task } from './types.ts'
+
+/** One call of `task.commit`, or the transaction of `failed`. */
+export interface Commit {
+  readonly attempt: TaskAttempt
+  readonly number: number
+  readonly arrivedAt: number
+  readonly trace: Trace | undefined
+  readonly change: (self: Self<unknown>) => unknown
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: unknown) => void
+}
+
+/** What an attempt asks of its driver. */
+export interface Supervisor {
+  enqueue(commit: Commit): void
+  fail(attempt: TaskAttempt, error: unknown): void
+}
+
+/** One attempt of a task, and the `task` that its code sees. */
+export class TaskAttempt {
+  readonly entity: StoredEntity
+  readonly task: StoredTask
+  readonly definition: CheckedTask
+  readonly execution: Execution
+  /** It runs `failed` and not `run`. */
+  readonly isFinal: boolean
+  /** Commits that have not had their turn yet, or are having it. */
+  pending = 0
+  /** Set once `run` has settled. It takes effect after the pending commits. */
+  outcome: 'Returned' | { readonly error: unknown } | undefined
+  readonly #supervisor: Supervisor
+  readonly #abort = new AbortController()
+  #endReason: string | undefined
+  #commits = 0
+
+  constructor(
+    supervisor: Supervisor,
+    entity: StoredEntity,
+    task: StoredTask,
+    { isFinal, isFollowed }: { readonly isFinal: boolean; readonly isFollowed: boolean },
+  ) {
+    this.#supervisor = supervisor
+    this.entity = entity
+    this.task = task
+    this.definition = entity.owner.definition.task(task.name)
+    this.isFinal = isFinal
+    this.execution = { ...executionOf(entity, task), isRetry: isFollowed }
+  }
+
+  get hasEnded(): boolean {
+    return this.#endReason !== undefined
+  }
+
+  get signal(): AbortSignal {
+    return this.#abort.signal
+  }
+
+  get log(): Logger {
+    return this.entity.log.child({ task: this.task.name })
+  }
+
+  /** For whatever the code tries after the end. */
+  get refusal(): TroupeError {
+    const { task, entity } = this
+    const reason = this.#endReason ?? 'its run has finished; await the work in run'
+    const message = `attempt ${task.attempt} of task ${task.name} of ${entity.storeId} has ended: ${reason}`
+    return new TroupeError('CALL_ENDED', message)
+  }
+
+  /** Calls `run` with this encoded state. */
+  async run(state: string): Promise<void> {
+    const { definition, environment, self } = this.entity.owner
+    const task = this.#task(state)
+    const message = { type: `${definition.name}.${this.task.name}` }
+    await handleObserved(self, message, this.task.trace, () =>
+      environment.guard.run(this.execution, () => this.definition.run(task)),
+    )
+  }
+
+  /** The signal's listeners are the application's code, so they do not run inside the caller's transaction. */
+  end(reason: string): void {
+    if (this.hasEnded) return
+    this.#endReason = reason
+    const { guard } = this.entity.owner.environment
+    void Promise.resolve().then(() =>
+      guard.run(this.execution, () => this.#abort.abort(this.refusal)),
+    )
+  }
+
+  commit(change: Commit['change']): Promise<unknown> {
+    const { entity } = this
+    return handled(
+      new Promise((resolve, reject) => {
+        if (typeof change !== 'function')
+          throw new TroupeError('INVALID_ARGUMENTS', 'task.commit takes a function: (self) => …')
+        if (this.pending >= PENDING_MAX && !this.hasEnded) {
+          // Refusing only this one would leave a gap among commits that are not awaited.
+          const message = `task ${this.task.name} of ${entity.storeId} has more than ${PENDING_MAX} commits waiting; await task.commit`
+          this.#supervisor.fail(this, new TroupeError('MAILBOX_FULL', message))
+        }
+        this.#checkOpen()
+        this.pending++
+        const trace = traceOf(entity.owner.self, this.task) ?? this.task.trace
+        const [number, arrivedAt] = [++this.#commits, entity.now()]
+        this.#supervisor.enqueue({ attempt: this, number, arrivedAt, trace, change, resolve, reject })
+      }),
+    )
+  }
+
+  #task(encoded: string): Task<unknown> {
+    const { id, definition, environment } = this.entity.owner
+    const { signal, task } = this
+    setMaxListeners(0, signal)
+    let state: { readonly value: unknown } | undefined
+    return {
+      id,
+      key: task.key,
+      taskId: task.callId,
+      attempt: task.attempt ?? 1,
+      signal,
+      get state() {
+        return (state ??= { value: decode(encoded) }).value
+      },
+      deps: environment.deps,
+      log: this.log,
+      call: (type, to, options) =>
+        byName(
+          (method) =>
+            (...args: unknown[]) =>
+              handled(this.#call(type.name ?? type, to, method, args, options)),
+        ),
+      stream: (name: string, options?: StreamOptions) =>
+        streamEntries(
+          (request) => environment.page(request),
+          { type: definition.name, id, name },
+          options,
+        ),
+      commit: (change) => this.commit(change),
+    } as Task<unknown>
+  }
+
+  /** Each call has an id of its own: a later attempt may make other calls, and must not get this one's result. */
+  async #call(
+    type: string,
+    id: string,
+    method: string,
+    args: readonly unknown[],
+    options: CallOptions | undefined,
+  ): Promise<unknown> {
+    this.#checkOpen()
+    const { caller } = this.entity.owner.environment
+    const request = caller.prepare(type, id, method, args, options)
+    request.signal?.throwIfAborted()
+    const either = new AbortController()
+    const abort = ({ target }: Event): void => either.abort((target as AbortSignal).reason)
+    const signals = [this.signal, request.signal]
+    for (const signal of signals) signal?.addEventListener('abort', abort)
+    try {
+      return await caller.send({ ...request, signal: either.signal, isSetup: false })
+    } finally {
+      for (const signal of signals) signal?.removeEventListener('abort', abort)
+    }
+  }
+
+  #checkOpen(): void {
+    if (this.hasEnded || this.outcome !== undefined) throw this.refusal
+  }
+}
+
+/** How the crash guard knows a run, on all its attempts. */
+export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
+  const attemptId = `task/${task.callId}`
+  // A run that keeps crashing may do so at any point of a long attempt.
+  const isLong = (task.crashes ?? 0) >= 2
+  return { entity: storeId, name: task.name, attemptId, isRetry: false, isLong }
+}
+
+/** A promise that the task does not await must not end the process when it rejects. */
+function handled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}
+
+const PENDING_MAX = 1_000

@@ -1,0 +1,463 @@
+import { reasonOf } from '@troupe/actor'
+import { detached, tellLast } from '@troupe/actor/spi'
+import { TroupeError } from '../../errors.ts'
+import { type Failure, toError, toFailure } from '../failure.ts'
+import type { Reply } from '../protocol.ts'
+import type { StoredEntity } from '../stored-entity.ts'
+import type { Page } from '../work/reminders.ts'
+import type { Worker } from '../work/work-driver.ts'
+import type { CheckedTask } from './definition.ts'
+import { runCommit } from './run-commit.ts'
+import {
+  begun,
+  blamed,
+  crashed,
+  failed,
+  givenUp,
+  interrupted,
+  isExhausted,
+  isSuspect,
+  type Moment,
+  postponed,
+  type StoredTask,
+} from './stored-task.ts'
+import { type Commit, executionOf, type Supervisor, TaskAttempt } from './task-attempt.ts'
+import type { TaskSlots } from './task-slots.ts'
+import type { Lane, Tasks } from './tasks.ts'
+
+/** The actor whose tasks are driven. */
+export interface TaskHost extends Worker {
+  /** Runs the reminders that precede a call that arrived at this time. False if the node is leaving. */
+  runReminders(entity: StoredEntity, arrivedAt: number): Promise<boolean>
+}
+
+/**
+ * Runs the tasks of one entity beside its mailbox. Only their commits take turns in it.
+ *
+ * An attempt is stored before it runs, and belongs to one `StoredEntity`. It ends when a transaction replaces its run
+ * in memory, or when that object is discarded, so no commit follows a cancel or a write of unknown outcome.
+ */
+export class TaskDriver implements Supervisor {
+  readonly #actor: TaskHost
+  readonly #attempts = new Map<StoredTask, TaskAttempt>()
+  /** For each lane that is in the node's queue for a slot: the function that leaves it. */
+  readonly #waits = new Map<Lane, () => void>()
+  /** Lanes that are reading. */
+  readonly #busy = new Set<Lane>()
+  /** Suspects against which the crash guard has nothing new. */
+  readonly #cleared = new WeakSet<StoredTask>()
+  /** By task id: why the store has refused a commit. It is counted as a failure after the reload. */
+  readonly #refused = new Map<string, Failure>()
+  #commits: Commit[] = []
+  /** The attempt whose commit is having its turn. */
+  #committing: TaskAttempt | undefined
+  #hasTurn = false
+  /** The latest that was loaded. */
+  #entity: StoredEntity | undefined
+  #timerAt = Infinity
+  #cancelTimer: (() => void) | undefined
+  #isStopped = false
+
+  constructor(actor: TaskHost) {
+    this.#actor = actor
+  }
+
+  /** Whether the entity has to stay active. */
+  get hasWork(): boolean {
+    return this.#attempts.size + this.#waits.size + this.#busy.size > 0
+  }
+
+  /** Ends the attempts that can no longer commit, begins those that are due, and sets a timer for what comes next. */
+  plan(entity: StoredEntity): void {
+    const { tasks } = entity
+    if (tasks === undefined || this.#isStopped) return
+    if (entity.failure !== undefined) return this.#lost(entity, entity.failure)
+    this.#entity = entity
+    for (const lane of tasks.lanes.values()) {
+      for (const task of lane.ended.splice(0)) this.#end(task, 'its run was cancelled or replaced')
+      if (lane.runs.dueAt > entity.now()) this.#waits.get(lane)?.()
+      this.#advance(entity, lane, false)
+    }
+    const now = entity.now()
+    const { renewAt, dueAt } = tasks
+    if (renewAt <= now) entity.changed()
+    this.#setTimer(Math.min(renewAt > now ? renewAt : Infinity, dueAt > now ? dueAt : Infinity))
+  }
+
+  enqueue(commit: Commit): void {
+    this.#commits.push(commit)
+    this.#askForTurn()
+  }
+
+  /** Handles the `Commit` message. */
+  async turn(): Promise<void> {
+    try {
+      const [commit] = this.#commits
+      if (commit !== undefined) await this.#prepare(commit)
+      if (commit !== undefined && commit === this.#commits[0]) await this.#apply(commit)
+    } finally {
+      this.#committing = undefined
+      this.#hasTurn = false
+      this.#askForTurn()
+    }
+  }
+
+  fail(attempt: TaskAttempt, error: unknown): void {
+    if (attempt.hasEnded) return
+    // Its connections and the entities that it calls are closing, which is no fault of the task.
+    if (this.#isLeaving) return this.#interrupt(attempt, 'the node is leaving')
+    const { entity, task } = attempt
+    const failure = toFailure(error)
+    this.#end(task, `it has failed: ${failure.message}`)
+    const err = failure.kind === 'Other' ? error : undefined
+    this.#countFailure(entity, task, failure, err)
+    this.#actor.plan()
+  }
+
+  /** Stores that the runs are due again, unless the entity can no longer write. */
+  stop(): void {
+    if (this.#isStopped) return
+    this.#isStopped = true
+    this.#cancelTimer?.()
+    if (this.#waits.size > 0) this.#entity?.changed()
+    for (const leave of this.#waits.values()) leave()
+    for (const attempt of this.#attempts.values())
+      this.#interrupt(attempt, 'the entity is stopping or moving to another node')
+  }
+
+  get #isLeaving(): boolean {
+    return this.#actor.environment.system.coordinatedShutdown.reason !== undefined
+  }
+
+  get #moment(): Moment {
+    const { timers, system } = this.#actor.environment
+    return { now: timers.now(), jitter: system.platform.random.next() }
+  }
+
+  #lost(entity: StoredEntity, failure: Reply): void {
+    if (entity !== this.#entity) return
+    this.#entity = undefined
+    const { hasWork } = this
+    const reason = failure.type === 'Retry' ? failure.reason : 'the state was not stored'
+    for (const leave of this.#waits.values()) leave()
+    for (const task of this.#attempts.keys()) this.#end(task, reason)
+    this.#cancelTimer?.()
+    this.#timerAt = Infinity
+    if (!hasWork) return
+    // If this load fails too, the scheduler wakes the entity when its lease has ended.
+    const reload = (): void => void this.#actor.ready().catch(() => {})
+    this.#cancelTimer = detached(() => this.#actor.environment.timers.after(RELOAD_MS, reload))
+  }
+
+  #setTimer(at: number): void {
+    const { timers } = this.#actor.environment
+    if (at >= this.#timerAt || at > timers.now() + SOON_MS) return
+    this.#cancelTimer?.()
+    this.#timerAt = at
+    this.#cancelTimer = detached(() =>
+      timers.after(at - timers.now(), () => {
+        this.#timerAt = Infinity
+        this.#actor.plan()
+      }),
+    )
+  }
+
+  /** Handles the due runs of a lane until one has to wait. `isReserved`: the lane was granted a slot. */
+  #advance(entity: StoredEntity, lane: Lane, isReserved: boolean): void {
+    const { environment, definition } = this.#actor
+    const slots = environment.taskSlots.get(definition.name)?.get(lane.name) as TaskSlots
+    const declared = definition.tasks.get(lane.name)
+    while (this.#mayAdvance(entity, lane)) {
+      const now = entity.now()
+      const page = lane.pageFor(now)
+      const task = lane.isInherited ? undefined : lane.next(now)
+      if (page !== undefined) this.#await(lane, () => this.#read(entity, lane, page))
+      else if (task === undefined) this.#recover(entity, lane)
+      else if (declared === undefined) this.#postponeUnknown(entity, task)
+      else if (isSuspect(task, environment.system.uid) && !this.#cleared.has(task))
+        this.#await(lane, () => this.#askGuard(entity, lane, task, declared))
+      else if (isExhausted(task, declared.attempts)) this.#exhausted(entity, task, declared)
+      else if (isReserved || slots.tryReserve()) {
+        isReserved = false
+        this.#beginRun(entity, lane, task, slots)
+      } else this.#waitForSlot(entity, lane, slots)
+    }
+    if (isReserved) slots.giveBack()
+  }
+
+  #mayAdvance(entity: StoredEntity, lane: Lane): boolean {
+    if (lane.dueAt > entity.now() || entity.failure !== undefined || this.#busy.has(lane))
+      return false
+    return !this.#isStopped && !this.#isLeaving && !this.#actor.environment.isInSetup
+  }
+
+  #await(lane: Lane, read: () => Promise<unknown>): void {
+    this.#busy.add(lane)
+    void detached(() =>
+      read().then(() => {
+        this.#busy.delete(lane)
+        this.#actor.plan()
+      }),
+    )
+  }
+
+  async #read(entity: StoredEntity, lane: Lane, page: Page): Promise<void> {
+    await entity.readTaskPage(lane, page)
+    // The page has shown that the record's due time is out of date.
+    if (lane.dueAt > entity.now()) entity.changed()
+  }
+
+  /** Makes the attempts of an earlier owner, or of an earlier load, due again. */
+  #recover(entity: StoredEntity, lane: Lane): void {
+    const { aliveAt } = entity.tasks as Tasks
+    for (const task of lane.takeInherited()) {
+      const refusal = this.#refused.get(task.callId)
+      const isOwn = task.node === this.#actor.environment.system.uid
+      if (refusal !== undefined) this.#countFailure(entity, task, refusal, undefined)
+      else if (isOwn) this.#put(entity, interrupted(task, entity.now()))
+      else this.#put(entity, crashed(task, aliveAt, this.#moment))
+      this.#refused.delete(task.callId)
+    }
+    entity.changed()
+  }
+
+  #postponeUnknown(entity: StoredEntity, task: StoredTask): void {
+    const reason = `${this.#actor.definition.name} declares no task ${task.name}; add it under tasks, or drop this run`
+    this.#report(entity, this.#put(entity, postponed(task, reason, this.#moment)), undefined)
+  }
+
+  async #askGuard(
+    entity: StoredEntity,
+    lane: Lane,
+    task: StoredTask,
+    { attempts }: CheckedTask,
+  ): Promise<void> {
+    try {
+      const blame = await this.#actor.environment.guard.blame(executionOf(entity, task))
+      if (blame === undefined || blame.at === task.blamedAt) this.#cleared.add(task)
+      else if (lane.runs.has(task) && entity.failure === undefined)
+        this.#report(entity, this.#put(entity, blamed(task, attempts, blame, this.#moment)), undefined)
+    } catch (error) {
+      entity.discard({ type: 'Retry', reason: reasonOf(error) })
+    }
+  }
+
+  #exhausted(entity: StoredEntity, task: StoredTask, declared: CheckedTask): void {
+    const handler = declared.failed
+    if (handler === undefined) return void this.#put(entity, givenUp(task, entity.now()))
+    const attempt = this.#begin(entity, task, declared)
+    void detached(() =>
+      this.#supervise(attempt, () =>
+        attempt.commit((self) => handler(self, toError(task.error as Failure), task.key)),
+      ),
+    )
+  }
+
+  #waitForSlot(entity: StoredEntity, lane: Lane, slots: TaskSlots): void {
+    let isCancelled = false
+    const leave = (): void => {
+      isCancelled = true
+      slots.cancel(grant)
+      lane.isWaiting = false
+      this.#waits.delete(lane)
+    }
+    // A slot is freed inside another entity's code.
+    const grant = (): void =>
+      void detached(async () => {
+        await Promise.resolve()
+        if (isCancelled) return slots.giveBack()
+        leave()
+        this.#advance(entity, lane, true)
+        this.#actor.plan()
+      })
+    if (!slots.wait(grant)) return this.#defer(entity, lane, slots)
+    lane.isWaiting = true
+    this.#waits.set(lane, leave)
+  }
+
+  #defer(entity: StoredEntity, lane: Lane, slots: TaskSlots): void {
+    lane.deferredUntil = slots.book(this.#moment)
+    entity.changed()
+  }
+
+  #beginRun(entity: StoredEntity, lane: Lane, task: StoredTask, slots: TaskSlots): void {
+    const { definition, environment } = this.#actor
+    const { timers } = environment
+    const state = entity.state ?? definition.initialState
+    const free = slots.take(state.length, entity.now())
+    if (free === undefined) {
+      slots.giveBack()
+      return this.#defer(entity, lane, slots)
+    }
+    const attempt = this.#begin(entity, task, definition.task(task.name))
+    void detached(async () => {
+      let cancel: (() => void) | undefined
+      // Code that ignores its signal must not keep the slot for ever.
+      const abandoned = new Promise<void>((resolve) =>
+        attempt.signal.addEventListener('abort', () => {
+          if (attempt.outcome === undefined) cancel = timers.after(GRACE_MS, resolve, resolve)
+        }),
+      )
+      await Promise.race([this.#supervise(attempt, () => attempt.run(state)), abandoned])
+      cancel?.()
+      free(timers.now())
+    })
+  }
+
+  #begin(entity: StoredEntity, task: StoredTask, { attempts }: CheckedTask): TaskAttempt {
+    const { uid } = this.#actor.environment.system
+    const running = this.#put(entity, begun(task, attempts, uid, entity.now()))
+    const attempt = new TaskAttempt(this, entity, running, {
+      isFinal: isExhausted(task, attempts),
+      isFollowed: isSuspect(task, uid),
+    })
+    this.#attempts.set(running, attempt)
+    return attempt
+  }
+
+  /** Runs the code once its attempt is durable. Resolves when the code has settled. */
+  async #supervise(attempt: TaskAttempt, code: () => Promise<unknown>): Promise<void> {
+    const { timers } = this.#actor.environment
+    const { entity, task, definition, isFinal } = attempt
+    await entity.durable()
+    while (timers.mustYield() && !timers.isStopped) await timers.yield()
+    if (attempt.hasEnded) return void (attempt.outcome = 'Returned')
+    const { timeoutMs } = definition
+    if (timeoutMs !== undefined && !isFinal) {
+      const message = `task ${task.name} of ${entity.storeId} did not finish within its timeout of ${timeoutMs} ms`
+      const cancel = timers.after(timeoutMs, () =>
+        this.fail(attempt, new TroupeError('TASK_TIMED_OUT', message)),
+      )
+      attempt.signal.addEventListener('abort', cancel)
+    }
+    try {
+      await code()
+      attempt.outcome = 'Returned'
+    } catch (error) {
+      attempt.outcome = { error }
+    }
+    this.#conclude(attempt)
+  }
+
+  /** Stores the outcome of `run`, once its commits have had their turns. */
+  #conclude(attempt: TaskAttempt): void {
+    const { outcome, pending, hasEnded } = attempt
+    if (hasEnded || outcome === undefined || pending > 0) return
+    if (outcome === 'Returned') this.#finish(attempt)
+    else this.fail(attempt, outcome.error)
+  }
+
+  #finish({ entity, task, isFinal }: TaskAttempt): void {
+    this.#end(task, 'its run has finished')
+    entity.tasks?.remove(task)
+    entity.changed()
+    if (!isFinal) this.#actor.environment.metrics.tasks++
+    this.#actor.plan()
+  }
+
+  #interrupt({ entity, task, hasEnded }: TaskAttempt, reason: string): void {
+    if (hasEnded) return
+    this.#end(task, reason)
+    const next = interrupted(task, entity.now())
+    // The cause may still be there if the entity stays.
+    this.#put(entity, this.#isStopped ? next : { ...next, dueAt: entity.now() + RELOAD_MS })
+  }
+
+  #countFailure(entity: StoredEntity, task: StoredTask, failure: Failure, err: unknown): void {
+    const declared = this.#actor.definition.task(task.name)
+    const next = this.#put(entity, failed(task, declared.attempts, failure, this.#moment))
+    this.#report(entity, next, err)
+    // `failed` needs no slot, so it does not wait behind other runs.
+    if (isExhausted(next, declared.attempts) && !isExhausted(task, declared.attempts))
+      this.#exhausted(entity, next, declared)
+  }
+
+  #report({ log }: StoredEntity, task: StoredTask, err: unknown): void {
+    const { definition, environment } = this.#actor
+    const { name, key, failures, lastError: reason } = task
+    const declared = definition.tasks.get(name)
+    const fields = { task: name, key, failures, reason, ...(err !== undefined && { err }) }
+    environment.metrics.taskFailures++
+    if (declared === undefined || !isExhausted(task, declared.attempts))
+      log.warn(fields, 'task failed; it will be retried')
+    else if (declared.failed !== undefined)
+      log.warn(fields, 'task has no attempts left; its failed handler runs until it succeeds')
+    else log.error(fields, 'task has no attempts left; retry or drop it with troupe work')
+  }
+
+  #put(entity: StoredEntity, task: StoredTask): StoredTask {
+    entity.tasks?.put(task)
+    entity.changed()
+    return task
+  }
+
+  /** From now on no commit of the attempt is applied. */
+  #end(task: StoredTask, reason: string): void {
+    const attempt = this.#attempts.get(task)
+    if (attempt === undefined) return
+    this.#attempts.delete(task)
+    attempt.end(reason)
+    if (this.#committing === attempt) attempt.entity.running?.interrupt(reason)
+    if (attempt.pending === 0) return
+    const { refusal } = attempt
+    for (const commit of this.#commits) if (commit.attempt === attempt) commit.reject(refusal)
+    this.#commits = this.#commits.filter((commit) => commit.attempt !== attempt)
+  }
+
+  #askForTurn(): void {
+    if (this.#hasTurn || this.#commits.length === 0) return
+    this.#hasTurn = true
+    detached(() => tellLast(this.#actor.self, COMMIT))
+  }
+
+  /** Waits as a call does. The attempt may end meanwhile. */
+  async #prepare({ attempt, arrivedAt }: Commit): Promise<void> {
+    const { timers } = this.#actor.environment
+    const { entity } = attempt
+    if (entity.isSaturated) await entity.durable()
+    if (entity.freshAt <= arrivedAt && !(await this.#actor.runReminders(entity, arrivedAt)))
+      this.#interrupt(attempt, 'the node is leaving')
+    while (timers.mustYield() && !timers.isStopped) await timers.yield()
+  }
+
+  async #apply(commit: Commit): Promise<void> {
+    const { attempt } = commit
+    const { entity, task } = attempt
+    this.#commits.shift()
+    this.#committing = attempt
+    const settle = await runCommit(commit)
+    this.#committing = undefined
+    const applied = settle()
+    attempt.pending--
+    if (applied.type === 'Ended') {
+      this.#interrupt(attempt, applied.reason)
+      commit.reject(attempt.refusal)
+      return this.#actor.plan()
+    }
+    entity.whenDurable((failure) => {
+      if (failure?.type === 'Failure') this.#refused.set(task.callId, failure)
+      if (failure !== undefined)
+        commit.reject(applied.type === 'Applied' ? unconfirmed(attempt, failure) : attempt.refusal)
+      else if (applied.type === 'Applied') commit.resolve(applied.result)
+      else commit.reject(applied.error)
+    })
+    // `run` has returned, so it cannot handle the error.
+    if (applied.type === 'Threw' && attempt.outcome === 'Returned') this.fail(attempt, applied.error)
+    if (applied.type === 'Applied' && attempt.isFinal && !attempt.hasEnded) this.#finish(attempt)
+    this.#conclude(attempt)
+  }
+}
+
+/** CALL_ENDED always means that a commit was not applied, so a write without a reply gets another code. */
+function unconfirmed({ entity, task }: TaskAttempt, failure: Reply): Error {
+  if (failure.type === 'Failure' && failure.code === 'STATE_REFUSED') return toError(failure)
+  const message = `the store did not confirm a commit of task ${task.name} of ${entity.storeId}, which may or may not be applied; the attempt has ended, and the next one starts from the stored state`
+  return new TroupeError('OUTCOME_UNKNOWN', message)
+}
+
+const COMMIT = { type: 'Commit' } as const
+/** Work within this time gets a timer. It exceeds the lease. */
+const SOON_MS = 20_000
+const RELOAD_MS = 1_000
+/** How long an attempt that has ended keeps its slot while its code still runs. */
+const GRACE_MS = 5_000
