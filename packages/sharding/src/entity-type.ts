@@ -41,14 +41,15 @@ export interface EntityType<in M> {
   readonly isDaemon?: boolean
   /**
    * Called when an entity starts, before its behavior. `admits` then sees each message that is sent to the entity's
-   * id, in the sender's turn. One that it does not admit stays out of the mailbox.
+   * id, in the sender's turn. One that it does not admit stays out of the mailbox. While `hasWork`, the entity is
+   * not idle.
    *
    * @internal
    */
   readonly intake?: (
     entity: EntityContext,
     self: ActorRef<never>,
-  ) => { admits(message: unknown): boolean }
+  ) => { admits(message: unknown): boolean; readonly hasWork?: boolean }
 }
 
 /** What a type of entities may do otherwise. */

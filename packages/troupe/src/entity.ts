@@ -6,6 +6,7 @@ import { type Duration, durationMs } from './duration.ts'
 import type { Collection, StreamEntry, StreamOptions } from './entity/data/types.ts'
 import type { IndexTable } from './entity/indexes/types.ts'
 import { STATE_BYTES_MAX } from './entity/record.ts'
+import { type CheckedTask, checkTask } from './entity/tasks/definition.ts'
 import type { TaskDefinition, TaskOptions } from './entity/tasks/types.ts'
 import { TroupeError, type TroupeErrorCode } from './errors.ts'
 import { encode } from './values.ts'
@@ -256,6 +257,7 @@ export class Definition implements Entity<never, never> {
   readonly schemas: ReadonlyMap<string, StandardSchema | readonly StandardSchema[] | undefined>
   readonly collections: ReadonlySet<string>
   readonly streams: ReadonlySet<string>
+  readonly tasks: ReadonlyMap<string, CheckedTask>
   readonly tags: AnyOptions['tags']
   readonly version: number
   readonly migrate: AnyOptions['migrate']
@@ -273,6 +275,12 @@ export class Definition implements Entity<never, never> {
     this.schemas = new Map(Object.entries(options.schemas ?? {}))
     this.collections = new Set(this.#names(options, 'collections'))
     this.streams = new Set(this.#names(options, 'streams'))
+    this.tasks = new Map(
+      this.#names(options, 'tasks').map((task) => [
+        task,
+        checkTask(name, task, options.tasks?.[task]),
+      ]),
+    )
     this.tags = options.tags
     this.version = options.version ?? 1
     this.migrate = options.migrate
@@ -319,7 +327,15 @@ export class Definition implements Entity<never, never> {
     return [
       ...Array.from(this.collections, (name) => `collections.${name}`),
       ...Array.from(this.streams, (name) => `streams.${name}`),
+      ...Array.from(this.tasks.keys(), (name) => `tasks.${name}`),
     ]
+  }
+
+  /** Throws UNKNOWN_TASK. */
+  task(name: string): CheckedTask {
+    const task = this.tasks.get(name)
+    if (task === undefined) throw this.#unknown('UNKNOWN_TASK', 'task', name, this.tasks.keys())
+    return task
   }
 
   /** Throws UNKNOWN_COLLECTION. */

@@ -20,6 +20,7 @@ export type TroupeErrorCode =
   | 'MAILBOX_FULL'
   | 'METHOD_TIMED_OUT'
   | 'NODE_STOPPED'
+  | 'OUTCOME_UNKNOWN'
   | 'NOT_FOUND'
   | 'OUTBOX_FULL'
   | 'REPAIR_REFUSED'
@@ -29,6 +30,7 @@ export type TroupeErrorCode =
   | 'STATE_UNREADABLE'
   | 'STREAM_RESET'
   | 'STREAM_TRIMMED'
+  | 'TASK_TIMED_OUT'
   | 'TOO_MANY_CALL_IDS'
   | 'UNAUTHORIZED'
   | 'UNKNOWN_COLLECTION'
@@ -36,6 +38,7 @@ export type TroupeErrorCode =
   | 'UNKNOWN_METHOD'
   | 'UNKNOWN_REMINDER'
   | 'UNKNOWN_STREAM'
+  | 'UNKNOWN_TASK'
   | 'UNREACHABLE'
   | 'VALUE_TOO_LARGE'
 

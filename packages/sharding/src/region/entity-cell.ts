@@ -8,7 +8,7 @@ import { ActorCell, type Gate, mailboxSize, Special, stopAfterMailbox } from '@t
 export class EntityCell extends ActorCell {
   /** The direct message that was handled last, in case the handler stashes it. */
   direct: unknown = undefined
-  intake: { admits(message: unknown): boolean } | undefined = undefined
+  intake: { admits(message: unknown): boolean; readonly hasWork?: boolean } | undefined = undefined
   /** Whether routed messages may be unhandled; or the marker queued behind them. */
   private routed: boolean | Gate = false
 

@@ -288,6 +288,7 @@ export class EntityHost<M> {
     if (this.#remembering !== undefined) return
     for (const entity of this.#entities.idleFor(checks)) {
       const cell = entity.ref
+      if (cell.intake?.hasWork === true) continue
       if (!isBusy(cell) && !hasStash(cell) && !this.#awaitsTimer(entity)) this.#end(entity, 'Idle')
     }
   }
@@ -557,6 +558,7 @@ function hasStash({ extras }: ActorCell): boolean {
 
 /** Work that outlasts the entity's next turn. */
 function hasPendingWork({ ref: cell }: Entity): boolean {
+  if (cell.intake?.hasWork === true) return true
   const isWaiting = cell.extras?.held === 'Awaiting' || (cell.extras?.pendingPipes ?? 0) > 0
   return isWaiting || hasStash(cell) || singleTimers(cell).length > 0
 }

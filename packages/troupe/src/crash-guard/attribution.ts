@@ -79,7 +79,9 @@ export class Attribution {
   run<T>(node: number, execution: Execution, code: () => T): T {
     const token = (this.#token = (this.#token % TOKEN_MAX) + 1)
     const owner: Owner = { token, node, label: labelOf(execution), followedUntil: 0 }
-    return execution.isRetry ? this.#follow(owner, code) : this.#runAs(owner, code)
+    return execution.isRetry
+      ? this.#follow(owner, code, execution.isLong)
+      : this.#runAs(owner, code)
   }
 
   /** Stops following the retries whose time is over. Call it outside of any execution. */
@@ -105,10 +107,10 @@ export class Attribution {
     }
   }
 
-  #follow<T>(owner: Owner, code: () => T): T {
+  #follow<T>(owner: Owner, code: () => T, isLong = false): T {
     if (this.#followed.size === 0) this.#hook.enable()
     this.#followed.add(owner)
-    owner.followedUntil = this.#now() + FOLLOW_MS_MAX
+    owner.followedUntil = this.#now() + (isLong ? LONG_FOLLOW_MS_MAX : FOLLOW_MS_MAX)
     const finished = (): void => {
       owner.followedUntil = Math.min(owner.followedUntil, this.#now() + LINGER_MS)
     }
@@ -166,3 +168,4 @@ const TOKEN_MAX = 2 ** 30 - 1
 const LINGER_MS = 1_000
 /** For a method whose promise never settles. */
 const FOLLOW_MS_MAX = 5 * 60_000
+const LONG_FOLLOW_MS_MAX = 6 * 3_600_000

@@ -8,7 +8,7 @@ export interface Execution {
   readonly attemptId: string
   /** An earlier attempt may have run on another node or incarnation. */
   readonly isRetry: boolean
-  /** Such a retry is followed until it settles, however long that takes. */
+  /** Such a retry is followed for hours and not minutes, unless it settles. */
   readonly isLong?: boolean
 }
 

@@ -31,7 +31,8 @@ import {
 import { qualified } from './record.ts'
 import { MethodRun } from './run-method.ts'
 import { StoredEntity, storeFailure } from './stored-entity.ts'
-import { WorkDriver, type Worker } from './work/work-driver.ts'
+import { TaskDriver, type TaskHost } from './tasks/task-driver.ts'
+import { WorkDriver } from './work/work-driver.ts'
 
 /** The sharded actor type that runs a definition. `capacity` bounds the waiting calls of an entity; 0 does not. */
 export function entityType(
@@ -67,7 +68,7 @@ export function entityType(
 }
 
 /** Runs the calls and stored work of one entity, one at a time. A synchronous method needs no promise. */
-class EntityActor implements Worker {
+class EntityActor implements TaskHost {
   readonly environment: Environment
   readonly definition: Definition
   readonly id: string
@@ -84,6 +85,7 @@ class EntityActor implements Worker {
   /** Until this time, a retried call may have been applied before a purge erased its receipt. */
   #purgedUntil = 0
   #driver: WorkDriver | undefined
+  #tasks: TaskDriver | undefined
   /** The requests that are being served beside the mailbox. */
   #beside: Promise<unknown> | undefined
   #besideCount = 0
@@ -106,6 +108,11 @@ class EntityActor implements Worker {
     this.self = self as ActorRef<Command>
     this.#capacity = capacity || Infinity
     this.#context = context
+  }
+
+  /** Keeps it from being passivated as idle. */
+  get hasWork(): boolean {
+    return this.#tasks?.hasWork === true
   }
 
   /** Sees each message before the mailbox does. Only the first attempt of a call goes there. */
@@ -135,6 +142,7 @@ class EntityActor implements Worker {
         return false
       // These never come by the entity's id. Neither does a message of a later release reach the mailbox.
       case 'Work':
+      case 'Commit':
       case 'Stop':
       default:
         return false
@@ -144,6 +152,7 @@ class EntityActor implements Worker {
   receive(command: Command): Next<Command> {
     if (command.type === 'Stop') return this.#close().then(() => Behaviors.stopped)
     if (command.type === 'Work') return this.#work.turn().then(() => Behaviors.same)
+    if (command.type === 'Commit') return this.#taskDriver.turn().then(() => Behaviors.same)
     const entity = this.#entity
     const arrival = this.inbox.get(command as Call)
     const isReady =
@@ -167,6 +176,7 @@ class EntityActor implements Worker {
     const entity = this.#entity
     if (this.#isOver || entity === undefined) return
     entity.deliver()
+    this.planTasks(entity)
     const isIdle =
       Math.min(entity.remindAt, entity.sendAt) === Infinity && entity.sweepAt > entity.now()
     if (this.#driver !== undefined || !isIdle) this.#work.plan(entity)
@@ -175,8 +185,17 @@ class EntityActor implements Worker {
     const now = entity.now()
     if (entity.failure !== undefined || entity.isErasing || entity.wakeAt(now) < now + STAYS_MS)
       return
+    if (this.hasWork) return
     this.#isTemporary = false
     this.#context.passivate()
+  }
+
+  planTasks(entity: StoredEntity): void {
+    if (entity.tasks !== undefined) this.#taskDriver.plan(entity)
+  }
+
+  runReminders(entity: StoredEntity, arrivedAt: number): Promise<boolean> {
+    return this.#work.runBefore(entity, { arrivedAt, call: { chain: undefined } })
   }
 
   keepAlive(): void {
@@ -195,10 +214,15 @@ class EntityActor implements Worker {
     this.#isOver = true
     this.#driver?.stop()
     this.#entity?.discard({ type: 'Retry', reason: 'the entity has stopped' })
+    this.#tasks?.stop()
   }
 
   get #work(): WorkDriver {
     return (this.#driver ??= new WorkDriver(this))
+  }
+
+  get #taskDriver(): TaskDriver {
+    return (this.#tasks ??= new TaskDriver(this))
   }
 
   #admitsCall(call: Call): boolean {
@@ -237,7 +261,7 @@ class EntityActor implements Worker {
     view: (entity: StoredEntity) => string | Promise<string>,
   ): void {
     this.#serveBeside(replyTo, async (entity) => {
-      await Promise.all([entity.readReminders(), entity.readOutbox()])
+      await Promise.all([entity.readReminders(), entity.readOutbox(), entity.readTasks()])
       const value = await view(entity)
       return (await entity.durable()) ?? { type: 'Result', value }
     })
@@ -301,6 +325,8 @@ class EntityActor implements Worker {
 
   async #close(): Promise<void> {
     this.#driver?.stop()
+    // A load that is under way must not begin a task either.
+    if (this.definition.tasks.size > 0) this.#taskDriver.stop()
     await this.#beside
     await this.#entity?.close()
   }
@@ -390,9 +416,10 @@ function purged(id: string): Reply {
   return toFailure(new TroupeError('CALL_EXPIRED', message))
 }
 
-/** Those of `work` that are the call id of a reminder or send of the entity, encoded. */
-function heldWork({ reminders, outbox }: StoredEntity, work: readonly string[]): string {
-  const held = new Set([...reminders.all().map(({ callId }) => callId), ...outbox.ids()])
+/** Those of `work` that are the call id of a reminder, send or task of the entity, encoded. */
+function heldWork({ reminders, outbox, tasks }: StoredEntity, work: readonly string[]): string {
+  const scheduled = [...reminders.all(), ...(tasks?.all() ?? [])]
+  const held = new Set([...scheduled.map(({ callId }) => callId), ...outbox.ids()])
   return JSON.stringify(work.filter((id) => held.has(id)))
 }
 

@@ -1,14 +1,16 @@
 import type { Persistence } from '@troupe/persistence'
 import type { NodeContext } from '../app.ts'
 import type { CrashGuard } from '../crash-guard/guard.ts'
+import type { Transport } from '../handles.ts'
 import type { Caller } from './caller.ts'
 import type { Capacity } from './history/call-history.ts'
+import type { TaskSlots } from './tasks/task-slots.ts'
 import type { WorkLimit } from './work/work-limit.ts'
 import type { AppMetrics } from './metrics.ts'
 import type { Timers } from '../timers.ts'
 
 /** What the entities of one node share. */
-export interface Environment extends NodeContext, Capacity {
+export interface Environment extends NodeContext, Capacity, Pick<Transport, 'page'> {
   readonly persistence: Persistence
   readonly hasDueIndex: boolean
   readonly deps: unknown
@@ -23,4 +25,6 @@ export interface Environment extends NodeContext, Capacity {
   readonly suspectLimit: WorkLimit
   /** Bounds the pages of hidden rows that are being erased. */
   readonly eraseLimit: WorkLimit
+  /** By entity type, then by task. */
+  readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>
 }

@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/actor'
 import { type Figure, MetricSources } from '@troupe/actor/spi'
 import { LATENCY_BUCKETS_MS } from '../latency-buckets.ts'
+import type { TaskSlots } from './tasks/task-slots.ts'
 import type { WorkLimit } from './work/work-limit.ts'
 
 /** The calls that this node has made to one method, from request to reply, retries included. */
@@ -29,6 +30,8 @@ export class AppMetrics {
   reminders = 0
   reminderFailures = 0
   sendFailures = 0
+  tasks = 0
+  taskFailures = 0
   wakeFailures = 0
 
   constructor(system: ActorSystem, workLimit: WorkLimit) {
@@ -43,6 +46,11 @@ export class AppMetrics {
     for (const [method, counts] of methods) {
       this.#sources.add({ counts: () => counts, figures: METHOD_FIGURES, labels: { type, method } })
     }
+  }
+
+  addTasks(type: string, tasks: ReadonlyMap<string, TaskSlots>): void {
+    for (const [task, slots] of tasks)
+      this.#sources.add({ counts: () => slots, figures: TASK_FIGURES, labels: { type, task } })
   }
 }
 
@@ -73,11 +81,18 @@ const NODE_FIGURES: readonly Figure<AppMetrics>[] = [
     'Outbox deliveries that failed and will be retried.',
     (m) => m.sendFailures,
   ],
+  ['app_tasks_total', 'Runs of tasks that succeeded.', (m) => m.tasks],
+  ['app_task_failures_total', 'Attempts of tasks that failed.', (m) => m.taskFailures],
   [
     'app_wake_failures_total',
     'Failed attempts to wake an entity with a due reminder or send.',
     (m) => m.wakeFailures,
   ],
+]
+
+const TASK_FIGURES: readonly Figure<TaskSlots>[] = [
+  ['app_tasks_running', "Attempts that hold a slot of their task's concurrency.", (m) => m.running],
+  ['app_tasks_waiting', 'Entities that wait in memory for such a slot.', (m) => m.waiting],
 ]
 
 const WORK_FIGURES: readonly Figure<WorkLimit>[] = [

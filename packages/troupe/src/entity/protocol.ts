@@ -6,10 +6,10 @@ import type { Failure } from './failure.ts'
 
 export type Command =
   | Call
-  /** Runs due reminders and sends. */
+  /** Runs due reminders, sends and tasks. */
   | { readonly type: 'Wake'; readonly replyTo: ActorRef<Reply> }
   | { readonly type: 'Inspect'; readonly replyTo: ActorRef<Reply> }
-  /** Asks which of these reminders and sends can still be retried. 0.2.0 does not reply. */
+  /** Asks which of these reminders, sends and tasks can still be retried. 0.2.0 does not reply. */
   | { readonly type: 'Holds'; readonly work: readonly string[]; readonly replyTo: ActorRef<Reply> }
   /** The sender has stored that these sends were delivered, and will not repeat them. */
   | { readonly type: 'Release'; readonly keys: readonly string[] }
@@ -17,6 +17,8 @@ export type Command =
   | { readonly type: 'Repair'; readonly repair: Repair; readonly replyTo: ActorRef<Reply> }
   /** From the entity to itself: the turn of its stored work has come. */
   | { readonly type: 'Work' }
+  /** From the entity to itself: the turn of a task's commit has come. */
+  | { readonly type: 'Commit' }
   | { readonly type: 'Stop' }
 
 /** Each names exactly what it applies to, so a repeated or delayed one does no harm. */

@@ -11,6 +11,7 @@
  * | `d/…` | collections and streams: see `data/layout.ts` |
  * | `r/ID` | `[order, Reminder]` |
  * | `q/QUEUE/TIME/ORDER` | the key of a reminder's row; stale unless that row has this order |
+ * | `t/NAME/ID`, `u/NAME/QUEUE/TIME/ORDER` | as `r` and `q`, for the runs of a task: `[order, StoredTask]` |
  * | `s/NUMBER` | a `StoredParcel` of sends to one target |
  * | `c/ID` | a `Receipt` |
  * | `x/TIME/ID` | expiry of that receipt: its id if it has a holder, else empty |
@@ -19,6 +20,7 @@ import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
 import type { DataSummary } from './data/layout.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
+import type { TaskSummary } from './tasks/tasks.ts'
 
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
@@ -38,6 +40,7 @@ export interface EntityRecord {
   readonly suspects?: readonly Suspect[] | undefined
   readonly reminderRows?: ReminderSummary | undefined
   readonly sendRows?: OutboxSummary | undefined
+  readonly taskRows?: TaskSummary | undefined
   /** No receipt in the rows expires before this time. */
   readonly receiptRows?: number | undefined
 }
@@ -149,7 +152,8 @@ export function sortable(number: number): string {
 }
 
 export function hasRows(record: EntityRecord): boolean {
-  return (record.data ?? record.reminderRows ?? record.sendRows ?? record.receiptRows) !== undefined
+  const { data, reminderRows, sendRows, taskRows, receiptRows } = record
+  return (data ?? reminderRows ?? sendRows ?? taskRows ?? receiptRows) !== undefined
 }
 
 export function encodeRecord(record: EntityRecord, version: number): Encoded {

@@ -12,13 +12,20 @@ import { validate } from './validation.ts'
 /** Commits or discards the changes of a run. Nothing may be awaited between this and remembering the outcome. */
 export type Settle = () => Run
 
-/** One attempt of a call, send or reminder. */
+/** The function of a task's commit, which runs in place of a method. */
+export interface Code extends Pick<Execution, 'attemptId'> {
+  readonly invoke: (self: Transaction) => unknown
+}
+
+/** One attempt of a call, send or reminder, or a task's commit. */
 export class MethodRun implements Execution {
   readonly isRetry: boolean
   readonly #entity: StoredEntity
   readonly #cause: Cause
+  readonly #code: Code | undefined
 
-  constructor(entity: StoredEntity, cause: Cause, isRetry: boolean) {
+  constructor(entity: StoredEntity, cause: Cause, isRetry: boolean, code?: Code) {
+    this.#code = code
     this.#entity = entity
     this.#cause = cause
     this.isRetry = isRetry
@@ -34,6 +41,7 @@ export class MethodRun implements Execution {
 
   get attemptId(): string {
     const cause = this.#cause
+    if (this.#code !== undefined) return this.#code.attemptId
     // A callback can end the node after the commit, and the next occurrence has another call id.
     if (isReminder(cause)) return `reminder/${cause.key}`
     return (cause.attemptKey ?? cause.key)?.id ?? `${cause.caller}.${cause.sequence}`
@@ -80,7 +88,7 @@ export class MethodRun implements Execution {
   }
 
   get #isStoredWork(): boolean {
-    return isReminder(this.#cause) || kindOf(this.#cause) === 'Send'
+    return isReminder(this.#cause) || kindOf(this.#cause) === 'Send' || this.#code !== undefined
   }
 
   #invokeInTrace(self: Transaction): unknown {
@@ -93,6 +101,8 @@ export class MethodRun implements Execution {
     const cause = this.#cause
     const { definition, environment } = this.#entity.owner
     const { guard } = environment
+    const code = this.#code
+    if (code !== undefined) return guard.run(this, () => code.invoke(self))
     if (isReminder(cause))
       return guard.run(this, () => definition.reminder(cause.name)(self, cause.key))
     const method = definition.method(cause.method)
@@ -108,11 +118,12 @@ export class MethodRun implements Execution {
   #returned(self: Transaction, result: unknown): Settle | Promise<Settle> {
     const succeed = (): Run => this.#succeed(self, result)
     const settle = this.isRetry ? (): Run => this.#guarded(succeed) : succeed
-    const { needsReminders, needsWrite } = self
-    if (!needsReminders && !needsWrite) return settle
+    const { needsReminders, needsWrite, unreadTasks } = self
+    if (!needsReminders && !needsWrite && unreadTasks === undefined) return settle
     const entity = this.#entity
     return Promise.all([
       needsReminders ? entity.readReminders() : undefined,
+      unreadTasks && entity.readTasks(unreadTasks),
       needsWrite ? entity.durable() : undefined,
     ]).then(() => settle)
   }

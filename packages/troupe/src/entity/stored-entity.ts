@@ -26,6 +26,7 @@ import {
   type KeyRange,
   qualified,
 } from './record.ts'
+import { type Lane, Tasks } from './tasks/tasks.ts'
 import { type Unmigrated, type Upgraded, upgraderOf } from './upgrade.ts'
 import { Attempts } from './work/attempts.ts'
 import { type Batch, Outbox } from './work/outbox.ts'
@@ -43,6 +44,8 @@ export interface Owner {
   fenced(newerEpoch: number): void
   /** The time of the entity's next work may have changed. */
   plan(): void
+  /** Its tasks have changed, or it was discarded with them. */
+  planTasks(entity: StoredEntity): void
 }
 
 /** The method or reminder that an entity is running. */
@@ -77,6 +80,8 @@ export class StoredEntity {
   readonly history: CallHistory
   /** Undefined until the entity has had rows of collections or streams. */
   data: EntityData | undefined
+  /** Undefined until the entity has had tasks. */
+  tasks: Tasks | undefined
   /** Hidden rows are being erased. */
   isErasing = false
   /** Set while an async method or reminder runs. */
@@ -145,6 +150,7 @@ export class StoredEntity {
     if (record.state === undefined) this.deleted()
     else this.tags = this.tagsOf(decode(record.state))
     if (record.data) this.data = new EntityData(record.data)
+    if (record.taskRows) this.tasks = new Tasks(record.taskRows)
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
     if (record.outbox ?? record.sendRows) this.#outbox = new Outbox(record, now)
     if (record.running ?? record.suspects) this.#attempts = new Attempts(record, isReload, now)
@@ -255,7 +261,9 @@ export class StoredEntity {
     this.#erase()
     const now = this.now()
     const hasWork =
-      Math.min(this.remindAt, this.sweepAt) <= now || this.#outbox?.isDelivering || this.isErasing
+      Math.min(this.remindAt, this.sweepAt, this.tasks?.dueAt ?? Infinity) <= now ||
+      this.#outbox?.isDelivering ||
+      this.isErasing
     if (!hasWork && this.#listedAt <= now && this.#revision > 0) this.changed()
   }
 
@@ -310,6 +318,21 @@ export class StoredEntity {
     ).finally(() => (this.#readingReminders = undefined)))
   }
 
+  /** Reads all runs of these tasks. */
+  async readTasks(names: Iterable<string> = this.tasks?.lanes.keys() ?? []): Promise<void> {
+    for (const name of names) {
+      const lane = this.tasks?.lanes.get(name)
+      for (let page; this.failure === undefined && (page = lane?.runs.nextPage());)
+        await this.readTaskPage(lane as Lane, page)
+    }
+  }
+
+  readTaskPage({ runs }: Lane, page: Page): Promise<unknown> {
+    const { persistence } = this.owner.environment
+    const read = (): Promise<IndexPage> => readIndexPage(persistence, this.storeId, page)
+    return this.#read(read, (rows) => runs.read(page, ...rows))
+  }
+
   async readOutbox(): Promise<void> {
     const range = this.#outbox?.unreadRows
     if (range === undefined) return
@@ -339,6 +362,7 @@ export class StoredEntity {
 
   discard(failure: Reply): void {
     this.failure ??= failure
+    if (this.tasks !== undefined) this.owner.planTasks(this)
     const waiters = [...(this.#writing ?? []), ...(this.#next ?? [])]
     this.#writing = this.#next = undefined
     for (const waiter of waiters) waiter(failure)
@@ -465,6 +489,7 @@ export class StoredEntity {
       ...this.#reminders?.write(mayUseRows, changes),
       ...this.#outbox?.write(mayUseRows, now, changes),
       ...this.#attempts?.write(now),
+      taskRows: this.tasks?.write(now, changes),
       sessions: history.sessions,
       forgotten: history.forgotten,
       hasReceipts: history.hasReceipts,
@@ -473,7 +498,7 @@ export class StoredEntity {
     }
     const rows = changes.length > 0 ? changes : undefined
     this.isUntidy = false
-    let dueAt = this.wakeAt(now)
+    let dueAt = Math.min(this.wakeAt(now), this.tasks?.wakeAt(now) ?? Infinity)
     if (state === undefined && dueAt === Infinity) {
       // A deleted entity keeps its call ids until no retry can come, and is then woken to remove them.
       const endAt = Math.max(this.history.sessionsEndAt, this.#attempts?.lastExpiry(now) ?? 0)

@@ -22,6 +22,9 @@ import {
 } from './protocol.ts'
 import { qualified, type Reminder, STATE_BYTES_MAX } from './record.ts'
 import { isTag, type StoredEntity } from './stored-entity.ts'
+import { TaskDraft } from './tasks/task-draft.ts'
+import { Tasks } from './tasks/tasks.ts'
+import type { TaskOptions } from './tasks/types.ts'
 import { refuseInvalid } from './validation.ts'
 import { checkOutboxSize, type NewSend } from './work/outbox.ts'
 import { reminderId, REMINDERS_MAX } from './work/reminders.ts'
@@ -49,6 +52,7 @@ export class Transaction implements Self<unknown> {
   #sends: NewSend[] | undefined
   #sendCharacters = 0
   #rows: DataDraft | undefined
+  #tasks: TaskDraft | undefined
   /** A limit was exceeded. The call fails even if the method has caught this. */
   #excess: Error | undefined
   #abort: AbortController | undefined
@@ -105,6 +109,11 @@ export class Transaction implements Self<unknown> {
   get needsReminders(): boolean {
     const changes = this.#isDeleted ? undefined : this.#reminders
     return changes !== undefined && this.#entity.reminders.mustRead(changes)
+  }
+
+  /** The tasks whose runs have to be read before `commit`. */
+  get unreadTasks(): readonly string[] | undefined {
+    return this.#isDeleted ? undefined : this.#tasks?.unread
   }
 
   /** Whether the rows of earlier transactions have to be written before `commit`. */
@@ -215,12 +224,16 @@ export class Transaction implements Self<unknown> {
     this.#data.trim(name, upTo)
   }
 
-  start(): void {
-    throw new TroupeError('INVALID_DEFINITION', 'tasks are not available yet')
+  start(name: string, options: TaskOptions = {}): void {
+    this.#checkOpen()
+    const excess = (this.#tasks ??= new TaskDraft(this.#entity)).start(name, options, this.#trace)
+    if (excess !== undefined) throw (this.#excess ??= excess)
+    this.#requireRows()
   }
 
-  cancelTask(): void {
-    this.start()
+  cancelTask(name: string, options: TaskOptions = {}): void {
+    this.#checkOpen()
+    ;(this.#tasks ??= new TaskDraft(this.#entity)).cancel(name, options)
   }
 
   delete(): void {
@@ -229,6 +242,7 @@ export class Transaction implements Self<unknown> {
     this.#draft = UNREAD
     this.#isAssigned = false
     this.#reminders = undefined
+    this.#tasks = undefined
     this.#scheduledCount = 0
   }
 
@@ -258,6 +272,7 @@ export class Transaction implements Self<unknown> {
       this.#isAssigned ||
       schedules ||
       hasRows ||
+      this.#tasks?.hasStarts === true ||
       (!this.#isDeleted && (entity.state !== undefined || this.#sends !== undefined))
     const state = exists ? text : undefined
     const clears = this.#isDeleted && entity.remindAt < Infinity
@@ -265,6 +280,8 @@ export class Transaction implements Self<unknown> {
       state !== entity.state ||
       hasRows ||
       (this.#isDeleted && entity.data?.era !== undefined) ||
+      this.#tasks?.hasChanges === true ||
+      (this.#isDeleted && !!entity.tasks?.count) ||
       clears ||
       !!this.#reminders?.size ||
       this.#sends !== undefined
@@ -284,6 +301,7 @@ export class Transaction implements Self<unknown> {
         count += Number(reminder !== undefined) - Number(entity.reminders.mayHave(id))
       this.#checkReminderCount(count)
     }
+    this.#tasks?.check(this.#isDeleted)
     if (this.#sends !== undefined) {
       entity.outbox.add(this.#sends, {
         entity: entity.storeId,
@@ -303,7 +321,10 @@ export class Transaction implements Self<unknown> {
       )
     if (clears) entity.reminders.clear()
     for (const [id, reminder] of this.#reminders ?? []) entity.reminders.set(id, reminder)
+    if (this.#isDeleted) entity.tasks?.clear()
+    if (this.#tasks?.hasChanges) (entity.tasks ??= new Tasks(undefined)).apply(this.#tasks.changes)
     entity.changed()
+    if (this.#isDeleted || this.#tasks !== undefined) entity.owner.planTasks(entity)
   }
 
   /** Undefined cancels the reminder. */

@@ -22,6 +22,7 @@ import type { Command, Reply } from '../entity/protocol.ts'
 import { toError } from '../entity/failure.ts'
 import { qualified } from '../entity/record.ts'
 import { isTag } from '../entity/stored-entity.ts'
+import { slotsOf, type TaskSlots } from '../entity/tasks/task-slots.ts'
 import { TroupeError } from '../errors.ts'
 import { entityClient, type PageRequest, type Transport } from '../handles.ts'
 import { decode, VALUE_BYTES_MAX } from '../values.ts'
@@ -86,6 +87,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly workLimit: WorkLimit
   readonly suspectLimit: WorkLimit = new WorkLimit(1)
   readonly eraseLimit: WorkLimit = new WorkLimit(16)
+  readonly taskSlots: Map<string, ReadonlyMap<string, TaskSlots>> = new Map()
   readonly resultBytesMax: number = getHeapStatistics().heap_size_limit / 8
 
   /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
@@ -243,6 +245,9 @@ export class RunningNode implements AppNode, Environment, Transport {
         for (const name of [key, entry.name])
           this.caller.types.set(name, { definition: entry, shards })
         this.metrics.addType(entry.name, entry.methods.keys())
+        const slots = slotsOf(entry.tasks, this.resultBytesMax / 2)
+        this.taskSlots.set(entry.name, slots)
+        this.metrics.addTasks(entry.name, slots)
         this.shards.set(key, shards)
         client[key] = entityClient(this, entry.name)
       } else {

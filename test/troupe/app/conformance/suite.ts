@@ -3,8 +3,10 @@ import { describe } from 'vitest'
 import { collections } from './collections.ts'
 import type { Backend } from './backend.ts'
 import { streams } from './streams.ts'
+import { tasks } from './tasks.ts'
 
 export function conformance(backend: Backend) {
   describe('collections', () => collections(backend))
   describe('streams', () => streams(backend))
+  describe('tasks', () => tasks(backend))
 }

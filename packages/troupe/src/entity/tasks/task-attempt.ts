@@ -117,7 +117,15 @@ export class TaskAttempt {
         this.pending++
         const trace = traceOf(entity.owner.self, this.task) ?? this.task.trace
         const [number, arrivedAt] = [++this.#commits, entity.now()]
-        this.#supervisor.enqueue({ attempt: this, number, arrivedAt, trace, change, resolve, reject })
+        this.#supervisor.enqueue({
+          attempt: this,
+          number,
+          arrivedAt,
+          trace,
+          change,
+          resolve,
+          reject,
+        })
       }),
     )
   }

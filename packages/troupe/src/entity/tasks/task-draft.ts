@@ -22,10 +22,11 @@ export class TaskDraft {
     return [...this.changes.values()].some((runs) => [...runs.values()].some(Boolean))
   }
 
-  /** Whether the entity's tasks have to be read before `check`. */
-  get needsRows(): boolean {
+  /** The tasks whose runs have to be read before `check`, if there are any. */
+  get unread(): readonly string[] | undefined {
     const lanes = this.#entity.tasks?.lanes
-    return [...this.changes].some(([name, runs]) => lanes?.get(name)?.runs.mustRead(runs))
+    const unread = [...this.changes].filter(([name, runs]) => lanes?.get(name)?.runs.mustRead(runs))
+    return unread.length > 0 ? unread.map(([name]) => name) : undefined
   }
 
   /** Returns the error if the transaction has exceeded the limit. */

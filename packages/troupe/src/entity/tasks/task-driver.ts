@@ -236,7 +236,11 @@ export class TaskDriver implements Supervisor {
       const blame = await this.#actor.environment.guard.blame(executionOf(entity, task))
       if (blame === undefined || blame.at === task.blamedAt) this.#cleared.add(task)
       else if (lane.runs.has(task) && entity.failure === undefined)
-        this.#report(entity, this.#put(entity, blamed(task, attempts, blame, this.#moment)), undefined)
+        this.#report(
+          entity,
+          this.#put(entity, blamed(task, attempts, blame, this.#moment)),
+          undefined,
+        )
     } catch (error) {
       entity.discard({ type: 'Retry', reason: reasonOf(error) })
     }
@@ -442,7 +446,8 @@ export class TaskDriver implements Supervisor {
       else commit.reject(applied.error)
     })
     // `run` has returned, so it cannot handle the error.
-    if (applied.type === 'Threw' && attempt.outcome === 'Returned') this.fail(attempt, applied.error)
+    if (applied.type === 'Threw' && attempt.outcome === 'Returned')
+      this.fail(attempt, applied.error)
     if (applied.type === 'Applied' && attempt.isFinal && !attempt.hasEnded) this.#finish(attempt)
     this.#conclude(attempt)
   }

@@ -1,5 +1,6 @@
 import { BACKOFF_MS_MAX } from '../work/attempts.ts'
 import { WorkLimit } from '../work/work-limit.ts'
+import type { CheckedTask } from './definition.ts'
 import type { Moment } from './stored-task.ts'
 
 /**
@@ -71,6 +72,15 @@ export class TaskSlots {
     if (at > now + BACKOFF_MS_MAX) return now + Math.round(BACKOFF_MS_MAX * (1 - jitter / 2))
     return Math.round((this.#bookedUntil = at))
   }
+}
+
+export function slotsOf(
+  tasks: ReadonlyMap<string, CheckedTask>,
+  bytesMax: number,
+): ReadonlyMap<string, TaskSlots> {
+  return new Map(
+    Array.from(tasks, ([name, { concurrency }]) => [name, new TaskSlots(concurrency, bytesMax)]),
+  )
 }
 
 /** Each renews its lease with a write. */
