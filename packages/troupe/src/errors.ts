@@ -28,6 +28,7 @@ export type TroupeErrorCode =
   | 'STATE_REFUSED'
   | 'STATE_TOO_NEW'
   | 'STATE_UNREADABLE'
+  | 'STORE_UNAVAILABLE'
   | 'STREAM_RESET'
   | 'STREAM_TRIMMED'
   | 'TASK_TIMED_OUT'

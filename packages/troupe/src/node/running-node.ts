@@ -1,4 +1,4 @@
-import { type ActorSystem, askAgain } from '@troupe/actor'
+import { type ActorSystem, askAgain, reasonOf } from '@troupe/actor'
 import { checkNames } from '@troupe/actor/spi'
 import type { Cluster, ClusterSettings } from '@troupe/cluster'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
@@ -187,7 +187,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     const type = definition.name
     this.caller.ref(type, request.id)
     definition.checkStream(request.name)
-    return await readStreamPage(this.persistence, { ...request, type })
+    return await readStreamPage(this.persistence, { ...request, type }).catch(readFailed)
   }
 
   async inspect(type: string, id: string): Promise<Inspection> {
@@ -271,6 +271,15 @@ function checkStore({ entities }: App, store: PersistenceStore): void {
     const message = `entity ${entry.name} declares ${entry.rowFeatures.join(', ')}, and the store ${store.name} has no \`${store.rows ? 'peek' : 'rows'}\`; implement it, or use a built-in store`
     throw new TroupeError('START_FAILED', message)
   }
+}
+
+/** Gives a code to the error of a read that goes to the store without an owner. */
+function readFailed(cause: unknown): never {
+  if (cause instanceof TroupeError) throw cause
+  if ((cause as { code?: unknown }).code === 'INVALID_ID')
+    throw new TroupeError('INVALID_ENTITY_ID', reasonOf(cause), { cause })
+  const message = `the store cannot be read; try again, and continue with \`after\`: ${reasonOf(cause)}`
+  throw new TroupeError('STORE_UNAVAILABLE', message, { cause })
 }
 
 /** The app's own, those that edge clients write, and those of remembered entities. */

@@ -33,6 +33,16 @@ async function seqs(entries: AsyncIterable<{ seq: number }>): Promise<number[]> 
 }
 
 export function streams(backend: Backend) {
+  it('give a reader a coded error while the store is away', async () => {
+    await using t = await testApp(app, await backend())
+    await t.client.room('r').fill(2)
+    const read = () => seqs(t.client.room.stream('r', 'state'))
+    t.store.fail()
+    await expect(read()).rejects.toMatchObject({ name: 'TroupeError', code: 'STORE_UNAVAILABLE' })
+    t.store.heal()
+    expect(await read()).toEqual([1, 2])
+  })
+
   it('number their entries from 1 without gaps, across failures and restarts', async () => {
     await using t = await testApp(app, await backend())
     expect(await all(t.client.room.stream('r', 'state'))).toEqual([])
