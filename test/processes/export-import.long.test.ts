@@ -539,7 +539,8 @@ describe.skipIf(programs === undefined)('PostgreSQL', () => {
     const rows = await sql(
       store,
       `select table_name || ': ' || string_agg(column_name, ' ' order by ordinal_position) as line
-      from information_schema.columns where table_schema = 'troupe' and table_name not like '%migrations' group by table_name`,
+      from information_schema.columns natural join information_schema.tables
+      where table_schema = 'troupe' and table_type = 'BASE TABLE' and table_name not like '%migrations' group by table_name`,
     )
     expect(rows.map(({ line }) => line as string).toSorted()).toEqual([
       'coordination: name version value written_at',

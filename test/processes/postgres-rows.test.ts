@@ -257,7 +257,7 @@ describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
 
   it('refuse a newer version of their tables', async () => {
     await opened({ url, schema: 'newer' })
-    await admin.query('insert into newer.row_migrations values (2)')
+    await admin.query('insert into newer.row_migrations values (99)')
 
     await expect(opened({ url, schema: 'newer' })).rejects.toThrow('run a newer release')
   })

@@ -1,4 +1,5 @@
 import { postgresFunction, type PostgresLayout } from '@troupe/actor/spi'
+import { VIEW_PRIVILEGES, VIEWS } from './postgres-views.ts'
 
 /** Rows are keyed by a hash of the id, because an id and a key together can exceed the limit of a btree. */
 const hashOf = (text: string): string => `sha256(convert_to(${text}, 'UTF8'))`
@@ -376,8 +377,10 @@ export const ROWS_LAYOUT: PostgresLayout = {
     entity_groups: ['select', 'insert', 'update'],
     entity_rows: ['select', 'insert', 'update', 'delete'],
     entity_expiries: ['select', 'insert', 'delete'],
+    ...VIEW_PRIVILEGES,
   },
   migrations: [
     [TABLES, TRIGGER_FUNCTIONS, LOAD, WRITE, GET, RANGE, EXPIRING, ALTER_ENTITIES].join(';\n    '),
+    VIEWS,
   ],
 }
