@@ -128,7 +128,7 @@ describe('under troupe dev', () => {
       expect(await client.wallet('<b>17').get()).toEqual([])
       page.once('dialog', (dialog) => void dialog.accept())
       await page.getByRole('button', { name: 'Drop' }).click()
-      await shows('No reminder or send is failing')
+      await shows('No reminder, send or task is failing')
       await expect.poll(() => client.wallet('<b>17').get(), PATIENT).toEqual(['second'])
     },
   )

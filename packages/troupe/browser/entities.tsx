@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
-import type { Inspection, PendingWork } from '../src/entity/inspection.ts'
+import type { Inspection, PendingTask, PendingWork } from '../src/entity/inspection.ts'
 import { entityPath } from '../src/gateway/http-client.ts'
 import type { TypeReport } from '../src/gateway/reports.ts'
 import { decode } from '../src/values.ts'
@@ -169,10 +169,30 @@ function Entity({ type, id }: { type: TypeReport; id: string }): JSX.Element {
             rows={entity.outbox.map(pendingRow)}
             empty="No undelivered sends."
           />
+          {entity.tasks && (
+            <>
+              <h3>Tasks ({entity.taskCount})</h3>
+              <Table
+                head={['Task', 'Key', 'Status', 'Failures']}
+                rows={entity.tasks.map(taskRow)}
+                empty="No tasks."
+              />
+            </>
+          )}
         </>
       )}
     </Card>
   )
+}
+
+function taskRow(task: PendingTask): string[] {
+  const [name = '', key = '', time, failures = ''] = pendingRow(task)
+  const status = {
+    waiting: `due ${time}`,
+    running: `attempt ${task.attempt}, running since ${time}`,
+    failed: 'no attempts left',
+  }
+  return [name, key, status[task.status], failures]
 }
 
 function pendingRow({ name, key, dueAt, everyMs, failures, lastError }: PendingWork): string[] {

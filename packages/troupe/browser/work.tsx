@@ -30,9 +30,11 @@ export function StuckWork(): JSX.Element {
   }
   const rowOf = (item: WorkItem) => [
     `${item.type} / ${item.id}`,
-    item.kind === 'send' ? `send ${item.name} to ${item.key}` : `reminder ${item.name} ${item.key}`,
+    item.kind === 'send'
+      ? `send ${item.name} to ${item.key}`
+      : `${item.kind} ${item.name} ${item.key}`,
     item.attempts,
-    new Date(item.dueAt).toLocaleString(),
+    item.status === 'failed' ? 'none left' : (item.status ?? new Date(item.dueAt).toLocaleString()),
     item.lastError,
     <div class="row" key={item.workId}>
       <button onClick={() => void change('retry', item)}>Retry</button>
@@ -43,7 +45,7 @@ export function StuckWork(): JSX.Element {
     <>
       <Card title="Stuck work">
         <p class="muted">
-          Reminders and sends whose last attempt failed. They are retried until they succeed or are
+          Reminders, sends and tasks whose last attempt failed. They stay until they succeed or are
           dropped, and later sends to the same target wait.
         </p>
         <Problem error={error} />
@@ -51,7 +53,7 @@ export function StuckWork(): JSX.Element {
           <Table
             head={['Entity', 'Work', 'Attempts', 'Next attempt', 'Last error', 'Actions']}
             rows={stuck.work.map(rowOf)}
-            empty="No reminder or send is failing."
+            empty="No reminder, send or task is failing."
           />
         )}
         {stuck?.hasMore && (

@@ -142,7 +142,7 @@ remote('call', 'call a method and print its result as JSON')
 
 remote('status', 'show the members and their shards').option('--json', 'print JSON').action(status)
 
-remote('inspect', "list the ids of a type, or show one entity's node, state and reminders")
+remote('inspect', "list the ids of a type, or show one entity's node, state and stored work")
   .argument('<type>', 'the entity type')
   .argument('[id]', 'the entity id')
   .option('--tag <tag>', 'list only ids with this tag')
@@ -159,7 +159,7 @@ remote('inspect', "list the ids of a type, or show one entity's node, state and 
       : inspectRaw(type, id, options)
   })
 
-const work = remote('work', 'list the stored reminders and sends')
+const work = remote('work', 'list the stored reminders, sends and tasks')
   .option('--type <type>', 'only those of this entity type')
   .option('--failing', 'only those whose last attempt failed')
   .option('--json', 'print JSON')
@@ -167,8 +167,8 @@ const work = remote('work', 'list the stored reminders and sends')
   .action(listWork)
 
 for (const [action, description] of [
-  ['retry', 'run a reminder or send now'],
-  ['drop', 'discard a reminder or send, and log what it held'],
+  ['retry', 'run a reminder, send or task now'],
+  ['drop', 'discard a reminder, send or task, and log what it held'],
 ] as const) {
   work
     .command(action)

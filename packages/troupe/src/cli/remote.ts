@@ -1,7 +1,7 @@
 /** The subcommands that talk to a running app. */
 import { inspect as show } from 'node:util'
 import type { CallOptions } from '../entity.ts'
-import type { Inspection, PendingWork } from '../entity/inspection.ts'
+import type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
 import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../gateway/http-client.ts'
 import type { ClusterReport, Fault } from '../gateway/reports.ts'
@@ -120,6 +120,7 @@ export async function inspect(
     ...entity.reminders.map(pendingRow),
     ['outbox', String(entity.outboxCount)],
     ...entity.outbox.map(pendingRow),
+    ...(entity.tasks ? [['tasks', String(entity.taskCount)], ...entity.tasks.map(taskRow)] : []),
   ])
 }
 
@@ -149,6 +150,16 @@ function sampleRows({ collections = [], streams = [] }: Inspection): string[][] 
       ...entries.map(({ seq, at, json }) => ['', `${seq}  ${new Date(at).toISOString()}  ${json}`]),
     ]),
   ]
+}
+
+function taskRow(task: PendingTask): string[] {
+  const { status, attempt, dueAt } = task
+  if (status === 'waiting') return pendingRow(task)
+  const [label = '', text] = pendingRow({ ...task, dueAt: 0 })
+  const since = new Date(dueAt).toISOString()
+  const state =
+    status === 'failed' ? 'no attempts left' : `attempt ${attempt} running since ${since}`
+  return [label, `${text}  ${state}`]
 }
 
 function pendingRow({ name, key, dueAt, everyMs, failures, lastError }: PendingWork): string[] {

@@ -102,10 +102,11 @@ function rowOf({
   attempts,
   dueAt,
   lastError,
+  status,
 }: WorkItem): string[] {
   const work = kind === 'send' ? `${name} to ${key}` : `${name} ${key}`
   const due = new Date(dueAt).toJSON()?.replace(/\.\d+/, '') ?? 'never'
-  return [type, id, workId, kind, work, String(attempts), due, lastError ?? '']
+  return [type, id, workId, kind, work, String(attempts), status ?? due, lastError ?? '']
 }
 
 /** A script has no terminal, and is not asked. */

@@ -24,7 +24,7 @@ export async function importCommand(file: string, { store }: { store: string }):
   )
   process.stdout.write(
     `Imported ${inWords(counts)} into the store (${place}).\n` +
-      'Nodes that start on it run its pending reminders and sends, outside effects included.\n',
+      'Nodes that start on it run its pending reminders, sends and tasks, outside effects included.\n',
   )
   const [first] = slots
   if (first === undefined || slots.includes('node-1') || isPostgres(store)) return

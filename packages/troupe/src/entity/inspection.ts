@@ -1,6 +1,7 @@
 import { VALUE_BYTES_MAX } from '../values.ts'
 import type { DataSamples } from './data/samples.ts'
 import type { StoredEntity } from './stored-entity.ts'
+import type { StoredTask } from './tasks/stored-task.ts'
 
 /** A view of one entity, for tests and operators. */
 export interface Inspection extends DataSamples {
@@ -20,7 +21,11 @@ export interface Inspection extends DataSamples {
   readonly outbox: readonly PendingWork[]
   /** All undelivered sends. */
   readonly outboxCount: number
-  /** The async method or reminder that is running, and since when, in milliseconds since 1970. */
+  /** The first 50 runs of tasks: running ones, then failing ones. Absent if the entity has none and its type declares none. */
+  readonly tasks?: readonly PendingTask[] | undefined
+  /** All runs of tasks. */
+  readonly taskCount?: number | undefined
+  /** The async method, reminder or commit that is running, and since when, in milliseconds since 1970. */
   readonly running?: { readonly name: string; readonly startedAt: number } | undefined
   /** Calls and batches of sends that wait for the entity. */
   readonly waitingCalls?: number | undefined
@@ -42,12 +47,21 @@ export interface PendingWork {
   readonly lastError?: string | undefined
 }
 
+/** A run of a task. While it is running, `dueAt` is the start of its attempt. */
+export interface PendingTask extends PendingWork {
+  /** `failed`: it has no attempts left, and waits for `troupe work retry` or `drop`. */
+  readonly status: 'waiting' | 'running' | 'failed'
+  /** The number of its latest attempt; 0 before the first. */
+  readonly attempt: number
+}
+
 /** An encoded `Inspection` that fits into one reply. */
 export function inspect(entity: StoredEntity, waitingCalls: number, samples: DataSamples): string {
   const { environment, definition } = entity.owner
   const state = entity.state ?? definition.initialState
   const stateBytes = Buffer.byteLength(state)
   const sends = entity.outbox.all()
+  const tasks = entity.tasks?.all() ?? []
   const { running } = entity
   return JSON.stringify({
     node: environment.name,
@@ -79,9 +93,30 @@ export function inspect(entity: StoredEntity, waitingCalls: number, samples: Dat
         lastError,
       })),
     outboxCount: sends.length,
+    ...((tasks.length > 0 || definition.tasks.size > 0) && {
+      tasks: shownOf(tasks),
+      taskCount: tasks.length,
+    }),
     running: running && { name: running.name, startedAt: running.startedAt },
     waitingCalls,
   } satisfies Inspection)
+}
+
+function shownOf(tasks: StoredTask[]): PendingTask[] {
+  const rank = ({ startedAt, failures }: StoredTask): number =>
+    startedAt === undefined ? (failures ? 1 : 2) : 0
+  return tasks
+    .sort((a, b) => rank(a) - rank(b))
+    .slice(0, SHOWN)
+    .map(({ name, key, dueAt, startedAt, isFailed, attempt = 0, failures, lastError }) => ({
+      name,
+      key,
+      status: startedAt === undefined ? (isFailed ? 'failed' : 'waiting') : 'running',
+      attempt,
+      dueAt: startedAt ?? dueAt,
+      failures,
+      lastError,
+    }))
 }
 
 const SHOWN = 50

@@ -1,4 +1,4 @@
-/** Retries or drops one reminder or send in a stored record. The state is not interpreted. Pure. */
+/** Retries or drops one reminder, send or task in a stored record. The state is not interpreted. Pure. */
 import type { Row, RowChange } from '@troupe/persistence'
 import {
   type EntityRecord,
@@ -9,6 +9,8 @@ import {
   type Target,
   toBytes,
 } from '../entity/record.ts'
+import { retried, type StoredTask } from '../entity/tasks/stored-task.ts'
+import type { Tasks } from '../entity/tasks/tasks.ts'
 import { reminderId, type Reminders } from '../entity/work/reminders.ts'
 import { workIdOf } from './work-items.ts'
 
@@ -17,6 +19,8 @@ export interface StoredWork {
   readonly record: EntityRecord
   /** Of `record`, with all rows read. The edit changes it. */
   readonly reminders: Reminders
+  /** The same for its tasks. */
+  readonly tasks: Tasks
   readonly sendRows: readonly Row[]
 }
 
@@ -26,12 +30,12 @@ export interface Edit {
   /** When the remaining work is due; Infinity without any. */
   readonly dueAt: number
   /** Undefined if the entity has only counted crashes of this work, as the target of a send does. */
-  readonly work: Reminder | StoredSend | undefined
+  readonly work: Reminder | StoredSend | StoredTask | undefined
 }
 
 /** Undefined if the entity has no such work. */
 export function editWork(
-  { record, reminders, sendRows }: StoredWork,
+  { record, reminders, tasks, sendRows }: StoredWork,
   action: 'Retry' | 'Drop',
   workId: string,
   now: number,
@@ -44,10 +48,13 @@ export function editWork(
     const dueAt = Math.min(reminder.dueAt, now)
     reminders.set(reminderId(reminder), drops ? undefined : { ...reminder, dueAt })
   }
+  const task = tasks.all().find(({ callId }) => isIt(callId))
+  if (task !== undefined && drops) tasks.remove(task)
+  else if (task !== undefined) tasks.put(retried(task, now))
   const sends = record.sendRows
     ? editParcels(record, sendRows, isIt, drops, now, rows)
     : editInline(record, isIt, drops)
-  const work = reminder ?? sends?.send
+  const work = reminder ?? task ?? sends?.send
   const isSuspect = record.suspects?.some(({ callId }) => isIt(callId)) === true
   if (work === undefined && (drops || !isSuspect)) return undefined
   const suspects = record.suspects?.flatMap((suspect) => {
@@ -60,11 +67,17 @@ export function editWork(
     reminderRows: undefined,
     ...reminders.write(record.reminderRows !== undefined, rows),
     ...sends?.parts,
+    taskRows: tasks.write(now, rows),
     suspects: suspects?.length ? suspects : undefined,
     running: record.running !== undefined && isIt(record.running) ? undefined : record.running,
   }
-  const hasSends = (edited.outbox ?? edited.sendRows) !== undefined
-  return { record: edited, rows, dueAt: Math.min(reminders.dueAt, hasSends ? now : Infinity), work }
+  const hasOthers = (edited.outbox ?? edited.sendRows ?? edited.taskRows) !== undefined
+  return {
+    record: edited,
+    rows,
+    dueAt: Math.min(reminders.dueAt, hasOthers ? now : Infinity),
+    work,
+  }
 }
 
 interface EditedSends {

@@ -16,6 +16,7 @@ import {
   rowPages,
   type StoredEntity,
 } from '../entity/stored-entity.ts'
+import { Tasks } from '../entity/tasks/tasks.ts'
 import { SEND_ROWS } from '../entity/work/outbox.ts'
 import { Reminders } from '../entity/work/reminders.ts'
 import { TroupeError } from '../errors.ts'
@@ -101,16 +102,19 @@ async function edit(
   const { persistence, timers, hasDueIndex } = owner.environment
   const before = readable(id, () => decodeRecord(state, id))
   const reminders = readable(id, () => new Reminders(before))
-  for (let page; (page = reminders.nextPage());) {
-    const rows = await readIndexPage(persistence, id, page)
-    readable(id, reminders.read.bind(reminders, page, ...rows))
+  const tasks = readable(id, () => new Tasks(before.taskRows))
+  for (const each of [reminders, ...Array.from(tasks.lanes.values(), ({ runs }) => runs)]) {
+    for (let page; (page = each.nextPage());) {
+      const rows = await readIndexPage(persistence, id, page)
+      readable(id, each.read.bind(each, page, ...rows))
+    }
   }
   const sendRows: Row[] = []
   if (before.sendRows !== undefined)
     for await (const page of rowPages(persistence, id, SEND_ROWS)) sendRows.push(...page)
   const now = timers.now()
   const edited = readable(id, () =>
-    editWork({ record: before, reminders, sendRows }, action, workId, now),
+    editWork({ record: before, reminders, tasks, sendRows }, action, workId, now),
   )
   if (edited === undefined) return undefined
   const { record, rows, work } = edited

@@ -124,7 +124,7 @@ export class RepairTools {
     return await this.#askOwner(entity, { action, workId })
   }
 
-  /** The first send to the target of this work; undefined for a reminder. Rejects if there is no such work. */
+  /** The first send to the target of this work; undefined for a reminder or task. Rejects if there is no such work. */
   async #firstSend(entity: Target, workId: string): Promise<WorkItem | undefined> {
     const { type, id } = entity
     await this.#peek(entity)
@@ -133,7 +133,7 @@ export class RepairTools {
     for (let reads = 0; reads < 2; reads++) {
       const found = await readWork(this.#environment, { id: qualified(type, id), dueAt: 0 })
       const item = found.items.find((each) => each.workId === workId)
-      if (item?.kind === 'reminder') return undefined
+      if (item !== undefined && item.kind !== 'send') return undefined
       if (item !== undefined)
         return found.items.find(({ kind, key }) => kind === 'send' && key === item.key)
       ;({ damage } = found)

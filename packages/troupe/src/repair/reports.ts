@@ -30,24 +30,26 @@ export interface WorkPage {
   readonly next: WorkCursor | null
 }
 
-/** A stored reminder or send. */
+/** A stored reminder, send or run of a task. */
 export interface WorkItem {
   readonly type: string
   readonly id: string
-  /** Names one occurrence of a reminder, or one send, and never another. */
+  /** Names one occurrence of a reminder, one send or one run, and never another. */
   readonly workId: string
-  readonly kind: 'reminder' | 'send'
-  /** The reminder, or the method of the send. */
+  readonly kind: 'reminder' | 'send' | 'task'
+  /** The reminder or task, or the method of the send. */
   readonly name: string
-  /** The key of the reminder, or `TYPE/ID` of the send's target. */
+  /** The key of the reminder or task, or `TYPE/ID` of the send's target. */
   readonly key: string
   /** Attempts that have failed. */
   readonly attempts: number
-  /** The next attempt, in milliseconds since 1970. */
+  /** The next attempt, or the start of the running one, in milliseconds since 1970. */
   readonly dueAt: number
-  /** When a reminder first fell due, or a send first failed. */
+  /** When a reminder first fell due, a send first failed, or a task began to wait or to fail. */
   readonly since: number
   readonly lastError: string | null
+  /** Of a task. `failed`: it has no attempts left, and waits for an operator. */
+  readonly status?: 'running' | 'failed' | undefined
 }
 
 export interface Unreadable {

@@ -4,6 +4,7 @@ import { qualified, unqualified } from '../entity/record.ts'
 import { BACKOFF_MS_MAX, PAUSE_MS_MAX } from '../entity/work/attempts.ts'
 import { Listed } from './listed.ts'
 import type { WorkCursor, WorkItem } from './reports.ts'
+import { isFailing } from './work-items.ts'
 import { listWork, readWork } from './work-reader.ts'
 
 interface Census {
@@ -58,7 +59,9 @@ export class WorkGauges {
     const census: Census = { due: 0, failing: 0, since: Infinity }
     const failingIds = new Set<string>()
     const add = (work: readonly WorkItem[]): void => {
-      for (const { type, id, kind, attempts, dueAt, since } of work) {
+      for (const item of work) {
+        const { type, id, kind, attempts, dueAt, since, status } = item
+        if (status === 'running' && !isFailing(item, at)) continue
         if (attempts === 0 && kind === 'reminder' && dueAt > at) continue
         census.due++
         census.since = Math.min(census.since, since)
@@ -97,17 +100,17 @@ type Counted = (Census & { readonly at: number }) | undefined
 const FIGURES: readonly Figure<Counted>[] = [
   [
     'app_stored_work_due',
-    'Undelivered sends, and reminders that are due or wait for a retry, in the whole cluster.',
+    'Undelivered sends, and reminders and tasks that are due or wait for a retry, in the whole cluster.',
     (c) => c?.due,
   ],
   [
     'app_stored_work_failing',
-    'Reminders and sends whose last attempt failed, and unreadable records with work, in the whole cluster.',
+    'Reminders, sends and tasks whose last attempt failed, and unreadable records with work, in the whole cluster.',
     (c) => c?.failing,
   ],
   [
     'app_stored_work_age_seconds',
-    'How long the oldest due reminder or send has been waiting, in the whole cluster.',
+    'How long the oldest due reminder, send or task has been waiting, in the whole cluster.',
     (c) => c && Math.max(c.at - c.since, 0) / 1e3,
   ],
 ]

@@ -10,11 +10,17 @@ import {
   type StoredSend,
   type Target,
 } from '../entity/record.ts'
+import { hasRecovered, type StoredTask } from '../entity/tasks/stored-task.ts'
 import type { WorkItem } from './reports.ts'
 
 /** A call id may start with `-`, which a command would take for an option. */
 export function workIdOf(callId: string): string {
   return `w${createHash('sha256').update(callId).digest('hex').slice(0, 15)}`
+}
+
+/** A task whose retry has been running for a while is healthy again. */
+export function isFailing({ attempts, status, dueAt }: WorkItem, now: number): boolean {
+  return attempts > 0 && !(status === 'running' && hasRecovered({ startedAt: dueAt }, now))
 }
 
 /** Collects the items of one entity. Each `add` throws if its value is damaged. */
@@ -36,7 +42,7 @@ export class WorkItems {
   addReminder(reminder: Reminder): void {
     const { name, key, callId, at, dueAt } = reminder
     const suspect = this.#record.suspects?.find((each) => each.callId === callId)
-    const lastError = reminder.lastError ?? (suspect && 'it was running when its node ended')
+    const lastError = reminder.lastError ?? (suspect && CRASHED)
     const failures = Math.max(reminder.failures ?? 0, suspect?.crashes ?? 0)
     this.#add('reminder', name, key, {
       callId,
@@ -65,17 +71,34 @@ export class WorkItems {
       this.addSend({ type, id, callId, method, ...(i === 0 ? retry : { dueAt: 0 }) })
   }
 
+  addTaskRow({ bytes }: Row): void {
+    const [, task] = parseBytes(bytes) as [number, StoredTask]
+    const { name, key, callId, at, startedAt, since = at, crashes = 0 } = task
+    // The first crashes do not postpone it, and most likely had another cause.
+    const isPostponed = crashes > 2 && startedAt === undefined
+    this.#add('task', name, key, {
+      callId,
+      dueAt: startedAt ?? task.dueAt,
+      since,
+      failures: Math.max(task.failures ?? 0, isPostponed ? 1 : 0),
+      lastError: task.lastError ?? (isPostponed ? CRASHED : undefined),
+      status: startedAt === undefined ? task.isFailed && 'failed' : 'running',
+    })
+  }
+
   #add(kind: WorkItem['kind'], name: string, key: string, work: Attempted): void {
-    const { callId, dueAt, since, failures: attempts = 0, lastError = null } = work
+    const { callId, dueAt, since, failures: attempts = 0, lastError = null, status } = work
     const isWellFormed =
       [callId, name, key, lastError ?? ''].every((text) => typeof text === 'string') &&
       [dueAt, since, attempts].every(Number.isFinite)
     if (!isWellFormed) throw new Error(`a stored ${kind} is damaged`)
     const workId = workIdOf(callId)
-    this.all.push({ ...this.#entity, workId, kind, name, key, attempts, dueAt, since, lastError })
+    const item = { ...this.#entity, workId, kind, name, key, attempts, dueAt, since, lastError }
+    this.all.push(status === undefined ? item : { ...item, status })
   }
 }
 
-type Attempted = Pick<Reminder, 'callId' | 'dueAt' | 'failures' | 'lastError'> & {
-  readonly since: number
-}
+type Attempted = Pick<Reminder, 'callId' | 'dueAt' | 'failures' | 'lastError'> &
+  Pick<WorkItem, 'since' | 'status'>
+
+const CRASHED = 'it was running when its node ended'

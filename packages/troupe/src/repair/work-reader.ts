@@ -4,6 +4,7 @@ import type { Due, Stored } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
 import { decodeRecord, DUE_TAG, type EntityRecord, unqualified } from '../entity/record.ts'
 import { readable, rowPages } from '../entity/stored-entity.ts'
+import { TASK_ROWS } from '../entity/tasks/tasks.ts'
 import { upgraderOf } from '../entity/upgrade.ts'
 import { PAUSE_MS_MAX } from '../entity/work/attempts.ts'
 import { SEND_ROWS } from '../entity/work/outbox.ts'
@@ -11,7 +12,7 @@ import { REMINDER_ROWS } from '../entity/work/reminders.ts'
 import { decode } from '../values.ts'
 import type { Listed } from './listed.ts'
 import type { Unreadable, WorkItem, WorkPage, WorkQuery } from './reports.ts'
-import { WorkItems } from './work-items.ts'
+import { isFailing, WorkItems } from './work-items.ts'
 
 export interface EntityWork {
   readonly items: readonly WorkItem[]
@@ -42,7 +43,8 @@ export async function listWork(
     const entries = wanted.slice(i, i + READS_MAX)
     const found = await Promise.all(entries.map((entry) => readWork(environment, entry)))
     for (const [n, { items, damage }] of found.entries()) {
-      for (const item of items) if (item.attempts > 0 || !query.isFailing) work.push(item)
+      for (const item of items)
+        if (!query.isFailing || isFailing(item, timers.now())) work.push(item)
       if (damage !== undefined)
         unreadable.push({ ...unqualified((entries[n] as Due).id), reason: damage })
     }
@@ -74,6 +76,10 @@ export async function readWork(environment: Environment, { id, dueAt }: Due): Pr
     for await (const page of rowPages(persistence, id, REMINDER_ROWS))
       for (const row of page) tolerate(() => items.addReminderRow(row))
   }
+  if (record.taskRows !== undefined) {
+    for await (const page of rowPages(persistence, id, TASK_ROWS))
+      for (const row of page) tolerate(() => items.addTaskRow(row))
+  }
   items.all.sort((a, b) => a.dueAt - b.dueAt)
   tolerate(() => record.outbox?.forEach((each) => tolerate(() => items.addSend(each))))
   if (record.sendRows !== undefined) {
@@ -84,7 +90,12 @@ export async function readWork(environment: Environment, { id, dueAt }: Due): Pr
   const isDue = (item: WorkItem): boolean => item.dueAt <= now
   const lastError = items.all.some(isDue) ? await whyNotLoaded(environment, id, state) : undefined
   if (lastError === undefined) return { items: items.all, damage }
-  const failed = (item: WorkItem): WorkItem => ({ ...item, attempts: item.attempts + 1, lastError })
+  const failed = (item: WorkItem): WorkItem => ({
+    ...item,
+    attempts: item.attempts + 1,
+    lastError,
+    ...(item.status && { status: undefined }),
+  })
   return { items: items.all.map((item) => (isDue(item) ? failed(item) : item)), damage }
 }
 

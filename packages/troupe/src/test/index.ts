@@ -18,7 +18,7 @@ import type { SimulatedApp, TestApp, TestAppOptions } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
-export type { Inspection, PendingWork } from '../entity/inspection.ts'
+export type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
 export type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions, TestNode } from './types.ts'
 
 /** A replacement has to fit the type that the entities declare, not the class that the factory returns. */

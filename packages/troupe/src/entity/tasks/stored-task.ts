@@ -4,7 +4,10 @@ import type { Failure } from '../failure.ts'
 import type { Reminder } from '../record.ts'
 import { afterFailure, BLAMED_CRASHES, crashPauseMs } from '../work/attempts.ts'
 
-/** `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts every kind of failure. */
+/**
+ * `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts every kind of failure, and `since` is
+ * when it began to wait or to fail.
+ */
 export interface StoredTask extends Reminder {
   /** The number of the latest attempt. It is stored before that attempt runs. */
   readonly attempt?: number | undefined
@@ -55,19 +58,19 @@ export function failed(
 
 /** After a failure that uses no attempt. */
 export function postponed(task: StoredTask, reason: string, { now, jitter }: Moment): StoredTask {
-  return { ...task, ...afterFailure(task, reason, now, jitter), startedAt: undefined }
+  return { ...stopped(task, now), ...afterFailure(task, reason, now, jitter) }
 }
 
 /** It is looked at again now and then, which keeps it listed, and lets a later release handle it. */
 export function givenUp(task: StoredTask, now: number): StoredTask {
-  return { ...task, isFailed: true, startedAt: undefined, dueAt: now + REVISIT_MS }
+  return { ...task, isFailed: true, dueAt: now + REVISIT_MS }
 }
 
 /** Troupe has ended the attempt, and the node has not crashed. */
 export function interrupted(task: StoredTask, now: number): StoredTask {
   const { startedAt = now } = task
   const crashes = now - startedAt >= LONG_MS ? undefined : task.crashes
-  return { ...task, crashes, startedAt: undefined, dueAt: Math.min(task.at, now) }
+  return { ...stopped(task, now), crashes, dueAt: Math.min(task.at, now) }
 }
 
 /**
@@ -80,7 +83,7 @@ export function crashed(task: StoredTask, aliveAt: number, { now, jitter }: Mome
   const crashes = Math.min((task.crashes ?? 0) + 1, most)
   const pauseMs = Math.round(crashPauseMs(crashes - 1) * (1 - jitter / 2))
   const dueAt = pauseMs > 0 ? now + pauseMs : Math.min(task.at, now)
-  return { ...task, crashes, startedAt: undefined, dueAt }
+  return { ...stopped(task, now), crashes, dueAt }
 }
 
 /** The crash guard has named this run as the cause of a crash, which is a failure. */
@@ -111,6 +114,16 @@ export function isSuspect(task: StoredTask, node: string): boolean {
   return task.crashes !== undefined || (task.failures !== undefined && task.node !== node)
 }
 
+/** Whether the running attempt has lasted long enough for earlier failures to be of no concern. */
+export function hasRecovered({ startedAt }: Pick<StoredTask, 'startedAt'>, now: number): boolean {
+  return startedAt !== undefined && now - startedAt >= RECOVERED_MS
+}
+
+function stopped(task: StoredTask, now: number): StoredTask {
+  const keepsFailing = task.failures !== undefined && !hasRecovered(task, now)
+  return { ...task, startedAt: undefined, since: (keepsFailing && task.since) || now }
+}
+
 function bounded(failure: Failure): Failure {
   const message = failure.message.slice(0, TEXT_MAX)
   const { stack, details = '' } = failure
@@ -124,6 +137,7 @@ function bounded(failure: Failure): Failure {
 /** The `dueAt` of a running task. */
 export const RUNNING: number = Number.MAX_SAFE_INTEGER
 const REVISIT_MS = 3_600_000
+const RECOVERED_MS = 60_000
 const BRIEF_MS = 10_000
 const LONG_MS = 600_000
 const TEXT_MAX = 2_000
