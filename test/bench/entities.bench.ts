@@ -1,23 +1,19 @@
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { type AppNode, defineApp, entity, start, UserError } from 'troupe'
 import { quantile } from '../acceptance/acceptance-test.ts'
-import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
 import { logger } from './accounts.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
 import { ratioAtLeast, ratioAtMost, valueAtMost } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
+import { type Kind, newStore, storeKinds } from './stores.ts'
 
 /** What the calls and stored work of `entity()` cost, on one node with default settings. */
 export const suite: Suite = ({ quick, against }) => {
-  const kinds: Kind[] = postgresPrograms() === undefined ? ['lmdb'] : ['postgres', 'lmdb']
   const ms = quick ? 20 : 800
-  return kinds.flatMap((kind) => [
+  return storeKinds().flatMap((kind) => [
     writes(`many-writes-${kind}`, kind, { entities: 1_000, ms }, against),
     writes(`hot-writes-${kind}`, kind, { entities: 1, ms }, against),
     writes(`hot-keyed-writes-${kind}`, kind, { entities: 1, ms, isKeyed: true }, against),
@@ -26,17 +22,6 @@ export const suite: Suite = ({ quick, against }) => {
     immediateReminder(kind, quick ? 5 : 200),
     backlog(kind, quick ? 200 : 10_000, quick ? 5 : 200),
   ])
-}
-
-type Kind = 'postgres' | 'lmdb'
-
-async function newStore(kind: Kind) {
-  if (kind === 'postgres') {
-    const server = await startPostgres(postgresPrograms() as string, 'on')
-    return { store: server.url, remove: () => server.stop() }
-  }
-  const store = mkdtempSync(join(tmpdir(), 'troupe-bench-'))
-  return { store, remove: async () => rmSync(store, { recursive: true }) }
 }
 
 /** Each checkout runs in a process of its own, on a store of its own. */

@@ -24,7 +24,8 @@ describe.skipIf(server === undefined)('on PostgreSQL', () =>
     const admin = new pg.Client(url.href)
     await admin.connect()
     url.pathname = `conformance_${++count}`
-    await admin.query(`create database conformance_${count}`).finally(() => admin.end())
+    await admin.query(`create database conformance_${count}`)
+    await admin.end()
     return { real: true, nodes: 1, store: url.href }
   }),
 )

@@ -1,8 +1,7 @@
 import { defineApp, entity } from 'troupe'
-import { memoryStore, type Write } from 'troupe/persistence'
+import type { Write } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
-import { withMethods } from '../../../packages/troupe/src/coordination/open-store.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import { all } from './conformance/backend.ts'
 import { complaints, range, sleep, watchedStore } from './watched-store.ts'
@@ -71,6 +70,18 @@ it('reads and writes as much for a call with 5,000 rows as with 10, also on a ne
     return counts.bytesRead + counts.bytesWritten
   }
   expect((await cost(5_000)) / (await cost(10))).toBeLessThan(1.1)
+})
+
+it('reads a row from the store once, and forgets it with the entity', async () => {
+  await using t = await filled(1)
+  await t.restart()
+  expect(await t.client.shop('s').forgiving()).toEqual(['x', 1])
+  const get = vi.spyOn(t.watched.inner.rows!, 'get')
+  await t.client.shop('s').sell('k0')
+  expect([await t.client.shop('s').forgiving(), get.mock.calls]).toEqual([['xy', 2], []])
+  await t.client.shop('s').remove()
+  await t.client.shop('s').fill(1, 1)
+  expect(await t.client.shop('s').forgiving()).toEqual([undefined, 1])
 })
 
 describe('hidden rows', () => {
@@ -143,15 +154,13 @@ it('holds back transactions while 8 MiB of rows wait for the store', async () =>
 })
 
 it('retries a call whose read has failed, even if the method catches the error', async () => {
-  const inner = memoryStore()
-  let failures = 0
-  const get = (id: string, keys: readonly string[]) =>
-    failures-- > 0 ? Promise.reject(new Error('away')) : inner.rows!.get(id, keys)
-  const store = withMethods(inner, { rows: withMethods(inner.rows!, { get }) })
+  const { store, inner } = watchedStore()
   await using t = await testApp(app, { store, nodes: 1 })
   await t.client.shop('s').fill(0, 1)
-  failures = 2
+  await t.restart()
+  vi.spyOn(inner.rows!, 'get').mockRejectedValueOnce(new Error('away'))
   expect(await t.client.shop('s').forgiving()).toEqual(['x', 1])
+  await t.restart()
   await t.client.shop('s').careless()
   await t.clock.advance('1s')
 })

@@ -149,7 +149,7 @@ export class StoredEntity {
     this.#revision = revision
     if (record.state === undefined) this.deleted()
     else this.tags = this.tagsOf(decode(record.state))
-    if (record.data) this.data = new EntityData(record.data)
+    if (record.data) this.data = new EntityData(record.data, owner.environment.rowCache)
     if (record.taskRows) this.tasks = new Tasks(record.taskRows)
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
     if (record.outbox ?? record.sendRows) this.#outbox = new Outbox(record, now)

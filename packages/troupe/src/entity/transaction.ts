@@ -316,7 +316,7 @@ export class Transaction implements Self<unknown> {
     if (this.#isDeleted) entity.deleted()
     if (this.#isDeleted) entity.data?.clear()
     if (this.#rows?.hasChanges)
-      (entity.data ??= new EntityData({})).apply(this.#rows, () =>
+      (entity.data ??= new EntityData({}, environment.rowCache)).apply(this.#rows, () =>
         this.#newId().slice(0, ERA_LENGTH),
       )
     if (clears) entity.reminders.clear()

@@ -14,6 +14,7 @@ import type { App, AppNode, Client, Entities, ListQuery, NodeContext, ShardedTyp
 import { type NodeCall, withAttempt } from '../attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
 import { Definition } from '../entity.ts'
+import { RowCache } from '../entity/data/row-cache.ts'
 import { readStreamPage } from '../entity/data/stream-reader.ts'
 import { entityType } from '../entity/entity-actor.ts'
 import type { Environment } from '../entity/environment.ts'
@@ -49,6 +50,8 @@ const FINISHING = {
     return command.type === 'Call' && command.chain !== undefined
   },
 }
+
+const ROW_CACHE_BYTES = 32 * 1024 * 1024
 
 export interface NodeOptions {
   readonly name: string
@@ -88,6 +91,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly suspectLimit: WorkLimit = new WorkLimit(1)
   readonly eraseLimit: WorkLimit = new WorkLimit(16)
   readonly taskSlots: Map<string, ReadonlyMap<string, TaskSlots>> = new Map()
+  readonly rowCache: RowCache = new RowCache(ROW_CACHE_BYTES)
   readonly resultBytesMax: number = getHeapStatistics().heap_size_limit / 8
 
   /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */

@@ -3,7 +3,6 @@ import { TroupeError } from '../../errors.ts'
 import { decode, encode } from '../../values.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import {
-  type Changes,
   type DataChange,
   type EntityData,
   TRANSACTION_BYTES_MAX,
@@ -146,22 +145,22 @@ export class DataDraft implements DataChange {
     this.#owner.refuse(new TroupeError('VALUE_TOO_LARGE', message))
   }
 
-  /** Oldest first. */
-  get #layers(): readonly Changes[] {
-    return [...(this.#base?.unwritten ?? []), this.rows]
-  }
-
   async #get(path: string): Promise<unknown> {
-    const layer = this.#layers.findLast((each) => each.has(path))
-    const era = this.#base?.era
-    let text = layer?.get(path)
-    if (layer === undefined && era !== undefined) {
+    const base = this.#base
+    let text =
+      this.rows.has(path) || base === undefined ? (this.rows.get(path) ?? null) : base.value(path)
+    if (text === undefined) {
       const { storeId, owner } = this.#entity
-      const keys = [eraPrefix(era) + path]
-      const [bytes] = await this.#read(() => owner.environment.persistence.getRows(storeId, keys))
-      text = bytes && textOf(bytes)
+      const keys = [eraPrefix(base?.era as string) + path]
+      const [bytes] = await this.#entity.readRows(() =>
+        owner.environment.persistence.getRows(storeId, keys),
+      )
+      // After the end of this transaction, another may have changed the row.
+      this.#owner.checkOpen()
+      text = bytes === undefined ? null : textOf(bytes)
+      base?.found(path, text)
     }
-    return text === undefined ? undefined : decode(text)
+    return text === null ? undefined : decode(text)
   }
 
   #scan<T>(scan: Scan, convert: (path: string, text: string) => T): AsyncIterable<T> {
@@ -170,19 +169,16 @@ export class DataDraft implements DataChange {
     const read = async (range: RowRange): Promise<readonly Row[]> => {
       if (era === undefined) return []
       const stored = { ...range, ...inEra(era, range) }
-      const page = await this.#read(() => owner.environment.persistence.rowRange(storeId, stored))
+      this.#owner.checkOpen()
+      const page = await this.#entity.readRows(() =>
+        owner.environment.persistence.rowRange(storeId, stored),
+      )
+      this.#owner.checkOpen()
       const start = eraPrefix(era).length
       return page.map(({ key, bytes }) => ({ key: key.slice(start), bytes }))
     }
-    return converted(mergedRows(scan, this.#layers, read), convert)
-  }
-
-  async #read<T>(read: () => Promise<T>): Promise<T> {
-    this.#owner.checkOpen()
-    const value = await this.#entity.readRows(read)
-    // After its end, the entity's rows may have changed.
-    this.#owner.checkOpen()
-    return value
+    const layers = [...(this.#base?.unwritten ?? []), this.rows]
+    return converted(mergedRows(scan, layers, read), convert)
   }
 }
 

@@ -3,7 +3,9 @@ import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { EntityData, type Garbage } from './entity-data.ts'
 import { collectionPath, type DataSummary, entryPath, eraPrefix, startingWith } from './layout.ts'
+import { RowCache } from './row-cache.ts'
 
+const cache = new RowCache(1_000)
 const STEPS = [
   'set',
   'unset',
@@ -22,7 +24,7 @@ it('keeps the visible rows and erases all others, in any order of changes, write
     fc.property(steps, (script) => {
       const store = new Set<string>()
       let [summary, durable]: [DataSummary | undefined, Set<string>] = [undefined, new Set()]
-      let [data, visible, eras] = [new EntityData({}), new Set<string>(), 0]
+      let [data, visible, eras] = [new EntityData({}, cache), new Set<string>(), 0]
       let page: Parameters<EntityData['erase']> | undefined
       const write = () => {
         const changes: RowChange[] = []
@@ -55,26 +57,36 @@ it('keeps the visible rows and erases all others, in any order of changes, write
             { rows, bytes: 0, streams: new Map([['s', { trimmed, last }]]) },
             () => `${n % 10}${1e5 + ++eras}`,
           )
-        if (step === 'delete') (data.clear(), visible.clear())
+        if (step === 'delete') {
+          data.clear()
+          visible.clear()
+        }
         if (step === 'write') write()
         if (step === 'read' && data.garbage) page ??= read(data.garbage, n + 1)
-        if (step === 'erase' && page) (data.erase(...page), (page = undefined))
+        if (step === 'erase' && page) {
+          data.erase(...page)
+          page = undefined
+        }
         if (step === 'crash')
-          [data, visible, page] = [new EntityData(summary ?? {}), new Set(durable), undefined]
+          [data, visible, page] = [
+            new EntityData(summary ?? {}, cache),
+            new Set(durable),
+            undefined,
+          ]
       }
       while (data.garbage) data.erase(...read(data.garbage, 200)!)
       write()
       expect([...store].sort()).toEqual(
         [...visible].map((path) => eraPrefix(data.era!) + path).sort(),
       )
-      expect(summary?.erasing).toBeUndefined()
+      expect(data.write([])?.erasing).toBeUndefined()
     }),
     { seed: 1, numRuns: 60 },
   )
 })
 
 it('spares an era that begins within the range that is being read', () => {
-  const data = new EntityData({ erasing: 'd/' })
+  const data = new EntityData({ erasing: 'd/' }, cache)
   const garbage = data.garbage!
   data.apply({ rows: new Map(), bytes: 0, streams: new Map() }, () => 'new')
   data.erase(garbage, ['d/new/c/c/k', 'd/old/c/c/k'], true)

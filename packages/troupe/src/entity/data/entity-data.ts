@@ -8,9 +8,11 @@ import {
   entryPaths,
   eraPrefix,
   inEra,
+  isCollectionPath,
   seqOf,
   startingWith,
 } from './layout.ts'
+import type { RowCache } from './row-cache.ts'
 
 /** Encoded values by path. Undefined deletes the row. */
 export type Changes = ReadonlyMap<string, string | undefined>
@@ -32,7 +34,7 @@ export interface Garbage extends KeyRange {
 /**
  * The collections and streams of one entity. Pure.
  *
- * It holds only the changes that are not durable yet; all other rows are read from the store.
+ * It holds only the changes that are not durable yet. All other rows are in the node's cache or read from the store.
  */
 export class EntityData {
   /** Undefined until the first row, and after a deletion. */
@@ -40,14 +42,18 @@ export class EntityData {
   readonly #streams = new Map<string, Stream>()
   #erasing: string | undefined
   #deletions = 0
+  readonly #cache: RowCache
+  #scope: string
   #next = new Map<string, string | undefined>()
   #nextBytes = 0
   #writing: Changes = NO_CHANGES
   /** The keys of hidden rows that the next write deletes. */
   #erased: string[] = []
 
-  constructor({ era, streams = [], erasing }: DataSummary) {
+  constructor({ era, streams = [], erasing }: DataSummary, cache: RowCache) {
     this.era = era
+    this.#cache = cache
+    this.#scope = cache.newScope()
     this.#erasing = erasing
     for (const [name, erased, trimmed, last] of streams)
       this.#streams.set(name, { erased, trimmed, last })
@@ -81,6 +87,17 @@ export class EntityData {
     return undefined
   }
 
+  /** The value of a collection's row; null if there is none, and undefined if the store has to be read. */
+  value(path: string): string | null | undefined {
+    const changes = this.#next.has(path) ? this.#next : this.#writing
+    return changes.has(path) ? (changes.get(path) ?? null) : this.#cache.get(this.#scope + path)
+  }
+
+  /** The store has returned this value, and no transaction has committed since the read began. */
+  found(path: string, text: string | null): void {
+    this.#cache.set(this.#scope + path, text)
+  }
+
   bounds(name: string): Bounds {
     return this.#streams.get(name) ?? EMPTY_STREAM
   }
@@ -88,7 +105,10 @@ export class EntityData {
   /** `newEra` is called for the entity's first rows. */
   apply({ rows, bytes, streams }: DataChange, newEra: () => string): void {
     this.era ??= newEra()
-    for (const [path, value] of rows) this.#next.set(path, value)
+    for (const [path, value] of rows) {
+      this.#next.set(path, value)
+      if (isCollectionPath(path)) this.found(path, value ?? null)
+    }
     this.#nextBytes += bytes
     for (const [name, { trimmed, last }] of streams) {
       let erased = this.#streams.get(name)?.erased ?? 0
@@ -109,6 +129,7 @@ export class EntityData {
     this.#writing = NO_CHANGES
     this.#erasing = ALL.from
     this.#deletions++
+    this.#scope = this.#cache.newScope()
   }
 
   /** `keys` are the first rows of `garbage`, read after the change that hid them was durable. */

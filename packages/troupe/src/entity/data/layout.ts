@@ -45,6 +45,10 @@ export function collectionPath(name: string, key: string): string {
   return `c/${name}/${key}`
 }
 
+export function isCollectionPath(path: string): boolean {
+  return path.startsWith('c/')
+}
+
 export function entryPath(name: string, seq: number): string {
   return `s/${name}/${sortable(seq)}`
 }
