@@ -72,7 +72,7 @@ export default defineConfig({
         ...fromSources,
         test: {
           name: 'processes',
-          include: testsIn(['test/processes']),
+          include: testsIn(['test/processes', 'examples']),
           globalSetup: ['scripts/lib/build-before-tests.mjs'],
           pool: 'forks',
           maxWorkers: 2,

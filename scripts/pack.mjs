@@ -3,7 +3,7 @@
 //   --manifest   instead, copies the workspaces' entries and dependencies into the root package.json
 //   --check      instead, fails if that would change anything
 import * as fs from 'node:fs'
-import { join, posix } from 'node:path'
+import { basename, join, posix } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { build } from './lib/build.mjs'
 import { root, tools } from './lib/run.mjs'
@@ -68,6 +68,11 @@ function assemble() {
       )
     fs.writeFileSync(target, text)
   }
+  fs.cpSync(join(root, 'examples'), join(root, 'lib/examples'), {
+    recursive: true,
+    // Leaves out what a run in the checkout has left, and the checkout's own compiler settings.
+    filter: (path) => !/^(\..*|node_modules|tsconfig\.json)$/.test(basename(path)),
+  })
   // Lets bundlers drop the CRDTs that a page does not use.
   fs.writeFileSync(
     join(root, 'lib/packages/crdt/package.json'),

@@ -222,7 +222,8 @@ describe.skipIf(programs === undefined)('the SQL views', () => {
     const { sql, put, contents } = await created(`bytes_${encoding.toLowerCase()}`, encoding)
     const odd = fc.oneof(
       fc.uint8Array({ maxLength: 4 }),
-      fc.constantFrom(...'\0\\"{}[],€', '\\u0000', '\\ud800', '\\u20ac', 'e999999', 'e-999999'),
+      fc.constantFrom('\0', '\\', '"', '{', '}', '[', ']', ',', '€'),
+      fc.constantFrom('\\u0000', '\\ud800', '\\u20ac', 'e999999', 'e-999999'),
       fc.constantFrom('e400', 'e-400', '9'.repeat(30), '-', 'null', '[]', '{}', '.5'),
     )
     const damaged = (text: string) =>

@@ -1,8 +1,19 @@
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { delimiter, dirname, join } from 'node:path'
-import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { root } from '../repo/repository.ts'
+import { postgresPrograms, startPostgres } from './postgres-server.ts'
 import { program, succeed } from './troupe-command.ts'
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
@@ -33,6 +44,46 @@ it('creates a project whose test and type check pass, and overwrites nothing', a
   expect(await succeed(shop, ['node_modules/.bin/troupe', 'init'])).not.toContain('created')
   expect(readFileSync(join(shop, '.gitignore'), 'utf8')).toBe('mine')
   await expectToWork(shop)
+})
+
+it('creates each example with its packages, and its type check and SQL test pass', async () => {
+  const programs = postgresPrograms()
+  const server = programs === undefined ? undefined : await startPostgres(programs)
+  onTestFinished(() => server?.stop())
+  const names = readdirSync(join(root, 'examples')).filter((name) => !name.includes('.'))
+  expect(names).toEqual(expect.arrayContaining(['back-office', 'checkout']))
+  let installed: string | undefined
+  for (const name of names) {
+    const folder = join(scratch, name)
+    await succeed(scratch, ['tool/node_modules/.bin/troupe', 'init', name, '--example', name])
+    // Saves time: npm then only adds and removes what differs.
+    if (installed !== undefined) renameSync(installed, join(folder, 'node_modules'))
+    installed = join(folder, 'node_modules')
+    await succeed(folder, INSTALL)
+    await succeed(folder, ['npm', 'run', 'types'])
+    // The checkout runs the other tests of the examples.
+    if (name === 'back-office' && server !== undefined) {
+      const variables = { TEST_DATABASE_URL: server.url }
+      expect(await succeed(folder, ['npm', 'test', '--', '-t', 'in SQL'], variables)).toContain(
+        '1 passed',
+      )
+    }
+  }
+})
+
+it('creates nothing for an unknown example, or beside another app', async () => {
+  const init = (folder: string, example: string) =>
+    program(scratch, ['tool/node_modules/.bin/troupe', 'init', folder, '--example', example]).ended
+
+  expect(await init('unknown', '../packages')).toMatchObject({
+    code: 1,
+    output: expect.stringMatching(/INVALID_SETTING.*back-office, .*checkout/),
+  })
+  expect(await init(shop, 'checkout')).toMatchObject({
+    code: 1,
+    output: expect.stringContaining('holds another app'),
+  })
+  expect([join(scratch, 'unknown'), join(shop, 'webhook.ts')].filter(existsSync)).toEqual([])
 })
 
 it('runs testApp under Jest', async () => {

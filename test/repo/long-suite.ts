@@ -1,6 +1,8 @@
 /** Whether `npm run test:long` runs this file, instead of `npm test`. */
 export function isLong(file: string) {
-  return file.endsWith('.long.test.ts') || file.startsWith('test/simulation/') || SLOW.test(file)
+  return (
+    file.endsWith('.long.test.ts') || /^(test\/simulation|examples)\//.test(file) || SLOW.test(file)
+  )
 }
 
 /** Trial runs of benchmarks and acceptance tests, installs, and faults in real time. */

@@ -16,6 +16,7 @@ import { TroupeError } from '../errors.ts'
 import { installation } from './installation.ts'
 
 const TEMPLATE = fileURLToPath(new URL('../../template', import.meta.url))
+const EXAMPLES = fileURLToPath(new URL('../../../../examples', import.meta.url))
 const SCRIPTS = {
   dev: 'troupe dev',
   start: 'troupe start',
@@ -24,7 +25,23 @@ const SCRIPTS = {
 }
 const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0' }
 
-export function init(folder: string): void {
+/** The packages that an example needs besides Troupe. */
+interface Needs {
+  readonly dependencies?: Readonly<Record<string, string>>
+  readonly devDependencies?: Readonly<Record<string, string>>
+}
+
+export function init(folder: string, { example }: { readonly example?: string } = {}): void {
+  const files = new Map([
+    ...filesIn(TEMPLATE),
+    ...(example === undefined ? [] : filesIn(exampleFolder(example))),
+  ])
+  const needsFile = files.get('package.json')
+  const needs = (
+    needsFile === undefined ? {} : JSON.parse(readFileSync(needsFile, 'utf8'))
+  ) as Needs
+  files.delete('package.json')
+  if (example !== undefined) checkNoOtherApp(join(folder, 'app.ts'), files.get('app.ts') as string)
   const create = (name: string, content: () => string | Buffer): boolean => {
     const path = join(folder, name)
     const isNew = !existsSync(path)
@@ -39,12 +56,7 @@ export function init(folder: string): void {
     console.log(`${isNew ? 'created' : 'kept   '} ${path}`)
     return isNew
   }
-  for (const entry of readdirSync(TEMPLATE, { recursive: true, withFileTypes: true })) {
-    const path = join(entry.parentPath, entry.name)
-    // npm does not pack `.gitignore`, so the template writes a leading dot as `_`.
-    if (entry.isFile())
-      create(relative(TEMPLATE, path).replace(/^_/, '.'), () => readFileSync(path))
-  }
+  for (const [name, path] of files) create(name, () => readFileSync(path))
   // Troupe is not on the npm registry. With its own copy the project installs on any machine.
   const tarball = `vendor/troupe-${installation().version}.tgz`
   const isInstalled =
@@ -60,18 +72,53 @@ export function init(folder: string): void {
     private: true,
     type: 'module',
     scripts: SCRIPTS,
-    dependencies: { troupe: `file:${tarball}` },
-    devDependencies: TOOLS,
+    dependencies: { ...needs.dependencies, troupe: `file:${tarball}` },
+    devDependencies: { ...needs.devDependencies, ...TOOLS },
   }
   const steps = create('package.json', () => `${JSON.stringify(manifest, null, 2)}\n`)
     ? ['npm install', 'npm test', 'npm run dev']
     : [
         ...(isInstalled ? [] : [`npm install ./${tarball}`]),
         'npm install --save-dev vitest@4 typescript@5 @types/node@20',
+        ...installSteps('npm install', needs.dependencies),
+        ...installSteps('npm install --save-dev', needs.devDependencies),
         'npx vitest run',
         'npx troupe dev',
       ]
   console.log(`\nNext${folder === '.' ? '' : `, in ${folder}`}:\n  ${steps.join('\n  ')}`)
+}
+
+function exampleFolder(name: string): string {
+  const names = readdirSync(EXAMPLES).filter((each) => existsSync(join(EXAMPLES, each, 'app.ts')))
+  if (names.includes(name)) return join(EXAMPLES, name)
+  throw new TroupeError(
+    'INVALID_SETTING',
+    `there is no example ${JSON.stringify(name)}; pass one of these to --example: ${names.toSorted().join(', ')}`,
+  )
+}
+
+/** The example's other files would not work with the app that is kept. */
+function checkNoOtherApp(path: string, example: string): void {
+  if (!existsSync(path) || readFileSync(path).equals(readFileSync(example))) return
+  throw new TroupeError(
+    'START_FAILED',
+    `${path} holds another app; create the example in a new folder: troupe init DIR --example NAME`,
+  )
+}
+
+/** The name in the project and the path of each file, without what an install or a run has left. */
+function filesIn(source: string): [name: string, path: string][] {
+  return readdirSync(source, { recursive: true, withFileTypes: true }).flatMap((entry) => {
+    const path = join(entry.parentPath, entry.name)
+    const name = relative(source, path)
+    if (!entry.isFile() || /^(\.|node_modules)/.test(name)) return []
+    // npm does not pack `.gitignore`, so the template writes a leading dot as `_`.
+    return [[name.replace(/^_/, '.'), path]]
+  })
+}
+
+function installSteps(command: string, packages: Needs['dependencies'] = {}): string[] {
+  return Object.entries(packages).map(([name, range]) => `${command} "${name}@${range}"`)
 }
 
 function packInstallation(): Buffer {

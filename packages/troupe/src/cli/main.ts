@@ -16,7 +16,8 @@ program
   .command('init')
   .description('create a project with an app and a test; overwrites nothing')
   .argument('[dir]', 'the project folder', '.')
-  .action(async (folder: string) => (await import('./init.ts')).init(folder))
+  .option('--example <name>', 'start from an example, such as checkout or back-office')
+  .action(async (folder: string, options) => (await import('./init.ts')).init(folder, options))
 
 program
   .command('dev')

@@ -1,0 +1,117 @@
+import { randomUUID } from 'node:crypto'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import pg from 'pg'
+import { connect } from 'troupe/client'
+import { launch } from 'troupe/launcher'
+import { testApp } from 'troupe/test'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import app, { ledgerOf, ordersOf } from './app.ts'
+import { openReports } from './reports.ts'
+
+/** Three nodes on virtual time. Ada has placed the orders 1 to 25, each for that many cents. */
+async function shopWithOrders() {
+  const t = await testApp(app)
+  onTestFinished(() => t.stop())
+  for (let i = 1; i <= 25; i++) {
+    await t.client.order(`${i}`).setLine('pin', i, 1)
+    await t.client.order(`${i}`).place('ada')
+    await t.clock.advance('1s')
+  }
+  await t.client.order('other').place('bob')
+  return t
+}
+
+it('pages through open orders, newest first, while others are placed and paid', async () => {
+  const { client } = await shopWithOrders()
+  const first = await ordersOf(client, 'ada', 'open')
+  await client.order('26').place('ada')
+  await client.order('3').pay()
+  const second = await ordersOf(client, 'ada', 'open', first.next)
+
+  expect(first.orders.map(({ cents }) => cents)).toEqual(
+    Array.from({ length: 20 }, (_, i) => 25 - i),
+  )
+  expect(second.orders.map(({ id }) => id)).toEqual(['5', '4', '2', '1'])
+  expect(second.next).toBeUndefined()
+  expect((await ordersOf(client, 'ada', 'paid')).orders).toMatchObject([{ id: '3' }])
+})
+
+it('books each order and payment once, although every node crashed', async () => {
+  const t = await shopWithOrders()
+  await t.client.order('25').pay()
+  await t.restart()
+  await t.clock.advance('1m')
+  const latest = await ledgerOf(t.client, 'ada')
+  const earlier = await ledgerOf(t.client, 'ada', latest[0]?.seq)
+
+  expect(latest.at(-1)).toMatchObject({ seq: 26, entry: { cents: -25, owedCents: 300 } })
+  expect(earlier.map(({ entry }) => entry.owedCents)).toEqual([1, 3, 6, 10, 15, 21])
+})
+
+it('keeps the total in step with the lines', async () => {
+  await using t = await testApp(app)
+  const order = t.client.order('1')
+  await order.setLine('mug', 1, 900)
+  await order.setLine('pin', 5, 100)
+  await order.setLine('mug', 2, 900)
+  await order.setLine('pin', 0, 100)
+  await expect(order.setLine('mug', -1, 900)).rejects.toMatchObject({ code: 'INVALID_NUMBER' })
+
+  expect(await order.lines()).toEqual([['mug', { quantity: 2, cents: 1800 }]])
+  expect((await t.inspect('order', '1')).state).toMatchObject({ cents: 1800 })
+})
+
+it('serves its routes, and says that totals need PostgreSQL', async () => {
+  const data = await mkdtemp(join(tmpdir(), 'back-office-'))
+  onTestFinished(() => rm(data, { recursive: true }))
+  vi.stubEnv('REPORTS_URL', '')
+  await using cluster = await launch(join(import.meta.dirname, 'app.ts'), {
+    nodes: 1,
+    port: 0,
+    data,
+  })
+  const get = async (path: string) => {
+    const response = await fetch(cluster.url + path)
+    return [response.status, await response.json()]
+  }
+  await connect<typeof app>(cluster.url).order('1').place('ada')
+
+  await expect
+    .poll(() => get('/ledger?customer=ada'), { timeout: 20_000 })
+    .toMatchObject([200, [{ seq: 1 }]])
+  expect(await get('/orders?customer=ada')).toMatchObject([200, { orders: [{ id: '1' }] }])
+  expect(await get('/orders?customer=ada&after=nonsense')).toMatchObject([400, {}])
+  expect(await get('/ledger?customer=ada&before=x')).toMatchObject([400, {}])
+  expect(await get('/totals')).toMatchObject([501, { code: 'NO_DATABASE' }])
+})
+
+// The test creates a database on this server, and drops it again.
+const server = process.env['TEST_DATABASE_URL']
+
+it.skipIf(!server)('sums the lines of orders in SQL', async () => {
+  const url = await newDatabase(server as string)
+  await using reports = openReports(url)
+  await using t = await testApp(app, { real: true, nodes: 1, store: url, deps: { reports } })
+  for (const id of ['1', '2', '3']) {
+    await t.client.order(id).setLine('mug', 2, 900)
+    await t.client.order(id).setLine('pin', Number(id), 100)
+    await t.client.order(id).place('ada')
+  }
+  await t.client.order('2').pay()
+
+  expect(await reports.totals('open')).toEqual([
+    { sku: 'mug', quantity: 4, cents: 3600 },
+    { sku: 'pin', quantity: 4, cents: 400 },
+  ])
+  expect(await reports.totals("' or true --")).toEqual([])
+})
+
+async function newDatabase(server: string): Promise<string> {
+  const admin = new pg.Pool({ connectionString: server })
+  const name = `test_${randomUUID().slice(0, 8)}`
+  await admin.query(`create database ${name}`)
+  onTestFinished(() => admin.query(`drop database ${name}`).then(() => admin.end()))
+  return Object.assign(new URL(server), { pathname: name }).href
+}

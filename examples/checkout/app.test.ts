@@ -1,0 +1,158 @@
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { connect } from 'troupe/client'
+import { launch } from 'troupe/launcher'
+import { simulateApp, testApp } from 'troupe/test'
+import { expect, it, onTestFinished } from 'vitest'
+import app from './app.ts'
+import { demoPayments, type Payments } from './payments.ts'
+import { sign } from './webhook.ts'
+
+/** Applies each request once for its key, and then loses the reply to its first attempt. */
+function flakyPayments() {
+  const charges = new Map<string, { orderId: string; cents: number }>()
+  const refunds = new Map<string, string>()
+  async function apply<T>(requests: Map<string, T>, key: string, request: T) {
+    if (requests.has(key)) return
+    requests.set(key, request)
+    throw new Error('connection reset')
+  }
+  const payments: Payments = {
+    webhookSecret: 'test',
+    charge: (orderId, cents, options) => apply(charges, options.idempotencyKey, { orderId, cents }),
+    refund: (paymentId, options) => apply(refunds, options.idempotencyKey, paymentId),
+  }
+  const reset = () => [charges, refunds].forEach((requests) => requests.clear())
+  return {
+    payments,
+    reset,
+    charges: () => [...charges.values()],
+    refunds: () => [...refunds.values()],
+  }
+}
+
+/** Three nodes on virtual time. Order 1 has reserved two of three mugs, and waits for its payment. */
+async function shopWithOrder() {
+  const service = flakyPayments()
+  const t = await testApp(app, { deps: { payments: service.payments } })
+  onTestFinished(() => t.stop())
+  const [order, mugs] = [t.client.order('1'), t.client.stock('mug')]
+  await mugs.add(3, 900)
+  await order.place('mug', 2)
+  await t.clock.advance('1m')
+  return { ...service, t, order, mugs }
+}
+
+it('charges once, although a reply is lost and the webhook comes twice', async () => {
+  const { t, order, mugs, charges, refunds } = await shopWithOrder()
+  await order.paid('p1')
+  await order.paid('p1')
+  await t.clock.advance('1h')
+
+  expect(await order.get()).toMatchObject({ status: 'paid' })
+  expect(await mugs.get()).toMatchObject({ available: 1 })
+  expect(charges()).toEqual([{ orderId: '1', cents: 1800 }])
+  expect(refunds()).toEqual([])
+})
+
+it('cancels at the deadline although every node crashed, and refunds a late payment', async () => {
+  const { t, order, mugs, refunds } = await shopWithOrder()
+  await t.restart()
+  await t.clock.advance('15m')
+  expect(await order.get()).toMatchObject({ status: 'cancelled' })
+
+  await order.paid('p1')
+  await order.paid('p1')
+  await t.clock.advance('1m')
+  expect(await order.get()).toMatchObject({ status: 'refunded' })
+  expect(await mugs.get()).toMatchObject({ available: 3 })
+  expect(refunds()).toEqual(['p1'])
+})
+
+it('refunds a paid order once', async () => {
+  const { t, order, mugs, refunds } = await shopWithOrder()
+  await order.paid('p1')
+  await order.refund()
+  await expect(order.refund()).rejects.toMatchObject({ code: 'NOT_PAID' })
+  await t.clock.advance('1h')
+
+  expect(await mugs.get()).toMatchObject({ available: 3 })
+  expect(refunds()).toEqual(['p1'])
+})
+
+it('returns the stock of a declined payment once', async () => {
+  const { t, order, mugs } = await shopWithOrder()
+  await order.declined()
+  await order.declined()
+  await t.clock.advance('1h')
+
+  expect(await mugs.get()).toMatchObject({ available: 3 })
+})
+
+it('refuses a negative quantity', async () => {
+  const { t } = await shopWithOrder()
+  await expect(t.client.order('2').place('mug', -1)).rejects.toMatchObject({
+    code: 'INVALID_NUMBER',
+  })
+})
+
+it('keeps stock and money right through crashes, partitions and store outages', async () => {
+  const { payments, charges, refunds, reset } = flakyPayments()
+  await simulateApp(app, { seeds: 2, deps: { payments } }, async (t) => {
+    reset()
+    const order = (id: string) => t.client.order(id, { timeout: '10m' })
+    const ids = ['1', '2', '3', '4', '5', '6']
+    await t.client.stock('mug').add(4, 900)
+    const faults = t.faults({ duration: '30s' })
+    await Promise.all(ids.map((id) => order(id).place('mug', 1)))
+    for (let round = 0; round < 5; round++) {
+      await t.clock.advance('5s')
+      for (const { orderId } of charges().slice(0, 2)) await order(orderId).paid(`p${orderId}`)
+    }
+    await faults
+    await t.clock.advance('20m')
+    for (const { orderId } of charges()) await order(orderId).paid(`p${orderId}`)
+    await t.clock.advance('1m')
+
+    const orders = await Promise.all(ids.map((id) => order(id).get()))
+    const having = (status: string) => orders.filter((each) => each.status === status)
+    expect(having('sold-out')).toHaveLength(2)
+    expect(charges()).toHaveLength(4)
+    expect(having('paid').length + having('refunded').length).toBe(4)
+    expect(refunds().toSorted()).toEqual(
+      having('refunded')
+        .map((each) => each.paymentId)
+        .toSorted(),
+    )
+    expect(await t.client.stock('mug').get()).toMatchObject({ available: refunds().length })
+  })
+}, 120_000)
+
+it('accepts only signed webhooks', async () => {
+  const data = await mkdtemp(join(tmpdir(), 'checkout-'))
+  onTestFinished(() => rm(data, { recursive: true }))
+  await using cluster = await launch(join(import.meta.dirname, 'app.ts'), {
+    nodes: 1,
+    port: 0,
+    data,
+  })
+  const client = connect<typeof app>(cluster.url)
+  const status = async () => (await client.order('1').get()).status
+  const post = async (secret: string, type = 'paid') => {
+    const body = JSON.stringify({ type, orderId: '1', paymentId: 'p1' })
+    const headers = { signature: sign(secret, body) }
+    return (await fetch(`${cluster.url}/webhook`, { method: 'POST', headers, body })).status
+  }
+  const { webhookSecret } = demoPayments()
+  await client.stock('mug').add(1, 900)
+  await client.order('1').place('mug', 1)
+  await expect.poll(status, { timeout: 20_000 }).toBe('paying')
+
+  expect(await post('wrong secret')).toBe(401)
+  expect(await post(webhookSecret, 'x'.repeat(10_000))).toBe(413)
+  expect(await post(webhookSecret, 'newsletter')).toBe(204)
+  expect(await status()).toBe('paying')
+  expect([await post(webhookSecret), await post(webhookSecret)]).toEqual([204, 204])
+  expect(await status()).toBe('paid')
+})
