@@ -4,6 +4,14 @@ export { type Delete, Effect, type Persist, type Then } from './effect.ts'
 export { PersistenceError, type PersistenceErrorCode } from './errors.ts'
 export { EventSourced, type EventSourcedOptions } from './event-sourced.ts'
 export {
+  type IndexEntry,
+  type IndexHit,
+  type IndexRange,
+  type IndexRound,
+  type IndexStore,
+  type MissingPage,
+} from './indexes.ts'
+export {
   memoryStore,
   type MemoryStoreOptions,
   type StoreCall,

@@ -11,6 +11,9 @@ import { checkLmdbFile, checkNames, detached, lmdbCheckSteps } from '@troupe/act
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { Batcher } from './batcher.ts'
 import { PersistenceError } from './errors.ts'
+import type { IndexStore } from './indexes.ts'
+import type { RoundChange } from './lmdb-index-writer.ts'
+import { entriesOf, LmdbIndexes } from './lmdb-indexes.ts'
 import {
   boundOf,
   encodedKey,
@@ -68,7 +71,7 @@ class LmdbStore implements PersistenceStore {
   readonly scansOnOpen = true
   readonly #path: string
   readonly #writer: LmdbWriter
-  readonly #commits = new Batcher<Write | Claim, WriteOutcome>({
+  readonly #commits = new Batcher<Write | Claim | RoundChange, WriteOutcome>({
     run: (items) => this.#writer.commit(items),
     batchesMax: 8,
     soon: (flush) => detached(() => setImmediate(flush)),
@@ -91,6 +94,10 @@ class LmdbStore implements PersistenceStore {
     },
     expiring: async (query) => timesIn(this.#latest().raw.expiring, query),
   }
+  readonly stateIndexes: IndexStore = new LmdbIndexes(
+    () => this.#latest(),
+    (change) => (this.#opened(), this.#commits.add(change, 0)),
+  )
   #gate: RootDatabase | undefined
   #tables: Tables | undefined
   #opening: Promise<void> | undefined
@@ -189,10 +196,19 @@ class LmdbStore implements PersistenceStore {
 
   async peek(id: string): Promise<Peeked> {
     checkKey(id)
-    const { heads, states, extras } = this.#latest()
+    const tables = this.#latest()
+    const { heads, states, extras } = tables
     const { revision = 0, tags = [] } = heads.get(id) ?? {}
     const state = states.get(id)
-    return { revision, state: state && unpack(state), tags, generation: extras.get(id)?.[0] ?? 0 }
+    const indexes = entriesOf(tables, id)
+    const generation = extras.get(id)?.[0] ?? 0
+    return {
+      revision,
+      state: state && unpack(state),
+      tags,
+      ...(indexes && { indexes }),
+      generation,
+    }
   }
 
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {

@@ -2,10 +2,11 @@
 // parameters and globals.
 import type * as Threads from 'node:worker_threads'
 import type { Database, open as Open, RootDatabase } from 'lmdb'
+import type { hash as Hash } from 'node:crypto'
+import type { IndexTables, indexWriter, RoundChange } from './lmdb-index-writer.ts'
 import type { LoadFence, Write, WriteOutcome } from './store.ts'
 
-export interface Tables {
-  readonly root: RootDatabase
+export interface Tables extends IndexTables {
   readonly heads: Database<Head, string>
   readonly states: Database<Uint8Array, string>
   readonly events: Database<Uint8Array, [id: string, revision: number]>
@@ -47,6 +48,8 @@ interface Head {
   readonly tags: readonly string[]
   /** Whether there is a state, or events. */
   readonly isKept?: boolean
+  /** Whether the last write had index entries. */
+  readonly isIndexed?: true
 }
 
 /** A write whose values are ranges of `Commit.records`. A tuple, because JSON without names is faster. */
@@ -63,7 +66,7 @@ export type Change = readonly [
 ]
 
 /** The parts that many writes lack. */
-interface MoreChanges extends Pick<Write, 'dueAt' | 'expiresAt'> {
+interface MoreChanges extends Pick<Write, 'dueAt' | 'expiresAt' | 'indexes'> {
   readonly events: readonly Range[] | undefined
   /** The bounds of the keys of the events to forget. */
   readonly forgets: Bounds | undefined
@@ -125,6 +128,10 @@ export function openTables(root: RootDatabase): Tables {
     expiring: root.openDB({ name: 'expiring' }),
     groups: root.openDB({ name: 'groups' }),
     rows: root.openDB({ name: 'rows', encoding: 'binary', keyEncoding: 'binary' }),
+    indexed: root.openDB({ name: 'indexed' }),
+    entries: root.openDB({ name: 'index-entries', encoding: 'string', keyEncoding: 'binary' }),
+    rounds: root.openDB({ name: 'index-rounds' }),
+    marks: root.openDB({ name: 'index-marks' }),
     raw: {
       heads: root.openDB({ name: 'heads', ...undecoded }),
       events: root.openDB({ name: 'events', encoding: 'binary', ...undecoded }),
@@ -138,8 +145,9 @@ export function openTables(root: RootDatabase): Tables {
 /** The writer thread: commits all waiting requests in one transaction, until it receives null. */
 export function serveCommits(
   threads: typeof Threads,
-  load: (path: string) => { open: typeof Open },
+  load: (path: string) => { open: typeof Open; hash: typeof Hash },
   tablesOf: typeof openTables,
+  indexWriterOf: typeof indexWriter,
 ): void {
   const port = threads.parentPort as Threads.MessagePort
   const { lmdb, path, mode, isBusy, isExiting } = threads.workerData as WriterData
@@ -158,8 +166,10 @@ export function serveCommits(
   if (!enter()) return
   const { open } = load(lmdb)
   const gate = open({ path: `${path}-gate`, ...mode })
+  const tables = gate.transactionSync(() => tablesOf(open({ path, ...mode })))
   const { root, heads, states, events, tags, due, dueTimes, extras, expiring, groups, rows, raw } =
-    gate.transactionSync(() => tablesOf(open({ path, ...mode })))
+    tables
+  const indexes = indexWriterOf(tables, load('node:crypto').hash)
   leave()
   const noExtras: Extras = [0, null]
   const noHead: Head = { revision: 0, epoch: 0, tags: [] }
@@ -201,6 +211,7 @@ export function serveCommits(
     else if (state.length === 2) states.putSync(id, records.subarray(...state))
     const kept = state === null ? [] : newTags
     setTags(id, head.tags, kept)
+    indexes.written(id, head, kept, more.indexes)
     if (more.removes !== undefined && groupName !== null) {
       removeRange(rows, more.removes.rows, records)
       removeEvents(more.removes.events, records)
@@ -227,6 +238,7 @@ export function serveCommits(
       epoch,
       tags: kept,
       isKept: state !== null,
+      ...(more.indexes !== undefined && { isIndexed: true }),
     })
     return null
   }
@@ -289,10 +301,12 @@ export function serveCommits(
     const applyAll = (): Committed[] => {
       for (let next; (next = threads.receiveMessageOnPort(port));)
         commits.push(next.message as Commit)
+      indexes.start()
       return commits.map(({ changes, records }) =>
-        (JSON.parse(changes) as (Change | Claim)[]).map((change) =>
-          'id' in change ? claim(change) : apply(change, records),
-        ),
+        (JSON.parse(changes) as (Change | Claim | RoundChange)[]).map((change) => {
+          if ('index' in change) return indexes.change(change)
+          return 'id' in change ? claim(change) : apply(change, records)
+        }),
       )
     }
     let replies: readonly Committed[]
@@ -308,6 +322,7 @@ export function serveCommits(
 
 export const MODE = {
   noSubdir: true,
+  maxDbs: 16,
   // A commit is on disk when it returns. Otherwise a full disk causes unhandled rejections inside `lmdb`.
   overlappingSync: false,
   eventTurnBatching: false,

@@ -1,5 +1,6 @@
 import { createRequire } from 'node:module'
 import { Worker } from 'node:worker_threads'
+import { indexWriter, type RoundChange } from './lmdb-index-writer.ts'
 import { boundOf, encodedKey, ROW_PREFIX_BYTES, rowPrefixOf } from './lmdb-keys.ts'
 import {
   type Bounds,
@@ -38,7 +39,7 @@ export class LmdbWriter {
     this.#path = path
   }
 
-  commit(items: readonly (Write | Claim)[]): Promise<readonly WriteOutcome[]> {
+  commit(items: readonly (Write | Claim | RoundChange)[]): Promise<readonly WriteOutcome[]> {
     const commit = commitOf(items)
     const worker = (this.#worker ??= this.#start())
     worker.ref()
@@ -70,7 +71,7 @@ export class LmdbWriter {
     // keep function names insert calls of __name; those that emit CommonJS leave import.meta empty.
     const source = `const __name = (value) => value
       const threads = require('node:worker_threads')
-      ;(${String(serveCommits)})(threads, require, ${String(openTables)})`
+      ;(${String(serveCommits)})(threads, require, ${String(openTables)}, ${String(indexWriter)})`
     const lmdb = createRequire(import.meta.url ?? __filename).resolve('lmdb')
     const workerData = { lmdb, path: this.#path, mode: MODE, isBusy: flag(), isExiting: flag() }
     const env = { ...process.env, NODE_OPTIONS: '' }
@@ -103,7 +104,7 @@ function flag(): Int32Array {
   return new Int32Array(new SharedArrayBuffer(4))
 }
 
-function commitOf(items: readonly (Write | Claim)[]): Commit {
+function commitOf(items: readonly (Write | Claim | RoundChange)[]): Commit {
   let length = 0
   for (const item of items) {
     if (!('after' in item)) continue
@@ -122,6 +123,7 @@ function changeOf(write: Write, records: Records): Change {
   const more = {
     dueAt: write.dueAt,
     expiresAt: write.expiresAt,
+    indexes: write.indexes?.length ? write.indexes : undefined,
     events:
       events.length > 0
         ? events.map((event, i) => records.addStored(event, after + i + 1))

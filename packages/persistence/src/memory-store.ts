@@ -1,3 +1,12 @@
+import {
+  checkIndexName,
+  checkIndexRange,
+  type IndexEntry,
+  type IndexStore,
+  isMissing,
+  typeOf,
+} from './indexes.ts'
+import { MemoryIndexes } from './memory-indexes.ts'
 import { RowMap } from './row-map.ts'
 import { checkBounds, pageOf, refusalOf } from './rows.ts'
 import { firstIndex, SortedSet } from './sorted-set.ts'
@@ -70,6 +79,26 @@ class MemoryStore implements PersistenceStore {
       }),
     expiring: (query) => Promise.resolve(this.#expiring.page(query)),
   }
+  readonly #indexes = new MemoryIndexes()
+  readonly stateIndexes: IndexStore = {
+    find: (range) =>
+      this.#call({ type: 'Events', id: range.index }, () => {
+        checkIndexRange(range)
+        return this.#indexes.find(range, (id) => this.#entities.get(id)?.state as Stored)
+      }),
+    rounds: async () => this.#indexes.rounds,
+    begin: async (index) => (checkIndexName(index), this.#indexes.begin(index)),
+    missing: async (index, after, limit) => {
+      checkIndexName(index)
+      const type = typeOf(index)
+      const page = this.#ids.get(type)?.after(after, limit) ?? []
+      const ids = page.filter(
+        (id) => typeOf(id) === type && isMissing(index, this.#entities.get(id) as Entity),
+      )
+      return { ids, next: page.length < limit ? undefined : page.at(-1) }
+    },
+    finish: async (index, round, problem) => this.#indexes.finish(index, round, problem),
+  }
 
   constructor({ fault }: MemoryStoreOptions) {
     this.#fault = fault
@@ -97,8 +126,9 @@ class MemoryStore implements PersistenceStore {
 
   peek(id: string): Promise<Peeked> {
     return this.#call({ type: 'Events', id }, () => {
-      const { revision, state, tags, generation } = this.#entities.get(id) ?? newEntity(0)
-      return { revision, state, tags: tags.filter((tag) => tag !== undefined), generation }
+      const { revision, state, tags, indexes, generation } = this.#entities.get(id) ?? newEntity(0)
+      const own = tags.filter((tag) => tag !== undefined)
+      return { revision, state, tags: own, ...(indexes && { indexes }), generation }
     })
   }
 
@@ -141,7 +171,11 @@ class MemoryStore implements PersistenceStore {
       }
       for (const change of write.rows ?? []) (entity.rows ??= new RowMap()).apply(change)
       const isListed = entity.state !== undefined || entity.events.length > 0
-      this.#setTags(id, entity, isListed ? [undefined, ...write.tags] : [])
+      const tags = isListed ? [undefined, ...write.tags] : []
+      const indexes = write.indexes?.length ? write.indexes : undefined
+      this.#indexes.written(id, entity, { tags, indexes })
+      if (indexes !== entity.indexes) entity.indexes = indexes
+      this.#setTags(id, entity, tags)
       this.#due.set(id, write.dueAt)
       this.#expiring.set(id, write.expiresAt)
       return { type: 'Written' }
@@ -161,6 +195,7 @@ class MemoryStore implements PersistenceStore {
   }
 
   #remove(id: string, entity: Entity): void {
+    this.#indexes.written(id, entity, { tags: [] })
     this.#setTags(id, entity, [])
     this.#due.set(id, undefined)
     this.#expiring.set(id, undefined)
@@ -210,6 +245,7 @@ interface Entity {
   /** Of its group when the record was created. */
   readonly generation: number
   rows?: RowMap
+  indexes?: readonly IndexEntry[] | undefined
 }
 
 interface Group {

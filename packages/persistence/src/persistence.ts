@@ -2,6 +2,7 @@ import { type ActorSystem, CircuitBreaker, type Extension } from '@troupe/actor'
 import { checkNames, EpochRefusedEvents, MetricSources, SparingLog } from '@troupe/actor/spi'
 import { isRepeatedFailure } from './batcher.ts'
 import { PersistenceError } from './errors.ts'
+import type { IndexStore } from './indexes.ts'
 import { newCounts, PERSISTENCE_FIGURES, type PersistenceMetrics, took } from './metrics.ts'
 import { Permits } from './permits.ts'
 import {
@@ -177,6 +178,19 @@ export class Persistence {
     return await this.#call(() => rows.expiring(checked))
   }
 
+  /** The store's indexes, behind its circuit breaker. Undefined if it has none. */
+  get indexes(): IndexStore | undefined {
+    const indexes = this.hasRows && this.canPeek ? this.#store.stateIndexes : undefined
+    if (indexes === undefined) return undefined
+    return {
+      find: (range) => this.#call(() => indexes.find({ ...range, limit: limitOf(range.limit) })),
+      rounds: () => this.#call(() => indexes.rounds()),
+      begin: (index) => this.#call(() => indexes.begin(index)),
+      missing: (index, after, limit) => this.#call(() => indexes.missing(index, after, limit)),
+      finish: (index, round, problem) => this.#call(() => indexes.finish(index, round, problem)),
+    }
+  }
+
   /**
    * Runs `load`, the whole recovery of one entity, with at most `recoveriesMax` running at once, and records
    * it in the metrics. RECOVERY_FAILED when it throws.
@@ -250,6 +264,10 @@ export class Persistence {
       }
     }
     if (needsRows(write) && !this.hasRows) return { type: 'Refused', reason: this.#noRows }
+    if (write.indexes?.length && this.#store.stateIndexes === undefined) {
+      const reason = `${this.#where} does not support indexes; implement PersistenceStore.stateIndexes, or use a built-in store`
+      return { type: 'Refused', reason }
+    }
     const counts = this.#counts
     const startedAt = this.#now()
     let outcome: WriteOutcome

@@ -1,5 +1,6 @@
 import { reasonOf } from '@troupe/actor'
 import { PersistenceError } from './errors.ts'
+import { packTags } from './postgres-index-tables.ts'
 import { netChanges } from './row-map.ts'
 import { isRowKey } from './rows.ts'
 import {
@@ -78,7 +79,8 @@ export const WRITES: Operation<Write, WriteOutcome> = {
     const data = new Data(writes.reduce((sum, write) => sum + bytesIn(write), 0))
     const pack = ({ bytes, version }: Encoded): number[] => [data.add(bytes), bytes.length, version]
     const items = writes.map((write) => {
-      const { state, events, tags, fence, rows } = write
+      const { state, events, fence, rows } = write
+      const tags = packTags(write.tags, write.indexes)
       const item = {
         id: write.id,
         epoch: write.epoch,

@@ -1,8 +1,7 @@
 import { postgresFunction, type PostgresLayout } from '@troupe/actor/spi'
+import { INDEX_MIGRATION, INDEX_TABLES } from './postgres-index-tables.ts'
+import { CHANGE_TAGS, hashOf } from './postgres-tags.ts'
 import { VIEW_PRIVILEGES, VIEWS } from './postgres-views.ts'
-
-/** Rows are keyed by a hash of the id, because an id and a key together can exceed the limit of a btree. */
-const hashOf = (text: string): string => `sha256(convert_to(${text}, 'UTF8'))`
 
 /** Expiry times have their own table: an index on `entities` would lock it while it is built. */
 const TABLES = `
@@ -31,19 +30,7 @@ const TRIGGER_FUNCTIONS = `
       if old.id = new.id and old_tags = new_tags then
         return null;
       end if;
-      if old_tags <> '{}' then
-        delete from SCHEMA.entity_tags where id = old.id and tag_hash = any(array(
-          select ${hashOf('tag')} from (
-            select unnest(old_tags) collate "C" except select unnest(new_tags) where old.id = new.id
-          ) as removed (tag)));
-      end if;
-      if new_tags <> '{}' then
-        insert into SCHEMA.entity_tags
-          select ${hashOf('tag')}, new.id from (
-            select unnest(new_tags) collate "C" except select unnest(old_tags) where old.id = new.id
-          ) as added (tag) where tag is not null
-          on conflict do nothing;
-      end if;
+      ${CHANGE_TAGS};
       return null;
     end $function$;
     create function SCHEMA.erase_rows() returns trigger language plpgsql
@@ -378,9 +365,11 @@ export const ROWS_LAYOUT: PostgresLayout = {
     entity_rows: ['select', 'insert', 'update', 'delete'],
     entity_expiries: ['select', 'insert', 'delete'],
     ...VIEW_PRIVILEGES,
+    ...INDEX_TABLES,
   },
   migrations: [
     [TABLES, TRIGGER_FUNCTIONS, LOAD, WRITE, GET, RANGE, EXPIRING, ALTER_ENTITIES].join(';\n    '),
     VIEWS,
+    INDEX_MIGRATION,
   ],
 }

@@ -16,6 +16,7 @@ import {
 import pg from 'pg'
 import { Batcher } from './batcher.ts'
 import { PersistenceError } from './errors.ts'
+import type { IndexStore } from './indexes.ts'
 import {
   GETS,
   invalidQuery,
@@ -26,6 +27,8 @@ import {
   stateOf,
   WRITES,
 } from './postgres-batches.ts'
+import { packTags, unpackTags } from './postgres-index-tables.ts'
+import { PostgresIndexes } from './postgres-indexes.ts'
 import { ROWS_LAYOUT } from './postgres-rows.ts'
 import { LAYOUT } from './postgres-tables.ts'
 import { checkBounds, refusalOf } from './rows.ts'
@@ -99,6 +102,7 @@ class PostgresStore implements PersistenceStore {
     range: (id, range) => this.#range(id, range),
     expiring: (query) => this.#times('read_expiring', query),
   }
+  readonly stateIndexes: IndexStore
   identity: string | undefined
 
   constructor(options: Options) {
@@ -109,6 +113,7 @@ class PostgresStore implements PersistenceStore {
       Invalid: PersistenceError,
     })
     this.place = this.#database.place
+    this.stateIndexes = new PostgresIndexes(this.#database)
   }
 
   async open(settings?: { readonly callTimeoutMs: number }): Promise<void> {
@@ -139,7 +144,12 @@ class PostgresStore implements PersistenceStore {
       .catch(rethrowRead)
     if (row === undefined) return { revision: 0, state: undefined, tags: [], generation: 0 }
     const { revision, tags, generation } = row
-    return { revision: Number(revision), state: stateOf(row), tags, generation: Number(generation) }
+    return {
+      revision: Number(revision),
+      state: stateOf(row),
+      ...unpackTags(tags),
+      generation: Number(generation),
+    }
   }
 
   async events(id: string, after: number, limit: number): Promise<readonly Stored[]> {
@@ -295,3 +305,14 @@ export const postgresLayout: PostgresLayout = LAYOUT
  * @internal
  */
 export const postgresRowsLayout: PostgresLayout = ROWS_LAYOUT
+
+/**
+ * How the column `tags` holds an entity's index entries, for `troupe export` and `troupe import`.
+ *
+ * @internal
+ */
+export const postgresTags: { readonly pack: typeof packTags; readonly unpack: typeof unpackTags } =
+  {
+    pack: packTags,
+    unpack: unpackTags,
+  }

@@ -1,4 +1,5 @@
 import { PersistenceError } from './errors.ts'
+import { indexRefusalOf } from './indexes.ts'
 import { type RowRange, utf8Length, type Write } from './store.ts'
 
 /** The maximum size of a row's key in UTF-8. */
@@ -10,8 +11,9 @@ export function isRowKey(key: string): boolean {
   return key.length * 3 <= ROW_KEY_BYTES_MAX || utf8Length(key) <= ROW_KEY_BYTES_MAX
 }
 
-/** Why no store accepts the rows, the expiry time or the fence of `write`; undefined if they are valid. */
-export function refusalOf({ rows, expiresAt, fence, removes, state }: Write): string | undefined {
+/** Why no store accepts the rows, the index entries, the expiry time or the fence of `write`; undefined if they are valid. */
+export function refusalOf(write: Write): string | undefined {
+  const { rows, expiresAt, fence, removes, state } = write
   if (expiresAt !== undefined && !Number.isSafeInteger(expiresAt))
     return `expiresAt must be whole epoch milliseconds, got ${expiresAt}`
   if (
@@ -26,7 +28,7 @@ export function refusalOf({ rows, expiresAt, fence, removes, state }: Write): st
   }
   if (removes === true && (state !== null || fence === undefined))
     return 'a write that removes an entity needs a fence and the state null'
-  if (rows === undefined) return undefined
+  if (rows === undefined) return indexRefusalOf(write)
   for (const change of rows) {
     if (change.type === 'DeleteRange') {
       if (!isWellFormed(change.from) || !isWellFormed(change.to)) return BAD_BOUND
@@ -34,7 +36,7 @@ export function refusalOf({ rows, expiresAt, fence, removes, state }: Write): st
       return `a row key must be a string of at most ${ROW_KEY_BYTES_MAX} bytes in UTF-8, without lone surrogates`
     }
   }
-  return undefined
+  return indexRefusalOf(write)
 }
 
 /** Throws INVALID_ID for a bound that has no UTF-8 encoding. */
@@ -55,7 +57,7 @@ export function isKeyBefore(one: string, other: string): boolean {
 /** The first of `rows` that `limit` and `bytesMax` allow. Reads no further row. */
 export function pageOf<T extends { readonly bytes: Uint8Array }>(
   rows: Iterable<T>,
-  { limit, bytesMax }: RowRange,
+  { limit, bytesMax }: Pick<RowRange, 'limit' | 'bytesMax'>,
 ): T[] {
   const page: T[] = []
   if (limit < 1) return page

@@ -1,3 +1,5 @@
+import type { IndexEntry, IndexStore } from './indexes.ts'
+
 /** A value as a store keeps it: bytes, and the version of the schema in which they were written. */
 export interface Encoded {
   /** Belong to the store, or to who has read them, from then on. */
@@ -34,6 +36,8 @@ export interface Peeked {
   readonly state: Stored | undefined
   /** Of the last write; none without a state. */
   readonly tags: readonly string[]
+  /** Of the last write, if it had any. */
+  readonly indexes?: readonly IndexEntry[] | undefined
   /** Of its group when the record was created, so it differs after a removal. 0 in a store without rows. */
   readonly generation: number
 }
@@ -54,6 +58,8 @@ export interface Write {
   readonly forgetUpTo: number
   /** Under which words the entity is found from now on. */
   readonly tags: readonly string[]
+  /** The entity's index entries. Each write replaces them. Needs a state and `PersistenceStore.stateIndexes`. */
+  readonly indexes?: readonly IndexEntry[] | undefined
   /** When `due` lists the entity, in whole epoch milliseconds. Each write replaces it; undefined clears it. */
   readonly dueAt?: number | undefined
   /** Changes of the entity's rows, applied in order. Needs `PersistenceStore.rows`. */
@@ -203,6 +209,8 @@ export interface PersistenceStore {
   due?(query: DueQuery): Promise<readonly Due[]>
   /** Present if the store supports rows, `expiresAt`, group fences and `removes`: all of them, or none. */
   readonly rows?: RowStore
+  /** Present if the store supports `Write.indexes`. Needs `rows` and `peek`. */
+  readonly stateIndexes?: IndexStore
   /** Nothing is stored afterwards. */
   close(): Promise<void>
 }

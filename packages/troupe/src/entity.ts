@@ -258,6 +258,7 @@ export class Definition implements Entity<never, never> {
   readonly collections: ReadonlySet<string>
   readonly streams: ReadonlySet<string>
   readonly tasks: ReadonlyMap<string, CheckedTask>
+  readonly indexes: ReadonlyMap<string, IndexTable<unknown>[string]>
   readonly tags: AnyOptions['tags']
   readonly version: number
   readonly migrate: AnyOptions['migrate']
@@ -280,6 +281,13 @@ export class Definition implements Entity<never, never> {
         task,
         checkTask(name, task, options.tasks?.[task]),
       ]),
+    )
+    const indexes = this.#names(options, 'indexes')
+    this.indexes = new Map(Object.entries(options.indexes ?? {}))
+    this.#require(
+      indexes.length <= INDEXES_MAX &&
+        indexes.every((each) => typeof this.indexes.get(each) === 'function'),
+      `indexes must be up to ${INDEXES_MAX} functions of the state`,
     )
     this.tags = options.tags
     this.version = options.version ?? 1
@@ -328,6 +336,7 @@ export class Definition implements Entity<never, never> {
       ...Array.from(this.collections, (name) => `collections.${name}`),
       ...Array.from(this.streams, (name) => `streams.${name}`),
       ...Array.from(this.tasks.keys(), (name) => `tasks.${name}`),
+      ...Array.from(this.indexes.keys(), (name) => `indexes.${name}`),
     ]
   }
 
@@ -347,6 +356,12 @@ export class Definition implements Entity<never, never> {
   /** Throws UNKNOWN_STREAM. */
   checkStream(name: string): void {
     if (!this.streams.has(name)) throw this.#unknown('UNKNOWN_STREAM', 'stream', name, this.streams)
+  }
+
+  /** Throws UNKNOWN_INDEX. */
+  checkIndex(name: string): void {
+    if (!this.indexes.has(name))
+      throw this.#unknown('UNKNOWN_INDEX', 'index', name, this.indexes.keys())
   }
 
   #unknown(
@@ -398,6 +413,7 @@ export function checkName(name: string, owner: string): void {
   )
 }
 
+const INDEXES_MAX = 32
 const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
   state: true,
   methods: true,

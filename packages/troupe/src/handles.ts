@@ -3,6 +3,8 @@ import type { EntityClient, ListQuery } from './app.ts'
 import type { CallOptions } from './entity.ts'
 import { streamEntries, type StreamRequest } from './entity/data/stream-client.ts'
 import type { StreamOptions } from './entity/data/types.ts'
+import { type FindRequest, foundEntities } from './entity/indexes/find-client.ts'
+import type { FindOptions } from './entity/indexes/types.ts'
 
 export const CALL_TIMEOUT_MS = 60_000
 
@@ -15,7 +17,7 @@ export interface EntityCall {
 }
 
 /** Asks for one page of what the store holds. No entity is activated. */
-export type PageRequest = StreamRequest
+export type PageRequest = StreamRequest | FindRequest
 
 /** What a client needs: a node, a test cluster or an HTTP gateway. */
 export interface Transport {
@@ -54,7 +56,9 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
   const read = (request: PageRequest): Promise<unknown> => transport.page(request)
   const stream = (id: string, name: string, options?: StreamOptions): AsyncIterable<unknown> =>
     streamEntries(read, { type, id, name }, options)
-  return Object.assign(handle, { list, stream }) as unknown as EntityClient<unknown>
+  const find = (index: string, prefix?: unknown[], options?: FindOptions): AsyncIterable<unknown> =>
+    foundEntities(read, { type, index }, prefix, options)
+  return Object.assign(handle, { list, stream, find }) as unknown as EntityClient<unknown>
 }
 
 const PAGE = 1_000

@@ -37,6 +37,7 @@ export type {
   IndexPart,
   IndexPrefix,
   IndexTable,
+  InspectedIndex,
 } from './entity/indexes/types.ts'
 export type { Task, TaskDefinition, TaskOptions } from './entity/tasks/types.ts'
 export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'

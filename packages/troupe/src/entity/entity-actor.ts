@@ -18,6 +18,7 @@ import type { Environment } from './environment.ts'
 import { toFailure } from './failure.ts'
 import type { Run, Verdict } from './history/call-history.ts'
 import { type Arrival, Inbox } from './inbox.ts'
+import { writeEntries } from './indexes/write-entries.ts'
 import { inspect } from './inspection.ts'
 import {
   busy,
@@ -133,6 +134,10 @@ class EntityActor implements TaskHost {
         return false
       case 'Holds':
         this.#report(command.replyTo, (entity) => heldWork(entity, command.work))
+        return false
+      case 'Index':
+        if (this.environment.isInSetup) command.replyTo.tell(STARTING)
+        else this.#serveBeside(command.replyTo, (entity) => writeEntries(entity, command))
         return false
       case 'Repair':
         this.#replyBeside(command.replyTo, () => this.#repair(command.repair))

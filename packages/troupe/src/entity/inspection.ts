@@ -1,5 +1,7 @@
-import { VALUE_BYTES_MAX } from '../values.ts'
+import { encode, VALUE_BYTES_MAX } from '../values.ts'
 import type { DataSamples } from './data/samples.ts'
+import { toInspection } from './indexes/entries.ts'
+import type { InspectedIndex } from './indexes/types.ts'
 import type { StoredEntity } from './stored-entity.ts'
 import type { StoredTask } from './tasks/stored-task.ts'
 
@@ -13,6 +15,8 @@ export interface Inspection extends DataSamples {
   readonly state?: unknown
   /** The encoded size of the state. */
   readonly stateBytes: number
+  /** Its entry in each index. Left out without indexes or stored state. */
+  readonly indexes?: readonly InspectedIndex[] | undefined
   /** The first 50 reminders, earliest first. */
   readonly reminders: readonly PendingWork[]
   /** All scheduled reminders. */
@@ -63,12 +67,16 @@ export function inspect(entity: StoredEntity, waitingCalls: number, samples: Dat
   const sends = entity.outbox.all()
   const tasks = entity.tasks?.all() ?? []
   const { running } = entity
+  const entries = toInspection(entity.indexEntries)
+  const indexes = entries && encode(entries, 'indexes')
+  const shownBytes = stateBytes + Buffer.byteLength(indexes ?? '')
   return JSON.stringify({
     node: environment.name,
     isStored: entity.state !== undefined,
-    state: stateBytes <= 0.75 * VALUE_BYTES_MAX ? JSON.parse(state) : undefined,
+    state: shownBytes <= 0.75 * VALUE_BYTES_MAX ? JSON.parse(state) : undefined,
     stateBytes,
     ...samples,
+    indexes: indexes === undefined ? undefined : (JSON.parse(indexes) as InspectedIndex[]),
     reminders: entity.reminders
       .all()
       .sort((a, b) => a.dueAt - b.dueAt)

@@ -15,6 +15,13 @@ export type Command =
   | { readonly type: 'Release'; readonly keys: readonly string[] }
   /** From an operator. 0.2.0 does not reply. */
   | { readonly type: 'Repair'; readonly repair: Repair; readonly replyTo: ActorRef<Reply> }
+  /** Writes the entity's index entries. With `storesMigration` also its migrated state. 0.2.0 does not reply. */
+  | {
+      readonly type: 'Index'
+      readonly index: string
+      readonly storesMigration: boolean
+      readonly replyTo: ActorRef<Reply>
+    }
   /** From the entity to itself: the turn of its stored work has come. */
   | { readonly type: 'Work' }
   /** From the entity to itself: the turn of a task's commit has come. */

@@ -181,6 +181,18 @@ export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {
   return { ...json, state: JSON.stringify(json.state) }
 }
 
+/** The state of a record, parsed only once. Undefined if it needs `decodeRecord` and `decode`. */
+export function plainStateOf({ bytes }: Encoded): unknown {
+  try {
+    const text = decoder.decode(bytes)
+    if (text.includes('$type')) return undefined
+    const { troupe, state } = JSON.parse(text) as { troupe: number; state: unknown }
+    return troupe <= FORMAT_MAX ? state : undefined
+  } catch {
+    return undefined
+  }
+}
+
 export function toBytes(json: unknown): Uint8Array {
   return Buffer.from(JSON.stringify(json))
 }

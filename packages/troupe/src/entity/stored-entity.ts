@@ -17,6 +17,7 @@ import { eraseGarbage } from './data/eraser.ts'
 import type { Environment } from './environment.ts'
 import { toFailure } from './failure.ts'
 import { CallHistory } from './history/call-history.ts'
+import { entriesOf, type Entry, toWrite } from './indexes/entries.ts'
 import { type Command, type Reply, UNTIL_RELEASED } from './protocol.ts'
 import {
   DUE_TAG,
@@ -92,6 +93,7 @@ export class StoredEntity {
   isUntidy = false
   /** When the results from before a deletion expire. They are erased then, even if the entity has a state again. */
   #scrubAt = 0
+  #indexEntries: readonly Entry[] | undefined
   #reminders: Reminders | undefined
   #outbox: Outbox | undefined
   #attempts: Attempts | undefined
@@ -154,6 +156,15 @@ export class StoredEntity {
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
     if (record.outbox ?? record.sendRows) this.#outbox = new Outbox(record, now)
     if (record.running ?? record.suspects) this.#attempts = new Attempts(record, isReload, now)
+  }
+
+  /** Those of `state`. After a load they are computed when they are first needed. */
+  get indexEntries(): readonly Entry[] | undefined {
+    return (this.#indexEntries ??= entriesOf(this.owner.definition, this.state))
+  }
+
+  set indexEntries(entries: readonly Entry[] | undefined) {
+    this.#indexEntries = entries
   }
 
   get reminders(): Reminders {
@@ -533,6 +544,7 @@ export class StoredEntity {
       state: encodeRecord(record, version),
       forgetUpTo: history.forgetUpTo,
       tags: isPending && !hasDueIndex ? [...this.tags, DUE_TAG] : this.tags,
+      indexes: toWrite(this.indexEntries),
       dueAt: isPending && hasDueIndex ? dueAt : undefined,
       expiresAt: expiresAt < Infinity ? expiresAt : undefined,
       fence,

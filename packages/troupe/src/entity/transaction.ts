@@ -10,6 +10,7 @@ import { DataDraft } from './data/data-draft.ts'
 import { EntityData } from './data/entity-data.ts'
 import { ERA_LENGTH } from './data/layout.ts'
 import type { Collection, StreamEntry, StreamOptions } from './data/types.ts'
+import { checkedEntries } from './indexes/entries.ts'
 import {
   type Call,
   type CallKey,
@@ -295,6 +296,7 @@ export class Transaction implements Self<unknown> {
     const { definition, environment } = entity.owner
     const keepsTags = state === entity.state || (entity.state !== undefined && !definition.tags)
     const tags = state === undefined ? [] : keepsTags ? entity.tags : entity.tagsOf(this.state)
+    const entries = state === entity.state ? entity.indexEntries : checkedEntries(definition, state)
     if (schedules && !clears && entity.reminders.isRead) {
       let { count } = entity.reminders
       for (const [id, reminder] of this.#reminders ?? [])
@@ -313,6 +315,7 @@ export class Transaction implements Self<unknown> {
     entity.state = state
     entity.unmigrated = undefined
     entity.tags = tags
+    entity.indexEntries = entries
     if (this.#isDeleted) entity.deleted()
     if (this.#isDeleted) entity.data?.clear()
     if (this.#rows?.hasChanges)

@@ -1,4 +1,5 @@
 import { durationMs } from '../duration.ts'
+import { findPath } from '../entity/indexes/find-client.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, type Transport } from '../handles.ts'
 import { decode, encode } from '../values.ts'
@@ -86,7 +87,9 @@ export class GatewayClient implements Transport {
     return this.request(`entities/${encodeURIComponent(type)}?${query.toString()}`)
   }
 
-  readonly page: Transport['page'] = ({ type, id, name, after, before, last, era }) => {
+  readonly page: Transport['page'] = (request) => {
+    if (request.kind === 'Find') return this.request(findPath(request))
+    const { type, id, name, after, before, last, era } = request
     const path = pathWithId(['streams', type], id, name)
     const query = new URLSearchParams()
     for (const [option, value] of Object.entries({ after, before, last, era }))

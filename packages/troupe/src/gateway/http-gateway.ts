@@ -5,6 +5,7 @@ import { createHash, randomUUID, timingSafeEqual } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { HttpListener } from '../app.ts'
 import { type Attempt, checkDeadline } from '../attempt.ts'
+import { findRequestOf } from '../entity/indexes/http-route.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
@@ -117,6 +118,7 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
     const stream = { type, id: idOf(c.req, true), name, era: c.req.query('era') }
     return reply(c, await backend.page({ kind: 'Stream', ...stream, after, before, last }))
   })
+  routes.get('/find/:type', async (c) => reply(c, await backend.page(findRequestOf(c))))
   routes.get('/entities/:type/:id', async (c) =>
     reply(c, await backend.inspect(c.req.param('type'), idOf(c.req, false))),
   )
@@ -277,6 +279,7 @@ function badRequest(message: string): TroupeError {
 const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   BAD_REQUEST: 400,
   INVALID_ARGUMENTS: 400,
+  INVALID_CURSOR: 400,
   INVALID_ENTITY_ID: 400,
   INVALID_KEY: 400,
   INVALID_SETTING: 400,
@@ -285,9 +288,11 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   FORBIDDEN: 403,
   NOT_FOUND: 404,
   UNKNOWN_ENTITY: 404,
+  UNKNOWN_INDEX: 404,
   UNKNOWN_METHOD: 404,
   UNKNOWN_STREAM: 404,
   IDEMPOTENCY_KEY_REUSED: 409,
+  INDEX_INCOMPLETE: 409,
   REPAIR_REFUSED: 409,
   STREAM_RESET: 410,
   STREAM_TRIMMED: 410,

@@ -95,6 +95,12 @@ export class Monitor {
             })),
         }
       }),
+      indexes: Array.from(this.#node.filler.indexes.values(), ({ type, name, problem }) => ({
+        type,
+        name,
+        isComplete: problem === undefined,
+        problem,
+      })),
       reminderFailures: metrics.reminderFailures,
       sendFailures: metrics.sendFailures,
       deadLetters: Array.from(system.deadLetters.counts, ([reason, count]) => ({

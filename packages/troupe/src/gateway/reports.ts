@@ -31,9 +31,19 @@ export interface NodeReport {
   readonly storeProblem: string | undefined
   readonly members: readonly MemberReport[]
   readonly types: readonly TypeReport[]
+  /** Missing on release 0.2.0. */
+  readonly indexes?: readonly IndexReport[]
   readonly reminderFailures: number
   readonly sendFailures: number
   readonly deadLetters: readonly DeadLetterReport[]
+}
+
+export interface IndexReport {
+  readonly type: string
+  readonly name: string
+  readonly isComplete: boolean
+  /** Why it is not, with the ids of the first entities that cannot be indexed. */
+  readonly problem?: string | undefined
 }
 
 export interface MemberReport {

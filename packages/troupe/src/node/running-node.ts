@@ -18,6 +18,8 @@ import { RowCache } from '../entity/data/row-cache.ts'
 import { readStreamPage } from '../entity/data/stream-reader.ts'
 import { entityType } from '../entity/entity-actor.ts'
 import type { Environment } from '../entity/environment.ts'
+import { readFindPage } from '../entity/indexes/find-reader.ts'
+import { IndexFiller } from '../entity/indexes/index-filler.ts'
 import type { Inspection } from '../entity/inspection.ts'
 import type { Command, Reply } from '../entity/protocol.ts'
 import { toError } from '../entity/failure.ts'
@@ -81,6 +83,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly timers: Timers
   readonly metrics: AppMetrics
   readonly workGauges: WorkGauges
+  readonly filler: IndexFiller
   readonly caller: Caller
   readonly guard: CrashGuard
   readonly deps: Record<string, unknown> = {}
@@ -127,12 +130,14 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.caller = new Caller(system, this.timers, this.metrics)
     this.guard = guard ?? NO_GUARD
     this.workGauges = new WorkGauges(this)
+    this.filler = new IndexFiller(this, Object.values(app.entities))
   }
 
   /** Ends the setup: from now on the node takes its share of the shards. */
   open(): void {
     this.caller.isInSetup = false
     if (this.caller.types.size > 0) new Scheduler(this).start()
+    this.filler.start()
     ClusterSharding.get(this.system).endStandby()
   }
 
@@ -187,6 +192,8 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 
   async page(request: PageRequest): Promise<unknown> {
+    if (request.kind === 'Find')
+      return await readFindPage(this, this.filler, request).catch(readFailed)
     const { definition } = this.caller.type(request.type)
     const type = definition.name
     this.caller.ref(type, request.id)
@@ -269,10 +276,12 @@ export class RunningNode implements AppNode, Environment, Transport {
 }
 
 function checkStore({ entities }: App, store: PersistenceStore): void {
-  if (store.rows !== undefined && store.peek !== undefined) return
+  const lacking = (['rows', 'peek', 'stateIndexes'] as const).find((name) => !store[name])
+  if (lacking === undefined) return
   for (const entry of Object.values(entities)) {
     if (!(entry instanceof Definition) || entry.rowFeatures.length === 0) continue
-    const message = `entity ${entry.name} declares ${entry.rowFeatures.join(', ')}, and the store ${store.name} has no \`${store.rows ? 'peek' : 'rows'}\`; implement it, or use a built-in store`
+    if (lacking === 'stateIndexes' && entry.indexes.size === 0) continue
+    const message = `entity ${entry.name} declares ${entry.rowFeatures.join(', ')}, and the store ${store.name} has no \`${lacking}\`; implement it, or use a built-in store`
     throw new TroupeError('START_FAILED', message)
   }
 }

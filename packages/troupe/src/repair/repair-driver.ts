@@ -85,7 +85,7 @@ async function setAside(entity: StoredEntity, { action }: Repair): Promise<Reply
   return undefined
 }
 
-type Change = Pick<Write, 'state' | 'tags' | 'dueAt' | 'expiresAt' | 'rows' | 'removes'>
+type Change = Pick<Write, 'state' | 'tags' | 'indexes' | 'dueAt' | 'expiresAt' | 'rows' | 'removes'>
 
 function erasure(stored: Peeked, repair: Repair & { action: 'Purge' }): Change | undefined {
   const isSame = stored.revision > 0 && stored.generation === repair.generation
@@ -95,7 +95,7 @@ function erasure(stored: Peeked, repair: Repair & { action: 'Purge' }): Change |
 async function edit(
   owner: Owner,
   id: string,
-  { state, tags }: Peeked,
+  { state, tags, indexes }: Peeked,
   { action, workId }: Repair & { action: 'Retry' | 'Drop' },
 ): Promise<Change | undefined> {
   if (state === undefined) return undefined
@@ -128,6 +128,7 @@ async function edit(
   return {
     state: encodeRecord(record, state.version),
     tags: isPending && !hasDueIndex ? [...ownTags, DUE_TAG] : ownTags,
+    indexes,
     dueAt: isPending && hasDueIndex ? dueAt : undefined,
     expiresAt: (hasReceipts || record.data !== undefined) && persistence.hasRows ? now : undefined,
     rows: rows.length > 0 ? rows : undefined,

@@ -47,7 +47,7 @@ export class TestStore {
     }
     const due = store.due?.bind(store)
     const peek = store.peek?.bind(store)
-    const { rows } = store
+    const { rows, stateIndexes: indexes } = store
     return withMethods(store, {
       close: async () => {},
       load: (...args) => remote(() => read(() => store.load(...args))),
@@ -56,6 +56,15 @@ export class TestStore {
       ids: (query) => read(() => store.ids(query)),
       ...(due && { due: (query) => read(() => due(query)) }),
       ...(peek && { peek: (id) => remote(() => read(() => peek(id))) }),
+      ...(indexes && {
+        stateIndexes: {
+          find: (range) => remote(() => read(() => indexes.find(range))),
+          rounds: () => read(() => indexes.rounds()),
+          begin: (index) => remote(() => read(() => indexes.begin(index))),
+          missing: (...args) => remote(() => read(() => indexes.missing(...args))),
+          finish: (...args) => remote(() => read(() => indexes.finish(...args))),
+        },
+      }),
       ...(rows && {
         rows: {
           get: (id, keys) => remote(() => read(() => rows.get(id, keys))),

@@ -36,3 +36,13 @@ export interface Found<State> {
   /** Pass it as `after` to continue from here. */
   readonly cursor: string
 }
+
+/** An entity's entry in one index. */
+export interface InspectedIndex {
+  /** The name of the index. */
+  readonly name: string
+  /** What the index function returns; undefined for no entry. */
+  readonly parts?: readonly IndexPart[] | undefined
+  /** Why the index function fails for this state. */
+  readonly error?: string | undefined
+}

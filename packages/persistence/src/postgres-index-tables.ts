@@ -1,0 +1,183 @@
+/**
+ * An entity's index entries travel in its `tags`: after `ENTRIES_MARK`, each as `NAME` or `NAME KEY`. So a write
+ * that keeps them takes the fast path, and a write of release 0.2.0 replaces them and fires the trigger.
+ */
+import { postgresFunction } from '@troupe/actor/spi'
+import { ENTRIES_MARK, type IndexEntry } from './indexes.ts'
+import { CHANGE_TAGS } from './postgres-tags.ts'
+
+export function packTags(
+  tags: readonly string[],
+  indexes: readonly IndexEntry[] | undefined,
+): readonly string[] {
+  if (indexes === undefined || indexes.length === 0) return tags
+  const entries = indexes.map(({ index, key }) => (key === undefined ? index : `${index} ${key}`))
+  return [...tags, ENTRIES_MARK, ...entries]
+}
+
+export function unpackTags(packed: readonly string[]): {
+  readonly tags: readonly string[]
+  readonly indexes?: readonly IndexEntry[]
+} {
+  const mark = packed.indexOf(ENTRIES_MARK)
+  if (mark < 0) return { tags: packed }
+  const indexes = packed.slice(mark + 1).map((entry) => {
+    const [index = '', key] = entry.split(' ')
+    return key === undefined ? { index } : { index, key }
+  })
+  return { tags: packed.slice(0, mark), indexes }
+}
+
+const MARK = `E'\\x01indexes'`
+
+/** The round with the name '' belongs to no index. Each `begin` changes it. */
+const TABLES = `
+    create table SCHEMA.entity_index_entries (
+      name text collate "C" not null, place bytea not null, id text collate "C" not null, primary key (name, place)
+    );
+    create table SCHEMA.entity_index_rounds (
+      name text collate "C" primary key, round uuid not null default gen_random_uuid(),
+      is_complete boolean not null default false, problem text
+    );
+    insert into SCHEMA.entity_index_rounds (name) values ('')`
+
+const lists = (entries: string, name: string): string =>
+  `exists (select from unnest(${entries}) as listed where split_part(listed, ' ', 1) = ${name})`
+
+const placeOf = (id: string): string =>
+  `decode(split_part(entry, ' ', 2), 'hex') || convert_to(${id}, 'UTF8')`
+
+/**
+ * The `delete` of rounds locks their table until the commit, even if it finds nothing, and `begin_index` waits for
+ * that lock. Above READ COMMITTED it could miss a new round; the lock on the round '' then fails the write.
+ */
+const TRIGGER_FUNCTIONS = `
+    create or replace function SCHEMA.reindex_tags() returns trigger language plpgsql
+    security definer set search_path = pg_catalog, pg_temp
+    set enable_seqscan = off set jit = off set plan_cache_mode = force_generic_plan as $function$
+    declare
+      old_tags text[] := case when old.is_kept then old.tags else '{}' end;
+      new_tags text[] := case when new.is_kept then new.tags else '{}' end;
+      old_entries text[] := '{}';
+      new_entries text[] := '{}';
+      entity_type text := split_part(new.id, '|', 1);
+      mark int;
+      entry text;
+    begin
+      if old.id = new.id and old_tags = new_tags then
+        return null;
+      end if;
+      mark := array_position(old_tags, ${MARK});
+      if mark is not null then
+        old_entries := old_tags[mark + 1:];
+        old_tags := old_tags[:mark - 1];
+      end if;
+      mark := array_position(new_tags, ${MARK});
+      if mark is not null then
+        new_entries := new_tags[mark + 1:];
+        new_tags := new_tags[:mark - 1];
+      end if;
+      if (old.id = new.id and old_tags = new_tags) is not true then
+      ${CHANGE_TAGS};
+      end if;
+      foreach entry in array old_entries loop
+        continue when strpos(entry, ' ') = 0 or (old.id = new.id and entry = any(new_entries));
+        delete from SCHEMA.entity_index_entries
+          where name = split_part(entry, ' ', 1) and place = ${placeOf('old.id')};
+      end loop;
+      foreach entry in array new_entries loop
+        continue when strpos(entry, ' ') = 0 or (old.id = new.id and entry = any(old_entries));
+        insert into SCHEMA.entity_index_entries values (split_part(entry, ' ', 1), ${placeOf('new.id')}, new.id)
+          on conflict do nothing;
+      end loop;
+      if entity_type = any(new_tags) then
+        delete from SCHEMA.entity_index_rounds
+        where name > entity_type || '|' and name < entity_type || '}' and not ${lists('new_entries', 'name')}
+          and ((old.id = new.id and entity_type = any(old_tags)) is not true or ${lists('old_entries', 'name')});
+        if current_setting('transaction_isolation') <> 'read committed' then
+          perform from SCHEMA.entity_index_rounds where name = '' for share;
+        end if;
+      end if;
+      return null;
+    end $function$;
+    create function SCHEMA.clear_index_entries() returns trigger language plpgsql
+    security definer set search_path = pg_catalog, pg_temp as $function$
+    begin
+      delete from SCHEMA.entity_index_entries;
+      return null;
+    end $function$;
+    revoke execute on function SCHEMA.clear_index_entries from public;
+    create trigger clear_index_entries after truncate on SCHEMA.entities
+      execute function SCHEMA.clear_index_entries()`
+
+const BEGIN = postgresFunction(
+  'begin_index',
+  'index_name text',
+  'is_new boolean',
+  `if not exists (select from SCHEMA.entity_index_rounds where name = index_name) then
+        lock table SCHEMA.entity_index_rounds in share row exclusive mode;
+        update SCHEMA.entity_index_rounds set round = default where name = '';
+        insert into SCHEMA.entity_index_rounds (name) values (index_name) on conflict do nothing;
+      end if`,
+)
+
+const FINISH = postgresFunction(
+  'finish_index',
+  'index_name text, expected text, found_problem text',
+  'is_done boolean',
+  `update SCHEMA.entity_index_rounds set is_complete = found_problem is null, problem = found_problem
+        where name = index_name and round::text = expected and not is_complete`,
+)
+
+/** The upper bound is applied to the page, so that the scan has one start and a bounded length. */
+const MISSING = postgresFunction(
+  'read_index_gaps',
+  'index_name text, entity_type text, after_id text, page bigint',
+  'ids text[], last_id text, examined bigint',
+  `return query select
+          array_agg(id order by id) filter (where is_kept and entity_type = any(tags)
+            and not ${lists(`tags[array_position(tags, ${MARK}) + 1:]`, 'index_name')}),
+          max(id), count(*)
+        from (
+          select id, is_kept, tags from SCHEMA.entities
+          where id >= greatest(after_id collate "C", entity_type || '|') and id <> after_id order by id limit page
+        ) as following where id < entity_type || '}'`,
+)
+
+/** One statement, and so one snapshot. No row: incomplete. One row of nulls: complete and empty. */
+const findEntries = (order: string): string => `return query
+          select hit.id, encode(hit.place, 'hex'), encode(hit.state, 'base64'), hit.version
+          from SCHEMA.entity_index_rounds r left join (
+            select i.id, i.place, e.state, e.version,
+              sum(octet_length(e.state)) over (order by i.place ${order} rows unbounded preceding) as bytes
+            from (
+              select id, place from SCHEMA.entity_index_entries
+              where name = index_name and place >= from_place and place < to_place order by place ${order} limit page
+            ) as i, lateral (select state, version from SCHEMA.entities where id = i.id limit 1) as e
+          ) as hit on hit.bytes - octet_length(hit.state) < bytes_max
+          where r.name = index_name and r.is_complete`
+
+const FIND = postgresFunction(
+  'read_index',
+  'index_name text, from_place bytea, to_place bytea, page bigint, bytes_max bigint, is_reverse boolean',
+  'id text, place text, state text, version int',
+  `if is_reverse then
+        ${findEntries('desc')};
+      else
+        ${findEntries('asc')};
+      end if`,
+)
+
+export const INDEX_TABLES: Readonly<Record<string, readonly string[]>> = {
+  entity_index_entries: ['select'],
+  entity_index_rounds: ['select', 'insert', 'update'],
+}
+
+export const INDEX_MIGRATION: string = [
+  TABLES,
+  TRIGGER_FUNCTIONS,
+  BEGIN,
+  FINISH,
+  MISSING,
+  FIND,
+].join(';\n    ')

@@ -1,0 +1,95 @@
+import type { PostgresDatabase } from '@troupe/actor/spi'
+import {
+  checkIndexName,
+  checkIndexRange,
+  type IndexHit,
+  type IndexRange,
+  type IndexRound,
+  type IndexStore,
+  type MissingPage,
+  typeOf,
+} from './indexes.ts'
+
+/** The indexes of a PostgreSQL schema. */
+export class PostgresIndexes implements IndexStore {
+  readonly #database: PostgresDatabase
+
+  constructor(database: PostgresDatabase) {
+    this.#database = database
+  }
+
+  async find(range: IndexRange): Promise<readonly IndexHit[] | undefined> {
+    checkIndexRange(range)
+    const { index, from, to, limit, bytesMax, reverse } = range
+    const rows = await this.#database.call<FoundRow>('read_index', [
+      index,
+      Buffer.from(from, 'hex'),
+      Buffer.from(to, 'hex'),
+      limit,
+      Math.min(Math.max(Math.ceil(bytesMax), 1), Number.MAX_SAFE_INTEGER),
+      reverse,
+    ])
+    if (rows.length === 0) return undefined
+    const hits: IndexHit[] = []
+    for (const { id, place, state, version } of rows)
+      if (id !== null)
+        hits.push({ id, position: place, bytes: Buffer.from(state, 'base64'), version })
+    // SQL does not promise that a join keeps the order.
+    return hits.sort((a, b) => (a.position < b.position === reverse ? 1 : -1))
+  }
+
+  async rounds(): Promise<readonly IndexRound[]> {
+    const rows = await this.#database.query<RoundRow>(
+      "select name, round::text, is_complete, problem from SCHEMA.entity_index_rounds where name > '' order by name",
+    )
+    return rows.map(({ name, round, is_complete: isComplete, problem }) => ({
+      index: name,
+      round,
+      isComplete,
+      problem: problem ?? undefined,
+    }))
+  }
+
+  async begin(index: string): Promise<void> {
+    checkIndexName(index)
+    // Writes queue behind a `begin` that waits, so it waits briefly. The caller then finds no round.
+    await this.#database.call('begin_index', [index], BEGIN_MS).catch((error: unknown) => {
+      if ((error as { readonly code?: string }).code !== '55P03') throw error
+    })
+  }
+
+  async missing(index: string, after: string, limit: number): Promise<MissingPage> {
+    checkIndexName(index)
+    const values = [index, typeOf(index), after, limit]
+    const [row] = await this.#database.call<GapsRow>('read_index_gaps', values)
+    const { ids, last_id: last, examined } = row as GapsRow
+    return { ids: ids ?? [], next: Number(examined) < limit ? undefined : last }
+  }
+
+  async finish(index: string, round: string, problem?: string): Promise<void> {
+    checkIndexName(index)
+    await this.#database.call('finish_index', [index, round, problem ?? null])
+  }
+}
+
+interface FoundRow {
+  readonly id: string | null
+  readonly place: string
+  readonly state: string
+  readonly version: number
+}
+
+interface RoundRow {
+  readonly name: string
+  readonly round: string
+  readonly is_complete: boolean
+  readonly problem: string | null
+}
+
+interface GapsRow {
+  readonly ids: readonly string[] | null
+  readonly last_id: string
+  readonly examined: string
+}
+
+const BEGIN_MS = 200

@@ -1,0 +1,76 @@
+import type { MissingPage } from '@troupe/persistence'
+import { unqualified } from '../record.ts'
+
+export type FillStep =
+  | { readonly type: 'Scan'; readonly after: string }
+  | { readonly type: 'Visit'; readonly ids: readonly string[] }
+  /** Without a problem the index is complete. */
+  | { readonly type: 'Finish'; readonly problem: string | undefined }
+  | { readonly type: 'Wait' }
+
+/**
+ * Decides the steps of one round of a fill. The round may be completed once every entity was either not missing
+ * when it was scanned, or has confirmed a write since. The scan pauses while too many entities fail.
+ */
+export class Fill {
+  readonly round: string
+  /** Undefined after the last page. */
+  #after: string | undefined = ''
+  #toVisit: readonly string[] = []
+  /** Why the last visit failed, by id. */
+  readonly #failed = new Map<string, string>()
+  #isReported = false
+  #retries = 0
+  #retryAt = 0
+
+  constructor(round: string) {
+    this.round = round
+  }
+
+  /** Repeats a step until its result is reported. */
+  next(now: number): FillStep {
+    if (this.#isReported && now >= this.#retryAt) {
+      this.#isReported = false
+      this.#toVisit = [...this.#failed.keys()]
+    }
+    if (this.#toVisit.length > 0) return { type: 'Visit', ids: this.#toVisit }
+    if (this.#after !== undefined && this.#failed.size < FAILED_MAX)
+      return { type: 'Scan', after: this.#after }
+    return this.#isReported ? { type: 'Wait' } : { type: 'Finish', problem: this.#problem }
+  }
+
+  scanned({ ids, next }: MissingPage): void {
+    this.#toVisit = ids
+    this.#after = next
+  }
+
+  /** `failures`: the reason for each entity that has not confirmed a write. */
+  visited(failures: ReadonlyMap<string, string>): void {
+    for (const id of this.#toVisit) this.#failed.delete(id)
+    for (const [id, reason] of failures) this.#failed.set(id, reason.slice(0, REASON_LENGTH_MAX))
+    this.#toVisit = []
+  }
+
+  finished(now: number): void {
+    this.#isReported = true
+    this.#retryAt = now + Math.min(1_000 * 2 ** this.#retries++, RETRY_MS_MAX)
+  }
+
+  get #problem(): string | undefined {
+    const { size } = this.#failed
+    if (size === 0) return undefined
+    const shown = [...this.#failed].slice(0, SHOWN)
+    const list = shown.map(([id, why]) => `${JSON.stringify(unqualified(id).id)}: ${escaped(why)}`)
+    const count = `${this.#after === undefined ? '' : 'at least '}${size} ${size === 1 ? 'entity' : 'entities'}`
+    return `${count} cannot be indexed; fix the code, or change or purge them. ${list.join('. ')}`
+  }
+}
+
+function escaped(text: string): string {
+  return text.replaceAll(/[\p{Cc}\p{Cs}]/gu, '\uFFFD')
+}
+
+const FAILED_MAX = 1_000
+const SHOWN = 10
+const REASON_LENGTH_MAX = 300
+const RETRY_MS_MAX = 30_000

@@ -1,0 +1,85 @@
+/** Serves one page of `find` from the store. */
+import type { IndexHit, IndexStore } from '@troupe/persistence'
+import type { Definition } from '../../entity.ts'
+import { TroupeError } from '../../errors.ts'
+import { decode } from '../../values.ts'
+import type { Environment } from '../environment.ts'
+import { plainStateOf, unqualified } from '../record.ts'
+import { readable } from '../stored-entity.ts'
+import { upgraderOf } from '../upgrade.ts'
+import { Cursors } from './cursor.ts'
+import { entriesOf, storedName } from './entries.ts'
+import { boundsOf, type FindPage, type FindRequest } from './find-client.ts'
+import type { IndexFiller, IndexState } from './index-filler.ts'
+import type { Found } from './types.ts'
+
+export async function readFindPage(
+  environment: Environment,
+  filler: IndexFiller,
+  request: FindRequest,
+): Promise<FindPage> {
+  const { definition } = environment.caller.type(request.type)
+  definition.checkIndex(request.index)
+  const { reverse = false, after } = request
+  let { prefix, from, to } = boundsOf(request)
+  const cursors = new Cursors(definition.name, request.index, prefix, reverse)
+  if (after !== undefined) {
+    const position = cursors.positionOf(after)
+    if (reverse) to = position < to ? position : to
+    else from = position < from ? from : `${position}00`
+  }
+  const limit = Math.min(request.limit ?? PAGE, PAGE)
+  if (limit === 0) return { found: [], hasMore: false }
+  const index = storedName(definition, request.index)
+  const known = filler.indexes.get(index) as IndexState
+  const store = environment.persistence.indexes as IndexStore
+  const range = { index, from, to, reverse, limit, bytesMax: PAGE_BYTES }
+  for (let attempt = 1; ; attempt++) {
+    const hits = await store.find(range)
+    const found: Found<unknown>[] = []
+    const stale: string[] = []
+    let bytes = 0
+    for (const hit of hits ?? []) {
+      let state = hit.version === definition.version ? plainStateOf(hit) : undefined
+      let size = hit.bytes.length
+      if (state === undefined) {
+        const encoded = await currentState(environment, definition, hit)
+        if (hit.version !== definition.version && !agrees(definition, index, hit, encoded))
+          stale.push(hit.id)
+        state = decode(encoded)
+        size = Math.max(size, encoded.length)
+      }
+      found.push({ id: unqualified(hit.id).id, state, cursor: cursors.of(hit.position) })
+      if ((bytes += size) >= PAGE_BYTES) break
+    }
+    if (hits !== undefined && stale.length === 0)
+      return { found, hasMore: found.length === limit || bytes >= PAGE_BYTES }
+    // `migrate` gives these another state each time, so the entities store one of them.
+    await Promise.all(stale.map((id) => filler.visit(index, id, true)))
+    if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
+    const problem = hits ? 'migrate is not deterministic; try again' : known.problem
+    throw new TroupeError(
+      'INDEX_INCOMPLETE',
+      `index ${request.index} of ${definition.name} is not complete: ${problem ?? 'a release without it is writing; finish the deploy'}`,
+    )
+  }
+}
+
+/** Encoded, and in the declared version. */
+async function currentState(
+  { guard }: Environment,
+  definition: Definition,
+  hit: IndexHit,
+): Promise<string> {
+  const upgrader = await upgraderOf(guard, definition, { ...hit, revision: 0 }, hit.id)
+  return readable(hit.id, upgrader).state as string
+}
+
+function agrees(definition: Definition, index: string, hit: IndexHit, state: string): boolean {
+  const key = entriesOf(definition, state)?.find((entry) => entry.index === index)?.key
+  return key !== undefined && hit.position.startsWith(key)
+}
+
+const PAGE = 250
+const PAGE_BYTES = 1024 * 1024
+const ATTEMPTS_MAX = 3
