@@ -66,11 +66,6 @@ export class Tasks {
     return lane
   }
 
-  /** Whether this attempt may commit. */
-  isActive(task: StoredTask): boolean {
-    return this.lanes.get(task.name)?.active.get(reminderId(task)) === task
-  }
-
   /** Stores a run in place of the one with its name and key. */
   put(task: StoredTask): void {
     this.lane(task.name).set(reminderId(task), task)

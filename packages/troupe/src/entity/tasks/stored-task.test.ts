@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest'
+import { UserError } from '../../errors.ts'
+import { type Failure, toError, toFailure } from '../failure.ts'
+import { HOUR, MINUTE, START } from '../machines.test-support.ts'
+import { begun, blamed, crashed, failed, isExhausted, type StoredTask } from './stored-task.ts'
+
+const TASK: StoredTask = { name: 'a', key: '', callId: 'id', at: START, dueAt: START }
+
+it.each([
+  ['at once', 0, [0, 0, 10, 50, 250, 1_250, 6_250, 21_600]],
+  ['after a minute', MINUTE, [0, 0, 10, 10, 10, 10, 10, 10]],
+  ['after an hour', HOUR, [0, 0, 0, 0, 0, 0, 0, 0]],
+])('postpones a run whose node keeps ending %s, and uses no attempt', (_, livedMs, seconds) => {
+  let [task, now] = [TASK, START]
+  const pauses = seconds.map(() => {
+    const running = begun(task, 1, 'node', now)
+    now += livedMs
+    task = crashed(running, now, { now, jitter: 0 })
+    const pauseMs = Math.max(task.dueAt - now, 0)
+    now += pauseMs
+    return pauseMs / 1e3
+  })
+  expect(pauses).toEqual(seconds)
+  expect([task.attempt, isExhausted(task, 1)]).toEqual([8, false])
+})
+
+it('counts a report of the crash guard as a failure, with a long pause unless it was the last', () => {
+  const blame = { reason: 'ended node a', at: START }
+  const moment = { now: START, jitter: 0 }
+  const first = blamed(TASK, 2, blame, moment)
+  expect(first).toMatchObject({ spent: 1, dueAt: START + 250_000 })
+  expect(blamed(first, 2, blame, moment)).toMatchObject({ spent: 2, dueAt: START })
+})
+
+it('keeps the code of a large error, and the error of run when failed throws', () => {
+  const moment = { now: START, jitter: 0 }
+  const large = toFailure(new UserError('BIG', 'too big', 'x'.repeat(500_000)))
+  const task = failed(failed(TASK, 1, large, moment), 1, toFailure(new Error('bug')), moment)
+  expect(JSON.stringify(task).length).toBeLessThan(1_000)
+  expect(task).toMatchObject({ failures: 2, spent: 1, lastError: 'bug' })
+  expect(toError(task.error as Failure)).toMatchObject({ code: 'BIG', message: 'too big' })
+})

@@ -1,0 +1,19 @@
+import { expect, it } from 'vitest'
+import { TaskSlots } from './task-slots.ts'
+
+it('bounds the bytes of states, but always admits one', () => {
+  const slots = new TaskSlots(10, 100)
+  const take = (bytes: number) => slots.tryReserve() && slots.take(bytes, 0)
+  const free = take(150)
+  expect(take(1)).toBeUndefined()
+  if (free) free(0)
+  expect([take(60), take(40), take(1)].map(Boolean)).toEqual([true, true, false])
+})
+
+it('spaces the returns of entities at the rate at which slots become free, up to five minutes', () => {
+  const slots = new TaskSlots(10, 100)
+  const book = (now: number) => slots.book({ now, jitter: 0 }) - now
+  expect([book(0), book(0), book(0)]).toEqual([1_100, 1_200, 1_300])
+  // No slot has changed hands for 20 minutes.
+  expect([book(1_200_000), book(1_200_000), book(1_200_000)]).toEqual([121_000, 241_000, 300_000])
+})

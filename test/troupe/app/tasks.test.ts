@@ -1,0 +1,479 @@
+import { defineApp, entity, type Self, type Task, UserError } from 'troupe'
+import { memoryStore } from 'troupe/persistence'
+import { testApp, type TestApp, type TestAppOptions } from 'troupe/test'
+import { beforeEach, describe, expect, it } from 'vitest'
+import { MetricSources } from '@troupe/actor/spi'
+import { withMethods } from '../../../packages/troupe/src/coordination/open-store.ts'
+import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
+import type { RawRecord, WorkPage } from '../../../packages/troupe/src/repair/reports.ts'
+import { all, until } from './conformance/backend.ts'
+import { complaints, range, sleep, watchedStore } from './watched-store.ts'
+
+type Options = {
+  attempts?: number
+  timeout?: number
+  concurrency?: number
+  failed?: (self: Self<number[]>, error: Error, key: string) => unknown
+}
+
+let nodes: RunningNode[] = []
+/** Every attempt that has run. */
+let started: Task<number[]>[] = []
+beforeEach(() => {
+  nodes = []
+  started = []
+})
+
+const forEver = () => new Promise(() => {})
+const codeOf = (promise: Promise<unknown>) =>
+  promise.then(
+    () => 'resolved',
+    ({ code }) => code,
+  )
+const push = (n: number) => (self: Self<number[]>) => self.state.push(n)
+
+function jobOf(run: (task: Task<number[]>) => unknown, options: Options = {}) {
+  return entity('job', {
+    state: [] as number[],
+    streams: { log: 0 },
+    methods: {
+      start(self, count = 1, name: 'main' | 'other' = 'main', first = 0) {
+        for (const i of range(count)) self.start(name, { key: `${first + i}` })
+      },
+      cancel: (self) => self.cancelTask('main', { key: '0' }),
+      push: (self, n: number) => self.state.push(n),
+      wait: (_, ms: number) => sleep(ms),
+      get: (self) => self.state,
+      expire: (self, ms: number) => self.remind('expire', ms),
+    },
+    reminders: { expire: (self) => self.cancelTask('main', { key: '0' }) },
+    tasks: {
+      main: { ...options, run: (task) => (started.push(task), run(task)) },
+      other: { run: (task) => task.commit(push(-1)) },
+    },
+  })
+}
+
+function start(job: ReturnType<typeof jobOf>, options: TestAppOptions = {}) {
+  const setup = (node: unknown) => void nodes.push(node as RunningNode)
+  return testApp(defineApp({ name: 'jobs', entities: { job }, setup }), { nodes: 1, ...options })
+}
+
+/** An entity whose task hangs, so that the test can act in its name. */
+async function running(options?: TestAppOptions, taskOptions?: Options) {
+  const t = await start(jobOf(forEver, taskOptions), options)
+  await t.client.job('a').start()
+  await until(t, () => started.length === 1)
+  return Object.assign(t, { a: t.client.job('a'), task: started[0]! })
+}
+
+async function ownerOf(t: Awaited<ReturnType<typeof start>>) {
+  const { node } = await t.inspect('job', 'a')
+  return t.nodes.find(({ name }) => name === node)!
+}
+
+function toolsOf(t: Pick<TestApp, 'run'>) {
+  const node = nodes.at(-1)!
+  const list = async (isFailing = false) =>
+    ((await t.run(node.repair({ action: 'List', query: { isFailing } }))) as WorkPage).work
+  return {
+    list,
+    change: async (action: 'Retry' | 'Drop') => t.run(node.repair({ action, ...(await list())[0]! })),
+    async purge() {
+      const id = { type: 'job', id: 'a' }
+      const { generation } = (await t.run(node.repair({ action: 'Record', ...id }))) as RawRecord
+      await t.run(node.repair({ action: 'Purge', ...id, generation }))
+    },
+    async metrics() {
+      await t.run(node.workGauges.refresh())
+      const values: Record<string, unknown> = {}
+      MetricSources.get(node.system).follow(({ figures, counts, labels }) => {
+        if (labels?.['task'] === 'other') return
+        for (const [name, , read] of figures) values[name.replace('app_', '')] = read(counts())
+      })()
+      return values
+    },
+  }
+}
+
+describe('a run', () => {
+  it('begins when its start is durable, in the same write and without the poll', async () => {
+    const { store, counts } = watchedStore(() => sleep(500))
+    await using t = await start(jobOf(forEver), { store })
+    const call = t.client.job('a').start()
+    await t.clock.advance(400)
+    expect(started).toHaveLength(0)
+    await call
+    await t.clock.advance(1)
+    expect([started.length, counts.writes]).toEqual([1, 1])
+  })
+
+  it('lasts for hours without passivation, wakes or alerts', async () => {
+    const { store, counts } = watchedStore()
+    const { logger, phrases } = complaints()
+    await using t = await running({ store, logger, sharding: { passivateAfterMs: 5_000 } })
+    const { list, metrics } = toolsOf(t)
+    let listed = 0
+    store.due = ((due) => (query) => due(query).then((page) => ((listed += page.length), page)))(
+      store.due!,
+    )
+    await t.clock.advance('65m')
+    expect([started.length, t.task.signal.aborted, counts.loads]).toEqual([1, false, 1])
+    expect(counts.writes).toBeLessThan(65 * 6)
+    expect(listed).toBe(0)
+    expect(await list()).toMatchObject([{ kind: 'task', name: 'main', status: 'running' }])
+    expect(await metrics()).toMatchObject({
+      stored_work_due: 0,
+      stored_work_age_seconds: 0,
+      tasks_running: 1,
+    })
+    expect(phrases).toEqual([])
+  })
+
+  it('restarts after each crash without a call, and keeps its id and its attempts', async () => {
+    await using t = await running({ nodes: 3 }, { attempts: 1 })
+    for (let crashes = 1; crashes <= 5; crashes++) {
+      await t.clock.advance('15s')
+      await t.run(started.at(-1)!.commit(push(crashes)))
+      await (await ownerOf(t)).restart()
+      await t.clock.advance('30s')
+      expect(started).toHaveLength(crashes + 1)
+    }
+    expect(started.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6])
+    expect(started.at(-1)).toMatchObject({ taskId: t.task.taskId, state: [1, 2, 3, 4, 5] })
+  })
+
+  it('is aborted by a leave, which does not wait for it or use an attempt', async () => {
+    await using t = await running({ nodes: 2 }, { attempts: 1 })
+    const [owner, before] = [await ownerOf(t), t.clock.now()]
+    await owner.leave()
+    await until(t, () => started.length === 2)
+    expect(t.clock.now() - before).toBeLessThan(8_000)
+    expect(t.task.signal.reason).toMatchObject({ code: 'CALL_ENDED' })
+    expect(await codeOf(t.task.commit(push(1)))).toBe('CALL_ENDED')
+    expect(await t.inspect('job', 'a')).toMatchObject({
+      state: [],
+      tasks: [{ status: 'running', attempt: 2 }],
+    })
+  })
+
+  it('is retried with backoff and jitter, and failed is repeated until it succeeds', async () => {
+    const times: number[] = []
+    const callIds: string[] = []
+    const job = jobOf(() => Promise.reject(new RangeError(`down ${times.push(Date.now())}`)), {
+      attempts: 4,
+      failed(self, error, key) {
+        expect([error.name, error.message, key]).toEqual(['RangeError', 'down 4', '0'])
+        self.state.push(callIds.push(self.callId))
+        if (callIds.length < 2) throw new UserError('NOT_YET')
+      },
+    })
+    await using t = await start(job)
+    await t.client.job('a').start()
+    await t.clock.advance('40s')
+    const shares = [1, 2, 3].map((i) => (times[i]! - times[i - 1]!) / (500 * 2 ** i))
+    expect(shares.every((share) => share >= 0.75 && share < 1.05)).toBe(true)
+    expect(new Set(shares).size).toBe(3)
+    expect([times.length, callIds]).toEqual([4, [callIds[0], callIds[0]]])
+    expect(await t.inspect('job', 'a')).toMatchObject({ state: [2], taskCount: 0 })
+  })
+})
+
+describe('a commit', () => {
+  it('is a transaction with a result, and changes nothing if it throws', async () => {
+    await using t = await running()
+    const error = new RangeError('no')
+    const thrown = t.task.commit((self) => (self.state.push(1), Promise.reject(error)))
+    await expect(t.run(thrown)).rejects.toBe(error)
+    expect(await t.run(codeOf(t.task.commit((self) => (self.state = [push] as never))))).toBe(
+      'INVALID_VALUE',
+    )
+    expect(await t.run(codeOf(t.task.commit(forEver)))).toBe('METHOD_TIMED_OUT')
+    const result = t.task.commit(async (self) => {
+      await sleep(10)
+      self.start('other')
+      self.state.push(2)
+      return self.append('log', 7)
+    })
+    expect(await t.run(result)).toBe(1)
+    expect(await t.run(all(t.task.stream('log')))).toMatchObject([{ entry: 7 }])
+    expect(await t.a.get()).toEqual([2, -1])
+  })
+
+  it.each([
+    ['cancels', (self: Self<number[]>) => self.cancelTask('main', { key: '0' }), 1],
+    ['restarts', (self: Self<number[]>) => self.start('main', { key: '0' }), 2],
+    ['deletes', (self: Self<number[]>) => self.delete(), 1],
+  ])('that %s its own run is the last of the attempt', async (_, change, runs) => {
+    await using t = await running()
+    const commits = [t.task.commit(change), t.task.commit(push(1))]
+    expect(await t.run(Promise.all(commits.map(codeOf)))).toEqual(['resolved', 'CALL_ENDED'])
+    expect([await t.a.get(), started.length, t.task.signal.aborted]).toEqual([[], runs, true])
+  })
+
+  it('that waits behind a cancel is refused, even before the cancel is durable', async () => {
+    await using t = await running({ store: watchedStore(() => sleep(500)).store })
+    const calls = [t.a.wait(100), t.a.cancel()]
+    await t.clock.advance(50)
+    const commit = codeOf(t.task.commit(push(1)))
+    await t.run(Promise.all(calls))
+    expect([await commit, await t.a.get()]).toEqual(['CALL_ENDED', []])
+  })
+
+  it('follows a reminder that was due before it', async () => {
+    await using t = await running()
+    await t.a.expire(100)
+    const call = t.a.wait(300)
+    await t.clock.advance(150)
+    expect(await t.run(codeOf(t.task.commit(push(1))))).toBe('CALL_ENDED')
+    await call
+  })
+
+  it('is discarded if its attempt times out while it runs, and frees the turn', async () => {
+    await using t = await running({}, { timeout: 500, attempts: 1 })
+    const commit = t.task.commit((self) => (self.state.push(1), sleep(20_000)))
+    const before = t.clock.now()
+    expect([await t.run(codeOf(commit)), await t.a.get()]).toEqual(['CALL_ENDED', []])
+    expect(t.clock.now() - before).toBeLessThan(1_000)
+  })
+
+  it('is discarded if its attempt ends while it waits for rows', async () => {
+    const { store } = watchedStore()
+    await using t = await running({ store }, { timeout: 2_000, concurrency: 1 })
+    await t.a.start(9_999, 'main', 1)
+    await t.restart()
+    await t.a.get()
+    await until(t, () => started.length === 2)
+    const { range: read } = store.rows!
+    store.rows!.range = (...args) => sleep(300).then(() => read(...args))
+    const commit = started[1]!.commit((self) => {
+      self.state.push(1)
+      self.start('main', { key: '9999' })
+    })
+    expect([await t.run(codeOf(commit)), await t.a.get()]).toEqual(['CALL_ENDED', []])
+  })
+
+  it.each([
+    ['lost', []],
+    ['stored', [1]],
+  ])('without a reply from the store ends the attempt, if it was %s', async (fate, state) => {
+    const { store, inner } = watchedStore(async (write) => {
+      if (!isFailing) return
+      isFailing = false
+      if (fate === 'stored') await inner.write(write)
+      throw new Error('connection reset')
+    })
+    let isFailing = false
+    await using t = await running({ store }, { attempts: 1 })
+    isFailing = true
+    expect(await t.run(codeOf(t.task.commit(push(1))))).toBe('OUTCOME_UNKNOWN')
+    expect(t.task.signal.aborted).toBe(true)
+    await t.clock.advance('2s')
+    expect(started[1]).toMatchObject({ attempt: 2, state })
+    expect(await t.run(codeOf(t.task.commit(push(2))))).toBe('CALL_ENDED')
+    expect(await t.a.get()).toEqual(state)
+  })
+
+  it('that the store refuses counts as a failure', async () => {
+    const { store, inner } = watchedStore()
+    store.write = async (write) =>
+      Buffer.from(write.state?.bytes ?? []).includes('[666]')
+        ? { type: 'Refused', reason: 'no' }
+        : inner.write(write)
+    const job = jobOf((task) => task.commit(push(666)), { attempts: 2, failed: push(0) })
+    await using t = await start(job, { store })
+    await t.client.job('a').start()
+    await t.clock.advance('10s')
+    expect([started.length, await t.client.job('a').get()]).toEqual([2, [0]])
+  })
+
+  it('need not be awaited: they apply in order, and share a write with the end', async () => {
+    const { store, counts } = watchedStore()
+    const job = jobOf((task) => range(task.id.length).forEach((n) => void task.commit(push(n))))
+    await using t = await start(job, { store })
+    await t.client.job('a').start()
+    await t.clock.advance(100)
+    expect(counts.writes).toBe(2)
+    await t.client.job('abcde').start()
+    await t.clock.advance(100)
+    expect(await t.inspect('job', 'abcde')).toMatchObject({ state: range(5), taskCount: 0 })
+    expect(await codeOf(started[0]!.commit(push(9)))).toBe('CALL_ENDED')
+  })
+
+  it.each([
+    ['more than 1,000 wait', 1_001, push(1), '1000 commits waiting'],
+    ['one throws after run has returned', 1, () => Promise.reject(new UserError('NO')), 'NO'],
+  ])('fails the attempt if %s', async (_, count, change, lastError) => {
+    const job = jobOf((task) => range(count).forEach(() => void task.commit<unknown>(change)))
+    await using t = await start(job)
+    await t.client.job('a').start()
+    await t.clock.advance(100)
+    expect(await t.inspect('job', 'a')).toMatchObject({
+      state: [],
+      tasks: [{ failures: 1, lastError: expect.stringContaining(lastError) }],
+    })
+  })
+})
+
+it('task.call is a new call on each attempt, unless it has a key, and stops with the attempt', async () => {
+  const job: ReturnType<typeof jobOf> = jobOf(async (task) => {
+    await task.call(job, task.id).push(task.attempt)
+    await task.call(job, task.id, { idempotencyKey: task.taskId }).push(0)
+    await (task.attempt === 1 ? Promise.reject(new UserError('AGAIN')) : forEver())
+  })
+  await using t = await start(job)
+  await t.client.job('a').start()
+  await t.clock.advance('2s')
+  const waiting = codeOf(started[1]!.call(job, 'b').wait(9_000))
+  await t.client.job('a').cancel()
+  expect(await waiting).toBe('CALL_ENDED')
+  expect(await codeOf(started[1]!.call(job, 'a').push(9))).toBe('CALL_ENDED')
+  expect(await t.client.job('a').get()).toEqual([1, 0, 2])
+})
+
+describe('concurrency', () => {
+  it('bounds one task, and holds up no other work', async () => {
+    await using t = await start(jobOf(forEver, { concurrency: 2 }))
+    await t.client.job('a').start(100)
+    await t.client.job('b').start()
+    await t.client.job('a').start(1, 'other')
+    await t.client.job('a').expire(1_000)
+    await t.clock.advance(900)
+    expect([started.length, await t.client.job('a').get()]).toEqual([2, [-1]])
+    // The cancelled attempt ignores its signal, and keeps its slot for a while.
+    await t.clock.advance('4s')
+    expect(started).toHaveLength(2)
+    await t.clock.advance('2s')
+    expect(started).toHaveLength(3)
+  })
+
+  it('leaves a backlog in the store after an outage, and works it off', async () => {
+    let [isDown, active, mostActive, mostLoaded] = [true, 0, 0, 0]
+    const job = jobOf(
+      async (task) => {
+        if (isDown) await forEver()
+        mostActive = Math.max(mostActive, ++active)
+        await sleep(1_000)
+        await task.commit(push(1))
+        active--
+      },
+      { concurrency: 100 },
+    )
+    await using t = await start(job)
+    await Promise.all(range(1_000).map((id) => t.client.job(`${id}`).start()))
+    isDown = false
+    await t.restart()
+    const { shards, metrics } = nodes.at(-1)!
+    for (let seconds = 0; metrics.tasks < 1_000 && seconds < 340; seconds++) {
+      await t.clock.advance('1s')
+      const loaded = [...shards.get('job')!.state.shards.values()].reduce((sum, n) => sum + n, 0)
+      mostLoaded = Math.max(mostLoaded, loaded)
+    }
+    expect([metrics.tasks, mostActive]).toEqual([1_000, 100])
+    expect(mostLoaded).toBeLessThan(800)
+  })
+})
+
+it('writes and reads the same for 10,000 runs as for 100, and refuses more', async () => {
+  const costs = []
+  for (const count of [100, 10_000]) {
+    const { store, counts } = watchedStore()
+    await using t = await start(jobOf(forEver, { concurrency: 1 }), { store })
+    const a = t.client.job('a')
+    await a.start(count)
+    await t.restart()
+    Object.assign(counts, { bytesRead: 0, bytesWritten: 0 })
+    await a.cancel()
+    await t.clock.advance(100)
+    costs.push(counts.bytesRead + counts.bytesWritten)
+    const refusal = count === 100 ? 'resolved' : 'VALUE_TOO_LARGE'
+    expect([await codeOf(a.start(2, 'main', count)), await codeOf(a.start())]).toEqual([
+      refusal,
+      'resolved',
+    ])
+  }
+  expect(costs[1]).toBeLessThan(1.1 * costs[0]!)
+})
+
+describe('an operator', () => {
+  it('finds a run without attempts after hours, and retries it', async () => {
+    const { logger, phrases } = complaints()
+    const job = jobOf((task) => task.attempt <= 3 && Promise.reject(new UserError('DOWN')), {
+      attempts: 2,
+    })
+    await using t = await start(job, { logger })
+    const { list, change, metrics } = toolsOf(t)
+    await t.client.job('a').start()
+    await t.clock.advance('7h')
+    expect(await list(true)).toMatchObject([{ status: 'failed', attempts: 2, lastError: 'DOWN' }])
+    expect(await metrics()).toMatchObject({ stored_work_failing: 1, task_failures_total: 2 })
+    expect(phrases.at(-1)).toContain('retry or drop it')
+    await change('Retry')
+    await t.clock.advance('6s')
+    expect([started.length, await list()]).toEqual([4, []])
+    expect(await metrics()).toMatchObject({ stored_work_failing: 0, tasks_total: 1 })
+  })
+
+  it.each(['drops', 'purges'])('%s a running task, which commits no more', async (action) => {
+    const watched = watchedStore()
+    await using t = await running({ store: watched.store })
+    const { change, purge } = toolsOf(t)
+    await (action === 'drops' ? change('Drop') : purge())
+    expect(await t.run(codeOf(t.task.commit(push(1))))).toBe('CALL_ENDED')
+    await t.clock.advance('20s')
+    expect([started.length, await t.a.get()]).toEqual([1, []])
+    expect(await watched.contentOf('job|a')).toMatchObject({ others: 0 })
+  })
+
+  it('sees a run whose task is not declared, which a later release runs', async () => {
+    const store = withMethods(memoryStore(), { close: async () => {} })
+    await (await running({ store })).stop()
+    const bare = entity('job', { state: [], methods: {} })
+    const t = await start(bare as never, { store })
+    await t.clock.advance('30s')
+    expect(await toolsOf(t).list(true)).toMatchObject([
+      { kind: 'task', lastError: expect.stringContaining('declares no task main') },
+    ])
+    await t.stop()
+    await using later = await start(jobOf(forEver, { attempts: 1 }), { store })
+    await later.clock.advance('1m')
+    expect(started).toHaveLength(2)
+  })
+})
+
+describe('bad input', () => {
+  const run = () => {}
+  it.each([
+    [{}, 'tasks.t.run must be a function'],
+    [run, 'tasks.t must be { run }'],
+    [{ run, failed: 1 }, 'tasks.t.failed must be'],
+    [{ run, attempts: 0 }, 'tasks.t.attempts must be'],
+    [{ run, concurrency: 1.5 }, 'tasks.t.concurrency must be'],
+    [{ run, timeout: 'soon' }, 'tasks.t.timeout of e must be a duration'],
+    [{ run, attempt: 1 }, 'did you mean attempts?'],
+  ])('in the definition %j is refused', (t, message) => {
+    expect(() => entity('e', { state: 0, methods: {}, tasks: { t: t as never } })).toThrow(
+      expect.objectContaining({
+        code: expect.stringMatching(/^INVALID_(DEFINITION|SETTING)$/),
+        message: expect.stringContaining(message),
+      }),
+    )
+  })
+
+  it('in start and cancelTask is refused with a code', async () => {
+    await using t = await running()
+    const changes: ((self: Self<number[]>) => void)[] = [
+      (self) => self.start('constructor'),
+      (self) => self.cancelTask('mian'),
+      (self) => self.start('main', { key: 'x'.repeat(201) }),
+      (self) => self.cancelTask('main', { key: 0 as never }),
+      (self) => self.start('main', 'key' as never),
+      undefined as never,
+    ]
+    const codes = await t.run(Promise.all(changes.map((change) => codeOf(t.task.commit(change)))))
+    expect(codes.join(' ')).toBe(
+      'UNKNOWN_TASK UNKNOWN_TASK INVALID_SETTING INVALID_SETTING INVALID_SETTING INVALID_ARGUMENTS',
+    )
+    expect(await t.inspect('job', 'a')).toMatchObject({ taskCount: 1 })
+  })
+})
