@@ -20,6 +20,7 @@ import { shardReportMutants } from './shard-reports.ts'
 import { singletonAndShardMutants } from './singletons-and-shards.ts'
 import { storeCopyMutants } from './store-copies.ts'
 import { supervisionMutants } from './supervision.ts'
+import { taskMutants } from './tasks.ts'
 import { timeMutants } from './time.ts'
 import { watchingMutants } from './watching.ts'
 
@@ -46,6 +47,7 @@ export const mutants: readonly Mutant[] = [
   ...singletonAndShardMutants,
   ...storeCopyMutants,
   ...supervisionMutants,
+  ...taskMutants,
   ...timeMutants,
   ...watchingMutants,
 ]

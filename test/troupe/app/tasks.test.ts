@@ -78,7 +78,8 @@ function toolsOf(t: Pick<TestApp, 'run'>) {
     ((await t.run(node.repair({ action: 'List', query: { isFailing } }))) as WorkPage).work
   return {
     list,
-    change: async (action: 'Retry' | 'Drop') => t.run(node.repair({ action, ...(await list())[0]! })),
+    change: async (action: 'Retry' | 'Drop') =>
+      t.run(node.repair({ action, ...(await list())[0]! })),
     async purge() {
       const id = { type: 'job', id: 'a' }
       const { generation } = (await t.run(node.repair({ action: 'Record', ...id }))) as RawRecord
@@ -114,9 +115,10 @@ describe('a run', () => {
     await using t = await running({ store, logger, sharding: { passivateAfterMs: 5_000 } })
     const { list, metrics } = toolsOf(t)
     let listed = 0
-    store.due = ((due) => (query) => due(query).then((page) => ((listed += page.length), page)))(
-      store.due!,
-    )
+    store.due = (
+      (due) => (query) =>
+        due(query).then((page) => ((listed += page.length), page))
+    )(store.due!)
     await t.clock.advance('65m')
     expect([started.length, t.task.signal.aborted, counts.loads]).toEqual([1, false, 1])
     expect(counts.writes).toBeLessThan(65 * 6)
@@ -260,18 +262,33 @@ describe('a commit', () => {
     const { store, inner } = watchedStore(async (write) => {
       if (!isFailing) return
       isFailing = false
+      await sleep(50)
       if (fate === 'stored') await inner.write(write)
       throw new Error('connection reset')
     })
     let isFailing = false
     await using t = await running({ store }, { attempts: 1 })
     isFailing = true
-    expect(await t.run(codeOf(t.task.commit(push(1))))).toBe('OUTCOME_UNKNOWN')
+    const sent = codeOf(t.task.commit(push(1)))
+    await t.clock.advance(10)
+    const unsent = codeOf(t.task.commit(push(3)))
+    expect(await t.run(Promise.all([sent, unsent]))).toEqual(['OUTCOME_UNKNOWN', 'CALL_ENDED'])
     expect(t.task.signal.aborted).toBe(true)
     await t.clock.advance('2s')
     expect(started[1]).toMatchObject({ attempt: 2, state })
     expect(await t.run(codeOf(t.task.commit(push(2))))).toBe('CALL_ENDED')
     expect(await t.a.get()).toEqual(state)
+  })
+
+  it('of an owner that has been fenced is refused, and so is its lease', async () => {
+    for (const act of [(task: Task<number[]>) => task.commit(push(1)), () => sleep(13_000)]) {
+      started = []
+      const { store, inner } = watchedStore()
+      await using t = await running({ store })
+      await inner.load('job|a', 2 ** 52)
+      const code = await t.run(codeOf(act(t.task)))
+      expect([code, t.task.signal.aborted]).toEqual([act.length ? 'CALL_ENDED' : 'resolved', true])
+    }
   })
 
   it('that the store refuses counts as a failure', async () => {
@@ -366,7 +383,7 @@ describe('concurrency', () => {
     const { shards, metrics } = nodes.at(-1)!
     for (let seconds = 0; metrics.tasks < 1_000 && seconds < 340; seconds++) {
       await t.clock.advance('1s')
-      const loaded = [...shards.get('job')!.state.shards.values()].reduce((sum, n) => sum + n, 0)
+      const loaded = shards.get('job')!.state.entities
       mostLoaded = Math.max(mostLoaded, loaded)
     }
     expect([metrics.tasks, mostActive]).toEqual([1_000, 100])
@@ -422,7 +439,7 @@ describe('an operator', () => {
     expect(await t.run(codeOf(t.task.commit(push(1))))).toBe('CALL_ENDED')
     await t.clock.advance('20s')
     expect([started.length, await t.a.get()]).toEqual([1, []])
-    expect(await watched.contentOf('job|a')).toMatchObject({ others: 0 })
+    expect((await watched.contentOf('job|a')).text).not.toContain('main')
   })
 
   it('sees a run whose task is not declared, which a later release runs', async () => {

@@ -459,6 +459,7 @@ export class StoredEntity {
           outcome = await persistence.write({ ...write, fence: this.#fence })
         }
         if (this.failure !== undefined) return
+        this.tasks?.answered()
         if (outcome.type === 'Fenced') this.owner.fenced(outcome.epoch)
         if (outcome.type === 'Refused') {
           const message = `the store refused the state of ${this.storeId}, so the call changed nothing: ${outcome.reason}`

@@ -192,7 +192,8 @@ export class TaskAttempt {
 
 /** How the crash guard knows a run, on all its attempts. */
 export function executionOf({ storeId }: StoredEntity, task: StoredTask): Execution {
-  const attemptId = `task/${task.callId}`
+  // A callback can end the node after its run has started a successor, which has another id.
+  const attemptId = `task/${task.key}`
   // A run that keeps crashing may do so at any point of a long attempt.
   const isLong = (task.crashes ?? 0) >= 2
   return { entity: storeId, name: task.name, attemptId, isRetry: false, isLong }

@@ -2,7 +2,7 @@ import { reasonOf } from '@troupe/actor'
 import { detached, tellLast } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 import { type Failure, toError, toFailure } from '../failure.ts'
-import type { Reply } from '../protocol.ts'
+import { type Reply, SKEW_MS } from '../protocol.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import type { Page } from '../work/reminders.ts'
 import type { Worker } from '../work/work-driver.ts'
@@ -138,7 +138,7 @@ export class TaskDriver implements Supervisor {
     if (entity !== this.#entity) return
     this.#entity = undefined
     const { hasWork } = this
-    const reason = failure.type === 'Retry' ? failure.reason : 'the state was not stored'
+    const reason = failure.type === 'Retry' ? failure.reason : (failure as Failure).message
     for (const leave of this.#waits.values()) leave()
     for (const task of this.#attempts.keys()) this.#end(task, reason)
     this.#cancelTimer?.()
@@ -234,7 +234,8 @@ export class TaskDriver implements Supervisor {
   ): Promise<void> {
     try {
       const blame = await this.#actor.environment.guard.blame(executionOf(entity, task))
-      if (blame === undefined || blame.at === task.blamedAt) this.#cleared.add(task)
+      const isNew = blame && blame.at !== task.blamedAt && blame.at >= task.at - SKEW_MS
+      if (!isNew) this.#cleared.add(task)
       else if (lane.runs.has(task) && entity.failure === undefined)
         this.#report(
           entity,
@@ -438,12 +439,16 @@ export class TaskDriver implements Supervisor {
       commit.reject(attempt.refusal)
       return this.#actor.plan()
     }
+    const tasks = entity.tasks as Tasks
+    const { writes } = tasks
     entity.whenDurable((failure) => {
-      if (failure?.type === 'Failure') this.#refused.set(task.callId, failure)
-      if (failure !== undefined)
-        commit.reject(applied.type === 'Applied' ? unconfirmed(attempt, failure) : attempt.refusal)
-      else if (applied.type === 'Applied') commit.resolve(applied.result)
-      else commit.reject(applied.error)
+      if (failure === undefined)
+        return applied.type === 'Applied'
+          ? commit.resolve(applied.result)
+          : commit.reject(applied.error)
+      if (failure.type === 'Failure') this.#refused.set(task.callId, failure)
+      const isInDoubt = applied.type === 'Applied' && tasks.isInDoubt(writes)
+      commit.reject(isInDoubt ? unconfirmed(attempt) : attempt.refusal)
     })
     // `run` has returned, so it cannot handle the error.
     if (applied.type === 'Threw' && attempt.outcome === 'Returned')
@@ -454,8 +459,7 @@ export class TaskDriver implements Supervisor {
 }
 
 /** CALL_ENDED always means that a commit was not applied, so a write without a reply gets another code. */
-function unconfirmed({ entity, task }: TaskAttempt, failure: Reply): Error {
-  if (failure.type === 'Failure' && failure.code === 'STATE_REFUSED') return toError(failure)
+function unconfirmed({ entity, task }: TaskAttempt): Error {
   const message = `the store did not confirm a commit of task ${task.name} of ${entity.storeId}, which may or may not be applied; the attempt has ended, and the next one starts from the stored state`
   return new TroupeError('OUTCOME_UNKNOWN', message)
 }

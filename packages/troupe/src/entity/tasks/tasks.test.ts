@@ -110,7 +110,8 @@ it('agrees with a map through starts, cancels, attempts, deletions and new owner
       const lanes = [...tasks.lanes.values()]
       expect(new Set(lanes.flatMap((lane) => [...lane.active.values()]))).toEqual(active)
       const ended = lanes.flatMap((lane) => lane.ended.splice(0))
-      if (tasks === owner) expect(new Set(ended)).toEqual(new Set(before.filter((each) => !active.has(each))))
+      if (tasks === owner)
+        expect(new Set(ended)).toEqual(new Set(before.filter((each) => !active.has(each))))
     }
     tasks.clear()
     write(tasks, store, now)

@@ -23,6 +23,9 @@ export class Tasks {
   readonly lanes: Map<string, Lane> = new Map()
   /** When the previous owner last wrote. */
   readonly aliveAt: number
+  /** The writes that have begun. */
+  writes = 0
+  #isAnswered = true
   #leaseEndsAt = 0
 
   constructor(summary: TaskSummary | undefined) {
@@ -85,6 +88,8 @@ export class Tasks {
 
   /** The tasks' part of the next write. */
   write(now: number, rows: RowChange[]): TaskSummary | undefined {
+    this.writes++
+    this.#isAnswered = false
     // Most writes leave the store's index as it is.
     if (this.needsLease && this.#leaseEndsAt - now < LEASE_MS / 2)
       this.#leaseEndsAt = now + LEASE_MS
@@ -96,6 +101,16 @@ export class Tasks {
       if (isInherited) aliveAt = this.aliveAt
     }
     return names.length > 0 ? { aliveAt, names: Object.fromEntries(names) } : undefined
+  }
+
+  /** The store has said whether it stored the last write. */
+  answered(): void {
+    this.#isAnswered = true
+  }
+
+  /** Whether a change that was made after `writes` writes, and was not confirmed, may still be stored. */
+  isInDoubt(writes: number): boolean {
+    return this.writes > writes && !this.#isAnswered
   }
 }
 

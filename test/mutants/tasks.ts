@@ -1,0 +1,94 @@
+import type { Mutant } from './mutant.ts'
+
+const at = (file: string): string => `packages/troupe/src/entity/${file}.ts`
+const tests = ['test/troupe/app/tasks.test']
+const driver = at('tasks/task-driver')
+
+/** Which attempt of a task may run and commit. */
+export const taskMutants: readonly Mutant[] = [
+  {
+    name: 'a cancelled or replaced task goes on committing',
+    file: at('tasks/tasks'),
+    search: '    if (replaced !== undefined) this.ended.push(replaced)\n',
+    replacement: '',
+    tests,
+  },
+  {
+    name: 'a task commits until its cancel is durable',
+    file: at('transaction'),
+    search:
+      '    if (this.#isDeleted || this.#tasks !== undefined) entity.owner.planTasks(entity)\n',
+    replacement: '',
+    tests,
+  },
+  {
+    name: 'a task outlives the deletion of its entity',
+    file: at('transaction'),
+    search: '    if (this.#isDeleted) entity.tasks?.clear()\n',
+    replacement: '',
+    tests,
+  },
+  {
+    name: 'a task that has ended queues further commits',
+    file: at('tasks/task-attempt'),
+    search: '        this.#checkOpen()\n        this.pending++\n',
+    replacement: '        this.pending++\n',
+    tests,
+  },
+  {
+    name: 'a task that has ended makes further calls',
+    file: at('tasks/task-attempt'),
+    search: '    this.#checkOpen()\n    const { caller }',
+    replacement: '    const { caller }',
+    tests,
+  },
+  {
+    name: 'a commit is applied although its task ended while it ran',
+    file: at('tasks/run-commit'),
+    search: "    if (attempt.hasEnded) return { type: 'Ended', reason: 'it has ended' }\n",
+    replacement: '',
+    tests,
+  },
+  {
+    name: 'a task goes on after a write of unknown outcome, a repair or a fence',
+    file: driver,
+    search: '    for (const task of this.#attempts.keys()) this.#end(task, reason)\n',
+    replacement: '',
+    tests,
+  },
+  {
+    name: 'a commit of a task that may be stored is reported as not applied',
+    file: at('tasks/tasks'),
+    search: 'this.writes > writes && !this.#isAnswered',
+    replacement: 'this.writes > writes && !this.#isAnswered && false',
+    tests,
+  },
+  {
+    name: 'a task runs before its attempt is durable',
+    file: driver,
+    search: 'isFinal } = attempt\n    await entity.durable()\n',
+    replacement: 'isFinal } = attempt\n    await Promise.resolve()\n',
+    tests,
+  },
+  {
+    name: 'a task keeps the number of its attempt after a failover',
+    file: at('tasks/stored-task'),
+    search: '(task.attempt ?? 0) + Number(!isExhausted(task, attempts))',
+    replacement: '(task.spent ?? 0) + Number(!isExhausted(task, attempts))',
+    tests,
+  },
+  {
+    name: 'a running task leaves no lease for the next owner',
+    file: at('tasks/tasks'),
+    search: 'this.needsLease ? this.#leaseEndsAt : Infinity)',
+    replacement: 'Infinity)',
+    tests,
+  },
+  {
+    name: 'an entity is passivated while its task runs',
+    file: 'packages/sharding/src/region/entity-host.ts',
+    search: '      if (cell.intake?.hasWork === true) continue\n',
+    replacement: '',
+    tests,
+  },
+]
