@@ -29,6 +29,8 @@ tests:
       - { series: 'troupe_app_work_running{system="slow",node_name="b"}', values: 1x120 }
       - { series: 'troupe_app_stored_work_age_seconds{system="backlog"}', values: 86400x120 }
       - { series: 'troupe_app_reminders_total{system="backlog"}', values: 0+500x120 }
+      - { series: 'troupe_app_stored_work_age_seconds{system="queued"}', values: 0+60x120 }
+      - { series: 'troupe_app_tasks_waiting{system="queued",task="render"}', values: 3x120 }
       - { series: 'troupe_app_stored_work_age_seconds{system="far"}', values: 0x120 }
       - { series: 'troupe_app_stored_work_failing{system="far"}', values: 0x120 }
       - { series: 'troupe_persistence_healthy{system="far"}', values: 1x120 }

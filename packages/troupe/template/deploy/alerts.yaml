@@ -9,7 +9,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Reminders or sends have been failing for 15 minutes.
+          summary: Reminders, sends or tasks have been failing for 15 minutes.
           description: List them with troupe work --failing. Fix the cause, or drop them.
       # Slow work and a backlog are old too, but some node is running them.
       - alert: TroupeStoredWorkStalled
@@ -17,6 +17,7 @@ groups:
           max by (job, system) (troupe_app_stored_work_age_seconds) > 3600
           unless max by (job, system) (troupe_app_stored_work_failing) > 0
           unless max by (job, system) (max_over_time(troupe_app_work_running[10m])) > 0
+          unless max by (job, system) (max_over_time(troupe_app_tasks_waiting[10m])) > 0
           unless max by (job, system) (increase(troupe_app_reminders_total[10m])) > 0
         for: 10m
         labels:
