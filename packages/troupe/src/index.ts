@@ -29,6 +29,9 @@ export {
   type Self,
   type Sender,
   type Shape,
+  type Task,
+  type TaskDefinition,
+  type TaskOptions,
 } from './entity.ts'
 export type { Collection, EntriesOptions, StreamEntry, StreamOptions } from './entity/data/types.ts'
 export type {
@@ -39,6 +42,5 @@ export type {
   IndexTable,
   InspectedIndex,
 } from './entity/indexes/types.ts'
-export type { Task, TaskDefinition, TaskOptions } from './entity/tasks/types.ts'
 export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'
 export { start, type StartOptions } from './start.ts'

@@ -91,7 +91,11 @@ const NODE_FIGURES: readonly Figure<AppMetrics>[] = [
 ]
 
 const TASK_FIGURES: readonly Figure<TaskSlots>[] = [
-  ['app_tasks_running', "Attempts that hold a slot of their task's concurrency.", (m) => m.running],
+  [
+    'app_tasks_running',
+    'Attempts that hold a slot of the concurrency of their task.',
+    (m) => m.running,
+  ],
   ['app_tasks_waiting', 'Entities that wait in memory for such a slot.', (m) => m.waiting],
 ]
 

@@ -20,7 +20,6 @@ import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
 import type { DataSummary } from './data/layout.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
-import type { TaskSummary } from './tasks/tasks.ts'
 
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
@@ -101,6 +100,12 @@ export interface ReminderSummary {
   /** No first attempt, later occurrence or retry is due before these times; null if there is none. */
   readonly dueAts: readonly (number | null)[]
   readonly nextOrder: number
+}
+
+export interface TaskSummary {
+  /** When the owner of the running tasks last wrote. */
+  readonly aliveAt: number
+  readonly names: Readonly<Record<string, ReminderSummary>>
 }
 
 export interface OutboxSummary {

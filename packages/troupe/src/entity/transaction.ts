@@ -2,7 +2,15 @@ import type { Logger } from '@troupe/actor'
 import { checkNames, traceOf } from '@troupe/actor/spi'
 import type { DistributedData } from '@troupe/replicator'
 import { type Duration, durationMs } from '../duration.ts'
-import type { CallOptions, Entity, Handle, ReminderOptions, Self, Sender } from '../entity.ts'
+import type {
+  CallOptions,
+  Entity,
+  Handle,
+  ReminderOptions,
+  Self,
+  Sender,
+  TaskOptions,
+} from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { byName } from '../handles.ts'
 import { decode, encode } from '../values.ts'
@@ -25,7 +33,6 @@ import { qualified, type Reminder, STATE_BYTES_MAX } from './record.ts'
 import { isTag, type StoredEntity } from './stored-entity.ts'
 import { TaskDraft } from './tasks/task-draft.ts'
 import { Tasks } from './tasks/tasks.ts'
-import type { TaskOptions } from './tasks/types.ts'
 import { refuseInvalid } from './validation.ts'
 import { checkOutboxSize, type NewSend } from './work/outbox.ts'
 import { reminderId, REMINDERS_MAX } from './work/reminders.ts'

@@ -1,10 +1,15 @@
 import { checkNames } from '@troupe/actor/spi'
-import { durationMs } from '../../duration.ts'
-import type { AnyParts } from '../../entity.ts'
+import { type Duration, durationMs } from '../../duration.ts'
 import { TroupeError } from '../../errors.ts'
-import type { TaskDefinition } from './types.ts'
 
-type Options = TaskDefinition<unknown, string, unknown, AnyParts>
+/** A `TaskDefinition`, without the types of `task` and `self`. */
+interface Options {
+  readonly attempts?: number
+  readonly timeout?: Duration
+  readonly concurrency?: number
+  run(task: unknown): unknown
+  failed?(self: unknown, error: Error, key: string): unknown
+}
 
 /** A task's definition with its defaults. */
 export interface CheckedTask extends Pick<Options, 'run'> {

@@ -2,7 +2,7 @@ import type { Logger } from '@troupe/actor'
 import { handleObserved, traceOf } from '@troupe/actor/spi'
 import { setMaxListeners } from 'node:events'
 import type { Execution } from '../../crash-guard/guard.ts'
-import type { CallOptions, Self } from '../../entity.ts'
+import type { CallOptions, Self, Task } from '../../entity.ts'
 import { TroupeError } from '../../errors.ts'
 import { byName } from '../../handles.ts'
 import { decode } from '../../values.ts'
@@ -12,7 +12,6 @@ import type { Trace } from '../protocol.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import type { CheckedTask } from './definition.ts'
 import type { StoredTask } from './stored-task.ts'
-import type { Task } from './types.ts'
 
 /** One call of `task.commit`, or the transaction of `failed`. */
 export interface Commit {

@@ -1,14 +1,7 @@
 import type { RowChange } from '@troupe/persistence'
-import { type KeyRange, type ReminderSummary, rowsOf } from '../record.ts'
+import { type KeyRange, type ReminderSummary, rowsOf, type TaskSummary } from '../record.ts'
 import { type Page, reminderId, Reminders } from '../work/reminders.ts'
 import type { StoredTask } from './stored-task.ts'
-
-/** The part of the record that describes an entity's tasks. */
-export interface TaskSummary {
-  /** When the owner of the running tasks last wrote. */
-  readonly aliveAt: number
-  readonly names: Readonly<Record<string, ReminderSummary>>
-}
 
 /** The changes of one transaction, by task and then by `reminderId`. Undefined cancels a run. */
 export type TaskChanges = ReadonlyMap<string, ReadonlyMap<string, StoredTask | undefined>>
