@@ -8,6 +8,7 @@ export {
   type IndexHit,
   type IndexRange,
   type IndexRound,
+  indexRules,
   type IndexStore,
   type MissingPage,
 } from './indexes.ts'

@@ -133,6 +133,16 @@ export function checkIndexRange({ index, from, to }: IndexRange): void {
   throw new PersistenceError('INVALID_ID', message)
 }
 
+/**
+ * For `troupe import`, which fills a store without its `write`.
+ *
+ * @internal
+ */
+export const indexRules: {
+  readonly refusalOf: typeof indexRefusalOf
+  isName(name: string): boolean
+} = { refusalOf: indexRefusalOf, isName: (name) => NAME.test(name) }
+
 function isHex(text: string): boolean {
   return text.length % 2 === 0 && /^[\da-f]*$/.test(text)
 }

@@ -26,6 +26,7 @@ export function checkVersions(base: unknown, extended: unknown): void {
 
 export const LAYOUT: {
   readonly BASE_VERSION: number
+  readonly VERSION: number
   readonly KEY_LENGTH_MAX: number
   readonly MODE: typeof MODE
   readonly checkVersions: typeof checkVersions
@@ -38,6 +39,7 @@ export const LAYOUT: {
   readonly unpack: typeof unpack
 } = {
   BASE_VERSION,
+  VERSION,
   KEY_LENGTH_MAX,
   MODE,
   checkVersions,

@@ -7,9 +7,10 @@
  * The last field, `crc`, is the CRC-32 of all bytes before `,"crc"` in this line and the earlier ones. So a
  * changed, missing, repeated or moved line is found where it is. Line ends and blank lines do not count.
  */
+import { indexRules } from '@troupe/persistence'
 import { crc32 } from 'node:zlib'
 import { isEmbeddable } from './embeddable.ts'
-import { type Counts, describe, type Item, noCounts, quoted } from './items.ts'
+import { addTo, type Counts, describe, type Item, noCounts, quoted } from './items.ts'
 import { SETTINGS } from './settings.ts'
 
 /** How every export file starts. */
@@ -30,7 +31,7 @@ export class Encoder {
   }
 
   add(item: Item): void {
-    this.counts[item.kind]++
+    addTo(this.counts, item)
     const { bytes } = item
     const head = JSON.stringify({ ...item, bytes: undefined }).slice(0, -1)
     if (head.length > HEAD_LENGTH_MAX)
@@ -218,7 +219,7 @@ export class Decoder {
         throw this.#damaged(`its ${name === 'bytes' ? 'value' : name} is missing or invalid`)
     }
     const item = fields as unknown as Item
-    this.counts[item.kind]++
+    addTo(this.counts, item)
     return item
   }
 
@@ -244,12 +245,22 @@ const isOfState = (value: unknown, { bytes }: Fields): boolean =>
   bytes === undefined ? value === undefined : isCount(value)
 const isMicroseconds = (value: unknown): boolean => value === undefined || Number.isInteger(value)
 
+function areEntries(indexes: unknown, { id, bytes, deleted }: Fields): boolean {
+  if (indexes === undefined) return true
+  const isEntry = (entry: Fields | null): boolean =>
+    isText(entry?.['index']) && isText(entry?.['key'] ?? '') && entry?.['key'] !== null
+  if (!Array.isArray(indexes) || indexes.length === 0 || !indexes.every(isEntry)) return false
+  const state = deleted === true ? null : bytes
+  return indexRules.refusalOf({ id: id as string, tags: [], state, indexes }) === undefined
+}
+
 const SHAPES = new Map<unknown, Shape>(
   Object.entries({
     entity: {
       id: isText,
       revision: isCount,
       tags: (tags) => Array.isArray(tags) && tags.every((tag) => !tag || typeof tag !== 'object'),
+      indexes: areEntries,
       deleted: (value) => value === undefined || value === true,
       dueAt: isTime,
       expiresAt: isTime,
@@ -266,6 +277,7 @@ const SHAPES = new Map<unknown, Shape>(
       bytes: isBytes,
     },
     row: { id: isText, key: isText, bytes: isBytes },
+    index: { name: (name) => isText(name) && indexRules.isName(name as string) },
     slot: { slot: isText },
     key: { slot: isText, number: isCount, bytes: isBytes },
     setting: { name: (name) => SETTINGS.includes(name as string), value: isText },

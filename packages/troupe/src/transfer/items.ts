@@ -1,10 +1,12 @@
+import type { IndexEntry } from '@troupe/persistence'
+
 /**
  * What a store holds, independent of its layout. Values are opaque bytes.
  *
  * Fences (epochs, groups, generations), leases, the roster and the store's identity belong to the cluster
- * that ran on the store, and are left out. Indexes are rebuilt from the entities.
+ * that ran on the store, and are left out. The store's own indexes are rebuilt from the entities.
  */
-export type Item = Entity | Event | Row | Slot | Key | Setting
+export type Item = Entity | Event | Row | Index | Slot | Key | Setting
 
 export interface Entity {
   readonly kind: 'entity'
@@ -12,6 +14,7 @@ export interface Entity {
   readonly revision: number
   /** Programs without type checks have stored tags that are not strings. */
   readonly tags: readonly (string | number | boolean | null)[]
+  readonly indexes?: readonly IndexEntry[] | undefined
   /** It keeps its revision, but is not listed. */
   readonly deleted?: true | undefined
   readonly dueAt?: number | undefined
@@ -40,6 +43,13 @@ export interface Row {
   readonly bytes: Buffer
 }
 
+/** An index that is complete. A fill that is under way begins again, and skips the entities that it has done. */
+export interface Index {
+  readonly kind: 'index'
+  readonly name: string
+  readonly bytes?: undefined
+}
+
 /** A node slot that has durable keys. New nodes inherit the slots in the order of these items. */
 export interface Slot {
   readonly kind: 'slot'
@@ -63,10 +73,15 @@ export interface Setting {
   readonly bytes?: undefined
 }
 
-export type Counts = Record<Item['kind'], number>
+/** Files without a complete index have no count for that kind. */
+export type Counts = Record<Exclude<Item['kind'], 'index'>, number> & { index?: number }
 
 export function noCounts(): Counts {
   return { entity: 0, event: 0, row: 0, slot: 0, key: 0, setting: 0 }
+}
+
+export function addTo(counts: Counts, { kind }: Item): void {
+  counts[kind] = (counts[kind] ?? 0) + 1
 }
 
 /** Reads a store without changing it. */
@@ -94,6 +109,7 @@ export interface Target {
 /** Names an item in a message. */
 export function describe(item: Item): string {
   if (item.kind === 'setting') return `the setting ${quoted(item.name)}`
+  if (item.kind === 'index') return `the index ${quoted(item.name)}`
   if (item.kind === 'slot') return `the node slot ${quoted(item.slot)}`
   if (item.kind === 'key') return `record ${item.number} of the node slot ${quoted(item.slot)}`
   const entity = `the entity ${quoted(item.id)}`

@@ -2,6 +2,7 @@ import { existsSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import { lmdbCheckSteps } from '@troupe/actor/spi'
+import type { IndexEntry, IndexRound } from '@troupe/persistence'
 import { lmdbLayout } from '@troupe/persistence/lmdb'
 import { open, type RootDatabase, type Transaction } from 'lmdb'
 import { FolderRecords } from '../coordination/folder-store.ts'
@@ -67,6 +68,7 @@ export class FolderSource implements Source {
     for (const name of ['heads', 'rows', 'events']) count += snapshot.tables.get(name)?.entries ?? 0
     expect(count)
     await emitAll(entitiesOf(snapshot))
+    await emitAll(indexesOf(snapshot))
     await emitAll(eventsOf(snapshot))
   }
 
@@ -107,13 +109,23 @@ export class FolderSource implements Source {
     if (markOf(pages, tables).importId !== undefined)
       throw new Error('an import into it has not finished; run troupe import again')
     const { decoder } = root as unknown as { decoder: { decode(bytes: Buffer): unknown } }
-    return { pages, tables, decode: (bytes) => bytes && decoder.decode(bytes) }
+    const { lastTxnId: commit } = root.getStats() as { readonly lastTxnId: number }
+    return { pages, tables, commit, decode: (bytes) => bytes && decoder.decode(bytes) }
   }
+}
+
+interface Head {
+  readonly revision: number
+  readonly tags: readonly string[]
+  readonly isKept?: boolean
+  readonly isIndexed?: true
 }
 
 interface Snapshot {
   readonly pages: LmdbPages
   readonly tables: ReadonlyMap<string, Tree>
+  /** The number of its transaction. */
+  readonly commit: number
   /** MessagePack, as `lmdb` writes it. */
   readonly decode: (bytes: Buffer | undefined) => unknown
 }
@@ -174,6 +186,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
     pages.cursor(tables.get('due-times')),
     pages.cursor(tables.get('extras')),
   ]
+  const indexed = pages.cursor(tables.get('indexed'))
   const rows = tables.get('rows')
   let rowsLeft = rows?.entries ?? 0
   // The first bits of the prefixes in use, which spare most entities a search.
@@ -181,7 +194,8 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
   for (const cursor = pages.cursor(rows); cursor.key; cursor.next())
     prefixes[cursor.key.readUInt32BE() >>> 9] = 1
   for (let key; (key = heads.key); heads.next()) {
-    const head = decode(heads.value()) as { revision: number; tags: string[]; isKept?: boolean }
+    const head = decode(heads.value()) as Head
+    const indexes = decode(indexed.take(key)) as IndexEntry[] | undefined
     const packed = states.take(key)
     const dueAt = decode(dueTimes.take(key)) as number | null | undefined
     const extra = decode(extras.take(key)) as [unknown, expiresAt: number | null] | undefined
@@ -194,6 +208,7 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
       id,
       revision: head.revision,
       tags: head.tags,
+      indexes: head.isIndexed === true ? indexes : undefined,
       deleted: head.isKept === true ? undefined : true,
       dueAt: dueAt ?? undefined,
       expiresAt: extra?.[1] ?? undefined,
@@ -215,10 +230,19 @@ function* entitiesOf({ pages, tables, decode }: Snapshot): Generator<Item> {
       }
     }
   }
-  if (rowsLeft !== 0 || [states, dueTimes, extras].some(({ key }) => key !== undefined))
+  if (rowsLeft !== 0 || [states, dueTimes, extras, indexed].some(({ key }) => key !== undefined))
     throw new Error(
       `${STATE_FILE} has rows or states that belong to no entity; restore it from a backup`,
     )
+}
+
+/** None is complete if release 0.2.0 has committed last. */
+function* indexesOf({ pages, tables, commit, decode }: Snapshot): Generator<Item> {
+  if (decode(pages.cursor(tables.get('index-marks')).take(encodedKey('commit'))) !== commit) return
+  for (const cursor = pages.cursor(tables.get('index-rounds')); cursor.key; cursor.next()) {
+    const { index: name, isComplete } = decode(cursor.value()) as IndexRound
+    if (isComplete) yield { kind: 'index', name }
+  }
 }
 
 function* eventsOf({ pages, tables }: Snapshot): Generator<Item> {

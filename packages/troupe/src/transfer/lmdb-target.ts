@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto'
+import { hash, randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { checkLmdbFile } from '@troupe/actor/spi'
@@ -11,6 +11,7 @@ import { syncFolder } from './export-file.ts'
 import {
   type Entity,
   type Event,
+  type Index,
   type Item,
   type Key,
   quoted,
@@ -21,7 +22,7 @@ import { keyFileOf, type Mark, markOf, openGate, slotsIn, STATE_FILE } from './l
 import { LmdbPages } from './lmdb-pages.ts'
 import { RECORDS, refusalOfOwner } from './settings.ts'
 
-const { BASE_VERSION, KEY_LENGTH_MAX, MODE, openTables, pack, rowPrefixOf } = lmdbLayout
+const { BASE_VERSION, KEY_LENGTH_MAX, MODE, openTables, pack, rowPrefixOf, VERSION } = lmdbLayout
 type Tables = ReturnType<typeof openTables>
 
 /**
@@ -35,10 +36,11 @@ export class FolderTarget implements Target {
   readonly #records: FolderRecords
   readonly #importId = randomUUID()
   readonly #slots = new Set<string>()
+  #hasIndexes = false
   #appVersion = 0
   #gate: RootDatabase | undefined
   #unlock: (() => void) | undefined
-  #batch: (Entity | Event | Row | Key)[] = []
+  #batch: (Entity | Event | Row | Index | Key)[] = []
   #weight = 0
 
   constructor(folder: string) {
@@ -62,7 +64,7 @@ export class FolderTarget implements Target {
   }
 
   refusalOf(item: Item): string | undefined {
-    if (item.kind === 'setting') return undefined
+    if (item.kind === 'setting' || item.kind === 'index') return undefined
     if (item.kind === 'slot' || item.kind === 'key') {
       const isName =
         /^\P{Cs}+$/u.test(item.slot) && `${keyFileOf(item.slot)}-owner-lock`.length <= 255
@@ -104,10 +106,11 @@ export class FolderTarget implements Target {
     throw new Error(IN_USE)
   }
 
-  async write(items: readonly (Entity | Event | Row | Key)[]): Promise<void> {
+  async write(items: readonly (Entity | Event | Row | Index | Key)[]): Promise<void> {
     for (const item of items) {
       this.#weight += weightOf(item, this.#batch.at(-1))
       this.#batch.push(item)
+      this.#hasIndexes ||= item.kind === 'index' || 'indexes' in item
       if (this.#weight >= BATCH_WEIGHT) await this.#flush()
     }
   }
@@ -115,9 +118,13 @@ export class FolderTarget implements Target {
   async finish(records: ReadonlyMap<string, string>): Promise<void> {
     await this.#flush()
     for (const [name, value] of records) if (name !== APP) await this.#swap(name, 0, value)
-    await this.#ownCommit((_, meta) => {
+    await this.#ownCommit((root, meta) => {
       const identity = meta.get('format')?.identity as string
       meta.putSync('format', { version: BASE_VERSION, identity })
+      if (!this.#hasIndexes) return
+      // Otherwise the first node would add this mark in a transaction that does not maintain the indexes.
+      meta.putSync('extended-format', { version: VERSION })
+      openTables(root).marks.putSync('commit', root.getWriteTxnId())
     })
     syncFolder(this.place)
     const app = records.get(APP)
@@ -157,6 +164,8 @@ export class FolderTarget implements Target {
       for (const item of batch) {
         if (item.kind === 'entity') putEntity(tables, item)
         else if (item.kind === 'event') tables.events.putSync([item.id, item.revision], pack(item))
+        else if (item.kind === 'index')
+          tables.rounds.putSync(item.name, { index: item.name, round: 'import', isComplete: true })
         else if (item.kind === 'row') {
           if (item.id !== owner.id) owner = { id: item.id, prefix: rowPrefixOf(item.id) }
           tables.rows.putSync(Buffer.concat([owner.prefix, Buffer.from(item.key)]), item.bytes)
@@ -222,7 +231,15 @@ type Change<T> = (root: RootDatabase, meta: Database<Mark, string>, opened: Root
 function putEntity(tables: Tables, entity: Entity): void {
   const { id, revision, tags, dueAt, expiresAt, bytes, version = 1, stateRevision = 0 } = entity
   const isKept = entity.deleted !== true
-  put(tables.heads, id, { revision, epoch: 0, tags: tags as string[], isKept })
+  const { indexes } = entity
+  const head = { revision, epoch: 0, tags: tags as string[], isKept }
+  put(tables.heads, id, indexes === undefined ? head : { ...head, isIndexed: true })
+  if (indexes !== undefined) put(tables.indexed, id, indexes)
+  for (const { index, key } of indexes ?? []) {
+    if (key === undefined) continue
+    const start = Buffer.from(hash('sha256', index) + key, 'hex')
+    tables.entries.putSync(Buffer.concat([start, Buffer.from(id)]), id)
+  }
   if (bytes !== undefined) put(tables.states, id, pack({ bytes, version, revision: stateRevision }))
   for (const tag of tags) tables.tags.putSync([tag as string, id], true)
   if (dueAt !== undefined) {
@@ -242,11 +259,12 @@ function put<V>(table: Database<V, string>, id: string, value: V): void {
 }
 
 /** About the memory that an item takes in a commit. A key at a random place of its table maps several pages. */
-function weightOf(item: Entity | Event | Row | Key, previous: Item | undefined): number {
+function weightOf(item: Item, previous: Item | undefined): number {
   let places = 0
   if (item.kind === 'entity') {
     const known = previous?.kind === 'entity' ? previous.tags : []
     places = item.tags.filter((tag, i) => tag !== known[i]).length
+    places += item.indexes?.length ?? 0
     places += Number(item.dueAt !== undefined) + Number(item.expiresAt !== undefined)
   } else if (item.kind === 'row' && (previous?.kind !== 'row' || previous.id !== item.id))
     places = 2

@@ -1,3 +1,4 @@
+import { postgresTags } from '@troupe/persistence/postgres'
 import type { Item, Source } from './items.ts'
 import { type Fields, PostgresSession } from './postgres-session.ts'
 import { RECORDS, settingItems, slotItems } from './settings.ts'
@@ -56,7 +57,7 @@ export class PostgresSource implements Source {
         kind: 'entity',
         id: fields.text(),
         revision: fields.number() as number,
-        tags: fields.texts(),
+        ...postgresTags.unpack(fields.texts() as string[]),
         deleted: fields.number() === 0 || undefined,
         dueAt: fields.number(),
         expiresAt: fields.number(),
@@ -66,6 +67,7 @@ export class PostgresSource implements Source {
         bytes: fields.bytes(),
       }),
     )
+    await copy('entity_index_rounds', INDEXES, (fields) => ({ kind: 'index', name: fields.text() }))
     await copy('entity_rows', ROWS, (fields) => ({
       kind: 'row',
       id: fields.text(),
@@ -95,6 +97,7 @@ export class PostgresSource implements Source {
 const COORDINATION =
   'select name, value from troupe.coordination where name = any($1) order by name'
 const KEYS = 'select node, id, bytes from troupe.replica_records order by node, id'
+const INDEXES = 'select name from troupe.entity_index_rounds where is_complete order by name'
 /** A trigger deletes the rows of an entity with its record. */
 const ROWS = `
   select id, key, bytes from troupe.entity_rows

@@ -1,10 +1,12 @@
 import { hash } from 'node:crypto'
+import { postgresTags } from '@troupe/persistence/postgres'
 import { notOpened } from '../coordination/open-store.ts'
 import { PostgresRecords } from '../coordination/postgres-records.ts'
 import { APP, UNFINISHED_IMPORT } from '../coordination/records.ts'
 import {
   type Entity,
   type Event,
+  type Index,
   type Item,
   type Key,
   quoted,
@@ -26,9 +28,11 @@ export class PostgresTarget implements Target {
     entity: new CopyRows('entities', ENTITY_COLUMNS),
     event: new CopyRows('events', ['id', 'revision', 'version', 'written_at', 'bytes']),
     row: new CopyRows('entity_rows', ['id_hash', 'key', 'bytes']),
+    index: new CopyRows('entity_index_rounds', ['name', 'is_complete']),
     key: new CopyRows('replica_records', ['node', 'id', 'bytes']),
   }
   readonly #tags = new CopyRows('entity_tags', ['tag_hash', 'id'])
+  readonly #entries = new CopyRows('entity_index_entries', ['name', 'place', 'id'])
   readonly #hashes = new Map<string, Buffer>()
   /** Building an index at the end is faster than maintaining it. */
   #createIndexes = ''
@@ -56,6 +60,7 @@ export class PostgresTarget implements Target {
   refusalOf(item: Item): string | undefined {
     if ((item.bytes?.length ?? 0) > VALUE_BYTES_MAX)
       return `its value has ${item.bytes?.length} bytes, and a node can read ${VALUE_BYTES_MAX} from PostgreSQL`
+    if (item.kind === 'index') return undefined
     if (item.kind === 'setting') return this.#textRefusal('value', item.value)
     if (item.kind === 'slot' || item.kind === 'key') return this.#textRefusal('name', item.slot)
     if (item.kind !== 'row' && (item.version ?? 0) >= 2 ** 31)
@@ -86,13 +91,14 @@ export class PostgresTarget implements Target {
     await session.commit()
     await this.#lock()
     await session.query(PUT_RECORD, [APP, UNFINISHED_IMPORT])
+    await session.query("delete from troupe.entity_index_rounds where name > ''")
     await session.query('alter table troupe.entities disable trigger index_tags')
     const indexes = await session.query<{ drop_sql: string; create_sql: string }>(INDEXES)
     await session.query(indexes.map((index) => index.drop_sql).join(';'))
     this.#createIndexes = indexes.map((index) => index.create_sql).join(';')
   }
 
-  async write(items: readonly (Entity | Event | Row | Key)[]): Promise<void> {
+  async write(items: readonly (Entity | Event | Row | Index | Key)[]): Promise<void> {
     for (const item of items) {
       const rows = this.#rows[item.kind].row()
       if (item.kind === 'entity') {
@@ -101,10 +107,14 @@ export class PostgresTarget implements Target {
           .bigint(item.revision)
           .bigint(0)
           .boolean(item.deleted !== true)
-        rows.texts(item.tags).bytes(item.bytes).int(item.version).bigint(item.stateRevision)
+        rows.texts(postgresTags.pack(item.tags as string[], item.indexes))
+        rows.bytes(item.bytes).int(item.version).bigint(item.stateRevision)
         rows.time(item.writtenAtUs).bigint(item.dueAt).bigint(item.expiresAt)
         if (item.deleted !== true) this.#index(item)
         if (this.#tags.size >= BATCH_BYTES) await this.#send(this.#tags)
+        if (this.#entries.size >= BATCH_BYTES) await this.#send(this.#entries)
+      } else if (item.kind === 'index') {
+        rows.text(item.name).boolean(true)
       } else if (item.kind === 'event') {
         rows.text(item.id).bigint(item.revision).int(item.version)
         rows.time(item.writtenAtUs).bytes(item.bytes)
@@ -117,7 +127,7 @@ export class PostgresTarget implements Target {
 
   async finish(records: ReadonlyMap<string, string>): Promise<void> {
     const session = this.#session
-    for (const rows of [...Object.values(this.#rows), this.#tags]) await this.#send(rows)
+    for (const rows of [...Object.values(this.#rows), this.#tags, this.#entries]) await this.#send(rows)
     await this.#sending
     await session.query(this.#createIndexes)
     await session.query(COMPLETE)
@@ -167,10 +177,15 @@ export class PostgresTarget implements Target {
   }
 
   /** Does the work of the trigger `index_tags`. */
-  #index({ id, tags }: Entity): void {
+  #index({ id, tags, indexes = [] }: Entity): void {
     const texts = tags.filter((tag) => tag !== null).map(String)
     for (const tag of texts.length > 1 ? new Set(texts) : texts)
       this.#tags.row().bytes(this.#hashOf(tag)).text(id)
+    for (const { index, key } of indexes) {
+      if (key === undefined) continue
+      const place = Buffer.concat([Buffer.from(key, 'hex'), Buffer.from(id)])
+      this.#entries.row().text(index).bytes(place).text(id)
+    }
   }
 
   #hashOf(text: string): Buffer {
@@ -228,10 +243,12 @@ const INDEXES = `
   from pg_index join pg_class i on i.oid = indexrelid
     left join pg_constraint c on conindid = indexrelid and contype = 'p'
   where relnamespace = 'troupe'::regnamespace and relname in (
-    'entities_pkey', 'entities_by_tag', 'entities_by_due_time', 'entity_tags_pkey', 'entity_rows_pkey', 'events_pkey')`
+    'entities_pkey', 'entities_by_tag', 'entities_by_due_time', 'entity_tags_pkey', 'entity_rows_pkey', 'events_pkey',
+    'entity_index_entries_pkey')`
 const COMPLETE = `
   alter table troupe.entities enable trigger index_tags;
   insert into troupe.entity_expiries (expires_at, id)
     select expires_at, id from troupe.entities where expires_at is not null order by 1, 2;
   insert into troupe.replicas (node, opening) select distinct node, 0 from troupe.replica_records;
-  analyze troupe.entities, troupe.events, troupe.entity_rows, troupe.entity_tags, troupe.entity_expiries`
+  analyze troupe.entities, troupe.events, troupe.entity_rows, troupe.entity_tags, troupe.entity_expiries,
+    troupe.entity_index_entries`

@@ -1,0 +1,38 @@
+import { expect, it } from 'vitest'
+import { Fill } from './fill.ts'
+
+const failing = (ids: readonly string[]) => new Map(ids.map((id) => [id, 'it threw\0']))
+
+it('completes only after the last page, and after every missing entity has confirmed', () => {
+  const fill = new Fill('round')
+  expect(fill.next(0)).toEqual({ type: 'Scan', after: '' })
+  fill.scanned({ ids: ['t|a', 't|b'], next: 't|c' })
+  expect(fill.next(0)).toEqual({ type: 'Visit', ids: ['t|a', 't|b'] })
+  fill.visited(failing(['t|b']))
+  expect(fill.next(0)).toEqual({ type: 'Scan', after: 't|c' })
+  fill.scanned({ ids: [], next: undefined })
+  const problem = expect.stringMatching(/^1 entity cannot be indexed.* "b": it threw\uFFFD$/)
+  for (const [now, retryAt] of [
+    [0, 1_000],
+    [1_000, 3_000],
+  ] as const) {
+    expect(fill.next(now)).toEqual({ type: 'Finish', problem })
+    fill.finished(now)
+    expect(fill.next(retryAt - 1)).toEqual({ type: 'Wait' })
+    expect(fill.next(retryAt)).toEqual({ type: 'Visit', ids: ['t|b'] })
+    fill.visited(failing(now === 0 ? ['t|b'] : []))
+  }
+  expect(fill.next(3_000)).toEqual({ type: 'Finish', problem: undefined })
+})
+
+it('pauses the scan while 1,000 entities fail, and continues where it was', () => {
+  const fill = new Fill('round')
+  const ids = Array.from({ length: 1_000 }, (_, i) => `t|${i}`)
+  fill.scanned({ ids, next: 't|999' })
+  fill.visited(failing(ids))
+  expect(fill.next(0)).toEqual({ type: 'Finish', problem: expect.stringMatching(/^at least 1000/) })
+  fill.finished(0)
+  expect(fill.next(1_000)).toEqual({ type: 'Visit', ids })
+  fill.visited(failing([]))
+  expect(fill.next(1_000)).toEqual({ type: 'Scan', after: 't|999' })
+})
