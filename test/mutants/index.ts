@@ -7,6 +7,7 @@ import { deliveryMutants } from './deliveries.ts'
 import { deployMutants } from './deploys.ts'
 import { downingMutants } from './downing.ts'
 import { entityMutants } from './entities.ts'
+import { indexMutants } from './indexes.ts'
 import { linkMutants } from './links.ts'
 import { mailboxMutants } from './mailbox.ts'
 import { membershipMutants } from './membership.ts'
@@ -35,6 +36,7 @@ export const mutants: readonly Mutant[] = [
   ...deployMutants,
   ...downingMutants,
   ...entityMutants,
+  ...indexMutants,
   ...linkMutants,
   ...mailboxMutants,
   ...membershipMutants,

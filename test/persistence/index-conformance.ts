@@ -42,7 +42,8 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
     it('reads a page by key and id, with the states, within its bounds', async () => {
       const state = { bytes: Buffer.from('four'), version: 7 }
       const keys = { '😀': '02', '\uFFFF': '02', a: '03', b: '0100', none: undefined }
-      for (const [id, key] of Object.entries(keys)) await write(indexed(`p|${id}`, 0, key, { state }))
+      for (const [id, key] of Object.entries(keys))
+        await write(indexed(`p|${id}`, 0, key, { state }))
       await write(indexed('pp|a', 0, '02'))
       expect(await idsIn(indexes, 'p|i')).toBeUndefined()
       await completed(indexes, 'p|i')
@@ -57,7 +58,14 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
       expect(await ids({ from, to })).toEqual(all.slice(0, 3))
       expect(await ids({ from, to, reverse: true })).toEqual(all.slice(0, 3).toReversed())
       expect(await ids({ from: to, to: from })).toEqual([])
-      const hits = await indexes.find({ index: 'p|i', from, to, reverse: false, limit: 1, bytesMax: 9 })
+      const hits = await indexes.find({
+        index: 'p|i',
+        from,
+        to,
+        reverse: false,
+        limit: 1,
+        bytesMax: 9,
+      })
       expect(hits?.map((hit) => ({ ...hit, bytes: Buffer.from(hit.bytes) }))).toEqual([
         { id: 'p|b', position: from, ...state },
       ])
@@ -144,7 +152,8 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
     })
 
     it('takes the longest name, id and key together, and refuses invalid entries', async () => {
-      const noise = (bytes: number) => createHash('shake256', { outputLength: bytes }).update(`${bytes}`)
+      const noise = (bytes: number) =>
+        createHash('shake256', { outputLength: bytes }).update(`${bytes}`)
       const text = (length: number) => noise(length).digest('base64url').slice(0, length)
       const [type, key] = [text(128), `00${noise(899).digest('hex')}`]
       const [index, id] = [`${type}|${text(127)}`, `${type}|${text(319)}${'€'.repeat(192)}`]
@@ -154,7 +163,9 @@ export function aStoreWithIndexes(current: () => PersistenceStore): void {
 
       for (const bad of [
         ...['', '0', 'FF', `${key}00`].map((each) => indexed('v|a', 0, each)),
-        ...['other|i', 'v|a b', 'v'].map((name) => change('v|a', 0, { indexes: [{ index: name }] })),
+        ...['other|i', 'v|a b', 'v'].map((name) =>
+          change('v|a', 0, { indexes: [{ index: name }] }),
+        ),
         change('v|a', 0, { indexes: [{ index: 'v|i' }, { index: 'v|i' }] }),
         change('v|a', 0, { tags: ['\u0001indexes'] }),
         indexed('v|a', 0, '01', { state: null }),

@@ -1,5 +1,6 @@
 import type { Encoded, PersistenceStore, Write } from '@troupe/persistence'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { aStoreWithIndexes } from './index-conformance.ts'
 import { aStoreWithRows } from './row-conformance.ts'
 
 const encoded = (text: string, version = 1): Encoded => ({
@@ -298,5 +299,6 @@ export function aPersistenceStore(name: string, open: () => PersistenceStore): v
     })
 
     aStoreWithRows(() => store)
+    aStoreWithIndexes(() => store)
   })
 }

@@ -547,6 +547,8 @@ describe.skipIf(programs === undefined)('PostgreSQL', () => {
       'entities: id revision epoch is_kept tags state version state_revision written_at due_at generation expires_at',
       'entity_expiries: expires_at id',
       'entity_groups: name epoch generation',
+      'entity_index_entries: name place id',
+      'entity_index_rounds: name round is_complete problem',
       'entity_rows: id_hash key bytes',
       'entity_tags: tag_hash id',
       'events: id revision version bytes written_at',

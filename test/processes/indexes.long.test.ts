@@ -27,7 +27,12 @@ it.each(KINDS.flatMap((from) => KINDS.map((to) => [from, to] as const)))(
   async (from, to) => {
     const source = await newStore(from)
     await using(source, async (indexes, store) => {
-      for (const [id, key] of Object.entries({ 't|a': '02', 't|é': '01', 't|c': undefined, 'u|a': null }))
+      for (const [id, key] of Object.entries({
+        't|a': '02',
+        't|é': '01',
+        't|c': undefined,
+        'u|a': null,
+      }))
         await store.write(indexed(id, 0, key))
       await completed(indexes, 't|i')
       await begun(indexes, 'u|i')
@@ -99,11 +104,14 @@ it('find works under troupe dev from the first call, and the operator sees the i
   const { order } = connect<typeof shop>(dev.url)
   expect(await ids(order.find('open'))).toEqual([])
   const customer = '\0&=+ %é\u001B'
-  for (const placedAt of [1, 2, 3]) await order(`../${placedAt}`).set({ customer, placedAt, note: 1n })
+  for (const placedAt of [1, 2, 3])
+    await order(`../${placedAt}`).set({ customer, placedAt, note: 1n })
 
   const [last] = await all(order.find('open', [], { reverse: true, to: new Date(3) }))
   expect(last).toMatchObject({ id: '../2', state: { customer, placedAt: 2, note: 1n } })
-  expect(await ids(order.find('open', [], { reverse: true, after: last?.cursor }))).toEqual(['../1'])
+  expect(await ids(order.find('open', [], { reverse: true, after: last?.cursor }))).toEqual([
+    '../1',
+  ])
   expect(await ids(order.find('open', [new Date(3), customer] as never))).toEqual(['../3'])
   for (const [status, code, query] of [
     [404, 'UNKNOWN_INDEX', 'index=none'],
@@ -120,5 +128,7 @@ it('find works under troupe dev from the first call, and the operator sees the i
   const status = async () => (await dev.run('status')).output
   await expect.poll(status, { timeout: 30_000 }).toMatch(/order\.open +complete/)
   const metrics = async () => await (await fetch(`${dev.url}/_troupe/metrics`)).text()
-  await expect.poll(metrics, { timeout: 30_000 }).toMatch(/troupe_app_index_complete\{.*index="open".*\} 1/)
+  await expect
+    .poll(metrics, { timeout: 30_000 })
+    .toMatch(/troupe_app_index_complete\{.*index="open".*\} 1/)
 })

@@ -14,7 +14,10 @@ const WRITTEN = { type: 'Written' }
 const ROWS = Number(process.env['PLAN_ROWS'] ?? 30_000)
 
 /** A store on one connection, whose statements `spy` sees first. */
-async function connected(schema: string, spy?: (text: string, values?: unknown[]) => Promise<void>) {
+async function connected(
+  schema: string,
+  spy?: (text: string, values?: unknown[]) => Promise<void>,
+) {
   const client = new pg.Client(server?.url).on('error', () => {})
   await client.connect()
   onTestFinished(() => client.end())
@@ -103,7 +106,10 @@ describe.skipIf(programs === undefined)('indexes in PostgreSQL', () => {
       // The first run loads the catalog and plans the queries.
       for (const isWarm of text.startsWith('select * from') ? [false, true] : []) {
         await client.query('begin')
-        const { rows } = await client.query(`explain (analyze, buffers, format json) ${text}`, values)
+        const { rows } = await client.query(
+          `explain (analyze, buffers, format json) ${text}`,
+          values,
+        )
         await client.query('rollback')
         const [{ Plan }] = rows[0]['QUERY PLAN']
         if (isWarm) pages.push(Plan['Shared Hit Blocks'] + Plan['Shared Read Blocks'])

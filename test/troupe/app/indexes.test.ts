@@ -1,4 +1,4 @@
-import { type AppNode, defineApp, entity, type Self } from 'troupe'
+import { type AppNode, defineApp, type Entity, entity, type Self, type Shape } from 'troupe'
 import { memoryStore, type PersistenceStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -19,12 +19,9 @@ const methods = {
 const base = { state: { price: 0 }, methods, reminders: { tick() {} } }
 const byPrice = ({ price }: Item): [number] => [price]
 let nodes: RunningNode[] = []
-const appOf = <E extends Parameters<typeof defineApp>[0]['entities'][string]>(item: E) =>
-  defineApp({
-    name: 'items',
-    entities: { item },
-    setup: (node: AppNode<unknown>) => void nodes.push(node as RunningNode),
-  })
+const setup = (node: AppNode<unknown>) => void nodes.push(node as RunningNode)
+const appOf = <S extends Shape>(item: Entity<typeof methods, unknown, S>) =>
+  defineApp({ name: 'items', entities: { item }, setup })
 const plain = appOf(entity('item', base))
 const indexed = appOf(entity('item', { ...base, indexes: { byPrice } }))
 const incomplete = (why: string) => ({
@@ -33,7 +30,8 @@ const incomplete = (why: string) => ({
 })
 const activeEntities = () =>
   nodes.reduce((sum, { shards }) => sum + (shards.get('item')?.state.entities ?? 0), 0)
-const isComplete = () => nodes.some(({ filler }) => [...filler.indexes.values()].every((index) => !index.problem))
+const isComplete = () =>
+  nodes.some(({ filler }) => [...filler.indexes.values()].every((index) => !index.problem))
 
 /** A store whose item `i` has the price `i + 1`. */
 async function storeWith(count: number, app: typeof plain = plain, store = memoryStore()) {
@@ -110,7 +108,9 @@ describe('a new index', () => {
     const { logger, phrases } = complaints()
     await using t = await testApp(picky, { store, logger })
     const find = () => ids(t.client.item.find('byPrice'))
-    await expect(find()).rejects.toMatchObject(incomplete('"1": part 1 of the entry in index byPrice'))
+    await expect(find()).rejects.toMatchObject(
+      incomplete('"1": part 1 of the entry in index byPrice'),
+    )
     await expect(find()).rejects.toMatchObject(incomplete('"damaged": the stored state'))
     expect(phrases).toContain('entity cannot be indexed; find refuses until it is fixed or purged')
     expect((await t.inspect('item', '1')).indexes).toEqual([
@@ -125,6 +125,23 @@ describe('a new index', () => {
     await t.clock.advance('1m')
     expect(await find()).toEqual(['0', '2', '1'])
   })
+})
+
+it('counts an entity as filled only when an owner with the index has stored its entry', async () => {
+  const store = await storeWith(1)
+  const other = appOf(entity('item', { ...base, indexes: { other: byPrice } }))
+  {
+    await using t = await testApp(other, { store, nodes: 1 })
+    expect(await t.run(nodes[0]!.filler.visit('item|byPrice@1', 'item|0'))).toContain('not declare')
+  }
+  const write = store.write.bind(store)
+  store.write = () => Promise.resolve({ type: 'Refused', reason: 'the disk is full' })
+  await using t = await testApp(indexed, { store, nodes: 1 })
+  const find = () => ids(t.client.item.find('byPrice'))
+  await expect(find()).rejects.toMatchObject(incomplete('the disk is full'))
+  store.write = write
+  await t.clock.advance('1m')
+  expect(await find()).toEqual(['0'])
 })
 
 describe('with migrate', () => {

@@ -69,7 +69,13 @@ export async function status(options: Options): Promise<void> {
     shards: Object.fromEntries(answer?.types.map((type) => [type.name, type.shards.length]) ?? []),
     entities: answer?.types.reduce((sum, type) => sum + type.entities, 0) ?? 0,
   }))
-  if (options.json) return console.log(JSON.stringify({ members }))
+  // The leader fills indexes and looks most often. During a deploy only other nodes may declare one.
+  const reports = nodes
+    .toSorted((a, b) => Number(a.answer?.isLeader === true) - Number(b.answer?.isLeader === true))
+    .flatMap(({ answer }) => answer?.indexes ?? [])
+  const indexes = [...new Map(reports.map((each) => [`${each.type}.${each.name}`, each])).values()]
+  if (options.json)
+    return console.log(JSON.stringify({ members, ...(indexes.length > 0 && { indexes }) }))
   printTable([
     ['NODE', 'STATE', 'ADDRESS', 'PID', 'ACTIVE ENTITIES', 'SHARDS'],
     ...members.map(
@@ -84,6 +90,15 @@ export async function status(options: Options): Promise<void> {
           .join(', '),
       ],
     ),
+  ])
+  if (indexes.length === 0) return
+  console.log()
+  printTable([
+    ['INDEX', 'STATE'],
+    ...indexes.map(({ type, name, isComplete, problem }) => [
+      `${type}.${name}`,
+      isComplete ? 'complete' : `incomplete: ${problem}`,
+    ]),
   ])
 }
 
@@ -115,6 +130,10 @@ export async function inspect(
       ? [['running', `${running.name}, since ${new Date(running.startedAt).toISOString()}`]]
       : []),
     ...(waitingCalls ? [['waiting calls', String(waitingCalls)]] : []),
+    ...(entity.indexes ?? []).map(({ name, parts, error }) => [
+      `index ${name}`,
+      error ?? (parts ? show(parts, { breakLength: Infinity }) : 'no entry'),
+    ]),
     ...sampleRows(entity),
     ['reminders', String(entity.reminderCount)],
     ...entity.reminders.map(pendingRow),

@@ -127,7 +127,8 @@ export class PostgresTarget implements Target {
 
   async finish(records: ReadonlyMap<string, string>): Promise<void> {
     const session = this.#session
-    for (const rows of [...Object.values(this.#rows), this.#tags, this.#entries]) await this.#send(rows)
+    for (const rows of [...Object.values(this.#rows), this.#tags, this.#entries])
+      await this.#send(rows)
     await this.#sending
     await session.query(this.#createIndexes)
     await session.query(COMPLETE)

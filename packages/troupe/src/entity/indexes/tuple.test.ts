@@ -64,7 +64,15 @@ it('selects exactly the tuples with the prefix whose next part is in the range',
 
 it('keeps its stored form', () => {
   expect(keyOf([false, true, -0, -1, new Date(1), 'é\0'], 'tuple')).toBe(
-    ['10', '11', '208000000000000000', '20400fffffffffffff', '30bff0000000000000', '40c3a900ff00', '00'].join(''),
+    [
+      '10',
+      '11',
+      '208000000000000000',
+      '20400fffffffffffff',
+      '30bff0000000000000',
+      '40c3a900ff00',
+      '00',
+    ].join(''),
   )
 })
 
