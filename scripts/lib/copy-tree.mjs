@@ -11,7 +11,7 @@ export function copyTree() {
   const copy = mkdtempSync(join(tmpdir(), 'troupe-copy-'))
   const isSource = (path) =>
     !['node_modules', 'dist', '.tsbuild', '.turbo', '.examples'].includes(basename(path))
-  for (const each of ['packages', 'apps', 'test', 'scripts', 'docs']) {
+  for (const each of ['packages', 'apps', 'examples', 'test', 'scripts', 'docs']) {
     cpSync(join(root, each), join(copy, each), { recursive: true, filter: isSource })
   }
   for (const each of readdirSync(root)) {
