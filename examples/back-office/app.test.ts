@@ -1,12 +1,10 @@
 import { randomUUID } from 'node:crypto'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import pg from 'pg'
-import { connect } from 'troupe/client'
-import { launch } from 'troupe/launcher'
 import { testApp } from 'troupe/test'
-import { expect, it, onTestFinished, vi } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import app, { ledgerOf, ordersOf } from './app.ts'
 import { openReports } from './reports.ts'
 
@@ -64,19 +62,12 @@ it('keeps the total in step with the lines', async () => {
 })
 
 it('serves its routes, and says that totals need PostgreSQL', async () => {
-  const data = await mkdtemp(join(tmpdir(), 'back-office-'))
-  onTestFinished(() => rm(data, { recursive: true }))
-  vi.stubEnv('REPORTS_URL', '')
-  await using cluster = await launch(join(import.meta.dirname, 'app.ts'), {
-    nodes: 1,
-    port: 0,
-    data,
-  })
+  const { client, url } = await serve()
   const get = async (path: string) => {
-    const response = await fetch(cluster.url + path)
+    const response = await fetch(url + path)
     return [response.status, await response.json()]
   }
-  await connect<typeof app>(cluster.url).order('1').place('ada')
+  await client.order('1').place('ada')
 
   await expect
     .poll(() => get('/ledger?customer=ada'), { timeout: 20_000 })
@@ -84,6 +75,7 @@ it('serves its routes, and says that totals need PostgreSQL', async () => {
   expect(await get('/orders?customer=ada')).toMatchObject([200, { orders: [{ id: '1' }] }])
   expect(await get('/orders?customer=ada&after=nonsense')).toMatchObject([400, {}])
   expect(await get('/ledger?customer=ada&before=x')).toMatchObject([400, {}])
+  expect(await get('/totals?status=x')).toMatchObject([400, { code: 'UNKNOWN_STATUS' }])
   expect(await get('/totals')).toMatchObject([501, { code: 'NO_DATABASE' }])
 })
 
@@ -114,4 +106,14 @@ async function newDatabase(server: string): Promise<string> {
   await admin.query(`create database ${name}`)
   onTestFinished(() => admin.query(`drop database ${name}`).then(() => admin.end()))
   return Object.assign(new URL(server), { pathname: name }).href
+}
+
+/** One node on real time, with the app's routes. They use only the node's client and dependencies. */
+async function serve() {
+  const t = await testApp(app, { real: true, nodes: 1, deps: { reports: openReports(undefined) } })
+  onTestFinished(() => t.stop())
+  const server = createServer(await app.http?.(t.nodes[0] as never)).listen(0, '127.0.0.1')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  return { client: t.client, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }

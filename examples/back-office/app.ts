@@ -54,9 +54,8 @@ type Shop = Client<typeof entities>
 
 /** A customer's orders, newest first. Pass `next` as `after` to get the following page. */
 export async function ordersOf(shop: Shop, customer: string, status: string, after?: string) {
-  if (status !== 'open' && status !== 'paid') throw new UserError('UNKNOWN_STATUS')
   const options = { reverse: true, limit: PAGE, after }
-  const found = await all(shop.order.find('byCustomer', [customer, status], options))
+  const found = await all(shop.order.find('byCustomer', [customer, placed(status)], options))
   return { orders: found.map(({ id, state }) => ({ id, ...state })), next: found[PAGE - 1]?.cursor }
 }
 
@@ -75,7 +74,7 @@ export default defineApp({
         ordersOf(client, customer, status, after),
       '/ledger': ({ customer = '', before }) =>
         ledgerOf(client, customer, before === undefined ? undefined : Number(before)),
-      '/totals': ({ status = 'open' }) => deps.reports.totals(status),
+      '/totals': ({ status = 'open' }) => deps.reports.totals(placed(status)),
     }),
 })
 
@@ -83,6 +82,11 @@ export default defineApp({
 function amount(value: number): number {
   if (Number.isInteger(value) && value >= 0 && value <= 1_000_000) return value
   throw new UserError('INVALID_NUMBER', 'expected a whole number from 0 to 1,000,000')
+}
+
+function placed(status: string): 'open' | 'paid' {
+  if (status === 'open' || status === 'paid') return status
+  throw new UserError('UNKNOWN_STATUS', 'expected open or paid')
 }
 
 // Node.js 22 has this as Array.fromAsync.

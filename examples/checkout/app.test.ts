@@ -1,12 +1,10 @@
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { connect } from 'troupe/client'
-import { launch } from 'troupe/launcher'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { simulateApp, testApp } from 'troupe/test'
 import { expect, it, onTestFinished } from 'vitest'
 import app from './app.ts'
-import { demoPayments, type Payments } from './payments.ts'
+import type { Payments } from './payments.ts'
 import { sign } from './webhook.ts'
 
 /** Applies each request once for its key, and then loses the reply to its first attempt. */
@@ -130,21 +128,14 @@ it('keeps stock and money right through crashes, partitions and store outages', 
 }, 120_000)
 
 it('accepts only signed webhooks', async () => {
-  const data = await mkdtemp(join(tmpdir(), 'checkout-'))
-  onTestFinished(() => rm(data, { recursive: true }))
-  await using cluster = await launch(join(import.meta.dirname, 'app.ts'), {
-    nodes: 1,
-    port: 0,
-    data,
-  })
-  const client = connect<typeof app>(cluster.url)
+  const { client, url } = await serve()
   const status = async () => (await client.order('1').get()).status
   const post = async (secret: string, type = 'paid') => {
     const body = JSON.stringify({ type, orderId: '1', paymentId: 'p1' })
     const headers = { signature: sign(secret, body) }
-    return (await fetch(`${cluster.url}/webhook`, { method: 'POST', headers, body })).status
+    return (await fetch(`${url}/webhook`, { method: 'POST', headers, body })).status
   }
-  const { webhookSecret } = demoPayments()
+  const { webhookSecret } = flakyPayments().payments
   await client.stock('mug').add(1, 900)
   await client.order('1').place('mug', 1)
   await expect.poll(status, { timeout: 20_000 }).toBe('paying')
@@ -156,3 +147,17 @@ it('accepts only signed webhooks', async () => {
   expect([await post(webhookSecret), await post(webhookSecret)]).toEqual([204, 204])
   expect(await status()).toBe('paid')
 })
+
+/** One node on real time, with the app's routes. They use only the node's client and dependencies. */
+async function serve() {
+  const t = await testApp(app, {
+    real: true,
+    nodes: 1,
+    deps: { payments: flakyPayments().payments },
+  })
+  onTestFinished(() => t.stop())
+  const server = createServer(await app.http?.(t.nodes[0] as never)).listen(0, '127.0.0.1')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  return { client: t.client, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
+}
