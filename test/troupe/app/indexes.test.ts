@@ -1,4 +1,4 @@
-import { type AppNode, defineApp, type Entity, entity, type Self, type Shape } from 'troupe'
+import { type AppNode, defineApp, type Entity, entity, type Self } from 'troupe'
 import { memoryStore, type PersistenceStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -20,10 +20,15 @@ const base = { state: { price: 0 }, methods, reminders: { tick() {} } }
 const byPrice = ({ price }: Item): [number] => [price]
 let nodes: RunningNode[] = []
 const setup = (node: AppNode<unknown>) => void nodes.push(node as RunningNode)
-const appOf = <S extends Shape>(item: Entity<typeof methods, unknown, S>) =>
-  defineApp({ name: 'items', entities: { item }, setup })
+const indexed = defineApp({
+  name: 'items',
+  entities: { item: entity('item', { ...base, indexes: { byPrice } }) },
+  setup,
+})
+/** Another release of the same app. */
+const appOf = (item: Entity) =>
+  defineApp({ ...indexed, entities: { item } as typeof indexed.entities })
 const plain = appOf(entity('item', base))
-const indexed = appOf(entity('item', { ...base, indexes: { byPrice } }))
 const incomplete = (why: string) => ({
   code: 'INDEX_INCOMPLETE',
   message: expect.stringContaining(why),
@@ -73,7 +78,7 @@ describe('a new index', () => {
   })
 
   it('waits for every member, and is incomplete again when one without it writes', async () => {
-    const app = { ...plain } as unknown as typeof indexed
+    const app = { ...plain }
     await using t = await testApp(app, { store: await storeWith(3), nodes: 2 })
     const deploy = async (i: 0 | 1, release: object) => {
       Object.assign(app, release)
@@ -153,7 +158,7 @@ describe('with migrate', () => {
   }
 
   it('find returns and orders the migrated states, and a rollback still reads them', async () => {
-    const store = await storeWith(3, indexed as never)
+    const store = await storeWith(3, indexed)
     expect(await prices(indexed, store)).toEqual([1, 2, 3])
     const negated = migrating(({ price }) => ({ price: -price }))
     expect(await prices(negated, store, -2)).toEqual([-2, -1])
@@ -171,7 +176,7 @@ describe('with migrate', () => {
 })
 
 it('keeps entries through a repair of stored work, and erases them in a purge', async () => {
-  const store = await storeWith(2, indexed as never)
+  const store = await storeWith(2, indexed)
   await using t = await testApp(indexed, { store, nodes: 1 })
   const node = nodes[0] as RunningNode
   await t.client.item('0').later()
