@@ -61,7 +61,7 @@ it('creates each example with its packages, and its type check and SQL test pass
     installed = join(folder, 'node_modules')
     await succeed(folder, INSTALL)
     await succeed(folder, ['npm', 'run', 'types'])
-    // The checkout runs the other tests of the examples.
+    // The long suite runs the other tests of the examples from their sources.
     if (name === 'back-office' && server !== undefined) {
       const variables = { TEST_DATABASE_URL: server.url }
       expect(await succeed(folder, ['npm', 'test', '--', '-t', 'in SQL'], variables)).toContain(

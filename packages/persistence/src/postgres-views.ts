@@ -32,7 +32,8 @@ const TEXT_OF = String.raw`create function SCHEMA.view_text(bytes bytea) returns
 
 /**
  * JSON as jsonb, or null if it is invalid. jsonb cannot hold NUL and lone surrogates, which `JSON.stringify`
- * writes as escapes, so these are replaced.
+ * writes as escapes, so these are replaced. The exception block is a subtransaction that writes nothing and
+ * takes no id. It costs less than validating first, with `pg_input_is_valid` or with regular expressions.
  */
 const JSON_OF = String.raw`create function SCHEMA.view_json(bytes bytea) returns jsonb
     language plpgsql stable strict cost 20 as $function$
