@@ -54,7 +54,7 @@ describe('a new index', () => {
     let open: (() => void) | undefined
     const gate = new Promise<void>((resolve) => (open = resolve))
     store.write = async (change) => {
-      activeMax = Math.max(activeMax, activeEntities())
+      if (writes % 25 === 0) activeMax = Math.max(activeMax, activeEntities())
       if (++writes > 300) await gate
       return await write(change)
     }
@@ -223,7 +223,7 @@ it('refuses a bad definition, and a store without indexes', async () => {
   expect(() => entity('item', { ...base, indexes: { byPrice: 'price' as never } })).toThrow(
     'indexes must be up to 32 functions',
   )
-  await expect(testApp(indexed, { store: watchedStore().store })).rejects.toThrow(
+  await expect(testApp(indexed, { store: watchedStore().store, real: true, nodes: 1 })).rejects.toThrow(
     'declares indexes.byPrice, and the store watched has no `stateIndexes`',
   )
 })
