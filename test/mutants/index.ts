@@ -3,6 +3,7 @@ import { brokenLinkMutants } from './broken-links.ts'
 import { budgetMutants } from './budgets.ts'
 import { callMutants } from './calls.ts'
 import { crashGuardMutants } from './crash-guard.ts'
+import { dataMutants } from './data.ts'
 import { deliveryMutants } from './deliveries.ts'
 import { deployMutants } from './deploys.ts'
 import { downingMutants } from './downing.ts'
@@ -32,6 +33,7 @@ export const mutants: readonly Mutant[] = [
   ...budgetMutants,
   ...callMutants,
   ...crashGuardMutants,
+  ...dataMutants,
   ...deliveryMutants,
   ...deployMutants,
   ...downingMutants,

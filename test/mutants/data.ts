@@ -1,0 +1,226 @@
+import type { Mutant } from './mutant.ts'
+
+function mutant(name: string, file: string, search: string, replacement = ''): Mutant {
+  const path = file.startsWith('memory-') ? `persistence/src/${file}` : `troupe/src/entity/${file}`
+  return {
+    name: `data: ${name}`,
+    file: `packages/${path}.ts`,
+    search,
+    replacement,
+    tests: ['test/simulation/app-data.test'],
+    simulation: 'keeps state, collections, streams, indexes and tasks in agreement',
+  }
+}
+
+/** Each removes one fence of collections, streams, indexes or tasks. The simulation must fail without it. */
+export const dataMutants: readonly Mutant[] = [
+  mutant(
+    'the store takes rows from an earlier epoch',
+    'memory-store',
+    '(entity ?? group).epoch\n  if (epoch < newest) return',
+    '(entity ?? group).epoch\n  if (epoch < newest && entity === undefined) return',
+  ),
+  mutant(
+    'the store takes rows that build on an earlier revision',
+    'memory-store',
+    'if (after !== revision) return',
+    'if (after !== revision && entity?.rows === undefined) return',
+  ),
+  mutant(
+    'the rows of a refused write are stored',
+    'memory-store',
+    '      if (rejection !== undefined) return rejection',
+    '      if (rejection !== undefined) for (const change of write.rows ?? []) found?.rows?.apply(change)\n      if (rejection !== undefined) return rejection',
+  ),
+  mutant(
+    'an unconfirmed write may land after the reload',
+    'entity-actor',
+    "if (before?.failure?.type === 'Retry') entity.changed()",
+  ),
+  mutant(
+    'the lease is not checked after a row read',
+    'stored-entity',
+    'if (this.owner.environment.cluster.isFenced) this.changed()',
+  ),
+  mutant(
+    'a recreated entity has the same era',
+    'data/entity-data',
+    'this.era ??= newEra()',
+    "this.era ??= 'same'",
+  ),
+  mutant(
+    'a deletion keeps the cached rows',
+    'data/entity-data',
+    '    this.#deletions++\n    this.#scope = this.#cache.newScope()',
+    '    this.#deletions++',
+  ),
+  mutant(
+    'a deletion keeps the rows of the write in flight',
+    'data/entity-data',
+    '    this.#writing = NO_CHANGES\n    this.#erasing = ALL.from',
+    '    this.#erasing = ALL.from',
+  ),
+  mutant(
+    'a scan misses the write in flight',
+    'data/entity-data',
+    'return [this.#writing, this.#next]',
+    'return [this.#next]',
+  ),
+  mutant(
+    'a scan misses the changes that wait for a write',
+    'data/entity-data',
+    'return [this.#writing, this.#next]',
+    'return [this.#writing]',
+  ),
+  mutant(
+    'a commit leaves the cache as it was',
+    'data/entity-data',
+    'if (isCollectionPath(path)) this.found(path, value ?? null)',
+  ),
+  mutant(
+    'a scan returns a row that was deleted',
+    'data/merged-rows',
+    'if (changes.has(key)) continue',
+    'if (changes.get(key) !== undefined) continue',
+  ),
+  mutant(
+    'a change of rows alone is not written',
+    'transaction',
+    '      state !== entity.state ||\n      hasRows ||',
+    '      state !== entity.state ||',
+  ),
+  mutant(
+    'erasure takes the rows of an era that began during its read',
+    'data/entity-data',
+    'if (live === false || !key.startsWith(live)) this.#erased',
+    'this.#erased',
+  ),
+  mutant(
+    'erasure overlooks a deletion during its read',
+    'data/entity-data',
+    'if (garbage.deletions !== this.#deletions) return',
+    'if (garbage.deletions !== this.#deletions && garbage.stream !== undefined) return',
+  ),
+  mutant(
+    'erasure reads before the deletion is durable',
+    'data/eraser',
+    ' || (await entity.durable()) !== undefined',
+  ),
+  mutant(
+    'erasure does not go on after a failover',
+    'stored-entity',
+    'Math.min(this.sweepAt, scrubAt, eraseAt)',
+    'Math.min(this.sweepAt, scrubAt)',
+  ),
+  mutant(
+    'a trim leaves an entry in the store',
+    'data/entity-data',
+    'this.#next.set(entryPath(name, ++erased), undefined)',
+    'this.#next.set(entryPath(name, erased++), undefined)',
+  ),
+  mutant(
+    'a reader behind a trim skips entries',
+    'data/layout',
+    'Math.max(asked ?? trimmed, before - 1 - count)',
+    'Math.max(asked ?? 0, trimmed, before - 1 - count)',
+  ),
+  mutant(
+    'a client reads on in a recreated stream',
+    'data/stream-reader',
+    'knownEra !== undefined && knownEra !== era',
+    'false',
+  ),
+  mutant(
+    'a client misses the entries that are erased between its two reads',
+    'data/stream-reader',
+    'if (page.length === 0) continue',
+    'if (page.length === 0) return { entries: rows.map(({ key, bytes }) => decodeEntry(key, textOf(bytes))) }',
+  ),
+  mutant(
+    'the old index entry stays',
+    'memory-indexes',
+    'if (key !== undefined) this.#entriesOf(index).delete(',
+    'if (key !== undefined && after.tags.length === 0) this.#entriesOf(index).delete(',
+  ),
+  mutant(
+    'a commit keeps the index entries of the old state',
+    'transaction',
+    'entity.indexEntries = entries',
+    'if (entries === undefined) entity.indexEntries = entries',
+  ),
+  mutant(
+    'a write by a release without the index leaves it complete',
+    'memory-indexes',
+    'this.#rounds.delete(index)',
+    'continue',
+  ),
+  mutant(
+    'find serves an index that is being filled',
+    'memory-indexes',
+    'this.#rounds.get(range.index)?.isComplete !== true',
+    '!this.#rounds.has(range.index)',
+  ),
+  mutant(
+    'a fill counts a failed visit as done',
+    'indexes/index-filler',
+    'else failures.set(id, reason)',
+  ),
+  mutant('a cursor repeats its entity', 'indexes/find-reader', '`${position}00`', 'position'),
+  mutant(
+    'a cancelled task goes on committing',
+    'tasks/tasks',
+    'if (replaced !== undefined) this.ended.push(replaced)',
+    'if (replaced !== undefined && task !== undefined) this.ended.push(replaced)',
+  ),
+  mutant(
+    'a replaced task goes on committing',
+    'tasks/tasks',
+    'if (replaced !== undefined) this.ended.push(replaced)',
+    'if (replaced !== undefined && task === undefined) this.ended.push(replaced)',
+  ),
+  mutant(
+    'the task of a deleted entity goes on committing',
+    'transaction',
+    'if (this.#isDeleted) entity.tasks?.clear()',
+  ),
+  mutant(
+    'a task may commit after the end of its attempt',
+    'tasks/task-attempt',
+    'if (this.hasEnded || this.outcome !== undefined) throw this.refusal',
+  ),
+  mutant(
+    'a task has no timeout',
+    'tasks/task-driver',
+    'timeoutMs !== undefined && !isFinal',
+    'timeoutMs !== undefined && isFinal',
+  ),
+  mutant(
+    'an attempt outlives the failure of its entity',
+    'tasks/task-driver',
+    'for (const task of this.#attempts.keys()) this.#end(task, reason)',
+  ),
+  mutant(
+    'a task runs before its attempt is stored',
+    'tasks/task-driver',
+    '    await entity.durable()\n    while (timers.mustYield()',
+    '    while (timers.mustYield()',
+  ),
+  mutant(
+    'a commit resolves before it is durable',
+    'tasks/task-driver',
+    '    entity.whenDurable((failure) => {',
+    "    if (applied.type === 'Applied') commit.resolve(applied.result)\n    entity.whenDurable((failure) => {",
+  ),
+  mutant(
+    'no node takes over the task of a crashed node',
+    'tasks/tasks',
+    'this.needsLease ? this.#leaseEndsAt : Infinity)',
+    'Infinity)',
+  ),
+  mutant(
+    'a deploy uses up an attempt',
+    'tasks/task-driver',
+    "this.#interrupt(attempt, 'the entity is stopping or moving to another node')",
+    "{\n      this.#end(attempt.task, 'it stops')\n      this.#countFailure(attempt.entity, attempt.task, toFailure(new Error('it stops')), undefined)\n    }",
+  ),
+]

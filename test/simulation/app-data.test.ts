@@ -1,0 +1,57 @@
+import { expect, it } from 'vitest'
+import { simulateData } from './app-data.ts'
+
+const SEEDS = 16
+/** The default seeds must reach each of these, or the checks would pass for want of anything to check. */
+const SITUATIONS = [
+  'confirmed',
+  'unknown outcome',
+  'threw',
+  'read own changes',
+  'read changes that were not durable',
+  'read on a deposed owner',
+  'member without rows',
+  'rows Fenced',
+  'rows Conflict',
+  'trimmed',
+  'method behind a trim',
+  'client read',
+  'client read several pages',
+  'STREAM_TRIMMED between pages',
+  'STREAM_RESET between pages',
+  'deleted',
+  'recreated',
+  'purged',
+  'erased',
+  'erased beside live rows',
+  'byColor found',
+  'bySize found',
+  'bySize refused',
+  'find with a cursor',
+  'index became incomplete',
+  'task committed',
+  'task cancelled',
+  'task replaced',
+  'task retried',
+  'task timed out',
+  'task ran out of attempts',
+  'task failed over',
+  'task moved by a deploy',
+  'late commit refused',
+  'commit overtaken by the end of its attempt',
+  'commit with an unknown outcome',
+]
+
+const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
+const seeds = Number(TROUPE_SEEDS ?? SEEDS)
+
+it(
+  'keeps state, collections, streams, indexes and tasks in agreement',
+  async () => {
+    const reached = await simulateData({ seeds })
+    if (TROUPE_SEEDS !== undefined) console.log(reached)
+    if ((TROUPE_SEED ?? TROUPE_REPLAY) !== undefined || seeds < SEEDS) return
+    expect(SITUATIONS.filter((situation) => reached[situation] === undefined)).toEqual([])
+  },
+  120_000 + 5_000 * seeds,
+)
