@@ -13,8 +13,9 @@ import {
   type Handle,
   type Shape,
 } from './entity.ts'
-import type { StreamEntry, StreamOptions } from './entity/data/types.ts'
+import type { StreamEntry } from './entity/data/types.ts'
 import type { FindOptions, Found, IndexPrefix } from './entity/indexes/types.ts'
+import type { FollowOptions, Watched, WatchOptions } from './entity/live/types.ts'
 import { TroupeError } from './errors.ts'
 
 /** A behavior-based entity type with its sharding options. */
@@ -29,14 +30,16 @@ export type Entities = Readonly<Record<string, Entity | EntityType<never> | Shar
 /** The entities of one type: call it with an id. */
 export interface EntityClient<Methods, S extends Shape = Shape> {
   /** The entity with this id. Every id exists, with the initial state. */
-  (id: string, options?: CallOptions): Handle<Methods>
+  (id: string, options?: CallOptions<S['caller']>): Handle<Methods>
   /** The ids of the entities that have stored state, optionally only those with a tag. */
   list(query?: ListQuery): AsyncIterable<string>
-  /** Reads the committed entries of a stream, oldest first. It reads the store and activates nothing. */
+  /** The queries of the entity with this id. Each yields its current result, and then every different one. */
+  watch(id: string, options?: WatchOptions<S['caller']>): Watched<S['queries']>
+  /** The committed entries of a stream, oldest first. */
   stream<Name extends keyof S['streams'] & string>(
     id: string,
     name: Name,
-    options?: StreamOptions,
+    options?: FollowOptions<S['caller']>,
   ): AsyncIterable<StreamEntry<S['streams'][Name]>>
   /** The entities whose index entry starts with `prefix`, in its order. It reads the store and activates nothing. */
   find<Name extends keyof S['indexes'] & string>(

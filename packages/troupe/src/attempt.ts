@@ -40,7 +40,7 @@ export function withAttempt(request: Request, attempt: Attempt, now: number): Re
   }
   // An earlier attempt may still be on its way, without a deadline or with one from a wrong clock.
   if (isRetry) until = Math.max(until, now + KEY_RETENTION_MS)
-  const key = { id: CLIENT_KEY + callId, until }
+  const key = { id: CLIENT_KEY + (request.user?.scope ?? '') + callId, until }
   return request.key === undefined
     ? { ...request, timeoutMs, isRetry, key }
     : { ...request, timeoutMs, isRetry, attemptKey: key }

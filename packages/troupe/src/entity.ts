@@ -5,6 +5,7 @@ import type { DistributedData } from '@troupe/replicator'
 import { type Duration, durationMs } from './duration.ts'
 import type { Collection, StreamEntry, StreamOptions } from './entity/data/types.ts'
 import type { IndexTable } from './entity/indexes/types.ts'
+import type { QueryTable, User, View } from './entity/live/types.ts'
 import { STATE_BYTES_MAX } from './entity/record.ts'
 import { type CheckedTask, checkTask } from './entity/tasks/definition.ts'
 import { TroupeError, type TroupeErrorCode } from './errors.ts'
@@ -18,6 +19,8 @@ export interface Parts {
   readonly streams: unknown
   /** The names of the tasks. */
   readonly tasks: string
+  /** The type of `self.caller`. */
+  readonly caller: unknown
 }
 
 /** The default of `Parts`, with which a `Self<State>` parameter accepts the `self` of any such entity. */
@@ -37,6 +40,10 @@ export interface Self<
   readonly id: string
   /** The same on every retry of this call. Use it as the idempotency key of outside effects. */
   readonly callId: string
+  /** The user who is calling. Throws NO_CALLER for a service, in stored work and in nested calls. */
+  readonly caller: P['caller']
+  /** Whether a user is calling. */
+  readonly hasCaller: boolean
   /** Logs with the entity's type and id. */
   readonly log: Logger
   /** This node's replicated data. Updates are not part of the transaction. */
@@ -143,7 +150,9 @@ export interface TaskOptions {
 }
 
 /** Options of a call. */
-export interface CallOptions {
+export interface CallOptions<Caller = User> {
+  /** Calls as this user, so the access rules apply. */
+  readonly as?: Caller | undefined
   /** Calls to one entity with the same key change its state at most once within 24 hours. */
   readonly idempotencyKey?: string | undefined
   /** How long the call is retried. Default 60 s. */
@@ -176,6 +185,9 @@ export interface EntityOptions<
   Streams = unknown,
   Indexes = unknown,
   Task extends string = never,
+  Queries = unknown,
+  Caller extends User = User,
+  Open extends string = never,
 > {
   /** The initial state. Each entity gets its own copy. */
   readonly state: State
@@ -185,7 +197,7 @@ export interface EntityOptions<
       NoInfer<State>,
       NoInfer<Reminder>,
       NoInfer<Deps>,
-      PartsOf<Collections, Streams, Task>
+      PartsOf<Collections, Streams, Task, Caller>
     >
   /** Handlers for `self.remind`. One that throws is retried with backoff. */
   readonly reminders?: {
@@ -194,7 +206,7 @@ export interface EntityOptions<
         NoInfer<State>,
         NoInfer<Reminder>,
         NoInfer<Deps>,
-        PartsOf<Collections, Streams, Task>
+        PartsOf<Collections, Streams, Task, Caller>
       >,
       key: string,
       // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
@@ -212,14 +224,25 @@ export interface EntityOptions<
       NoInfer<State>,
       NoInfer<Reminder>,
       NoInfer<Deps>,
-      PartsOf<Collections, Streams, Task>
+      PartsOf<Collections, Streams, Task, Caller>
     >
+  }
+  /** Synchronous reads of the last durable state. They never wait for a method, and can be watched. */
+  readonly queries?: Queries & QueryTable<NoInfer<State>, NoInfer<Caller>>
+  /** Declares the type of `self.caller`: `caller: {} as { id: string }`. The value is ignored. */
+  readonly caller?: Caller
+  /** The methods, queries and streams that users may reach, each with a rule that allows by returning true. */
+  readonly access?: {
+    // oxlint-disable-next-line typescript/no-explicit-any -- their types would depend on the order of the options
+    readonly [K in Open]: (self: View<NoInfer<State>, NoInfer<Caller>>, ...args: any[]) => boolean
   }
   /** The tags under which `list({ tag })` finds an entity. */
   readonly tags?: (state: NoInfer<State>) => readonly string[]
-  /** By method: a Standard Schema for the argument list, or an array with one for each argument. */
+  /** By method or query: a Standard Schema for the argument list, or an array with one for each argument. */
   readonly schemas?: {
-    readonly [K in keyof NoInfer<Methods>]?: StandardSchema | readonly StandardSchema[]
+    readonly [K in keyof NoInfer<Methods> | keyof NoInfer<Queries>]?:
+      | StandardSchema
+      | readonly StandardSchema[]
   }
   /** The version of the state's shape. State of a later version is refused. Default 1. */
   readonly version?: number
@@ -235,13 +258,15 @@ export interface EntityOptions<
 }
 
 /** The `Parts` of a definition. */
-export interface PartsOf<Collections, Streams, Task extends string> {
+export interface PartsOf<Collections, Streams, Task extends string, Caller> {
   /** See `Parts`. */
   readonly collections: NoInfer<Collections>
   /** See `Parts`. */
   readonly streams: NoInfer<Streams>
   /** See `Parts`. */
   readonly tasks: NoInfer<Task>
+  /** See `Parts`. */
+  readonly caller: NoInfer<Caller>
 }
 
 /**
@@ -254,13 +279,26 @@ export interface MethodTable<State, Reminder extends string, Deps, P extends Par
 }
 
 /** What a client can read of an entity type without calling a method. */
-export interface Shape<State = unknown, Streams = unknown, Indexes = unknown> {
+export interface Shape<
+  State = unknown,
+  Streams = unknown,
+  Indexes = unknown,
+  Queries = unknown,
+  Caller = User,
+  Open = string,
+> {
   /** The type of the state. */
   readonly state: State
   /** The type of the entries of each stream. */
   readonly streams: Streams
   /** The index functions. */
   readonly indexes: Indexes
+  /** The query functions. */
+  readonly queries: Queries
+  /** The type of a caller. */
+  readonly caller: Caller
+  /** The names under `access`. */
+  readonly open: Open
 }
 
 /** An entity type, made by `entity`. */
@@ -283,10 +321,25 @@ export function entity<
   Streams = unknown,
   Indexes = unknown,
   Task extends string = never,
+  Queries = unknown,
+  Caller extends User = User,
+  Open extends string = never,
 >(
   name: string,
-  options: EntityOptions<State, Methods, Reminder, Deps, Collections, Streams, Indexes, Task>,
-): Entity<Methods, Deps, Shape<State, Streams, Indexes>> {
+  options: EntityOptions<
+    State,
+    Methods,
+    Reminder,
+    Deps,
+    Collections,
+    Streams,
+    Indexes,
+    Task,
+    Queries,
+    Caller,
+    Open
+  >,
+): Entity<Methods & Queries, Deps, Shape<State, Streams, Indexes, Queries, Caller, Open>> {
   return new Definition(name, options as unknown as AnyOptions)
 }
 
@@ -298,16 +351,21 @@ type AnyOptions = EntityOptions<
   object,
   object,
   unknown,
+  string,
+  unknown,
+  User,
   string
 >
 export type Handler = (self: Self<unknown>, ...args: unknown[]) => unknown
 
 /** A checked definition. Lookups use maps, so inherited names such as `constructor` find nothing. */
-export class Definition implements Entity<never, never> {
+export class Definition implements Entity<never, never, never> {
   readonly name: string
   /** Encoded. */
   readonly initialState: string
   readonly methods: ReadonlyMap<string, Handler>
+  readonly queries: ReadonlyMap<string, Handler>
+  readonly access: ReadonlyMap<string, Handler>
   readonly reminders: ReadonlyMap<string, Handler>
   readonly schemas: ReadonlyMap<string, StandardSchema | readonly StandardSchema[] | undefined>
   readonly collections: ReadonlySet<string>
@@ -327,6 +385,8 @@ export class Definition implements Entity<never, never> {
     checkNames(options, OPTIONS, TroupeError)
     this.initialState = encode(options.state, `${name}: state`, STATE_BYTES_MAX)
     this.methods = this.#handlers(options.methods)
+    this.queries = this.#handlers(options.queries ?? {})
+    this.access = this.#handlers(options.access ?? {})
     this.reminders = this.#handlers(options.reminders ?? {})
     this.schemas = new Map(Object.entries(options.schemas ?? {}))
     this.collections = new Set(this.#names(options, 'collections'))
@@ -358,8 +418,23 @@ export class Definition implements Entity<never, never> {
       this.version === 1 || typeof this.migrate === 'function',
       `version ${this.version} needs migrate(state, fromVersion)`,
     )
+    for (const query of this.queries.keys())
+      this.#require(!this.methods.has(query), `${query} is both a method and a query; rename one`)
+    for (const open of this.access.keys()) {
+      const count = [this.methods, this.queries, this.streams].filter((names) =>
+        names.has(open),
+      ).length
+      this.#require(count > 0, `access.${open} does not name a method, query or stream`)
+      this.#require(
+        count < 2,
+        `access.${open} would open both a stream and a method or query; rename one`,
+      )
+    }
     for (const [method, schemas] of this.schemas) {
-      this.#require(this.methods.has(method), `schemas.${method} does not name a method`)
+      this.#require(
+        this.methods.has(method) || this.queries.has(method),
+        `schemas.${method} does not name a method or query`,
+      )
       const isValid = [schemas].flat().every((schema) => schema?.['~standard'] !== undefined)
       this.#require(isValid, `schemas.${method} must be a Standard Schema or an array of them`)
     }
@@ -373,6 +448,14 @@ export class Definition implements Entity<never, never> {
       'UNKNOWN_METHOD',
       `${this.name} has no method ${JSON.stringify(name)}; it has: ${[...this.methods.keys()].join(', ')}`,
     )
+  }
+
+  /** Throws UNKNOWN_METHOD. */
+  query(name: string): Handler {
+    const query = this.queries.get(name)
+    if (query === undefined)
+      throw this.#unknown('UNKNOWN_METHOD', 'query', name, this.queries.keys())
+    return query
   }
 
   /** Throws UNKNOWN_REMINDER. */
@@ -477,6 +560,9 @@ const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
   streams: true,
   indexes: true,
   tasks: true,
+  queries: true,
+  caller: true,
+  access: true,
   tags: true,
   schemas: true,
   version: true,

@@ -1,10 +1,17 @@
 /** The objects through which callers reach entities, for any transport. Runs in browsers too. */
 import type { EntityClient, ListQuery } from './app.ts'
 import type { CallOptions } from './entity.ts'
-import { streamEntries, type StreamRequest } from './entity/data/stream-client.ts'
-import type { StreamOptions } from './entity/data/types.ts'
+import { checkOptionNames, streamEntries, type StreamRequest } from './entity/data/stream-client.ts'
 import { type FindRequest, foundEntities } from './entity/indexes/find-client.ts'
 import type { FindOptions } from './entity/indexes/types.ts'
+import {
+  followedEntries,
+  type Subscribe,
+  type SubscribeRequest,
+  type Subscription,
+  watchedValues,
+} from './entity/live/live-client.ts'
+import type { FollowOptions, WatchOptions } from './entity/live/types.ts'
 
 export const CALL_TIMEOUT_MS = 60_000
 
@@ -25,6 +32,7 @@ export interface Transport {
   /** One page of ids. A page shorter than `limit` is the last. */
   ids(type: string, query: ListQuery, limit: number): Promise<readonly string[]>
   page(request: PageRequest): Promise<unknown>
+  subscribe(request: SubscribeRequest): Subscription
 }
 
 /** An object that has every property, except those that `await` and `JSON.stringify` look for. */
@@ -54,11 +62,30 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
     }
   }
   const read = (request: PageRequest): Promise<unknown> => transport.page(request)
-  const stream = (id: string, name: string, options?: StreamOptions): AsyncIterable<unknown> =>
-    streamEntries(read, { type, id, name }, options)
+  const subscribe: Subscribe = (request) => transport.subscribe(request)
+  async function* stream(
+    id: string,
+    name: string,
+    all: FollowOptions = {},
+  ): AsyncIterable<unknown> {
+    checkOptionNames(all, ['after', 'before', 'last', 'follow', 'signal', 'as'])
+    const { follow = false, ...options } = all
+    if (follow) return yield* followedEntries(subscribe, { type, id, name }, options)
+    const { signal, as, ...window } = options
+    for await (const entry of streamEntries(read, { type, id, name, as }, window)) {
+      if (signal?.aborted) return
+      yield entry
+    }
+  }
+  const watch = (id: string, options?: WatchOptions): object =>
+    byName(
+      (name) =>
+        (...args: unknown[]) =>
+          watchedValues(subscribe, { type, id, name }, args, options),
+    )
   const find = (index: string, prefix?: unknown[], options?: FindOptions): AsyncIterable<unknown> =>
     foundEntities(read, { type, index }, prefix, options)
-  return Object.assign(handle, { list, stream, find }) as unknown as EntityClient<unknown>
+  return Object.assign(handle, { list, stream, find, watch }) as unknown as EntityClient<unknown>
 }
 
 const PAGE = 1_000

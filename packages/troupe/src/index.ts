@@ -42,5 +42,13 @@ export type {
   IndexTable,
   InspectedIndex,
 } from './entity/indexes/types.ts'
+export type {
+  FollowOptions,
+  QueryTable,
+  User,
+  View,
+  Watched,
+  WatchOptions,
+} from './entity/live/types.ts'
 export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'
 export { start, type StartOptions } from './start.ts'

@@ -17,6 +17,8 @@ import {
   seriesOf,
   UNTIL_RELEASED,
 } from './protocol.ts'
+import { checkListed, encodeUser } from './live/access.ts'
+import { streamOf } from './live/protocol.ts'
 import { toError } from './failure.ts'
 import { qualified, type Target } from './record.ts'
 import { TroupeError } from '../errors.ts'
@@ -90,15 +92,32 @@ export class Caller {
     values: readonly unknown[],
     options?: CallOptions,
   ): Request {
-    const { definition } = this.type(type)
-    definition.method(method)
-    this.ref(type, id)
     const args = encode(values, 'arguments')
+    const as = options?.as
+    const user =
+      as === undefined
+        ? undefined
+        : { text: encodeUser(as), scope: `${digest(JSON.stringify(as.id))}:` }
+    const stream = user && streamOf(method)
+    if (user !== undefined) checkListed(this.types.get(type)?.definition, stream ?? method, args)
+    const { definition } = this.type(type)
+    if (stream !== undefined) definition.checkStream(stream)
+    else if (!definition.queries.has(method)) definition.method(method)
+    this.ref(type, id)
     if (options !== undefined) checkNames(options, OPTIONS, TroupeError)
     const timeoutMs = durationMs(options?.timeout ?? CALL_TIMEOUT_MS, 'timeout', 1)
     const name = options?.idempotencyKey
-    const key = name === undefined ? undefined : this.#key(name, method + args)
-    return { type: definition.name, id, method, args, timeoutMs, signal: options?.signal, key }
+    const key = name === undefined ? undefined : this.#key(name, method + args, user?.scope)
+    return {
+      type: definition.name,
+      id,
+      method,
+      args,
+      timeoutMs,
+      signal: options?.signal,
+      key,
+      user,
+    }
   }
 
   /** Resolves with the method's result once that is durable; for a batch of sends, with the reply. */
@@ -140,6 +159,8 @@ export class Caller {
         replyTo,
       }
       if (attemptKey !== undefined) message = { ...message, attemptKey }
+      if (request.user !== undefined)
+        message = { ...message, type: 'CallAs', user: request.user.text }
       if (isSetup) message = { ...message, isSetup }
       return (call.message = isBatch ? this.#asBatch(message, request) : message)
     }
@@ -305,7 +326,7 @@ export class Caller {
     }
   }
 
-  #key(name: string, content: string): CallKey {
+  #key(name: string, content: string, scope = ''): CallKey {
     if (typeof name !== 'string' || name.length < 1 || name.length > 255) {
       throw new TroupeError(
         'INVALID_SETTING',
@@ -313,7 +334,11 @@ export class Caller {
       )
     }
     const until = this.#timers.now() + KEY_RETENTION_MS
-    return { id: IDEMPOTENCY_KEY + JSON.stringify(name), until, fingerprint: digest(content) }
+    return {
+      id: IDEMPOTENCY_KEY + scope + JSON.stringify(name),
+      until,
+      fingerprint: digest(content),
+    }
   }
 }
 
@@ -325,6 +350,7 @@ const OPTIONS: Readonly<Record<keyof CallOptions, true>> = {
   idempotencyKey: true,
   timeout: true,
   signal: true,
+  as: true,
 }
 const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000

@@ -8,7 +8,6 @@ import {
 } from '@troupe/actor'
 import { detached, limitHandlers, renewHandlerLimit } from '@troupe/actor/spi'
 import { type EntityContext, EntityType } from '@troupe/sharding'
-import type { Blame } from '../crash-guard/guard.ts'
 import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
@@ -20,6 +19,9 @@ import type { Run, Verdict } from './history/call-history.ts'
 import { type Arrival, Inbox } from './inbox.ts'
 import { writeEntries } from './indexes/write-entries.ts'
 import { inspect } from './inspection.ts'
+import { Publisher, type Publishing } from './live/publisher.ts'
+import { endsNode, isQuery, serveQuery } from './live/queries.ts'
+import { Reader } from './live/reader.ts'
 import {
   busy,
   type Call,
@@ -69,7 +71,7 @@ export function entityType(
 }
 
 /** Runs the calls and stored work of one entity, one at a time. A synchronous method needs no promise. */
-class EntityActor implements TaskHost {
+class EntityActor implements TaskHost, Publishing {
   readonly environment: Environment
   readonly definition: Definition
   readonly id: string
@@ -77,6 +79,8 @@ class EntityActor implements TaskHost {
   readonly epoch: number
   readonly self: ActorRef<Command>
   readonly inbox: Inbox = new Inbox()
+  publisher: Publisher | undefined
+  #reader: Reader | undefined
   readonly #capacity: number
   readonly #context: EntityContext
   #entity: StoredEntity | undefined
@@ -90,6 +94,8 @@ class EntityActor implements TaskHost {
   /** The requests that are being served beside the mailbox. */
   #beside: Promise<unknown> | undefined
   #besideCount = 0
+  /** The size of the queries that wait for a load or a schema. */
+  #queryCharacters = 0
   /** No call has come, so it passivates when it has done what it was woken for. */
   #isTemporary = true
   #isOver = false
@@ -113,7 +119,18 @@ class EntityActor implements TaskHost {
 
   /** Keeps it from being passivated as idle. */
   get hasWork(): boolean {
-    return this.#tasks?.hasWork === true
+    return this.#tasks?.hasWork === true || this.publisher?.hasFeeds === true
+  }
+
+  get reader(): Reader {
+    return (this.#reader ??= new Reader(this))
+  }
+
+  get loaded(): StoredEntity | undefined {
+    const entity = this.#entity
+    return entity?.failure === undefined && this.#repairing === undefined && !this.#isOver
+      ? entity
+      : undefined
   }
 
   /** Sees each message before the mailbox does. Only the first attempt of a call goes there. */
@@ -121,8 +138,13 @@ class EntityActor implements TaskHost {
     const command = message as Command
     switch (command.type) {
       case 'Call':
+      case 'CallAs':
       case 'Deliver':
         return this.#admitsCall(command)
+      case 'Feed':
+        this.#isTemporary = false
+        ;(this.publisher ??= new Publisher(this)).receive(command)
+        return false
       case 'Wake':
         this.#wake(command.replyTo)
         return false
@@ -174,7 +196,7 @@ class EntityActor implements TaskHost {
 
   async ready(): Promise<StoredEntity> {
     if (this.#entity?.isSaturated) await this.#entity.durable()
-    return await this.#load()
+    return await this.load()
   }
 
   plan(): void {
@@ -217,6 +239,7 @@ class EntityActor implements TaskHost {
 
   stopped(): void {
     this.#isOver = true
+    this.publisher?.stop()
     this.#driver?.stop()
     this.#entity?.discard({ type: 'Retry', reason: 'the entity has stopped' })
     this.#tasks?.stop()
@@ -233,6 +256,7 @@ class EntityActor implements TaskHost {
   #admitsCall(call: Call): boolean {
     const { inbox, environment } = this
     if (inbox.merge(call)) return false
+    if (isQuery(this.definition, call)) return this.#query(call)
     const isSend = kindOf(call) === 'Send'
     const isFull = inbox.count >= this.#capacity
     // Sends can wait in their outbox. They take at most half of the places, and always get one.
@@ -244,6 +268,29 @@ class EntityActor implements TaskHost {
       this.#isTemporary = false
       inbox.add(call, environment.timers.now())
       return true
+    }
+    return false
+  }
+
+  #query(call: Call): false {
+    const { replyTo } = call
+    const entity = this.loaded
+    this.#isTemporary = false
+    if (this.environment.isInSetup && call.isSetup !== true) replyTo.tell(STARTING)
+    else if (this.#queryCharacters >= MAILBOX_CHARACTERS) replyTo.tell(FULL)
+    else {
+      const reply = entity
+        ? serveQuery(entity, call)
+        : this.load().then((each) => serveQuery(each, call))
+      if (!(reply instanceof Promise)) replyTo.tell(reply)
+      else {
+        const size = QUERY_CHARACTERS + call.args.length
+        this.#queryCharacters += size
+        void reply.catch(storeFailure).then((value) => {
+          this.#queryCharacters -= size
+          replyTo.tell(value)
+        })
+      }
     }
     return false
   }
@@ -273,7 +320,7 @@ class EntityActor implements TaskHost {
   }
 
   #serveBeside(replyTo: ActorRef<Reply>, serve: (entity: StoredEntity) => Promise<Reply>): void {
-    this.#replyBeside(replyTo, () => this.#load().then(serve))
+    this.#replyBeside(replyTo, () => this.load().then(serve))
   }
 
   #replyBeside(replyTo: ActorRef<Reply>, serve: () => Promise<Reply>): void {
@@ -299,7 +346,7 @@ class EntityActor implements TaskHost {
       .catch(storeFailure)
       .finally(() => (this.#repairing = undefined)))
     try {
-      const entity = await this.#load()
+      const entity = await this.load()
       // Corrects the indexes, and keeps an unconfirmed write of the repair from landing later.
       entity.changed()
       await entity.durable()
@@ -310,8 +357,8 @@ class EntityActor implements TaskHost {
     return reply
   }
 
-  #load(): Promise<StoredEntity> {
-    if (this.#repairing !== undefined) return this.#repairing.then(() => this.#load())
+  load(): Promise<StoredEntity> {
+    if (this.#repairing !== undefined) return this.#repairing.then(() => this.load())
     const before = this.#entity
     if (before !== undefined && before.failure === undefined) return Promise.resolve(before)
     return (this.#loading ??= this.#reload(before).finally(() => (this.#loading = undefined)))
@@ -322,7 +369,11 @@ class EntityActor implements TaskHost {
     if (entity === undefined || this.#isOver)
       throw new Error('the entity is moving to another node')
     // The unconfirmed write may still arrive. Taking its revision first makes the store refuse it.
-    if (before?.failure?.type === 'Retry') entity.changed()
+    if (before?.failure?.type === 'Retry') {
+      entity.committed = undefined
+      entity.changed()
+    }
+    this.publisher?.flushSoon()
     this.#entity = entity
     this.plan()
     return entity
@@ -363,10 +414,12 @@ class EntityActor implements TaskHost {
     const now = entity.now()
     this.inbox.start(arrival)
     const verdict = entity.history.decide(call, now)
-    if (verdict !== undefined) return this.#reply(entity, arrival, verdict, now)
+    if (verdict !== undefined && !verdict.needsAccess)
+      return this.#reply(entity, arrival, verdict, now)
     if (isRerun && now <= this.#purgedUntil)
       return this.#reply(entity, arrival, { reply: purged(entity.storeId), needsWrite: false }, now)
     const run = new MethodRun(entity, call, isRerun)
+    run.earlier = verdict?.reply
     // Stored work repeats its nested calls as new calls.
     const mayHaveRun = isRerun || call.key?.holder !== undefined
     const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined
@@ -374,7 +427,7 @@ class EntityActor implements TaskHost {
     const refuse = (reply: Reply): undefined =>
       this.#conclude(entity, arrival, { reply, hasChanged: false }, now)
     return blame.then(
-      (found) => (found ? refuse(refusalFor(run, found)) : this.#run(entity, arrival, run, now)),
+      (found) => (found ? refuse(endsNode(run, found)) : this.#run(entity, arrival, run, now)),
       (error: unknown) => refuse({ type: 'Retry', reason: reasonOf(error) }),
     )
   }
@@ -411,11 +464,6 @@ class EntityActor implements TaskHost {
   }
 }
 
-function refusalFor({ name, entity }: MethodRun, { reason }: Blame): Reply {
-  const message = `${name} of ${entity} is not run again, because an earlier attempt ${reason}; the entity is unchanged. Fix the method, or move long computations to a worker thread`
-  return toFailure(new TroupeError('CALL_ENDS_NODE', message))
-}
-
 function purged(id: string): Reply {
   const message = `${id} was purged while the call was being retried, so it was not run again; an earlier attempt may have been applied and erased`
   return toFailure(new TroupeError('CALL_EXPIRED', message))
@@ -433,6 +481,8 @@ const FULL = busy('too many calls are waiting for the entity')
 const BACKLOG = busy('too much stored work is waiting on the node')
 /** Beyond this, callers hold their calls and try again. */
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
+/** What a waiting query takes besides its arguments. */
+const QUERY_CHARACTERS = 2_048
 /** Entities of one type whose work waits for a permit. Further ones stay in the store. */
 const WAITING_ENTITIES_MAX = 2_000
 /** An entity without calls stays active for work within this time. */

@@ -3,9 +3,11 @@ import type { ActorRef } from '@troupe/actor'
 import { createHash } from 'node:crypto'
 import { encode } from '../values.ts'
 import type { Failure } from './failure.ts'
+import type { FeedRequest } from './live/protocol.ts'
 
 export type Command =
   | Call
+  | FeedRequest
   /** Runs due reminders, sends and tasks. */
   | { readonly type: 'Wake'; readonly replyTo: ActorRef<Reply> }
   | { readonly type: 'Inspect'; readonly replyTo: ActorRef<Reply> }
@@ -35,8 +37,13 @@ export type Repair =
   | { readonly action: 'Purge'; readonly generation: number }
 
 export interface Call {
-  /** `Deliver` carries numbered sends. 0.2.0 ignores it, because it could not recognize their repeats. */
-  readonly type: 'Call' | 'Deliver'
+  /**
+   * `Deliver` carries numbered sends, and `CallAs` a `user`. 0.2.0 ignores both, because it would neither recognize
+   * the repeats of the first nor apply access rules to the second.
+   */
+  readonly type: 'Call' | 'Deliver' | 'CallAs'
+  /** The encoded caller. */
+  readonly user?: string | undefined
   readonly method: string
   readonly args: string
   /** The incarnation of the calling node. With `sequence`, the id of the call. */
@@ -143,6 +150,8 @@ export interface Request {
   readonly method: string
   readonly args: string
   readonly timeoutMs: number
+  /** The encoded caller, and a hash of its id. */
+  readonly user?: { readonly text: string; readonly scope: string } | undefined
   readonly signal?: AbortSignal | undefined
   readonly key?: CallKey | undefined
   /** The key of a client's call, when `key` holds an idempotency key. */

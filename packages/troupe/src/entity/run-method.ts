@@ -2,9 +2,11 @@ import { handleObserved } from '@troupe/actor/spi'
 import type { Execution } from '../crash-guard/guard.ts'
 import { TroupeError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
-import { toFailure } from './failure.ts'
+import { toError, toFailure } from './failure.ts'
 import type { Run } from './history/call-history.ts'
-import { busy, kindOf, NOTHING, type Reply } from './protocol.ts'
+import { forbidden } from './live/access.ts'
+import { Frozen } from './live/frozen.ts'
+import { busy, type Call, kindOf, NOTHING, type Reply } from './protocol.ts'
 import type { Running, StoredEntity } from './stored-entity.ts'
 import { type Cause, isReminder, Transaction, WAITS_FOR_MEMBERS } from './transaction.ts'
 import { validate } from './validation.ts'
@@ -20,6 +22,8 @@ export interface Code extends Pick<Execution, 'attemptId'> {
 /** One attempt of a call, send or reminder, or a task's commit. */
 export class MethodRun implements Execution {
   readonly isRetry: boolean
+  /** The stored reply, which takes the place of the method once the access rule has allowed the call. */
+  earlier: Reply | undefined
   readonly #entity: StoredEntity
   readonly #cause: Cause
   readonly #code: Code | undefined
@@ -105,6 +109,7 @@ export class MethodRun implements Execution {
     if (code !== undefined) return guard.run(this, () => code.invoke(self))
     if (isReminder(cause))
       return guard.run(this, () => definition.reminder(cause.name)(self, cause.key))
+    if (cause.user !== undefined) return this.#invokeForUser(self, cause)
     const method = definition.method(cause.method)
     const schemas = definition.schemas.get(cause.method)
     const run = (args: readonly unknown[]): unknown => guard.run(this, () => method(self, ...args))
@@ -112,6 +117,29 @@ export class MethodRun implements Execution {
     if (schemas === undefined) return run(args)
     const label = `${definition.name}.${cause.method}`
     const checked = guard.run(this, () => validate(schemas, args, label))
+    return checked instanceof Promise ? checked.then(run) : run(checked)
+  }
+
+  /** The rule sees the state that the method would see. */
+  #invokeForUser(self: Transaction, { method: name, args, user }: Call): unknown {
+    const entity = this.#entity
+    const { definition, environment, reader } = entity.owner
+    const { attemptId, isRetry } = this
+    const use = {
+      entity: entity.storeId,
+      name,
+      attemptId,
+      isRetry,
+      user: new Frozen(user as string),
+    }
+    const run = (values: readonly unknown[]): unknown => {
+      if (!reader.allows({ ...use, values }, entity.state)) throw forbidden(name)
+      const { earlier } = this
+      if (earlier?.type === 'Failure') throw toError(earlier)
+      if (earlier?.type === 'Result') return decode(earlier.value)
+      return environment.guard.run(this, () => definition.method(name)(self, ...values))
+    }
+    const checked = reader.validate(use, args)
     return checked instanceof Promise ? checked.then(run) : run(checked)
   }
 

@@ -12,12 +12,14 @@ import {
 import type { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode } from '../values.ts'
-import { EntityData } from './data/entity-data.ts'
+import { type Changes, EntityData } from './data/entity-data.ts'
 import { eraseGarbage } from './data/eraser.ts'
+import type { DataSummary } from './data/layout.ts'
 import type { Environment } from './environment.ts'
 import { toFailure } from './failure.ts'
 import { CallHistory } from './history/call-history.ts'
 import { entriesOf, type Entry, toWrite } from './indexes/entries.ts'
+import type { Reader } from './live/reader.ts'
 import { type Command, type Reply, UNTIL_RELEASED } from './protocol.ts'
 import {
   DUE_TAG,
@@ -41,12 +43,27 @@ export interface Owner {
   readonly shard: number
   readonly epoch: number
   readonly self: ActorRef<Command>
+  readonly reader: Reader
+  /** Set once the entity has had subscribers. */
+  readonly publisher: Listener | undefined
   /** The store knows a later owner. */
   fenced(newerEpoch: number): void
   /** The time of the entity's next work may have changed. */
   plan(): void
   /** Its tasks have changed, or it was discarded with them. */
   planTasks(entity: StoredEntity): void
+}
+
+/** Hears of the changes of an entity. */
+export interface Listener {
+  changed(entity: StoredEntity): void
+  written(committed: Committed, rows: Changes | undefined): void
+}
+
+/** What the store holds. */
+export interface Committed {
+  readonly state: string | undefined
+  readonly data: DataSummary | undefined
 }
 
 /** The method or reminder that an entity is running. */
@@ -83,6 +100,10 @@ export class StoredEntity {
   data: EntityData | undefined
   /** Undefined until the entity has had tasks. */
   tasks: Tasks | undefined
+  /** Kept only for a type with queries or streams. Undefined while an earlier write of unknown outcome may still land. */
+  committed: Committed | undefined
+  /** The same for the write in flight. */
+  #committing: Committed | undefined
   /** Hidden rows are being erased. */
   isErasing = false
   /** Set while an async method or reminder runs. */
@@ -151,6 +172,7 @@ export class StoredEntity {
     this.#revision = revision
     if (record.state === undefined) this.deleted()
     else this.tags = this.tagsOf(decode(record.state))
+    this.committed = this.#snapshot(record.data)
     if (record.data) this.data = new EntityData(record.data, owner.environment.rowCache)
     if (record.taskRows) this.tasks = new Tasks(record.taskRows)
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
@@ -469,7 +491,9 @@ export class StoredEntity {
         this.#revision = write.removes ? 0 : this.#revision + Math.max(write.events.length, 1)
         this.#waitingBytes = this.#next === undefined ? 0 : this.#waitingBytes - bytes
         this.history.written()
-        this.data?.written()
+        const rows = this.data?.written()
+        this.committed = this.#committing
+        if (this.committed !== undefined) this.owner.publisher?.written(this.committed, rows)
         this.#reminders?.written()
         for (const release of this.#outbox?.written(this.now()) ?? []) caller.release(release)
         this.#proceed()
@@ -479,6 +503,11 @@ export class StoredEntity {
     } catch (error) {
       this.discard(storeFailure(error))
     }
+  }
+
+  #snapshot(data: DataSummary | undefined): Committed | undefined {
+    const { queries, streams } = this.owner.definition
+    return queries.size + streams.size > 0 ? { state: this.state, data } : undefined
   }
 
   get #fence(): Write['fence'] {
@@ -508,6 +537,7 @@ export class StoredEntity {
       receiptRows: history.receiptRows,
       state,
     }
+    this.#committing = this.#snapshot(record.data)
     const rows = changes.length > 0 ? changes : undefined
     this.isUntidy = false
     let dueAt = Math.min(this.wakeAt(now), this.tasks?.wakeAt(now) ?? Infinity)

@@ -19,6 +19,7 @@ import { EntityData } from './data/entity-data.ts'
 import { ERA_LENGTH } from './data/layout.ts'
 import type { Collection, StreamEntry, StreamOptions } from './data/types.ts'
 import { checkedEntries } from './indexes/entries.ts'
+import { noCaller } from './live/access.ts'
 import {
   type Call,
   type CallKey,
@@ -107,6 +108,15 @@ export class Transaction implements Self<unknown> {
     if (cause.key === undefined) return `${cause.caller}.${cause.sequence}`
     // Keys are unique only for one entity.
     return digest(`${this.#entity.storeId}\0${cause.key.id}`)
+  }
+
+  get hasCaller(): boolean {
+    return !isReminder(this.#cause) && this.#cause.user !== undefined
+  }
+
+  get caller(): unknown {
+    if (!this.hasCaller) throw noCaller()
+    return decode((this.#cause as Call).user as string)
   }
 
   get hasCalled(): boolean {
@@ -207,7 +217,9 @@ export class Transaction implements Self<unknown> {
       const { owner, storeId } = this.#entity
       const { caller } = owner.environment
       const { type: name, args } = caller.prepare(type.name ?? type, id, method, values)
-      const schemas = caller.type(name).definition.schemas.get(method)
+      const { definition } = caller.type(name)
+      definition.method(method)
+      const schemas = definition.schemas.get(method)
       if (schemas) refuseInvalid(schemas, decode(args) as unknown[], `${name}.${method}`)
       const sends = (this.#sends ??= [])
       this.#sendCharacters += args.length
@@ -319,7 +331,9 @@ export class Transaction implements Self<unknown> {
         newId: () => this.#newId(),
       })
     }
-    entity.state = state
+    // An equal string keeps its identity, by which queries recognize the state.
+    const isNewState = state !== entity.state
+    if (isNewState) entity.state = state
     entity.unmigrated = undefined
     entity.tags = tags
     entity.indexEntries = entries
@@ -334,6 +348,7 @@ export class Transaction implements Self<unknown> {
     if (this.#isDeleted) entity.tasks?.clear()
     if (this.#tasks?.hasChanges) (entity.tasks ??= new Tasks(undefined)).apply(this.#tasks.changes)
     entity.changed()
+    if (isNewState) entity.owner.publisher?.changed(entity)
     if (this.#isDeleted || this.#tasks !== undefined) entity.owner.planTasks(entity)
   }
 

@@ -97,6 +97,10 @@ export class GatewayClient implements Transport {
     return this.request(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
   }
 
+  subscribe(): never {
+    throw new TroupeError('INVALID_SETTING', 'watch and follow are not available over HTTP yet')
+  }
+
   /** One request. Resolves with `result`, or rejects with `error`. */
   async request<T>(
     path: string,

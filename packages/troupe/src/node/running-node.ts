@@ -1,4 +1,4 @@
-import { type ActorSystem, askAgain, reasonOf } from '@troupe/actor'
+import { type ActorSystem, askAgain } from '@troupe/actor'
 import { checkNames } from '@troupe/actor/spi'
 import type { Cluster, ClusterSettings } from '@troupe/cluster'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
@@ -21,6 +21,9 @@ import type { Environment } from '../entity/environment.ts'
 import { readFindPage } from '../entity/indexes/find-reader.ts'
 import { IndexFiller } from '../entity/indexes/index-filler.ts'
 import type { Inspection } from '../entity/inspection.ts'
+import { Hub } from '../entity/live/hub.ts'
+import type { SubscribeRequest, Subscription } from '../entity/live/live-client.ts'
+import { readFailed } from '../entity/read-failed.ts'
 import type { Command, Reply } from '../entity/protocol.ts'
 import { toError } from '../entity/failure.ts'
 import { qualified } from '../entity/record.ts'
@@ -49,7 +52,7 @@ const FINISHING = {
   extraMs: 34_000,
   isNested(message: unknown): boolean {
     const command = message as Command
-    return command.type === 'Call' && command.chain !== undefined
+    return (command.type === 'Call' || command.type === 'CallAs') && command.chain !== undefined
   },
 }
 
@@ -95,6 +98,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly eraseLimit: WorkLimit = new WorkLimit(16)
   readonly taskSlots: Map<string, ReadonlyMap<string, TaskSlots>> = new Map()
   readonly rowCache: RowCache = new RowCache(ROW_CACHE_BYTES)
+  readonly hub: Hub = new Hub(this)
   readonly resultBytesMax: number = getHeapStatistics().heap_size_limit / 8
 
   /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
@@ -194,11 +198,11 @@ export class RunningNode implements AppNode, Environment, Transport {
   async page(request: PageRequest): Promise<unknown> {
     if (request.kind === 'Find')
       return await readFindPage(this, this.filler, request).catch(readFailed)
-    const { definition } = this.caller.type(request.type)
-    const type = definition.name
-    this.caller.ref(type, request.id)
-    definition.checkStream(request.name)
-    return await readStreamPage(this.persistence, { ...request, type }).catch(readFailed)
+    return await readStreamPage(this, request)
+  }
+
+  subscribe(request: SubscribeRequest): Subscription {
+    return this.hub.subscribe(request)
   }
 
   async inspect(type: string, id: string): Promise<Inspection> {
@@ -255,7 +259,7 @@ export class RunningNode implements AppNode, Environment, Transport {
         })
         for (const name of [key, entry.name])
           this.caller.types.set(name, { definition: entry, shards })
-        this.metrics.addType(entry.name, entry.methods.keys())
+        this.metrics.addType(entry.name, [...entry.methods.keys(), ...entry.queries.keys()])
         const slots = slotsOf(entry.tasks, this.resultBytesMax / 2)
         this.taskSlots.set(entry.name, slots)
         this.metrics.addTasks(entry.name, slots)
@@ -284,15 +288,6 @@ function checkStore({ entities }: App, store: PersistenceStore): void {
     const message = `entity ${entry.name} declares ${entry.rowFeatures.join(', ')}, and the store ${store.name} has no \`${lacking}\`; implement it, or use a built-in store`
     throw new TroupeError('START_FAILED', message)
   }
-}
-
-/** Gives a code to the error of a read that goes to the store without an owner. */
-function readFailed(cause: unknown): never {
-  if (cause instanceof TroupeError) throw cause
-  if ((cause as { code?: unknown }).code === 'INVALID_ID')
-    throw new TroupeError('INVALID_ENTITY_ID', reasonOf(cause), { cause })
-  const message = `the store cannot be read; try again, and continue with \`after\`: ${reasonOf(cause)}`
-  throw new TroupeError('STORE_UNAVAILABLE', message, { cause })
 }
 
 /** The app's own, those that edge clients write, and those of remembered entities. */

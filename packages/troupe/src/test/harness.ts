@@ -5,6 +5,7 @@ import { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
+import { testSubscription } from './subscription.ts'
 import type { TestStore } from './test-store.ts'
 import type { TestApp, TestNode } from './types.ts'
 
@@ -39,6 +40,10 @@ export interface Machine {
 export function harness(app: App, backend: Backend): TestApp {
   const { machines, store } = backend
   const any = new Router(backend, machines, true)
+  const stop = (): Promise<void> => {
+    stopped.add(backend)
+    return backend.stop()
+  }
   const nodeOf = (machine: Machine): TestNode => ({
     name: machine.name,
     client: clientOf(app, new Router(backend, [machine], false)),
@@ -105,8 +110,8 @@ export function harness(app: App, backend: Backend): TestApp {
       for (const machine of machines) machine.crash()
       await startAll(backend)
     },
-    stop: () => backend.stop(),
-    [Symbol.asyncDispose]: () => backend.stop(),
+    stop,
+    [Symbol.asyncDispose]: stop,
   }
 }
 
@@ -126,6 +131,8 @@ export async function whenAllReady(backend: Backend): Promise<void> {
     `not ready after 5 minutes: node ${names}; heal the network and the store, or pass a logger to see the cause`,
   )
 }
+
+const stopped = new WeakSet<Backend>()
 
 /** Sends the calls of a test to one of some nodes. */
 class Router implements Transport {
@@ -176,6 +183,18 @@ class Router implements Transport {
   }
 
   readonly page: Transport['page'] = (request) => this.on((node) => node.page(request))
+
+  readonly subscribe: Transport['subscribe'] = (request) => {
+    const backend = this.#backend
+    const isStopped = (): boolean => stopped.has(backend)
+    const choose = async (): Promise<Machine> => {
+      const isUp = (): boolean => isStopped() || this.machine.node !== undefined
+      if (!isUp() && request.isRetry && this.#failsOver) await waitFor(backend, isUp, 300_000)
+      running(this.machine)
+      return this.machine
+    }
+    return testSubscription({ run: (promise) => backend.run(promise), isStopped }, choose, request)
+  }
 
   readonly ids: Transport['ids'] = (type, query, limit) =>
     this.on((node) => node.ids(type, query, limit))

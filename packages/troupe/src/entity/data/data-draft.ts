@@ -19,6 +19,7 @@ import {
   eraPrefix,
   inEra,
   KEY_BYTES_MAX,
+  seqOf,
   startingWith,
   textOf,
   windowOf,
@@ -104,7 +105,9 @@ export class DataDraft implements DataChange {
     checkStreamOptions(options)
     const window = windowOf(bounds, options, `stream ${name} of ${this.#entity.storeId}`)
     const limit = window.before - window.after - 1
-    return this.#scan({ ...entryPaths(name, window), reverse: false, limit }, decodeEntry)
+    return this.#scan({ ...entryPaths(name, window), reverse: false, limit }, (path, text) =>
+      decodeEntry(seqOf(path), text),
+    )
   }
 
   #entries(name: string, options: EntriesOptions): AsyncIterable<[string, unknown]> {

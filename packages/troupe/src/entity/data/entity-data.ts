@@ -171,8 +171,11 @@ export class EntityData {
     return { era, streams: streams.length > 0 ? streams : undefined, erasing: this.#erasing }
   }
 
-  written(): void {
+  /** Returns the rows of that write, unless a deletion has hidden them since. */
+  written(): Changes {
+    const rows = this.#writing
     this.#writing = NO_CHANGES
+    return rows
   }
 }
 

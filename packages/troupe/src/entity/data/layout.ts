@@ -74,9 +74,9 @@ export function encodeEntry(at: number, entry: string): string {
   return `[${at},${entry}]`
 }
 
-export function decodeEntry(key: string, text: string): StreamEntry<unknown> {
+export function decodeEntry(seq: number, text: string): StreamEntry<unknown> {
   const [at, entry] = decode(text) as [number, unknown]
-  return { seq: seqOf(key), at, entry }
+  return { seq, at, entry }
 }
 
 export function seqOf(key: string): number {

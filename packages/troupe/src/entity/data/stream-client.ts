@@ -1,5 +1,6 @@
 /** Reads a stream page by page, over any transport. Runs in browsers too. */
 import { TroupeError } from '../../errors.ts'
+import type { User } from '../live/types.ts'
 import type { StreamEntry, StreamOptions } from './types.ts'
 
 export interface StreamRequest extends StreamOptions {
@@ -7,6 +8,7 @@ export interface StreamRequest extends StreamOptions {
   readonly type: string
   readonly id: string
   readonly name: string
+  readonly as?: User | undefined
   /** From the previous page. It changes when the entity is deleted. */
   readonly era?: string | undefined
 }
@@ -19,7 +21,7 @@ export interface StreamPage {
 
 export async function* streamEntries(
   read: (request: StreamRequest) => Promise<unknown>,
-  stream: Pick<StreamRequest, 'type' | 'id' | 'name'>,
+  stream: Pick<StreamRequest, 'type' | 'id' | 'name' | 'as'>,
   options: StreamOptions = {},
 ): AsyncIterable<StreamEntry<unknown>> {
   checkStreamOptions(options)

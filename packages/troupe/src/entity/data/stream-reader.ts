@@ -1,30 +1,80 @@
-/** Reads the committed entries of a stream from the store, without the entity's owner. */
+/** Reads the committed entries of a stream from the store. Only a user's read involves the entity's owner. */
 import type { Persistence } from '@troupe/persistence'
 import { TroupeError } from '../../errors.ts'
+import type { Environment } from '../environment.ts'
+import { endQueryOf, type StreamEnd } from '../live/protocol.ts'
+import { readFailed } from '../read-failed.ts'
 import { decodeRecord, qualified } from '../record.ts'
 import { readable } from '../stored-entity.ts'
 import { boundsOf, decodeEntry, entryPaths, inEra, seqOf, textOf, windowOf } from './layout.ts'
 import { PAGE_BYTES, PAGE_ROWS } from './merged-rows.ts'
 import { checkStreamOptions, type StreamPage, type StreamRequest } from './stream-client.ts'
 
-/** The entries of an era never change, so the record and the rows need not come from one snapshot. */
+type Request = Omit<StreamRequest, 'kind'>
+
+/** Encoded entries that follow the entry `after`, and the end of what was asked for. */
+interface Entries {
+  readonly era: string | undefined
+  readonly after: number
+  readonly before: number
+  readonly entries: readonly string[]
+}
+
 export async function readStreamPage(
-  persistence: Persistence,
-  { type, id, name, era: knownEra, after, before, last }: StreamRequest,
+  environment: Environment,
+  request: Request,
 ): Promise<StreamPage> {
+  const { era, after, before, entries: texts } = await readEntries(environment, request)
+  const entries = readable(qualified(request.type, request.id), () =>
+    texts.map((text, i) => decodeEntry(after + 1 + i, text)),
+  )
+  const next = { after: after + entries.length, before, era }
+  return next.after + 1 < before ? { entries, next } : { entries }
+}
+
+/** A user gets only entries from before the state on which the entity has run the access rule for this page. */
+export async function readEntries(
+  { caller, persistence }: Environment,
+  request: Request,
+): Promise<Entries> {
+  const { id, name, as, after, last } = request
+  let { before, era } = request
   checkStreamOptions({ after, before, last })
-  const storeId = qualified(type, id)
+  if (as !== undefined) {
+    const asked = caller.prepare(request.type, id, endQueryOf(name), [], { as })
+    const end = (await caller.send(asked)) as StreamEnd
+    if (era !== undefined && era !== end.era) throw streamReset(`stream ${name}`)
+    before = Math.min(before ?? Infinity, end.last + 1)
+    era = end.era
+  }
+  const { definition } = caller.type(request.type)
+  caller.ref(definition.name, id)
+  definition.checkStream(name)
+  const storeId = qualified(definition.name, id)
+  return await readStored(persistence, storeId, { ...request, before, era }).catch(readFailed)
+}
+
+export function streamReset(label: string): TroupeError {
+  const message = `${label} was deleted while it was being read; read it from its start`
+  return new TroupeError('STREAM_RESET', message)
+}
+
+/** The entries of an era never change, so the record and the rows need not come from one snapshot. */
+async function readStored(
+  persistence: Persistence,
+  storeId: string,
+  request: Request,
+): Promise<Entries> {
+  const { name } = request
   const label = `stream ${name} of ${storeId}`
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
     const { state } = await persistence.peek(storeId)
     const data = state && readable(storeId, () => decodeRecord(state, storeId).data)
     const era = data?.era
-    if (knownEra !== undefined && knownEra !== era) {
-      const message = `${label} was deleted while it was being read; read it from its start`
-      throw new TroupeError('STREAM_RESET', message)
-    }
-    const window = windowOf(boundsOf(data, name), { after, before, last }, label)
-    if (era === undefined || window.after + 1 === window.before) return { entries: [] }
+    if (request.era !== undefined && request.era !== era) throw streamReset(label)
+    const window = windowOf(boundsOf(data, name), request, label)
+    if (era === undefined || window.after + 1 === window.before)
+      return { ...window, era, entries: [] }
     const range = {
       ...inEra(era, entryPaths(name, window)),
       limit: PAGE_ROWS,
@@ -34,12 +84,7 @@ export async function readStreamPage(
     // Rows are missing if a trim or deletion came between the two reads. The record then says which.
     const gap = rows.findIndex(({ key }, i) => seqOf(key) !== window.after + 1 + i)
     const page = gap < 0 ? rows : rows.slice(0, gap)
-    if (page.length === 0) continue
-    const entries = readable(storeId, () =>
-      page.map(({ key, bytes }) => decodeEntry(key, textOf(bytes))),
-    )
-    const next = { after: window.after + page.length, before: window.before, era }
-    return next.after + 1 < next.before ? { entries, next } : { entries }
+    if (page.length > 0) return { ...window, era, entries: page.map(({ bytes }) => textOf(bytes)) }
   }
   const message = `the oldest entries of ${label} were gone in ${ATTEMPTS} reads in a row; read fewer with { last }, or trim later`
   throw new TroupeError('STREAM_TRIMMED', message)

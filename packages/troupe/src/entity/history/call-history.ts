@@ -44,6 +44,8 @@ export interface Verdict {
   /** To be sent once the entity is durable. */
   readonly reply: Reply
   readonly needsWrite: boolean
+  /** A user's new call has repeated an idempotency key. It gets the reply only if its access rule allows it. */
+  readonly needsAccess?: true
 }
 
 export type HistoryWrite = Pick<Write, 'events' | 'forgetUpTo'> &
@@ -126,8 +128,10 @@ export class CallHistory {
       const reply = known.reply ?? (receipt && fromStored(receipt.value))
       return reply === undefined ? this.#expired() : { reply, needsWrite: false }
     }
-    const earlier = (attemptKey && this.#replay(attemptKey, now)) ?? (key && this.#replay(key, now))
-    if (earlier !== undefined) return earlier
+    const own = attemptKey && this.#replay(attemptKey, now)
+    const earlier = own ?? (key && this.#replay(key, now))
+    if (earlier !== undefined)
+      return own === undefined && isKeyedByUser(call) ? { ...earlier, needsAccess: true } : earlier
     if (!this.#hasRoom(call, now)) {
       const message = `${this.#entity} remembers too many call ids and results, so the call was not run; retry later, return smaller results, or use a store with rows`
       // An earlier attempt may still arrive, so a retry cannot be told that the call is not applied.
@@ -154,7 +158,11 @@ export class CallHistory {
     const key = isApplied || kind === 'Client' ? call.key : call.attemptKey
     const hasReceipt = isStored && key !== undefined
     if (hasReceipt) this.#put(receiptOf(key, value), now)
+    // A user's retry must be told from a new call with the same idempotency key.
+    const needsOwn = isApplied && isKeyedByUser(call)
+    if (needsOwn && call.attemptKey) this.#put(receiptOf(call.attemptKey, value), now)
     if (!isStored) this.#sessions.add(call, isSmall ? { reply, isStored } : undefined, now)
+    else if (needsOwn && !call.attemptKey) this.#addToSession(call, reply, now)
     else if (hasReceipt && key.until >= call.deadline + SKEW_MS)
       this.#sessions.add(call, undefined, now)
     else this.#addToSession(call, reply, now)
@@ -291,6 +299,10 @@ export class CallHistory {
     const message = `the call reached ${this.#entity} after its deadline, and an earlier attempt may have been applied; check the nodes for clock skew`
     return refusal('CALL_EXPIRED', message)
   }
+}
+
+function isKeyedByUser(call: Call): boolean {
+  return call.user !== undefined && kindOf(call) === 'Idempotent'
 }
 
 function refusal(code: TroupeErrorCode, message: string): Verdict {

@@ -1,0 +1,52 @@
+import { decode } from '../../values.ts'
+
+/** An encoded value that many readers share. It is decoded once, and a change to it throws. */
+export class Frozen {
+  readonly text: string
+  #value: unknown
+  #isShared = false
+
+  constructor(text: string) {
+    this.text = text
+  }
+
+  get value(): unknown {
+    if (this.#isShared) return this.#value
+    const value = decode(this.text)
+    // Bytes cannot be frozen, so each reader of such a value gets a copy.
+    this.#isShared = freeze(value)
+    if (this.#isShared) this.#value = value
+    return value
+  }
+}
+
+/** False if the value holds bytes. */
+function freeze(value: unknown): boolean {
+  if (typeof value !== 'object' || value === null) return true
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return false
+  let parts: Iterable<unknown>
+  if (Array.isArray(value)) parts = value
+  else if (value instanceof Map || value instanceof Set) {
+    parts = value instanceof Map ? [...value.keys(), ...value.values()] : value
+    Object.defineProperties(value, COLLECTION_MUTATORS)
+  } else {
+    parts = Object.values(value)
+    if (value instanceof Date) Object.defineProperties(value, DATE_MUTATORS)
+  }
+  Object.freeze(value)
+  let isFrozen = true
+  for (const part of parts) isFrozen = freeze(part) && isFrozen
+  return isFrozen
+}
+
+function refusing(names: readonly string[]): PropertyDescriptorMap {
+  const value = (): never => {
+    throw new TypeError('a query or access rule cannot change the state; change a copy')
+  }
+  return Object.fromEntries(names.map((name) => [name, { value }]))
+}
+
+const COLLECTION_MUTATORS = refusing(['set', 'add', 'delete', 'clear'])
+const DATE_MUTATORS = refusing(
+  Object.getOwnPropertyNames(Date.prototype).filter((name) => name.startsWith('set')),
+)

@@ -1,0 +1,11 @@
+import { reasonOf } from '@troupe/actor'
+import { TroupeError } from '../errors.ts'
+
+/** Gives a code to the error of a read that goes to the store without an owner. */
+export function readFailed(cause: unknown): never {
+  if (cause instanceof TroupeError) throw cause
+  if ((cause as { code?: unknown }).code === 'INVALID_ID')
+    throw new TroupeError('INVALID_ENTITY_ID', reasonOf(cause), { cause })
+  const message = `the store cannot be read; try again, and continue with \`after\`: ${reasonOf(cause)}`
+  throw new TroupeError('STORE_UNAVAILABLE', message, { cause })
+}
