@@ -223,7 +223,7 @@ it('refuses a bad definition, and a store without indexes', async () => {
   expect(() => entity('item', { ...base, indexes: { byPrice: 'price' as never } })).toThrow(
     'indexes must be up to 32 functions',
   )
-  await expect(testApp(indexed, { store: watchedStore().store, real: true, nodes: 1 })).rejects.toThrow(
-    'declares indexes.byPrice, and the store watched has no `stateIndexes`',
-  )
+  await expect(
+    testApp(indexed, { store: watchedStore().store, real: true, nodes: 1 }),
+  ).rejects.toThrow('declares indexes.byPrice, and the store watched has no `stateIndexes`')
 })

@@ -5,7 +5,7 @@ import { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
-import { testSubscription } from './subscription.ts'
+import { TestSubscriptions } from './subscription.ts'
 import type { TestStore } from './test-store.ts'
 import type { TestApp, TestNode } from './types.ts'
 
@@ -39,14 +39,12 @@ export interface Machine {
 /** What a test sees of a backend. */
 export function harness(app: App, backend: Backend): TestApp {
   const { machines, store } = backend
-  const any = new Router(backend, machines, true)
-  const stop = (): Promise<void> => {
-    stopped.add(backend)
-    return backend.stop()
-  }
+  const subscriptions = new TestSubscriptions(backend)
+  const any = new Router(backend, subscriptions, machines, true)
+  const stop = (): Promise<void> => subscriptions.stop().then(() => backend.stop())
   const nodeOf = (machine: Machine): TestNode => ({
     name: machine.name,
-    client: clientOf(app, new Router(backend, [machine], false)),
+    client: clientOf(app, new Router(backend, subscriptions, [machine], false)),
     get isRunning() {
       return machine.node !== undefined
     },
@@ -132,16 +130,21 @@ export async function whenAllReady(backend: Backend): Promise<void> {
   )
 }
 
-const stopped = new WeakSet<Backend>()
-
 /** Sends the calls of a test to one of some nodes. */
 class Router implements Transport {
   readonly #backend: Backend
+  readonly #subscriptions: TestSubscriptions
   readonly #machines: readonly Machine[]
   readonly #failsOver: boolean
 
-  constructor(backend: Backend, machines: readonly Machine[], failsOver: boolean) {
+  constructor(
+    backend: Backend,
+    subscriptions: TestSubscriptions,
+    machines: readonly Machine[],
+    failsOver: boolean,
+  ) {
     this.#backend = backend
+    this.#subscriptions = subscriptions
     this.#machines = machines
     this.#failsOver = failsOver
   }
@@ -185,15 +188,12 @@ class Router implements Transport {
   readonly page: Transport['page'] = (request) => this.on((node) => node.page(request))
 
   readonly subscribe: Transport['subscribe'] = (request) => {
-    const backend = this.#backend
-    const isStopped = (): boolean => stopped.has(backend)
-    const choose = async (): Promise<Machine> => {
-      const isUp = (): boolean => isStopped() || this.machine.node !== undefined
-      if (!isUp() && request.isRetry && this.#failsOver) await waitFor(backend, isUp, 300_000)
+    const isUp = (): boolean => this.#subscriptions.isStopped || this.machine.node !== undefined
+    return this.#subscriptions.open(async () => {
+      if (!isUp() && request.isRetry && this.#failsOver) await waitFor(this.#backend, isUp, 300_000)
       running(this.machine)
       return this.machine
-    }
-    return testSubscription({ run: (promise) => backend.run(promise), isStopped }, choose, request)
+    }, request)
   }
 
   readonly ids: Transport['ids'] = (type, query, limit) =>

@@ -2,48 +2,81 @@ import type { LiveEvent, SubscribeRequest, Subscription } from '../entity/live/l
 import type { Backend, Machine } from './harness.ts'
 
 /**
- * A subscription through the node that `choose` returns. A reader that waits runs virtual time, but only for a minute,
- * because its loop may wait for the whole test. It ends without an error when the test stops the cluster.
+ * The subscriptions of one test. A reader that waits runs virtual time, but only for a minute, because its loop may
+ * wait for the whole test. Loops end without an error when the test stops.
  */
-export function testSubscription(
-  backend: Pick<Backend, 'run'> & { readonly isStopped: () => boolean },
-  choose: () => Promise<Machine>,
-  request: SubscribeRequest,
-): Subscription {
-  let open: { machine: Machine; node: Machine['node']; subscription: Subscription } | undefined
-  let isClosed = false
-  const isOver = (): boolean => isClosed || backend.isStopped()
-  async function next(): Promise<LiveEvent | undefined> {
-    if (open === undefined) {
-      const machine = await choose()
-      const { node } = machine
-      if (isOver() || node === undefined) return LOST
-      open = { machine, node, subscription: node.subscribe(request) }
+export class TestSubscriptions {
+  readonly #backend: Backend
+  /** What ends each wait, and the run of virtual time that serves it. */
+  readonly #waits = new Map<AbortController, Promise<unknown>>()
+  #isStopped = false
+
+  constructor(backend: Backend) {
+    this.#backend = backend
+  }
+
+  /** `choose` returns a running machine. */
+  open(choose: () => Promise<Machine>, request: SubscribeRequest): Subscription {
+    let open: Open | undefined
+    let isClosed = false
+    const isOver = (): boolean => isClosed || this.#isStopped
+    const read = async (): Promise<LiveEvent | undefined> => {
+      if (open === undefined) {
+        const machine = await choose()
+        const { node } = machine
+        if (isOver() || node === undefined) return LOST
+        open = { machine, node, subscription: node.subscribe(request) }
+      }
+      return open.machine.node === open.node ? await this.#next(open) : LOST
     }
-    const { machine, node, subscription } = open
-    if (node === undefined || machine.node !== node) return LOST
+    return {
+      async next() {
+        try {
+          const event = isOver() ? undefined : await read()
+          return isOver() ? undefined : event
+        } catch (error) {
+          if (isOver()) return undefined
+          if (open === undefined || open.machine.node === open.node) throw error
+          return LOST
+        }
+      },
+      close() {
+        isClosed = true
+        open?.subscription.close()
+      },
+    }
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped
+  }
+
+  /** Resolves when no reader runs virtual time any more. */
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    for (const waiting of this.#waits.keys()) waiting.abort()
+    await Promise.allSettled(this.#waits.values())
+  }
+
+  async #next({ machine, node, subscription }: Open): Promise<LiveEvent | undefined> {
     const event = machine.whileRunning(subscription.next())
     const waiting = new AbortController()
-    await backend.run(Promise.race([event, node.timers.sleep(60_000, waiting.signal)]))
-    waiting.abort()
-    return await event
+    const run = this.#backend.run(Promise.race([event, node.timers.sleep(60_000, waiting.signal)]))
+    this.#waits.set(waiting, run)
+    try {
+      await run
+    } finally {
+      waiting.abort()
+      this.#waits.delete(waiting)
+    }
+    return this.#isStopped ? undefined : await event
   }
-  return {
-    async next() {
-      try {
-        const event = isOver() ? undefined : await next()
-        return isOver() ? undefined : event
-      } catch (error) {
-        if (isOver()) return undefined
-        if (open === undefined || open.machine.node === open.node) throw error
-        return LOST
-      }
-    },
-    close() {
-      isClosed = true
-      open?.subscription.close()
-    },
-  }
+}
+
+interface Open {
+  readonly machine: Machine
+  readonly node: NonNullable<Machine['node']>
+  readonly subscription: Subscription
 }
 
 const LOST = { type: 'Lost' } as const
