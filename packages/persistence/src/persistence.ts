@@ -50,6 +50,7 @@ export class Persistence {
   readonly #counts = newCounts()
   readonly #sharing: StoreSharing
   #opening: Promise<void> | undefined
+  #indexes: IndexStore | undefined
   #isOpen = false
   #notReturned = 0
   #snapshotsSkipped = 0
@@ -180,6 +181,10 @@ export class Persistence {
 
   /** The store's indexes, behind its circuit breaker. Undefined if it has none. */
   get indexes(): IndexStore | undefined {
+    return (this.#indexes ??= this.#guardedIndexes())
+  }
+
+  #guardedIndexes(): IndexStore | undefined {
     const indexes = this.hasRows && this.canPeek ? this.#store.stateIndexes : undefined
     if (indexes === undefined) return undefined
     return {

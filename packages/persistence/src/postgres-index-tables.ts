@@ -144,23 +144,30 @@ const MISSING = postgresFunction(
         ) as following where id < entity_type || '}'`,
 )
 
-/** One statement, and so one snapshot. No row: incomplete. One row of nulls: complete and empty. */
+/**
+ * One statement, and so one snapshot. It returns no row if the index is incomplete. Otherwise the page is one value,
+ * which is cheaper than rows. Each hit has the version and the lengths of place, id and state, then place and state.
+ */
 const findEntries = (order: string): string => `return query
-          select hit.id, encode(hit.place, 'hex'), encode(hit.state, 'base64'), hit.version
-          from SCHEMA.entity_index_rounds r left join (
-            select i.id, i.place, e.state, e.version,
-              sum(octet_length(e.state)) over (order by i.place ${order} rows unbounded preceding) as bytes
+          select (
+            select encode(string_agg(
+              int4send(version) || int4send(length(place)) || int4send(length(convert_to(id, 'UTF8')))
+                || int4send(length(state)) || place || state, ''), 'base64')
             from (
-              select id, place from SCHEMA.entity_index_entries
-              where name = index_name and place >= from_place and place < to_place order by place ${order} limit page
-            ) as i, lateral (select state, version from SCHEMA.entities where id = i.id limit 1) as e
-          ) as hit on hit.bytes - octet_length(hit.state) < bytes_max
-          where r.name = index_name and r.is_complete`
+              select i.id, i.place, e.state, e.version,
+                sum(length(e.state)) over (order by i.place ${order} rows unbounded preceding) as bytes
+              from (
+                select id, place from SCHEMA.entity_index_entries
+                where name = index_name and place >= from_place and place < to_place
+                order by place ${order} limit page
+              ) as i, lateral (select state, version from SCHEMA.entities where id = i.id offset 0) as e
+            ) as hit where bytes - length(state) < bytes_max)
+          from SCHEMA.entity_index_rounds where name = index_name and is_complete`
 
 const FIND = postgresFunction(
   'read_index',
   'index_name text, from_place bytea, to_place bytea, page bigint, bytes_max bigint, is_reverse boolean',
-  'id text, place text, state text, version int',
+  'hits text',
   `if is_reverse then
         ${findEntries('desc')};
       else

@@ -21,7 +21,7 @@ export class PostgresIndexes implements IndexStore {
   async find(range: IndexRange): Promise<readonly IndexHit[] | undefined> {
     checkIndexRange(range)
     const { index, from, to, limit, bytesMax, reverse } = range
-    const rows = await this.#database.call<FoundRow>('read_index', [
+    const [row] = await this.#database.call<{ readonly hits: string | null }>('read_index', [
       index,
       Buffer.from(from, 'hex'),
       Buffer.from(to, 'hex'),
@@ -29,13 +29,11 @@ export class PostgresIndexes implements IndexStore {
       Math.min(Math.max(Math.ceil(bytesMax), 1), Number.MAX_SAFE_INTEGER),
       reverse,
     ])
-    if (rows.length === 0) return undefined
-    const hits: IndexHit[] = []
-    for (const { id, place, state, version } of rows)
-      if (id !== null)
-        hits.push({ id, position: place, bytes: Buffer.from(state, 'base64'), version })
-    // SQL does not promise that a join keeps the order.
-    return hits.sort((a, b) => (a.position < b.position === reverse ? 1 : -1))
+    if (row === undefined) return undefined
+    // SQL does not promise that an aggregate keeps the order.
+    return hitsIn(Buffer.from(row.hits ?? '', 'base64')).sort((a, b) =>
+      a.position < b.position === reverse ? 1 : -1,
+    )
   }
 
   async rounds(): Promise<readonly IndexRound[]> {
@@ -72,11 +70,21 @@ export class PostgresIndexes implements IndexStore {
   }
 }
 
-interface FoundRow {
-  readonly id: string | null
-  readonly place: string
-  readonly state: string
-  readonly version: number
+/** Reads the value that `read_index` returns. A place ends with the id. */
+function hitsIn(page: Buffer): IndexHit[] {
+  const hits: IndexHit[] = []
+  for (let at = 0; at < page.length;) {
+    const placeEnd = at + 16 + page.readInt32BE(at + 4)
+    const end = placeEnd + page.readInt32BE(at + 12)
+    hits.push({
+      id: page.toString('utf8', placeEnd - page.readInt32BE(at + 8), placeEnd),
+      position: page.toString('hex', at + 16, placeEnd),
+      bytes: page.subarray(placeEnd, end),
+      version: page.readInt32BE(at),
+    })
+    at = end
+  }
+  return hits
 }
 
 interface RoundRow {

@@ -189,8 +189,8 @@ export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {
 /** The state of a record, parsed only once. Undefined if it needs `decodeRecord` and `decode`. */
 export function plainStateOf({ bytes }: Encoded): unknown {
   try {
-    const text = decoder.decode(bytes)
-    if (text.includes('$type')) return undefined
+    const text = (Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes)).toString()
+    if (text.includes('$type') || text.includes('\uFFFD')) return undefined
     const { troupe, state } = JSON.parse(text) as { troupe: number; state: unknown }
     return troupe <= FORMAT_MAX ? state : undefined
   } catch {

@@ -155,7 +155,7 @@ export function indexes(backend: Backend) {
     expect(await ids(find({ after }))).toEqual(names.slice(297))
     expect(await ids(find({ after, from: 'z' }))).toEqual([])
     expect(await ids(find({ after: back[0]?.cursor, reverse: true, limit: 1 }))).toEqual(['o1298'])
-    const damaged = [after.slice(1), `${after}A`, `A${after.slice(1)}`, '', '?', 7 as never]
+    const damaged = [after.slice(2), `${after}00`, `ff${after.slice(2)}`, '', '?', 7 as never]
     for (const foreign of [
       ...damaged.map((cursor) => find({ after: cursor })),
       find({ after, reverse: true }),

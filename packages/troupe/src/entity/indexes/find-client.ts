@@ -38,7 +38,7 @@ export async function* foundEntities(
   for (;;) {
     const { found, hasMore } = (await read(request)) as FindPage
     const after = found.at(-1)?.cursor
-    yield* found
+    for (const each of found) yield each
     const limit = request.limit === undefined ? undefined : request.limit - found.length
     if (!hasMore || limit === 0) return
     request = { ...request, limit, after }
@@ -50,7 +50,7 @@ export function boundsOf({ prefix: parts, from, to, reverse, limit, after }: Fin
   if (limit !== undefined) checkCount(limit, 'limit')
   if (reverse !== undefined && typeof reverse !== 'boolean')
     throw new TroupeError('INVALID_SETTING', 'reverse must be true or false')
-  if (after !== undefined && !(typeof after === 'string' && /^[\w-]{1,2600}$/.test(after)))
+  if (after !== undefined && !(typeof after === 'string' && /^(?:[\da-f]{2}){4,2000}$/.test(after)))
     throw invalidCursor()
   if (!Array.isArray(parts))
     throw new TroupeError('INVALID_KEY', "the prefix of find must be an array, such as ['c7']")
