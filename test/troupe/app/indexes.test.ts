@@ -125,7 +125,7 @@ describe('a new index', () => {
     await t.client.item('1').later()
     await t.run(nodes[0]!.repair({ action: 'Purge', type: 'item', id: 'damaged', generation: 0 }))
     await t.clock.advance('1m')
-    await expect(find()).rejects.toMatchObject(incomplete('1 entity cannot be indexed'))
+    await expect(find()).rejects.toMatchObject(incomplete('1 entity could not be indexed'))
     await t.client.item('1').set(9)
     await t.clock.advance('1m')
     expect(await find()).toEqual(['0', '2', '1'])

@@ -11,7 +11,7 @@ it('completes only after the last page, and after every missing entity has confi
   fill.visited(failing(['t|b']))
   expect(fill.next(0)).toEqual({ type: 'Scan', after: 't|c' })
   fill.scanned({ ids: [], next: undefined })
-  const problem = expect.stringMatching(/^1 entity cannot be indexed.* "b": it threw\uFFFD$/)
+  const problem = expect.stringMatching(/^1 entity could not be indexed.* "b": it threw\uFFFD$/)
   for (const [now, retryAt] of [
     [0, 1_000],
     [1_000, 3_000],

@@ -62,7 +62,7 @@ export class Fill {
     const shown = [...this.#failed].slice(0, SHOWN)
     const list = shown.map(([id, why]) => `${JSON.stringify(unqualified(id).id)}: ${escaped(why)}`)
     const count = `${this.#after === undefined ? '' : 'at least '}${size} ${size === 1 ? 'entity' : 'entities'}`
-    return `${count} cannot be indexed; fix the code, or change or purge them. ${list.join('. ')}`
+    return `${count} could not be indexed and will be retried; if the reason lasts, fix the code, or change or purge the entity. ${list.join('. ')}`
   }
 }
 
