@@ -203,7 +203,7 @@ it('works from the first call in setup, on a new store', async () => {
 
 it('refuses a bad query with a code', async () => {
   await using t = await testApp(indexed, { nodes: 1 })
-  const find = t.client.item.find as (...args: unknown[]) => AsyncIterable<never>
+  const find = t.client.item.find.bind(undefined) as (...args: unknown[]) => AsyncIterable<never>
   for (const [code, ...args] of [
     ['UNKNOWN_INDEX', 'constructor'],
     ['INVALID_KEY', 'byPrice', 5],
@@ -214,7 +214,7 @@ it('refuses a bad query with a code', async () => {
     ['INVALID_SETTING', 'byPrice', [], { reverse: 1 }],
     ['INVALID_SETTING', 'byPrice', [], { before: 1 }],
   ])
-    await expect(all(find(...args)), String(args)).rejects.toMatchObject({ code })
+    await expect(all(find(...args)), JSON.stringify(args)).rejects.toMatchObject({ code })
   t.store.fail()
   await expect(all(find('byPrice'))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' })
 })
