@@ -17,3 +17,12 @@ it('spaces the returns of entities at the rate at which slots become free, up to
   // No slot has changed hands for 20 minutes.
   expect([book(1_200_000), book(1_200_000), book(1_200_000)]).toEqual([121_000, 241_000, 300_000])
 })
+
+it('sends no entity away for longer than the backlog has lasted', () => {
+  const slots = new TaskSlots(1, 100)
+  const book = (now: number) => slots.book({ now, jitter: 0 }) - now
+  expect([book(900_000), book(930_000)]).toEqual([10_000, 30_000])
+  slots.tryReserve()
+  slots.take(1, 931_000)
+  expect(book(990_000)).toBe(10_000)
+})

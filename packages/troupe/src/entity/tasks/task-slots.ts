@@ -18,6 +18,8 @@ export class TaskSlots {
   #heldMs = 1_000
   #lastTakenAt = 0
   #bookedUntil = 0
+  /** Since when entities have been sent away, without the slots running half empty in between. */
+  #backlogSince: number | undefined
 
   constructor(concurrency: number, bytesMax: number) {
     this.#limit = new WorkLimit(concurrency)
@@ -56,6 +58,14 @@ export class TaskSlots {
   /** Uses a reservation for a state of this size, and returns the function that frees the slot. Undefined if it does not fit. */
   take(bytes: number, now: number): ((now: number) => void) | undefined {
     if (this.#bytes > 0 && this.#bytes + bytes > this.#bytesMax) return undefined
+    if (
+      this.waiting === 0 &&
+      this.running <= Math.ceil(this.#concurrency / 2) &&
+      this.#bytes <= this.#bytesMax / 2
+    ) {
+      this.#backlogSince = undefined
+      this.#bookedUntil = 0
+    }
     this.#bytes += bytes
     this.#lastTakenAt = now
     return (freedAt) => {
@@ -65,11 +75,16 @@ export class TaskSlots {
     }
   }
 
-  /** When an entity that cannot wait in memory should try again. */
+  /**
+   * When an entity that cannot wait in memory should try again. A pause of the process distorts the rate, so that time
+   * is no further off than the backlog is old.
+   */
   book({ now, jitter }: Moment): number {
     const gapMs = Math.max(this.#heldMs, now - this.#lastTakenAt) / this.#concurrency
     const at = Math.max(this.#bookedUntil, now + DEFERRAL_MS_MIN) + gapMs
-    if (at > now + BACKOFF_MS_MAX) return now + Math.round(BACKOFF_MS_MAX * (1 - jitter / 2))
+    const ageMs = now - (this.#backlogSince ??= now)
+    const mostMs = Math.min(Math.max(ageMs, HORIZON_MS_MIN), BACKOFF_MS_MAX)
+    if (at > now + mostMs) return now + Math.round(mostMs * (1 - jitter / 2))
     return Math.round((this.#bookedUntil = at))
   }
 }
@@ -86,3 +101,4 @@ export function slotsOf(
 /** Each renews its lease with a write. */
 const WAITING_MAX = 500
 const DEFERRAL_MS_MIN = 1_000
+const HORIZON_MS_MIN = 10_000
