@@ -214,6 +214,7 @@ class EntityActor implements TaskHost, Publishing {
       return
     if (this.hasWork) return
     this.#isTemporary = false
+    this.#stopTasks()
     this.#context.passivate()
   }
 
@@ -251,6 +252,11 @@ class EntityActor implements TaskHost, Publishing {
 
   get #taskDriver(): TaskDriver {
     return (this.#tasks ??= new TaskDriver(this))
+  }
+
+  /** An entity that is about to stop begins no task, also after a load or call that is under way. */
+  #stopTasks(): void {
+    if (this.definition.tasks.size > 0) this.#taskDriver.stop()
   }
 
   #admitsCall(call: Call): boolean {
@@ -303,6 +309,8 @@ class EntityActor implements TaskHost, Publishing {
     this.#serveBeside(replyTo, async (entity) => {
       entity.woken()
       this.plan()
+      // The scheduler limits its open wakes, and so the entities that it has loaded.
+      if (this.#tasks !== undefined) await this.#tasks.reads()
       return (await entity.durable()) ?? NOTHING
     })
   }
@@ -381,8 +389,7 @@ class EntityActor implements TaskHost, Publishing {
 
   async #close(): Promise<void> {
     this.#driver?.stop()
-    // A load that is under way must not begin a task either.
-    if (this.definition.tasks.size > 0) this.#taskDriver.stop()
+    this.#stopTasks()
     await this.#beside
     await this.#entity?.close()
   }

@@ -43,7 +43,7 @@ export class TaskDriver implements Supervisor {
   /** For each lane that is in the node's queue for a slot: the function that leaves it. */
   readonly #waits = new Map<Lane, () => void>()
   /** Lanes that are reading. */
-  readonly #busy = new Set<Lane>()
+  readonly #busy = new Map<Lane, Promise<void>>()
   /** Suspects against which the crash guard has nothing new. */
   readonly #cleared = new WeakSet<StoredTask>()
   /** By task id: why the store has refused a commit. It is counted as a failure after the reload. */
@@ -82,6 +82,11 @@ export class TaskDriver implements Supervisor {
     const { renewAt, dueAt } = tasks
     if (renewAt <= now) entity.changed()
     this.#setTimer(Math.min(renewAt > now ? renewAt : Infinity, dueAt > now ? dueAt : Infinity))
+  }
+
+  /** Resolves when the reads that are under way have had their effect. */
+  reads(): Promise<unknown> {
+    return Promise.all(this.#busy.values())
   }
 
   enqueue(commit: Commit): void {
@@ -192,13 +197,13 @@ export class TaskDriver implements Supervisor {
   }
 
   #await(lane: Lane, read: () => Promise<unknown>): void {
-    this.#busy.add(lane)
-    void detached(() =>
+    const reading = detached(() =>
       read().then(() => {
         this.#busy.delete(lane)
         this.#actor.plan()
       }),
     )
+    this.#busy.set(lane, reading)
   }
 
   async #read(entity: StoredEntity, lane: Lane, page: Page): Promise<void> {
