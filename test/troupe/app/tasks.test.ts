@@ -80,12 +80,12 @@ function toolsOf(t: Pick<TestApp, 'run'>) {
     list,
     change: async (action: 'Retry' | 'Drop') =>
       t.run(node.repair({ action, ...(await list())[0]! })),
-    async purge() {
+    purge: async () => {
       const id = { type: 'job', id: 'a' }
       const { generation } = (await t.run(node.repair({ action: 'Record', ...id }))) as RawRecord
       await t.run(node.repair({ action: 'Purge', ...id, generation }))
     },
-    async metrics() {
+    metrics: async () => {
       await t.run(node.workGauges.refresh())
       const values: Record<string, unknown> = {}
       MetricSources.get(node.system).follow(({ figures, counts, labels }) => {
@@ -110,15 +110,12 @@ describe('a run', () => {
   })
 
   it('lasts for hours without passivation, wakes or alerts', async () => {
-    const { store, counts } = watchedStore()
+    const { store, inner, counts } = watchedStore()
     const { logger, phrases } = complaints()
     await using t = await running({ store, logger, sharding: { passivateAfterMs: 5_000 } })
     const { list, metrics } = toolsOf(t)
     let listed = 0
-    store.due = (
-      (due) => (query) =>
-        due(query).then((page) => ((listed += page.length), page))
-    )(store.due!)
+    store.due = (query) => inner.due!(query).then((page) => ((listed += page.length), page))
     await t.clock.advance('65m')
     expect([started.length, t.task.signal.aborted, counts.loads]).toEqual([1, false, 1])
     expect(counts.writes).toBeLessThan(65 * 6)
@@ -240,14 +237,13 @@ describe('a commit', () => {
   })
 
   it('is discarded if its attempt ends while it waits for rows', async () => {
-    const { store } = watchedStore()
+    const { store, inner } = watchedStore()
     await using t = await running({ store }, { timeout: 2_000, concurrency: 1 })
     await t.a.start(9_999, 'main', 1)
     await t.restart()
     await t.a.get()
     await until(t, () => started.length === 2)
-    const { range: read } = store.rows!
-    store.rows!.range = (...args) => sleep(300).then(() => read(...args))
+    store.rows!.range = (...args) => sleep(300).then(() => inner.rows!.range(...args))
     const commit = started[1]!.commit((self) => {
       self.state.push(1)
       self.start('main', { key: '9999' })

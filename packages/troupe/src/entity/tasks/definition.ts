@@ -7,13 +7,14 @@ interface Options {
   readonly attempts?: number
   readonly timeout?: Duration
   readonly concurrency?: number
-  run(task: unknown): unknown
-  failed?(self: unknown, error: Error, key: string): unknown
+  readonly run: (task: never) => unknown
+  readonly failed?: (self: never, error: Error, key: string) => unknown
 }
 
 /** A task's definition with its defaults. */
-export interface CheckedTask extends Pick<Options, 'run'> {
-  readonly failed: Options['failed']
+export interface CheckedTask {
+  readonly run: (task: unknown) => unknown
+  readonly failed: ((self: unknown, error: Error, key: string) => unknown) | undefined
   readonly attempts: number
   readonly timeoutMs: number | undefined
   readonly concurrency: number
@@ -35,7 +36,8 @@ export function checkTask(type: string, name: string, options: Options | undefin
     refuse(`.concurrency must be a whole number of at least 1, got ${String(concurrency)}`)
   const setting = `tasks.${name}.timeout of ${type}`
   const timeoutMs = timeout === undefined ? undefined : durationMs(timeout, setting, 1)
-  return { run: run.bind(options), failed: failed?.bind(options), attempts, timeoutMs, concurrency }
+  const code = { run: run.bind(options), failed: failed?.bind(options) }
+  return { ...code, attempts, timeoutMs, concurrency } as CheckedTask
 }
 
 function isCount(value: number): boolean {
