@@ -1,4 +1,4 @@
-// Bundles the dashboard into dist/dashboard, with the licenses of the libraries in it.
+// Bundles the dashboard, with the licenses of the libraries in it, and the browser client into dist/dashboard.
 import { build } from 'esbuild'
 import { readFileSync } from 'node:fs'
 
@@ -14,4 +14,13 @@ await build({
   minify: true,
   format: 'esm',
   footer: { js: ['preact', 'uplot'].map((name) => `/* ${name}\n${license(name)}*/`).join('\n') },
+})
+
+await build({
+  absWorkingDir: import.meta.dirname,
+  entryPoints: ['../src/client.ts'],
+  outdir: '../dist/dashboard',
+  bundle: true,
+  minify: true,
+  format: 'esm',
 })

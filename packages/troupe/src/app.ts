@@ -15,7 +15,7 @@ import {
 } from './entity.ts'
 import type { StreamEntry } from './entity/data/types.ts'
 import type { FindOptions, Found, IndexPrefix } from './entity/indexes/types.ts'
-import type { FollowOptions, Watched, WatchOptions } from './entity/live/types.ts'
+import type { FollowOptions, User, Watched, WatchOptions } from './entity/live/types.ts'
 import { TroupeError } from './errors.ts'
 
 /** A behavior-based entity type with its sharding options. */
@@ -105,6 +105,11 @@ export interface App<E = Entities, Deps = unknown> {
   readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
   /** How many reminders and sends a node runs at once. Default 256. */
   readonly workConcurrency?: number
+  /** Turns a user's token into `self.caller`, or returns undefined to refuse it. Opens `/_troupe/live` to browsers. */
+  authenticate?(
+    credentials: { readonly token: string },
+    node: AppNode<NoInfer<E>, NoInfer<Deps>>,
+  ): CallerOf<NoInfer<E>> | undefined | Promise<CallerOf<NoInfer<E>> | undefined>
   /** Runs on each node when it starts: spawn other actors here. */
   setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
   /** Returns the app's own routes, which `troupe dev` and `troupe start` serve. */
@@ -117,6 +122,15 @@ export type RequiredDeps<E> = {
 }[keyof E] extends (deps: infer All) => void
   ? All
   : unknown
+
+/** The callers that the entity types `E` declare, all together. */
+export type CallerOf<E> = {
+  [K in keyof E]: (
+    caller: E[K] extends Entity<unknown, unknown, infer S> ? S['caller'] : User,
+  ) => void
+}[keyof E] extends (caller: infer All) => void
+  ? All & User
+  : User
 
 /** Defines an application. Export it as the default of `app.ts`. */
 export function defineApp<E extends Entities, Deps extends RequiredDeps<E> = RequiredDeps<E>>(
@@ -155,6 +169,8 @@ export function checkApp(value: unknown): asserts value is App {
   if (!Array.isArray(durableKeys) || durableKeys.some((key) => typeof key !== 'string')) {
     throw invalid("durableKeys must be an array of key names, such as ['views', 'room-*']")
   }
+  if (app.authenticate !== undefined && typeof app.authenticate !== 'function')
+    throw invalid('authenticate must be a function: ({ token }) => findUser(token)')
   if (app.edge !== undefined) checkEdgeOptions(app.edge)
 }
 
@@ -169,6 +185,7 @@ const OPTIONS: Readonly<Record<keyof App, true>> = {
   durableKeys: true,
   edge: true,
   workConcurrency: true,
+  authenticate: true,
   setup: true,
   http: true,
 }

@@ -1,18 +1,29 @@
 /**
- * Calls the entities of an app over HTTP, from a process that is not a cluster member.
+ * Reaches the entities of an app from a service that is not a cluster member, or from a user's browser.
  *
  * @module
  */
-import type { Client } from './app.ts'
-import { GatewayClient } from './gateway/http-client.ts'
-import { byName, entityClient } from './handles.ts'
+import type { Client, EntityClient } from './app.ts'
+import type { Entity, Shape } from './entity.ts'
+import { checkOptionNames } from './entity/data/stream-client.ts'
+import { TroupeError } from './errors.ts'
+import { byName, entityClient, type Transport } from './handles.ts'
+import { serviceTransport, userTransport } from './live/websocket-client.ts'
 
 export { TroupeError, UserError } from './errors.ts'
 
-/** Options of `connect`. */
+/** Options of `connect` for a service, which may do everything. */
 export interface ConnectOptions {
-  /** The `TROUPE_TOKEN` of the nodes. `troupe dev` needs none. */
+  /** The `TROUPE_TOKEN` of the nodes. `troupe dev` needs none. Never give it to a browser. */
   readonly token?: string | undefined
+  /** How calls travel. Subscriptions always use a WebSocket. Default `'http'`. */
+  readonly transport?: 'http' | 'websocket' | undefined
+}
+
+/** Options of `connect` for a user, to whom the access rules apply. */
+export interface UserOptions {
+  /** What the app's `authenticate` gets. A function is called for each connection, and every five minutes. */
+  readonly userToken: string | (() => string | Promise<string>)
 }
 
 /** A client for the types made with `entity`. Behavior-based types have no HTTP interface. */
@@ -20,11 +31,57 @@ export type RemoteClient<E> = Client<{
   [K in keyof E as '~types' extends keyof E[K] ? K : never]: E[K]
 }>
 
-/** `connect<typeof app>(url)`. Opens no connection before the first call, and needs no closing. */
+/** A client for the names that are listed under `access`. */
+export type UserClient<E> = {
+  readonly [
+    K in keyof E as E[K] extends Entity<unknown, unknown, infer S>
+      ? [S['open']] extends [never]
+        ? never
+        : '~types' extends keyof E[K]
+          ? K
+          : never
+      : never
+  ]: E[K] extends Entity<infer Methods, unknown, infer S>
+    ? UserEntityClient<
+        EntityClient<
+          Listed<Methods, S>,
+          Shape<never, Listed<S['streams'], S>, never, Listed<S['queries'], S>, never>
+        >
+      >
+    : never
+}
+
+/** The entities of one type as a user reaches them: without `list` and `find`. */
+export type UserEntityClient<
+  Full extends ((...args: never) => unknown) & Record<'watch' | 'stream', unknown>,
+> = ((...args: Parameters<Full>) => ReturnType<Full>) & Pick<Full, 'watch' | 'stream'>
+
+/** The members of `Table` that are listed under `access`. */
+export type Listed<Table, S extends Shape> = Pick<Table, keyof Table & S['open']>
+
+/** `connect<typeof app>(url, { userToken })`. Opens no connection before its first use, and needs no closing. */
 export function connect<A extends Record<'entities', unknown>>(
   url: string | URL,
-  { token }: ConnectOptions = {},
-): RemoteClient<A['entities']> {
-  const gateway = new GatewayClient(url, token)
-  return byName((type) => entityClient(gateway, type))
+  options: UserOptions,
+): UserClient<A['entities']>
+/** `connect<typeof app>(url)`. Opens no connection before its first use, and needs no closing. */
+export function connect<A extends Record<'entities', unknown>>(
+  url: string | URL,
+  options?: ConnectOptions,
+): RemoteClient<A['entities']>
+export function connect(url: string | URL, options: ConnectOptions | UserOptions = {}): unknown {
+  const transport = transportOf(url, options)
+  return byName((type) => entityClient(transport, type))
+}
+
+function transportOf(url: string | URL, options: ConnectOptions | UserOptions): Transport {
+  // An undefined user token must not make the client a service, which `troupe dev` would accept.
+  if ('userToken' in options) {
+    checkOptionNames(options, ['userToken'])
+    return userTransport(url, options.userToken)
+  }
+  const { token, transport = 'http' } = options
+  if (transport === 'http' || transport === 'websocket')
+    return serviceTransport(url, token, transport)
+  throw new TroupeError('INVALID_SETTING', "transport must be 'http' or 'websocket'")
 }

@@ -53,14 +53,7 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
         (...args: unknown[]) =>
           transport.call({ type, id, method, args, options }),
     )
-  async function* list(query: ListQuery = {}): AsyncIterable<string> {
-    for (let { after } = query; ;) {
-      const page = await transport.ids(type, { ...query, after }, PAGE)
-      yield* page
-      if (page.length < PAGE) return
-      after = page.at(-1)
-    }
-  }
+  const list = (query?: ListQuery): AsyncIterable<string> => listIds(transport, type, query)
   const read = (request: PageRequest): Promise<unknown> => transport.page(request)
   const subscribe: Subscribe = (request) => transport.subscribe(request)
   async function* stream(
@@ -86,6 +79,19 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
   const find = (index: string, prefix?: unknown[], options?: FindOptions): AsyncIterable<unknown> =>
     foundEntities(read, { type, index }, prefix, options)
   return Object.assign(handle, { list, stream, find, watch }) as unknown as EntityClient<unknown>
+}
+
+export async function* listIds(
+  transport: Pick<Transport, 'ids'>,
+  type: string,
+  query: ListQuery = {},
+): AsyncIterable<string> {
+  for (let { after } = query; ;) {
+    const page = await transport.ids(type, { ...query, after }, PAGE)
+    yield* page
+    if (page.length < PAGE) return
+    after = page.at(-1)
+  }
 }
 
 const PAGE = 1_000

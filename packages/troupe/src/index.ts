@@ -1,6 +1,7 @@
 export {
   type App,
   type AppNode,
+  type CallerOf,
   type Client,
   defineApp,
   type Entities,
@@ -51,4 +52,5 @@ export type {
   WatchOptions,
 } from './entity/live/types.ts'
 export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'
+export { serveLive } from './live/websocket-server.ts'
 export { start, type StartOptions } from './start.ts'

@@ -76,7 +76,7 @@ export async function startField(app: App, seed = 1) {
     })
     carry(() => events.open())
     return {
-      send: (frame) => carry(() => session?.receive(frame)),
+      send: (frame) => carry(() => session?.receive(frame as Uint8Array)),
       close() {
         stopWatching()
         carry(() => session?.release())

@@ -5,7 +5,7 @@ import type { Inspection, PendingTask, PendingWork } from '../entity/inspection.
 import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../gateway/http-client.ts'
 import type { ClusterReport, Fault } from '../gateway/reports.ts'
-import { entityClient } from '../handles.ts'
+import { listIds } from '../handles.ts'
 import { decode, encode } from '../values.ts'
 import { printable, printableLines, tableLines } from './terminal.ts'
 
@@ -110,7 +110,7 @@ export async function inspect(
   const client = clientOf(options)
   if (id === undefined) {
     const ids: string[] = []
-    for await (const each of entityClient(client, type).list({ tag: options.tag })) {
+    for await (const each of listIds(client, type, { tag: options.tag })) {
       if (options.json) ids.push(each)
       else console.log(printable(each))
     }

@@ -33,16 +33,7 @@ export const WRITES_MAX = 200
 /** Far below 2^53, so that one slot cannot make the sum inexact. */
 export const COUNT_MAX: number = 2 ** 44
 
-/** WebSocket close codes. */
-export const Close = {
-  goingAway: 1001,
-  malformed: 1002,
-  overLimit: 1008,
-  tooLarge: 1009,
-  internal: 1011,
-  unavailable: 1013,
-  unauthorized: 4401,
-} as const
+export { Close } from '../sockets/platform.ts'
 
 /** How far a client's copy of a key has got. */
 export interface Cursor {

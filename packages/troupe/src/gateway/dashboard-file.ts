@@ -10,6 +10,13 @@ export async function dashboardFile(
   return { text, type: `${type}; charset=utf-8` }
 }
 
+/** `troupe/client` as one module, for a page without a bundler. */
+export async function browserClient(): Promise<{ readonly text: string; readonly type: string }> {
+  client ??= await readFile(new URL('../../dist/dashboard/client.js', import.meta.url), 'utf8')
+  return { text: client, type: 'text/javascript; charset=utf-8' }
+}
+
+let client: string | undefined
 const TYPES = new Map([
   ['index.html', 'text/html'],
   ['dashboard.js', 'text/javascript'],

@@ -6,7 +6,7 @@ import { decode, encode } from '../values.ts'
 import { pathWithId } from './http-ids.ts'
 
 /** Talks to a gateway with nothing but `fetch`. Runs in browsers too. */
-export class GatewayClient implements Transport {
+export class GatewayClient implements Omit<Transport, 'subscribe'> {
   readonly #base: URL
   readonly #headers: Record<string, string>
   #wasReached = false
@@ -14,20 +14,16 @@ export class GatewayClient implements Transport {
   #clockOffsetMs = 0
 
   constructor(url: string | URL, token: string | undefined) {
-    if (!/^https?:\/\/[^/@]+(\/|$)/i.test(String(url)) || !URL.canParse(String(url))) {
-      throw new TroupeError('INVALID_SETTING', 'the URL must look like http://127.0.0.1:7070')
-    }
+    this.#base = gatewayUrl(url)
     if (token && !/^[ -~]+$/.test(token))
       throw new TroupeError('INVALID_SETTING', 'the token must be printable ASCII')
-    this.#base = new URL(url)
-    this.#base.pathname = this.#base.pathname.replace(/(\/_troupe)?\/*$/, '/_troupe/')
     this.#headers = token ? { authorization: `Bearer ${token}` } : {}
   }
 
   /** Repeats the call under one id until its timeout, while the gateway is unavailable. */
   readonly call: Transport['call'] = async ({ type, id, method, args, options = {} }) => {
     const { idempotencyKey, timeout = CALL_TIMEOUT_MS, signal, ...others } = options
-    const [unknown] = Object.keys(others)
+    const unknown = Object.keys(others).find((name) => name !== 'as' || options.as !== undefined)
     if (unknown !== undefined)
       throw new TroupeError(
         'INVALID_SETTING',
@@ -97,10 +93,6 @@ export class GatewayClient implements Transport {
     return this.request(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
   }
 
-  subscribe(): never {
-    throw new TroupeError('INVALID_SETTING', 'watch and follow are not available over HTTP yet')
-  }
-
   /** One request. Resolves with `result`, or rejects with `error`. */
   async request<T>(
     path: string,
@@ -160,6 +152,15 @@ const CLOCK_ERROR_MS_MAX = 15_000
 /** A 0.2.0 gateway sends no `Troupe-Time`. These are the codes that it sends with 429 or 5xx. */
 const GATEWAY_CODE =
   /^(CALL_(CYCLE|ENDED|EXPIRED|TIMED_OUT)|INTERNAL|INVALID_DEFINITION|(MAIL|OUT)BOX_FULL|METHOD_TIMED_OUT|NODE_STOPPED|START_FAILED|STATE_(REFUSED|TOO_NEW|UNREADABLE)|TOO_MANY_CALL_IDS|UNKNOWN_REMINDER|UNREACHABLE)$/
+
+/** The URL of `/_troupe/` under the app's URL. */
+export function gatewayUrl(url: string | URL): URL {
+  if (!/^https?:\/\/[^/@]+(\/|$)/i.test(String(url)) || !URL.canParse(String(url)))
+    throw new TroupeError('INVALID_SETTING', 'the URL must look like http://127.0.0.1:7070')
+  const base = new URL(url)
+  base.pathname = base.pathname.replace(/(\/_troupe)?\/*$/, '/_troupe/')
+  return base
+}
 
 export function entityPath(type: string, id: string, method?: string): string {
   return pathWithId(['entities', type], id, ...(method === undefined ? [] : [method]))

@@ -1,7 +1,7 @@
 /** The routes under `/_troupe/`: probes, metrics, entity calls, and the dashboard with its API. */
 import { getRequestListener } from '@hono/node-server'
 import { type Context, Hono } from 'hono'
-import { createHash, randomUUID, timingSafeEqual } from 'node:crypto'
+import { randomUUID } from 'node:crypto'
 import type { IncomingMessage } from 'node:http'
 import type { HttpListener } from '../app.ts'
 import { type Attempt, checkDeadline } from '../attempt.ts'
@@ -11,7 +11,8 @@ import { CALL_TIMEOUT_MS } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { addRepairRoutes } from '../repair/http-routes.ts'
 import { checkEncodable, decode, encode, VALUE_BYTES_MAX } from '../values.ts'
-import { dashboardFile } from './dashboard-file.ts'
+import { type Access, FOREIGN_REQUEST, isLocalRequest, isSameToken } from './access.ts'
+import { browserClient, dashboardFile } from './dashboard-file.ts'
 import { idOf } from './http-ids.ts'
 import { type ClusterReport, type Fault, FAULTS, type NodeAnswer, type Query } from './reports.ts'
 
@@ -27,9 +28,6 @@ export interface Backend extends Pick<RunningNode, 'call' | 'ids' | 'page' | 'in
   logError(fields: object, phrase: string): void
 }
 
-/** `'local'`: no token, loopback requests only, errors in full. Without a token only probes and metrics exist. */
-export type Access = 'local' | { readonly token: string | undefined }
-
 export function isGatewayPath({ url = '' }: IncomingMessage): boolean {
   return url.startsWith('/_troupe') && /^([/?]|$)/.test(url.slice(8))
 }
@@ -40,6 +38,15 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   routes.notFound((c) => {
     const message = `no route for ${c.req.method} ${c.req.path}; call an entity with POST /_troupe/entities/TYPE/ID/METHOD`
     return errorResponse(c, new TroupeError('NOT_FOUND', message), backend, access)
+  })
+  // The page that imports it may have any origin, and needs no token.
+  routes.get('/client.js', async (c) => {
+    const { text, type } = await browserClient()
+    return c.body(text, 200, {
+      ...PAGE_HEADERS,
+      'content-type': type,
+      'access-control-allow-origin': '*',
+    })
   })
   if (access === 'local') routes.use((c, next) => (checkLocal(c), next()))
   routes.get('/alive', (c) => c.json({ alive: true }))
@@ -235,22 +242,13 @@ function errorResponse(c: Context, error: Error, backend: Backend, access: Acces
   })
 }
 
-/** Keeps the pages of other sites out, including those that use DNS rebinding. */
 function checkLocal(c: Context): void {
-  const host = c.req.header('host') ?? ''
-  const origin = c.req.header('origin')
-  const isLoopback = /^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/i.test(host)
-  if (isLoopback && (origin === undefined || origin === `http://${host}`)) return
-  throw new TroupeError(
-    'FORBIDDEN',
-    'a local cluster refuses a foreign Host or Origin; use localhost or 127.0.0.1',
-  )
+  if (!isLocalRequest(c.req.header('host'), c.req.header('origin')))
+    throw new TroupeError('FORBIDDEN', FOREIGN_REQUEST)
 }
 
 function hasToken(c: Context, token: string): boolean {
-  const given = /^Bearer +(.+)$/i.exec(c.req.header('authorization') ?? '')?.[1]
-  const hash = (text: string): Buffer => createHash('sha256').update(text).digest()
-  return given !== undefined && timingSafeEqual(hash(given), hash(token))
+  return isSameToken(/^Bearer +(.+)$/i.exec(c.req.header('authorization') ?? '')?.[1], token)
 }
 
 function numberHeader(c: Context, name: string, max: number): number | undefined {

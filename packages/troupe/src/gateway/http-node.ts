@@ -4,9 +4,11 @@ import { createServer } from 'node:http'
 import type { HttpListener } from '../app.ts'
 import { acceptClients } from '../edge/server/websocket-server.ts'
 import { TroupeError } from '../errors.ts'
+import { acceptSockets } from '../live/websocket-server.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { startNode, type StartOptions } from '../start.ts'
-import { type Access, type Backend, gateway, isGatewayPath } from './http-gateway.ts'
+import type { Access } from './access.ts'
+import { type Backend, gateway, isGatewayPath } from './http-gateway.ts'
 import { listen, refuse } from './http-listen.ts'
 import { Monitor } from './monitor.ts'
 
@@ -79,7 +81,8 @@ export async function serveNode(
         'http(node) must return a request listener: an Express app, fastify.routing after fastify.ready(), or getRequestListener(hono.fetch)',
       )
     }
-    acceptClients(node, server, { isLocal: http.access === 'local', isShared: false })
+    acceptClients(node, server, http.access === 'local')
+    acceptSockets(node, server, http.access)
     closeWithSystem(node.system, server, { drainMs: http.drainMs })
     node.open()
     return (served = { node, port, monitor: new Monitor(node), metrics: metricsOf(node) })

@@ -1,3 +1,4 @@
+import { hostPlatform } from '../../sockets/websocket-platform.ts'
 import { asEdgeError } from '../errors.ts'
 import { checkOptions, socketUrls } from './arguments.ts'
 import { folderStorage } from './folder-store.ts'
@@ -6,7 +7,6 @@ import { EdgeReplica } from './replica.ts'
 import { SavedState } from './saved-state.ts'
 import type { EdgeStorage } from './storage.ts'
 import type { Edge, OpenEdgeOptions } from './types.ts'
-import { hostPlatform } from './websocket-platform.ts'
 
 /**
  * Opens an edge replica of the app at `url`; several URLs are tried in turn. Resolves when the storage is
@@ -19,7 +19,10 @@ export async function openEdge(
   const urls = socketUrls(url)
   checkOptions(options)
   const { storage } = options
-  const platform = await hostPlatform()
+  const platform = await hostPlatform(
+    'check that a node runs there and that its app has the edge option',
+    false,
+  )
   const place = typeof storage === 'string' ? `the storage ${storage}` : 'the storage'
   try {
     const opened = typeof storage === 'string' ? await namedStorage(storage) : storage

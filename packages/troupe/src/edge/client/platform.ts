@@ -1,26 +1,6 @@
-/** Time, randomness and network of an edge replica. */
-export interface EdgePlatform {
-  /** Returns the function that cancels the timer. */
-  after(delayMs: number, callback: () => void): () => void
-  /** A number in [0, 1). */
-  random(): number
-  /** An unguessable string. */
-  secret(): string
-  connect(url: string, events: SocketEvents): EdgeSocket
-  /** Calls `listener` when the device gains or loses its network. Returns the function that ends this. */
-  watchNetwork?(listener: () => void): () => void
-}
+import type { SocketPlatform } from '../../sockets/platform.ts'
 
-export interface SocketEvents {
-  open(): void
-  frame(bytes: Uint8Array): void
-  close(code: number, reason: string): void
-}
-
-export interface EdgeSocket {
-  send(frame: Uint8Array): void
-  close(): void
-}
+export type EdgePlatform = SocketPlatform
 
 /** Rejects with `late()` unless `promise` settles in time. */
 export function within<T>(

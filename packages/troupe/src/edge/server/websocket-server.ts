@@ -1,10 +1,11 @@
 import { randomBytes } from 'node:crypto'
 import type { IncomingMessage, Server } from 'node:http'
-import type { Socket } from 'node:net'
-import { type ServerOptions, WebSocket, WebSocketServer } from 'ws'
+import type { WebSocket } from 'ws'
 import type { NodeContext } from '../../app.ts'
 import { TroupeError } from '../../errors.ts'
+import { isLoopbackHost } from '../../gateway/access.ts'
 import { RunningNode } from '../../node/running-node.ts'
+import { addSocketRoute, checkServer } from '../../sockets/websocket-upgrades.ts'
 import { Close, EDGE_PATH, FRAME_BYTES_MAX } from '../protocol.ts'
 import { Hub } from './hub.ts'
 import { Session } from './session.ts'
@@ -19,37 +20,16 @@ export function serveEdge(node: NodeContext, server: Server): void {
       'INVALID_SETTING',
       'serveEdge needs a node from start() whose app has the edge option',
     )
-  if (typeof server?.closeAllConnections !== 'function')
-    throw new TroupeError(
-      'INVALID_SETTING',
-      'serveEdge needs a node:http server: the result of app.listen() in Express, or fastify.server',
-    )
-  acceptClients(node, server, { isLocal: false, isShared: true })
+  checkServer(server, 'serveEdge')
+  acceptClients(node, server, false)
 }
 
-interface Hosting {
-  /** Accepts only loopback names as Host, against DNS rebinding. */
-  readonly isLocal: boolean
-  /** The user's own listeners may handle other upgrades. */
-  readonly isShared: boolean
-}
-
-export function acceptClients(
-  node: RunningNode,
-  server: Server,
-  { isLocal, isShared }: Hosting,
-): void {
+/** `isLocal`: accepts only loopback names as Host, against DNS rebinding. */
+export function acceptClients(node: RunningNode, server: Server, isLocal: boolean): void {
   const { edge } = node.app
   if (edge === undefined) return
-  if (serving.has(server))
-    throw new TroupeError(
-      'INVALID_SETTING',
-      'this server already accepts edge clients; call serveEdge once',
-    )
-  serving.add(server)
   const { origins = [], clientsMax = 10_000 } = edge
   const hub = new Hub(node.system, node.data, edge, randomBytes(6).toString('base64url'))
-  const sockets = new WebSocketServer(SOCKET_OPTIONS)
   const sessions = new Set<Session>()
 
   const accept = (socket: WebSocket, request: IncomingMessage): void => {
@@ -75,7 +55,7 @@ export function acceptClients(
     })
     // Refused after the upgrade, because a page cannot see the status of a failed one.
     const { host = '', origin } = request.headers
-    if (isLocal && !/^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/i.test(host))
+    if (isLocal && !isLoopbackHost(host))
       session.close(
         Close.unauthorized,
         'a local cluster refuses a foreign Host; use localhost or 127.0.0.1',
@@ -91,75 +71,20 @@ export function acceptClients(
       session.close(Close.unavailable, `the node has reached edge.clientsMax (${clientsMax})`)
   }
 
-  const onUpgrade = (request: IncomingMessage, socket: Socket, head: Buffer): void => {
-    if (request.url?.split('?')[0] === EDGE_PATH)
-      sockets.handleUpgrade(request, socket, head, accept)
-    else if (
-      !isShared ||
-      server.listenerCount('upgrade') === 1 ||
-      request.headers.upgrade === 'h2c'
-    )
-      serveWithoutUpgrade(server, request, socket, head)
-    else closeIfUnanswered(socket)
-  }
-  server.on('upgrade', onUpgrade)
-  node.system.coordinatedShutdown.addTask('service-unbind', 'close edge connections', () => {
-    // Further upgrades get a 503.
-    sockets.close()
+  const close = (): void => {
     for (const session of sessions) session.close(Close.goingAway, 'the node is stopping')
-  })
-  void node.system.whenTerminated.then(() => {
-    server.off('upgrade', onUpgrade)
-    serving.delete(server)
-  })
-}
-
-/**
- * A server with an upgrade listener no longer answers requests that merely offer an upgrade, as Java's
- * HttpClient and `curl --http2` do. This hands such a request back to it without the offer.
- */
-function serveWithoutUpgrade(
-  server: Server,
-  request: IncomingMessage,
-  socket: Socket,
-  head: Buffer,
-): void {
-  const lines = [
-    `${request.method} ${request.url} HTTP/${request.httpVersion}`,
-    'connection: close',
-  ]
-  for (const [name, values = []] of Object.entries(request.headersDistinct)) {
-    if (name !== 'upgrade' && name !== 'connection')
-      lines.push(...values.map((value) => `${name}: ${value}`))
   }
-  socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
-  server.emit('encrypted' in socket ? 'secureConnection' : 'connection', socket)
-}
-
-function closeIfUnanswered(socket: Socket): void {
-  socket.on('error', () => socket.destroy())
-  setTimeout(() => socket.bytesWritten === 0 && socket.destroy(), 30_000).unref()
-}
-
-/** Adds a reason where `ws` closes with a bare code, and keeps each within the 123 bytes of a close frame. */
-class ExplainingSocket extends WebSocket {
-  override close(code?: number, reason?: string | Buffer): void {
-    if (code === undefined || Buffer.isBuffer(reason)) return super.close(code, reason)
-    reason ??=
-      code === Close.tooLarge
-        ? `a frame is larger than ${FRAME_BYTES_MAX} bytes`
-        : 'invalid WebSocket frame'
-    super.close(code, reason.replaceAll(/[^ -~]/g, '?').slice(0, 123))
-  }
-}
-
-const serving = new WeakSet<Server>()
-const SOCKET_OPTIONS: ServerOptions & { closeTimeout: number; maxFragments: number } = {
-  noServer: true,
-  clientTracking: false,
-  autoPong: false,
-  maxPayload: FRAME_BYTES_MAX,
-  maxFragments: 64,
-  closeTimeout: 2_000,
-  WebSocket: ExplainingSocket as typeof WebSocket,
+  if (
+    addSocketRoute(node.system, server, {
+      path: EDGE_PATH,
+      frameBytesMax: FRAME_BYTES_MAX,
+      accept,
+      close,
+    })
+  )
+    return
+  throw new TroupeError(
+    'INVALID_SETTING',
+    'this server already accepts edge clients; call serveEdge once',
+  )
 }

@@ -1,0 +1,22 @@
+/** Who may use the gateway, over HTTP or a WebSocket. */
+import { createHash, timingSafeEqual } from 'node:crypto'
+
+/** `'local'`: no token, loopback requests only, errors in full. Without a token only probes and metrics exist. */
+export type Access = 'local' | { readonly token: string | undefined }
+
+export function isLoopbackHost(host: string): boolean {
+  return /^(localhost|127\.0\.0\.1|\[::1\])(:\d+)?$/i.test(host)
+}
+
+/** Keeps the pages of other sites out, including those that use DNS rebinding. */
+export function isLocalRequest(host: string | undefined, origin: string | undefined): boolean {
+  return isLoopbackHost(host ?? '') && (origin === undefined || origin === `http://${host}`)
+}
+
+export function isSameToken(given: string | undefined, token: string): boolean {
+  const hash = (text: string): Buffer => createHash('sha256').update(text).digest()
+  return given !== undefined && timingSafeEqual(hash(given), hash(token))
+}
+
+export const FOREIGN_REQUEST =
+  'a local cluster refuses a foreign Host or Origin; use localhost or 127.0.0.1'

@@ -1,0 +1,140 @@
+import type { ClientSocket, Frame, SocketPlatform } from './platform.ts'
+
+/** Why a connection has ended: the step that failed, or a close code. */
+export type Problem = 'Dial' | 'Token' | 'Frame' | 'Silence' | number
+
+/** The protocol that a connection carries. */
+export interface Dialect<Failure> {
+  readonly ping: Frame
+  readonly backoffMsMax: number
+  /** The first frame, which holds the token. */
+  hello(): Promise<Frame>
+  /** Throws for an invalid frame. */
+  receive(frame: Frame): void
+  failure(problem: Problem, cause: unknown, url: string): Failure
+  /** Without a failure: the connection was stopped, or the device's network changed. */
+  lost(failure: Failure | undefined): void
+}
+
+/** Keeps one connection to any node: handshake, heartbeat, and reconnection with jittered backoff. */
+export class Connection<Failure> {
+  readonly #urls: readonly string[]
+  readonly #platform: SocketPlatform
+  readonly #dialect: Dialect<Failure>
+  #socket: ClientSocket | undefined
+  #turn: number
+  #failures = 0
+  #isAlive = false
+  #cancelTimer: (() => void) | undefined
+  #unwatch: (() => void) | undefined
+
+  constructor(urls: readonly string[], platform: SocketPlatform, dialect: Dialect<Failure>) {
+    this.#urls = urls
+    this.#platform = platform
+    this.#dialect = dialect
+    this.#turn = Math.floor(platform.random() * urls.length)
+  }
+
+  get #url(): string {
+    return this.#urls[this.#turn % this.#urls.length] as string
+  }
+
+  start(): void {
+    this.#unwatch ??= this.#platform.watchNetwork?.(() => {
+      this.#hangUp()
+      this.start()
+      this.#dialect.lost(undefined)
+    })
+    if (this.#socket !== undefined) return
+    this.resetBackoff()
+    this.#dial()
+  }
+
+  stop(): void {
+    this.#unwatch?.()
+    this.#unwatch = undefined
+    this.#hangUp()
+    this.#dialect.lost(undefined)
+  }
+
+  sendFrame(frame: Frame): void {
+    this.#socket?.send(frame)
+  }
+
+  /** Sends the token, after the connection has opened and whenever the node asks again. */
+  greet(): void {
+    const [socket, url] = [this.#socket, this.#url]
+    this.#dialect.hello().then(
+      (frame) => this.#socket === socket && this.sendFrame(frame),
+      (cause: unknown) =>
+        this.#socket === socket && this.fail(this.#dialect.failure('Token', cause, url)),
+    )
+  }
+
+  /** A handshake alone does not reset it: a node may accept connections and fail every request. */
+  resetBackoff(): void {
+    this.#failures = 0
+  }
+
+  /** Drops the connection and tries the next address after a pause. */
+  fail(failure: Failure): void {
+    this.#hangUp()
+    this.#turn++
+    const limitMs = Math.min(this.#dialect.backoffMsMax, BACKOFF_MIN_MS * 2 ** this.#failures++)
+    this.#after((limitMs * (1 + this.#platform.random())) / 2, () => this.#dial())
+    this.#dialect.lost(failure)
+  }
+
+  #dial(): void {
+    const url = this.#url
+    let socket: ClientSocket | undefined
+    const fail = (problem: Problem, cause: unknown): void => {
+      if (this.#socket === socket) this.fail(this.#dialect.failure(problem, cause, url))
+    }
+    this.#isAlive = false
+    this.#after(HEARTBEAT_MS, () => this.#beat())
+    try {
+      socket = this.#socket = this.#platform.connect(url, {
+        open: () => this.#socket === socket && this.greet(),
+        frame: (frame) => {
+          if (this.#socket !== socket) return
+          this.#isAlive = true
+          try {
+            this.#dialect.receive(frame)
+          } catch (cause) {
+            fail('Frame', cause)
+          }
+        },
+        close: (code, reason) => fail(code, reason || `closed with code ${code}`),
+      })
+    } catch (cause) {
+      fail('Dial', cause)
+    }
+  }
+
+  #beat(): void {
+    if (!this.#isAlive)
+      return this.fail(
+        this.#dialect.failure('Silence', `did not reply within ${HEARTBEAT_MS} ms`, this.#url),
+      )
+    this.#isAlive = false
+    this.resetBackoff()
+    this.sendFrame(this.#dialect.ping)
+    this.#after(HEARTBEAT_MS, () => this.#beat())
+  }
+
+  #after(delayMs: number, callback: () => void): void {
+    this.#cancelTimer?.()
+    this.#cancelTimer = this.#platform.after(delayMs, callback)
+  }
+
+  #hangUp(): void {
+    const socket = this.#socket
+    this.#socket = undefined
+    this.#cancelTimer?.()
+    socket?.close()
+  }
+}
+
+const HEARTBEAT_MS = 15_000
+const BACKOFF_MIN_MS = 200

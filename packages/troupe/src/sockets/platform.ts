@@ -1,0 +1,40 @@
+/** Time, randomness and network of a WebSocket client. */
+export interface SocketPlatform {
+  /** Returns the function that cancels the timer. */
+  after(delayMs: number, callback: () => void): () => void
+  /** A number in [0, 1). */
+  random(): number
+  /** An unguessable string. */
+  secret(): string
+  connect(url: string, events: SocketEvents): ClientSocket
+  /** Calls `listener` when the device gains or loses its network. Returns the function that ends this. */
+  watchNetwork?(listener: () => void): () => void
+}
+
+export type Frame = Uint8Array | string
+
+export interface SocketEvents {
+  open(): void
+  frame(frame: Frame): void
+  close(code: number, reason: string): void
+}
+
+export interface ClientSocket {
+  send(frame: Frame): void
+  close(): void
+}
+
+/** WebSocket close codes. */
+export const Close = {
+  goingAway: 1001,
+  malformed: 1002,
+  /** The connection failed or broke; no node sends it. */
+  abnormal: 1006,
+  overLimit: 1008,
+  tooLarge: 1009,
+  internal: 1011,
+  unavailable: 1013,
+  unauthorized: 4401,
+  forbidden: 4403,
+  notFound: 4404,
+} as const
