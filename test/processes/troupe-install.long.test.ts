@@ -5,8 +5,8 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
-  renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -33,7 +33,7 @@ beforeAll(async () => {
   const tool = project('tool')
   await succeed(tool, [...INSTALL, tarball, 'pnpm@10'])
   await succeed(tool, ['node_modules/.bin/troupe', 'init', shop])
-  await succeed(shop, [...INSTALL, '--save-dev', 'jest@30'])
+  await succeed(shop, [...INSTALL, '--save-dev', 'jest@30', '@types/pg@8'])
 })
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
@@ -52,14 +52,12 @@ it('creates each example with its packages, and its type check and SQL test pass
   onTestFinished(() => server?.stop())
   const names = readdirSync(join(root, 'examples')).filter((name) => !name.includes('.'))
   expect(names).toEqual(expect.arrayContaining(['back-office', 'checkout']))
-  let installed: string | undefined
   for (const name of names) {
     const folder = join(scratch, name)
+    // Packing and installing again would take most of the time.
+    cpSync(join(shop, 'vendor'), join(folder, 'vendor'), { recursive: true })
     await succeed(scratch, ['tool/node_modules/.bin/troupe', 'init', name, '--example', name])
-    // Saves time: npm then only adds and removes what differs.
-    if (installed !== undefined) renameSync(installed, join(folder, 'node_modules'))
-    installed = join(folder, 'node_modules')
-    await succeed(folder, INSTALL)
+    symlinkSync(join(shop, 'node_modules'), join(folder, 'node_modules'))
     await succeed(folder, ['npm', 'run', 'types'])
     // The long suite runs the other tests of the examples from their sources.
     if (name === 'back-office' && server !== undefined) {
@@ -69,6 +67,12 @@ it('creates each example with its packages, and its type check and SQL test pass
       )
     }
   }
+  expect(JSON.parse(readFileSync(join(scratch, 'back-office/package.json'), 'utf8'))).toMatchObject(
+    {
+      dependencies: { pg: expect.any(String), troupe: expect.any(String) },
+      devDependencies: { '@types/pg': expect.any(String), vitest: expect.any(String) },
+    },
+  )
 })
 
 it('creates nothing for an unknown example, or beside another app', async () => {
