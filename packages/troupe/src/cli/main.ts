@@ -3,7 +3,7 @@ import { Argument, Command, InvalidArgumentError, Option } from 'commander'
 import { FAULTS } from '../gateway/reports.ts'
 import { explain } from '../launcher/explain.ts'
 import { installation } from './installation.ts'
-import { call, fault, inspect, status } from './remote.ts'
+import { call, fault, inspect, status, watch } from './remote.ts'
 import { changeWork, inspectRaw, listWork, purge } from './repair.ts'
 import { printableLines } from './terminal.ts'
 
@@ -139,7 +139,16 @@ remote('call', 'call a method and print its result as JSON')
   .argument('[json...]', `one JSON value for each argument: 500 '"text"' '{"a":1}'`)
   .option('--idempotency-key <key>', 'apply the call at most once for this key')
   .option('--timeout <duration>', 'how long to retry', '60s')
+  .option('--as <json>', `call as this user: '{"id":"ann"}'`)
   .action(call)
+
+remote('watch', 'print the result of a query as JSON, and each different one')
+  .argument('<type>', 'the entity type')
+  .argument('<id>', 'the entity id')
+  .argument('<query>', 'the query')
+  .argument('[json...]', 'one JSON value for each argument')
+  .option('--as <json>', `watch as this user: '{"id":"ann"}'`)
+  .action(watch)
 
 remote('status', 'show the members and their shards').option('--json', 'print JSON').action(status)
 

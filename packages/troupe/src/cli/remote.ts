@@ -2,10 +2,13 @@
 import { inspect as show } from 'node:util'
 import type { CallOptions } from '../entity.ts'
 import type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
+import { watchedValues } from '../entity/live/live-client.ts'
+import type { User } from '../entity/live/types.ts'
 import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../gateway/http-client.ts'
 import type { ClusterReport, Fault } from '../gateway/reports.ts'
-import { listIds } from '../handles.ts'
+import { listIds, type Transport } from '../handles.ts'
+import { serviceTransport } from '../live/websocket-client.ts'
 import { decode, encode } from '../values.ts'
 import { printable, printableLines, tableLines } from './terminal.ts'
 
@@ -14,46 +17,77 @@ export interface Connection {
   readonly token?: string
 }
 
-interface Options extends Connection, CallOptions {
+interface Options extends Connection, Omit<CallOptions, 'as'> {
+  readonly as?: string
   readonly json?: boolean
   readonly tag?: string
 }
 
-export async function call(
+export function call(
   type: string,
   id: string,
   method: string,
   texts: readonly string[],
   options: Options,
 ): Promise<void> {
-  const args = texts.map((text, i) => {
-    try {
-      return decode(text)
-    } catch (cause) {
-      throw new TroupeError(
-        'BAD_REQUEST',
-        `argument ${i + 1} is not valid JSON: ${(cause as Error).message}. A string needs quotes: '"text"'`,
-        { cause },
-      )
-    }
-  })
   const { idempotencyKey, timeout } = options
-  try {
+  return use(texts, options, async (transport, args, as) =>
     printJson(
-      (await clientOf(options).call({
+      (await transport.call({
         type,
         id,
         method,
         args,
-        options: { idempotencyKey, timeout },
+        options: { idempotencyKey, timeout, as },
       })) ?? null,
+    ),
+  )
+}
+
+export function watch(
+  type: string,
+  id: string,
+  name: string,
+  texts: readonly string[],
+  options: Options,
+): Promise<void> {
+  return use(texts, options, async (transport, args, as) => {
+    const results = watchedValues(
+      (request) => transport.subscribe(request),
+      { type, id, name },
+      args,
+      { as },
     )
+    for await (const result of results) printJson(result ?? null)
+  })
+}
+
+/** Parses the arguments and the user, and prints a `UserError`. */
+async function use(
+  texts: readonly string[],
+  { url, token, as }: Options,
+  act: (transport: Transport, args: unknown[], as: User | undefined) => Promise<void>,
+): Promise<void> {
+  const args = texts.map((text, i) => parsed(text, `argument ${i + 1}`))
+  const user = as === undefined ? as : (parsed(as, '--as') as User)
+  endWithPipe()
+  try {
+    await act(serviceTransport(url, token, 'http'), args, user)
   } catch (error) {
     if (!(error instanceof UserError)) throw error
     const text = error.message === error.code ? error.code : `${error.code}: ${error.message}`
     console.error(printableLines(text))
     if (error.details !== undefined) console.error(printable(encode(error.details, 'details')))
     process.exitCode = 1
+  }
+}
+
+function parsed(text: string, name: string): unknown {
+  try {
+    return decode(text)
+  } catch (cause) {
+    const message = `${name} is not valid JSON: ${(cause as Error).message}. A string needs quotes: '"text"'`
+    throw new TroupeError('BAD_REQUEST', message, { cause })
   }
 }
 
@@ -193,9 +227,13 @@ function pendingRow({ name, key, dueAt, everyMs, failures, lastError }: PendingW
 }
 
 export function clientOf({ url, token }: Connection): GatewayClient {
-  // The reader of a pipe may stop early, as `head` does.
-  process.stdout.on('error', () => process.exit())
+  endWithPipe()
   return new GatewayClient(url, token)
+}
+
+/** The reader of a pipe may stop early, as `head` does. */
+function endWithPipe(): void {
+  process.stdout.on('error', () => process.exit())
 }
 
 function printJson(value: unknown): void {

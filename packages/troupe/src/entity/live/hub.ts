@@ -45,8 +45,8 @@ export class Hub {
     if (user !== undefined) checkListed(caller.types.get(request.type)?.definition, name, args)
     const { definition } = caller.type(request.type)
     caller.ref(definition.name, id)
-    if (kind === 'Watch') definition.query(name)
-    else {
+    if (kind === 'Watch' && name !== WRITES_QUERY) definition.query(name)
+    if (kind === 'Follow') {
       definition.checkStream(name)
       checkStreamOptions({ after: request.after, last: request.last })
     }

@@ -111,5 +111,7 @@ async function* events(
   }
 }
 
+/** A query that every entity has for services. Its result changes with each write. */
+export const WRITES_QUERY = '\0writes'
 /** The entity keeps them in memory. */
 export const WATCH_ARGUMENT_BYTES_MAX: number = 16 * 1024
