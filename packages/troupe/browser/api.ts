@@ -1,5 +1,7 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
+import { watchedValues, WRITES_QUERY } from '../src/entity/live/live-client.ts'
 import { GatewayClient } from '../src/gateway/http-client.ts'
+import { serviceTransport } from '../src/live/websocket-client.ts'
 import { encode } from '../src/values.ts'
 
 export const TOKEN = 'troupe-token'
@@ -15,29 +17,64 @@ export interface Polled<T> {
   readonly error?: ApiError
 }
 
-/** Requests `path` repeatedly, one request at a time, and at once when `version` changes. */
+/** Requests `path` repeatedly, one request at a time, and without a pause when `version` changes. */
 export function usePolled<T>(path: string, everyMs: number, version?: unknown): Polled<T> {
   const [state, setState] = useState<Polled<T> & { path?: string }>({})
+  const hurry = useRef(() => {})
+  useEffect(() => hurry.current(), [version])
   useEffect(() => {
     const controller = new AbortController()
     const { signal } = controller
     const poll = async (): Promise<void> => {
-      try {
-        setState({ path, value: await api().request<T>(path, {}, 10_000, signal) })
-      } catch (error) {
-        if (signal.aborted) return
-        setState((old) => ({
-          path,
-          value: old.path === path ? old.value : undefined,
-          error: error as ApiError,
-        }))
+      while (!signal.aborted) {
+        const hurried = new Promise<void>((resolve) => (hurry.current = resolve))
+        try {
+          setState({ path, value: await api().request<T>(path, {}, 10_000, signal) })
+        } catch (error) {
+          if (signal.aborted) return
+          setState((old) => ({
+            path,
+            value: old.path === path ? old.value : undefined,
+            error: error as ApiError,
+          }))
+        }
+        await Promise.race([hurried, new Promise((resolve) => setTimeout(resolve, everyMs))])
       }
-      setTimeout(() => void poll(), everyMs)
     }
     void poll()
     return () => controller.abort()
-  }, [path, everyMs, version])
+  }, [path, everyMs])
   return state.path === path ? state : {}
+}
+
+/** A value that changes soon after each write of the entity. It stays the same if a proxy blocks WebSockets. */
+export function useWrites(type: string, id: string): unknown {
+  const [writes, setWrites] = useState<unknown>()
+  useEffect(() => {
+    const controller = new AbortController()
+    const transport = serviceTransport(
+      new URL('.', location.href),
+      sessionStorage.getItem(TOKEN) ?? undefined,
+      'http',
+    )
+    const watch = async (): Promise<void> => {
+      const query = { type, id, name: WRITES_QUERY }
+      const { signal } = controller
+      for await (const value of watchedValues(
+        (request) => transport.subscribe(request),
+        query,
+        [],
+        { signal },
+      )) {
+        setWrites(value)
+        await new Promise((resolve) => setTimeout(resolve, 100))
+      }
+    }
+    // The page also polls, and reports that error.
+    watch().catch(() => {})
+    return () => controller.abort()
+  }, [type, id])
+  return writes
 }
 
 export function asJson(value: unknown): string {

@@ -4,7 +4,7 @@ import type { Inspection, PendingTask, PendingWork } from '../src/entity/inspect
 import { entityPath } from '../src/gateway/http-client.ts'
 import type { TypeReport } from '../src/gateway/reports.ts'
 import { decode } from '../src/values.ts'
-import { api, type ApiError, asJson, errorText, usePolled } from './api.ts'
+import { api, type ApiError, asJson, errorText, usePolled, useWrites } from './api.ts'
 import { EntityData } from './entity-data.tsx'
 import { Card, Choices, Problem, Table, withFields } from './parts.tsx'
 
@@ -110,7 +110,8 @@ function Ids({
 
 function Entity({ type, id }: { type: TypeReport; id: string }): JSX.Element {
   const [outcome, setOutcome] = useState('')
-  const { value: entity, error } = usePolled<Inspection>(entityPath(type.name, id), 1_000, outcome)
+  const version = `${String(useWrites(type.name, id))} ${outcome}`
+  const { value: entity, error } = usePolled<Inspection>(entityPath(type.name, id), 1_000, version)
   const methods = useRef<HTMLSelectElement>(null)
   useEffect(() => methods.current?.focus(), [])
   const call = withFields(async ({ method = '', args = '' }) => {

@@ -64,6 +64,8 @@ export interface Listener {
 export interface Committed {
   readonly state: string | undefined
   readonly data: DataSummary | undefined
+  /** Differs after each write. */
+  readonly revision: number
 }
 
 /** The method or reminder that an entity is running. */
@@ -100,7 +102,7 @@ export class StoredEntity {
   data: EntityData | undefined
   /** Undefined until the entity has had tasks. */
   tasks: Tasks | undefined
-  /** Kept only for a type with queries or streams. Undefined while an earlier write of unknown outcome may still land. */
+  /** Undefined while an earlier write of unknown outcome may still land. */
   committed: Committed | undefined
   /** The same for the write in flight. */
   #committing: Committed | undefined
@@ -172,7 +174,7 @@ export class StoredEntity {
     this.#revision = revision
     if (record.state === undefined) this.deleted()
     else this.tags = this.tagsOf(decode(record.state))
-    this.committed = this.#snapshot(record.data)
+    this.committed = { state: record.state, data: record.data, revision }
     if (record.data) this.data = new EntityData(record.data, owner.environment.rowCache)
     if (record.taskRows) this.tasks = new Tasks(record.taskRows)
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
@@ -505,11 +507,6 @@ export class StoredEntity {
     }
   }
 
-  #snapshot(data: DataSummary | undefined): Committed | undefined {
-    const { queries, streams } = this.owner.definition
-    return queries.size + streams.size > 0 ? { state: this.state, data } : undefined
-  }
-
   get #fence(): Write['fence'] {
     const generation = this.#generation
     return generation === undefined ? undefined : { group: groupOf(this.owner), generation }
@@ -537,7 +534,7 @@ export class StoredEntity {
       receiptRows: history.receiptRows,
       state,
     }
-    this.#committing = this.#snapshot(record.data)
+    this.#committing = { state: this.state, data: record.data, revision: after + 1 }
     const rows = changes.length > 0 ? changes : undefined
     this.isUntidy = false
     let dueAt = Math.min(this.wakeAt(now), this.tasks?.wakeAt(now) ?? Infinity)

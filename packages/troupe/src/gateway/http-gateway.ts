@@ -284,6 +284,7 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   INVALID_VALUE: 400,
   UNAUTHORIZED: 401,
   FORBIDDEN: 403,
+  NO_CALLER: 400,
   NOT_FOUND: 404,
   UNKNOWN_ENTITY: 404,
   UNKNOWN_INDEX: 404,

@@ -9,6 +9,7 @@ import {
   type SubscribeRequest,
   type Subscription,
   WATCH_ARGUMENT_BYTES_MAX,
+  WRITES_QUERY,
 } from './live-client.ts'
 import { TICK_MS, type Update } from './protocol.ts'
 import type { Publisher } from './publisher.ts'

@@ -10,6 +10,7 @@ import { backoffMs } from '../work/attempts.ts'
 import { forbidden } from './access.ts'
 import { Feed, type Source } from './feed.ts'
 import { Frozen } from './frozen.ts'
+import { WRITES_QUERY } from './live-client.ts'
 import type { FeedRequest, Subscriber, Update } from './protocol.ts'
 import { endOf, endsNode } from './queries.ts'
 import type { Evaluation, Use } from './reader.ts'
@@ -157,7 +158,8 @@ export class Publisher {
     this.#published = committed
     for (const member of this.#admitted) {
       if (!isChecked && !this.#host.reader.allows(member, state)) this.#refuse(member)
-      else if (!isSame && member.kind === 'Watch') member.feed.invalidate(member)
+      else if (member.kind === 'Watch' && (!isSame || member.name === WRITES_QUERY))
+        member.feed.invalidate(member)
     }
   }
 
@@ -167,6 +169,7 @@ export class Publisher {
     return {
       endOf: (stream) => endOf(committed, stream),
       evaluate: (member) => {
+        if (member.name === WRITES_QUERY) return { type: 'Result', value: `${committed.revision}` }
         const key = `${member.attemptId}${member.name}`
         const evaluation = shared.get(key) ?? this.#host.reader.evaluate(member, committed.state)
         if (!evaluation.readsCaller && shared.size < SHARED_MAX) shared.set(key, evaluation)
@@ -223,7 +226,7 @@ export class Publisher {
       try {
         const values = reader.validate({ ...member, isRetry: false }, member.args)
         if (member.kind === 'Follow') definition.checkStream(member.name)
-        else definition.query(member.name)
+        else if (member.name !== WRITES_QUERY) definition.query(member.name)
         return values instanceof Promise ? values.then(accept, fail) : accept(values)
       } catch (error) {
         fail(error)
