@@ -33,11 +33,6 @@ export const dataMutants: readonly Mutant[] = [
     '      if (rejection !== undefined) for (const change of write.rows ?? []) found?.rows?.apply(change)\n      if (rejection !== undefined) return rejection',
   ),
   mutant(
-    'an unconfirmed write may land after the reload',
-    'entity-actor',
-    "if (before?.failure?.type === 'Retry') entity.changed()",
-  ),
-  mutant(
     'the lease is not checked after a row read',
     'stored-entity',
     'if (this.owner.environment.cluster.isFenced) this.changed()',
@@ -102,11 +97,6 @@ export const dataMutants: readonly Mutant[] = [
     'if (garbage.deletions !== this.#deletions && garbage.stream !== undefined) return',
   ),
   mutant(
-    'erasure reads before the deletion is durable',
-    'data/eraser',
-    ' || (await entity.durable()) !== undefined',
-  ),
-  mutant(
     'erasure does not go on after a failover',
     'stored-entity',
     'Math.min(this.sweepAt, scrubAt, eraseAt)',
@@ -127,14 +117,14 @@ export const dataMutants: readonly Mutant[] = [
   mutant(
     'a client reads on in a recreated stream',
     'data/stream-reader',
-    'knownEra !== undefined && knownEra !== era',
+    'request.era !== undefined && request.era !== era',
     'false',
   ),
   mutant(
     'a client misses the entries that are erased between its two reads',
     'data/stream-reader',
-    'if (page.length === 0) continue',
-    'if (page.length === 0) return { entries: rows.map(({ key, bytes }) => decodeEntry(key, textOf(bytes))) }',
+    'if (page.length > 0) return { ...window, era,',
+    'return { ...window, ...(page.length === 0 && { before: 0 }), era,',
   ),
   mutant(
     'the old index entry stays',
@@ -161,9 +151,10 @@ export const dataMutants: readonly Mutant[] = [
     '!this.#rounds.has(range.index)',
   ),
   mutant(
-    'a fill counts a failed visit as done',
-    'indexes/index-filler',
-    'else failures.set(id, reason)',
+    'a fill leaves out an entity',
+    'indexes/fill',
+    'this.#toVisit = ids',
+    'this.#toVisit = ids.slice(1)',
   ),
   mutant('a cursor repeats its entity', 'indexes/find-reader', '`${position}00`', 'position'),
   mutant(
@@ -184,9 +175,10 @@ export const dataMutants: readonly Mutant[] = [
     'if (this.#isDeleted) entity.tasks?.clear()',
   ),
   mutant(
-    'a task may commit after the end of its attempt',
+    'an attempt goes on committing after its timeout',
     'tasks/task-attempt',
-    'if (this.hasEnded || this.outcome !== undefined) throw this.refusal',
+    'return this.#endReason !== undefined',
+    "return this.#endReason?.includes('timeout') === false",
   ),
   mutant(
     'a task has no timeout',

@@ -119,12 +119,12 @@ export class Workload {
   }
 
   /** A stream of several pages, with slow readers that a trim, deletion or purge overtakes. */
-  longStream(): { calls: Call[]; reads: StreamRead[]; purges: Purge[] } {
+  longStream(variant: number): { calls: Call[]; reads: StreamRead[]; purges: Purge[] } {
     const [box, name, atMs] = [this.pick(BUSY_BOXES), this.pick(STREAMS), this.time()]
     const remove: Step = { type: 'Remove' }
     const small: Step = { type: 'Append', name, count: 130, length: 0 }
     const trim: Step = { type: 'Trim', name, keep: 1 }
-    const end = this.pick([[trim], [small, trim], [remove], [remove, small], []])
+    const end = [[], [remove], [trim], [remove, small], [small, trim]][variant % 5]!
     // A purge takes 4 MiB at a time.
     const large: Step = { type: 'Append', name, count: end.length > 0 ? 5 : 13, length: LARGE }
     const purges = end.length > 0 ? [] : [{ box, atMs: atMs + 1_500, node: 0 }]

@@ -36,6 +36,8 @@ const SITUATIONS = [
   'task timed out',
   'task ran out of attempts',
   'task failed over',
+  'task left behind',
+  'erasure left behind',
   'task moved by a deploy',
   'late commit refused',
   'commit overtaken by the end of its attempt',

@@ -65,12 +65,12 @@ export async function simulateData(options: PlayOptions): Promise<Record<string,
   return reached
 }
 
-/** `Calm` has only deploys and a slow store. `Takeover` has one long pause, without faults that would delay the failover. */
+/** `Calm` has only deploys and a slow store. `Takeover` has one long pause or crash, without faults that would delay the failover. */
 type Scenario = 'Calm' | 'Takeover' | 'Faults'
 const SCENARIOS: readonly Scenario[] = ['Calm', 'Faults', 'Takeover', 'Faults']
 
-/** What the owner does after its long pause. */
-const DEPOSED = ['TaskReads', 'CallWrites', 'CallReads'] as const
+/** What the owner does after a long pause, or what it leaves unfinished when it crashes. */
+const DEPOSED = ['TaskReads', 'CallWrites', 'LeavesTask', 'LeavesErasure', 'CallReads'] as const
 type Deposed = (typeof DEPOSED)[number]
 
 class Run {
@@ -147,7 +147,7 @@ class Run {
         .workload(name, operations)
         .map((operation) => clock.advance(operation.atMs).then(() => act(operation)))
 
-    const long = many(workload.pick([0, 0, 1]), () => workload.longStream())
+    const long = simulation.seed % 3 === 0 ? [workload.longStream(simulation.seed / 3)] : []
     const calls = [
       ...many(30, () => workload.burst()),
       ...many(8, () => workload.task()),
@@ -179,7 +179,7 @@ class Run {
       ),
       ...each('purges', purges, ({ box, node }) => this.#purge(box, node)),
       ...each('traps', traps, ({ box, deposed }) =>
-        scenario === 'Faults' ? this.#crashTrap(box) : this.#freezeTrap(box, deposed),
+        scenario === 'Faults' ? this.#crashTrap(box) : this.#takeover(box, deposed),
       ),
     ])
     await Promise.all(this.#pending)
@@ -232,7 +232,9 @@ class Run {
     const { clock, cluster } = this.#simulation
     await clock.until(() => cluster.isFormed(), '5m')
     await whenAllReady(this.#backend)
-    const release = this.#workload.pick([this.#release, 2])
+    // The fill of a new index would activate the entities that were left behind.
+    const release =
+      this.#scenario === 'Takeover' ? this.#release : this.#workload.pick([this.#release, 2])
     for (const [node, machine] of this.#backend.machines.entries()) {
       const isCurrent = machine.node?.caller.type('box').definition.indexes.size === release
       if (isCurrent && !this.#withoutRows.has(this.#simulation.nodes[node]!)) continue
@@ -286,7 +288,9 @@ class Run {
   /** Lets time pass until `problem` finds none. */
   async #eventually(problem: () => Promise<string | undefined>, stepMs = 3_000): Promise<void> {
     const { clock } = this.#simulation
-    const deadline = clock.now + 1_800_000
+    // After one failover, work must not wait until an expiring receipt activates its entity.
+    const isPrompt = this.#scenario === 'Takeover' && stepMs < 60_000
+    const deadline = clock.now + (isPrompt ? 120_000 : 1_800_000)
     for (let found, ms = stepMs; (found = await problem()) !== undefined; ms *= 1.5) {
       assert.ok(clock.now < deadline, found)
       await this.#backend.skip(ms)
@@ -325,12 +329,14 @@ class Run {
   }
 
   /** A transaction goes on after another node has taken over its entity. One of them reads, and the other writes. */
-  async #freezeTrap(box: string, deposed: Deposed): Promise<void> {
+  async #takeover(box: string, deposed: Deposed): Promise<void> {
     const { clock } = this.#simulation
     const workload = this.#workload
     const owner = await this.#app.inspect('box', box)
     // A caller on the same node gets its reply without the network.
     const node = this.#app.nodes.findIndex(({ name }) => name === owner.node)
+    if (deposed === 'LeavesTask' || deposed === 'LeavesErasure')
+      return await this.#abandon(box, node, deposed)
     const [read, write] = [[{ type: 'ReadAll' }] as const, workload.filling(box).steps]
     const frozen: Step[] = [{ type: 'Freeze' }, ...(deposed === 'CallWrites' ? write : read)]
     const successor = (afterMs: number, steps: readonly Step[]) =>
@@ -343,6 +349,21 @@ class Run {
       successor(FREEZE_MS - 1_000, deposed === 'CallWrites' ? read : write),
       successor(FREEZE_MS + 900, read),
     ])
+  }
+
+  /** The owner crashes right after its reply, and no call activates the entity again. */
+  async #abandon(box: string, index: number, deposed: Deposed): Promise<void> {
+    const workload = this.#workload
+    const node = this.#simulation.nodes[index]!
+    const steps: Step[] =
+      deposed === 'LeavesTask'
+        ? [workload.reader([{ type: 'Sleep', ms: 1_000 }])]
+        : [{ type: 'Trim', name: 'log', keep: 0 }]
+    await this.#call(workload.call(box, [{ type: 'Append', name: 'log', count: 130, length: 0 }]))
+    await this.#call(workload.call(box, steps, 0, index))
+    if (deposed === 'LeavesTask') await this.#simulation.clock.advance(800)
+    this.#history.count(deposed === 'LeavesTask' ? 'task left behind' : 'erasure left behind')
+    await node.restart()
   }
 
   #outside({ name, system }: NodeContext): Outside {
