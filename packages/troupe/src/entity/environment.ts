@@ -4,7 +4,7 @@ import type { CrashGuard } from '../crash-guard/guard.ts'
 import type { Transport } from '../handles.ts'
 import type { Caller } from './caller.ts'
 import type { RowCache } from './data/row-cache.ts'
-import type { Hub } from './live/hub.ts'
+import type { Ticked } from './live/protocol.ts'
 import type { Capacity } from './history/call-history.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { WorkLimit } from './work/work-limit.ts'
@@ -27,7 +27,7 @@ export interface Environment extends NodeContext, Capacity, Pick<Transport, 'pag
   readonly suspectLimit: WorkLimit
   /** Bounds the pages of hidden rows that are being erased. */
   readonly eraseLimit: WorkLimit
-  readonly hub: Hub
+  readonly hub: { watchOver(publisher: Ticked): void }
   readonly rowCache: RowCache
   /** By entity type, then by task. */
   readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>

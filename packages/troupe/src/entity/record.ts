@@ -18,7 +18,6 @@
  */
 import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
-import type { DataSummary } from './data/layout.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
 
 export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
@@ -43,6 +42,17 @@ export interface EntityRecord {
   /** No receipt in the rows expires before this time. */
   readonly receiptRows?: number | undefined
 }
+
+/** Of collections and streams: see `data/layout.ts`. */
+export interface DataSummary {
+  readonly era?: string | undefined
+  readonly streams?: readonly StreamSummary[] | undefined
+  /** Rows of earlier eras may remain from this key on. */
+  readonly erasing?: string | undefined
+}
+
+/** The entries after `trimmed` are visible, and those after `erased` are still stored. */
+type StreamSummary = readonly [name: string, erased: number, trimmed: number, last: number]
 
 /** Work that is repeated until it succeeds. */
 export interface Retried {

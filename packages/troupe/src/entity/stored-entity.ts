@@ -14,7 +14,6 @@ import { TroupeError } from '../errors.ts'
 import { decode } from '../values.ts'
 import { type Changes, EntityData } from './data/entity-data.ts'
 import { eraseGarbage } from './data/eraser.ts'
-import type { DataSummary } from './data/layout.ts'
 import type { Environment } from './environment.ts'
 import { toFailure } from './failure.ts'
 import { CallHistory } from './history/call-history.ts'
@@ -22,6 +21,7 @@ import { entriesOf, type Entry, toWrite } from './indexes/entries.ts'
 import type { Reader } from './live/reader.ts'
 import { type Command, type Reply, UNTIL_RELEASED } from './protocol.ts'
 import {
+  type DataSummary,
   DUE_TAG,
   encodeRecord,
   type EntityRecord,
@@ -416,10 +416,13 @@ export class StoredEntity {
     const { data } = this
     if (this.isErasing || data?.garbage === undefined || this.failure !== undefined) return
     this.isErasing = true
-    void detached(() => eraseGarbage(this, data)).then(() => {
-      this.isErasing = false
-      this.#proceed()
-    })
+    const { environment, definition } = this.owner
+    void detached(() => eraseGarbage(this, data, environment.eraseLimit, definition.name)).then(
+      () => {
+        this.isErasing = false
+        this.#proceed()
+      },
+    )
   }
 
   async #send(batch: Batch): Promise<void> {

@@ -4,9 +4,8 @@ import { Close } from '../sockets/platform.ts'
 import { decode } from '../values.ts'
 import { parseRequest } from './parse-request.ts'
 import { frameOf, HEAD_LENGTH_MAX, LIVE_VERSION, type ToNode } from './protocol.ts'
-import type { Audience } from './refusals.ts'
 import { type Channel, Requests } from './requests.ts'
-import type { Sessions } from './sessions.ts'
+import type { Entrance, Member, Sessions } from './sessions.ts'
 
 /** A WebSocket as a session needs it. */
 export interface SessionSocket {
@@ -20,15 +19,8 @@ export interface SessionSocket {
   terminate(): void
 }
 
-/** The path at which a client has connected. */
-export interface Entrance {
-  readonly audience: Audience
-  /** A user, true for a service, or undefined to refuse the token. */
-  identify(token: string | undefined): Promise<User | true | undefined>
-}
-
 /** One connection of a user or service: its authentication, its liveness, and the memory and time that it may take. */
-export class Session implements Channel {
+export class Session implements Channel, Member {
   readonly #sessions: Sessions
   readonly #socket: SessionSocket
   readonly #entrance: Entrance

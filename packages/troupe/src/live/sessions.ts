@@ -2,7 +2,22 @@ import { detached, MetricSources, SparingLog } from '@troupe/actor/spi'
 import type { User } from '../entity/live/types.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { Close } from '../sockets/platform.ts'
-import type { Entrance, Session } from './session.ts'
+import type { Audience } from './refusals.ts'
+
+/** The path at which a client has connected. */
+export interface Entrance {
+  readonly audience: Audience
+  /** A user, true for a service, or undefined to refuse the token. */
+  identify(token: string | undefined): Promise<User | true | undefined>
+}
+
+/** One session. */
+export interface Member {
+  readonly bufferedBytes: number
+  tick(now: number): void
+  close(code: number, reason: string): void
+  abort(reason: string): void
+}
 
 /** What one user has open on a node. Its calls outlast their connection. */
 export interface Usage {
@@ -15,9 +30,9 @@ export interface Usage {
 export class Sessions {
   readonly node: RunningNode
   readonly log: SparingLog
-  readonly all: Set<Session> = new Set()
+  readonly all: Set<Member> = new Set()
   /** Not authenticated yet, oldest first. */
-  readonly anonymous: Set<Session> = new Set()
+  readonly anonymous: Set<Member> = new Set()
   readonly metrics: { refusals: number; dropped: number } = { refusals: 0, dropped: 0 }
   readonly #users = new Map<string, Usage>()
   /** Incomplete frames, and frames that clients have not read. */
@@ -41,7 +56,7 @@ export class Sessions {
         ['live_connections', 'Open WebSockets of users and services.', (m) => m.all.size],
         [
           'live_subscriptions',
-          "Open watches and follows of this node's clients.",
+          'Open watches and follows of the clients of this node.',
           (m) => m.node.hub.subscriptions,
         ],
         [
@@ -58,7 +73,7 @@ export class Sessions {
     })
   }
 
-  add(session: Session): void {
+  add(session: Member): void {
     this.all.add(session)
     this.anonymous.add(session)
     const [oldest] = this.anonymous

@@ -7,8 +7,8 @@ import { RunningNode } from '../node/running-node.ts'
 import { Close } from '../sockets/platform.ts'
 import { addSocketRoute, checkServer } from '../sockets/websocket-upgrades.ts'
 import { FRAME_BYTES_MAX, LIVE_PATH, SERVICE_PATH } from './protocol.ts'
-import { type Entrance, Session } from './session.ts'
-import { Sessions, userEntrance } from './sessions.ts'
+import { Session } from './session.ts'
+import { type Entrance, Sessions, userEntrance } from './sessions.ts'
 
 /**
  * Accepts users at `/_troupe/live` of your own HTTP or HTTPS server, until the node stops. `troupe dev` and

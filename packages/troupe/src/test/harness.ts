@@ -5,36 +5,11 @@ import { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
+import type { Backend, Machine } from './backend.ts'
 import { TestSubscriptions } from './subscription.ts'
-import type { TestStore } from './test-store.ts'
 import type { TestApp, TestNode } from './types.ts'
 
-/** A test cluster, on virtual or on real time. */
-export interface Backend {
-  readonly machines: readonly Machine[]
-  readonly store: TestStore
-  /** The wall clock. */
-  now(): number
-  sleep(ms: number): Promise<void>
-  /** Like `sleep`, but fast for long durations. */
-  skip(ms: number): Promise<void>
-  run<T>(promise: Promise<T>): Promise<T>
-  partition(groups: readonly (readonly string[])[]): void
-  heal(): void
-  stop(): Promise<void>
-}
-
-/** The place of one node across its restarts. */
-export interface Machine {
-  readonly name: string
-  /** Undefined while it is down or starting. */
-  readonly node: RunningNode | undefined
-  /** Rejects when the node goes down first. */
-  whileRunning<T>(promise: Promise<T>): Promise<T>
-  start(): Promise<void>
-  crash(): void
-  leave(): Promise<void>
-}
+export type { Backend }
 
 /** What a test sees of a backend. */
 export function harness(app: App, backend: Backend): TestApp {

@@ -1,5 +1,6 @@
 import { faults, type Simulation } from '@troupe/testkit/simulator'
-import { type Backend, whenAllReady } from './harness.ts'
+import type { Backend } from './backend.ts'
+import { whenAllReady } from './harness.ts'
 import type { AppFaultOptions } from './types.ts'
 
 /** Plays one round of node, network and store faults, and resolves when the cluster has recovered. */

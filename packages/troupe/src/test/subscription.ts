@@ -1,5 +1,5 @@
 import type { LiveEvent, SubscribeRequest, Subscription } from '../entity/live/live-client.ts'
-import type { Backend, Machine } from './harness.ts'
+import type { Backend, Machine } from './backend.ts'
 
 /**
  * The subscriptions of one test. A reader that waits runs virtual time, but only for a minute, because its loop may

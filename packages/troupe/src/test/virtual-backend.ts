@@ -5,7 +5,7 @@ import type { App } from '../app.ts'
 import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
 import { Timers } from '../timers.ts'
-import type { Backend, Machine } from './harness.ts'
+import type { Backend, Machine } from './backend.ts'
 import { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
 

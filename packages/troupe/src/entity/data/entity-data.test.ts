@@ -1,8 +1,9 @@
 import type { RowChange } from '@troupe/persistence'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import type { DataSummary } from '../record.ts'
 import { EntityData, type Garbage } from './entity-data.ts'
-import { collectionPath, type DataSummary, entryPath, eraPrefix, startingWith } from './layout.ts'
+import { collectionPath, entryPath, eraPrefix, startingWith } from './layout.ts'
 import { RowCache } from './row-cache.ts'
 
 const cache = new RowCache(1_000)

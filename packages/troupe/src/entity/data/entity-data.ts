@@ -1,8 +1,7 @@
 import type { RowChange } from '@troupe/persistence'
-import { type KeyRange, rowsOf } from '../record.ts'
+import { type DataSummary, type KeyRange, rowsOf } from '../record.ts'
 import {
   type Bounds,
-  type DataSummary,
   EMPTY_STREAM,
   entryPath,
   entryPaths,

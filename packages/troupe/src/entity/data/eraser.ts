@@ -1,17 +1,29 @@
-import type { StoredEntity } from '../stored-entity.ts'
+import type { Row } from '@troupe/persistence'
+import type { KeyRange } from '../record.ts'
+import type { WorkLimit } from '../work/work-limit.ts'
 import type { EntityData } from './entity-data.ts'
 import { isLastPage, PAGE_BYTES, PAGE_ROWS } from './merged-rows.ts'
+
+/** The loaded entity. */
+interface Erasing {
+  readonly failure: unknown
+  durable(): Promise<unknown>
+  firstRows(range: KeyRange, limit: number, bytesMax: number): Promise<readonly Row[]>
+  changed(): void
+}
 
 /**
  * Erases the hidden rows of an entity, a page in each write, until none is left or the entity is discarded.
  * No transaction can see these rows, so it needs no turn.
  */
-export async function eraseGarbage(entity: StoredEntity, data: EntityData): Promise<void> {
-  const { environment, definition } = entity.owner
-  const { eraseLimit } = environment
+export async function eraseGarbage(
+  entity: Erasing,
+  data: EntityData,
+  limit: WorkLimit,
+  type: string,
+): Promise<void> {
   while (data.garbage !== undefined && entity.failure === undefined) {
-    if (!eraseLimit.tryAcquire(definition.name))
-      await new Promise<void>((resolve) => eraseLimit.wait(definition.name, resolve))
+    if (!limit.tryAcquire(type)) await new Promise<void>((resolve) => limit.wait(type, resolve))
     try {
       const { garbage } = data
       // The hidden rows may themselves be waiting for a write.
@@ -27,7 +39,7 @@ export async function eraseGarbage(entity: StoredEntity, data: EntityData): Prom
       entity.changed()
       await entity.durable()
     } finally {
-      eraseLimit.release(definition.name)
+      limit.release(type)
     }
   }
 }

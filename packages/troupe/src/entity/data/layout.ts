@@ -11,19 +11,8 @@
  */
 import { TroupeError } from '../../errors.ts'
 import { decode } from '../../values.ts'
-import { type KeyRange, sortable } from '../record.ts'
+import { type DataSummary, type KeyRange, sortable } from '../record.ts'
 import type { StreamEntry, StreamOptions } from './types.ts'
-
-/** The part of the entity's record. */
-export interface DataSummary {
-  readonly era?: string | undefined
-  readonly streams?: readonly StreamSummary[] | undefined
-  /** Rows of earlier eras may remain from this key on. */
-  readonly erasing?: string | undefined
-}
-
-/** The entries after `trimmed` are visible, and those after `erased` are still stored. */
-export type StreamSummary = readonly [name: string, erased: number, trimmed: number, last: number]
 
 /** The visible entries of a stream are those with `trimmed < seq <= last`. */
 export interface Bounds {

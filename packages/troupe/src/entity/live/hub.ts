@@ -11,8 +11,7 @@ import {
   WATCH_ARGUMENT_BYTES_MAX,
   WRITES_QUERY,
 } from './live-client.ts'
-import { TICK_MS, type Update } from './protocol.ts'
-import type { Publisher } from './publisher.ts'
+import { TICK_MS, type Ticked, type Update } from './protocol.ts'
 import { Follower, type LocalSubscription, Watcher } from './subscriptions.ts'
 import { type Outgoing, Upstream } from './upstream.ts'
 
@@ -22,7 +21,7 @@ export class Hub {
   subscriptions = 0
   readonly #environment: Environment
   readonly #upstreams = new Map<string, Upstream>()
-  readonly #publishers = new Set<Publisher>()
+  readonly #publishers = new Set<Ticked>()
   /** Subscriptions that fail if the entity does not accept them in time. */
   readonly #starting = new Set<LocalSubscription>()
   readonly #unsent = new Set<string>()
@@ -81,7 +80,7 @@ export class Hub {
     return subscription
   }
 
-  watchOver(publisher: Publisher): void {
+  watchOver(publisher: Ticked): void {
     this.#publishers.add(publisher)
     this.#startTicking()
   }

@@ -5,7 +5,6 @@
  * entity sends one update with content at a time, so a slow node gets fewer and larger ones.
  */
 import type { ActorRef } from '@troupe/actor'
-import type { Bounds } from '../data/layout.ts'
 import type { Failure } from '../failure.ts'
 
 export interface Subscriber {
@@ -59,7 +58,9 @@ export interface News {
 }
 
 /** The durable end of a stream. */
-export interface StreamEnd extends Bounds {
+export interface StreamEnd {
+  readonly trimmed: number
+  readonly last: number
   readonly era?: string | undefined
 }
 
@@ -67,6 +68,11 @@ export interface Tail extends StreamEnd {
   readonly name: string
   /** The newest entries, up to `last`. The node reads others from the store. */
   readonly entries: readonly string[]
+}
+
+/** Called every `TICK_MS`, until it returns false. */
+export interface Ticked {
+  tick(now: number, isMember: (uid: string) => boolean): boolean
 }
 
 /** The name under which a user asks for the `StreamEnd`, as if it were a query. */

@@ -1,15 +1,21 @@
 import type { Execution } from '../../crash-guard/guard.ts'
-import type { Handler } from '../../entity.ts'
+import type { Definition, Handler } from '../../entity.ts'
 import { TroupeError } from '../../errors.ts'
 import { decode, encode } from '../../values.ts'
+import type { Environment } from '../environment.ts'
 import { toFailure } from '../failure.ts'
 import type { Outcome } from '../protocol.ts'
-import type { Owner } from '../stored-entity.ts'
 import { validate } from '../validation.ts'
 import { checkListed, noCaller } from './access.ts'
 import { Frozen } from './frozen.ts'
 import { Presence } from './presence.ts'
 import type { User, View } from './types.ts'
+
+interface Owner {
+  readonly environment: Environment
+  readonly definition: Definition
+  readonly id: string
+}
 
 /** A use of a query, method or stream, with validated arguments. */
 export interface Use extends Execution {

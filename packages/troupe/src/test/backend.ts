@@ -1,0 +1,29 @@
+import type { RunningNode } from '../node/running-node.ts'
+import type { TestStore } from './test-store.ts'
+
+/** A test cluster, on virtual or on real time. */
+export interface Backend {
+  readonly machines: readonly Machine[]
+  readonly store: TestStore
+  /** The wall clock. */
+  now(): number
+  sleep(ms: number): Promise<void>
+  /** Like `sleep`, but fast for long durations. */
+  skip(ms: number): Promise<void>
+  run<T>(promise: Promise<T>): Promise<T>
+  partition(groups: readonly (readonly string[])[]): void
+  heal(): void
+  stop(): Promise<void>
+}
+
+/** The place of one node across its restarts. */
+export interface Machine {
+  readonly name: string
+  /** Undefined while it is down or starting. */
+  readonly node: RunningNode | undefined
+  /** Rejects when the node goes down first. */
+  whileRunning<T>(promise: Promise<T>): Promise<T>
+  start(): Promise<void>
+  crash(): void
+  leave(): Promise<void>
+}
