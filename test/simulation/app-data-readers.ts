@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import type { EntityClient, FindOptions } from 'troupe'
+import type { Shape } from '../../packages/troupe/src/entity.ts'
 import type { History, Version } from './app-data-history.ts'
 import {
   type BoxState,
@@ -20,7 +21,7 @@ import { BOXES, type Search, type StreamRead } from './app-data-workload.ts'
 
 type Boxes = EntityClient<
   unknown,
-  { state: BoxState; streams: Record<string, string>; indexes: Record<string, () => Tuple> }
+  Shape<BoxState, Record<string, string>, Record<string, () => Tuple>>
 >
 
 export interface Reader {
