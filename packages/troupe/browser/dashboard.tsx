@@ -74,7 +74,10 @@ function Dashboard(): JSX.Element {
             </>
           )}
           {report && page === '#entities' && (
-            <Entities types={report.types.filter(({ methods }) => methods)} />
+            <Entities
+              types={report.types.filter(({ methods }) => methods)}
+              indexes={report.indexes ?? []}
+            />
           )}
           {page === '#work' && <StuckWork />}
           {page === '#data' && <Keys />}

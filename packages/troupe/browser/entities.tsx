@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import type { Inspection, PendingTask, PendingWork } from '../src/entity/inspection.ts'
 import { entityPath } from '../src/gateway/http-client.ts'
-import type { TypeReport } from '../src/gateway/reports.ts'
+import type { IndexReport, TypeReport } from '../src/gateway/reports.ts'
 import { decode } from '../src/values.ts'
 import { api, type ApiError, asJson, errorText, usePolled, useWrites } from './api.ts'
 import { EntityData } from './entity-data.tsx'
@@ -10,7 +10,13 @@ import { Card, Choices, Problem, Table, withFields } from './parts.tsx'
 
 const PAGE = 15
 
-export function Entities({ types }: { types: readonly TypeReport[] }): JSX.Element {
+export function Entities({
+  types,
+  indexes,
+}: {
+  types: readonly TypeReport[]
+  indexes: readonly IndexReport[]
+}): JSX.Element {
   const [name, setName] = useState<string>()
   const [tag, setTag] = useState('')
   const [id, setId] = useState<string>()
@@ -51,6 +57,13 @@ export function Entities({ types }: { types: readonly TypeReport[] }): JSX.Eleme
           </label>
           <button>Open</button>
         </form>
+        {indexes
+          .filter((index) => index.type === type.name && !index.isComplete)
+          .map((index) => (
+            <p class="problem">
+              Index {index.name} is incomplete{index.problem && `: ${index.problem}`}
+            </p>
+          ))}
         <Ids key={`${type.name} ${tag}`} type={type.name} tag={tag} chosen={id} onChoose={setId} />
       </Card>
       {id === undefined ? (
@@ -157,6 +170,19 @@ function Entity({ type, id }: { type: TypeReport; id: string }): JSX.Element {
           <pre tabIndex={0} aria-label="State">
             {'state' in entity ? asJson(entity.state) : 'Too large to show.'}
           </pre>
+          {entity.indexes && (
+            <>
+              <h3>Indexes</h3>
+              <Table
+                head={['Index', 'Entry']}
+                rows={entity.indexes.map(({ name, parts, error }) => [
+                  name,
+                  error ?? (parts ? <code>{asJson(parts)}</code> : 'none'),
+                ])}
+                empty="No indexes."
+              />
+            </>
+          )}
           <EntityData {...entity} />
           <h3>Reminders ({entity.reminderCount})</h3>
           <Table
