@@ -1,0 +1,95 @@
+import { testApp } from 'troupe/test'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import app from './app.ts'
+import { type Model, scriptedAnswer, scriptedModel } from './model.ts'
+import { type Event, transcript } from './transcript.ts'
+
+// With `as`, a call is made as that user, and the access rules apply.
+const ann = { as: { id: 'ann' } }
+const eve = { as: { id: 'eve' } }
+
+/** Three nodes on virtual time. Ann has asked a question a second ago, so the answer is under way. */
+async function answering(model: Model = scriptedModel) {
+  const t = await testApp(app, { deps: { model } })
+  onTestFinished(() => t.stop())
+  const conversation = t.client.conversation('c1', ann)
+  const stream = () => t.client.conversation.stream('c1', 'events', ann)
+  async function events() {
+    const all: Event[] = []
+    for await (const { entry } of stream()) all.push(entry)
+    return all
+  }
+  const answer = async () => (await transcript(stream()))[1]?.content
+  await conversation.ask('Why?')
+  await t.clock.advance('1s')
+  return { t, conversation, events, answer }
+}
+
+it('gives the whole answer to a page that opens in the middle of it', async () => {
+  const { t } = await answering()
+  let text = ''
+  const options = { ...ann, follow: true }
+  for await (const { entry } of t.client.conversation.stream('c1', 'events', options)) {
+    if (entry.type === 'text') text += entry.text
+    if (entry.type === 'end') break
+  }
+
+  expect(text).toBe(scriptedAnswer('Why?'))
+})
+
+it('starts again after a crash, and keeps only the latest attempt', async () => {
+  const { t, events, answer } = await answering()
+  expect(await answer()).toContain('You asked')
+  await t.restart()
+  await t.clock.advance('1m')
+
+  expect((await events()).filter(({ type }) => type === 'attempt')).toHaveLength(2)
+  expect(await answer()).toBe(scriptedAnswer('Why?'))
+})
+
+it('aborts the model on cancel, and stores no further word', async () => {
+  const model = vi.fn(scriptedModel)
+  const { t, conversation, events } = await answering(model)
+  await conversation.cancel()
+  expect(model.mock.lastCall?.[1].aborted).toBe(true)
+
+  await t.clock.advance('1m')
+  expect((await events()).at(-1)).toEqual({ type: 'end', outcome: 'cancelled' })
+})
+
+it('takes one question at a time, and passes the earlier ones to the model', async () => {
+  const model = vi.fn(scriptedModel)
+  const { t, conversation } = await answering(model)
+  await expect(conversation.ask('And then?')).rejects.toMatchObject({ code: 'BUSY' })
+  await t.clock.advance('1m')
+  await conversation.ask('And then?')
+  await t.clock.advance('1s')
+
+  expect(model.mock.lastCall?.[0]).toEqual([
+    { role: 'user', content: 'Why?' },
+    { role: 'assistant', content: scriptedAnswer('Why?') },
+    { role: 'user', content: 'And then?' },
+  ])
+})
+
+it('gives up after three failures of the model', async () => {
+  const model = vi.fn<Model>(() => {
+    throw new Error('the model is overloaded')
+  })
+  const { t, events } = await answering(model)
+  await t.clock.advance('10m')
+
+  expect(model).toHaveBeenCalledTimes(3)
+  expect((await events()).at(-1)).toEqual({ type: 'end', outcome: 'failed' })
+})
+
+it('lets no other user read, ask or cancel', async () => {
+  const { conversation } = (await answering()).t.client
+  const FORBIDDEN = { code: 'FORBIDDEN' }
+
+  await expect(transcript(conversation.stream('c1', 'events', eve))).rejects.toMatchObject(
+    FORBIDDEN,
+  )
+  await expect(conversation('c1', eve).ask('Who?')).rejects.toMatchObject(FORBIDDEN)
+  await expect(conversation('c1', eve).cancel()).rejects.toMatchObject(FORBIDDEN)
+})
