@@ -70,6 +70,11 @@ export class Timers {
     await this.#slice?.end
   }
 
+  /** Await it before a read that a loop may repeat: a folder answers at once, so the loop would block the event loop. */
+  async pace(): Promise<void> {
+    while (this.mustYield() && !this.#isStopped) await this.yield()
+  }
+
   /** The pause of a polling loop, which a test that skips idle time may lengthen. */
   idle(delayMs: number): Promise<void> {
     return new Promise((resolve) => void this.after(delayMs, resolve, resolve, 'FireOnce'))

@@ -36,6 +36,12 @@ const shop = entity('shop', {
         self.state.calls++
       }
     },
+    async gather(self, count: number) {
+      const values = await Promise.all(
+        range(count).map((i) => self.collection('items').get(`k${i}`)),
+      )
+      return values.join('')
+    },
     careless: (self) => void self.collection('items').get('k0'),
     count: (self) => ++self.state.calls,
     size: async (self) => (await all(self.collection('items').entries())).length,
@@ -202,4 +208,20 @@ it('shows the start of each collection and the end of each stream', async () => 
     collections: [{ rows: [], hasMore: false }],
     streams: [{ last: 0, entries: [] }],
   })
+})
+
+it('sends a bounded number of the reads of one method to the store at once', async () => {
+  const { store } = watchedStore()
+  const get = store.rows!.get.bind(store.rows)
+  let [open, most] = [0, 0]
+  store.rows!.get = async (...args) => {
+    most = Math.max(most, ++open)
+    await sleep(1)
+    open--
+    return await get(...args)
+  }
+  await using t = await testApp(app, { store, nodes: 1 })
+  await t.client.shop('a').fill(0, 300)
+  await t.restart()
+  expect([await t.client.shop('a').gather(1_000), most]).toEqual(['x'.repeat(300), 64])
 })

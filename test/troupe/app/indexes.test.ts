@@ -201,6 +201,17 @@ it('works from the first call in setup, on a new store', async () => {
   expect(found).toEqual([])
 })
 
+it('says that setup cannot wait for a fill', async () => {
+  const app = defineApp({
+    name: 'items',
+    entities: indexed.entities,
+    setup: async ({ client }) => void (await ids(client.item.find('byPrice'))),
+  })
+  await expect(testApp(app, { store: await storeWith(1) })).rejects.toMatchObject(
+    incomplete('only after setup'),
+  )
+})
+
 it('refuses a bad query with a code', async () => {
   await using t = await testApp(indexed, { nodes: 1 })
   const find = t.client.item.find.bind(undefined) as (...args: unknown[]) => AsyncIterable<never>
@@ -223,7 +234,7 @@ it('refuses a bad definition, and a store without indexes', async () => {
   expect(() => entity('item', { ...base, indexes: { byPrice: 'price' as never } })).toThrow(
     'indexes must be up to 32 functions',
   )
-  await expect(
-    testApp(indexed, { store: watchedStore().store, real: true, nodes: 1 }),
-  ).rejects.toThrow('declares indexes.byPrice, and the store watched has no `stateIndexes`')
+  await expect(testApp(indexed, { store: watchedStore().store })).rejects.toThrow(
+    'declares indexes.byPrice, and the store watched has no `stateIndexes`',
+  )
 })

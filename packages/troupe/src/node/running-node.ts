@@ -187,6 +187,7 @@ export class RunningNode implements AppNode, Environment, Transport {
       )
     }
     if (after !== '') this.caller.ref(type, after)
+    await this.timers.pace()
     const ids = await this.persistence.ids({
       tag: tag === undefined ? name : qualified(name, tag),
       ...(after !== '' && { after: qualified(name, after) }),

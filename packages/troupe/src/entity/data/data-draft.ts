@@ -46,6 +46,9 @@ export class DataDraft implements DataChange {
   readonly #owner: DraftOwner
   /** Undefined if the entity has no rows, or the transaction has deleted it. */
   #base: EntityData | undefined
+  /** The ends of the latest reads. Each read follows the one `READS_MAX` before it. */
+  readonly #reads: Promise<unknown>[] = []
+  #readCount = 0
 
   constructor(entity: StoredEntity, owner: DraftOwner) {
     this.#entity = entity
@@ -155,9 +158,7 @@ export class DataDraft implements DataChange {
     if (text === undefined) {
       const { storeId, owner } = this.#entity
       const keys = [eraPrefix(base?.era as string) + path]
-      const [bytes] = await this.#entity.readRows(() =>
-        owner.environment.persistence.getRows(storeId, keys),
-      )
+      const [bytes] = await this.#read(() => owner.environment.persistence.getRows(storeId, keys))
       // After the end of this transaction, another may have changed the row.
       this.#owner.checkOpen()
       text = bytes === undefined ? null : textOf(bytes)
@@ -166,16 +167,26 @@ export class DataDraft implements DataChange {
     return text === null ? undefined : decode(text)
   }
 
+  /** All entities of the node share the store's queue and circuit breaker, so one method must not fill them. */
+  #read<T>(read: () => Promise<T>): Promise<T> {
+    const start = async (): Promise<T> => {
+      await this.#entity.owner.environment.timers.pace()
+      this.#owner.checkOpen()
+      return await this.#entity.readRows(read)
+    }
+    const place = this.#readCount++ % READS_MAX
+    const result = this.#reads[place]?.then(start) ?? start()
+    this.#reads[place] = result.then(ignore, ignore)
+    return result
+  }
+
   #scan<T>(scan: Scan, convert: (path: string, text: string) => T): AsyncIterable<T> {
     const era = this.#base?.era
     const { storeId, owner } = this.#entity
     const read = async (range: RowRange): Promise<readonly Row[]> => {
       if (era === undefined) return []
       const stored = { ...range, ...inEra(era, range) }
-      this.#owner.checkOpen()
-      const page = await this.#entity.readRows(() =>
-        owner.environment.persistence.rowRange(storeId, stored),
-      )
+      const page = await this.#read(() => owner.environment.persistence.rowRange(storeId, stored))
       this.#owner.checkOpen()
       const start = eraPrefix(era).length
       return page.map(({ key, bytes }) => ({ key: key.slice(start), bytes }))
@@ -205,3 +216,8 @@ function checkedKey(key: string, name: string): string {
 function sizeOf(path: string, text = ''): number {
   return Buffer.byteLength(path) + Buffer.byteLength(text)
 }
+
+function ignore(): void {}
+
+/** Reads of one transaction in flight. Each may return 1 MiB. */
+const READS_MAX = 64

@@ -34,12 +34,13 @@ export async function readStreamPage(
 
 /** A user gets only entries from before the state on which the entity has run the access rule for this page. */
 export async function readEntries(
-  { caller, persistence }: Environment,
+  { caller, persistence, timers }: Environment,
   request: Request,
 ): Promise<Entries> {
   const { id, name, as, after, last } = request
   let { before, era } = request
   checkStreamOptions({ after, before, last })
+  await timers.pace()
   if (as !== undefined) {
     const asked = caller.prepare(request.type, id, endQueryOf(name), [], { as })
     const end = (await caller.send(asked)) as StreamEnd

@@ -35,6 +35,7 @@ export async function readFindPage(
   const store = environment.persistence.indexes as IndexStore
   const range = { index, from, to, reverse, limit, bytesMax: PAGE_BYTES }
   for (let attempt = 1; ; attempt++) {
+    await environment.timers.pace()
     const hits = await store.find(range)
     const found: Found<unknown>[] = []
     const stale: string[] = []
@@ -57,7 +58,8 @@ export async function readFindPage(
     // `migrate` gives these another state each time, so the entities store one of them.
     await Promise.all(stale.map((id) => filler.visit(index, id, true)))
     if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
-    const problem = hits ? 'migrate is not deterministic; try again' : known.problem
+    let problem = hits ? 'migrate is not deterministic; try again' : known.problem
+    if (hits === undefined && environment.isInSetup) problem = IN_SETUP
     throw new TroupeError(
       'INDEX_INCOMPLETE',
       `index ${request.index} of ${definition.name} is not complete: ${problem ?? 'a release without it is writing; finish the deploy'}`,
@@ -80,6 +82,8 @@ function agrees(definition: Definition, index: string, hit: IndexHit, state: str
   return key !== undefined && hit.position.startsWith(key)
 }
 
+const IN_SETUP =
+  'it is filled only after setup, also when the version of the type changes; run this find after the node has started'
 const PAGE = 250
 const PAGE_BYTES = 1024 * 1024
 const ATTEMPTS_MAX = 3
