@@ -88,9 +88,25 @@ export function harness(app: App, backend: Backend): TestApp {
   }
 }
 
-export async function startAll(backend: Backend): Promise<void> {
+async function startAll(backend: Backend): Promise<void> {
   await Promise.all(backend.machines.map((machine) => machine.start()))
   await whenAllReady(backend)
+}
+
+/** The first start. If it fails, nothing keeps running. */
+export async function startOrStop(backend: Backend, prepare: () => unknown): Promise<void> {
+  let starts: Promise<void>[] = []
+  try {
+    await prepare()
+    starts = backend.machines.map((machine) => machine.start())
+    await Promise.all(starts)
+    await whenAllReady(backend)
+  } catch (error) {
+    await backend.stop()
+    // The virtual globals stay installed while any start is waiting.
+    await Promise.allSettled(starts)
+    throw error
+  }
 }
 
 export async function whenAllReady(backend: Backend): Promise<void> {

@@ -11,7 +11,7 @@ import { type App, checkApp, type RequiredDeps } from '../app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../coordination/open-store.ts'
-import { harness, startAll, whenAllReady } from './harness.ts'
+import { harness, startOrStop, whenAllReady } from './harness.ts'
 import { injectFaults } from './inject-faults.ts'
 import { RealBackend } from './real-time.ts'
 import type { SimulatedApp, TestApp, TestAppOptions } from './types.ts'
@@ -45,13 +45,7 @@ export async function testApp<E, Deps>(
         opened,
         options,
       )
-  try {
-    if (real) await backend.store.readDueTimes()
-    await startAll(backend)
-  } catch (error) {
-    await backend.stop()
-    throw error
-  }
+  await startOrStop(backend, () => real && backend.store.readDueTimes())
   return harness(definition, backend) as TestApp<E, Deps>
 }
 
