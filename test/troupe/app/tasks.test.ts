@@ -490,3 +490,59 @@ describe('bad input', () => {
     expect(await t.inspect('job', 'a')).toMatchObject({ taskCount: 1 })
   })
 })
+
+it.each(['run', 'failed'])('applies a call of %s once, also after days', async (place) => {
+  let isUp = false
+  const finish = () => (isUp ? undefined : Promise.reject(new UserError('AGAIN')))
+  const job: ReturnType<typeof jobOf> = jobOf(
+    async (task) => {
+      if (place === 'failed') throw new UserError('NEVER')
+      await task.call(job, 'b', { idempotencyKey: task.taskId }).push(1)
+      await finish()
+    },
+    {
+      attempts: place === 'failed' ? 1 : Infinity,
+      failed: (self) => self.call(job, 'b').push(1).then(finish),
+    },
+  )
+  const { store, contentOf } = watchedStore()
+  await using t = await start(job, { store })
+  await t.client.job('a').start()
+  await t.clock.advance('5s')
+  t.nodes[0]!.crash()
+  await t.clock.advance('72h')
+  await t.nodes[0]!.restart()
+  await t.clock.advance('20m')
+  expect((await contentOf('job|b')).text).toContain('job|a')
+  isUp = true
+  // A skip passes over expiry times, so each step of the release needs its own.
+  for (const time of ['2h', '1m', '20m', '1m'] as const) await t.clock.advance(time)
+  expect(await t.client.job('b').get()).toEqual([1])
+  expect((await contentOf('job|b')).text).not.toContain('job|a')
+})
+
+it.each(['commit', 'call'])('slows down a loop that retries a refused %s', async (kind) => {
+  let refusals = 0
+  const job: ReturnType<typeof jobOf> = jobOf(async (task) => {
+    await new Promise((resolve) => task.signal.addEventListener('abort', resolve))
+    while (refusals < 10_000) {
+      const attempt = kind === 'call' ? task.call(job, 'b').get() : task.commit(push(1))
+      refusals += Number((await codeOf(attempt)) === 'CALL_ENDED')
+    }
+  })
+  await using t = await start(job)
+  await t.client.job('a').start()
+  await until(t, () => started.length === 1)
+  await t.client.job('a').cancel()
+  await t.clock.advance('10.5s')
+  expect(refusals).toBe(110)
+})
+
+it('is refused by name on a store without rows, and the failed start leaves real time', async () => {
+  const store = { ...watchedStore().store, rows: undefined } as never
+  const { setTimeout: real } = globalThis
+  await expect(start(jobOf(forEver), { store, nodes: 3 })).rejects.toThrow(
+    'tasks.main, tasks.other, and the store watched has no `rows`',
+  )
+  expect(globalThis.setTimeout).toBe(real)
+})

@@ -8,7 +8,7 @@ import { byName } from '../../handles.ts'
 import { decode } from '../../values.ts'
 import { streamEntries } from '../data/stream-client.ts'
 import type { StreamOptions } from '../data/types.ts'
-import type { Trace } from '../protocol.ts'
+import { HOLDER_CHECK_MS, type Trace } from '../protocol.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import type { CheckedTask } from './definition.ts'
 import type { StoredTask } from './stored-task.ts'
@@ -46,6 +46,7 @@ export class TaskAttempt {
   readonly #abort = new AbortController()
   #endReason: string | undefined
   #commits = 0
+  #refusals = 0
 
   constructor(
     supervisor: Supervisor,
@@ -103,6 +104,7 @@ export class TaskAttempt {
 
   commit(change: Commit['change']): Promise<unknown> {
     const { entity } = this
+    if (this.#isInsisting()) return handled(this.#refuseSlowly())
     return handled(
       new Promise((resolve, reject) => {
         if (typeof change !== 'function')
@@ -169,23 +171,46 @@ export class TaskAttempt {
     args: readonly unknown[],
     options: CallOptions | undefined,
   ): Promise<unknown> {
+    if (this.#isInsisting()) return await this.#refuseSlowly()
     this.#checkOpen()
     const { caller } = this.entity.owner.environment
     const request = caller.prepare(type, id, method, args, options)
     request.signal?.throwIfAborted()
+    // A run is retried without a time limit, so its idempotency keys are held until it has ended.
+    const key = request.key && {
+      ...request.key,
+      holder: this.entity.storeId,
+      work: this.task.callId,
+      checkAt: this.entity.now() + request.timeoutMs + HOLDER_CHECK_MS,
+    }
     const either = new AbortController()
     const abort = ({ target }: Event): void => either.abort((target as AbortSignal).reason)
     const signals = [this.signal, request.signal]
     for (const signal of signals) signal?.addEventListener('abort', abort)
     try {
-      return await caller.send({ ...request, signal: either.signal, isSetup: false })
+      return await caller.send({ ...request, key, signal: either.signal, isSetup: false })
     } finally {
       for (const signal of signals) signal?.removeEventListener('abort', abort)
     }
   }
 
+  get #isClosed(): boolean {
+    return this.hasEnded || this.outcome !== undefined
+  }
+
   #checkOpen(): void {
-    if (this.hasEnded || this.outcome !== undefined) throw this.refusal
+    if (this.#isClosed) throw this.refusal
+  }
+
+  /** A loop that retries after any error would block the event loop if each refusal came at once. */
+  #isInsisting(): boolean {
+    return this.#isClosed && ++this.#refusals > PROMPT_REFUSALS
+  }
+
+  /** Never settles once the node has stopped, which ends such a loop. */
+  #refuseSlowly(): Promise<never> {
+    const { timers } = this.entity.owner.environment
+    return new Promise((_, reject) => void timers.after(REFUSAL_MS, () => reject(this.refusal)))
   }
 }
 
@@ -205,3 +230,5 @@ function handled<T>(promise: Promise<T>): Promise<T> {
 }
 
 const PENDING_MAX = 1_000
+const PROMPT_REFUSALS = 100
+const REFUSAL_MS = 1_000
