@@ -172,12 +172,13 @@ export function hasRows(record: EntityRecord): boolean {
 }
 
 export function encodeRecord(record: EntityRecord, version: number): Encoded {
-  const { state } = record
+  const { data, state } = record
   // Joined by hand, because the state is JSON already.
   let text = `{"troupe":${hasRows(record) ? 2 : 1}`
+  if (data !== undefined) text += `,"data":${JSON.stringify(data)}`
   for (const name in record) {
     const value = record[name as keyof EntityRecord]
-    if (value !== undefined && name !== 'state' && name !== 'troupe')
+    if (value !== undefined && name !== 'state' && name !== 'data' && name !== 'troupe')
       text += `,"${name}":${JSON.stringify(value)}`
   }
   return {

@@ -1,0 +1,9 @@
+import { expect, it } from 'vitest'
+import { encodeRecord } from './record.ts'
+
+it('writes `data` first, where the SQL views look for it, whatever the order of the fields', () => {
+  const { bytes } = encodeRecord({ state: '1', forgotten: 2, data: { era: 'e' } }, 1)
+  expect(Buffer.from(bytes).toString()).toBe(
+    '{"troupe":2,"data":{"era":"e"},"forgotten":2,"state":1}',
+  )
+})
