@@ -228,6 +228,17 @@ describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
     }
   })
 
+  it('a small write does not wait for writes of many rows', async () => {
+    const store = await opened({ url, schema: 'bulk' })
+    const client = await connected()
+    await client.query('begin; lock table bulk.entity_rows')
+    const rows = Array.from({ length: 5_000 }, (_, i) => put(`k${i}`))
+    const large = ['a', 'b', 'c', 'd', 'e'].map((id) => store.write(change(id, 0, { rows })))
+    expect(await store.write(change('small', 0))).toEqual(WRITTEN)
+    await client.query('commit')
+    for (const write of large) expect(await write).toEqual(WRITTEN)
+  })
+
   it('a load that raises nothing writes nothing, and updates stay heap-only', async () => {
     const client = await connected()
     const pool = poolOf((text, values) => client.query(text, values))

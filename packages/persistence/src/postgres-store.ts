@@ -92,6 +92,8 @@ class PostgresStore implements PersistenceStore {
   readonly #database: PostgresDatabase
   readonly #loads = this.#batcher(LOADS)
   readonly #writes = this.#batcher(WRITES)
+  /** Writes of many rows take long, so others share neither their statement nor their queue. */
+  readonly #bulkWrites = this.#batcher(WRITES)
   readonly #gets = this.#batcher(GETS)
   readonly rows: RowStore = {
     get: (id, keys) =>
@@ -165,7 +167,10 @@ class PostgresStore implements PersistenceStore {
     const refusal = refusalOf(write)
     if (refusal !== undefined) return Promise.resolve({ type: 'Refused', reason: refusal })
     const bytes = bytesIn(write)
-    if (bytes <= WRITE_BYTES_MAX) return this.#writes.add(write, bytes)
+    const rows = write.rows?.length ?? 0
+    const weight = bytes + rows * ROW_WEIGHT
+    const batcher = rows > 0 && weight >= BULK_WEIGHT ? this.#bulkWrites : this.#writes
+    if (bytes <= WRITE_BYTES_MAX) return batcher.add(write, weight)
     const reason = `the change has ${bytes} bytes, and at most ${WRITE_BYTES_MAX} can be read back; split the entity`
     return Promise.resolve({ type: 'Refused', reason })
   }
@@ -180,7 +185,8 @@ class PostgresStore implements PersistenceStore {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#loads.drain(), this.#writes.drain(), this.#gets.drain()])
+    const batchers = [this.#loads, this.#writes, this.#bulkWrites, this.#gets]
+    await Promise.all(batchers.map((batcher) => batcher.drain()))
     await this.#database.close()
   }
 
@@ -289,6 +295,9 @@ const PEEK = `select revision, state, version, state_revision, generation,
   case when is_kept then tags else '{}' end as tags from SCHEMA.entities where id = $1`
 const LOCK_TIMEOUT = '55P03'
 const BRIEF_MS = 250
+/** The bytes that take the server about as long as one row does. */
+const ROW_WEIGHT = 512
+const BULK_WEIGHT = 1_000 * ROW_WEIGHT
 /** A value is read as hexadecimal text, and V8 limits a string to 512 MiB. */
 const WRITE_BYTES_MAX = 250 * 1_024 * 1_024
 
