@@ -20,3 +20,8 @@ export function isSameToken(given: string | undefined, token: string): boolean {
 
 export const FOREIGN_REQUEST =
   'a local cluster refuses a foreign Host or Origin; use localhost or 127.0.0.1'
+
+/** `header` is that of `Authorization`. False if the node has no token. */
+export function hasToken(header: string | undefined, token: string | undefined): boolean {
+  return token !== undefined && isSameToken(/^Bearer +(.+)$/i.exec(header ?? '')?.[1], token)
+}
