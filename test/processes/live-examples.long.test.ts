@@ -15,6 +15,7 @@ import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
 import { connect } from 'troupe/client'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import type agent from '../../examples/agent/app.ts'
 import { scriptedAnswer } from '../../examples/agent/model.ts'
 import type chat from '../../examples/chat/app.ts'
 import { root } from '../repo/repository.ts'
@@ -117,6 +118,11 @@ describe.skipIf(chromiumPath === undefined)('in Chromium, under troupe dev', () 
     writeFileSync(gate, '')
     await eventually(() => texts(page, '.note')).toEqual([''])
     expect(await answers()).toEqual([scriptedAnswer(HTML)])
+    let attempts = 0
+    const { conversation } = connect<typeof agent>(dev.url)
+    for await (const { entry } of conversation.stream(hash.slice(1), 'events'))
+      if (entry.type === 'attempt') attempts++
+    expect(attempts).toBeGreaterThan(1)
 
     rmSync(gate)
     await submit(page, 'Question', 'Again')
