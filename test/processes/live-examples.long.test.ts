@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Browser, Page } from 'playwright-core'
 import { connect } from 'troupe/client'
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type agent from '../../examples/agent/app.ts'
 import { scriptedAnswer } from '../../examples/agent/model.ts'
 import type chat from '../../examples/chat/app.ts'
@@ -22,6 +22,7 @@ import { root } from '../repo/repository.ts'
 import { chromiumPath, launchChromium } from './chromium.ts'
 import { troupe, troupeDev } from './troupe-command.ts'
 
+vi.setConfig({ testTimeout: 300_000 })
 const HTML = '<img src=x onerror=alert(1)>'
 const problems: string[] = []
 let browser: Browser
