@@ -62,9 +62,10 @@ async function call(
   start = micros(),
   key?: string,
 ) {
-  const path = `/_troupe/entities/counter/${id}/${amount === 0 ? 'get' : 'add'}`
+  const name = amount === 0 ? pick(['get', 'count'] as const)! : 'add'
+  const path = `/_troupe/entities/counter/${id}/${name}`
   const { result } = JSON.parse(await request(node, path, timeoutMs, [amount], key))
-  history.push({ id, amount, result, start, end: micros() })
+  history.push({ id, name, amount, result, start, end: micros() })
 }
 
 async function until(what: string, condition: () => boolean | Promise<boolean>) {
@@ -112,7 +113,7 @@ async function probe(node: Node) {
 
 /** Keeps reading from a node that is cut off or paused, where a second owner would give a stale reply. */
 async function readThrough(node: Node) {
-  for (; nodes.includes(node); await sleep(50)) void succeeds(call(node, pick(IDS)!, 0, 500))
+  for (; nodes.includes(node); await sleep(25)) void succeeds(call(node, pick(IDS)!, 0, 500))
 }
 
 /** Runs `step` in eight loops. The returned function ends them. */

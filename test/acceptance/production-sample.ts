@@ -11,6 +11,7 @@ const counter = entity('counter', {
     get: (self) => self.state.count,
     owner: () => process.pid,
   },
+  queries: { count: (self) => self.state.count },
 })
 
 export default defineApp({

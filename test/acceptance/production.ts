@@ -11,6 +11,8 @@ import { type AcceptanceTest, grouped, played } from './acceptance-test.ts'
 /** An acknowledged call. A read has the amount 0. Times are in microseconds. */
 export interface Call {
   readonly id: string
+  /** `count` is a query, and the others are methods. */
+  readonly name: 'add' | 'get' | 'count'
   readonly amount: number
   readonly result: number
   readonly start: number
@@ -28,11 +30,11 @@ const HERE = join(root, 'test/acceptance')
 const UNSHARE = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc']
 
 export const linearizable: AcceptanceTest = played<
-  { calls: number; deployCalls: number } & Record<string, number | number[]>
+  { calls: number; queries: number; deployCalls: number } & Record<string, number | number[]>
 >({
   name: 'linearizable',
   proves:
-    'Calls to troupe start nodes in their own network namespaces stay linearizable through kills, pauses, partitions and a database crash, directly and through PgBouncer, and none fails during a rolling deploy.',
+    'Calls and queries to troupe start nodes in their own network namespaces stay linearizable through kills, pauses, partitions and a database crash, directly and through PgBouncer, and none fails during a rolling deploy.',
   minutes: 7,
   parts: 2,
   async play(part) {
@@ -68,10 +70,11 @@ export const linearizable: AcceptanceTest = played<
       assert.equal(verdict(calls), 'Illegal', `Porcupine accepts ${name}`)
     rmSync(folder, { recursive: true })
     const times = Object.entries(recoveryMs).map(([fault, ms]) => [fault, [ms]])
-    return { calls: history.length, deployCalls, ...Object.fromEntries(times) }
+    const queries = history.filter(({ name }) => name === 'count').length
+    return { calls: history.length, queries, deployCalls, ...Object.fromEntries(times) }
   },
-  figure: ({ calls, deployCalls, ...times }) =>
-    `${grouped(calls)} calls are linearizable, and three corrupted copies of each history are not; ` +
+  figure: ({ calls, queries, deployCalls, ...times }) =>
+    `${grouped(calls)} calls, ${grouped(queries)} of them queries, are linearizable, and four corrupted copies of each history are not; ` +
     `0 of ${grouped(deployCalls)} calls failed during rolling deploys; longest recovery: ` +
     Object.entries(times)
       .map(([fault, ms]) => `${fault} ${(Math.max(...[ms].flat()) / 1_000).toFixed(1)} s`)
@@ -84,12 +87,16 @@ function corruptions(history: readonly Call[]): Record<string, readonly Call[]> 
   const isLater = ({ id, start }: Call) => id === write.id && start > write.end
   const shifted = (by: number) =>
     history.map((call) => (isLater(call) ? { ...call, result: call.result + by } : call))
-  const read = history.find((call) => isLater(call) && call.amount === 0)
+  const stale = (name: Call['name']) => {
+    const read = history.find((call) => isLater(call) && call.name === name)
+    return history.map((call) =>
+      call === read ? { ...call, result: write.result - write.amount } : call,
+    )
+  }
   return {
     'a lost write': shifted(-write.amount),
     'a write applied twice': shifted(write.amount),
-    'a stale read': history.map((call) =>
-      call === read ? { ...call, result: write.result - write.amount } : call,
-    ),
+    'a stale read': stale('get'),
+    'a stale query': stale('count'),
   }
 }
