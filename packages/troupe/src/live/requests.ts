@@ -1,4 +1,5 @@
 import { checkDeadline } from '../attempt.ts'
+import { forbidden } from '../entity/live/access.ts'
 import type { LiveEvent, Subscription } from '../entity/live/live-client.ts'
 import type { User } from '../entity/live/types.ts'
 import { TroupeError } from '../errors.ts'
@@ -12,6 +13,8 @@ export interface Channel {
   send(frame: string): void
   /** Undefined if the client has read enough of what was sent. */
   drained(): Promise<void> | undefined
+  /** Counts a frame that waits for `drained`, or with a negative number, no longer does. */
+  hold(bytes: number): void
 }
 
 export interface Limits {
@@ -67,6 +70,7 @@ export class Requests {
     const characters = value.length
     try {
       this.#count(1, characters)
+      this.#checkName(head)
       const result = await (head.t === 'call'
         ? this.#callEntity(head, value)
         : this.#readPage(head))
@@ -142,7 +146,13 @@ export class Requests {
         const event = await open.subscription.next()
         if (event === undefined) return
         if (event.type === 'Lost') throw new TroupeError('NODE_STOPPED', 'the node has stopped')
-        for (let full; (full = this.#channel.drained());) await full
+        // Other subscriptions may have filled the socket meanwhile, and each of them can hold a page.
+        for (let full; (full = this.#channel.drained());) {
+          const bytes = sizeOf(event)
+          this.#channel.hold(bytes)
+          await full
+          this.#channel.hold(-bytes)
+        }
         if (this.#open.get(ref) !== open) return
         this.#channel.send(eventFrame(ref, event))
         if (event.type === 'Entries' && --open.credit === 0) {
@@ -160,6 +170,7 @@ export class Requests {
     const { ref, type, id, name, isRetry } = head
     const earlier = this.#open.get(ref)
     if (earlier !== undefined) this.#close(ref, earlier)
+    this.#checkName(head)
     if (this.#open.size >= this.limits.subscriptions) {
       const message = `a connection may have ${this.limits.subscriptions} subscriptions open; close some`
       throw new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)
@@ -185,6 +196,17 @@ export class Requests {
     if (this.#open.get(ref) === open) this.#open.delete(ref)
     open.subscription.close()
     open.resume?.()
+  }
+
+  /** For a user, an internal name or one of another kind is like one that is not listed. */
+  #checkName({ t, type, name }: Request<'call' | 'page' | 'watch' | 'follow'>): void {
+    if (this.#user === undefined) return
+    const definition = this.#sessions.node.caller.types.get(type)?.definition
+    const isKnown =
+      t === 'page' || t === 'follow'
+        ? definition?.streams.has(name)
+        : definition?.queries.has(name) || (t === 'call' && definition?.methods.has(name))
+    if (isKnown !== true) throw forbidden(name)
   }
 
   #callerOf({ as }: { readonly as?: string | undefined }): User | undefined {
@@ -216,6 +238,11 @@ export class Requests {
 function eventFrame(ref: number, event: Exclude<LiveEvent, { type: 'Lost' }>): string {
   if (event.type === 'Value') return frameOf({ t: 'value', ref }, [event.value])
   return frameOf({ t: 'entries', ref, after: event.after, era: event.era }, event.entries)
+}
+
+function sizeOf(event: Exclude<LiveEvent, { type: 'Lost' }>): number {
+  if (event.type === 'Value') return event.value.length
+  return event.entries.reduce((sum, entry) => sum + entry.length, 0)
 }
 
 function argumentsOf(text: string): unknown[] {

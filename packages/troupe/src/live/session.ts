@@ -36,6 +36,8 @@ export class Session implements Channel, Member {
   /** Received since the last complete frame. */
   #partialBytes = 0
   #unsentBytes = 0
+  /** Of events that wait until the client has read. */
+  #heldBytes = 0
   /** Since when unsent frames have not moved. */
   #stalledSince = 0
   #drained: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
@@ -54,7 +56,7 @@ export class Session implements Channel, Member {
   }
 
   get bufferedBytes(): number {
-    return this.#partialBytes + this.#unsentBytes
+    return this.#partialBytes + this.#unsentBytes + this.#heldBytes
   }
 
   /** Bytes have arrived. They may complete frames, which follow. */
@@ -116,6 +118,12 @@ export class Session implements Channel, Member {
     return this.#drained.promise
   }
 
+  hold(bytes: number): void {
+    if (this.#status === 'Closed') return
+    this.#heldBytes += bytes
+    this.#sessions.buffered(bytes)
+  }
+
   tick(now: number): void {
     if (this.#allowance < 0) this.#spend(0)
     if (this.#unsentBytes > 0 && now - this.#stalledSince > STALL_MS) return this.abort(NOT_READING)
@@ -158,7 +166,7 @@ export class Session implements Channel, Member {
     sessions.all.delete(this)
     sessions.anonymous.delete(this)
     sessions.buffered(-this.bufferedBytes)
-    this.#partialBytes = this.#unsentBytes = 0
+    this.#partialBytes = this.#unsentBytes = this.#heldBytes = 0
     if (this.#userId !== undefined) sessions.use(this.#userId, { connections: -1 })
     this.#requests?.stop()
     this.#drained?.resolve()

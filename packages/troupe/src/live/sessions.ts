@@ -97,6 +97,10 @@ export class Sessions {
     return usage
   }
 
+  get bufferedBytes(): number {
+    return this.#bufferedBytes
+  }
+
   /** Whether the open calls of all users leave room for large arguments. */
   get hasRoom(): boolean {
     return this.#callCharacters < NODE_BYTES_MAX

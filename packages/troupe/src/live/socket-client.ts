@@ -34,6 +34,8 @@ interface OpenCall {
   readonly deadline: number
   head(ref: number, leftMs: number): ToNode
   wasSent: boolean
+  /** It was sent on a connection that has been lost, so it may have been applied. */
+  isInDoubt: boolean
   end(error: unknown, result?: unknown): void
 }
 
@@ -161,6 +163,7 @@ export class SocketClient {
         deadline: this.#platform.now() + timeoutMs,
         head: (ref, leftMs) => head(call, ref, leftMs),
         wasSent: false,
+        isInDoubt: false,
         end: (error, result) => {
           if (!this.#calls.delete(call)) return
           this.#unsent.delete(call)
@@ -271,8 +274,21 @@ export class SocketClient {
     this.#sent.delete(ref)
     this.#sentCharacters -= call.args.length
     if (error === undefined) this.#connection.resetBackoff()
-    call.end(error, result)
+    // This refusal promises that the call was not applied, and the node knows only its own attempt.
+    if (call.isInDoubt && error instanceof TroupeError && error.code === 'TOO_MANY_REQUESTS')
+      this.#sendLater(call)
+    else call.end(error, result)
     this.#sendCalls()
+  }
+
+  #sendLater(call: OpenCall): void {
+    const welcome = this.#welcome
+    this.#platform.after(RESEND_MS * (1 + this.#platform.random()), () => {
+      // A new connection has sent it already.
+      if (this.#welcome !== welcome || !this.#calls.has(call)) return
+      this.#unsent.add(call)
+      this.#sendCalls()
+    })
   }
 
   #endSubscription(ref: number, ending: Error | { readonly type: 'Lost' }): void {
@@ -288,6 +304,7 @@ export class SocketClient {
     const wasOpen = this.#welcome !== undefined
     this.#welcome = undefined
     this.#lastFailure = failure
+    for (const call of this.#sent.values()) call.isInDoubt = true
     this.#sent.clear()
     this.#sentCharacters = 0
     this.#unsent.clear()
@@ -389,3 +406,4 @@ const WRONG_URL = /ECONNREFUSED|ENOTFOUND|certificate|SSL|response: (404|[23]0\d
 const LOST = { type: 'Lost' } as const
 const APPLIED = '. An earlier attempt may have been applied'
 const IDLE_MS = 30_000
+const RESEND_MS = 500

@@ -11,7 +11,7 @@ import {
 import { RecentEntries } from './recent-entries.ts'
 
 /** An entity's side of one feed: what the node has been told, and what it has yet to be told. Pure. */
-export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name'>> {
+export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | 'args'>> {
   readonly id: number
   readonly replyTo: FeedRequest['replyTo']
   readonly members: Map<number, Member> = new Map()
@@ -122,17 +122,29 @@ export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name'>> {
   #takeResults(source: Source<Member>, room: Room): News['results'] {
     const results = new Map<Outcome, [string, number[]]>()
     const marks = new Map<Outcome, string>()
+    const queries = new Set<string>()
+    let [count, isFull] = [0, false]
     for (const member of this.#stale) {
+      // A full update still takes the watchers that share its results. Otherwise each would need a copy.
+      if (isFull && !queries.has(member.name + member.args)) continue
       const outcome = source.evaluate(member)
       if (outcome === undefined) continue
       const { value } = outcome
       const mark = marks.get(outcome) ?? (value.length > 22 ? `#${digest(value)}` : value)
       marks.set(outcome, mark)
       if (mark !== this.#results.get(member)) {
-        const result = results.get(outcome) ?? [value, []]
-        room.bytes -= 8 + (results.has(outcome) ? 0 : Buffer.byteLength(value))
+        const isShared = results.has(outcome)
+        const bytes = 8 + (isShared ? 0 : Buffer.byteLength(value))
         // One result may take a whole message.
-        if (room.bytes < 0 && results.size > 0) break
+        if (bytes > room.bytes && count > 0 && !(isShared && count < SHARING_MAX)) {
+          if (isFull) break
+          isFull = true
+          continue
+        }
+        room.bytes -= bytes
+        count++
+        if (!isShared) queries.add(member.name + member.args)
+        const result = results.get(outcome) ?? [value, []]
         result[1].push(member.number)
         results.set(outcome, result)
         this.#results.set(member, mark)
@@ -183,5 +195,6 @@ interface Room {
 }
 
 const UPDATE_BYTES = 512 * 1024
-/** Their numbers fit beside a result of 1 MiB. */
+/** The numbers of these subscribers together fit beside a result of 1 MiB. */
 const ADMITTED_MAX = 5_000
+const SHARING_MAX = 8_000
