@@ -23,7 +23,8 @@ export const callMutants: readonly Mutant[] = [
   mutant(
     'the key of a client attempt is not checked',
     'history/call-history',
-    '(attemptKey && this.#replay(attemptKey, now)) ?? ',
+    'const earlier = own ?? ',
+    'const earlier = ',
   ),
   mutant(
     'an idempotency key forgets a run that only made nested calls',

@@ -10,6 +10,7 @@ import { downingMutants } from './downing.ts'
 import { entityMutants } from './entities.ts'
 import { indexMutants } from './indexes.ts'
 import { linkMutants } from './links.ts'
+import { liveMutants } from './live.ts'
 import { mailboxMutants } from './mailbox.ts'
 import { membershipMutants } from './membership.ts'
 import type { Mutant } from './mutant.ts'
@@ -40,6 +41,7 @@ export const mutants: readonly Mutant[] = [
   ...entityMutants,
   ...indexMutants,
   ...linkMutants,
+  ...liveMutants,
   ...mailboxMutants,
   ...membershipMutants,
   ...persistenceMutants,

@@ -1,0 +1,156 @@
+import type { Mutant } from './mutant.ts'
+
+const SIMULATION = {
+  tests: ['test/simulation/app-live.test'],
+  simulation: 'shows clients with sockets only what is committed, current and allowed',
+}
+const FEED = { tests: ['packages/troupe/src/entity/live/feed.test'] }
+const SESSIONS = { tests: ['test/troupe/app/live-sessions.test'] }
+
+function mutant(
+  name: string,
+  file: string,
+  search: string,
+  replacement = '',
+  killer: Pick<Mutant, 'tests' | 'simulation'> = SIMULATION,
+): Mutant {
+  return {
+    name: `live: ${name}`,
+    file: `packages/troupe/src/${file}.ts`,
+    search,
+    replacement,
+    ...killer,
+  }
+}
+
+/** Each removes one fence of queries, subscriptions, access rules or sessions. */
+export const liveMutants: readonly Mutant[] = [
+  mutant(
+    'a query needs no lease',
+    'entity/live/queries',
+    "if (environment.cluster.isFenced) return busy('the node has no lease')",
+  ),
+  mutant(
+    'a first result needs no lease',
+    'entity/live/publisher',
+    'environment.cluster.isFenced ? undefined : entity?.committed',
+    'entity?.committed',
+  ),
+  mutant(
+    'a query reads the state in memory',
+    'entity/live/queries',
+    'reader.evaluate(use, committed.state)',
+    'reader.evaluate(use, entity.state)',
+  ),
+  mutant(
+    'a watch reads the state in memory',
+    'entity/live/publisher',
+    'reader.evaluate(member, committed.state)',
+    'reader.evaluate(member, this.#host.loaded?.state)',
+  ),
+  mutant(
+    'a query does not wait after a write of unknown outcome',
+    'entity/entity-actor',
+    '      entity.committed = undefined\n',
+    '',
+    SESSIONS,
+  ),
+  mutant(
+    'a new subscriber passes no rule',
+    'entity/live/publisher',
+    'if (!reader.allows(member, committed.state)) return this.#refuse(member)',
+  ),
+  mutant(
+    'a later call in the same write hides a revocation',
+    'entity/transaction',
+    'if (isNewState) entity.owner.publisher?.changed(entity)',
+  ),
+  mutant(
+    'a durable revocation ends no subscription',
+    'entity/live/publisher',
+    'if (failure === undefined) return this.#refuse(member)',
+    'if (failure === undefined) return',
+  ),
+  mutant(
+    'a page passes no rule',
+    'entity/data/stream-reader',
+    'if (as !== undefined) {',
+    'if (as === null) {',
+  ),
+  mutant(
+    'a page goes beyond the state on which its rule has run',
+    'entity/data/stream-reader',
+    'before = Math.min(before ?? Infinity, end.last + 1)',
+  ),
+  mutant(
+    'a tail overtakes a revocation',
+    'entity/live/feed',
+    'source !== undefined && this.#ended.length === 0',
+    'source !== undefined',
+    FEED,
+  ),
+  mutant(
+    'an entity overlooks a lost request',
+    'entity/live/feed',
+    'if (number !== this.#seen + 1) return false',
+    'if (number <= this.#seen) return false',
+    FEED,
+  ),
+  mutant(
+    'a node overlooks a lost update',
+    'entity/live/upstream',
+    'update.number !== this.#received + 1',
+    'update.number <= this.#received',
+  ),
+  mutant(
+    'a follower goes on in a recreated stream',
+    'entity/live/subscriptions',
+    'if (this.#era !== undefined && this.#era !== end.era) throw streamReset(this.#label)',
+  ),
+  mutant(
+    'a follower resumes without its era',
+    'entity/live/live-client',
+    'event.entries.length, era: event.era }',
+    'event.entries.length }',
+  ),
+  mutant(
+    'a follower resumes before its last entries',
+    'entity/live/live-client',
+    'after: seq + event.entries.length,',
+    'after: seq,',
+  ),
+  mutant('users share their call ids', 'attempt', "(request.user?.scope ?? '') + "),
+  mutant(
+    'a watcher gets the result of another caller',
+    'entity/live/publisher',
+    '!evaluation.readsCaller && ',
+  ),
+  mutant(
+    'a user stays in the list of watchers',
+    'entity/live/presence',
+    'if (own?.size === 0) this.#byId.delete(id)',
+    '',
+    { tests: ['packages/troupe/src/entity/live/presence.test'] },
+  ),
+  mutant(
+    'a session goes on for a changed caller',
+    'live/session',
+    'else if (user !== this.#user)',
+    'else if (user === null)',
+    SESSIONS,
+  ),
+  mutant(
+    'a large result is sent once for each watcher',
+    'entity/live/feed',
+    ' && !(isShared && count < SHARING_MAX)',
+    '',
+    FEED,
+  ),
+  mutant(
+    'pages that wait for a client are not counted',
+    'live/requests',
+    'const bytes = sizeOf(event)',
+    'const bytes = 0',
+    SESSIONS,
+  ),
+]

@@ -1,0 +1,177 @@
+/** WebSockets between real `SocketClient`s and `Session`s, on the simulator's time. */
+import type { Random } from 'troupe/actor'
+import type { World } from '../../packages/testkit/src/cluster/world.ts'
+import { Session } from '../../packages/troupe/src/live/session.ts'
+import { type Entrance, Sessions, userEntrance } from '../../packages/troupe/src/live/sessions.ts'
+import type { LivePlatform } from '../../packages/troupe/src/live/socket-client.ts'
+import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
+import { Close, type SocketEvents } from '../../packages/troupe/src/sockets/platform.ts'
+import type { Machine } from '../../packages/troupe/src/test/backend.ts'
+
+/** One direction of a connection. It keeps order. */
+class Pipe {
+  /** Nothing arrives before this time. */
+  stalledUntil = 0
+  readonly #world: World
+  readonly #queue: (() => void)[] = []
+
+  constructor(world: World) {
+    this.#world = world
+  }
+
+  push(arrive: () => void): void {
+    if (this.#queue.push(arrive) === 1) this.#world.after(1, () => this.#drain())
+  }
+
+  #drain(): void {
+    const waitMs = this.stalledUntil - this.#world.now
+    if (waitMs === Infinity) return
+    if (waitMs > 0) return this.#world.after(waitMs + 1, () => this.#drain())
+    for (const arrive of this.#queue.splice(0)) arrive()
+  }
+}
+
+/** `Late` is a proxy that has lost the client, and passes its last frames on much later. */
+export type SocketFault = 'Break' | 'Vanish' | 'StallUp' | 'StallDown' | 'Late'
+
+class Socket {
+  readonly up: Pipe
+  readonly down: Pipe
+  readonly #events: SocketEvents
+  readonly #node: RunningNode
+  readonly #session: Session
+  #isOpen = true
+
+  constructor(device: Device, machine: Machine, events: SocketEvents) {
+    const node = (this.#node = machine.node!)
+    const { world, count } = device
+    this.up = new Pipe(world)
+    this.down = new Pipe(world)
+    this.#events = events
+    const entrance: Entrance = device.isUser
+      ? userEntrance(node)
+      : { audience: 'Service', identify: async () => true }
+    const session = new Session(
+      Sessions.of(node),
+      {
+        send: (frame, onSent) => {
+          if (frame.startsWith('{"t":"renew"')) count('token renewed')
+          if (session.drained() !== undefined) count('socket full')
+          this.down.push(() => {
+            if (this.#isOpen) events.frame(frame)
+            node.timers.after(0, onSent)
+          })
+        },
+        ping: () => this.down.push(() => this.#toNode(() => session.control(0))),
+        pause: () => {},
+        close: (code, reason) => {
+          count(`closed: ${reason}`)
+          this.down.push(() => this.reset(code, reason))
+        },
+        terminate: () => {},
+      },
+      entrance,
+    )
+    this.#session = session
+    this.down.push(() => events.open())
+    machine.whileRunning(new Promise(() => {})).catch(() => {
+      // The host of a dead process may send no reset.
+      if (device.random.below(4) > 0) this.down.push(() => this.reset())
+    })
+  }
+
+  send(frame: string): void {
+    this.#toNode(() => {
+      this.#session.read(frame.length)
+      this.#session.receive(frame)
+    })
+  }
+
+  close(): void {
+    this.#toNode(() => this.#session.release())
+    this.#isOpen = false
+  }
+
+  reset(code: number = Close.abnormal, reason = 'connection reset'): void {
+    if (!this.#isOpen) return
+    this.close()
+    this.#events.close(code, reason)
+  }
+
+  /** The node's timer holds the frame back while the process is paused, and drops it after a crash. */
+  #toNode(arrive: () => void): void {
+    if (this.#isOpen) this.up.push(() => this.#node.timers.after(0, arrive))
+  }
+}
+
+export interface DeviceOptions {
+  readonly world: World
+  readonly machines: readonly Machine[]
+  readonly random: Random
+  readonly isUser: boolean
+  /** Devices with the same prefix generate the same call ids. */
+  readonly idPrefix: string
+  readonly count: (situation: string) => void
+}
+
+/** The platform of one client. Its URLs are the names of nodes. */
+export class Device {
+  readonly world: World
+  readonly random: Random
+  readonly isUser: boolean
+  readonly count: DeviceOptions['count']
+  readonly platform: LivePlatform
+  /** Timers, and holds on the process. */
+  readonly resources = new Set<object>()
+  #socket: Socket | undefined
+
+  constructor({ world, machines, random, isUser, idPrefix, count }: DeviceOptions) {
+    this.world = world
+    this.random = random
+    this.isUser = isUser
+    this.count = count
+    let ids = 0
+    const hold = (token: object = {}) => {
+      this.resources.add(token)
+      return () => this.resources.delete(token)
+    }
+    this.platform = {
+      now: () => world.now,
+      random: () => random.next(),
+      secret: () => `${idPrefix}-${++ids}`.padStart(16, '0'),
+      hold,
+      after(delayMs, callback) {
+        const cancel = hold()
+        world.after(delayMs, () => cancel() && callback())
+        return cancel
+      },
+      connect: (name, events) => {
+        const machine = machines.find((each) => each.name === name)!
+        if (machine.node === undefined || machine.node.system.coordinatedShutdown.reason) {
+          world.after(1, () => events.close(Close.abnormal, 'response: 502'))
+          return { send() {}, close() {} }
+        }
+        const socket = (this.#socket = new Socket(this, machine, events))
+        return {
+          send(frame) {
+            if (/^\{"t":"call".*"isRetry":true/.test(frame as string)) count('call sent again')
+            if (/^\{"t":"follow".*"era":/.test(frame as string)) count('follower resumed')
+            socket.send(frame as string)
+          },
+          close: () => socket.close(),
+        }
+      },
+    }
+  }
+
+  inject(fault: SocketFault, ms: number): void {
+    const { world } = this
+    const socket = this.#socket
+    if (socket === undefined) return
+    const until = fault === 'Vanish' ? Infinity : world.now + ms
+    if (fault === 'Break') return socket.reset()
+    if (fault !== 'StallDown') socket.up.stalledUntil = until
+    if (fault === 'StallDown' || fault === 'Vanish') socket.down.stalledUntil = until
+    if (fault === 'Late') world.after(Math.min(ms, 500), () => socket.reset())
+  }
+}

@@ -1,0 +1,59 @@
+import { expect, it } from 'vitest'
+import { simulateLive } from './app-live.ts'
+
+const SEEDS = 12
+/** The default seeds must reach each of these, or the checks would pass for want of anything to check. */
+const SITUATIONS = [
+  'call confirmed',
+  'call sent again',
+  'call ended its own access',
+  'call FORBIDDEN',
+  'call UNAUTHENTICATED',
+  'query',
+  'query beside a newer execution',
+  'query FORBIDDEN',
+  'deposed owner was asked',
+  'watcher skipped',
+  'watcher got the next version',
+  'own FORBIDDEN',
+  'follow got an entry',
+  'follower resumed',
+  'follow FORBIDDEN',
+  'follow STREAM_TRIMMED',
+  'follow STREAM_RESET',
+  'read got an entry',
+  'presence changed',
+  'subscription lasted',
+  'write of several calls',
+  'revocation undone in its write',
+  'reply to a write lost',
+  'feed request lost',
+  'feed update lost',
+  'graceful restart',
+  'token renewed',
+  'closed: the token is missing, wrong or expired',
+]
+/** Required of 1,000 seeds. */
+const RARE_SITUATIONS = [
+  'socket full',
+  'read FORBIDDEN',
+  'write Conflict',
+  'write Fenced',
+  'closed: the caller has changed',
+  'closed: the client did not reply to a ping',
+]
+
+const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
+const seeds = Number(TROUPE_SEEDS ?? SEEDS)
+
+it(
+  'shows clients with sockets only what is committed, current and allowed',
+  async () => {
+    const reached = await simulateLive({ seeds })
+    if (TROUPE_SEEDS !== undefined) console.log(reached)
+    if ((TROUPE_SEED ?? TROUPE_REPLAY) !== undefined || seeds < SEEDS) return
+    const required = seeds < 1_000 ? SITUATIONS : [...SITUATIONS, ...RARE_SITUATIONS]
+    expect(required.filter((situation) => !(situation in reached))).toEqual([])
+  },
+  120_000 + 5_000 * seeds,
+)
