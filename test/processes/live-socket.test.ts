@@ -1,5 +1,6 @@
 import { once } from 'node:events'
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import type { Socket } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
@@ -173,6 +174,16 @@ describe('a connection', () => {
       socket.send(frame)
       expect(await closed).toMatch(expected)
     }
+  })
+
+  it('is closed when a frame arrives byte by byte', async () => {
+    const { socket, closed } = await raw('ann')
+    const stream = (socket as unknown as { _socket: Socket })._socket
+    // The header of a masked text frame of 65,535 bytes.
+    stream.write(Buffer.from([0x81, 0xfe, 0xff, 0xff, 0, 0, 0, 0]))
+    const timer = setInterval(() => stream.writable && stream.write('x'), 2)
+    await closed.finally(() => clearInterval(timer))
+    expect(await closed).toMatch(/^(1008 a frame arrives in too many small pieces|1006)/)
   })
 
   it('refuses calls and subscriptions beyond its limits, and serves the others', async () => {

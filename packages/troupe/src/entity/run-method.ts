@@ -137,7 +137,12 @@ export class MethodRun implements Execution {
       const { earlier } = this
       if (earlier?.type === 'Failure') throw toError(earlier)
       if (earlier?.type === 'Result') return decode(earlier.value)
-      return environment.guard.run(this, () => definition.method(name)(self, ...values))
+      try {
+        const result = environment.guard.run(this, () => definition.method(name)(self, ...values))
+        return result instanceof Promise ? result.catch(rethrowNested) : result
+      } catch (error) {
+        return rethrowNested(error)
+      }
     }
     const checked = reader.validate(use, args)
     return checked instanceof Promise ? checked.then(run) : run(checked)
@@ -198,4 +203,13 @@ export class MethodRun implements Execution {
         : toFailure(new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`))
     return { reply, hasChanged: false }
   }
+}
+
+/** These codes would blame the user for a call that the method has made, and show it that call's schema. */
+function rethrowNested(error: unknown): never {
+  const code = error instanceof TroupeError ? error.code : undefined
+  if (code !== 'INVALID_ARGUMENTS' && code !== 'IDEMPOTENCY_KEY_REUSED') throw error
+  throw new Error(`a call or send of the method failed with ${code}: ${(error as Error).message}`, {
+    cause: error,
+  })
 }

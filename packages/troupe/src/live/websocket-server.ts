@@ -93,7 +93,15 @@ function sessionOn(
     },
     entrance,
   )
-  stream.prependListener('data', (chunk: Buffer) => session.read(chunk.length))
+  // `ws` keeps each chunk of an incomplete frame, at some hundred bytes besides its content.
+  let spareChunks = SPARE_CHUNKS
+  const completed = (): void => void (spareChunks = SPARE_CHUNKS)
+  socket.on('message', completed).on('ping', completed).on('pong', completed)
+  stream.prependListener('data', ({ length }: Buffer) => {
+    session.read(length)
+    spareChunks += length / CHUNK_BYTES_MIN - 1
+    if (spareChunks < 0) session.abort('a frame arrives in too many small pieces')
+  })
   socket.on('message', (frame: Buffer, isBinary) => {
     if (isBinary) session.close(Close.malformed, 'expected a text frame')
     else session.receive(frame.toString())
@@ -107,3 +115,7 @@ function sessionOn(
   socket.on('close', () => session.release())
   return session
 }
+
+const SPARE_CHUNKS = 128
+/** On average. A TCP segment holds at least twice this. */
+const CHUNK_BYTES_MIN = 256

@@ -40,6 +40,8 @@ export class Publisher {
   readonly #joining = new Set<Member>()
   readonly #admitted = new Set<Member>()
   #size = 0
+  /** By user id. */
+  readonly #userSizes = new Map<string, number>()
   #published: Committed | undefined
   #presence = 0
   /** The state that the rules have seen since the last write. */
@@ -195,9 +197,22 @@ export class Publisher {
     }
     feed.members.set(member.number, member)
     this.#joining.add(member)
-    if ((this.#size += size) <= MEMBERS_BYTES_MAX) return
+    if (this.#count(member, size)) return
     const message = `${this.#storeId} has too many subscriptions; close some, or spread them over more entities`
     this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
+  }
+
+  /** False if the entity, or the share of one user, is now over its limit. */
+  #count({ user }: Member, size: number): boolean {
+    this.#size += size
+    let userSize = 0
+    if (user !== undefined) {
+      const { id } = user.value as User
+      userSize = (this.#userSizes.get(id) ?? 0) + size
+      if (userSize === 0) this.#userSizes.delete(id)
+      else this.#userSizes.set(id, userSize)
+    }
+    return this.#size <= MEMBERS_BYTES_MAX && userSize <= USER_BYTES_MAX
   }
 
   #join(entity: StoredEntity, committed: Committed, member: Member): void {
@@ -224,7 +239,7 @@ export class Publisher {
     const run = (): void | Promise<void> => {
       const fail = (error: unknown): void => this.#remove(member, toFailure(error))
       try {
-        const values = reader.validate({ ...member, isRetry: false }, member.args)
+        const values = reader.validateInTime({ ...member, isRetry: false }, member.args)
         if (member.kind === 'Follow') definition.checkStream(member.name)
         else if (member.name !== WRITES_QUERY) definition.query(member.name)
         return values instanceof Promise ? values.then(accept, fail) : accept(values)
@@ -266,7 +281,7 @@ export class Publisher {
   #remove(member: Member | undefined, failure?: Failure): undefined {
     if (member === undefined || member.status === 'Removed') return
     member.status = 'Removed'
-    this.#size -= member.size
+    this.#count(member, -member.size)
     this.#joining.delete(member)
     member.feed.remove(member, failure)
     if (this.#admitted.delete(member) && member.user !== undefined)
@@ -320,3 +335,5 @@ const SHARED_MAX = 64
 const MEMBER_BYTES = 600
 /** About 100,000 subscribers with short arguments. */
 const MEMBERS_BYTES_MAX = 64 * 1024 * 1024
+/** Otherwise one user could keep all others out. */
+const USER_BYTES_MAX = 1024 * 1024

@@ -41,7 +41,7 @@ export function serveQuery(entity: StoredEntity, call: Call): Reply | Promise<Re
   }
   const run = (): Reply | Promise<Reply> => {
     try {
-      const values = reader.validate(execution, call.args)
+      const values = reader.validateInTime(execution, call.args)
       return values instanceof Promise ? values.then(answer, toFailure) : answer(values)
     } catch (error) {
       return toFailure(error)

@@ -1,3 +1,4 @@
+import { SparingLog } from '@troupe/actor/spi'
 import type { Execution } from '../../crash-guard/guard.ts'
 import type { Definition, Handler } from '../../entity.ts'
 import { TroupeError } from '../../errors.ts'
@@ -55,6 +56,24 @@ export class Reader {
     return environment.guard.run(use, () => validate(schemas, values, label))
   }
 
+  /** For a query or subscription, which has no method whose timeout would end a schema that hangs. */
+  validateInTime(
+    use: Omit<Use, 'values'>,
+    args: string,
+  ): readonly unknown[] | Promise<readonly unknown[]> {
+    const values = this.validate(use, args)
+    if (!(values instanceof Promise)) return values
+    const { definition, environment } = this.#owner
+    const { methodTimeoutMs } = definition
+    return new Promise((resolve, reject) => {
+      const cancel = environment.timers.after(methodTimeoutMs, () => {
+        const message = `the schema of ${use.name} of ${use.entity} did not finish within its methodTimeout of ${methodTimeoutMs} ms`
+        reject(new TroupeError('METHOD_TIMED_OUT', message))
+      })
+      void values.then(resolve, reject).finally(cancel)
+    })
+  }
+
   /** A rule that throws refuses. */
   allows(use: Use, state: string | undefined): boolean {
     if (use.user === undefined) return true
@@ -97,9 +116,15 @@ export class Reader {
 
   #logError({ name }: Use, err: unknown, phrase: string): void {
     const { environment, definition, id } = this.#owner
-    environment.system.log.error({ entity: definition.name, id, method: name, err }, phrase)
+    const { system } = environment
+    const log = logs.get(system) ?? new SparingLog(system.log, system.platform.clock)
+    logs.set(system, log)
+    log.error({ entity: definition.name, id, method: name, err }, phrase)
   }
 }
+
+/** One for each node, because a faulty rule or query fails for every subscriber. */
+const logs = new WeakMap<object, SparingLog>()
 
 class SharedSelf implements View<unknown> {
   readsCaller = false
