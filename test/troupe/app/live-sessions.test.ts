@@ -21,7 +21,7 @@ async function start(options: TestAppOptions = {}) {
   const room = entity('room', {
     state: { count: 0, isOpen: true },
     streams: { log: '', audit: '' },
-    schemas: { post: [z.string()] },
+    schemas: { post: [z.string()], count: [z.string().optional()] },
     methods: {
       post: (self, text: string) => (self.append('log', text), ++self.state.count),
       add: (self) => ++self.state.count,
@@ -249,6 +249,41 @@ describe('a session', () => {
     }
     expect([await pinged(), await pinged(), await pinged()]).toEqual([1_000, 500, 500])
     expect([fast.closed, other.isPaused]).toEqual([undefined, false])
+  })
+
+  it('shares a rate with the other connections of its user, and pays for each value', async () => {
+    await using s = await start()
+    const peers = range(5).map(() => s.connect('ann'))
+    await s.advance(1)
+    for (const peer of peers) peer.request('call', 'post', `[${'0,'.repeat(45_000)}0]`)
+    const [late, other] = [s.connect('ann'), s.connect('bob')]
+    await s.advance(1)
+    for (const peer of [late, other]) peer.send('{"t":"ping"}')
+    const paused = () => [peers[0]!, late, other].map(({ isPaused }) => isPaused)
+    expect(paused()).toEqual([false, true, false])
+    await s.advance('2s')
+    expect(paused()).toEqual([false, false, false])
+  })
+
+  it('refuses arguments that are slow to decode, and bounds those that the watches of a user keep', async () => {
+    await using s = await start()
+    const peer = s.connect('ann')
+    await s.advance(1)
+    for (const type of ['call', 'watch'] as const)
+      peer.request(type, 'count', `[{"$type":"bigint","value":"${'9'.repeat(1_001)}"}]`)
+    const watch = () => peer.request('watch', 'count', `["${'x'.repeat(1_996)}"]`)
+    watch()
+    expect(s.sessions.use('ann', { characters: 8 * MIB }).characters).toBe(8 * MIB + 2_000)
+    watch()
+    s.sessions.use('ann', { characters: -8 * MIB })
+    await s.advance(100)
+    expect(peer.frames.slice(1).map((frame) => JSON.parse(frame.split('\n')[0]!).code)).toEqual([
+      'VALUE_TOO_LARGE',
+      'VALUE_TOO_LARGE',
+      'TOO_MANY_SUBSCRIPTIONS',
+      undefined,
+    ])
+    await s.expectNothingHeld()
   })
 
   it('is refused beyond the connections of its user, and displaces the oldest one without a token', async () => {

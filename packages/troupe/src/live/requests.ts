@@ -1,9 +1,14 @@
 import { checkDeadline } from '../attempt.ts'
 import { forbidden } from '../entity/live/access.ts'
-import type { LiveEvent, Subscription } from '../entity/live/live-client.ts'
+import {
+  type LiveEvent,
+  type Subscription,
+  WATCH_ARGUMENT_BYTES_MAX,
+} from '../entity/live/live-client.ts'
 import type { User } from '../entity/live/types.ts'
 import { TroupeError } from '../errors.ts'
 import { checkEncodable, decode, encode } from '../values.ts'
+import { checkCost } from './argument-cost.ts'
 import { FOLLOW_WINDOW, frameOf, type ToNode } from './protocol.ts'
 import { type Audience, refusalOf } from './refusals.ts'
 import type { Sessions } from './sessions.ts'
@@ -28,6 +33,8 @@ type Request<T extends ToNode['t']> = ToNode & { readonly t: T }
 
 interface Open {
   readonly subscription: Subscription
+  /** Of its arguments. */
+  readonly characters: number
   /** Events that may be sent before the client confirms further ones. */
   credit: number
   resume?: (() => void) | undefined
@@ -54,7 +61,7 @@ export class Requests {
 
   receive(head: Exclude<ToNode, { t: 'hello' | 'ping' }>, value: string): void {
     if (head.t === 'call' || head.t === 'page') return void this.#call(head, value)
-    if (head.t === 'watch' || head.t === 'follow') return void this.#subscribe(head, value)
+    if (head.t === 'watch' || head.t === 'follow') return this.#subscribe(head, value)
     const open = this.#open.get(head.ref)
     if (open === undefined) return
     if (head.t === 'close') return this.#close(head.ref, open)
@@ -113,7 +120,7 @@ export class Requests {
       type,
       id,
       method,
-      args: argumentsOf(value),
+      args: this.#argumentsOf(value),
       options,
       attempt: { callId, isRetry, deadline },
     })
@@ -134,12 +141,21 @@ export class Requests {
     })
   }
 
-  async #subscribe(head: Request<'watch' | 'follow'>, value: string): Promise<void> {
-    const { ref } = head
-    let open: Open | undefined
+  /** Synchronous, because an async function would keep the frame in memory for as long as the subscription. */
+  #subscribe(head: Request<'watch' | 'follow'>, value: string): void {
     try {
-      open = { subscription: this.#subscriptionOf(head, value), credit: FOLLOW_WINDOW }
-      this.#open.set(ref, open)
+      const open = this.#openOf(head, value)
+      this.#open.set(head.ref, open)
+      if (this.#user) this.#sessions.use(this.#user.id, { characters: open.characters })
+      void this.#deliver(head, open)
+    } catch (error) {
+      this.#refuse(head, error)
+    }
+  }
+
+  async #deliver(head: Request<'watch' | 'follow'>, open: Open): Promise<void> {
+    const { ref } = head
+    try {
       for (;;) {
         // Until the client has read, a watch skips results and a follower falls behind.
         for (let full; (full = this.#channel.drained());) await full
@@ -155,18 +171,16 @@ export class Requests {
         }
         if (this.#open.get(ref) !== open) return
         this.#channel.send(eventFrame(ref, event))
-        if (event.type === 'Entries' && --open.credit === 0) {
-          const waiting = open
-          await new Promise<void>((resolve) => (waiting.resume = resolve))
-        }
+        if (event.type === 'Entries' && --open.credit === 0)
+          await new Promise<void>((resolve) => (open.resume = resolve))
       }
     } catch (error) {
-      if (open !== undefined) this.#close(ref, open)
+      this.#close(ref, open)
       this.#refuse(head, error)
     }
   }
 
-  #subscriptionOf(head: Request<'watch' | 'follow'>, value: string): Subscription {
+  #openOf(head: Request<'watch' | 'follow'>, value: string): Open {
     const { ref, type, id, name, isRetry } = head
     const earlier = this.#open.get(ref)
     if (earlier !== undefined) this.#close(ref, earlier)
@@ -176,24 +190,36 @@ export class Requests {
       throw new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)
     }
     const target = { type, id, name, isRetry, as: this.#callerOf(head) }
-    const { node } = this.#sessions
-    if (head.t === 'watch')
-      return node.subscribe({
-        ...target,
-        kind: 'Watch',
-        args: encode(argumentsOf(value), 'arguments'),
-      })
-    return node.subscribe({
-      ...target,
-      kind: 'Follow',
-      after: head.after,
-      last: head.last,
-      era: head.era,
-    })
+    const args =
+      head.t === 'watch'
+        ? encode(this.#argumentsOf(value), 'the arguments of a watch', WATCH_ARGUMENT_BYTES_MAX)
+        : ''
+    // Short arguments are bounded by the number of subscriptions.
+    const characters = args.length > 1_024 ? args.length : 0
+    const sessions = this.#sessions
+    if (characters > 0 && this.#user !== undefined) {
+      // Half of what the user may have open is left for calls.
+      const isOver =
+        sessions.use(this.#user.id, {}).characters > (USER_FACTOR / 2) * this.limits.characters
+      if (isOver || !sessions.hasRoom)
+        throw new TroupeError(
+          'TOO_MANY_SUBSCRIPTIONS',
+          'the arguments of open watches are too large',
+        )
+    }
+    const subscription = sessions.node.subscribe(
+      head.t === 'watch'
+        ? { ...target, kind: 'Watch', args }
+        : { ...target, kind: 'Follow', after: head.after, last: head.last, era: head.era },
+    )
+    return { subscription, characters, credit: FOLLOW_WINDOW }
   }
 
   #close(ref: number, open: Open): void {
-    if (this.#open.get(ref) === open) this.#open.delete(ref)
+    if (this.#open.get(ref) === open) {
+      this.#open.delete(ref)
+      if (this.#user) this.#sessions.use(this.#user.id, { characters: -open.characters })
+    }
     open.subscription.close()
     open.resume?.()
   }
@@ -207,6 +233,18 @@ export class Requests {
         ? definition?.streams.has(name)
         : definition?.queries.has(name) || (t === 'call' && definition?.methods.has(name))
     if (isKnown !== true) throw forbidden(name)
+  }
+
+  #argumentsOf(text: string): unknown[] {
+    try {
+      if (this.#user !== undefined) checkCost(text)
+      const args = decode(text)
+      checkEncodable(args, 'arguments')
+      if (Array.isArray(args)) return args
+    } catch (error) {
+      if (error instanceof TroupeError && error.code === 'VALUE_TOO_LARGE') throw error
+    }
+    throw new TroupeError('BAD_REQUEST', 'the arguments must be an encoded array')
   }
 
   #callerOf({ as }: { readonly as?: string | undefined }): User | undefined {
@@ -243,17 +281,6 @@ function eventFrame(ref: number, event: Exclude<LiveEvent, { type: 'Lost' }>): s
 function sizeOf(event: Exclude<LiveEvent, { type: 'Lost' }>): number {
   if (event.type === 'Value') return event.value.length
   return event.entries.reduce((sum, entry) => sum + entry.length, 0)
-}
-
-function argumentsOf(text: string): unknown[] {
-  try {
-    const args = decode(text)
-    checkEncodable(args, 'arguments')
-    if (Array.isArray(args)) return args
-  } catch {
-    // The same error as for a value that is no array.
-  }
-  throw new TroupeError('BAD_REQUEST', 'the arguments must be an encoded array')
 }
 
 const MIB = 1024 * 1024

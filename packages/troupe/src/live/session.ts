@@ -2,6 +2,8 @@ import { encodeUser } from '../entity/live/access.ts'
 import type { User } from '../entity/live/types.ts'
 import { Close } from '../sockets/platform.ts'
 import { decode } from '../values.ts'
+import { Allowance } from './allowance.ts'
+import { countValues } from './argument-cost.ts'
 import { parseRequest } from './parse-request.ts'
 import { frameOf, HEAD_LENGTH_MAX, LIVE_VERSION, type ToNode } from './protocol.ts'
 import { type Channel, Requests } from './requests.ts'
@@ -41,9 +43,9 @@ export class Session implements Channel, Member {
   /** Since when unsent frames have not moved. */
   #stalledSince = 0
   #drained: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
-  /** What a user may still send. A frame costs one, and one more for each 4 KiB. */
-  #allowance = BURST
-  #allowedAt: number
+  /** What a user may still send. A frame costs one, and one more for each 4 KiB and for each 50 values. */
+  readonly #allowance: Allowance
+  #isPaused = false
 
   constructor(sessions: Sessions, socket: SessionSocket, entrance: Entrance) {
     const now = sessions.node.timers.elapsed()
@@ -51,7 +53,8 @@ export class Session implements Channel, Member {
     this.#socket = socket
     this.#entrance = entrance
     this.#statusUntil = now + TOKEN_MS
-    this.#heardAt = this.#pingedAt = this.#allowedAt = now
+    this.#heardAt = this.#pingedAt = now
+    this.#allowance = new Allowance(RATE, now)
     sessions.add(this)
   }
 
@@ -86,7 +89,8 @@ export class Session implements Channel, Member {
     this.#sessions.buffered(-this.#partialBytes)
     this.#partialBytes = 0
     this.#heardAt = this.#now
-    this.#spend(1)
+    const isUser = this.#entrance.audience === 'User'
+    this.#spend(isUser ? 1 + Math.min(Math.floor(countValues(frame) / 50), 2 * RATE) : 1)
     const parsed = parseRequest(frame)
     if (typeof parsed === 'string') return this.close(Close.malformed, parsed)
     const { head, value } = parsed
@@ -125,7 +129,7 @@ export class Session implements Channel, Member {
   }
 
   tick(now: number): void {
-    if (this.#allowance < 0) this.#spend(0)
+    if (this.#isPaused) this.#spend(0)
     if (this.#unsentBytes > 0 && now - this.#stalledSince > STALL_MS) return this.abort(NOT_READING)
     if (now - this.#heardAt > SILENCE_MS)
       return this.abort('the client did not reply to a ping', Close.goingAway)
@@ -246,11 +250,10 @@ export class Session implements Channel, Member {
   /** A user who sends too fast is not read until the next tick. */
   #spend(cost: number): void {
     if (this.#entrance.audience !== 'User' && this.#requests !== undefined) return
-    const [now, wasPaused] = [this.#now, this.#allowance < 0]
-    this.#allowance =
-      Math.min(this.#allowance + ((now - this.#allowedAt) * RATE) / 1e3, BURST) - cost
-    this.#allowedAt = now
-    if (wasPaused !== this.#allowance < 0) this.#socket.pause(!wasPaused)
+    const now = this.#now
+    const userMaySend = this.#userId === undefined || this.#sessions.spend(this.#userId, cost, now)
+    const isPaused = !this.#allowance.spend(cost, now) || !userMaySend
+    if (isPaused !== this.#isPaused) this.#socket.pause((this.#isPaused = isPaused))
   }
 }
 
@@ -267,4 +270,3 @@ const FRAME_OVERHEAD = 200
 const USER_CONNECTIONS_MAX = 100
 /** For each second. */
 const RATE = 500
-const BURST = 1_000

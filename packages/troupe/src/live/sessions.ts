@@ -2,6 +2,7 @@ import { detached, MetricSources, SparingLog } from '@troupe/actor/spi'
 import type { User } from '../entity/live/types.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { Close } from '../sockets/platform.ts'
+import { Allowance } from './allowance.ts'
 import type { Audience } from './refusals.ts'
 
 /** The path at which a client has connected. */
@@ -35,6 +36,8 @@ export class Sessions {
   readonly anonymous: Set<Member> = new Set()
   readonly metrics: { refusals: number; dropped: number } = { refusals: 0, dropped: 0 }
   readonly #users = new Map<string, Usage>()
+  /** They outlast a user's connections, so that a new one brings no new burst. */
+  readonly #allowances = new Map<string, Allowance>()
   /** Incomplete frames, and frames that clients have not read. */
   #bufferedBytes = 0
   #callCharacters = 0
@@ -101,6 +104,13 @@ export class Sessions {
     return this.#bufferedBytes
   }
 
+  /** Takes `cost` from what all connections of a user may send. False if that is used up. */
+  spend(user: string, cost: number, now: number): boolean {
+    const allowance = this.#allowances.get(user) ?? new Allowance(USER_RATE, now)
+    this.#allowances.set(user, allowance)
+    return allowance.spend(cost, now)
+  }
+
   /** Whether the open calls of all users leave room for large arguments. */
   get hasRoom(): boolean {
     return this.#callCharacters < NODE_BYTES_MAX
@@ -122,6 +132,8 @@ export class Sessions {
       await timers.sleep(TICK_MS)
       const now = timers.elapsed()
       for (const session of this.all) session.tick(now)
+      for (const [user, allowance] of this.#allowances)
+        if (allowance.isFull(now)) this.#allowances.delete(user)
     }
     this.#isTicking = false
   }
@@ -144,4 +156,6 @@ const byNode = new WeakMap<RunningNode, Sessions>()
 const CONNECTIONS_MAX = 50_000
 const ANONYMOUS_MAX = 5_000
 const NODE_BYTES_MAX = 256 * 1024 * 1024
+/** Four times that of a connection. */
+const USER_RATE = 2_000
 const TICK_MS = 1_000
