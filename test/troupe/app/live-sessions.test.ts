@@ -1,3 +1,5 @@
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { defineApp, entity } from 'troupe'
 import { testApp, type TestAppOptions } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -284,6 +286,20 @@ describe('a session', () => {
       undefined,
     ])
     await s.expectNothingHeld()
+  })
+
+  it('does not keep the frame that opened a subscription', async () => {
+    setFlagsFromString('--expose-gc')
+    const gc = runInNewContext('gc') as () => void
+    const used = () => (gc(), process.memoryUsage().heapUsed)
+    await using s = await start()
+    const peer = s.connect('ann')
+    await s.advance(1)
+    const before = used()
+    for (const i of range(40)) peer.request('watch', 'count', '[]'.padEnd(MIB - i))
+    await s.advance(100)
+    expect(peer.count('value')).toBe(40)
+    expect(used() - before).toBeLessThan(15 * MIB)
   })
 
   it('is refused beyond the connections of its user, and displaces the oldest one without a token', async () => {
