@@ -90,10 +90,10 @@ export const liveMutants: readonly Mutant[] = [
     FEED,
   ),
   mutant(
-    'an entity overlooks a lost request',
-    'entity/live/feed',
-    'if (number !== this.#seen + 1) return false',
-    'if (number <= this.#seen) return false',
+    'a node overlooks a lost request',
+    'entity/live/upstream',
+    'if (isSilent || (',
+    'if ((',
     FEED,
   ),
   mutant(
@@ -101,6 +101,7 @@ export const liveMutants: readonly Mutant[] = [
     'entity/live/upstream',
     'update.number !== this.#received + 1',
     'update.number <= this.#received',
+    FEED,
   ),
   mutant(
     'a follower goes on in a recreated stream',

@@ -6,7 +6,7 @@ import type { Failure } from '../failure.ts'
 import { type Dice, forSeeds } from '../machines.test-support.ts'
 import type { Outcome } from '../protocol.ts'
 import { Feed } from './feed.ts'
-import { type FeedRequest, type Subscriber, TICK_MS, type Update } from './protocol.ts'
+import { type FeedRequest, RENEW_MS, type Subscriber, TICK_MS, type Update } from './protocol.ts'
 import { type Listener, Upstream } from './upstream.ts'
 
 interface Client extends Listener {
@@ -209,8 +209,30 @@ it('brings every subscriber up to date over a channel that loses and reorders me
   forSeeds(300, (dice) => play(dice, new Pair(), false))
 })
 
+it('notices a lost update at the next renewal, although nothing else changes', () => {
+  const pair = new Pair()
+  pair.subscribe('Watch', '0')
+  pair.exchange()
+  pair.commit()
+  pair.sendUpdate()
+  pair.updates.length = 0
+  while (pair.now <= RENEW_MS + TICK_MS) {
+    pair.tick()
+    pair.exchange()
+  }
+  pair.expectCurrent()
+})
+
 it('fits the largest results, entries and errors into cluster messages', () => {
   forSeeds(4, (dice) => play(dice, new Pair(), true))
+})
+
+it.each([100_000, LARGEST])('sends a result of %i characters once for all its watchers', (size) => {
+  const pair = new Pair()
+  for (let i = 0; i < 90; i++) pair.subscribe('Watch', `${[size, size - 1, 0][i % 3]}`)
+  pair.exchange()
+  pair.expectCurrent()
+  expect(pair.sentBytes).toBeLessThan(3 * (3 * size))
 })
 
 it('fits many subscribers with the largest result or arguments into cluster messages', () => {
@@ -224,12 +246,4 @@ it('fits many subscribers with the largest result or arguments into cluster mess
   for (const client of clients) pair.revoke(client)
   pair.exchange()
   pair.expectCurrent()
-})
-
-it.each([100_000, LARGEST])('sends a result of %i characters once for all its watchers', (size) => {
-  const pair = new Pair()
-  for (let i = 0; i < 90; i++) pair.subscribe('Watch', `${[size, size - 1, 0][i % 3]}`)
-  pair.exchange()
-  pair.expectCurrent()
-  expect(pair.sentBytes).toBeLessThan(3 * (3 * size))
 })
