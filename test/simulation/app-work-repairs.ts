@@ -10,7 +10,7 @@ import type {
   WorkItem,
   WorkPage,
 } from '../../packages/troupe/src/repair/reports.ts'
-import type { Backend } from '../../packages/troupe/src/test/harness.ts'
+import type { Backend } from '../../packages/troupe/src/test/backend.ts'
 import type { TrayState } from './app-work-entities.ts'
 
 const EXPECTED =

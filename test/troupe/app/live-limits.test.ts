@@ -56,6 +56,13 @@ it('logs a few lines when a rule throws for many subscribers', async () => {
   expect(phrases).toHaveLength(10)
 })
 
+it('logs a few lines when a method throws for many calls of a user', async () => {
+  const { logger, phrases } = complaints()
+  await using t = await testApp(app, { logger, nodes: 1 })
+  await Promise.all(range(50).map(() => codeOf(t.client.room('r', { as }).pay())))
+  expect(phrases).toEqual(range(10).map(() => 'method threw an unexpected error for a user'))
+})
+
 it('gives one user only a share of the subscriptions of an entity', async () => {
   await using t = await testApp(app)
   const watch = (id: string) =>

@@ -184,7 +184,17 @@ export class MethodRun implements Execution {
     const reply = toFailure(error)
     if (reply.kind === 'Other') {
       const fields = { method: this.name, callId: self.callId, err: error }
-      this.#entity.log.error(fields, 'method threw an unexpected error; its changes were discarded')
+      if (self.hasCaller)
+        this.#entity.owner.reader.logError(
+          this,
+          error,
+          'method threw an unexpected error for a user',
+        )
+      else
+        this.#entity.log.error(
+          fields,
+          'method threw an unexpected error; its changes were discarded',
+        )
     }
     return { reply, hasChanged: false }
   }

@@ -9,8 +9,6 @@ import type { Backend, Machine } from './backend.ts'
 import { TestSubscriptions } from './subscription.ts'
 import type { TestApp, TestNode } from './types.ts'
 
-export type { Backend }
-
 /** What a test sees of a backend. */
 export function harness(app: App, backend: Backend): TestApp {
   const { machines, store } = backend

@@ -81,7 +81,7 @@ export class Reader {
       const rule = this.#owner.definition.access.get(use.name)
       return rule !== undefined && this.#run(rule, use, this.#selfOf(use, state)) === true
     } catch (error) {
-      this.#logError(use, error, 'access rule failed, so the caller was refused')
+      this.logError(use, error, 'access rule failed, so the caller was refused')
       return false
     }
   }
@@ -94,7 +94,7 @@ export class Reader {
       outcome = { type: 'Result', value: encode(this.#run(query, use, self), 'result') }
     } catch (error) {
       outcome = toFailure(error)
-      if (outcome.kind === 'Other') this.#logError(use, error, 'query threw an unexpected error')
+      if (outcome.kind === 'Other') this.logError(use, error, 'query threw an unexpected error')
     }
     return { outcome, readsCaller: self.readsCaller, readsWatchers: self.readsWatchers }
   }
@@ -114,7 +114,8 @@ export class Reader {
     return new SharedSelf(this.#owner, view, user, this.presence)
   }
 
-  #logError({ name }: Use, err: unknown, phrase: string): void {
+  /** A few lines a minute, because users can cause these errors. */
+  logError({ name }: Pick<Use, 'name'>, err: unknown, phrase: string): void {
     const { environment, definition, id } = this.#owner
     const { system } = environment
     const log = logs.get(system) ?? new SparingLog(system.log, system.platform.clock)
