@@ -147,7 +147,7 @@ it('leaves nothing of an id that was read or removed', async () => {
   )
   await store.write(change('a', 2_500, { fence, state: null, removes: true }))
   await store.close()
-  const file = open({ path, overlappingSync: false })
+  const file = open({ path, overlappingSync: false, maxDbs: 16 })
   const names = [...file.getKeys()] as string[]
 
   expect(names.filter((name) => file.openDB({ name }).getKeysCount() > 0)).toEqual([
@@ -163,7 +163,7 @@ it.each(RELEASES)('adds rows to a file of %s, whose writers leave them intact', 
   const [first, second] = [0, 1].map((generation) => ({ fence: { group: 'g', generation } }))
   await store.write(change('gone', 0, { ...first, state: null, removes: true }))
   await store.write(change('a', 0, { ...second, rows: [put('k')], expiresAt: 5 }))
-  const file = open({ path, overlappingSync: false })
+  const file = open({ path, overlappingSync: false, maxDbs: 16 })
   file.openDB({ name: 'heads' }).putSync('a', { revision: 2, epoch: 1, tags: [], isKept: true })
 
   expect(file.openDB({ name: 'meta', encoding: 'json' }).get('format')).toMatchObject({

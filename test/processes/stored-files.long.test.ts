@@ -77,7 +77,7 @@ describe.each(['persistence', 'keys'] as const)('an LMDB file of %s', (kind) => 
 describe('a persistence file whose check takes many turns of the event loop', () => {
   function large() {
     const path = newPath()
-    const file = open({ path, overlappingSync: false })
+    const file = open({ path, overlappingSync: false, maxDbs: 16 })
     const table = file.openDB({ name: 'states', encoding: 'binary' })
     const rewrite = (length: number) =>
       file.transactionSync(() => {
@@ -125,7 +125,7 @@ describe('a persistence file whose check takes many turns of the event loop', ()
 it('persistence refuses a newer format, and a file of durable keys', async () => {
   for (const mark of ['format', 'extended-format']) {
     const newer = newPath()
-    const file = open({ path: newer })
+    const file = open({ path: newer, maxDbs: 16 })
     file.openDB({ name: 'meta', encoding: 'json' }).putSync(mark, { version: 4 })
     await file.close()
     await expectRefused(newer, (path) => fill.persistence(path), 'format version 4')
@@ -138,7 +138,7 @@ it('persistence refuses a newer format, and a file of durable keys', async () =>
 
 it('persistence migrates format 1, whose writers leave the due-time index intact', async () => {
   const path = newPath()
-  const file = open({ path, overlappingSync: false })
+  const file = open({ path, overlappingSync: false, maxDbs: 16 })
   const heads = file.openDB({ name: 'heads' })
   const writeAsVersion1 = (revision: number) =>
     heads.putSync('a', { revision, epoch: 0, tags: [], isKept: true })

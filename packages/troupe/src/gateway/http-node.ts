@@ -6,6 +6,7 @@ import { acceptClients } from '../edge/server/websocket-server.ts'
 import { TroupeError } from '../errors.ts'
 import { acceptSockets } from '../live/websocket-server.ts'
 import type { RunningNode } from '../node/running-node.ts'
+import { markOwnServer } from '../sockets/websocket-upgrades.ts'
 import { startNode, type StartOptions } from '../start.ts'
 import type { Access } from './access.ts'
 import { type Backend, gateway, isGatewayPath } from './http-gateway.ts'
@@ -81,6 +82,7 @@ export async function serveNode(
         'http(node) must return a request listener: an Express app, fastify.routing after fastify.ready(), or getRequestListener(hono.fetch)',
       )
     }
+    markOwnServer(server)
     acceptClients(node, server, http.access === 'local')
     acceptSockets(node, server, http.access)
     closeWithSystem(node.system, server, { drainMs: http.drainMs })

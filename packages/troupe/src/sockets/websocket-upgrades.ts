@@ -40,6 +40,11 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   return true
 }
 
+/** The node's own port has a second upgrade listener, of `closeWithSystem`, which replies to nothing. */
+export function markOwnServer(server: Server): void {
+  ownServers.add(server)
+}
+
 /** `name` is the public function that was given `server`. */
 export function checkServer(server: Server, name: string): void {
   if (typeof server?.closeAllConnections === 'function') return
@@ -59,7 +64,10 @@ function listenOn(server: Server): Routes {
   const listener: Upgrade = (request, socket, head) => {
     const upgrade = upgrades.get(request.url?.split('?')[0] ?? '')
     if (upgrade !== undefined) upgrade(request, socket, head)
-    else if (server.listenerCount('upgrade') === 1 || request.headers.upgrade === 'h2c')
+    else if (
+      server.listenerCount('upgrade') <= (ownServers.has(server) ? 2 : 1) ||
+      request.headers.upgrade === 'h2c'
+    )
       serveWithoutUpgrade(server, request, socket, head)
     else closeIfUnanswered(socket)
   }
@@ -120,4 +128,5 @@ function optionsOf(
   }
 }
 
+const ownServers = new WeakSet<Server>()
 const routesOf = new WeakMap<Server, Routes>()
