@@ -30,7 +30,8 @@ export function load(app) {
 
     const packages = app.options.getValue('packagesRequiringDocumentation')
     for (const [name, owner] of mentioned(project, packages)) {
-      if ((name === 'any' && owner.includes('.MethodTable.')) || NOT_EXPORTED.has(name)) continue
+      if ((name === 'any' && /\.(Method|Query)Table\./.test(owner)) || NOT_EXPORTED.has(name))
+        continue
       app.logger.validationWarning(`${name} is mentioned by ${owner}, and has no page: export it`)
     }
   })
