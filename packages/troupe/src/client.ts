@@ -51,7 +51,11 @@ export type UserClient<E> = {
     : never
 }
 
-/** The entities of one type as a user reaches them: without `list` and `find`. */
+/**
+ * The entities of one type as a user reaches them: without `list` and `find`.
+ *
+ * @typeParam Full - The client of that type with only the listed names.
+ */
 export type UserEntityClient<
   Full extends ((...args: never) => unknown) & Record<'watch' | 'stream', unknown>,
 > = ((...args: Parameters<Full>) => ReturnType<Full>) & Pick<Full, 'watch' | 'stream'>
