@@ -97,7 +97,7 @@ describe.skipIf(programs === undefined)('synchronous_commit', () => {
     const rows = [{ type: 'Put', key: 'k', bytes }] as const
     // A flush covers all earlier commits, so each kind of write gets a crash of its own.
     const writes: Record<string, () => Promise<unknown>> = {
-      'select from crash.row_migrations limit 1': () => opened(options),
+      'select from crash.row_migrations having count(*) = 3': () => opened(options),
       "select from crash.entities where id = 'a'": async () =>
         (await opened(options)).write({ ...write, id: 'a' }),
       'select from crash.entity_rows': async () =>
