@@ -100,7 +100,9 @@ describe('a cluster of processes', () => {
     supervised.kill('SIGTERM')
     orphan.closeTerminal()
 
-    await until(() => here.cluster.state.members.length === 1, 15_000)
+    // The state changes before the subscriber has handled the event.
+    await until(() => events.filter((event) => event.endsWith('Removed')).length >= 3, 15_000)
+    expect(here.cluster.state.members).toHaveLength(1)
     for (const { self } of all) {
       const own = events.filter((event) => event.startsWith(`${self?.address} `))
       const types = own.map((event) => event.slice(event.indexOf(' ') + 1))
