@@ -244,6 +244,13 @@ class EntityActor implements TaskHost, Publishing {
     this.#driver?.stop()
     this.#entity?.discard({ type: 'Retry', reason: 'the entity has stopped' })
     this.#tasks?.stop()
+    if (this.#entity?.isInDoubt) this.#leaveUnconfirmed()
+  }
+
+  /** The next load on this node, also by a later actor, fences the writes that were sent so far. */
+  #leaveUnconfirmed(): void {
+    const { unconfirmedWrites, timers } = this.environment
+    unconfirmedWrites.add(qualified(this.definition.name, this.id), timers.elapsed())
   }
 
   get #work(): WorkDriver {
@@ -359,6 +366,7 @@ class EntityActor implements TaskHost, Publishing {
       entity.changed()
       await entity.durable()
     } catch (error) {
+      this.#leaveUnconfirmed()
       // Work cannot run without the state.
       if (repair.action === 'Retry') throw error
     }
@@ -376,8 +384,10 @@ class EntityActor implements TaskHost, Publishing {
     const entity = this.#isOver ? undefined : await StoredEntity.load(this, before !== undefined)
     if (entity === undefined || this.#isOver)
       throw new Error('the entity is moving to another node')
+    const { unconfirmedWrites, timers } = this.environment
+    const isInDoubt = unconfirmedWrites.take(entity.storeId, timers.elapsed())
     // The unconfirmed write may still arrive. Taking its revision first makes the store refuse it.
-    if (before?.failure?.type === 'Retry') {
+    if (isInDoubt || before?.failure?.type === 'Retry') {
       entity.committed = undefined
       entity.changed()
     }

@@ -7,6 +7,7 @@ import type { RowCache } from './data/row-cache.ts'
 import type { Ticked } from './live/protocol.ts'
 import type { Capacity } from './history/call-history.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
+import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
 import type { WorkLimit } from './work/work-limit.ts'
 import type { AppMetrics } from './metrics.ts'
 import type { Timers } from '../timers.ts'
@@ -29,6 +30,7 @@ export interface Environment extends NodeContext, Capacity, Pick<Transport, 'pag
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }
   readonly rowCache: RowCache
+  readonly unconfirmedWrites: UnconfirmedWrites
   /** By entity type, then by task. */
   readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>
 }

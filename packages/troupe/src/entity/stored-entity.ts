@@ -106,6 +106,8 @@ export class StoredEntity {
   committed: Committed | undefined
   /** The same for the write in flight. */
   #committing: Committed | undefined
+  /** The store has not replied to the last write. */
+  #isUnanswered = false
   /** Hidden rows are being erased. */
   isErasing = false
   /** Set while an async method or reminder runs. */
@@ -241,6 +243,11 @@ export class StoredEntity {
       waiters !== undefined &&
       (waiters.length >= WAITERS_MAX || this.#waitingBytes >= WAITING_BYTES_MAX)
     )
+  }
+
+  /** Whether a write may still land, its own or an earlier one. */
+  get isInDoubt(): boolean {
+    return this.#isUnanswered || this.committed === undefined
   }
 
   now(): number {
@@ -478,6 +485,7 @@ export class StoredEntity {
         this.#next = undefined
         const bytes = this.#waitingBytes
         const write = this.#write()
+        this.#isUnanswered = true
         let outcome = await persistence.write(write)
         // An entity of this shard was removed since the load. This one is still absent, so the write stands.
         for (let i = 0; outcome.type === 'Conflict' && i < CREATIONS_MAX; i++) {
@@ -485,6 +493,7 @@ export class StoredEntity {
           this.#generation = outcome.generation
           outcome = await persistence.write({ ...write, fence: this.#fence })
         }
+        this.#isUnanswered = false
         if (this.failure !== undefined) return
         this.tasks?.answered()
         if (outcome.type === 'Fenced') this.owner.fenced(outcome.epoch)

@@ -35,6 +35,7 @@ import { decode, VALUE_BYTES_MAX } from '../values.ts'
 import { Caller } from '../entity/caller.ts'
 import { AppMetrics } from '../entity/metrics.ts'
 import { Scheduler } from '../entity/work/scheduler.ts'
+import { UnconfirmedWrites } from '../entity/unconfirmed-writes.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
 import { RepairTools } from '../repair/repair-tools.ts'
 import type { RepairRequest } from '../repair/reports.ts'
@@ -96,6 +97,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly workLimit: WorkLimit
   readonly suspectLimit: WorkLimit = new WorkLimit(1)
   readonly eraseLimit: WorkLimit = new WorkLimit(16)
+  readonly unconfirmedWrites: UnconfirmedWrites = new UnconfirmedWrites()
   readonly taskSlots: Map<string, ReadonlyMap<string, TaskSlots>> = new Map()
   readonly rowCache: RowCache = new RowCache(ROW_CACHE_BYTES)
   readonly hub: Hub = new Hub(this)

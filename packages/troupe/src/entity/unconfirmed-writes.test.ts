@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest'
+import { UnconfirmedWrites } from './unconfirmed-writes.ts'
+
+const idOf = (i: number) => String(i).padStart(1_024, '0')
+
+it('hands out each id once, and frees its room', () => {
+  const writes = new UnconfirmedWrites()
+  for (let i = 0; i < 2_000; i++) {
+    writes.add(idOf(i), 0)
+    writes.add(idOf(i), 0)
+    expect([writes.take(idOf(i), 0), writes.take(idOf(i), 0)]).toEqual([true, false])
+  }
+})
+
+it('suspects every entity for an hour after the ids have exceeded its bound', () => {
+  const writes = new UnconfirmedWrites()
+  for (let i = 0; i < 1_024; i++) writes.add(idOf(i), 0)
+  expect(writes.take('other', 0)).toBe(false)
+  writes.add('last', 0)
+  for (const id of [idOf(0), 'last', 'other']) {
+    expect(writes.take(id, 3_599_999)).toBe(true)
+    expect(writes.take(id, 3_600_000)).toBe(false)
+  }
+})
