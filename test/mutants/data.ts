@@ -12,7 +12,7 @@ function mutant(name: string, file: string, search: string, replacement = ''): M
   }
 }
 
-/** Each removes one fence of collections, streams, indexes or tasks. The simulation must fail without it. */
+/** Each removes one fence of collections, streams, indexes or tasks. Its test must fail without it. */
 export const dataMutants: readonly Mutant[] = [
   mutant(
     'the store takes rows from an earlier epoch',
@@ -36,6 +36,16 @@ export const dataMutants: readonly Mutant[] = [
     'the lease is not checked after a row read',
     'stored-entity',
     'if (this.owner.environment.cluster.isFenced) this.changed()',
+  ),
+  mutant(
+    'a reload does not fence a write of unknown outcome',
+    'entity-actor',
+    '      entity.committed = undefined\n      entity.changed()\n',
+  ),
+  mutant(
+    'passivation forgets a write of unknown outcome',
+    'entity-actor',
+    'if (this.#entity?.isInDoubt) this.#leaveUnconfirmed()',
   ),
   mutant(
     'a recreated entity has the same era',
@@ -97,6 +107,18 @@ export const dataMutants: readonly Mutant[] = [
     'if (garbage.deletions !== this.#deletions && garbage.stream !== undefined) return',
   ),
   mutant(
+    'erasure reads before the hidden rows are stored',
+    'data/eraser',
+    ' || (await entity.durable()) !== undefined',
+  ),
+  {
+    name: 'data: erasure frees its permit before its write',
+    file: 'packages/troupe/src/entity/data/eraser.ts',
+    search: 'entity.changed()\n      await entity.durable()',
+    replacement: 'entity.changed()',
+    tests: ['entity/data/eraser.test'],
+  },
+  mutant(
     'erasure does not go on after a failover',
     'stored-entity',
     'Math.min(this.sweepAt, scrubAt, eraseAt)',
@@ -156,6 +178,18 @@ export const dataMutants: readonly Mutant[] = [
     'this.#toVisit = ids',
     'this.#toVisit = ids.slice(1)',
   ),
+  mutant('a fill ignores a failed visit', 'indexes/index-filler', 'else failures.set(id, reason)'),
+  mutant(
+    'a fill takes a failed write for a confirmed one',
+    'indexes/index-filler',
+    "reply.type === 'Retry' ? reply.reason : undefined",
+    'undefined',
+  ),
+  mutant(
+    'a fill does not retry a failed visit',
+    'indexes/fill',
+    'this.#toVisit = [...this.#failed.keys()]',
+  ),
   mutant('a cursor repeats its entity', 'indexes/find-reader', '`${position}00`', 'position'),
   mutant(
     'a cancelled task goes on committing',
@@ -179,6 +213,18 @@ export const dataMutants: readonly Mutant[] = [
     'tasks/task-attempt',
     'return this.#endReason !== undefined',
     "return this.#endReason?.includes('timeout') === false",
+  ),
+  mutant(
+    'a commit that comes after the end of its attempt runs',
+    'tasks/task-attempt',
+    'this.#checkOpen()\n        this.pending++',
+    'this.pending++',
+  ),
+  mutant(
+    'a commit that comes after the end of run joins the pending ones',
+    'tasks/task-attempt',
+    'return this.hasEnded || this.outcome !== undefined',
+    'return this.hasEnded',
   ),
   mutant(
     'a task has no timeout',

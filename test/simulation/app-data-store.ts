@@ -1,6 +1,12 @@
-/** The store of `app-data.ts`. It can be slow, and is compared with the model after every write. */
+/** The store of `app-data.ts`. It can be slow or fail, and is compared with the model after every write. */
 import assert from 'node:assert/strict'
-import { memoryStore, type PersistenceStore, type Row, type Write } from 'troupe/persistence'
+import {
+  memoryStore,
+  type MissingPage,
+  type PersistenceStore,
+  type Row,
+  type Write,
+} from 'troupe/persistence'
 import { withMethods } from '../../packages/troupe/src/coordination/open-store.ts'
 import { decodeRecord } from '../../packages/troupe/src/entity/record.ts'
 import type { History } from './app-data-history.ts'
@@ -13,7 +19,7 @@ import {
   STREAMS,
 } from './app-data-model.ts'
 import { hasHeadRow, HEAD_KEY } from './app-data-steps.ts'
-import { BOXES } from './app-data-workload.ts'
+import { BOXES, QUIET_BOXES } from './app-data-workload.ts'
 
 const INDEX_NAMES = ['byColor', 'bySize'] as const
 const ALL = { from: '', to: '\u{10FFFF}', limit: 1e9, bytesMax: 1e12 }
@@ -27,6 +33,12 @@ export class CheckedStore {
   readonly #complete = new Set<IndexName>()
   /** Precedes and follows each read and write, so that they overtake each other. */
   delay: (() => Promise<void>) | undefined
+  /** Precedes each write, so that reads overtake it. */
+  writeDelay: (() => Promise<void>) | undefined
+  /** By id: the next write fails without being applied, and is passed to this function. */
+  readonly #failing = new Map<string, (write: Write) => void>()
+  readonly #afterLoad = new Map<string, () => Promise<void>>()
+  #hasFailedVisit = false
 
   constructor(history: History, fail: (error: unknown) => void) {
     this.#history = history
@@ -37,7 +49,12 @@ export class CheckedStore {
     const store = this.#store
     const [rows, indexes] = [store.rows!, store.stateIndexes!]
     return withMethods(store, {
-      write: (write) => this.#slow(() => this.#write(write)),
+      load: async (id, ...rest) => {
+        const loaded = await store.load(id, ...rest)
+        await take(this.#afterLoad, id)?.()
+        return loaded
+      },
+      write: (write) => this.#slow(() => this.#receive(write)),
       peek: (id) => this.#slow(() => store.peek!(id)),
       rows: {
         get: (id, keys) => this.#slow(() => rows.get(id, keys)),
@@ -48,10 +65,24 @@ export class CheckedStore {
         find: (range) => this.#slow(() => indexes.find(range)),
         rounds: () => indexes.rounds(),
         begin: (index) => this.#slow(() => indexes.begin(index)),
-        missing: (...args) => this.#slow(() => indexes.missing(...args)),
+        missing: (...args) =>
+          this.#slow(() => indexes.missing(...args).then((page) => this.#failVisit(page))),
         finish: (...args) => this.#slow(() => indexes.finish(...args)),
       },
     })
+  }
+
+  /** Fails the next write of a box. Resolves with a function that lets it reach the store after all, once. */
+  async holdWrite(box: string): Promise<() => Promise<void>> {
+    const write = await new Promise<Write>((resolve) => this.#failing.set(`box|${box}`, resolve))
+    let landed: Promise<void> | undefined
+    return () =>
+      (landed ??= this.#write(write).then(({ type }) => this.#history.count(`late write ${type}`)))
+  }
+
+  /** Runs `act` after the next load of a box has read the store, and before its reply. */
+  afterLoad(box: string, act: () => Promise<void>): void {
+    this.#afterLoad.set(`box|${box}`, act)
   }
 
   /** Rows of deleted entities and trimmed entries. */
@@ -75,6 +106,23 @@ export class CheckedStore {
     const result = await act()
     await this.delay?.()
     return result
+  }
+
+  /** Once, fails the write that a fill is about to ask for, of a box that no call is likely to write. */
+  #failVisit(page: MissingPage): MissingPage {
+    const id = page.ids.find((each) => QUIET_BOXES.some((box) => each === `box|${box}`))
+    if (id === undefined || this.#hasFailedVisit) return page
+    this.#hasFailedVisit = true
+    this.#failing.set(id, () => this.#history.count('write failed during a fill'))
+    return page
+  }
+
+  async #receive(write: Write): ReturnType<PersistenceStore['write']> {
+    if (this.writeDelay !== undefined) await this.writeDelay()
+    const onFailure = take(this.#failing, write.id)
+    if (onFailure === undefined) return await this.#write(write)
+    onFailure(write)
+    throw new Error('store failure injected by the test')
   }
 
   async #write(write: Write): ReturnType<PersistenceStore['write']> {
@@ -159,6 +207,12 @@ export class CheckedStore {
         assert.fail(`the store has ${found} in place of ${value} at ${path} of box ${box}`)
     }
   }
+}
+
+function take<T>(map: Map<string, T>, id: string): T | undefined {
+  const value = map.get(id)
+  map.delete(id)
+  return value
 }
 
 /** Enough of a value to tell it from all others. */

@@ -24,6 +24,8 @@ export interface TaskPlan {
   readonly hangs: boolean
   /** It goes on committing after its signal has aborted, and after it has ended. */
   readonly ignoresSignal: boolean
+  /** It does not await its commits. */
+  readonly returnsEarly?: boolean
 }
 
 type BoxTask = Task<BoxState, never, { outside: Outside }, BoxParts>
@@ -93,7 +95,9 @@ export class Tasks {
       for (const batch of plan.isPipelined ? [left] : left.map((steps) => [steps])) {
         await outside.sleep(plan.pauseMs)
         if (task.signal.aborted && !plan.ignoresSignal) return
-        await Promise.all(batch.map((steps) => this.#commit(run, steps)))
+        const committed = Promise.all(batch.map((steps) => this.#commit(run, steps)))
+        if (plan.returnsEarly) committed.catch(this.#fail)
+        else await committed
         if (fails) break
       }
       if (fails) {
@@ -194,9 +198,13 @@ export class Tasks {
     const cause = `commit ${number} of attempt ${run.id} of ${run.start.token}`
     const isLate = run.hasEnded || run.task.signal.aborted
     const hooks = {
-      before: (execution: Execution) => this.#admit(run, number, execution),
+      before: (execution: Execution) => {
+        // A rollback would not undo the calls that the function makes.
+        if (isLate) this.#fail(new Error(`${cause} came after the end of its attempt, and ran`))
+        this.#admit(run, number, execution)
+      },
       after({ faults }: Execution) {
-        if (isLate || run.task.signal.aborted) faults.push('its attempt had ended')
+        if (run.task.signal.aborted) faults.push('its attempt had ended')
       },
     }
     try {

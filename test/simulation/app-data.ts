@@ -9,6 +9,7 @@
  * | `app-data-tasks.ts` | Checks attempts and their commits |
  * | `app-data-readers.ts` | Checks what clients see |
  * | `app-data-store.ts` | Checks the store after every write |
+ * | `app-data-races.ts` | Produces rare interleavings |
  */
 import assert from 'node:assert/strict'
 import type { NodeContext } from 'troupe'
@@ -26,6 +27,7 @@ import { Timers } from '../../packages/troupe/src/timers.ts'
 import { type Release, releaseOf } from './app-data-entities.ts'
 import { History } from './app-data-history.ts'
 import { STREAMS } from './app-data-model.ts'
+import { playRaces } from './app-data-races.ts'
 import { type Reader, readStream, search } from './app-data-readers.ts'
 import type { Outside, Step } from './app-data-steps.ts'
 import { CheckedStore } from './app-data-store.ts'
@@ -129,6 +131,13 @@ class Run {
     await Promise.all(BOXES.map((box) => this.#call(workload.filling(box))))
     await this.#storm()
     await this.#settle()
+    await playRaces({
+      store: this.#store,
+      workload,
+      call: (box, steps, signal) => this.#call(workload.call(box, steps), signal),
+      sleep: (ms) => this.#simulation.clock.advance(ms),
+    })
+    await this.#finishWork()
     await this.#checkEverything()
     await this.#deleteEverything()
   }
@@ -228,7 +237,7 @@ class Run {
     await node.restart().catch(unlessUnavailable)
   }
 
-  /** Without faults, all tasks end and all hidden rows are erased, although no call comes. */
+  /** Brings all nodes to one release. */
   async #settle(): Promise<void> {
     const { clock, cluster } = this.#simulation
     await clock.until(() => cluster.isFormed(), '5m')
@@ -243,6 +252,11 @@ class Run {
       await whenAllReady(this.#backend)
     }
     this.#release = release
+    await this.#finishWork()
+  }
+
+  /** Without faults, all tasks end and all hidden rows are erased, although no call comes. */
+  async #finishWork(): Promise<void> {
     await this.#eventually(async () => {
       const tasks = BOXES.flatMap((box) => {
         const contents = this.#history.versionsOf(box).at(-1)?.contents
@@ -254,7 +268,7 @@ class Run {
       if (work !== undefined) return `work is still listed: ${JSON.stringify(work)}`
       const [row] = this.#store.garbage
       if (row !== undefined) return `hidden rows were not erased: ${row}`
-      for (const index of (['byColor', 'bySize'] as const).slice(0, release)) {
+      for (const index of (['byColor', 'bySize'] as const).slice(0, this.#release)) {
         const code = await search(this.#reader(0), { query: { index, prefix: [] }, pauseMs: 0 })
         if (code !== undefined) return `find ${index} still fails with ${code}`
       }
@@ -299,14 +313,15 @@ class Run {
   }
 
   /** Whether the caller has learned the outcome. */
-  async #call({ op, box, node, steps }: Call): Promise<boolean> {
+  async #call({ op, box, node, steps }: Call, signal?: AbortSignal): Promise<boolean> {
     const history = this.#history
     const { client } = node === undefined ? this.#app : this.#app.nodes[node]!
     let id: number
     try {
-      id = await client.box(box).run(op, steps)
+      id = await client.box(box, { signal }).run(op, steps)
       history.count('confirmed')
     } catch (error) {
+      if (signal?.aborted) return false
       if ((error as { code?: string }).code !== 'THROWN') {
         if (this.#scenario === 'Calm' && node === undefined && !history.purged.has(box)) throw error
         unlessUnavailable(error)

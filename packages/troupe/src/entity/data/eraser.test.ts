@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest'
+import { WorkLimit } from '../work/work-limit.ts'
+import { EntityData } from './entity-data.ts'
+import { eraseGarbage } from './eraser.ts'
+import { RowCache } from './row-cache.ts'
+
+it('keeps its permit until the store has erased the page', async () => {
+  const limit = new WorkLimit(1)
+  const data = new EntityData({ erasing: 'd/' }, new RowCache(1_000))
+  const permitsDuringWrite: number[] = []
+  let writing = Promise.resolve()
+  const entity = {
+    failure: undefined,
+    durable: () => writing,
+    firstRows: async () => [{ key: 'd/old/c/items/a', bytes: new Uint8Array() }],
+    changed(): void {
+      writing = writing.then(() => void permitsDuringWrite.push(limit.running))
+    },
+  }
+  await eraseGarbage(entity, data, limit, 'box')
+  await writing
+  expect(permitsDuringWrite).toEqual([1])
+  expect(limit.running).toBe(0)
+})
