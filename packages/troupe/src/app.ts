@@ -3,7 +3,7 @@ import { checkNames } from '@troupe/actor/spi'
 import type { Cluster } from '@troupe/cluster'
 import type { DistributedData } from '@troupe/replicator'
 import type { EntityRef, EntityType, StartOptions } from '@troupe/sharding'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { checkEdgeOptions, type EdgeOptions } from './edge/server/options.ts'
 import {
   type CallOptions,
@@ -112,8 +112,14 @@ export interface App<E = Entities, Deps = unknown> {
   ): CallerOf<NoInfer<E>> | undefined | Promise<CallerOf<NoInfer<E>> | undefined>
   /** Runs on each node when it starts: spawn other actors here. */
   setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
-  /** Returns the app's own routes, which `troupe dev` and `troupe start` serve. */
-  http?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): HttpListener | Promise<HttpListener>
+  /**
+   * Returns the app's own routes, which `troupe dev` and `troupe start` serve. Both pass `server`, for a
+   * WebSocket library: it emits `upgrade` for every path outside `/_troupe/`.
+   */
+  http?(
+    node: AppNode<NoInfer<E>, NoInfer<Deps>>,
+    server?: Server,
+  ): HttpListener | Promise<HttpListener>
 }
 
 /** The dependencies that the entity types `E` declare, all together. */

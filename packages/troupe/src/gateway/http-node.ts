@@ -6,6 +6,7 @@ import { acceptClients } from '../edge/server/websocket-server.ts'
 import { TroupeError } from '../errors.ts'
 import { acceptSockets } from '../live/websocket-server.ts'
 import type { RunningNode } from '../node/running-node.ts'
+import { AppSockets } from '../sockets/websocket-app-routes.ts'
 import { markOwnServer } from '../sockets/websocket-upgrades.ts'
 import { startNode, type StartOptions } from '../start.ts'
 import type { Access } from './access.ts'
@@ -75,14 +76,18 @@ export async function serveNode(
   let node: RunningNode | undefined
   try {
     node = await startNode(app, options, { opensLater: true, isDev: http.access === 'local' })
-    appRoutes = node.app.http === undefined ? noRoutes : await node.app.http(node)
+    const sockets = new AppSockets(node)
+    appRoutes = node.app.http === undefined ? noRoutes : await node.app.http(node, sockets.server)
     if (typeof appRoutes !== 'function') {
       throw new TroupeError(
         'INVALID_DEFINITION',
         'http(node) must return a request listener: an Express app, fastify.routing after fastify.ready(), or getRequestListener(hono.fetch)',
       )
     }
-    markOwnServer(server)
+    markOwnServer(
+      server,
+      (request, socket, head) => !isGatewayPath(request) && sockets.upgrade(request, socket, head),
+    )
     acceptClients(node, server, http.access === 'local')
     acceptSockets(node, server, http.access)
     closeWithSystem(node.system, server, { drainMs: http.drainMs })

@@ -1,11 +1,13 @@
 import { createProxyServer, proxyUpgrade } from 'httpxy'
 import { randomUUID } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
+import type { Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TroupeError } from '../errors.ts'
 import { type Backend, gateway, isGatewayPath } from '../gateway/http-gateway.ts'
 import { refuse } from '../gateway/http-listen.ts'
 import { CALL_TIMEOUT_MS } from '../handles.ts'
+import { serveWithoutUpgrade } from '../sockets/websocket-upgrades.ts'
 import type { Child } from './child.ts'
 import type { Fleet, Slot } from './fleet.ts'
 import type { LocalCluster } from './types.ts'
@@ -90,12 +92,16 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
       .then(({ url }) => proxy.web(request, response, { target: url }))
       .catch((error: Error) => refuse(response, 502, 'NODE_STOPPED', error.message))
   })
-  server.on('upgrade', (request, socket, head) => {
-    socket.on('error', () => socket.destroy())
+  server.on('upgrade', (request, socket: Socket, head) => {
+    if (request.method !== 'GET' || request.headers.upgrade?.toLowerCase() !== 'websocket')
+      return serveWithoutUpgrade(server, request, socket, head)
+    // A client that never closes its side must not keep a stopped launcher alive.
+    socket.on('error', () => socket.destroy()).unref()
+    // The node's last bytes may still be on their way to the client.
+    const closeSoon = (): void => void setTimeout(() => socket.destroy(), 1_000).unref()
     pick()
       .then(({ url }) => proxyUpgrade(url, request, socket, head))
-      // A refusal of the node may still be on its way to the client.
-      .catch(() => setTimeout(() => socket.destroy(), 1_000).unref())
+      .then((upstream) => upstream.once('close', closeSoon), closeSoon)
   })
   return server
 }

@@ -40,9 +40,10 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   return true
 }
 
-/** The node's own port has a second upgrade listener, of `closeWithSystem`, which replies to nothing. */
-export function markOwnServer(server: Server): void {
-  ownServers.add(server)
+/** On a node's own port, `toApp` gets the upgrades for other paths. Those that it declines are served as plain requests. */
+export function markOwnServer(server: Server, toApp: Upgrade<boolean>): void {
+  ownServers.set(server, toApp)
+  if (!routesOf.has(server)) listenOn(server)
 }
 
 /** `name` is the public function that was given `server`. */
@@ -52,7 +53,7 @@ export function checkServer(server: Server, name: string): void {
   throw new TroupeError('INVALID_SETTING', message)
 }
 
-type Upgrade = (request: IncomingMessage, socket: Socket, head: Buffer) => void
+type Upgrade<Result = void> = (request: IncomingMessage, socket: Socket, head: Buffer) => Result
 
 interface Routes {
   readonly upgrades: Map<string, Upgrade>
@@ -63,13 +64,15 @@ function listenOn(server: Server): Routes {
   const upgrades = new Map<string, Upgrade>()
   const listener: Upgrade = (request, socket, head) => {
     const upgrade = upgrades.get(request.url?.split('?')[0] ?? '')
-    if (upgrade !== undefined) upgrade(request, socket, head)
-    else if (
-      server.listenerCount('upgrade') <= (ownServers.has(server) ? 2 : 1) ||
-      request.headers.upgrade === 'h2c'
-    )
+    if (upgrade !== undefined) return upgrade(request, socket, head)
+    const toOthers = ownServers.get(server) ?? toOtherListeners
+    if (request.headers.upgrade === 'h2c' || !toOthers(request, socket, head))
       serveWithoutUpgrade(server, request, socket, head)
-    else closeIfUnanswered(socket)
+  }
+  const toOtherListeners: Upgrade<boolean> = (_request, socket) => {
+    if (server.listenerCount('upgrade') === 1) return false
+    closeIfUnanswered(socket)
+    return true
   }
   server.on('upgrade', listener)
   routesOf.set(server, { upgrades, listener })
@@ -80,7 +83,7 @@ function listenOn(server: Server): Routes {
  * A server with an upgrade listener no longer answers requests that merely offer an upgrade, as Java's
  * HttpClient and `curl --http2` do. This hands such a request back to it without the offer.
  */
-function serveWithoutUpgrade(
+export function serveWithoutUpgrade(
   server: Server,
   request: IncomingMessage,
   socket: Socket,
@@ -128,5 +131,5 @@ function optionsOf(
   }
 }
 
-const ownServers = new WeakSet<Server>()
+const ownServers = new WeakMap<Server, Upgrade<boolean>>()
 const routesOf = new WeakMap<Server, Routes>()

@@ -1,0 +1,87 @@
+/** Hands upgrade requests to the WebSocket library of the app, and keeps its failures to one connection. */
+import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
+import type { Socket } from 'node:net'
+import type { TroupeErrorCode } from '../errors.ts'
+import type { RunningNode } from '../node/running-node.ts'
+
+export class AppSockets {
+  /** The app gets a server of its own, since libraries refuse every path that they do not know. It never listens. */
+  readonly server: Server = createServer()
+  readonly #node: RunningNode
+  readonly #open = new Set<Socket>()
+
+  constructor(node: RunningNode) {
+    this.#node = node
+    // By this phase the clients have been sent a close frame.
+    node.system.coordinatedShutdown.addTask(
+      'service-requests-done',
+      "close the app's WebSockets",
+      () => {
+        node.timers.after(CLOSE_MS, () => this.#open.forEach((socket) => socket.destroy()))
+      },
+    )
+  }
+
+  /** False if the app does not listen for upgrades. */
+  upgrade(request: IncomingMessage, socket: Socket, head: Buffer): boolean {
+    if (this.server.listenerCount('upgrade') === 0) return false
+    this.#open.add(socket)
+    socket.on('error', () => socket.destroy())
+    // Earlier requests may have used this connection.
+    const { bytesWritten } = socket
+    const refuse = (status: number, code: TroupeErrorCode, message: string): boolean => {
+      if (socket.bytesWritten !== bytesWritten || !socket.writable) return false
+      socket.end(replyOf(status, code, message), () => socket.destroy())
+      return true
+    }
+    const fail = (err: unknown): void => {
+      this.#node.system.log.error({ err }, 'WebSocket handler of the app failed')
+      if (!refuse(500, 'INTERNAL', 'internal error; see the log')) socket.destroy()
+    }
+    const ignored = (): void =>
+      void refuse(404, 'NOT_FOUND', 'no WebSocket route of the app has accepted this request')
+    catchListenerErrors(socket, fail)
+    const errorListeners = socket.listenerCount('error')
+    const results = this.server.rawListeners('upgrade').map(async (listener) => {
+      await listener.call(this.server, request, socket, head)
+    })
+    // A handler that goes on in callbacks shows it by listening for the socket's errors.
+    const isClaimed = socket.listenerCount('error') > errorListeners
+    socket.once('close', this.#node.timers.after(CLAIMED_MS, ignored))
+    socket.once('close', () => this.#open.delete(socket))
+    Promise.all(results).then(
+      () => isClaimed || this.#node.timers.after(UNCLAIMED_MS, ignored),
+      fail,
+    )
+    return true
+  }
+}
+
+/** Libraries call the app's `message` handlers from the socket's events, where a throw would end the process. */
+function catchListenerErrors(socket: Socket, onError: (error: unknown) => void): void {
+  const emit = socket.emit.bind(socket)
+  socket.emit = (event: string, ...args: unknown[]): boolean => {
+    try {
+      return emit(event, ...args)
+    } catch (error) {
+      onError(error)
+      return true
+    }
+  }
+}
+
+function replyOf(status: number, code: TroupeErrorCode, message: string): string {
+  const body = JSON.stringify({ error: { code, message } })
+  return [
+    `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
+    'connection: close',
+    'content-type: application/json',
+    `content-length: ${body.length}`,
+    '',
+    body,
+  ].join('\r\n')
+}
+
+const UNCLAIMED_MS = 2_000
+const CLAIMED_MS = 30_000
+const CLOSE_MS = 1_000
