@@ -1,11 +1,10 @@
-// npm run bench [-- SUITE... [--json | --markdown] [--list] [--quick] [--cpu-time] [--case NAME] [--peers] [--against DIR]]
+// npm run bench [-- SUITE... [--json | --markdown] [--list] [--quick] [--cpu-time] [--case NAME] [--against DIR]]
 // Without names: all suites, each in a process of its own. See test/bench/README.md.
 import './lib/node-version.mjs'
 import { readdirSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { fromSources, root, runNode } from './lib/run.mjs'
-import { installPeers } from './lib/bench-peers.mjs'
 import { build } from './lib/build.mjs'
 import { setUp } from './setup.mjs'
 
@@ -30,12 +29,6 @@ if (problem !== undefined) {
     if (flags[flag]) passedOn.push(`--${flag}`)
   if (flags.case !== undefined) passedOn.push('--case', flags.case)
   if (flags.against !== undefined) passedOn.push('--against', resolve(flags.against))
-  if (flags.peers) {
-    const peers = join(folder, 'peers')
-    const skipped = await installPeers(peers)
-    if (skipped === undefined) passedOn.push('--peers', peers)
-    else console.error(`bench: ${skipped}`)
-  }
   for (const name of names.length > 0 ? names : known) {
     const main = [join(folder, 'harness/main.ts'), join(folder, name + ENDING), name]
     const { code } = await runNode([...fromSources, '--expose-gc', ...main, ...passedOn])
@@ -58,13 +51,12 @@ function parse(args) {
         'cpu-time': { type: 'boolean' },
         case: { type: 'string' },
         against: { type: 'string' },
-        peers: { type: 'boolean' },
       },
     })
   } catch (error) {
     const unknown = /'(-[^']*)'/.exec(error.message)?.[1]
     const there =
-      'there are --json, --markdown, --list, --quick, --cpu-time, --peers, --against DIR and --case NAME'
+      'there are --json, --markdown, --list, --quick, --cpu-time, --against DIR and --case NAME'
     return {
       problem:
         error.code === 'ERR_PARSE_ARGS_UNKNOWN_OPTION'

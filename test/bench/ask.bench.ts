@@ -1,15 +1,14 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import type { BenchCase, Figure, Peer, Suite } from './harness/bench-case.ts'
+import type { BenchCase, Figure, Suite } from './harness/bench-case.ts'
 import { BenchSystem } from './harness/bench-system.ts'
 import { alsoAtMost, ratioAtMost, valueAtMost } from './harness/goals.ts'
 import { nsPer, verify } from './harness/measure.ts'
-import { type Nact, peer } from './harness/peers.ts'
 import { Trampoline } from './harness/trampoline.ts'
 
 /** Questions and answers: each ask brings its own address and its own timeout. */
-export const suite: Suite = ({ quick, peersFolder }) => {
+export const suite: Suite = ({ quick }) => {
   const asks = quick ? 10_000 : 200_000
-  return [sequential(asks, peersFolder), concurrent(asks, 500, peersFolder)]
+  return [sequential(asks), concurrent(asks, 500)]
 }
 
 interface Question {
@@ -23,7 +22,7 @@ interface Question {
  * that is resolved one turn of the microtask queue later, as an answer must be, is measured beside it.
  * The loops are written out, so that no contender runs in code that was compiled for another.
  */
-function sequential(asks: number, peersFolder: string | undefined): BenchCase {
+function sequential(asks: number): BenchCase {
   const oracle = new Oracle()
   return {
     name: 'sequential',
@@ -55,7 +54,6 @@ function sequential(asks: number, peersFolder: string | undefined): BenchCase {
       verifySum(sum, asks)
       return ns
     },
-    peers: [nactPeer(asks, 1, peersFolder)],
     close: () => oracle.close(),
   }
 }
@@ -100,7 +98,7 @@ async function latencies(
  * `inFlight` asks at a time. The floor is a promise whose function travels over a trampoline: it has
  * no address anyone else could answer to, no timeout, and no actor behind it.
  */
-function concurrent(asks: number, inFlight: number, peersFolder: string | undefined): BenchCase {
+function concurrent(asks: number, inFlight: number): BenchCase {
   const oracle = new Oracle()
   const trampoline = new Trampoline()
   const answer = (question: {
@@ -123,7 +121,6 @@ function concurrent(asks: number, inFlight: number, peersFolder: string | undefi
         inFlight,
         (value) => new Promise((reply) => trampoline.send(answer, { value, reply })),
       ),
-    peers: [nactPeer(asks, inFlight, peersFolder)],
     close: () => oracle.close(),
   }
 }
@@ -171,25 +168,6 @@ class Oracle {
 
   close(): Promise<void> {
     return this.#bench.close()
-  }
-}
-
-function nactPeer(asks: number, inFlight: number, peersFolder: string | undefined): Peer {
-  return {
-    name: 'nact',
-    load: () => {
-      const nact = peer<Nact>('nact', peersFolder)
-      if (nact === undefined) return undefined
-      const actor = nact.spawnStateless<{ readonly value: number; readonly replyTo: object }>(
-        nact.start(),
-        ({ value, replyTo }) => nact.dispatch(replyTo, value + 1),
-        'oracle',
-      )
-      return () =>
-        inBatches(asks, inFlight, (value) =>
-          nact.query<number>(actor, (replyTo) => ({ value, replyTo }), TIMEOUT.timeoutMs),
-        )
-    },
   }
 }
 

@@ -1,12 +1,12 @@
 import { encodeState, GCounter, HybridClock, LWWMap, mergeState, ORSet } from '@troupe/crdt'
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
-import { ratioAtMost, timesPeer, valueAtMost } from './harness/goals.ts'
+import { ratioAtMost, valueAtMost } from './harness/goals.ts'
 import { nsPer, verify } from './harness/measure.ts'
 
 /**
  * Replicated values without a cluster. The raw floors are plain Maps of entries, and JSON: no stamps, no
- * index of changes, no check of what users put in or others send. With `--peers`, other libraries.
+ * index of changes, no check of what users put in or others send.
  */
 export const suite: Suite = ({ quick }) => {
   const count = (full: number): number => (quick ? full / 20 : full)
@@ -75,7 +75,7 @@ function puts(what: string, times: number, value: unknown): BenchCase {
       latest.raw = map
       return ns
     },
-    goals: value === TEXT ? [OF_THE_FLOOR, timesPeer('yjs', 4)] : [OF_THE_FLOOR],
+    goals: [OF_THE_FLOOR],
   }
 }
 
@@ -113,7 +113,7 @@ function addsAndRemovals(times: number): BenchCase {
       latest.raw = set
       return ns
     },
-    goals: [OF_THE_FLOOR, timesPeer('yjs', 3)],
+    goals: [OF_THE_FLOOR],
   }
 }
 

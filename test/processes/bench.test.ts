@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
@@ -13,8 +13,8 @@ interface Ended {
   readonly err: string
 }
 
-function run(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<Ended> {
-  const options = { cwd: root, env: { ...process.env, ...env }, timeout: 300_000 }
+function run(args: readonly string[]): Promise<Ended> {
+  const options = { cwd: root, timeout: 300_000 }
   return new Promise((resolve) => {
     execFile(process.execPath, args, options, (error, out, err) =>
       resolve({ code: error === null ? 0 : (error.code ?? error.signal), out, err }),
@@ -30,7 +30,7 @@ describe.concurrent('npm run bench', () => {
     const { code, out } = await bench('--list')
 
     expect(code).toBe(0)
-    expect(out.trim().split('\n')).toEqual(expect.arrayContaining(['ask', 'local', 'savina']))
+    expect(out.trim().split('\n')).toEqual(expect.arrayContaining(['ask', 'local', 'persistence']))
   })
 
   it.each([
@@ -91,35 +91,6 @@ describe.concurrent('npm run bench', () => {
     expect(code).toBe(0)
   }, 300_000)
 
-  it('runs each Savina program to its verified end, on actors and on the floor', async () => {
-    const { code, out, err } = await bench('savina', '--json', '--quick')
-
-    expect(err).toBe('')
-    expect(out.trim().split('\n')).toHaveLength(6)
-    expect(code).toBe(0)
-  })
-
-  it('says what is skipped when the peers cannot be installed', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'troupe-peers-'))
-    for (const file of ['package.json', 'package-lock.json']) {
-      copyFileSync(join(root, 'test/bench/peers', file), join(folder, file))
-    }
-    const { dependencies } = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as {
-      readonly dependencies: Readonly<Record<string, string>>
-    }
-    const names = Object.keys(dependencies).join(', ')
-    const module = pathToFileURL(join(root, 'scripts/lib/bench-peers.mjs')).href
-    const install = `console.log(await (await import('${module}')).installPeers(process.argv[1]))`
-    // Nobody listens there.
-    const offline = { npm_config_registry: 'http://127.0.0.1:9', npm_config_cache: folder }
-
-    const { out, err } = await run(['--input-type=module', '-e', install, folder], offline)
-    rmSync(folder, { recursive: true, force: true })
-
-    expect(err).toBe(`bench: installing ${names} in test/bench/peers, once\n`)
-    expect(out).toMatch(/^the peers are skipped, because they could not be installed: .*\n$/)
-  })
-
   it('prints a table of Markdown with --markdown', async () => {
     const { out } = await bench('local', '--case', 'fan-in', '--markdown', '--quick')
 
@@ -166,7 +137,7 @@ describe('a suite', () => {
     expect(err).toContain('a round measured NaN')
   })
 
-  it('takes medians, pairs ours with raw and peers round by round, and says which peers are missing', async () => {
+  it('takes medians, and pairs ours with raw round by round', async () => {
     const { code, out } = await runSuite(
       `(() => {
         let round = 0
@@ -175,11 +146,6 @@ describe('a suite', () => {
           unit: 'ns/op',
           raw: () => { round++; return round * 10 },
           ours: () => round * 30,
-          peers: [
-            { name: 'slow', load: () => () => round * 60 },
-            { name: 'absent', load: () => undefined },
-            { name: 'broken', load: () => () => { throw new Error('lost its messages') } },
-          ],
         }
       })()`,
     )
@@ -187,22 +153,19 @@ describe('a suite', () => {
     expect(code).toBe(0)
     // One round to warm up and three that count: numbers 2, 3 and 4.
     expect(out).toMatch(/paired +90 +60 to 120 +30 +3 x +ns\/op/)
-    expect(out).toMatch(/beside slow +180 +0\.5 x +ns\/op/)
-    expect(out).toMatch(/skipped beside paired: absent is not installed/)
-    expect(out).toMatch(/skipped beside paired: broken lost its messages/)
   })
 
   it('says of each goal what was reached, and fails nothing that misses one', async () => {
     const goals = JSON.stringify(join(root, 'test/bench/harness/goals.ts'))
     const { code, out } = await runSuite(
       `await (async () => {
-        const { alsoAtMost, ratioAtMost, timesPeer, valueAtMost } = await import(${goals})
+        const { alsoAtMost, ratioAtMost, valueAtMost } = await import(${goals})
         return {
           name: 'aiming',
           unit: 'ns/op',
           raw: () => 2,
           ours: () => ({ value: 5, also: { p99: 7 } }),
-          goals: [ratioAtMost(2), valueAtMost(5), alsoAtMost('p99', 6), timesPeer('absent', 3)],
+          goals: [ratioAtMost(2), valueAtMost(5), alsoAtMost('p99', 6), alsoAtMost('absent', 3)],
         }
       })()`,
       '--json',
@@ -215,7 +178,7 @@ describe('a suite', () => {
         { goal: 'at most 2 x raw', actual: 2.5, met: false },
         { goal: 'at most 5', actual: 5, met: true },
         { goal: 'p99 at most 6', actual: 7, met: false },
-        { goal: 'at least 3 x absent' },
+        { goal: 'absent at most 3' },
       ],
     })
   })

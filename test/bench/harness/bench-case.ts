@@ -9,15 +9,6 @@ export type Figure = number | { readonly value: number; readonly also: Also }
 /** Does the work of one round and returns its figure in the case's unit. Throws when the work did not happen. */
 export type Contender = () => Figure | Promise<Figure>
 
-/** Somebody else's library doing the same. */
-export interface Peer {
-  readonly name: string
-  /** Undefined when it is not installed: the case then runs without it and says so. */
-  readonly load: () => Contender | undefined | Promise<Contender | undefined>
-  /** Called after the last round. */
-  readonly close?: () => Promise<void> | void
-}
-
 /** One line of the table: ours, and beside it in the same rounds what it is compared with. */
 export interface BenchCase {
   readonly name: string
@@ -30,7 +21,6 @@ export interface BenchCase {
   readonly rawName?: string
   /** What we want to reach. Reported with yes or no; missing one fails nothing. */
   readonly goals?: readonly Goal[]
-  readonly peers?: readonly Peer[]
   /** Options of Node that the process of this case is started with, beside those of the others. */
   readonly nodeOptions?: readonly string[]
   /** For cases whose rounds take seconds. Default: 9 rounds after 3 to warm up. */
@@ -49,8 +39,6 @@ export interface Rounds {
 export interface BenchOptions {
   /** Much less work and fewer rounds: shows that it runs, not how fast. */
   readonly quick: boolean
-  /** A folder with peers in its `node_modules`. */
-  readonly peersFolder: string | undefined
   /** Another built checkout, as the baseline of the cases that support one. */
   readonly against: string | undefined
 }

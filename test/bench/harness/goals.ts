@@ -37,14 +37,6 @@ export function alsoAtLeast(name: string, limit: number): Goal {
   return atLeast(text, limit, ({ also }) => also[name])
 }
 
-/** For units of time and bytes: the peer takes at least `times` what ours takes. */
-export function timesPeer(peer: string, times: number): Goal {
-  return atLeast(`at least ${times} x ${peer}`, times, ({ peers }) => {
-    const ratio = peers.find(({ name }) => name === peer)?.ratio
-    return ratio === undefined ? undefined : 1 / ratio
-  })
-}
-
 function atMost(text: string, limit: number, actual: Goal['actual']): Goal {
   return { text, actual, isMet: (figure) => figure <= limit }
 }

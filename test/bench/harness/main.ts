@@ -1,13 +1,11 @@
-// Runs one suite: main.ts SUITE_FILE SUITE [--json | --markdown] [--quick] [--case NAME] [--peers DIR] [--against DIR]
+// Runs one suite: main.ts SUITE_FILE SUITE [--json | --markdown] [--quick] [--case NAME] [--against DIR]
 // Started by scripts/bench.mjs, which checks the arguments. Each case runs in a process of its own,
 // this file again with `--only NUMBER`: what the compiler learned from one does not slow down the next.
 import { fork } from 'node:child_process'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { peersOf } from '../peers/libraries.ts'
-import type { BenchCase, Peer, Suite } from './bench-case.ts'
+import type { BenchCase, Suite } from './bench-case.ts'
 import { measure, type Measured } from './measure.ts'
-import { peerProcess, servePeer } from './peer-process.ts'
-import { jsonLines, markdown, table } from './report.ts'
+import { jsonLine, markdown, table } from './report.ts'
 
 const self = fileURLToPath(import.meta.url)
 const args = process.argv.slice(2)
@@ -15,12 +13,10 @@ const [file = '', name = '', ...flags] = args
 const quick = flags.includes('--quick')
 const json = flags.includes('--json')
 const only = valueOf('--only')
-const contender = valueOf('--contender')
 const wanted = valueOf('--case')
-const peersFolder = valueOf('--peers')
 
 const { suite } = (await import(pathToFileURL(file).href)) as { readonly suite: Suite }
-const cases = suite({ quick, peersFolder, against: valueOf('--against') })
+const cases = suite({ quick, against: valueOf('--against') })
 
 // Whoever reads the lines may have enough of them (`| head`).
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -28,8 +24,7 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
 })
 
 if (only === undefined) await runAll()
-else if (contender === undefined) await runOne(cases[Number(only)] as BenchCase)
-else servePeer(peersOfCase(cases[Number(only)]).find((each) => each.name === contender) as Peer)
+else await runOne(cases[Number(only)] as BenchCase)
 
 async function runAll(): Promise<void> {
   const all: Measured[] = []
@@ -44,7 +39,7 @@ async function runAll(): Promise<void> {
     const measured = await inProcess(i)
     if (measured === undefined) process.exitCode = 1
     else {
-      if (json) console.log(jsonLines(name, measured))
+      if (json) console.log(jsonLine(name, measured))
       all.push(measured)
     }
   }
@@ -66,21 +61,12 @@ async function runOne(benchCase: BenchCase): Promise<void> {
     const rounds = quick
       ? { rounds: 3, warmUps: 1 }
       : (benchCase.rounds ?? { rounds: 9, warmUps: 3 })
-    const inProcesses = peersOfCase(benchCase).map((peer) =>
-      peerProcess(peer.name, self, [...args, '--contender', peer.name]),
-    )
-    const peers = [...(benchCase.peers ?? []), ...inProcesses]
-    const measured = await measure({ ...benchCase, peers }, rounds)
+    const measured = await measure(benchCase, rounds)
     process.send?.(measured, () => process.exit())
   } catch (error) {
     console.error(`${name}, ${benchCase.name}:`, error)
     process.exit(1)
   }
-}
-
-function peersOfCase(benchCase: BenchCase | undefined): readonly Peer[] {
-  if (peersFolder === undefined || benchCase === undefined) return []
-  return peersOf(name, benchCase.name, peersFolder, quick)
 }
 
 function valueOf(flag: string): string | undefined {

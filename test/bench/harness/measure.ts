@@ -1,4 +1,4 @@
-import type { Also, BenchCase, Contender, Peer, Rounds } from './bench-case.ts'
+import type { Also, BenchCase, Contender, Rounds } from './bench-case.ts'
 
 /** One case measured: medians of all rounds, ratios as medians of the ratios within each round. */
 export interface Measured {
@@ -13,15 +13,6 @@ export interface Measured {
   readonly rawName: string
   readonly ratioToRaw: number | undefined
   readonly goals: readonly MeasuredGoal[]
-  readonly peers: readonly MeasuredPeer[]
-  /** Each with the reason why. */
-  readonly skippedPeers: readonly string[]
-}
-
-interface MeasuredPeer {
-  readonly name: string
-  readonly value: number
-  readonly ratio: number
 }
 
 /** `actual` and `met` are undefined when this run did not measure what the goal is about. */
@@ -39,10 +30,9 @@ export async function measure(
   benchCase: BenchCase,
   { rounds, warmUps }: Rounds,
 ): Promise<Measured> {
-  const { ours, raw, rawName = 'trampoline', peers = [], goals = [] } = benchCase
+  const { ours, raw, rawName = 'trampoline', goals = [] } = benchCase
   try {
     await benchCase.open?.()
-    const { contenders, skipped } = await loaded(peers)
     const measured: { readonly ours: number[]; readonly raw: number[]; readonly also: Also[] } = {
       ours: [],
       raw: [],
@@ -51,13 +41,6 @@ export async function measure(
     for (let round = -warmUps; round < rounds; round++) {
       const rawRound = raw === undefined ? undefined : await oneRound(raw)
       const ourRound = await oneRound(ours)
-      for (const contender of contenders.slice()) {
-        const value = await valueOrReason(contender.run)
-        if (typeof value === 'string') {
-          skipped.push(`${contender.name} ${value}`)
-          contenders.splice(contenders.indexOf(contender), 1)
-        } else if (round >= 0) contender.values.push(value)
-      }
       if (round < 0) continue
       measured.ours.push(ourRound.value)
       measured.also.push(ourRound.also)
@@ -73,12 +56,6 @@ export async function measure(
       rawName,
       ratioToRaw: raw === undefined ? undefined : medianRatio(measured.ours, measured.raw),
       goals: [],
-      peers: contenders.map(({ name, values }) => ({
-        name,
-        value: median(values),
-        ratio: medianRatio(measured.ours, values),
-      })),
-      skippedPeers: skipped,
     }
     return {
       ...figures,
@@ -88,45 +65,8 @@ export async function measure(
       }),
     }
   } finally {
-    for (const peer of peers) await peer.close?.()
     await benchCase.close?.()
   }
-}
-
-interface PeerContender {
-  readonly name: string
-  readonly run: Contender
-  readonly values: number[]
-}
-
-async function loaded(
-  peers: readonly Peer[],
-): Promise<{ readonly contenders: PeerContender[]; readonly skipped: string[] }> {
-  const contenders: PeerContender[] = []
-  const skipped: string[] = []
-  for (const { name, load } of peers) {
-    try {
-      const run = await load()
-      if (run === undefined) skipped.push(`${name} is not installed`)
-      else contenders.push({ name, run, values: [] })
-    } catch (error) {
-      skipped.push(`${name} ${reason(error)}`)
-    }
-  }
-  return { contenders, skipped }
-}
-
-/** What somebody else's library cannot do is no failure of ours. */
-async function valueOrReason(run: Contender): Promise<number | string> {
-  try {
-    return (await oneRound(run)).value
-  } catch (error) {
-    return reason(error)
-  }
-}
-
-function reason(error: unknown): string {
-  return error instanceof Error ? error.message : String(error)
 }
 
 async function oneRound(

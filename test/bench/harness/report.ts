@@ -1,8 +1,7 @@
 import type { Measured, MeasuredGoal } from './measure.ts'
 
-/** One object a line; with several peers one line for each. */
-export function jsonLines(suite: string, measured: Measured): string {
-  const base = {
+export function jsonLine(suite: string, measured: Measured): string {
+  return JSON.stringify({
     suite,
     case: measured.name,
     value: rounded(measured.value),
@@ -12,18 +11,14 @@ export function jsonLines(suite: string, measured: Measured): string {
       : { raw: measured.rawName, ratioToRaw: rounded(measured.ratioToRaw) }),
     ...(Object.keys(measured.also).length === 0 ? {} : { also: roundedAll(measured.also) }),
     ...(measured.goals.length === 0 ? {} : { goals: measured.goals.map(goalObject) }),
-  }
-  if (measured.peers.length === 0) return JSON.stringify(base)
-  return measured.peers
-    .map(({ name, ratio }) => JSON.stringify({ ...base, peer: name, ratioToPeer: rounded(ratio) }))
-    .join('\n')
+  })
 }
 
 function goalObject({ text, actual, met }: MeasuredGoal): object {
   return actual === undefined ? { goal: text } : { goal: text, actual: rounded(actual), met }
 }
 
-/** A table for people: a line a case, then a line for each peer, each further figure and each goal. */
+/** A table for people: a line a case, then a line for each further figure and each goal. */
 export function table(suite: string, all: readonly Measured[]): string {
   const rows: (readonly string[])[] = [
     ['case', 'ours', 'lowest to highest', 'raw', 'ours / raw', 'unit', 'goal'],
@@ -38,18 +33,6 @@ export function table(suite: string, all: readonly Measured[]): string {
     for (const [also, each] of Object.entries(measured.also)) {
       rows.push([`  ${also}`, figure(each), '', '', '', '', ''])
     }
-    for (const peer of measured.peers) {
-      rows.push([
-        `  beside ${peer.name}`,
-        figure(peer.value),
-        '',
-        '',
-        ratioText(peer.ratio),
-        unit,
-        '',
-      ])
-    }
-    for (const peer of measured.skippedPeers) notes.add(`skipped beside ${name}: ${peer}`)
     if (raw !== undefined && measured.rawName !== 'trampoline') {
       notes.add(`raw of ${name}: ${measured.rawName}`)
     }
@@ -82,17 +65,6 @@ export function markdown(suite: string, all: readonly Measured[]): string {
     row(suite, name, figure(value), unit, floor, ratio, goals)
     for (const [also, each] of Object.entries(measured.also)) {
       row('', `${name}: ${also}`, figure(each), '', '', '', '')
-    }
-    for (const peer of measured.peers) {
-      row(
-        '',
-        `${name}, beside ${peer.name}`,
-        figure(peer.value),
-        unit,
-        peer.name,
-        figure(peer.ratio),
-        '',
-      )
     }
   }
   return `${lines.join('\n')}\n`

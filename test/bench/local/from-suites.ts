@@ -7,8 +7,7 @@ export function casesFromSuites(options: BenchOptions): readonly BenchCase[] {
   return [...ask(options), ...timers(options)].map((each) => {
     const name = NAMES[each.name]
     if (name === undefined) throw new Error(`what is ${each.name} called in the suite local?`)
-    // The peers come with the names of this suite.
-    return { ...each, name, peers: [] }
+    return { ...each, name }
   })
 }
 

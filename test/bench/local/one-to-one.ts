@@ -1,7 +1,7 @@
 import { type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import type { BenchCase } from '../harness/bench-case.ts'
 import { BenchSystem } from '../harness/bench-system.ts'
-import { type Goal, ratioAtMost, timesPeer } from '../harness/goals.ts'
+import { type Goal, ratioAtMost } from '../harness/goals.ts'
 import { nsUntil, verify } from '../harness/measure.ts'
 import { Trampoline } from '../harness/trampoline.ts'
 
@@ -9,12 +9,8 @@ import { Trampoline } from '../harness/trampoline.ts'
 export function oneToOneCases(count: (full: number) => number): readonly BenchCase[] {
   return [
     tellOneToOne(count(2_000_000)),
-    ballGame('ping-pong', 2, 1, count(1_000_000), [
-      ratioAtMost(2.5),
-      timesPeer('nact', 30),
-      timesPeer('erlang', 4),
-    ]),
-    ballGame('ring-1000', 1_000, 1, count(1_000_000), [timesPeer('erlang', 2)]),
+    ballGame('ping-pong', 2, 1, count(1_000_000), [ratioAtMost(2.5)]),
+    ballGame('ring-1000', 1_000, 1, count(1_000_000), []),
     ballGame('ring-1000-1000', 1_000, 1_000, count(2_000_000), [ratioAtMost(2.5)]),
   ]
 }
@@ -52,7 +48,7 @@ function tellOneToOne(messages: number): BenchCase {
   return {
     name: 'tell-1to1',
     unit: 'ns/message',
-    goals: [ratioAtMost(2.5), timesPeer('nact', 30), timesPeer('erlang', 2.5)],
+    goals: [ratioAtMost(2.5)],
     open: () => {
       bench.open()
       sink = bench.start<Tick>(
