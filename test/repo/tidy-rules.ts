@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Visitor, parseSync } from 'rolldown/utils'
+import { isEdge } from './edge-files.ts'
 import { root } from './repository.ts'
 
 /** A source file of the repository: its path from the root with `/`, and its text. */
@@ -32,13 +33,6 @@ function declaredBy(workspace: string): readonly string[] {
   return Object.keys({ ...manifest.dependencies, ...manifest.devDependencies })
 }
 
-/** Commands and pages run only on a real host, so they need no platform. */
-const HOST_FOLDERS = /^(packages\/troupe|apps\/[^/]+)\/(.*\/)?(cli|launcher|browser)\//
-
-function isEdge({ path }: SourceFile): boolean {
-  return EDGE_FILES.test(path) || HOST_FOLDERS.test(path)
-}
-
 /** What single files may import beyond that: entries of their own, so that nobody loads it who did not ask. */
 const ENTRY_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'packages/actor/src/opentelemetry.ts': ['@opentelemetry/api'],
@@ -54,13 +48,6 @@ function extraImportsOf(path: string): readonly string[] | undefined {
 
 const LMDB = ['lmdb']
 const PG = ['pg']
-
-/**
- * The files that touch the outside world, by name. Everything else gets time, chance, timers,
- * network and disk from its platform.
- */
-const EDGE_FILES =
-  /(^|\/)(node-platform|node-disk|(websocket|lmdb|postgres)-[a-z-]+|real-time|watchdog(-thread)?|main|http-[a-z0-9-]+|[a-z0-9-]+-(transport|store|process|file))\.ts$/
 
 const EDGE_MODULES =
   /^(node:)?(fs|net|http|https|http2|tls|dgram|dns|child_process|cluster|worker_threads|timers|perf_hooks|readline|os)(\/|$)/
@@ -112,7 +99,7 @@ function violationsIn(file: SourceFile): string[] {
         report(start, 'default export; give it a name')
     }
   }
-  if (isShipped(file) && !isEdge(file)) checkGlobals(program, report)
+  if (isShipped(file) && !isEdge(file.path)) checkGlobals(program, report)
   return found
 }
 
@@ -177,7 +164,7 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
     /^(node:|[a-z_]+$)/.test(module) &&
     (module.startsWith('node:') || EDGE_MODULES.test(module))
   ) {
-    if (!isShipped(file) || isEdge(file)) return
+    if (!isShipped(file) || isEdge(file.path)) return
     if (EDGE_MODULES.test(module))
       report(start, `${module} is the outside world; take it from the platform`)
     const drawn = request.names.find((name) => RANDOM_IMPORTS.has(name))
