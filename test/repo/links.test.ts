@@ -11,6 +11,7 @@ const pages = [
   'README.md',
   'CONTRIBUTING.md',
   'SECURITY.md',
+  'test/README.md',
   'test/guarantees.md',
   ...docs,
   ...packages,
