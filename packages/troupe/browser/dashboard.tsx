@@ -8,11 +8,13 @@ import { Entities } from './entities.tsx'
 import { Keys } from './keys.tsx'
 import { Nodes } from './nodes.tsx'
 import { Card, Problem, withFields } from './parts.tsx'
+import { Timeline } from './timeline.tsx'
 import { StuckWork } from './work.tsx'
 
 const PAGES = {
   '#cluster': 'Cluster',
   '#entities': 'Entities',
+  '#timeline': 'Timeline',
   '#work': 'Stuck work',
   '#data': 'Replicated data',
   '#dead-letters': 'Dead letters',
@@ -30,7 +32,10 @@ function Dashboard(): JSX.Element {
     () => setReport((old) => cluster?.nodes.find(({ answer }) => answer)?.answer ?? old),
     [cluster],
   )
-  const page = hash in PAGES ? hash : '#cluster'
+  const [name = '', search = ''] = hash.split('?')
+  const pages = Object.entries(PAGES).filter(([href]) => href !== '#timeline' || cluster?.isDev)
+  const page = pages.some(([href]) => href === name) ? name : '#cluster'
+  const types = report?.types.filter(({ methods }) => methods) ?? []
   const logIn = withFields(({ token = '' }) => {
     sessionStorage.setItem(TOKEN, token.trim())
     setLogins(logins + 1)
@@ -42,7 +47,7 @@ function Dashboard(): JSX.Element {
           Troupe <span>{report?.app}</span>
         </h1>
         <nav>
-          {Object.entries(PAGES).map(([href, title]) => (
+          {pages.map(([href, title]) => (
             <a href={href} aria-current={href === page && 'page'}>
               {title}
             </a>
@@ -75,9 +80,13 @@ function Dashboard(): JSX.Element {
           )}
           {report && page === '#entities' && (
             <Entities
-              types={report.types.filter(({ methods }) => methods)}
+              types={types}
+              hasTimeline={cluster?.isDev === true}
               indexes={report.indexes ?? []}
             />
+          )}
+          {page === '#timeline' && (
+            <Timeline search={search} types={types.map((each) => each.name)} />
           )}
           {page === '#work' && <StuckWork />}
           {page === '#data' && <Keys />}

@@ -7,13 +7,16 @@ import { decode } from '../src/values.ts'
 import { api, type ApiError, asJson, errorText, usePolled, useWrites } from './api.ts'
 import { EntityData } from './entity-data.tsx'
 import { Card, Choices, Problem, Table, withFields } from './parts.tsx'
+import { entityLink, Entries } from './timeline.tsx'
 
 const PAGE = 15
 
 export function Entities({
   types,
   indexes,
+  hasTimeline,
 }: {
+  hasTimeline: boolean
   types: readonly TypeReport[]
   indexes: readonly IndexReport[]
 }): JSX.Element {
@@ -71,7 +74,7 @@ export function Entities({
           <p class="muted">Choose an entity, or open any id to call its methods.</p>
         </Card>
       ) : (
-        <Entity key={id} type={type} id={id} />
+        <Entity key={id} type={type} id={id} hasTimeline={hasTimeline} />
       )}
     </>
   )
@@ -121,7 +124,15 @@ function Ids({
   )
 }
 
-function Entity({ type, id }: { type: TypeReport; id: string }): JSX.Element {
+function Entity({
+  type,
+  id,
+  hasTimeline,
+}: {
+  type: TypeReport
+  id: string
+  hasTimeline: boolean
+}): JSX.Element {
   const [outcome, setOutcome] = useState('')
   const version = `${String(useWrites(type.name, id))} ${outcome}`
   const { value: entity, error } = usePolled<Inspection>(entityPath(type.name, id), 1_000, version)
@@ -206,6 +217,17 @@ function Entity({ type, id }: { type: TypeReport; id: string }): JSX.Element {
               />
             </>
           )}
+        </>
+      )}
+      {hasTimeline && (
+        <>
+          <h3>
+            Timeline <a href={entityLink(type.name, id)}>Show what it caused</a>
+          </h3>
+          <Entries
+            search={new URLSearchParams({ type: type.name, id, last: '20' }).toString()}
+            version={version}
+          />
         </>
       )}
     </Card>

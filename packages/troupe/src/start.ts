@@ -13,7 +13,7 @@ import { startGuard } from './crash-guard/node-guard.ts'
 import { Definition } from './entity.ts'
 import { TroupeError } from './errors.ts'
 import { isPostgres, keyStoreOf, openAppStore } from './coordination/open-store.ts'
-import { durableKeysOf, LINK_SETTINGS, RunningNode } from './node/running-node.ts'
+import { durableKeysOf, LINK_SETTINGS, type NodeOptions, RunningNode } from './node/running-node.ts'
 
 /** Options of `start`. */
 export interface StartOptions<Deps = unknown> extends Pick<
@@ -42,11 +42,15 @@ export async function start<E, Deps>(
   return (await startNode(app, options)) as unknown as AppNode<E, Deps>
 }
 
+interface Internals extends Pick<NodeOptions, 'opensLater' | 'timeline'> {
+  readonly isDev?: boolean
+}
+
 /** `start` for the command and the gateway, which need the node's internals. */
 export async function startNode(
   app: unknown,
   options: StartOptions,
-  { opensLater = false, isDev = false }: { opensLater?: boolean; isDev?: boolean } = {},
+  { opensLater = false, isDev = false, timeline }: Internals = {},
 ): Promise<RunningNode> {
   checkApp(app)
   checkNames(options, OPTIONS, TroupeError)
@@ -114,6 +118,7 @@ export async function startNode(
         sharding,
         opensLater,
         guard,
+        timeline,
       }),
     )
     await step(whenReady(node))

@@ -133,6 +133,7 @@ export class Caller {
     // A ref remembers where its entity runs.
     const ref = open[0]?.ref ?? this.ref(type, id)
     const sequence = ++this.#sequence
+    request.onSend?.(`${this.#uid}.${sequence}`)
     const startedAt = timers.elapsed()
     const deadline = timers.now() + timeoutMs
     const call: OpenCall = {

@@ -292,16 +292,21 @@ class EntityActor implements TaskHost, Publishing {
     if (this.environment.isInSetup && call.isSetup !== true) replyTo.tell(STARTING)
     else if (this.#queryCharacters >= MAILBOX_CHARACTERS) replyTo.tell(FULL)
     else {
+      const recording = this.environment.recorder?.call(this, call, true)
+      const tell = (value: Reply): void => {
+        recording?.ended(value)
+        replyTo.tell(value)
+      }
       const reply = entity
         ? serveQuery(entity, call)
         : this.load().then((each) => serveQuery(each, call))
-      if (!(reply instanceof Promise)) replyTo.tell(reply)
+      if (!(reply instanceof Promise)) tell(reply)
       else {
         const size = QUERY_CHARACTERS + call.args.length
         this.#queryCharacters += size
         void reply.catch(storeFailure).then((value) => {
           this.#queryCharacters -= size
-          replyTo.tell(value)
+          tell(value)
         })
       }
     }
@@ -320,6 +325,7 @@ class EntityActor implements TaskHost, Publishing {
       if (this.#tasks !== undefined) await this.#tasks.reads()
       return (await entity.durable()) ?? NOTHING
     })
+    this.environment.recorder?.watchLoad(this, this.#loading)
   }
 
   /** Replies with a view of the entity and its work, once what it shows is durable. */
@@ -431,8 +437,10 @@ class EntityActor implements TaskHost, Publishing {
     const now = entity.now()
     this.inbox.start(arrival)
     const verdict = entity.history.decide(call, now)
-    if (verdict !== undefined && !verdict.needsAccess)
+    if (verdict !== undefined && !verdict.needsAccess) {
+      this.environment.recorder?.call(this, call).repeated(verdict.reply)
       return this.#reply(entity, arrival, verdict, now)
+    }
     if (isRerun && now <= this.#purgedUntil)
       return this.#reply(entity, arrival, { reply: purged(entity.storeId), needsWrite: false }, now)
     const run = new MethodRun(entity, call, isRerun)
@@ -441,8 +449,10 @@ class EntityActor implements TaskHost, Publishing {
     const mayHaveRun = isRerun || call.key?.holder !== undefined
     const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined
     if (blame === undefined) return this.#run(entity, arrival, run, now)
-    const refuse = (reply: Reply): undefined =>
-      this.#conclude(entity, arrival, { reply, hasChanged: false }, now)
+    const refuse = (reply: Reply): undefined => {
+      this.environment.recorder?.call(this, call).ended(reply)
+      return this.#conclude(entity, arrival, { reply, hasChanged: false }, now)
+    }
     return blame.then(
       (found) => (found ? refuse(endsNode(run, found)) : this.#run(entity, arrival, run, now)),
       (error: unknown) => refuse({ type: 'Retry', reason: reasonOf(error) }),
@@ -475,6 +485,7 @@ class EntityActor implements TaskHost, Publishing {
   }
 
   #refuse(arrival: Arrival, reply: Reply): void {
+    this.environment.recorder?.call(this, arrival.call).ended(reply)
     this.#entity?.history.forget(arrival.call, arrival.arrivedAt)
     this.inbox.finish(arrival)
     arrival.call.replyTo.tell(reply)

@@ -8,6 +8,7 @@ import type { Ticked } from './live/protocol.ts'
 import type { Capacity } from './history/call-history.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
+import type { Recorder } from './timeline/recorder.ts'
 import type { WorkLimit } from './work/work-limit.ts'
 import type { AppMetrics } from './metrics.ts'
 import type { Timers } from '../timers.ts'
@@ -21,6 +22,8 @@ export interface Environment extends NodeContext, Capacity, Pick<Transport, 'pag
   readonly guard: CrashGuard
   readonly timers: Timers
   readonly metrics: AppMetrics
+  /** Undefined in production. */
+  readonly recorder: Recorder | undefined
   /** Until the app's `setup` has finished, the node runs only the calls that a `setup` has caused. */
   readonly isInSetup: boolean
   readonly workLimit: WorkLimit

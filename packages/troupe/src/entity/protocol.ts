@@ -163,6 +163,8 @@ export interface Request {
   readonly isSetup?: boolean | undefined
   readonly trace?: Trace | undefined
   readonly more?: readonly Send[] | undefined
+  /** Receives the id of the call, for a timeline. */
+  readonly onSend?: ((id: string) => void) | undefined
 }
 
 /** How long after its deadline a call is still accepted and remembered, to allow for clock skew. */

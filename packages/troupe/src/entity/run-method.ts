@@ -8,6 +8,7 @@ import { forbidden } from './live/access.ts'
 import { Frozen } from './live/frozen.ts'
 import { busy, type Call, kindOf, NOTHING, type Reply } from './protocol.ts'
 import type { Running, StoredEntity } from './stored-entity.ts'
+import type { Recording } from './timeline/recorder.ts'
 import { type Cause, isReminder, Transaction, WAITS_FOR_MEMBERS } from './transaction.ts'
 import { validate } from './validation.ts'
 
@@ -17,6 +18,7 @@ export type Settle = () => Run
 /** The function of a task's commit, which runs in place of a method. */
 export interface Code extends Pick<Execution, 'attemptId'> {
   readonly invoke: (self: Transaction) => unknown
+  readonly recording: Recording | undefined
 }
 
 /** One attempt of a call, send or reminder, or a task's commit. */
@@ -27,6 +29,7 @@ export class MethodRun implements Execution {
   readonly #entity: StoredEntity
   readonly #cause: Cause
   readonly #code: Code | undefined
+  #recording: Recording | undefined
 
   constructor(entity: StoredEntity, cause: Cause, isRetry: boolean, code?: Code) {
     this.#code = code
@@ -53,7 +56,8 @@ export class MethodRun implements Execution {
 
   /** Runs the application's code under its timeout. Synchronous code needs no promise. */
   start(chain: readonly string[] | undefined): Settle | Promise<Settle> {
-    const self = new Transaction(this.#entity, this.#cause, chain, this.isRetry)
+    this.#recording = this.#code?.recording ?? this.#record()
+    const self = new Transaction(this.#entity, this.#cause, chain, this.isRetry, this.#recording)
     let result: unknown
     try {
       result = this.#isStoredWork ? this.#invokeInTrace(self) : this.#invoke(self)
@@ -69,9 +73,9 @@ export class MethodRun implements Execution {
         name: this.name,
         startedAt: entity.now(),
         abort: (reason) => self.abort(reason),
-        interrupt(reason) {
+        interrupt: (reason) => {
           self.end(reason)
-          end(() => ({ reply: busy(reason), hasChanged: false }))
+          end(() => this.#unchanged(busy(reason)))
         },
       })
       const end = (settle: Settle | Promise<Settle>): void => {
@@ -89,6 +93,14 @@ export class MethodRun implements Execution {
         (error: unknown) => end(() => this.#fail(self, error)),
       )
     })
+  }
+
+  #record(): Recording | undefined {
+    const { owner } = this.#entity
+    const { recorder } = owner.environment
+    if (recorder === undefined) return undefined
+    const cause = this.#cause
+    return isReminder(cause) ? recorder.work(owner, 'reminder', cause) : recorder.call(owner, cause)
   }
 
   get #isStoredWork(): boolean {
@@ -135,6 +147,7 @@ export class MethodRun implements Execution {
     const run = (values: readonly unknown[]): unknown => {
       if (!reader.allows({ ...use, values }, entity.state)) throw forbidden(name)
       const { earlier } = this
+      if (earlier !== undefined) this.#recording?.repeated(earlier)
       if (earlier?.type === 'Failure') throw toError(earlier)
       if (earlier?.type === 'Result') return decode(earlier.value)
       try {
@@ -172,7 +185,9 @@ export class MethodRun implements Execution {
     try {
       const isEmpty = result === undefined || this.#isStoredWork
       const reply: Reply = isEmpty ? NOTHING : { type: 'Result', value: encode(result, 'result') }
-      return { reply, hasChanged: self.commit(), hasCalled: self.hasCalled }
+      const hasChanged = self.commit()
+      this.#recording?.ended(reply, this.#entity)
+      return { reply, hasChanged, hasCalled: self.hasCalled }
     } catch (error) {
       return this.#fail(self, error)
     }
@@ -180,7 +195,7 @@ export class MethodRun implements Execution {
 
   #fail(self: Transaction, error: unknown): Run {
     self.end('the method has failed')
-    if (self.mustWait) return { reply: busy(WAITS_FOR_MEMBERS), hasChanged: false }
+    if (self.mustWait) return this.#unchanged(busy(WAITS_FOR_MEMBERS))
     const reply = toFailure(error)
     if (reply.kind === 'Other') {
       const fields = { method: this.name, callId: self.callId, err: error }
@@ -196,6 +211,11 @@ export class MethodRun implements Execution {
           'method threw an unexpected error; its changes were discarded',
         )
     }
+    return this.#unchanged(reply, error)
+  }
+
+  #unchanged(reply: Reply, thrown?: unknown): Run {
+    this.#recording?.ended(reply, this.#entity, thrown)
     return { reply, hasChanged: false }
   }
 
@@ -211,7 +231,7 @@ export class MethodRun implements Execution {
       openCalls > 0
         ? { type: 'Retry', reason: `${reason} while it waited for another entity` }
         : toFailure(new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`))
-    return { reply, hasChanged: false }
+    return this.#unchanged(reply)
   }
 }
 

@@ -34,6 +34,7 @@ import { qualified, type Reminder, STATE_BYTES_MAX } from './record.ts'
 import { isTag, type StoredEntity } from './stored-entity.ts'
 import { TaskDraft } from './tasks/task-draft.ts'
 import { Tasks } from './tasks/tasks.ts'
+import type { Recording } from './timeline/recorder.ts'
 import { refuseInvalid } from './validation.ts'
 import { checkOutboxSize, type NewSend } from './work/outbox.ts'
 import { reminderId, REMINDERS_MAX } from './work/reminders.ts'
@@ -51,6 +52,7 @@ export class Transaction implements Self<unknown> {
   readonly #chain: readonly string[] | undefined
   /** An earlier run may have made the same nested calls, and one of them may have ended the node. */
   readonly #isRerun: boolean
+  readonly #recording: Recording | undefined
   #draft: unknown = UNREAD
   #isAssigned = false
   #isDeleted = false
@@ -78,7 +80,9 @@ export class Transaction implements Self<unknown> {
     cause: Cause,
     chain: readonly string[] | undefined,
     isRerun: boolean,
+    recording?: Recording,
   ) {
+    this.#recording = recording
     this.#isRerun = isRerun
     this.#entity = entity
     this.#cause = cause
@@ -323,14 +327,25 @@ export class Transaction implements Self<unknown> {
       this.#checkReminderCount(count)
     }
     this.#tasks?.check(this.#isDeleted)
-    if (this.#sends !== undefined) {
+    const sendIds =
+      this.#sends &&
       entity.outbox.add(this.#sends, {
         entity: entity.storeId,
         mayUseRows: environment.mayUseRows,
         isSetup: this.#isSetup,
         newId: () => this.#newId(),
       })
-    }
+    this.#recording?.applied({
+      before: entity.state ?? definition.initialState,
+      after: state ?? definition.initialState,
+      isDeleted: this.#isDeleted,
+      rows: this.#rows,
+      reminders: this.#reminders,
+      ownReminder: isReminder(this.#cause) ? reminderId(this.#cause) : undefined,
+      tasks: this.#tasks?.changes,
+      sends: this.#sends,
+      sendIds,
+    })
     // An equal string keeps its identity, by which queries recognize the state.
     const isNewState = state !== entity.state
     if (isNewState) entity.state = state
@@ -444,6 +459,7 @@ export class Transaction implements Self<unknown> {
         chain,
         isSetup: this.#isSetup,
         isRetry: this.#isRerun,
+        onSend: this.#recording?.calls,
       })
     } finally {
       this.openCalls--

@@ -4,6 +4,7 @@ import { type Context, Hono } from 'hono'
 import type { IncomingMessage } from 'node:http'
 import type { HttpListener } from '../app.ts'
 import { findRequestOf } from '../entity/indexes/http-route.ts'
+import { shown, type TimelinePage } from '../entity/timeline/text.ts'
 import { TroupeError } from '../errors.ts'
 import { addRepairRoutes } from '../repair/http-routes.ts'
 import { encode } from '../values.ts'
@@ -130,7 +131,7 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
 }
 
 function addClusterRoutes(routes: Hono, backend: Backend): void {
-  const { fault } = backend
+  const { fault, timeline } = backend
   routes.get('/status', async (c) => {
     const result = {
       isDev: fault !== undefined,
@@ -145,6 +146,20 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
         name === undefined ? { type: 'Keys', search } : { type: 'Key', name },
       ),
     })
+  })
+  routes.get('/timeline', (c) => {
+    if (timeline === undefined)
+      throw new TroupeError('NOT_FOUND', 'the timeline exists only under troupe dev')
+    const { type, id, flow, effects, last = '200' } = c.req.query()
+    const { entries, count } = timeline.select({
+      type,
+      id,
+      rootOf: flow === undefined ? flow : wholeNumber(flow, 'flow', Number.MAX_SAFE_INTEGER),
+      withEffects: flow !== undefined || effects === 'true',
+      last: wholeNumber(last, 'last', 1_000),
+    })
+    const result: TimelinePage = { entries: entries.map(shown), count, dropped: timeline.dropped }
+    return c.json({ result })
   })
   routes.post('/nodes/:fault', async (c) => {
     const name = FAULTS.find((each) => each === c.req.param('fault'))

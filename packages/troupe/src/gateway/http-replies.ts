@@ -1,5 +1,6 @@
 /** What the routes of the gateway share: their backend, and the status and body of each error. */
 import { randomUUID } from 'node:crypto'
+import type { Timeline } from '../entity/timeline/timeline.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { encode } from '../values.ts'
@@ -15,6 +16,8 @@ export interface Backend extends Pick<RunningNode, 'call' | 'ids' | 'page' | 'in
   gather(query: Query): Promise<readonly NodeAnswer[]>
   /** Resolves with the name of the node. */
   fault?: (fault: Fault, node: string | undefined) => Promise<string | undefined>
+  /** Only under `troupe dev`. */
+  readonly timeline?: Timeline
   logError(fields: object, phrase: string): void
 }
 

@@ -6,6 +6,7 @@ import { type Failure, toError } from '../entity/failure.ts'
 import { TroupeError } from '../errors.ts'
 import type { Query } from '../gateway/reports.ts'
 import type { RunningNode } from '../node/running-node.ts'
+import type { TimelineReport } from './timeline-reporter.ts'
 
 /** What a node process does for the launcher. */
 export interface NodeApi extends Pick<RunningNode, 'call' | 'ids' | 'page' | 'inspect' | 'repair'> {
@@ -37,6 +38,7 @@ export interface ToNode {
 }
 
 export type FromNode =
+  | TimelineReport
   | { readonly type: 'Listening'; readonly port: number }
   | {
       readonly type: 'Reply'
@@ -52,6 +54,7 @@ export class Child {
   /** Resolves when the cluster port is open, or the process has ended. */
   readonly listening: Promise<unknown>
   clusterPort: number | undefined
+  onTimeline: ((report: TimelineReport) => void) | undefined
   readonly #process: ChildProcess
   readonly #requests = new Map<number, (error: Error | undefined, value?: unknown) => void>()
   #nextId = 0
@@ -76,6 +79,7 @@ export class Child {
     this.listening = new Promise((resolve) => {
       child.on('message', (message: FromNode) => {
         if (message.type === 'Listening') resolve((this.clusterPort = message.port))
+        else if (message.type === 'Timeline') this.onTimeline?.(message)
         else
           this.#requests.get(message.id)?.(
             message.failure && toError(message.failure),

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { Timeline } from '../entity/timeline/timeline.ts'
 import { TroupeError } from '../errors.ts'
 import type { Fault } from '../gateway/reports.ts'
 import { Child } from './child.ts'
@@ -21,9 +22,20 @@ export interface Slot {
 
 export const NODES_MAX = 32
 
+const FAULT_EVENTS: Readonly<Record<Fault, string>> = {
+  kill: 'was killed',
+  restart: 'was restarted',
+  pause: 'was paused',
+  resume: 'was resumed',
+  add: 'was added',
+  isolate: 'was isolated',
+  heal: 'was reconnected',
+}
+
 /** Starts, supervises and replaces the processes of a local cluster. */
 export class Fleet {
   readonly slots: Slot[] = []
+  readonly timeline: Timeline = new Timeline()
   /** While true, the nodes get no requests, so that the first shards spread over all of them. */
   isDeploying = true
   readonly #source: string
@@ -57,6 +69,7 @@ export class Fleet {
       throw error
     }
     this.isDeploying = true
+    if (this.#bundle !== undefined) this.timeline.note(Date.now(), '', 'The app was reloaded')
     try {
       await Promise.all(this.slots.map((slot) => this.#kill(slot)))
       this.#ended.clear()
@@ -90,6 +103,7 @@ export class Fleet {
           : this.#find(fault, name)
     if (slot === undefined) for (const each of this.slots) each.isIsolated = false
     else await this.#apply(fault, slot)
+    if (slot === undefined) this.timeline.note(Date.now(), '', 'The network was healed')
     this.#applyCuts()
     this.#options.onEvent?.({ event: 'node', node: slot?.name ?? 'all', message: fault })
     return slot?.name
@@ -110,6 +124,7 @@ export class Fleet {
     const expected = fault === 'pause' ? 'up' : fault === 'resume' ? 'paused' : slot.state
     if (slot.state !== expected)
       throw new TroupeError('BAD_REQUEST', `cannot ${fault} ${slot.name}: it is ${slot.state}`)
+    this.timeline.note(Date.now(), slot.name, FAULT_EVENTS[fault])
     switch (fault) {
       case 'kill':
         return this.#kill(slot)
@@ -202,7 +217,14 @@ export class Fleet {
     const startedAt = performance.now()
     slot.child = child
     slot.state = 'starting'
+    child.onTimeline = ({ event, dropped }): void => {
+      this.timeline.add(event)
+      this.timeline.dropped += dropped
+      // The last reports of a process can arrive after its exit.
+      if (!this.#children.has(child)) this.timeline.interrupt(slot.name)
+    }
     void child.exited.then((how) => {
+      this.timeline.interrupt(slot.name)
       if (slot.child === child) {
         vacate(slot)
         if (this.#isStopped) return
@@ -276,6 +298,7 @@ export class Fleet {
   }
 
   #report({ name }: Slot, message: string): void {
+    this.timeline.note(Date.now(), name, message.slice(0, 500))
     this.#options.onEvent?.({ event: 'node', node: name, message })
   }
 }

@@ -81,6 +81,7 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
         }),
       ),
     fault,
+    timeline: fleet.timeline,
     // Local access returns errors in full, and the nodes log their own.
     logError: () => {},
   }

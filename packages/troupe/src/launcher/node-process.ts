@@ -71,8 +71,8 @@ const api: NodeApi = {
   },
 }
 
-function send(message: FromNode): void {
-  process.send?.(message, undefined, undefined, () => {})
+function send(message: FromNode, sent = (): void => {}): void {
+  process.send?.(message, undefined, undefined, sent)
 }
 
 function startFailed(error: unknown): never {

@@ -29,6 +29,8 @@ import { toError } from '../entity/failure.ts'
 import { qualified } from '../entity/record.ts'
 import { isTag } from '../entity/stored-entity.ts'
 import { slotsOf, type TaskSlots } from '../entity/tasks/task-slots.ts'
+import { Recorder } from '../entity/timeline/recorder.ts'
+import type { TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
 import { entityClient, type PageRequest, type Transport } from '../handles.ts'
 import { decode, VALUE_BYTES_MAX } from '../values.ts'
@@ -72,6 +74,7 @@ export interface NodeOptions {
   readonly opensLater?: boolean
   /** Default `NO_GUARD`. */
   readonly guard?: CrashGuard | undefined
+  readonly timeline?: TimelineSink | undefined
 }
 
 /** An app on one cluster member, real or simulated. */
@@ -90,6 +93,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly filler: IndexFiller
   readonly caller: Caller
   readonly guard: CrashGuard
+  readonly recorder: Recorder | undefined
   readonly deps: Record<string, unknown> = {}
   readonly client: Client<Entities> = {}
   /** Every entity type, by its key in `entities`. */
@@ -116,7 +120,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     return node
   }
 
-  private constructor(app: App, cluster: Cluster, { name, store, keyStore, guard }: NodeOptions) {
+  private constructor(app: App, cluster: Cluster, options: NodeOptions) {
+    const { name, store, keyStore, guard, timeline } = options
     const { system } = cluster
     const keys = durableKeysOf(app)
     this.#store = store
@@ -135,6 +140,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.metrics = new AppMetrics(system, this.workLimit)
     this.caller = new Caller(system, this.timers, this.metrics)
     this.guard = guard ?? NO_GUARD
+    this.recorder = timeline && new Recorder(timeline, name, system.uid, this.timers)
     this.workGauges = new WorkGauges(this)
     this.filler = new IndexFiller(this, Object.values(app.entities))
   }

@@ -1,10 +1,12 @@
 import type { RunningNode } from '../node/running-node.ts'
+import type { TestRecord } from './test-record.ts'
 import type { TestStore } from './test-store.ts'
 
 /** A test cluster, on virtual or on real time. */
 export interface Backend {
   readonly machines: readonly Machine[]
   readonly store: TestStore
+  readonly record: TestRecord
   /** The wall clock. */
   now(): number
   sleep(ms: number): Promise<void>

@@ -11,10 +11,16 @@ import type { TestApp, TestNode } from './types.ts'
 
 /** What a test sees of a backend. */
 export function harness(app: App, backend: Backend): TestApp {
-  const { machines, store } = backend
+  const { machines, store, record } = backend
   const subscriptions = new TestSubscriptions(backend)
   const any = new Router(backend, subscriptions, machines, true)
-  const stop = (): Promise<void> => subscriptions.stop().then(() => backend.stop())
+  const stop = async (): Promise<void> => {
+    record.close()
+    await subscriptions.stop()
+    await backend.stop()
+    record.check()
+  }
+  const note = (event: string): void => record.timeline.note(backend.now(), '', event)
   const nodeOf = (machine: Machine): TestNode => ({
     name: machine.name,
     client: clientOf(app, new Router(backend, subscriptions, [machine], false)),
@@ -60,8 +66,12 @@ export function harness(app: App, backend: Backend): TestApp {
         }
         if (names.length === 1) names.push(all.filter((name) => !names[0]?.includes(name)))
         backend.partition(names)
+        note(`network partition: ${names.map((group) => group.join(' ')).join(' | ')}`)
       },
-      heal: () => backend.heal(),
+      heal() {
+        backend.heal()
+        note('network healed')
+      },
     },
     store: {
       fail: (share = 1) => void (store.failingShare = share),
@@ -76,6 +86,16 @@ export function harness(app: App, backend: Backend): TestApp {
       },
     },
     inspect: (type, id) => any.on((node) => node.inspect(type, id)),
+    timeline(type, id) {
+      const entry = type === undefined ? undefined : app.entities[type]
+      if (type !== undefined && !(entry instanceof Definition))
+        throw new TroupeError(
+          'UNKNOWN_ENTITY',
+          `defineApp lists no entity() type ${JSON.stringify(type)}`,
+        )
+      return record.timeline.select({ type: (entry as Definition | undefined)?.name, id }).entries
+    },
+    errors: record.errors,
     run: (promise) => backend.run(promise),
     async restart() {
       for (const machine of machines) machine.crash()

@@ -6,7 +6,7 @@
 import { checkNames } from '@troupe/actor/spi'
 import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
-import { checkSimulation, type PlayOptions } from '@troupe/testkit/simulator'
+import { checkSimulation, type PlayOptions, type SimulationBody } from '@troupe/testkit/simulator'
 import { type App, checkApp, type RequiredDeps } from '../app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
@@ -14,11 +14,13 @@ import { openStore } from '../coordination/open-store.ts'
 import { harness, startOrStop, whenAllReady } from './harness.ts'
 import { injectFaults } from './inject-faults.ts'
 import { RealBackend } from './real-time.ts'
+import { TestRecord } from './test-record.ts'
 import type { SimulatedApp, TestApp, TestAppOptions } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
 export type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
+export type { TimelineChange, TimelineEntry, TimelineError } from '../entity/timeline/types.ts'
 export type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions, TestNode } from './types.ts'
 
 /** A replacement has to fit the type that the entities declare, not the class that the factory returns. */
@@ -37,13 +39,15 @@ export async function testApp<E, Deps>(
     throw new TroupeError('INVALID_SETTING', 'a folder or database as store needs { real: true }')
   }
   const opened = await openStore(store)
+  const record = new TestRecord(options, new Set())
   const backend = real
-    ? new RealBackend(definition, opened, options)
+    ? new RealBackend(definition, opened, options, record)
     : await virtualBackend(
         definition,
         await clusterOn(store as PersistenceStore, options),
         opened,
         options,
+        record,
       )
   await startOrStop(backend, () => real && backend.store.readDueTimes())
   return harness(definition, backend) as TestApp<E, Deps>
@@ -91,13 +95,16 @@ export async function simulateApp<E, Deps>(
   })
   const { name = app.name, seeds = 20, replays = [], shrinkRunsMax = 60 } = options
   const virtualTimeMax = durationMs(options.virtualTimeMax ?? '1h', 'virtualTimeMax')
-  await checkSimulation(
-    name,
-    { ...clusterOptions(options), seeds, replays, shrinkRunsMax, virtualTimeMax },
-    async (simulation) => {
-      const backend = await virtualBackend(definition, simulation.cluster, memoryStore(), options)
-      await whenAllReady(backend)
-      let rounds = 0
+  const printed = new Set<string>()
+  let last: { readonly record: TestRecord; readonly origin: number } | undefined
+  const run: SimulationBody = async (simulation) => {
+    const { cluster } = simulation
+    const record = new TestRecord(options, printed)
+    const backend = await virtualBackend(definition, cluster, memoryStore(), options, record)
+    last = { record, origin: backend.now() }
+    await whenAllReady(backend)
+    let rounds = 0
+    try {
       await scenario({
         ...(harness(definition, backend) as TestApp<E, Deps>),
         seed: simulation.seed,
@@ -105,15 +112,43 @@ export async function simulateApp<E, Deps>(
         workload: simulation.workload,
         faults: (which = {}) => injectFaults(simulation, backend, which, ++rounds),
       })
-    },
-  )
+    } finally {
+      record.close()
+    }
+    record.check()
+  }
+  const world = { ...clusterOptions(options), seeds, replays, shrinkRunsMax, virtualTimeMax }
+  try {
+    await checkSimulation(name, world, run)
+  } catch (error) {
+    // The report describes the last run.
+    if (last !== undefined) addTimeline(error as Error, last.record.lines(last.origin))
+    throw error
+  }
+}
+
+/** Puts the lines in front of the runtime's trace. */
+function addTimeline(report: Error, lines: readonly string[]): void {
+  const { message, stack } = report
+  const at = [...message.matchAll(/^.*the last of \d+ events:$/gm)].at(-1)?.index
+  if (at === undefined || lines.length === 0) return
+  report.message = `${message.slice(0, at)}${lines.join('\n')}\n${message.slice(at)}`
+  if (stack !== undefined) report.stack = stack.replace(message, () => report.message)
 }
 
 function checked(app: unknown, options: TestAppOptions, names: object): App {
   checkApp(app)
   checkNames(
     options,
-    { nodes: true, deps: true, logger: true, cluster: true, sharding: true, ...names },
+    {
+      nodes: true,
+      deps: true,
+      logger: true,
+      cluster: true,
+      sharding: true,
+      strict: true,
+      ...names,
+    },
     TroupeError,
   )
   const { nodes = 3 } = options

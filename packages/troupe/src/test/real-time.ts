@@ -10,6 +10,7 @@ import { CuttableNetwork } from '../node/cuttable-network.ts'
 import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
 import type { Backend, Machine } from './backend.ts'
 import { nodeStopped } from './harness.ts'
+import type { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
 
@@ -18,14 +19,16 @@ export class RealBackend implements Backend {
   readonly options: TestAppOptions
   readonly machines: readonly RealMachine[]
   readonly store: TestStore
+  readonly record: TestRecord
   /** Nodes start in turn, so that each finds the addresses of the others. */
   starting: Promise<unknown> = Promise.resolve()
   isStopped = false
   #offsetMs = 0
   #partitions: (readonly (readonly string[])[])[] = []
 
-  constructor(app: App, opened: PersistenceStore, options: TestAppOptions) {
+  constructor(app: App, opened: PersistenceStore, options: TestAppOptions, record: TestRecord) {
     this.app = app
+    this.record = record
     this.options = options
     this.store = new TestStore(opened, nodePlatform().random)
     this.machines = Array.from(
@@ -165,12 +168,14 @@ class RealMachine implements Machine {
       const travel = async (): Promise<void> => {
         if (incarnation.hasCrashed) throw nodeStopped(this)
       }
+      backend.record.follow(this, () => backend.now())
       this.node = await RunningNode.start(backend.app, cluster, {
         name,
         store: backend.store.viewOf(travel),
         keyStore: backend.store.keysOf(this.#keyStore, travel),
         deps,
         sharding,
+        timeline: backend.record,
       })
     } catch (error) {
       await system.terminate('start failed')

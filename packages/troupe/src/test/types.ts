@@ -6,6 +6,7 @@ import type { FaultOptions } from '@troupe/testkit/simulator'
 import type { Client, NodeContext } from '../app.ts'
 import type { Duration } from '../duration.ts'
 import type { Inspection } from '../entity/inspection.ts'
+import type { TimelineEntry } from '../entity/timeline/types.ts'
 
 /** Options of `testApp`. */
 export interface TestAppOptions<Deps = unknown> {
@@ -19,7 +20,9 @@ export interface TestAppOptions<Deps = unknown> {
   readonly deps?: Partial<Deps>
   /** A store object, or with `real` also a folder or PostgreSQL URL. Default: a new store in memory. */
   readonly store?: string | PersistenceStore
-  /** Receives the logs of all nodes. Default: none. */
+  /** `stop` rejects if `errors` is not empty. Default false. */
+  readonly strict?: boolean
+  /** Receives the logs of all nodes. Default: only `errors` are printed. */
   readonly logger?: Logger
   /** Cluster settings for all nodes. */
   readonly cluster?: Partial<ClusterSettings>
@@ -78,6 +81,10 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   }
   /** The node, state, reminders and outbox of an entity. */
   inspect(type: keyof E & string, id: string): Promise<Inspection>
+  /** The recent calls, sends, reminders and tasks of the app, of one type or of one entity. Oldest first. */
+  timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
+  /** What reminders, sends and tasks have thrown, other than a `UserError`. Remove those that the test expects. */
+  readonly errors: Error[]
   /** Runs virtual time until `promise` settles. Needed for promises of `system` and `data`. */
   run<T>(promise: Promise<T>): Promise<T>
   /** Crashes all nodes, starts them again, and waits until they serve calls. */

@@ -6,6 +6,7 @@ import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
 import { Timers } from '../timers.ts'
 import type { Backend, Machine } from './backend.ts'
+import { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
 
@@ -18,12 +19,13 @@ export function clusterOptions({ nodes = 3, cluster, logger }: TestAppOptions): 
   }
 }
 
-/** Runs `app` on every node of `cluster`, now and after each restart. */
+/** Runs `app` on every node of `cluster`, now and after each restart. Without `record` they record nothing, as in production. */
 export async function virtualBackend(
   app: App,
   cluster: TestCluster,
   opened: PersistenceStore,
   { deps, sharding }: TestAppOptions,
+  record?: TestRecord,
 ): Promise<Backend> {
   const { world, network } = cluster
   const random = cluster.random('store')
@@ -48,10 +50,18 @@ export async function virtualBackend(
     const travel = (): Promise<void> =>
       timers.sleep(store.failingShare > 0 ? random.below(50) : 0.5)
     const keyStore = store.keysOf(new MemoryStore(disk), travel)
-    const options = { name, deps, sharding, store: store.viewOf(travel), keyStore }
+    const options = {
+      name,
+      deps,
+      sharding,
+      store: store.viewOf(travel),
+      keyStore,
+      timeline: record,
+    }
     for (const [id, dueAt] of resting) hold(id, dueAt)
     resting.clear()
     node.supervise()
+    record?.follow(node, now)
     started.set(system, await RunningNode.start(app, node.cluster, options))
   })
   const machineOf = (node: SimulatedNode): Machine => ({
@@ -67,6 +77,7 @@ export async function virtualBackend(
   return {
     machines: cluster.nodes.map(machineOf),
     store,
+    record: record ?? new TestRecord({}, new Set()),
     now,
     sleep: (ms) => cluster.clock.advance(ms),
     skip: (ms) => (ms <= 60_000 ? cluster.clock.advance(ms) : cluster.fastForward(ms)),

@@ -32,12 +32,18 @@ export async function runCommit(commit: Commit): Promise<() => Applied> {
       return rethrow(error)
     }
   }
-  const code = { attemptId: execution.attemptId, invoke }
+  const { owner } = entity
+  const recording =
+    attempt.recording && owner.environment.recorder?.commit(owner, attempt.recording.begun)
+  const code = { attemptId: execution.attemptId, invoke, recording }
   const settle = await new MethodRun(entity, causeOf(commit), execution.isRetry, code).start(
     undefined,
   )
   return () => {
-    if (attempt.hasEnded) return { type: 'Ended', reason: 'it has ended' }
+    if (attempt.hasEnded) {
+      recording?.interrupted(attempt.refusal.message)
+      return { type: 'Ended', reason: 'it has ended' }
+    }
     const { reply } = settle()
     if (reply.type === 'Result') return { type: 'Applied', result }
     if (reply.type === 'Retry' && reply.isBusy) return { type: 'Ended', reason: reply.reason }

@@ -10,6 +10,7 @@ import { streamEntries } from '../data/stream-client.ts'
 import type { StreamOptions } from '../data/types.ts'
 import { HOLDER_CHECK_MS, type Trace } from '../protocol.ts'
 import type { StoredEntity } from '../stored-entity.ts'
+import type { Recording } from '../timeline/recorder.ts'
 import type { CheckedTask } from './definition.ts'
 import type { StoredTask } from './stored-task.ts'
 
@@ -38,6 +39,7 @@ export class TaskAttempt {
   readonly execution: Execution
   /** It runs `failed` and not `run`. */
   readonly isFinal: boolean
+  readonly recording: Recording | undefined
   /** Commits that have not had their turn yet, or are having it. */
   pending = 0
   /** Set once `run` has settled. It takes effect after the pending commits. */
@@ -60,6 +62,9 @@ export class TaskAttempt {
     this.definition = entity.owner.definition.task(task.name)
     this.isFinal = isFinal
     this.execution = { ...executionOf(entity, task), isRetry: isFollowed }
+    const { owner } = entity
+    const name = isFinal ? `${task.name}.failed` : task.name
+    this.recording = owner.environment.recorder?.work(owner, 'task', { ...task, name })
   }
 
   get hasEnded(): boolean {
@@ -96,6 +101,7 @@ export class TaskAttempt {
   end(reason: string): void {
     if (this.hasEnded) return
     this.#endReason = reason
+    this.recording?.interrupted(reason)
     const { guard } = this.entity.owner.environment
     void Promise.resolve().then(() =>
       guard.run(this.execution, () => this.#abort.abort(this.refusal)),
@@ -188,7 +194,8 @@ export class TaskAttempt {
     const signals = [this.signal, request.signal]
     for (const signal of signals) signal?.addEventListener('abort', abort)
     try {
-      return await caller.send({ ...request, key, signal: either.signal, isSetup: false })
+      const onSend = this.recording?.calls
+      return await caller.send({ ...request, key, signal: either.signal, isSetup: false, onSend })
     } finally {
       for (const signal of signals) signal?.removeEventListener('abort', abort)
     }

@@ -2,7 +2,7 @@ import { reasonOf } from '@troupe/actor'
 import { detached, tellLast } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
 import { type Failure, toError, toFailure } from '../failure.ts'
-import { type Reply, SKEW_MS } from '../protocol.ts'
+import { NOTHING, type Reply, SKEW_MS } from '../protocol.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import type { Page } from '../work/reminders.ts'
 import type { Worker } from '../work/work-driver.ts'
@@ -113,6 +113,7 @@ export class TaskDriver implements Supervisor {
     if (this.#isLeaving) return this.#interrupt(attempt, 'the node is leaving')
     const { entity, task } = attempt
     const failure = toFailure(error)
+    attempt.recording?.ended(failure, entity, error)
     this.#end(task, `it has failed: ${failure.message}`)
     const err = failure.kind === 'Other' ? error : undefined
     this.#countFailure(entity, task, failure, err)
@@ -357,7 +358,8 @@ export class TaskDriver implements Supervisor {
     else this.fail(attempt, outcome.error)
   }
 
-  #finish({ entity, task, isFinal }: TaskAttempt): void {
+  #finish({ entity, task, isFinal, recording }: TaskAttempt): void {
+    recording?.ended(NOTHING)
     this.#end(task, 'its run has finished')
     entity.tasks?.remove(task)
     entity.changed()

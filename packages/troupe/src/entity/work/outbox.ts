@@ -123,13 +123,13 @@ export class Outbox {
     return [...waiting, ...this.#releases.flatMap(({ keys }) => keys)]
   }
 
-  /** Adds all of them, or throws OUTBOX_FULL. They start after the write that stores them. */
-  add(sends: readonly NewSend[], options: AddOptions): void {
+  /** Adds all of them, or throws OUTBOX_FULL. They start after the write that stores them. Returns their ids. */
+  add(sends: readonly NewSend[], options: AddOptions): string[] {
     const characters = sends.reduce((sum, { args }) => sum + args.length, this.#characters)
     checkOutboxSize(this.count + sends.length, characters, options.entity)
     if (options.mayUseRows) this.#growIntoRows(this.count + sends.length, characters)
     const isNumbered = options.mayUseRows && this.#dirty !== undefined
-    for (const send of sends) {
+    return sends.map((send) => {
       const queue = this.#queueOf(send)
       const callId = isNumbered
         ? numberedId((queue.series ??= seriesId(options.newId())), ++queue.lastNumber)
@@ -137,7 +137,8 @@ export class Outbox {
       const { method, args, trace } = send
       queue.hasSetup ||= options.isSetup
       this.#append(queue, { callId, method, args, trace })
-    }
+      return callId
+    })
   }
 
   read(rows: readonly Row[], now: number): void {

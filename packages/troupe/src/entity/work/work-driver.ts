@@ -280,7 +280,9 @@ export class WorkDriver {
       }
       if (entity.failure !== undefined) break
       let verdict = history.decide(call, entity.now())
-      if (verdict === undefined) {
+      if (verdict !== undefined)
+        environment.recorder?.call(this.#actor, call).repeated(verdict.reply)
+      else {
         const isRisky = attempts.mustStore(callId, arrival.isRerun, !hasRun)
         const run = new MethodRun(entity, call, arrival.isRerun || isRisky)
         const postponed = isRisky ? await this.#storeAttempt(entity, run, callId, 0) : undefined

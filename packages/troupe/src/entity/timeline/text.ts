@@ -1,0 +1,69 @@
+/** A timeline in words, for the dashboard and for the report of a failing test. */
+import { inspect } from 'node:util'
+import type { TimelineChange, TimelineEntry } from './types.ts'
+
+/** An entry whose values are text. */
+export interface ShownEntry extends Omit<TimelineEntry, 'args' | 'caller' | 'result' | 'changes'> {
+  readonly args: string
+  readonly caller: string | undefined
+  readonly result: string | undefined
+  readonly changes: readonly string[]
+}
+
+/** The reply of `GET /_troupe/timeline`. */
+export interface TimelinePage {
+  readonly entries: readonly ShownEntry[]
+  readonly count: number
+  readonly dropped: number
+}
+
+export function shown({ args, caller, result, changes, ...entry }: TimelineEntry): ShownEntry {
+  return {
+    ...entry,
+    args: args.map(valueText).join(', '),
+    caller: caller === undefined ? caller : valueText(caller),
+    result: result === undefined ? result : valueText(result),
+    changes: changes.map(changeText),
+  }
+}
+
+/** One line for each entry, and an indented one for each change. Times count from `origin`. */
+export function timelineLines(entries: readonly TimelineEntry[], origin: number): string[] {
+  return entries.map(shown).flatMap((entry) => {
+    const { seq, at, node, kind, type, id, name, args, attempt, causedBy } = entry
+    const head = `#${seq} ${((at - origin) / 1_000).toFixed(3)}s`
+    if (kind === 'node') return [`${head} ${node && `node ${node} `}${name}`]
+    const notes = [
+      `on ${node}`,
+      attempt > 1 && `attempt ${attempt}`,
+      causedBy !== undefined && `caused by #${causedBy}`,
+    ].filter(Boolean)
+    return [
+      `${head} ${type}/${id} ${kind} ${name}(${short(args)}) ${short(outcomeText(entry))} [${notes.join(', ')}]`,
+      ...[...entry.changes, ...entry.effects].map((line) => `    ${short(line)}`),
+    ]
+  })
+}
+
+function outcomeText({ status, result, error }: ShownEntry): string {
+  if (error !== undefined) return `${status}: ${error.name && `${error.name}: `}${error.message}`
+  if (result === undefined) return status
+  return status === 'done' ? `→ ${result}` : `${status} → ${result}`
+}
+
+function changeText(change: TimelineChange): string {
+  const { path, before, after } = change
+  if (!('after' in change))
+    return `${path}: ${'before' in change ? `${valueText(before)} ` : ''}removed`
+  return 'before' in change
+    ? `${path}: ${valueText(before)} → ${valueText(after)}`
+    : `${path}: ${valueText(after)}`
+}
+
+function valueText(value: unknown): string {
+  return inspect(value, { depth: 8, breakLength: Infinity, compact: true })
+}
+
+function short(text: string): string {
+  return text.length > 200 ? `${text.slice(0, 200)}…` : text
+}

@@ -1,0 +1,97 @@
+/** What a test app has run, and the errors that reached no caller. */
+import { printable, printableLines } from '../cli/terminal.ts'
+import { timelineLines } from '../entity/timeline/text.ts'
+import { Timeline } from '../entity/timeline/timeline.ts'
+import type { Begun, TimelineEvent, TimelineSink } from '../entity/timeline/types.ts'
+import { appStack } from '../launcher/explain.ts'
+import type { TestAppOptions } from './types.ts'
+
+interface Followed {
+  readonly name: string
+  whileRunning(promise: Promise<unknown>): Promise<unknown>
+}
+
+export class TestRecord implements TimelineSink {
+  readonly timeline: Timeline = new Timeline()
+  /** The test may remove those that it expects. */
+  readonly errors: Error[] = []
+  readonly #reports = new WeakMap<Error, string>()
+  /** Work is retried, and its error is listed once. */
+  readonly #seen = new Set<string>()
+  readonly #started = new Set<string>()
+  readonly #printed: Set<string> | undefined
+  readonly #isStrict: boolean
+  #isClosed = false
+  #hasThrown = false
+
+  /** `printed` holds the faults that have been printed, which the seeds of a simulation share. */
+  constructor({ logger, strict }: TestAppOptions, printed: Set<string>) {
+    this.#isStrict = strict === true
+    this.#printed = logger === undefined ? printed : undefined
+  }
+
+  add(event: TimelineEvent): void {
+    if (!this.#isClosed) this.timeline.add(event)
+  }
+
+  unexpected(thrown: unknown, { kind, name, type, id, work }: Begun): void {
+    const error = isError(thrown) ? thrown : new Error(String(thrown), { cause: thrown })
+    const key = [type, id, work, String(error.message).slice(0, 200)].join('\0')
+    if (this.#isClosed || this.#seen.has(key) || this.errors.length >= ERRORS_MAX) return
+    if (this.#seen.size >= 10 * ERRORS_MAX) this.#seen.clear()
+    this.#seen.add(key)
+    this.errors.push(error)
+    const stack = appStack(error.stack ?? `${error.name}: ${error.message}`).slice(0, 4_000)
+    const report = printableLines(`${kind} ${name} of ${type}/${id} failed: ${stack}`)
+    this.#reports.set(error, report)
+    const printed = this.#printed
+    const fault = [type, name, ...stack.split('\n', 2)].join('\0')
+    if (printed === undefined || printed.has(fault) || printed.size >= PRINTED_MAX) return
+    printed.add(fault)
+    globalThis.console.error(`Unexpected error in the test app: ${report}`)
+  }
+
+  /** Records the start of a node, unless it is the first, and its end. */
+  follow(machine: Followed, now: () => number): void {
+    const { name } = machine
+    if (this.#started.has(name)) this.timeline.note(now(), name, 'started')
+    this.#started.add(name)
+    machine.whileRunning(new Promise(() => {})).catch(() => {
+      if (this.#isClosed) return
+      this.timeline.interrupt(name)
+      this.timeline.note(now(), name, 'stopped')
+    })
+  }
+
+  /** The end of the timeline, for the report of a failure. */
+  lines(origin: number): string[] {
+    const { entries, count } = this.timeline.select({ last: ENTRIES_SHOWN })
+    if (entries.every(({ kind }) => kind === 'node')) return []
+    const head = `timeline${count > entries.length ? `, the last ${entries.length} of ${count} entries` : ''}:`
+    return [head, ...timelineLines(entries, origin).map((line) => `  ${printable(line)}`)]
+  }
+
+  /** The test is over. What follows is only the consequence of stopping the nodes. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  /** Under `strict`, throws for the errors that are left, once. */
+  check(): void {
+    const { errors } = this
+    if (!this.#isStrict || errors.length === 0 || this.#hasThrown) return
+    this.#hasThrown = true
+    const reports = errors.slice(0, 5).map((error) => this.#reports.get(error) ?? String(error))
+    const head = `the app had ${errors.length} unexpected error${errors.length > 1 ? 's' : ''}; fix the cause, or remove those that the test expects from \`errors\``
+    throw new AggregateError([...errors], [head, ...reports].join('\n'))
+  }
+}
+
+/** By shape, because `instanceof` fails for the errors of another realm (Jest). */
+function isError(value: unknown): value is Error {
+  return typeof (value as Error | undefined)?.message === 'string'
+}
+
+const ENTRIES_SHOWN = 60
+const ERRORS_MAX = 1_000
+const PRINTED_MAX = 50
