@@ -3,6 +3,13 @@
  * test which fakes the globals does not stop the test kit as well.
  */
 const { clearTimeout, setImmediate, setTimeout } = globalThis
+const { hrtime } = process
+
+/** Real milliseconds since an arbitrary moment. */
+export function elapsed(): number {
+  const [seconds, nanoseconds] = hrtime()
+  return seconds * 1e3 + nanoseconds / 1e6
+}
 
 /** Resolves when no promise of this process can go on by itself: all that is not I/O has settled. */
 export function settled(): Promise<void> {

@@ -16,13 +16,13 @@ export class FastForward {
     this.#nodes = nodes
   }
 
-  async advance(ms: number): Promise<void> {
+  async advance(ms: number, isDone?: () => boolean): Promise<void> {
     const world = this.#world
     const end = world.now + ms
     const run = (forMs: number): Promise<void> =>
       world.sleep(Math.max(0, Math.min(forMs, end - world.now)))
     await run(Math.min(ms * SHARE_RUN, LEAD_IN_MS_MAX))
-    while (world.now < end) {
+    while (world.now < end && isDone?.() !== true) {
       if (this.#isStable() && !this.#hasPendingWork()) {
         const skippedMs = world.skip(end, whenSkipped)
         await run(Math.min(skippedMs * SHARE_RUN, LEAD_IN_MS_MAX))

@@ -62,6 +62,7 @@ export class HostGuard {
     if (this.#virtual !== undefined) {
       intercept(builtins, 'randomUUID', 'crypto.randomUUID')
       intercept(builtins, 'sleep', 'sleep')
+      intercept(AbortSignal, 'timeout', 'AbortSignal.timeout')
       for (const key of ['clearTimeout', 'clearInterval', 'clearImmediate']) {
         const real = Reflect.get(globalThis, key) as (timer: unknown) => void
         replace(globalThis, key, (timer: unknown) =>

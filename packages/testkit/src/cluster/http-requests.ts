@@ -10,6 +10,8 @@ const hostFetch = globalThis.fetch
 export class HttpRequests {
   readonly #pending: Promise<() => void>[] = []
   #isIntercepting = false
+  /** True while virtual time stands still for a request. */
+  isWaiting = false
 
   get hasPending(): boolean {
     return this.#pending.length > 0
@@ -41,11 +43,14 @@ export class HttpRequests {
   /** Waits in real time for the oldest request; returns the function that resumes its caller. */
   async next(): Promise<() => void> {
     const oldest = this.#pending.shift() as Promise<() => void>
-    if (await isDoneWithin(oldest, TIMEOUT_MS)) return oldest
+    this.isWaiting = true
+    const isDone = await isDoneWithin(oldest, TIMEOUT_MS)
+    this.isWaiting = false
+    if (isDone) return oldest
     throw new TestKitError(
       'REAL_WORLD_IN_SIMULATION',
       `fetch() got no complete response within ${TIMEOUT_MS} ms of real time. The cluster is suspended ` +
-        'during a request, so the server must not stream endlessly or wait for the cluster; stub fetch instead',
+        'during a request, so the server must not stream endlessly or wait for the cluster; stub fetch, or pass { real: true } to testApp',
     )
   }
 }

@@ -32,6 +32,8 @@ subscribe('net.server.socket', (message) => {
  * it stops until bytes have arrived and the socket has gone quiet.
  */
 export class ClientSockets {
+  /** The last peer that virtual time has stopped waiting for. */
+  unawaited: string | undefined
   readonly #pending = new Map<Socket, Exchange>()
   readonly #dialled = new WeakSet<Socket>()
   readonly #ignored = new WeakSet<Socket>()
@@ -125,12 +127,13 @@ export class ClientSockets {
       throw new TestKitError(
         'REAL_WORLD_IN_SIMULATION',
         `${peer} sent no complete HTTP response within ${WAIT_MS_MAX} ms of real time. Virtual time stops ` +
-          'during a request, so the server must not stream endlessly or wait for the cluster; stub the client instead',
+          'during a request, so the server must not stream endlessly or wait for the cluster; stub the client, or pass { real: true } to testApp',
       )
     }
+    this.unawaited = `the reply of ${peer}`
     // Not an error: a one-way protocol, such as log shipping, never replies.
     process.emitWarning(
-      `${peer} sent no complete reply within ${totalMs} ms of real time, so virtual time no longer waits for this socket; stub the client if the test depends on it`,
+      `${peer} sent no complete reply within ${totalMs} ms of real time, so virtual time no longer waits for this socket; if the test depends on it, stub the client or pass { real: true } to testApp`,
       { code: 'TROUPE_SOCKET_NOT_AWAITED' },
     )
   }

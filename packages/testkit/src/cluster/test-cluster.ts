@@ -27,7 +27,8 @@ export interface TestClusterOptions extends SimulatedNodeOptions {
   readonly isTraced?: boolean
   /**
    * While the cluster runs, `Date`, `performance.now`, `Math.random`, `randomUUID`, `getRandomValues`,
-   * the global timers and `setTimeout` of `node:timers/promises` follow virtual time and the seed.
+   * the global timers, `AbortSignal.timeout` and `setTimeout` of `node:timers/promises` follow virtual time
+   * and the seed, and virtual time waits for work on other threads, such as `scrypt` and `readFile`.
    * Default false: the globals among them throw REAL_WORLD_IN_SIMULATION.
    */
   readonly virtualGlobals?: boolean
@@ -143,11 +144,11 @@ export class TestCluster implements AsyncDisposable {
    *
    * Nothing is skipped while an ask or async handler is pending, during a fault, or for a minute after
    * a fault or membership change. Passivation, key expiry and the restart of a remembered entity
-   * can happen later than with `advance`.
+   * can happen later than with `advance`. It ends early once `isDone` returns true.
    */
-  fastForward(duration: Duration): Promise<void> {
+  fastForward(duration: Duration, isDone?: () => boolean): Promise<void> {
     const ms = durationMs(duration)
-    return this.world.complete(Promise.resolve().then(() => this.#fastForward.advance(ms)))
+    return this.world.complete(Promise.resolve().then(() => this.#fastForward.advance(ms, isDone)))
   }
 
   /** Chance for the test itself: independent of all draws of the nodes, the same for the same seed. */

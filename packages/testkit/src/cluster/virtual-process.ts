@@ -20,7 +20,8 @@ export class VirtualGlobals {
   readonly functions: Readonly<Record<string, (...args: never[]) => unknown>>
   readonly #world: Time
 
-  constructor(world: Time, random: Random) {
+  /** `isWaitingForServer`: whether virtual time stands still for a network request. */
+  constructor(world: Time, random: Random, isWaitingForServer: () => boolean) {
     this.#world = world
     const timer = (
       callback: Callback,
@@ -44,6 +45,21 @@ export class VirtualGlobals {
       setInterval: (callback: Callback, ms: unknown, ...args: unknown[]) =>
         timer(callback, delayOf(ms), args, true),
       setImmediate: (callback: Callback, ...args: unknown[]) => timer(callback, 0, args),
+      'AbortSignal.timeout': (ms: number) => {
+        // The real function checks the argument. Its signal ends a request to a server that never replies.
+        const real = realTimeout(ms)
+        const controller = new AbortController()
+        const abort = (): void =>
+          controller.abort(
+            new DOMException('The operation was aborted due to timeout', 'TimeoutError'),
+          )
+        const startedAt = world.clock.monotonicMs()
+        real.addEventListener('abort', () => {
+          if (world.clock.monotonicMs() === startedAt && isWaitingForServer()) abort()
+        })
+        timer(abort, delayOf(ms), [real])
+        return controller.signal
+      },
       sleep: (ms: unknown, value: unknown, { signal }: { signal?: AbortSignal } = {}) =>
         new Promise((resolve) => {
           // Given an aborted signal, the real function rejects at once with Node's AbortError.
@@ -121,6 +137,7 @@ export class VirtualTimeout {
   }
 }
 
+const realTimeout = AbortSignal.timeout.bind(AbortSignal)
 const realSleep: typeof timersPromises.setTimeout = timersPromises.setTimeout
 
 /** What `node:crypto` and `node:timers/promises` call once redirected; `HostGuard` intercepts these. */

@@ -8,6 +8,7 @@ import { settled } from '../real-time.ts'
 import { HostGuard } from './host-guard.ts'
 import { HttpRequests } from './http-requests.ts'
 import { ClientSockets } from './http-sockets.ts'
+import { RealWork } from './real-work.ts'
 import { SimulatedNetwork } from './simulated-network.ts'
 import {
   type Machine,
@@ -47,6 +48,7 @@ export class World implements PlatformHost {
   readonly #asks: AwaitedAsks
   readonly #requests = new HttpRequests()
   readonly #sockets: ClientSockets
+  readonly #work: RealWork | undefined
   #now = 0
   #skippedMs = 0
   #turns: (() => void)[] = []
@@ -82,8 +84,14 @@ export class World implements PlatformHost {
     }
     this.#globals =
       options.virtualGlobals === true
-        ? new VirtualGlobals(time, this.random.fork('globals'))
+        ? new VirtualGlobals(
+            time,
+            this.random.fork('globals'),
+            () => this.#requests.isWaiting || this.#sockets.isServerBusy,
+          )
         : undefined
+    const globals = this.#globals
+    this.#work = globals && new RealWork(() => globals.isOnNode, options.waitMs)
     this.#sockets = new ClientSockets(options.waitMs)
     this.#guard = new HostGuard(
       (error) => (this.#failure ??= { error }),
@@ -116,6 +124,11 @@ export class World implements PlatformHost {
   /** True while a caller is waiting for the world, and so running it. */
   get isRunning(): boolean {
     return this.#driver !== undefined
+  }
+
+  /** Real I/O of a node that virtual time may have run ahead of, such as "a child process". @internal */
+  get unawaitedWork(): string | undefined {
+    return this.#sockets.unawaited ?? this.#work?.unawaited
   }
 
   // ---- waiting ----
@@ -249,6 +262,7 @@ export class World implements PlatformHost {
     const release = this.#guard.enter()
     const restoreFetch = this.#requests.intercept()
     const restoreSockets = this.#sockets.intercept()
+    const restoreWork = this.#work?.intercept()
     try {
       return await this.#drive(isDone, until)
     } catch (error) {
@@ -256,6 +270,7 @@ export class World implements PlatformHost {
       this.#failure ??= { error }
       throw error
     } finally {
+      restoreWork?.()
       restoreSockets()
       restoreFetch()
       release()
@@ -307,15 +322,21 @@ export class World implements PlatformHost {
       for (let turns = this.#turns; turns.length > 0; turns = this.#turns) {
         this.#turns = []
         this.#steps += turns.length
-        for (const turn of this.drawsTurns ? this.#shuffled(turns) : turns) turn()
+        for (const turn of this.drawsTurns ? this.#shuffled(turns) : turns) {
+          turn()
+          // One turn at a time, so that their order does not depend on which thread is faster.
+          if (this.#work?.hasPending) await this.#work.finish()
+        }
       }
       await settled()
+      if (this.#work?.hasPending) await this.#work.finish()
       while (this.#turns.length === 0 && (this.#requests.hasPending || this.#sockets.hasPending)) {
         if (this.#requests.hasPending) {
           const resume = await this.#guard.suspendFor(this.#requests.next())
           resume()
         } else await this.#sockets.poll()
         await settled()
+        if (this.#work?.hasPending) await this.#work.finish()
       }
       if (this.#failure !== undefined) throw this.#failure.error
     } while (this.#turns.length > 0)

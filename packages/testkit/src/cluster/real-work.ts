@@ -1,0 +1,191 @@
+import {
+  AsyncResource,
+  asyncWrapProviders,
+  createHook,
+  executionAsyncResource,
+} from 'node:async_hooks'
+import { MessagePort } from 'node:worker_threads'
+import { Gzip } from 'node:zlib'
+import { elapsed, isDoneWithin, settled } from '../real-time.ts'
+
+/** One operation that runs outside the event loop. */
+interface Job {
+  /** Its kind, as a warning names it. */
+  readonly name: string
+  /** False if it may never call back, as a message that has no reply. */
+  readonly isFinite: boolean
+  /** For the ways to end other than a callback. */
+  readonly isOver?: () => boolean
+}
+
+/**
+ * The work that simulated code hands to other threads: `node:crypto`, Web Crypto, `node:fs`, `node:zlib`,
+ * DNS lookups, native addons, worker threads and module loaders. Virtual time stops until it is done.
+ *
+ * An async hook finds most of it, because modules keep references such as `promisify(scrypt)` from before the test.
+ */
+export class RealWork {
+  /** Set once a node has begun work that virtual time does not wait for. */
+  unawaited: string | undefined
+  /** By async resource. */
+  readonly #jobs = new Map<object, Job>()
+  readonly #ignored = new Set<string>()
+  readonly #isOnNode: () => boolean
+  readonly #waitMs: number
+  #wake: (() => void) | undefined
+  readonly #hook = createHook({
+    init: (_id, type, _trigger, resource) => {
+      if (type !== 'PROMISE') this.#created(type, resource)
+    },
+    before: () => {
+      if (this.#jobs.size > 0) this.#ended(executionAsyncResource())
+    },
+  })
+
+  constructor(isOnNode: () => boolean, waitMs = 5_000) {
+    this.#isOnNode = isOnNode
+    this.#waitMs = waitMs
+  }
+
+  get hasPending(): boolean {
+    for (const [key, { isOver }] of this.#jobs) if (isOver?.()) this.#jobs.delete(key)
+    return this.#jobs.size > 0
+  }
+
+  /** Observes until the result is called. */
+  intercept(): () => void {
+    this.#hook.enable()
+    const undo = [
+      // A zlib stream has one async resource for all of its chunks.
+      wrap(zlibPrototype(), '_transform', (stream: Gzip, [chunk, encoding, done]) => {
+        const isOver = (): boolean =>
+          stream.destroyed || stream.readableLength >= stream.readableHighWaterMark
+        this.#jobs.set(stream, { name: 'node:zlib', isFinite: true, isOver })
+        const finish = (...result: unknown[]): void => {
+          this.#ended(stream)
+          Reflect.apply(done as () => void, stream, result)
+        }
+        return [chunk, encoding, finish]
+      }),
+      wrap(MessagePort.prototype, 'postMessage', (port: MessagePort, args) => {
+        if (this.#isOnNode() && !this.#awaitsVitest()) {
+          // An idle pool or module loader releases its port.
+          const isOver = (): boolean => !(port as unknown as NodeJS.Timeout).hasRef()
+          this.#add(port, { name: 'a worker thread', isFinite: false, isOver })
+        }
+        return args
+      }),
+      wrap(process, 'send', (_, args) => {
+        if (this.#isOnNode()) this.#awaitsVitest()
+        return args
+      }),
+    ]
+    return () => {
+      this.#hook.disable()
+      this.#jobs.clear()
+      for (const each of undo) each()
+    }
+  }
+
+  /** Waits in real time for all jobs, and for those that their callbacks start. */
+  async finish(): Promise<void> {
+    const startedAt = elapsed()
+    while (this.hasPending) {
+      await isDoneWithin(new Promise<void>((resolve) => (this.#wake = resolve)), POLL_MS)
+      await settled()
+      const waitedMs = elapsed() - startedAt
+      for (const [key, job] of this.#jobs) {
+        const limitMs = job.isFinite ? WAIT_MS_MAX : this.#waitMs
+        if (waitedMs > limitMs) this.#giveUp(key, job, limitMs)
+      }
+    }
+  }
+
+  #created(type: string, resource: object): void {
+    if (REQUESTS.has(type)) this.#add(resource, { name: type, isFinite: true })
+    else if (!(type in asyncWrapProviders)) {
+      if (SCHEDULING.has(type) || resource instanceof AsyncResource || !this.#isOnNode()) return
+      this.#add(resource, { name: `the native addon ${type}`, isFinite: false })
+    } else if (CRYPTO_JOB.test(type)) {
+      // The synchronous functions create the same resource, and give it no callback.
+      this.#add(resource, { name: type, isFinite: true, isOver: () => !('ondone' in resource) })
+    } else if (UNAWAITED.has(type) && this.#isOnNode()) this.unawaited = UNAWAITED.get(type)
+  }
+
+  /** Vitest loads modules by messages to its main process. False if the sender is not vitest. */
+  #awaitsVitest(): boolean {
+    if (!/[\\/]node_modules[\\/]vitest[\\/]/.test(new Error().stack ?? '')) return false
+    if (this.#jobs.has(this)) return true
+    this.#add(this, { name: 'import()', isFinite: false })
+    const end = (): void => this.#ended(this)
+    void import('vitest').then(({ vi }) => vi.dynamicImportSettled()).then(end, end)
+    return true
+  }
+
+  #add(key: object, job: Job): void {
+    if (!this.#ignored.has(job.name)) this.#jobs.set(key, job)
+  }
+
+  #ended(key: object): void {
+    if (this.#jobs.delete(key)) this.#wake?.()
+  }
+
+  #giveUp(key: object, { name }: Job, limitMs: number): void {
+    this.#jobs.delete(key)
+    if (this.#ignored.has(name)) return
+    this.#ignored.add(name)
+    this.unawaited = name
+    process.emitWarning(
+      `${name} did not finish within ${limitMs} ms of real time, so virtual time no longer waits for it; stub it, or pass { real: true } to testApp`,
+      { code: 'TROUPE_WORK_NOT_AWAITED' },
+    )
+  }
+}
+
+/** The prototype that implements the `Transform` of all zlib and Brotli streams. */
+function zlibPrototype(): object {
+  let prototype: object = Gzip.prototype
+  while (!Object.hasOwn(prototype, '_transform')) prototype = Object.getPrototypeOf(prototype)
+  return prototype
+}
+
+/** Passes the arguments of a method through `onCall`, until the result is called. */
+function wrap<Self>(
+  owner: object,
+  key: string,
+  onCall: (self: Self, args: unknown[]) => unknown[],
+): () => void {
+  const real: unknown = Reflect.get(owner, key)
+  if (typeof real !== 'function' || wrappers.has(real)) return () => {}
+  function wrapper(this: Self, ...args: unknown[]): unknown {
+    return Reflect.apply(real as () => unknown, this, onCall(this, args))
+  }
+  wrappers.add(wrapper)
+  Reflect.set(owner, key, wrapper)
+  return () => void Reflect.set(owner, key, real)
+}
+
+/** Only one world observes at a time. */
+const wrappers = new WeakSet<object>()
+
+/** Resource types that call back exactly once. */
+const REQUESTS = new Set([
+  'FSREQCALLBACK',
+  'FSREQPROMISE',
+  'FILEHANDLECLOSEREQ',
+  'GETADDRINFOREQWRAP',
+  'GETNAMEINFOREQWRAP',
+  'QUERYWRAP',
+])
+const CRYPTO_JOB = /(?<!HTTPCLIENT)REQUEST$/
+const SCHEDULING = new Set(['Timeout', 'Immediate', 'TickObject', 'Microtask'])
+const UNAWAITED = new Map([
+  ['PROCESSWRAP', 'a child process'],
+  ['WORKER', 'a worker thread'],
+  ['UDPSENDWRAP', 'a UDP socket'],
+  ['UDPWRAP', 'a UDP socket'],
+  ['TCPCONNECTWRAP', 'a network connection'],
+  ['PIPECONNECTWRAP', 'a network connection'],
+])
+const POLL_MS = 2
+const WAIT_MS_MAX = 30_000

@@ -1,0 +1,88 @@
+import { pbkdf2, randomBytes, scrypt, scryptSync } from 'node:crypto'
+import { once } from 'node:events'
+import { createReadStream, readFile as readFileCallback } from 'node:fs'
+import { readFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { buffer } from 'node:stream/consumers'
+import { promisify } from 'node:util'
+import { Worker } from 'node:worker_threads'
+import { brotliCompress, createGzip, gunzip, gzip } from 'node:zlib'
+import { Behaviors } from '@troupe/actor'
+import { TestCluster } from '@troupe/testkit/cluster'
+import { expect, it, onTestFinished, vi } from 'vitest'
+
+/** Runs `work` on a node. Resolves with its outcome and the virtual time that it took. */
+async function onNode(work: () => Promise<unknown>) {
+  await using cluster = await TestCluster.start({ nodes: 1, virtualGlobals: true })
+  const done = new Promise<{ outcome: unknown; tookMs: number }>((resolve) => {
+    const worker = Behaviors.receive(async () => {
+      const start = Date.now()
+      const outcome = await work().catch((error: unknown) => error)
+      resolve({ outcome, tookMs: Date.now() - start })
+      return Behaviors.same
+    })
+    cluster.nodes[0].system.systemActorOf(worker, 'worker').tell('start')
+  })
+  return await cluster.run(done)
+}
+
+// Taken before any cluster runs, as an application's modules take them.
+const hash = promisify(scrypt)
+const file = new URL(import.meta.url)
+const noise = randomBytes(300_000)
+
+it.each<[string, () => Promise<unknown>]>([
+  ['scrypt', () => hash('secret', 'salt', 32)],
+  ['scryptSync', async () => scryptSync('secret', 'salt', 32)],
+  ['pbkdf2', () => promisify(pbkdf2)('secret', 'salt', 50_000, 32, 'sha256')],
+  ['randomBytes', () => promisify(randomBytes)(5_000_000)],
+  ['a digest', () => crypto.subtle.digest('SHA-512', noise)],
+  [
+    'a key pair',
+    () => crypto.subtle.generateKey({ name: 'ECDSA', namedCurve: 'P-521' }, true, ['sign']),
+  ],
+  ['gzip and gunzip', async () => promisify(gunzip)(await promisify(gzip)(noise))],
+  ['Brotli', () => promisify(brotliCompress)(noise.subarray(0, 30_000))],
+  ['a file stream through gzip', () => buffer(createReadStream(file).pipe(createGzip()))],
+  ['a large gzip stream', () => buffer(createGzip().end(noise))],
+  ['readFile', () => Promise.all([readFile(file), promisify(readFileCallback)(file)])],
+  ['a missing file', () => readFile('/no/such/file').catch(() => 'missing')],
+  ['import() of a source file', () => import('../processes/test-certificates.ts')],
+  ['import() of a package', () => import('yaml')],
+])('%s takes no virtual time', async (_, work) => {
+  using warning = vi.spyOn(process, 'emitWarning')
+  const { outcome, tookMs } = await onNode(work)
+  expect(outcome).not.toBeInstanceOf(Error)
+  expect(tookMs).toBe(0)
+  expect(warning).not.toHaveBeenCalled()
+})
+
+it('waits for the reply of a worker thread', async () => {
+  const source = `const { parentPort } = require('node:worker_threads')
+    parentPort.on('message', (n) => setTimeout(() => parentPort.postMessage(n + 1), 30))`
+  const worker = new Worker(source, { eval: true, execArgv: [] })
+  onTestFinished(async () => void (await worker.terminate()))
+  const ask = () => (worker.postMessage(1), once(worker, 'message'))
+  expect(await onNode(ask)).toEqual({ outcome: [2], tookMs: 0 })
+})
+
+it('aborts AbortSignal.timeout on the virtual clock', async () => {
+  const { outcome, tookMs } = await onNode(async () => {
+    const signal = AbortSignal.timeout(20_000)
+    await once(signal, 'abort')
+    return signal.reason
+  })
+  expect(outcome).toMatchObject({ name: 'TimeoutError' })
+  expect(tookMs).toBe(20_000)
+  expect((await onNode(async () => AbortSignal.timeout(-1))).outcome).toBeInstanceOf(RangeError)
+})
+
+it('lets AbortSignal.timeout end a request to a server that never replies', async () => {
+  const server = createServer(() => {}).listen(0, '127.0.0.1')
+  onTestFinished(() => server.close().closeAllConnections())
+  await once(server, 'listening')
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  const { outcome } = await onNode(() => fetch(url, { signal: AbortSignal.timeout(50) }))
+  expect(outcome).toMatchObject({ name: 'TimeoutError' })
+})
