@@ -7,6 +7,12 @@ import type { Collection, StreamEntry, StreamOptions } from './entity/data/types
 import type { IndexTable } from './entity/indexes/types.ts'
 import type { QueryTable, User, View } from './entity/live/types.ts'
 import { STATE_BYTES_MAX } from './entity/record.ts'
+import type {
+  CheckedSchemas,
+  SchemaArguments,
+  TypedBySchemas,
+  WithSchemaInputs,
+} from './entity/schema-types.ts'
 import { type CheckedTask, checkTask } from './entity/tasks/definition.ts'
 import { TroupeError, type TroupeErrorCode } from './errors.ts'
 import { encode } from './values.ts'
@@ -188,6 +194,7 @@ export interface EntityOptions<
   Queries = unknown,
   Caller extends User = User,
   Open extends string = never,
+  Schemas = unknown,
 > {
   /** The initial state. Each entity gets its own copy. */
   readonly state: State
@@ -198,6 +205,15 @@ export interface EntityOptions<
       NoInfer<Reminder>,
       NoInfer<Deps>,
       PartsOf<Collections, Streams, Task, Caller>
+    > &
+    TypedBySchemas<
+      NoInfer<Schemas>,
+      Self<
+        NoInfer<State>,
+        NoInfer<Reminder>,
+        NoInfer<Deps>,
+        PartsOf<Collections, Streams, Task, Caller>
+      >
     >
   /** Handlers for `self.remind`. One that throws is retried with backoff. */
   readonly reminders?: {
@@ -228,22 +244,27 @@ export interface EntityOptions<
     >
   }
   /** Synchronous reads of the last durable state. They never wait for a method, and can be watched. */
-  readonly queries?: Queries & QueryTable<NoInfer<State>, NoInfer<Caller>>
+  readonly queries?: Queries &
+    QueryTable<NoInfer<State>, NoInfer<Caller>> &
+    TypedBySchemas<NoInfer<Schemas>, View<NoInfer<State>, NoInfer<Caller>>>
   /** Declares the type of `self.caller`: `caller: {} as { id: string }`. The value is ignored. */
   readonly caller?: Caller
   /** The methods, queries and streams that users may reach, each with a rule that allows by returning true. */
   readonly access?: {
-    // oxlint-disable-next-line typescript/no-explicit-any -- their types would depend on the order of the options
-    readonly [K in Open]: (self: View<NoInfer<State>, NoInfer<Caller>>, ...args: any[]) => boolean
+    readonly [K in Open]: (
+      self: View<NoInfer<State>, NoInfer<Caller>>,
+      ...args: SchemaArguments<NoInfer<Schemas>, K>
+    ) => boolean
   }
   /** The tags under which `list({ tag })` finds an entity. */
   readonly tags?: (state: NoInfer<State>) => readonly string[]
-  /** By method or query: a Standard Schema for the argument list, or an array with one for each argument. */
-  readonly schemas?: {
-    readonly [K in keyof NoInfer<Methods> | keyof NoInfer<Queries>]?:
-      | StandardSchema
-      | readonly StandardSchema[]
-  }
+  /** By method or query: a Standard Schema for the argument list, or an array with one for each argument. Types unannotated parameters. */
+  readonly schemas?: Schemas &
+    NoInfer<CheckedSchemas<Schemas, Methods & Queries>> & {
+      readonly [K in keyof NoInfer<Methods> | keyof NoInfer<Queries>]?:
+        | StandardSchema
+        | readonly StandardSchema[]
+    }
   /** The version of the state's shape. State of a later version is refused. Default 1. */
   readonly version?: number
   /** Converts stored state of an earlier version. Required when `version` is above 1. */
@@ -324,6 +345,7 @@ export function entity<
   Queries = unknown,
   Caller extends User = User,
   Open extends string = never,
+  const Schemas = unknown,
 >(
   name: string,
   options: EntityOptions<
@@ -337,9 +359,14 @@ export function entity<
     Task,
     Queries,
     Caller,
-    Open
+    Open,
+    Schemas
   >,
-): Entity<Methods & Queries, Deps, Shape<State, Streams, Indexes, Queries, Caller, Open>> {
+): Entity<
+  WithSchemaInputs<Methods & Queries, Schemas>,
+  Deps,
+  Shape<State, Streams, Indexes, WithSchemaInputs<Queries, Schemas>, Caller, Open>
+> {
   return new Definition(name, options as unknown as AnyOptions)
 }
 

@@ -51,6 +51,12 @@ export type {
   Watched,
   WatchOptions,
 } from './entity/live/types.ts'
+export type {
+  CheckedSchemas,
+  SchemaArguments,
+  TypedBySchemas,
+  WithSchemaInputs,
+} from './entity/schema-types.ts'
 export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'
 export { serveLive } from './live/websocket-server.ts'
 export { start, type StartOptions } from './start.ts'

@@ -1,3 +1,4 @@
+import type { StandardSchema } from '@troupe/cluster'
 import { defineApp, entity, UserError } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import { memoryStore, type PersistenceStore, type Write } from 'troupe/persistence'
@@ -214,7 +215,7 @@ describe('a call', () => {
   it('explains a schema for one argument that is not in an array', async () => {
     const note = entity('note', {
       state: '',
-      schemas: { set: z.string() },
+      schemas: { set: z.string() as StandardSchema },
       methods: { set: (self, text: string) => (self.state = text) },
     })
     await using t = await testApp(defineApp({ name: 'notes', entities: { note } }), { nodes: 1 })

@@ -1,0 +1,203 @@
+/** Relates the `schemas` of an entity type to the parameters of its methods, queries and access rules. */
+/* oxlint-disable typescript/no-explicit-any -- an argument without a typed schema is `any`; see also MethodTable */
+
+/**
+ * The arguments that the schemas of `Name` return. Those without a schema are `any`.
+ *
+ * @typeParam Schemas - The `schemas` option.
+ * @typeParam Name - A method or query.
+ */
+export type SchemaArguments<Schemas, Name> = Name extends keyof Schemas
+  ? Definitely<Schemas[Name] extends object ? 'yes' : never> extends true
+    ? Loosened<ListOf<Schemas[Name], 'output'>>
+    : any[]
+  : any[]
+
+/**
+ * Gives unannotated parameters their types. Any function fits, since a schema may be wider than its parameter.
+ *
+ * @typeParam Schemas - The `schemas` option.
+ * @typeParam First - The type of `self`.
+ */
+export type TypedBySchemas<Schemas, First> = string extends keyof Schemas
+  ? unknown
+  : {
+      readonly [K in keyof Schemas & string]?:
+        | ((self: First, ...args: SchemaArguments<Schemas, K>) => any)
+        | CallableFunction
+    }
+
+/**
+ * Turns the type of a schema that can never satisfy its method into an error message.
+ *
+ * @typeParam Schemas - The `schemas` option.
+ * @typeParam Methods - The methods and queries.
+ */
+export type CheckedSchemas<Schemas, Methods> =
+  Definitely<
+    [Problems<Schemas, Methods>[keyof Schemas]] extends [never] ? never : 'yes'
+  > extends true
+    ? {
+        readonly [K in keyof Schemas]: [Problems<Schemas, Methods>[K]] extends [never]
+          ? unknown
+          : Problems<Schemas, Methods>[K]
+      }
+    : unknown
+
+/**
+ * The methods as callers see them: where a schema converts an argument, its input is accepted too.
+ *
+ * @typeParam Methods - The methods or queries.
+ * @typeParam Schemas - The `schemas` option.
+ */
+export type WithSchemaInputs<Methods, Schemas> =
+  Definitely<[Converting<Schemas>] extends [never] ? never : 'yes'> extends true
+    ? {
+        readonly [K in keyof Methods]: K extends Converting<Schemas>
+          ? Methods[K] extends (self: never, ...args: infer A) => infer R
+            ? (self: never, ...args: Widened<A, Schemas[K]>) => R
+            : never
+          : Methods[K]
+      }
+    : Methods
+
+/** False also while `Answer` depends on a type parameter, so that generic functions can define entities. */
+type Definitely<Answer extends string> = Record<Answer, true> extends { yes?: never } ? false : true
+
+type Side = 'input' | 'output'
+
+type TypeOf<Schema, S extends Side> = Schema extends {
+  readonly '~standard': { readonly types?: infer Types }
+}
+  ? NonNullable<Types> extends Record<S, infer Type>
+    ? Type
+    : unknown
+  : unknown
+
+/** The argument list on one side of an entry of `schemas`. */
+type ListOf<Entry, S extends Side> = Entry extends readonly unknown[]
+  ? number extends Entry['length']
+    ? unknown[]
+    : { -readonly [I in keyof Entry]: TypeOf<Entry[I], S> }
+  : TypeOf<Entry, S>
+
+type Loosened<List> = [List] extends [readonly unknown[]]
+  ? number extends List['length']
+    ? UnknownAsAny<List>
+    : [...UnknownAsAny<List>, ...any[]]
+  : any[]
+
+type UnknownAsAny<List extends readonly unknown[]> = {
+  -readonly [I in keyof List]: unknown extends List[I] ? any : List[I]
+}
+
+/** The names whose schemas accept something other than what they return. */
+type Converting<Schemas> = keyof Schemas &
+  {
+    [K in keyof Schemas]-?: [
+      Extra<Schemas[K], (keyof ListOf<Schemas[K], 'output'> & `${number}`) | '0'>,
+    ] extends [never]
+      ? never
+      : K
+  }[keyof Schemas]
+
+type Widened<Args extends unknown[], Entry> = {
+  [I in keyof Args]: Args[I] | Extra<Entry, I>
+}
+
+/** What a caller may pass at `Index` besides the schema's output. */
+type Extra<Entry, Index> = Index extends unknown
+  ? Converted<At<ListOf<Entry, 'input'>, Index>, At<ListOf<Entry, 'output'>, Index>>
+  : never
+
+/** An unknown input means coercion only for a scalar: an object schema annotated as `ZodType<T>` has one too. */
+type Converted<Input, Output> = [Input] extends [Output]
+  ? never
+  : unknown extends Input
+    ? [Output] extends [Primitive | Date]
+      ? unknown
+      : never
+    : Input
+
+/** Unknown beyond the end of a tuple. */
+type At<List, Index> = List extends readonly unknown[]
+  ? Index extends keyof List
+    ? List[Index]
+    : number extends List['length']
+      ? List[number]
+      : unknown
+  : unknown
+
+type Problems<Schemas, Methods> = {
+  [K in keyof Schemas]-?: string extends K
+    ? never
+    : K extends keyof Methods & string
+      ? Methods[K] extends (self: never, ...args: infer Args) => void
+        ? Problem<K, ListOf<Schemas[K], 'output'>, Args>
+        : never
+      : unknown extends Methods
+        ? never
+        : `${K & string} is not a method or query`
+}
+
+type Problem<Name extends string, List, Args> = [List] extends [readonly unknown[]]
+  ? {
+      [I in (keyof List | keyof Args) & `${number}`]: true extends Overlaps<
+        At<List, I>,
+        At<Args, I>
+      >
+        ? never
+        : `the schema for argument ${I} of ${Name} never returns the type of that parameter`
+    }[(keyof List | keyof Args) & `${number}`]
+  : true extends Overlaps<List, any[]>
+    ? never
+    : `the schema of ${Name} must return the argument list; for one argument write [schema]`
+
+type Primitive = string | number | bigint | boolean | symbol | null | undefined
+
+/** Includes true if some value may have both types. In doubt it does. */
+type Overlaps<A, B, Depth extends unknown[] = []> = unknown extends A | B
+  ? true
+  : [A] extends [never]
+    ? true
+    : Depth['length'] extends 4
+      ? true
+      : MembersOverlap<A, B, [...Depth, 0]>
+
+type MembersOverlap<A, B, Depth extends unknown[]> = A extends unknown
+  ? B extends unknown
+    ? A extends B
+      ? true
+      : B extends A
+        ? true
+        : [A, B] extends [string, string] | [number, number] | [bigint, bigint]
+          ? ScalarsOverlap<A, B>
+          : [Extract<A | B, Primitive>] extends [never]
+            ? ObjectsOverlap<A, B, Depth>
+            : false
+    : never
+  : never
+
+/** Brands and enums do not exist at run time. */
+type ScalarsOverlap<A, B> = [A & B] extends [never]
+  ? `${A & (string | number | bigint)}` extends `${B & (string | number | bigint)}`
+    ? true
+    : false
+  : true
+
+type ObjectsOverlap<A, B, Depth extends unknown[]> = [A, B] extends [
+  readonly (infer X)[],
+  readonly (infer Y)[],
+]
+  ? Overlaps<X, Y, Depth>
+  : [keyof A & keyof B] extends [never]
+    ? {} extends A
+      ? true
+      : {} extends B
+        ? true
+        : false
+    : false extends {
+          [K in keyof A & keyof B]-?: true extends Overlaps<A[K], B[K], Depth> ? true : false
+        }[keyof A & keyof B]
+      ? false
+      : true

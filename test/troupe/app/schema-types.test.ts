@@ -1,0 +1,208 @@
+import type { StandardSchema } from '@troupe/cluster'
+import { type Client, defineApp, entity } from 'troupe'
+import { testApp } from 'troupe/test'
+import { expect, expectTypeOf, it } from 'vitest'
+import { z } from 'zod'
+
+const account = entity('account', {
+  state: { cents: 0, at: new Date(0) },
+  access: {
+    deposit: (_self, cents) => (expectTypeOf(cents).toEqualTypeOf<number>(), cents < 100),
+    has: (_self, cents) => (expectTypeOf(cents).toEqualTypeOf<number>(), true),
+    plain: () => true,
+  },
+  methods: {
+    deposit(self, cents, note) {
+      expectTypeOf(cents).toEqualTypeOf<number>()
+      expectTypeOf(note).toEqualTypeOf<string | undefined>()
+      return (self.state.cents += cents)
+    },
+    date: (self, at) => (self.state.at = at).getTime(),
+    list: (_self, name, count) => name.repeat(count),
+    sum: (_self, ...all) => (expectTypeOf(all).toEqualTypeOf<number[]>(), all.length),
+    loose: (_self, value, extra) => (
+      expectTypeOf(value).toBeAny(),
+      expectTypeOf(extra).toBeAny(),
+      0
+    ),
+    plain: (_self, value) => (expectTypeOf(value).toBeAny(), 0),
+    audit: (self, id) => self.call(auditor, id).count(id.length),
+  },
+  queries: { has: (self, cents) => self.state.cents >= cents },
+  schemas: {
+    deposit: [z.int(), z.string().optional()],
+    date: [z.string().transform((text) => new Date(text))],
+    list: z.tuple([z.string(), z.number()]),
+    sum: z.array(z.number()),
+    loose: [z.unknown()],
+    audit: [z.string()],
+    has: [z.coerce.number()],
+  },
+})
+
+const auditor = entity('auditor', {
+  state: 0,
+  schemas: { count: [z.number()], pay: [z.string().transform(Number)] },
+  methods: {
+    count: (self, n) => (self.state += n),
+    pay: (self, cents) => self.call(account, 'a').deposit(cents, undefined),
+  },
+})
+
+it('types unannotated arguments by their schemas, and lets callers pass the input', async () => {
+  type Account = ReturnType<Client<{ account: typeof account }>['account']>
+  expectTypeOf<Parameters<Account['deposit']>>().toEqualTypeOf<[number, string | undefined]>()
+  expectTypeOf<Parameters<Account['list']>>().toEqualTypeOf<[string, number]>()
+  expectTypeOf<Account['audit']>().toEqualTypeOf<(id: string) => Promise<number>>()
+  await using t = await testApp(defineApp({ name: 'bank', entities: { account, auditor } }), {
+    nodes: 1,
+  })
+  expect(await t.client.account('a').date('1970-01-02')).toBe(86_400_000)
+  expect(await t.client.auditor('x').pay('5')).toBe(5)
+  expect(await t.client.account('a').has('5')).toBe(true)
+  // @ts-expect-error neither the input nor the output of the schema
+  await expect(t.client.account('a').date(5)).rejects.toMatchObject({ code: 'INVALID_ARGUMENTS' })
+})
+
+declare enum Color {
+  Red = 'red',
+}
+type Tree = { readonly children: Tree[]; readonly size: number | string }
+const tree: z.ZodType<{ children: Tree[]; size: number | null }> = z.any()
+const untyped: StandardSchema = z.string()
+const unsorted = [z.string(), z.number()]
+
+it('accepts every schema that can satisfy its method', () => {
+  const fitting = entity('fitting', {
+    state: 0,
+    schemas: {
+      narrower: [z.literal('a')],
+      wider: [z.string()],
+      overlapping: [z.string().nullable()],
+      branded: [z.string().brand<'A'>()],
+      color: [z.literal('red')],
+      fields: [z.object({ a: z.string(), b: z.literal(1) })],
+      someFields: [z.object({ a: z.string() })],
+      record: [z.record(z.string(), z.unknown())],
+      recursive: [tree],
+      optional: [z.number().optional(), z.string().default('')],
+      rest: [z.string(), z.number(), z.number()],
+      fewer: [z.string()],
+      more: [z.string(), z.number()],
+      anything: [z.any(), z.unknown(), z.string(), z.string(), z.never()],
+      untyped: [untyped],
+      untypedList: untyped,
+      inline: [{ '~standard': { version: 1, vendor: 'own', validate: (value) => ({ value }) } }],
+      unsorted,
+      readonlyList: [z.array(z.string()).readonly()],
+      generic: [z.string()],
+      none: [],
+    },
+    methods: {
+      narrower(_self, _a: string) {},
+      wider(_self, _a: 'a' | 'b') {},
+      overlapping(_self, _a: string | number) {},
+      branded(_self, _a: string & { readonly brand: 'B' }) {},
+      color(_self, _a: Color) {},
+      fields(_self, _a: { a: 'x'; b: number }) {},
+      someFields(_self, _a: { a: 'x'; b: number }) {},
+      record(_self, _a: Tree) {},
+      recursive(_self, _a: Tree) {},
+      optional(_self, _a?: number, _b = '') {},
+      rest(_self, _a: string, ..._b: number[]) {},
+      fewer(_self, _a: string, _b: number) {},
+      more(_self, _a: string) {},
+      anything(_self, _a: number, _b: number, _c: unknown, _d: z.output<z.ZodAny>, _e: number) {},
+      untyped: (_self, a) => a.length as number,
+      untypedList(_self, _a: number) {},
+      inline: (_self, a) => a.length as number,
+      unsorted: (_self, a, b) => a.repeat(b) as string,
+      readonlyList(_self, _a: ('a' | 1)[]) {},
+      generic: <T>(_self: unknown, a: T) => a,
+      none() {},
+    },
+  })
+  expect(fitting.name).toBe('fitting')
+})
+
+it('lets generic functions define entities with schemas', () => {
+  const cell = <T>(initial: T, schema: z.ZodType<T>) =>
+    entity('cell', {
+      state: { value: initial },
+      schemas: { set: [schema], put: [schema] },
+      methods: {
+        set: (self, value: T) => void (self.state.value = value),
+        put: (self, value) => void (self.state.value = value),
+      },
+    })
+  const box = <S extends StandardSchema>(schema: S) =>
+    entity('box', {
+      state: 0,
+      schemas: { set: [schema], all: schema },
+      methods: {
+        set: (_self, value: number) => value,
+        all: (_self, value) => value.length as number,
+      },
+    })
+  const table = (schemas: Record<string, StandardSchema[]>) =>
+    entity('table', {
+      state: 0,
+      schemas,
+      methods: { set: (_self, value) => value.length as number },
+    })
+  const entities = {
+    cell: cell({ n: 0 }, z.object({ n: z.number() })),
+    box: box(z.any()),
+    table: table({}),
+  }
+  type Cell = ReturnType<Client<typeof entities>['cell']>
+  expectTypeOf<Parameters<Cell['set']>>().toEqualTypeOf<[{ n: number }]>()
+  expectTypeOf<Parameters<Cell['put']>>().toEqualTypeOf<[{ n: number }]>()
+  expect(defineApp({ name: 'generic', entities }).name).toBe('generic')
+})
+
+it('refuses a schema that can never satisfy its method', () => {
+  const define = () =>
+    entity('wrong', {
+      state: 0,
+      schemas: {
+        right: [z.number()],
+        // @ts-expect-error a string for a number
+        scalar: [z.string()],
+        // @ts-expect-error the arguments are swapped
+        second: [z.number(), z.string()],
+        // @ts-expect-error the output counts
+        converted: [z.number().transform(String)],
+        // @ts-expect-error no common value
+        literal: [z.enum(['a', 'b'])],
+        // @ts-expect-error a field has another type
+        field: [z.object({ item: z.object({ cents: z.string() }) })],
+        // @ts-expect-error other elements
+        elements: [z.array(z.string())],
+        // @ts-expect-error a string for a rest parameter of numbers
+        rest: [z.number(), z.string()],
+        // @ts-expect-error the list has a string
+        list: z.tuple([z.string()]),
+        // @ts-expect-error not a list
+        bare: z.number(),
+        // @ts-expect-error a string for a number
+        query: [z.string()],
+        // @ts-expect-error no such method
+        missing: [z.string()],
+      },
+      methods: {
+        right(_self, _a: number) {},
+        scalar(_self, _a: number) {},
+        second(_self, _a: string, _b: number) {},
+        converted(_self, _a: number) {},
+        literal(_self, _a: 'c') {},
+        field(_self, _a: { item: { cents: number } }) {},
+        elements(_self, _a: number[]) {},
+        rest(_self, ..._a: number[]) {},
+        list(_self, _a: number) {},
+        bare(_self, _a: number) {},
+      },
+      queries: { query: (_self, a: number) => a },
+    })
+  expect(define).toThrow('schemas.missing does not name a method or query')
+})
