@@ -606,7 +606,7 @@ export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Lo
 }
 
 export async function* rowPages(
-  persistence: Persistence,
+  persistence: Pick<Persistence, 'rowRange'>,
   id: string,
   { from, to }: KeyRange,
 ): AsyncGenerator<readonly Row[]> {

@@ -1,6 +1,6 @@
 import { closeWithSystem, type Logger } from '@troupe/actor'
 import { randomUUID } from 'node:crypto'
-import { createServer } from 'node:http'
+import { createServer, type Server } from 'node:http'
 import type { HttpListener } from '../app.ts'
 import { acceptClients } from '../edge/server/websocket-server.ts'
 import { TroupeError } from '../errors.ts'
@@ -42,48 +42,17 @@ export async function serveNode(
   )
   let served: ServedNode | undefined
   let appRoutes: HttpListener = (_, response) => refuse(response, 503, 'NODE_STOPPED', STARTING)
-  const started = (): ServedNode => {
-    if (served === undefined) throw new TroupeError('NODE_STOPPED', STARTING)
-    return served
-  }
-  const backend: Backend = {
-    isReady: () => served?.node.isReady ?? false,
-    now: () => served?.node.timers.now() ?? Date.now(),
-    call: (...args) => started().node.call(...args),
-    ids: (...args) => started().node.ids(...args),
-    inspect: (...args) => started().node.inspect(...args),
-    page: (request) => started().node.page(request),
-    repair: (request) => started().node.repair(request),
-    gather: (query) => started().monitor.gather(query),
-    metrics: () => started().metrics(),
-    logError: (fields, phrase) => served?.node.system.log.error(fields, phrase),
-  }
-  const ownRoutes = gateway(backend, http.access)
-  const server = createServer(TIMEOUTS, (request, response) => {
-    const fail = (err: unknown): void => {
-      const logId = randomUUID()
-      backend.logError({ logId, err }, 'HTTP listener of the app failed')
-      refuse(response, 500, 'INTERNAL', `internal error; search the log for ${logId}`)
-    }
-    try {
-      const handled = (isGatewayPath(request) ? ownRoutes : appRoutes)(request, response)
-      if (handled instanceof Promise) handled.catch(fail)
-    } catch (error) {
-      fail(error)
-    }
-  })
+  const server = serverOf(
+    () => served,
+    () => appRoutes,
+    http.access,
+  )
   const port = await listen(server, http.host, http.port)
   let node: RunningNode | undefined
   try {
     node = await startNode(app, options, { opensLater: true, isDev: http.access === 'local' })
     const sockets = new AppSockets(node)
-    appRoutes = node.app.http === undefined ? noRoutes : await node.app.http(node, sockets.server)
-    if (typeof appRoutes !== 'function') {
-      throw new TroupeError(
-        'INVALID_DEFINITION',
-        'http(node) must return a request listener: an Express app, fastify.routing after fastify.ready(), or getRequestListener(hono.fetch)',
-      )
-    }
+    appRoutes = await routesOf(node, sockets.server)
     markOwnServer(
       server,
       (request, socket, head) => !isGatewayPath(request) && sockets.upgrade(request, socket, head),
@@ -98,6 +67,69 @@ export async function serveNode(
     await node?.stop()
     throw error
   }
+}
+
+/** The server that `troupe start` runs without a token, for tests. It does not listen. */
+export async function unboundServer(node: RunningNode): Promise<Server> {
+  const routes = await routesOf(node, createServer())
+  const served = { node, metrics: metricsOf(node) }
+  return serverOf(
+    () => served,
+    () => routes,
+    { token: undefined },
+  )
+}
+
+type Served = Pick<ServedNode, 'node' | 'metrics'> & Partial<Pick<ServedNode, 'monitor'>>
+
+/** `current` returns undefined while the node starts. */
+function serverOf(
+  current: () => Served | undefined,
+  appRoutes: () => HttpListener,
+  access: Access,
+): Server {
+  const started = (): Served => {
+    const served = current()
+    if (served === undefined) throw new TroupeError('NODE_STOPPED', STARTING)
+    return served
+  }
+  const backend: Backend = {
+    isReady: () => current()?.node.isReady ?? false,
+    now: () => current()?.node.timers.now() ?? Date.now(),
+    call: (...args) => started().node.call(...args),
+    ids: (...args) => started().node.ids(...args),
+    inspect: (...args) => started().node.inspect(...args),
+    page: (request) => started().node.page(request),
+    repair: (request) => started().node.repair(request),
+    gather: async (query) => (await started().monitor?.gather(query)) ?? [],
+    metrics: () => started().metrics(),
+    logError: (fields, phrase) => current()?.node.system.log.error(fields, phrase),
+  }
+  const ownRoutes = gateway(backend, access)
+  return createServer(TIMEOUTS, (request, response) => {
+    const fail = (err: unknown): void => {
+      const logId = randomUUID()
+      backend.logError({ logId, err }, 'HTTP listener of the app failed')
+      refuse(response, 500, 'INTERNAL', `internal error; search the log for ${logId}`)
+    }
+    try {
+      const handled = (isGatewayPath(request) ? ownRoutes : appRoutes())(request, response)
+      if (handled instanceof Promise) handled.catch(fail)
+    } catch (error) {
+      fail(error)
+    }
+  })
+}
+
+async function routesOf(node: RunningNode, upgrades: Server): Promise<HttpListener> {
+  const routes = node.app.http === undefined ? noRoutes : await node.app.http(node, upgrades)
+  if (typeof routes !== 'function') {
+    throw new TroupeError(
+      'INVALID_DEFINITION',
+      'http(node) must return a request listener: an Express app, fastify.routing after fastify.ready(), or getRequestListener(hono.fetch)',
+    )
+  }
+  return routes
 }
 
 /** Loads prom-client at the first scrape. Includes its default registry, where apps add their own series. */

@@ -26,6 +26,8 @@ export function isFailing({ attempts, status, dueAt }: WorkItem, now: number): b
 /** Collects the items of one entity. Each `add` throws if its value is damaged. */
 export class WorkItems {
   readonly all: WorkItem[] = []
+  /** The `workId` of each repeating reminder. */
+  readonly repeating: Set<string> = new Set()
   readonly #entity: Target
   readonly #record: EntityRecord
   /** When the sends to each target are attempted next. */
@@ -51,6 +53,7 @@ export class WorkItems {
       failures,
       lastError,
     })
+    if (reminder.everyMs !== undefined) this.repeating.add(workIdOf(callId))
   }
 
   /** In the order of the outbox. */

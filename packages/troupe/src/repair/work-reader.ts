@@ -1,6 +1,6 @@
 /** Reads stored work from the store. It activates no entity and moves no fence. */
 import { reasonOf } from '@troupe/actor'
-import type { Due, Stored } from '@troupe/persistence'
+import type { Due, Persistence, Stored } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
 import { decodeRecord, DUE_TAG, type EntityRecord, unqualified } from '../entity/record.ts'
 import { readable, rowPages } from '../entity/stored-entity.ts'
@@ -19,6 +19,8 @@ export interface EntityWork {
   /** Why some or all are missing. */
   readonly damage: string | undefined
 }
+
+export interface StoredWork extends EntityWork, Pick<WorkItems, 'repeating'> {}
 
 /** Entities in the order of their next work, each with all of its work. A page is bounded in size and time. */
 export async function listWork(
@@ -55,10 +57,33 @@ export async function listWork(
 }
 
 /** Rejects only if the store fails. */
-export async function readWork(environment: Environment, { id, dueAt }: Due): Promise<EntityWork> {
+export async function readWork(environment: Environment, due: Due): Promise<EntityWork> {
+  const { id } = due
   const { persistence, timers } = environment
   const { state } = await persistence.peek(id)
   if (state === undefined) return { items: [], damage: undefined }
+  const now = timers.now()
+  const { items, damage } = await storedWork(persistence, due, state, now)
+  // A failed load counts as an attempt, but the entity cannot store that.
+  const isDue = (item: WorkItem): boolean => item.dueAt <= now
+  const lastError = items.some(isDue) ? await whyNotLoaded(environment, id, state) : undefined
+  if (lastError === undefined) return { items, damage }
+  const failed = (item: WorkItem): WorkItem => ({
+    ...item,
+    attempts: item.attempts + 1,
+    lastError,
+    ...(item.status && { status: undefined }),
+  })
+  return { items: items.map((item) => (isDue(item) ? failed(item) : item)), damage }
+}
+
+/** The work in a record and its rows. */
+export async function storedWork(
+  persistence: Pick<Persistence, 'rowRange'>,
+  { id, dueAt }: Due,
+  state: Stored,
+  now: number,
+): Promise<StoredWork> {
   let damage: string | undefined
   const tolerate = (read: () => void): void => {
     try {
@@ -69,7 +94,6 @@ export async function readWork(environment: Environment, { id, dueAt }: Due): Pr
   }
   let record: EntityRecord = {}
   tolerate(() => (record = decodeRecord(state, id)))
-  const now = timers.now()
   const items = new WorkItems(unqualified(id), record, Math.min(dueAt || now, now))
   tolerate(() => record.reminders?.forEach((each) => tolerate(() => items.addReminder(each))))
   if (record.reminderRows !== undefined) {
@@ -86,17 +110,7 @@ export async function readWork(environment: Environment, { id, dueAt }: Due): Pr
     for await (const page of rowPages(persistence, id, SEND_ROWS))
       for (const row of page) tolerate(() => items.addSendRow(row))
   }
-  // A failed load counts as an attempt, but the entity cannot store that.
-  const isDue = (item: WorkItem): boolean => item.dueAt <= now
-  const lastError = items.all.some(isDue) ? await whyNotLoaded(environment, id, state) : undefined
-  if (lastError === undefined) return { items: items.all, damage }
-  const failed = (item: WorkItem): WorkItem => ({
-    ...item,
-    attempts: item.attempts + 1,
-    lastError,
-    ...(item.status && { status: undefined }),
-  })
-  return { items: items.all.map((item) => (isDue(item) ? failed(item) : item)), damage }
+  return { items: items.all, repeating: items.repeating, damage }
 }
 
 async function dueEntities(
@@ -110,7 +124,7 @@ async function dueEntities(
 }
 
 /** Undefined if this node could load the state. */
-async function whyNotLoaded(
+export async function whyNotLoaded(
   { caller, guard }: Environment,
   id: string,
   stored: Stored,

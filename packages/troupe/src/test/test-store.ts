@@ -1,5 +1,12 @@
 import type { Random } from '@troupe/actor'
-import type { PersistenceStore, Write, WriteOutcome } from '@troupe/persistence'
+import type {
+  PersistenceStore,
+  Row,
+  RowRange,
+  Stored,
+  Write,
+  WriteOutcome,
+} from '@troupe/persistence'
 import type { DurableStore } from '@troupe/replicator'
 import { withMethods } from '../coordination/open-store.ts'
 
@@ -10,6 +17,11 @@ export class TestStore {
   readonly #stalled = new Set<Promise<unknown>>()
   /** By entity. */
   readonly dueTimes: Map<string, number> = new Map()
+  /** The entities whose work `settled` has not read since their last write. */
+  readonly changed: Set<string> = new Set()
+  /** The last state of each entity, if the store cannot `peek`. */
+  readonly #states = new Map<string, Stored | undefined>()
+  writes = 0
   failingShare = 0
   /** While set, half of the failing calls stall for as long as this takes. It must outlast the caller's node. */
   stall: (() => Promise<void>) | undefined
@@ -24,7 +36,19 @@ export class TestStore {
   /** Finds the work that was pending before the test. */
   async readDueTimes(): Promise<void> {
     const due = await this.#store.due?.({ until: Number.MAX_SAFE_INTEGER, limit: 1_000_000 })
-    for (const { id, dueAt } of due ?? []) this.#setDue(id, dueAt)
+    for (const { id, dueAt } of due ?? []) {
+      this.#setDue(id, dueAt)
+      this.changed.add(id)
+    }
+  }
+
+  /** Reads past the injected faults, as `rowRange` does. */
+  async stateOf(id: string): Promise<Stored | undefined> {
+    return this.#store.peek ? (await this.#store.peek(id)).state : this.#states.get(id)
+  }
+
+  async rowRange(id: string, range: RowRange): Promise<readonly Row[]> {
+    return (await this.#store.rows?.range(id, range)) ?? []
   }
 
   hasDue(until: number): boolean {
@@ -108,9 +132,19 @@ export class TestStore {
   }
 
   async #apply(write: Write): Promise<WriteOutcome> {
-    const outcome = await this.#store.write(write)
-    if (outcome.type === 'Written') this.#setDue(write.id, write.dueAt)
-    return outcome
+    const { id, state, after } = write
+    try {
+      const outcome = await this.#store.write(write)
+      if (outcome.type !== 'Written') return outcome
+      this.#setDue(id, write.dueAt)
+      if (!this.#store.peek && state !== undefined)
+        this.#states.set(id, state === null ? undefined : { ...state, revision: after + 1 })
+      return outcome
+    } finally {
+      // A write that has failed may be stored too.
+      this.changed.add(id)
+      this.writes++
+    }
   }
 
   async #failure(travel: () => Promise<void>): Promise<never> {
