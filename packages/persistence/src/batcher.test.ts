@@ -25,3 +25,18 @@ it('groups calls that arrive during a batch, and never sends one that has timed 
   expect(batches).toEqual([['first'], ['a', 'b'], ['large']])
   expect(await Promise.all([first, ...rest])).toEqual(batches.flat())
 })
+
+it('sends an item that has only waited for a process pause', async () => {
+  let now = 0
+  const batcher = new Batcher<string, string>({
+    run: async (items) => items,
+    batchesMax: 1,
+    soon: (flush) => void Promise.resolve().then(flush),
+    now: () => now,
+    timeoutMs: () => 10,
+  })
+  const sent = batcher.add('write', 1)
+  now = 60_000
+
+  expect(await sent).toBe('write')
+})

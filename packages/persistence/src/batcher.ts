@@ -18,6 +18,8 @@ export class Batcher<Item, Result> {
   readonly #waiting: Batch<Item, Result>[] = []
   readonly #running = new Set<Promise<void>>()
   #isScheduled = false
+  /** The last flush has left items waiting. */
+  #hasBacklog = false
 
   constructor(options: BatcherOptions<Item, Result>) {
     this.#options = options
@@ -58,7 +60,8 @@ export class Batcher<Item, Result> {
   }
 
   #flush(): void {
-    this.#expire()
+    // With a free store, an old item has only waited for a process pause such as a breakpoint.
+    if (this.#hasBacklog || this.#running.size === this.#options.batchesMax) this.#expire()
     for (const { calls } of this.#waiting.splice(
       0,
       this.#options.batchesMax - this.#running.size,
@@ -69,6 +72,7 @@ export class Batcher<Item, Result> {
       })
       this.#running.add(running)
     }
+    this.#hasBacklog = this.#waiting.length > 0
   }
 
   /** Bounds the queue while the store stalls. */

@@ -178,7 +178,17 @@ export class PostgresDatabase {
   }
 
   async #send(sql: string, values: unknown[], timeoutMs: number): Promise<unknown[]> {
-    const connecting = this.#pool().connect()
+    let dueAt = performance.now() + timeoutMs
+    let graces = GRACES_MAX
+    // After a process pause, such as a breakpoint, timers fire before the waiting reply is read.
+    const wasPaused = (): boolean => graces > 0 && performance.now() > dueAt + LATE_MS
+    const connecting = this.#pool()
+      .connect()
+      .catch((error: unknown) => {
+        // The pool's own timer has the same fault.
+        if (graces > 0 && (graces < GRACES_MAX || wasPaused())) return this.#pool().connect()
+        throw error
+      })
     let client: PostgresClient | undefined
     let timer: NodeJS.Timeout | undefined
     const timeout = new Promise<never>((_, reject) => {
@@ -190,7 +200,13 @@ export class PostgresDatabase {
               : `PostgreSQL did not respond within ${timeoutMs} ms; check the network, its load and its locks. Behind a pooler, raise its pool size, or use transaction mode: in session mode a node needs up to 13 server connections`,
           ),
         )
-      timer = setTimeout(expire, Math.min(timeoutMs, INT_MAX))
+      const check = (): void => {
+        if (!wasPaused()) return expire()
+        graces--
+        dueAt = performance.now() + GRACE_MS
+        timer = setTimeout(check, GRACE_MS)
+      }
+      timer = setTimeout(check, Math.min(timeoutMs, INT_MAX))
     })
     try {
       client = await Promise.race([connecting, timeout])
@@ -211,6 +227,7 @@ export class PostgresDatabase {
       throw error
     } finally {
       clearTimeout(timer)
+      graces = 0
     }
   }
 
@@ -334,5 +351,9 @@ const MISSING = `
     when 'execute' then has_function_privilege(target::regproc::oid, privilege)
     else has_table_privilege(target, privilege) end`
 
+/** A timer that is this late shows a process pause, and the statement gets `GRACE_MS` more. */
+const LATE_MS = 100
+const GRACE_MS = 1_000
+const GRACES_MAX = 5
 const ATTEMPTS_MAX = 10
 const INT_MAX = 2 ** 31 - 1
