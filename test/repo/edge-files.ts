@@ -42,6 +42,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/coordination/folder-store.ts',
   'packages/troupe/src/coordination/lease-store.ts',
   'packages/troupe/src/coordination/lock-file.ts',
+  'packages/troupe/src/coordination/postgres-lock.ts',
   'packages/troupe/src/crash-guard/watchdog-thread.ts',
   'packages/troupe/src/crash-guard/watchdog.ts',
   'packages/troupe/src/edge/server/websocket-server.ts',

@@ -94,6 +94,10 @@ export async function startNode(
     const opened = await step(opening)
     records = opened.records
     await step(reportStore(system.log, setting, records, isDev))
+    if (records?.database !== undefined && !isDev) {
+      const { refuseLockedDatabase } = await import('./coordination/postgres-lock.ts')
+      await step(refuseLockedDatabase(records.database))
+    }
     if (isArbitrated && isFolder) {
       void system.whenTerminated.then(await lockFolder(setting, 'nodes'))
     }

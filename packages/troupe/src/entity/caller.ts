@@ -64,6 +64,10 @@ export class Caller {
     this.#metrics = metrics
   }
 
+  get isIdle(): boolean {
+    return this.#open.size === 0
+  }
+
   /** Throws UNKNOWN_ENTITY. */
   type(name: string): StartedType {
     const type = this.types.get(name)

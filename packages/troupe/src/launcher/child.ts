@@ -6,6 +6,8 @@ import { type Failure, toError } from '../entity/failure.ts'
 import { TroupeError } from '../errors.ts'
 import type { Query } from '../gateway/reports.ts'
 import type { RunningNode } from '../node/running-node.ts'
+import { withoutInspectFlags } from './inspect-flags.ts'
+import type { Grant } from './shared-clock.ts'
 import type { TimelineReport } from './timeline-reporter.ts'
 
 /** What a node process does for the launcher. */
@@ -18,6 +20,10 @@ export interface NodeApi extends Pick<RunningNode, 'call' | 'ids' | 'page' | 'in
   /** The process of the member at `address` has ended. */
   stopped(address: string): void
   cut(ports: readonly number[] | 'all'): void
+  /** Returns the port. From now on the node runs on granted time. */
+  openInspector(port: number): number
+  /** Returns whether the node has no open calls. */
+  grant(grant: Grant): boolean
   pause(): void
   stop(): void
 }
@@ -57,13 +63,17 @@ export class Child {
   onTimeline: ((report: TimelineReport) => void) | undefined
   readonly #process: ChildProcess
   readonly #requests = new Map<number, (error: Error | undefined, value?: unknown) => void>()
+  readonly #now: () => number
   #nextId = 0
 
-  constructor(env: Readonly<Record<string, string>> | undefined, onLine: (line: string) => void) {
+  /** `now` is the clock of the requests' timeouts. */
+  constructor(env: NodeJS.ProcessEnv, now: () => number, onLine: (line: string) => void) {
+    this.#now = now
+    const options = env['NODE_OPTIONS']
     const child = (this.#process = fork(
       new URL(`node-process${extname(import.meta.url)}`, import.meta.url),
       {
-        env: { ...process.env, ...env },
+        env: { ...env, NODE_OPTIONS: options && withoutInspectFlags(options) },
         execArgv: inheritedFlags(),
         serialization: 'advanced',
         stdio: ['pipe', 'pipe', 'pipe', 'ipc'],
@@ -109,10 +119,13 @@ export class Child {
         if (error === undefined) resolve(value as never)
         else reject(error)
       }
-      const timer = setTimeout(
-        () => settle(stopped(`did not finish "${name}" within ${timeoutMs} ms`)),
-        timeoutMs,
-      )
+      const deadline = this.#now() + timeoutMs
+      const expire = (): void => {
+        const leftMs = deadline - this.#now()
+        if (leftMs > 0) timer = setTimeout(expire, Math.max(leftMs, 20))
+        else settle(stopped(`did not finish "${name}" within ${timeoutMs} ms`))
+      }
+      let timer = setTimeout(expire, timeoutMs)
       this.#requests.set(id, settle)
       this.#process.send(
         { id, name, args } satisfies ToNode,

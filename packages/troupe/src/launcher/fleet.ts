@@ -1,9 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { Timeline } from '../entity/timeline/timeline.ts'
 import { TroupeError } from '../errors.ts'
 import type { Fault } from '../gateway/reports.ts'
 import { Child } from './child.ts'
+import { Debugging } from './debugging.ts'
+import { readEnvFile } from './env-file.ts'
 import type { LaunchOptions, LocalNode } from './types.ts'
 
 /** A named node, across its processes. */
@@ -19,6 +22,8 @@ export interface Slot {
   failures: number
   restart: NodeJS.Timeout | undefined
 }
+
+type Variables = Readonly<Record<string, string>>
 
 export const NODES_MAX = 32
 
@@ -38,6 +43,7 @@ export class Fleet {
   readonly timeline: Timeline = new Timeline()
   /** While true, the nodes get no requests, so that the first shards spread over all of them. */
   isDeploying = true
+  readonly debugging: Debugging | undefined
   readonly #source: string
   readonly #store: string
   readonly #options: LaunchOptions
@@ -48,6 +54,8 @@ export class Fleet {
   readonly #ended = new Set<string>()
   readonly #spares = new Map<Slot, Child>()
   #bundle: string | undefined
+  /** The variables that the running version and the spares have from the `.env` file. */
+  #variables: Variables = {}
   #isStopped = false
 
   constructor(source: string, store: string, options: LaunchOptions) {
@@ -55,11 +63,28 @@ export class Fleet {
     this.#store = store
     this.#options = options
     for (let i = 0; i < (options.nodes ?? 3); i++) this.#addSlot()
+    if (options.inspectPort === undefined) return
+    this.debugging = new Debugging(options.inspectPort, (child, message) => {
+      const slot = this.slots.find((each) => each.child === child)
+      if (slot !== undefined) this.#report(slot, message)
+    })
+  }
+
+  /** The clock of timeouts. It stops while a node is at a breakpoint. */
+  now(): number {
+    return this.debugging?.now() ?? performance.now()
   }
 
   /** Replaces all nodes with ones that run `bundle`, and ends all faults. If that fails, the previous version runs. */
-  async deploy(bundle: string): Promise<void> {
-    const fresh = this.slots.map((slot) => ({ slot, child: this.#takeSpare(slot) }))
+  async deploy(
+    bundle: string,
+    variables: Variables = readEnvFile(this.#options.envFile),
+  ): Promise<void> {
+    const hasNewVariables = !isDeepStrictEqual(variables, this.#variables)
+    const fresh = this.slots.map((slot) => ({
+      slot,
+      child: hasNewVariables ? this.#fork(slot, variables) : this.#takeSpare(slot),
+    }))
     try {
       await Promise.all(
         fresh.map(({ child }) => child.request(LOAD_MS, 'load', bundle, this.#source)),
@@ -79,9 +104,12 @@ export class Fleet {
       }
       await Promise.all(fresh.map(({ slot, child }) => this.#join(slot, child)))
       this.#bundle = bundle
+      this.#variables = variables
+      if (hasNewVariables) this.#dropSpares()
     } catch (error) {
       await Promise.all(this.slots.map((slot) => this.#kill(slot)))
-      if (this.#bundle !== undefined && this.#bundle !== bundle) await this.deploy(this.#bundle)
+      if (this.#bundle !== undefined && this.#bundle !== bundle)
+        await this.deploy(this.#bundle, this.#variables)
       throw error
     } finally {
       this.isDeploying = false
@@ -111,13 +139,16 @@ export class Fleet {
 
   async stop(): Promise<void> {
     this.#isStopped = true
+    // No node can leave gracefully while the clock waits for one.
+    const isStuck = this.slots.some(({ child }) => this.debugging?.isStopped(child, 1_000))
     const leaving = this.slots.map(async (slot) => {
-      if (slot.state !== 'up' || slot.isIsolated) return this.#kill(slot)
+      if (slot.state !== 'up' || slot.isIsolated || isStuck) return this.#kill(slot)
       slot.child?.tell('stop')
       await slot.child?.exited
     })
     await Promise.race([Promise.all(leaving), sleep(STOP_MS, undefined, { ref: false })])
     await Promise.all(Array.from(this.#children, (child) => child.kill()))
+    this.debugging?.stop()
   }
 
   async #apply(fault: Fault, slot: Slot): Promise<void> {
@@ -138,10 +169,12 @@ export class Fleet {
         ])
       case 'pause':
         slot.state = 'paused'
+        this.debugging?.remove(slot.child as Child)
         slot.child?.tell('pause')
         return slot.child?.abandon('is paused')
       case 'resume':
         slot.state = 'up'
+        this.debugging?.add(slot.child as Child)
         return slot.child?.resume()
       case 'isolate':
       case 'heal':
@@ -183,19 +216,30 @@ export class Fleet {
     return slot
   }
 
+  #dropSpares(): void {
+    for (const spare of this.#spares.values()) void spare.kill()
+    this.#spares.clear()
+  }
+
   #takeSpare(slot: Slot): Child {
     const spare = this.#spares.get(slot)
     this.#spares.delete(slot)
     return spare !== undefined && this.#children.has(spare) ? spare : this.#fork(slot)
   }
 
-  #fork({ name }: Slot): Child {
+  #fork({ name }: Slot, variables = this.#variables): Child {
     if (this.#isStopped) throw new TroupeError('NODE_STOPPED', 'the cluster has been stopped')
-    const child = new Child(this.#options.env, (line) =>
-      this.#options.onEvent?.({ event: 'log', node: name, line }),
+    const child = new Child(
+      { ...variables, ...process.env, ...this.#options.env },
+      () => this.now(),
+      (line) => this.#options.onEvent?.({ event: 'log', node: name, line }),
     )
     this.#children.add(child)
-    void child.exited.then(() => this.#children.delete(child))
+    this.debugging?.add(child)
+    void child.exited.then(() => {
+      this.#children.delete(child)
+      this.debugging?.remove(child)
+    })
     return child
   }
 
@@ -245,6 +289,7 @@ export class Fleet {
       each.child && (each.url !== undefined || each.seeds?.length === 0) ? each.child : [],
     )
     slot.seeds = seeds
+    await this.debugging?.openInspector(child, this.slots.indexOf(slot))
     await Promise.all(seeds.map(({ listening }) => listening))
     this.#applyCuts()
     void child.listening.then(() => {

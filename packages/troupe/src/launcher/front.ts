@@ -15,20 +15,22 @@ import type { LocalCluster } from './types.ts'
 /** The one port in front of a local cluster. Requests wait during a reload; entity calls also survive the loss of a node. */
 export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server {
   let turn = 0
+  const isRunning = ({ state, child }: Slot): boolean =>
+    state === 'up' && !fleet.debugging?.isStopped(child)
   const usable = (): Slot[] => {
-    const up = fleet.isDeploying ? [] : fleet.slots.filter(({ state }) => state === 'up')
+    const up = fleet.isDeploying ? [] : fleet.slots.filter(isRunning)
     return up.every(({ isIsolated }) => isIsolated)
       ? up
       : up.filter(({ isIsolated }) => !isIsolated)
   }
   const pick = async (
-    deadline = performance.now() + CALL_TIMEOUT_MS,
+    deadline = fleet.now() + CALL_TIMEOUT_MS,
   ): Promise<{ child: Child; url: string }> => {
     for (;;) {
       const slots = usable()
       const { child, url } = slots[turn++ % slots.length] ?? {}
       if (child !== undefined && url !== undefined) return { child, url }
-      if (performance.now() >= deadline || !server.listening)
+      if (fleet.now() >= deadline || !server.listening)
         throw new TroupeError(
           'NODE_STOPPED',
           'no node is up; see troupe status, and use troupe node restart',
@@ -40,14 +42,14 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
     request: (child: Child, leftMs: number, isRetry: boolean) => Promise<T>,
     timeoutMs = CALL_TIMEOUT_MS,
   ): Promise<T> => {
-    const deadline = performance.now() + timeoutMs
+    const deadline = fleet.now() + timeoutMs
     for (let isRetry = false; ; isRetry = true) {
       const { child } = await pick(deadline)
       try {
-        return await request(child, Math.max(Math.ceil(deadline - performance.now()), 1), isRetry)
+        return await request(child, Math.max(Math.ceil(deadline - fleet.now()), 1), isRetry)
       } catch (error) {
         const isStopped = error instanceof TroupeError && error.code === 'NODE_STOPPED'
-        if (!isStopped || performance.now() >= deadline) throw error
+        if (!isStopped || fleet.now() >= deadline) throw error
         await sleep(20)
       }
     }
@@ -72,11 +74,15 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
     metrics: () => onAnyNode((child, leftMs) => child.request(leftMs, 'metrics')),
     gather: (query) =>
       Promise.all(
-        fleet.slots.map(async ({ name, state, isIsolated, child }) => {
-          const answer =
-            state === 'up'
-              ? await child?.request(2_000, 'answer', query).catch(() => undefined)
-              : undefined
+        fleet.slots.map(async (slot) => {
+          const { name, state, isIsolated, child } = slot
+          const answer = isRunning(slot)
+            ? await Promise.race([
+                child?.request(2_000, 'answer', query).catch(() => undefined),
+                // The request's own timeout waits at a breakpoint.
+                sleep(2_000, undefined, { ref: false }),
+              ])
+            : undefined
           return { name, state, isIsolated, answer }
         }),
       ),

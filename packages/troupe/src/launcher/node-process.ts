@@ -12,9 +12,12 @@ import { CuttableNetwork } from '../node/cuttable-network.ts'
 import type { FromNode, NodeApi, ToNode } from './child.ts'
 import { explain } from './explain.ts'
 import { loadApp } from './load-app.ts'
+import { GrantedClock, openInspector } from './node-debugging.ts'
 
 let app: App
 let served: ServedNode
+let platform = nodePlatform
+const clock = new GrantedClock()
 const network = new CuttableNetwork((port) => send({ type: 'Listening', port }))
 
 const api: NodeApi = {
@@ -36,7 +39,7 @@ const api: NodeApi = {
       store,
       cluster,
       sharding: { retryMs: 100, rebalanceMs: 1_000 },
-      platform: { ...nodePlatform(), network },
+      platform: { ...platform(), network },
       logger: pino(
         { base: null, level: process.env['TROUPE_LOG_LEVEL'] || 'info' },
         process.stdout,
@@ -63,6 +66,14 @@ const api: NodeApi = {
   answer: (query) => served.monitor.answer(query),
   stopped: (address) => served.node.cluster.down(address, { hasStopped: true }),
   cut: (ports) => network.cut((port) => ports === 'all' || ports.includes(port)),
+  openInspector(port) {
+    platform = () => clock.platform()
+    return openInspector(port)
+  },
+  grant(grant) {
+    clock.grant = grant
+    return (served as ServedNode | undefined)?.node.caller.isIdle ?? true
+  },
   // SIGSTOP could freeze the store's writer thread while it holds the lock that all nodes share.
   pause: () => void setImmediate(() => readSync(RESUME_FD, Buffer.alloc(1))),
   stop() {

@@ -8,6 +8,15 @@ export interface LaunchOptions {
   readonly port?: number
   /** The folder for the store. One cluster uses it at a time. Default `.troupe`. */
   readonly data?: string
+  /** A PostgreSQL URL or a folder, in place of `data`. One cluster uses it at a time. */
+  readonly store?: string
+  /** A `.env` file with variables for the nodes; it may be missing. The real environment wins. Default: none. */
+  readonly envFile?: string
+  /**
+   * Opens an inspector on each node, on loopback ports that count up from this one; 0 for any. The cluster's
+   * clock then stops while a node is at a breakpoint. Default: no inspector.
+   */
+  readonly inspectPort?: number
   /** Reloads when a file of the app changes. Default false. */
   readonly watch?: boolean
   /** Additional environment variables for the nodes. */
@@ -41,6 +50,8 @@ export interface LocalNode {
   readonly state: 'starting' | 'up' | 'paused' | 'down'
   /** Its own HTTP port, once it is up. */
   readonly url: string | undefined
+  /** The port of its inspector, if the cluster has `inspectPort`. */
+  readonly inspectPort?: number | undefined
 }
 
 /** A running cluster of local processes. */

@@ -1,0 +1,51 @@
+/** What a node process needs to be debugged: an inspector, and the clock that stops at breakpoints. */
+import { type Clock, nodePlatform, type Platform } from '@troupe/actor'
+import { detached, TimerWheel } from '@troupe/actor/spi'
+import { TroupeError } from '../errors.ts'
+import { firstGrant, type Grant, timeOf } from './shared-clock.ts'
+
+/** The same in all processes of a machine. */
+export function hostMs(): number {
+  return Number(process.hrtime.bigint()) / 1e6
+}
+
+/** Undefined while this process has no inspector. */
+export function inspectorPort(): number | undefined {
+  const url = process.features.inspector && process.getBuiltinModule('node:inspector').url()
+  return url ? Number(new URL(url).port) : undefined
+}
+
+/** Returns the port. An inspector that an editor has opened in this process stays as it is. */
+export function openInspector(port: number): number {
+  const inspector = process.getBuiltinModule('node:inspector')
+  if (inspectorPort() === undefined) inspector.open(port, '127.0.0.1')
+  // Node.js waits at exit for the debugger to disconnect, which would stop the cluster's clock.
+  process.on('exit', () => inspector.close())
+  const opened = inspectorPort()
+  if (opened !== undefined) return opened
+  throw new TroupeError(
+    'START_FAILED',
+    `cannot open the inspector port ${port}; stop the program that holds it, or choose another first port with --inspect-port`,
+  )
+}
+
+export class GrantedClock implements Clock {
+  grant: Grant = firstGrant(-Infinity)
+  #latest = -Infinity
+
+  monotonicMs(): number {
+    return (this.#latest = Math.max(this.#latest, timeOf(this.grant, hostMs())))
+  }
+
+  wallMs(): number {
+    return Date.now() - Math.floor(hostMs() - this.monotonicMs() - this.grant.caughtUpMs)
+  }
+
+  platform(): Platform {
+    const timers = new TimerWheel(this, (delayMs, fire) => {
+      const timer = detached(() => setTimeout(fire, delayMs))
+      return () => clearTimeout(timer)
+    })
+    return { ...nodePlatform(), clock: this, timers }
+  }
+}
