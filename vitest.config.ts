@@ -35,6 +35,8 @@ export default defineConfig({
   ...fromSources,
   test: {
     reporters: [process.env['CI'] ? 'dot' : 'default', './scripts/lib/tally-reporter.ts'],
+    // Many tests make reminders, sends and tasks fail on purpose.
+    onConsoleLog: (text) => !text.startsWith('Unexpected error in the test app'),
     projects: [
       {
         ...fromSources,

@@ -77,7 +77,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await shows(/node-4\tup.*?\t[1-9]/)
   })
 
-  it('asks for the token in production, and has no fault buttons there', async () => {
+  it('asks for the token in production, and has no fault buttons or timeline there', async () => {
     await using node = await troupeStart(folder, {
       TROUPE_STORE: 'production',
       TROUPE_TOKEN: 'right',
@@ -87,5 +87,8 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await page.keyboard.press('Enter')
     await shows(/up, leader[^]*counter\.add/)
     expect(await page.getByRole('button').count()).toBe(0)
+    expect(await page.getByRole('link', { name: 'Timeline' }).count()).toBe(0)
+    const headers = { authorization: 'Bearer right' }
+    expect((await fetch(`${node.url}/_troupe/timeline`, { headers })).status).toBe(404)
   })
 })

@@ -3,6 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
 import type { HttpListener } from '../app.ts'
 import { acceptClients } from '../edge/server/websocket-server.ts'
+import type { TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
 import { acceptSockets } from '../live/websocket-server.ts'
 import type { RunningNode } from '../node/running-node.ts'
@@ -20,6 +21,7 @@ export interface HttpOptions {
   readonly access: Access
   /** How long requests are still served after the shutdown has begun. */
   readonly drainMs: number
+  readonly timeline?: TimelineSink
 }
 
 export interface ServedNode {
@@ -50,7 +52,11 @@ export async function serveNode(
   const port = await listen(server, http.host, http.port)
   let node: RunningNode | undefined
   try {
-    node = await startNode(app, options, { opensLater: true, isDev: http.access === 'local' })
+    node = await startNode(app, options, {
+      opensLater: true,
+      isDev: http.access === 'local',
+      timeline: http.timeline,
+    })
     const sockets = new AppSockets(node)
     appRoutes = await routesOf(node, sockets.server)
     markOwnServer(

@@ -12,6 +12,7 @@ import { CuttableNetwork } from '../node/cuttable-network.ts'
 import type { FromNode, NodeApi, ToNode } from './child.ts'
 import { explain } from './explain.ts'
 import { loadApp } from './load-app.ts'
+import { timelineReporter } from './timeline-reporter.ts'
 import { GrantedClock, openInspector } from './node-debugging.ts'
 
 let app: App
@@ -50,6 +51,7 @@ const api: NodeApi = {
       port: httpPort,
       access: 'local',
       drainMs: 0,
+      timeline: timelineReporter(send),
     }).catch(startFailed)
     const { system } = served.node
     void system.whenTerminated.then(() =>
