@@ -1,7 +1,6 @@
 import { terminateOnSignals } from '@troupe/actor'
-import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs'
-import { hostname, networkInterfaces, tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { existsSync } from 'node:fs'
+import { hostname, networkInterfaces } from 'node:os'
 import { pino } from 'pino'
 import type { App } from '../app.ts'
 import { type ServedNode, serveNode } from '../gateway/http-node.ts'
@@ -75,16 +74,13 @@ function exitSoon(): void {
   setTimeout(() => process.exit(), 1_000).unref()
 }
 
-/** JavaScript is imported as it is. TypeScript is compiled into a temporary folder. */
+/** JavaScript is imported as it is. TypeScript is compiled in memory. */
 async function load(file: string): Promise<App> {
-  if (/\.m?js$/.test(file) && existsSync(file)) return loadApp(file, file)
+  if (/\.m?js$/.test(file) && existsSync(file)) return loadApp(undefined, file)
   const { compile } = await import('../launcher/compile.ts')
-  const folder = mkdtempSync(join(realpathSync(tmpdir()), 'troupe-'))
   try {
-    await compile(file, join(folder, 'app.mjs'))
-    return await loadApp(join(folder, 'app.mjs'), file)
+    return await loadApp(await compile(file), file)
   } finally {
-    rmSync(folder, { recursive: true })
     await (await import('esbuild')).stop()
   }
 }

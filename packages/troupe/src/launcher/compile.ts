@@ -1,108 +1,186 @@
-import { build, type BuildFailure, type Message, type Plugin } from 'esbuild'
-import { existsSync } from 'node:fs'
-import { readFile } from 'node:fs/promises'
-import { createRequire, isBuiltin } from 'node:module'
-import { dirname, extname, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { build, type BuildFailure, type Message } from 'esbuild'
+import { existsSync, readFileSync, realpathSync } from 'node:fs'
+import { basename, dirname, join, resolve } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { TroupeError } from '../errors.ts'
+import { Linker } from './link.ts'
+import { ROOT, scan, type Scanned } from './scan.ts'
+import { REQUIRE_FOR, type Snapshot, type Source, type Stamps } from './snapshot.ts'
+
+/** A specifier that a running app has computed. */
+export interface CompileRequest {
+  readonly specifier: string
+  readonly folder: string
+  readonly kind: 'import' | 'require'
+  /** The files that need no compiling. */
+  readonly known: readonly string[]
+  /** Converts ES modules, for versions of Node.js whose `require` does not apply module hooks to them. */
+  readonly asCommonJs: boolean
+}
 
 /**
- * Bundles the app's own files into `outfile`; packages stay where they are. The bundle is a snapshot, so
- * a node can restart on the last good version while the sources are broken. `onSource` hears of each
- * file before it is read, also in a build that fails.
+ * Compiles each file that `entry` and the `others` name, directly or not, into a module of its own.
+ * The result is a snapshot, so a node can restart on the last good version while the sources are broken.
  */
 export async function compile(
   entry: string,
-  outfile: string,
-  onSource: (path: string) => void = () => {},
-): Promise<void> {
-  if (!existsSync(entry))
+  others: readonly string[] = [],
+  stamps: Stamps = {},
+): Promise<Snapshot> {
+  if (!existsSync(entry)) {
+    stamps[resolve(entry)] = ''
     throw new TroupeError(
       'START_FAILED',
       `${entry} does not exist; name the file of your app, or create one with troupe init`,
     )
-  try {
-    await build({
-      entryPoints: [resolve(entry)],
-      outfile,
-      bundle: true,
-      platform: 'node',
-      format: 'esm',
-      target: `node${process.versions.node}`,
-      // Resolves packages as Node.js does.
-      mainFields: ['main'],
-      conditions: process.execArgv.flatMap((flag) => /^--conditions=(.+)/.exec(flag)?.[1] ?? []),
-      sourcemap: 'inline',
-      keepNames: true,
-      logLevel: 'silent',
-      define: { 'import.meta': '__troupeMeta' },
-      banner: {
-        js: `const require = process.getBuiltinModule('module').createRequire(${JSON.stringify(resolve(entry))});`,
-      },
-      plugins: [externalPackages, sourcesInPlace(onSource)],
-    })
-  } catch (error) {
-    const { errors } = error as Partial<BuildFailure>
-    if (errors === undefined) throw error
-    throw new TroupeError('START_FAILED', errors.slice(0, 5).map(describe).join('\n'))
   }
+  const main = realpathSync(entry)
+  const statements = [main, ...others].map((path) => `import(${JSON.stringify(path)});`)
+  const files = await scan(statements.join(''), process.cwd(), stamps).catch(failed)
+  const snapshot = await transform(files, [], false).catch(failed)
+  return { [main]: snapshot[main] as Source, ...snapshot }
+}
+
+/** The URL is undefined if nothing has that name. */
+export async function compileComputed(
+  { specifier, folder, kind, known, asCommonJs }: CompileRequest,
+  stamps: Stamps,
+): Promise<{ url: string | undefined; snapshot: Snapshot }> {
+  const statement = `try { await ${kind}(${JSON.stringify(specifier)}) } catch {}`
+  const files = await scan(statement, folder, stamps).catch(failed)
+  const url = files.get(ROOT)?.[kind === 'import' ? 'imports' : 'requires'][specifier]
+  const snapshot = await transform(files, known, asCommonJs).catch(failed)
+  return { url: url?.startsWith('file:') ? url : undefined, snapshot }
+}
+
+async function transform(
+  files: Map<string, Scanned>,
+  known: readonly string[],
+  asCommonJs: boolean,
+): Promise<Snapshot> {
+  files.delete(ROOT)
+  const isKnown = new Set(known)
+  for (const [path, file] of files) {
+    if (!asCommonJs || file.format !== 'module' || isKnown.has(path)) continue
+    file.format = 'commonjs'
+    Object.assign(file.requires, file.imports)
+  }
+  const outputs = new Map(
+    (await Promise.all([emit(files, 'module'), emit(files, 'commonjs')])).flat(),
+  )
+  const sources: Snapshot = {}
+  for (const [path, { format, contents, imports, requires }] of files)
+    sources[path] = {
+      format,
+      code: outputs.get(path)?.code ?? contents,
+      imports,
+      requires,
+      names: [],
+    }
+
+  const linker = new Linker(sources)
+  const snapshot: Snapshot = {}
+  for (const [path, source] of Object.entries(sources)) {
+    if (isKnown.has(path)) continue
+    const linked = linker.link(source, (specifier) => unwrapsDefault(path, specifier))
+    const map = outputs.get(path)?.map
+    snapshot[path] = map ? { ...linked, code: finish(linked, map, sources) } : linked
+  }
+  return snapshot
+}
+
+/** Without `bundle`, esbuild transforms each entry point by itself, under its nearest tsconfig. */
+async function emit(
+  files: Map<string, Scanned>,
+  format: 'module' | 'commonjs',
+): Promise<[string, { code: string; map: string }][]> {
+  const paths = [...files.keys()].filter((path) => files.get(path)?.format === format)
+  if (paths.length === 0) return []
+  const outdir = process.cwd()
+  const { outputFiles } = await build({
+    entryPoints: paths.map((path, index) => ({ in: path, out: String(index) })),
+    outdir,
+    write: false,
+    platform: 'node',
+    format: format === 'module' ? 'esm' : 'cjs',
+    target: `node${process.versions.node}`,
+    sourcemap: 'external',
+    keepNames: true,
+    ignoreAnnotations: true,
+    logLevel: 'silent',
+    banner: { js: PROLOGUE },
+    define: format === 'module' ? COMMONJS_NAMES : { 'import.meta': '__troupeMeta' },
+    plugins: [
+      {
+        name: 'scanned-files',
+        setup: (bundler) =>
+          bundler.onLoad({ filter: /./ }, ({ path }) => {
+            const { contents, loader } = files.get(path) as Scanned
+            return { contents: contents.replace(/^#!/, '//'), loader }
+          }),
+      },
+    ],
+  })
+  const texts = new Map(outputFiles.map(({ path, text }) => [basename(path), text]))
+  const base = pathToFileURL(join(outdir, '/'))
+  return paths.map((path, index) => {
+    const map = JSON.parse(texts.get(`${index}.js.map`) as string) as { sources: string[] }
+    map.sources = map.sources.map((source) => new URL(source, base).href)
+    return [path, { code: texts.get(`${index}.js`) as string, map: JSON.stringify(map) }]
+  })
+}
+
+/** Reserves the first line, so that the source map allows for it. */
+const PROLOGUE = '//'
+
+const COMMONJS_NAMES = {
+  require: '__troupeRequire',
+  __dirname: 'import.meta.dirname',
+  __filename: 'import.meta.filename',
+}
+
+function finish({ format, code, requires }: Source, map: string, sources: Snapshot): string {
+  let body = code.slice(PROLOGUE.length)
+  let prologue: string
+  if (format === 'module') {
+    prologue = body.includes('__troupeRequire')
+      ? `export {}; var __troupeRequire = ${REQUIRE_FOR}(import.meta.filename);`
+      : 'export {};'
+  } else {
+    // In a package of type module, esbuild assumes that no required file is an ES module.
+    body = body.replace(/(__toESM\(require\("(.*?)"\)), 1\)/g, (call, head, specifier: string) => {
+      const url = requires[specifier] ?? ''
+      return url.startsWith('file:') && fileURLToPath(url) in sources ? `${head}   )` : call
+    })
+    const directive = body.startsWith('\n"use strict"') ? '"use strict"; ' : ''
+    prologue = `${directive}require = ${REQUIRE_FOR}(__filename, require);`
+    if (body.includes('__troupeMeta'))
+      prologue += ` var __troupeMeta = { url: require('node:url').pathToFileURL(__filename).href, filename: __filename, dirname: __dirname };`
+  }
+  const inline = Buffer.from(map).toString('base64')
+  return `${prologue}${body}//# sourceMappingURL=data:application/json;base64,${inline}\n`
+}
+
+/** As in TypeScript: except in a file that Node.js itself takes for an ES module, and for packages. */
+function unwrapsDefault(path: string, specifier: string): boolean {
+  if (/\.m[jt]s$/.test(path)) return false
+  const name = /^(@[^/]+\/)?[^/.#][^/]*/.exec(specifier)?.[0]
+  let isModule: boolean | undefined
+  for (let at = dirname(path); at !== dirname(at); at = dirname(at)) {
+    if (name !== undefined && existsSync(join(at, 'node_modules', name))) return false
+    if (isModule === undefined && existsSync(join(at, 'package.json')))
+      isModule = /"type"\s*:\s*"module"/.test(readFileSync(join(at, 'package.json'), 'utf8'))
+  }
+  return !isModule
+}
+
+function failed(error: unknown): never {
+  const { errors } = error as Partial<BuildFailure>
+  if (errors === undefined) throw error
+  throw new TroupeError('START_FAILED', errors.slice(0, 5).map(describe).join('\n'))
 }
 
 function describe({ location, text }: Message): string {
   if (location === null) return text
   return `${location.file}:${location.line}:${location.column + 1}: ${text}\n  ${location.lineText.slice(0, 200)}`
-}
-
-const externalPackages: Plugin = {
-  name: 'external-packages',
-  setup(bundler) {
-    bundler.onResolve({ filter: /^[^./]/ }, async ({ path, kind, resolveDir, pluginData }) => {
-      if (pluginData === true || kind === 'entry-point' || isBuiltin(path)) return undefined
-      const own = ownEntry(path)
-      const found =
-        own ?? (await bundler.resolve(path, { kind, resolveDir, pluginData: true })).path
-      // TypeScript behind a path alias or in a linked workspace has to be compiled too.
-      if (own === undefined && (found === '' || /\.([cm]?tsx?|json)$/.test(found))) return undefined
-      return {
-        path: kind.startsWith('require') ? found : pathToFileURL(found).href,
-        external: true,
-      }
-    })
-  },
-}
-
-/** The app uses the copy of Troupe that runs it. */
-function ownEntry(specifier: string): string | undefined {
-  try {
-    return /^@?troupe(\/|$)/.test(specifier)
-      ? createRequire(import.meta.url).resolve(specifier)
-      : undefined
-  } catch {
-    return undefined
-  }
-}
-
-/** Keeps `import.meta` and `__dirname` pointing at each source file, not at the bundle. */
-function sourcesInPlace(onSource: (path: string) => void): Plugin {
-  return {
-    name: 'sources-in-place',
-    setup(bundler) {
-      bundler.onLoad({ filter: /./, namespace: 'file' }, async ({ path }) => {
-        onSource(path)
-        const loader = /^\.[cm]?([jt]sx?)$/.exec(extname(path))?.[1] as 'ts' | undefined
-        const text = await readFile(path, 'utf8')
-        if (loader === undefined || !/import\.meta|__dirname|__filename/.test(text))
-          return undefined
-        const meta = { url: pathToFileURL(path).href, filename: path, dirname: dirname(path) }
-        const names = { __troupeMeta: meta, __filename: path, __dirname: meta.dirname }
-        const prefix = Object.entries(names)
-          .filter(
-            ([name]) => !new RegExp(`(const|let|var|import)\\s+(\\{[^}]*)?${name}\\b`).test(text),
-          )
-          .map(([name, value]) => `const ${name} = ${JSON.stringify(value)};`)
-        // On the first line, so that line numbers stay.
-        return { loader, contents: prefix.join('') + text.replace(/^#!/, '//') }
-      })
-    },
-  }
 }

@@ -3,18 +3,15 @@
  *
  * @module
  */
-import { mkdtempSync, realpathSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { resolve } from 'node:path'
 import { TroupeError } from '../errors.ts'
 import { listen } from '../gateway/http-listen.ts'
-import { compile } from './compile.ts'
 import { lockFolder } from '../coordination/lock-file.ts'
 import { explain } from './explain.ts'
 import { Fleet, NODES_MAX } from './fleet.ts'
 import { frontServer } from './front.ts'
-import { SourceWatcher } from './source-watcher.ts'
 import type { LaunchOptions, LocalCluster, LocalNode } from './types.ts'
+import { Versions } from './versions.ts'
 
 export type { Fault } from '../gateway/reports.ts'
 export type { LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './types.ts'
@@ -48,25 +45,17 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
   const server = frontServer(fleet, fault)
   const url = `http://127.0.0.1:${await listen(server, '127.0.0.1', port)}`
 
-  const bundles = mkdtempSync(join(realpathSync(tmpdir()), 'troupe-'))
-  let version = 0
   let unlock: (() => void) | undefined
   const deploy = async (): Promise<void> => {
-    // Two files take turns: the last good version, and the next one.
-    const bundle = join(bundles, `app-${version % 2}.mjs`)
-    await compile(file, bundle, (path) => watcher?.add(path))
-    unlock ??= await lockFolder(data, 'launcher')
-    await fleet.deploy(bundle)
-    version++
-    if (watcher) {
-      watcher.isBroken = false
-      // After the requests that have been waiting.
-      setTimeout(() => fleet.prepareReload(), 800).unref()
-    }
+    await versions.next(async (version) => {
+      unlock ??= await lockFolder(data, 'launcher')
+      await fleet.deploy(version)
+    })
+    // After the requests that have been waiting.
+    if (options.watch) setTimeout(() => fleet.prepareReload(), 800).unref()
     onEvent?.({ event: 'ready', url, nodes: nodes() })
   }
   const report = (error: unknown): void => {
-    if (watcher) watcher.isBroken = true
     if (stopping === undefined) onEvent?.({ event: 'error', message: explain(error) })
   }
   let isReloadQueued = false
@@ -78,17 +67,16 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
       return deploy()
     }).catch(report)
   }
-  const watcher = options.watch ? new SourceWatcher(reload, report) : undefined
+  const versions = new Versions(file, options.watch ? reload : undefined)
 
   let stopping: Promise<void> | undefined
   const shutDown = async (): Promise<void> => {
     server.close()
     await fleet.stop()
     await queue
-    await watcher?.close()
+    versions.close()
     server.closeAllConnections()
     unlock?.()
-    rmSync(bundles, { recursive: true, force: true })
   }
   const stop = (): Promise<void> => (stopping ??= shutDown())
   signal?.addEventListener('abort', () => void stop(), { once: true })

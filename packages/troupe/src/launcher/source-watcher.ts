@@ -1,45 +1,86 @@
-import { type FSWatcher, watch } from 'chokidar'
-import { statSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { dirname } from 'node:path'
+import { isInstalled, stampOf, type Stamps } from './snapshot.ts'
 
-/** Reports changes of the app's files. It watches their folders, because editors replace files when they save. */
+/**
+ * Reports changes of the app's files. It polls, because a file system watcher stays with a folder that a
+ * branch switch has removed.
+ */
 export class SourceWatcher {
-  /** After a failed build any new source file may be the fix. */
-  isBroken = false
-  /** The modification time of each file when it was compiled. */
-  readonly #sources = new Map<string, number | undefined>()
-  readonly #folders = new Set<string>()
-  readonly #watcher: FSWatcher
-  #timer: NodeJS.Timeout | undefined
+  readonly #onChange: () => void
+  readonly #onPoll: () => void
+  #stamps = new Map<string, string>()
+  /** After a failed reload any new source file may be the fix. These are the folders' listings. */
+  #listings = new Map<string, string>()
+  /** The changes that the previous poll saw. They are reported once they have stopped. */
+  #pending = ''
+  #timer: NodeJS.Timeout
 
-  constructor(onChange: () => void, onError: (error: unknown) => void) {
-    const ignored = (path: string, stats?: { isFile(): boolean }): boolean =>
-      stats?.isFile() === true && !this.#sources.has(path) && !/\.([cm]?[jt]sx?|json)$/.test(path)
-    // The initial events find the files that changed before the watcher was ready.
-    this.#watcher = watch([], { depth: 0, ignored })
-      .on('error', onError)
-      .on('all', (_, path) => {
-        if (this.#sources.has(path) ? this.#sources.get(path) === modifiedAt(path) : !this.isBroken)
-          return
-        clearTimeout(this.#timer)
-        // Longer than the 50 ms in which chokidar drops further events of a file.
-        this.#timer = setTimeout(onChange, 60)
-      })
+  constructor(onChange: () => void, onPoll: () => void) {
+    this.#onChange = onChange
+    this.#onPoll = onPoll
+    this.#timer = setTimeout(() => this.#poll(), POLL_MS)
   }
 
-  add(path: string): void {
-    this.#sources.set(path, modifiedAt(path))
-    const folder = dirname(path)
-    if (!this.#folders.has(folder)) this.#watcher.add(folder)
-    this.#folders.add(folder)
+  /** Watches these files, for a change from these stamps. */
+  add(stamps: Stamps): void {
+    for (const [path, stamp] of Object.entries(stamps))
+      if (!isInstalled(path)) this.#stamps.set(path, stamp)
   }
 
-  close(): Promise<void> {
+  has(path: string): boolean {
+    return this.#stamps.has(path)
+  }
+
+  /** Forgets the files of earlier versions. */
+  keepOnly(stamps: Stamps): void {
+    this.#stamps = new Map([...this.#stamps].filter(([path]) => path in stamps))
+    this.#listings.clear()
+  }
+
+  watchForNewFiles(): void {
+    const sources = [...this.#stamps.keys()].filter((path) => !path.endsWith('.json'))
+    const folders = new Set(sources.map((path) => dirname(path)))
+    this.#listings = new Map(Array.from(folders, (folder) => [folder, listingOf(folder)]))
+  }
+
+  close(): void {
     clearTimeout(this.#timer)
-    return this.#watcher.close()
+  }
+
+  #poll(): void {
+    const startedAt = performance.now()
+    this.#onPoll()
+    const files = changes(this.#stamps, stampOf)
+    const folders = changes(this.#listings, listingOf)
+    const seen = [...files, ...folders].join()
+    const hasSettled = seen !== '' && seen === this.#pending
+    this.#pending = hasSettled ? '' : seen
+    // A large project is polled less often, to use at most 4% of a core.
+    const pauseMs = Math.min(Math.max(POLL_MS, 25 * (performance.now() - startedAt)), 500)
+    this.#timer = setTimeout(() => this.#poll(), this.#pending === '' ? pauseMs : SETTLE_MS)
+    if (!hasSettled) return
+    for (const [path, stamp] of files) this.#stamps.set(path, stamp)
+    for (const [folder, listing] of folders) this.#listings.set(folder, listing)
+    this.#onChange()
   }
 }
 
-function modifiedAt(path: string): number | undefined {
-  return statSync(path, { throwIfNoEntry: false })?.mtimeMs
+function changes(known: Map<string, string>, read: (path: string) => string): [string, string][] {
+  return Array.from(known.keys(), (path): [string, string] => [path, read(path)]).filter(
+    ([path, now]) => now !== known.get(path),
+  )
 }
+
+function listingOf(folder: string): string {
+  try {
+    return readdirSync(folder)
+      .filter((name) => /\.([cm]?[jt]sx?|json)$/.test(name))
+      .join('/')
+  } catch {
+    return ''
+  }
+}
+
+const POLL_MS = 100
+const SETTLE_MS = 40

@@ -1,0 +1,77 @@
+import { getTsconfig } from 'get-tsconfig'
+import { basename } from 'node:path'
+import { applyEdits, type Edit, importStatements, printImport } from './import-statements.ts'
+
+/**
+ * esbuild has no `emitDecoratorMetadata`, so Oxc compiles the files that need it. Resolves with
+ * JavaScript, or with undefined for any other file.
+ */
+export async function withDecoratorMetadata(
+  path: string,
+  text: string,
+  configs: Map<string, unknown>,
+  exists: (specifier: string) => Promise<boolean>,
+): Promise<string | undefined> {
+  if (!/\.[cm]?tsx?$/.test(path) || !/(?<!\*\s*|['"`\w])@[\p{L}_$(]/u.test(text)) return undefined
+  const options = compilerOptions(path, configs)
+  if (!options?.emitDecoratorMetadata || !options.experimentalDecorators) return undefined
+  const { transformSync } = await import('oxc-transform')
+  const definesFields =
+    options.useDefineForClassFields ?? !/^es(\d|201\d|202[01])$/i.test(options.target ?? '')
+  const transform = (emitDecoratorMetadata: boolean): ReturnType<typeof transformSync> =>
+    transformSync(basename(path), text, {
+      sourcemap: true,
+      jsx: 'preserve',
+      decorator: {
+        legacy: true,
+        emitDecoratorMetadata,
+        strictNullChecks: options.strictNullChecks ?? options.strict ?? false,
+      },
+      assumptions: { setPublicClassFields: !definesFields },
+      typescript: {
+        onlyRemoveTypeImports: options.verbatimModuleSyntax ?? false,
+        removeClassFieldsWithoutInitializer: !definesFields,
+      },
+    })
+  const { code, map, errors } = transform(true)
+  if (errors[0] !== undefined) {
+    process.emitWarning(`emitDecoratorMetadata is ignored in ${path}: ${errors[0].message}`)
+    return undefined
+  }
+  // The lexer does not read JSX.
+  const importsOf = (js: string): ReturnType<typeof importStatements> =>
+    importStatements(js.replace(/^(?!import .* from ").+/gm, (line) => ' '.repeat(line.length)))
+  const used = new Set(
+    importsOf(transform(false).code).flatMap((each) => [...each.bindings.keys()]),
+  )
+
+  // A name that only the metadata mentions may be a type, a class in an import cycle, or from a file of types.
+  const edits: Edit[] = []
+  for (const { specifier, bindings, start, end } of importsOf(code)) {
+    const kept = [...bindings].filter(([local]) => used.has(local))
+    if (kept.length === bindings.size || specifier.startsWith('@oxc-project/')) continue
+    const namespace = `__metadata${start}`
+    const lookups = Array.from(bindings, ([local, name]) => {
+      const value = name === '*' ? namespace : `${namespace}[${JSON.stringify(name)}]`
+      if (used.has(local) && name !== '*') return printImport([[local, name]], specifier)
+      return `var ${local}; try { ${local} = ${value} } catch {}`
+    })
+    const lines = [`import * as ${namespace} from ${JSON.stringify(specifier)}`, ...lookups]
+    const isLoadable = kept.length > 0 || (await exists(specifier))
+    edits.push({ start, end, text: isLoadable ? lines.join('; ') : '' })
+  }
+  const inline = Buffer.from(JSON.stringify(map)).toString('base64')
+  return `${applyEdits(code, edits)}\n//# sourceMappingURL=data:application/json;base64,${inline}`
+}
+
+function compilerOptions(
+  path: string,
+  configs: Map<string, unknown>,
+): NonNullable<ReturnType<typeof getTsconfig>>['config']['compilerOptions'] {
+  try {
+    return getTsconfig(path, 'tsconfig.json', configs)?.config.compilerOptions
+  } catch {
+    // esbuild accepts a tsconfig whose base is missing, as in an install without dev dependencies.
+    return undefined
+  }
+}

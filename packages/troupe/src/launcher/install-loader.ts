@@ -1,0 +1,125 @@
+import { existsSync } from 'node:fs'
+import Module, { createRequire, isBuiltin, register } from 'node:module'
+import type {
+  LoadFnOutput,
+  LoadHookContext,
+  ResolveFnOutput,
+  ResolveHookContext,
+} from 'node:module'
+import { dirname, extname } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { compileFunction } from 'node:vm'
+import { addHook } from 'pirates'
+import { REQUIRE_KEY } from './snapshot.ts'
+import { parseJson, pathOf, Sources, type Version } from './sources.ts'
+
+/** Makes `import` and `require` in this thread load the app's files from `version`. Resolves with the entry's path. */
+export async function installLoader(version: Version): Promise<string> {
+  const sources = new Sources(version, !HAS_SYNC_HOOKS)
+  Object.defineProperty(globalThis, Symbol.for(REQUIRE_KEY), {
+    value: (path: string, native = createRequire(path)) => requireFor(sources, path, native),
+  })
+  if (HAS_SYNC_HOOKS) registerSyncHooks(sources)
+  else await registerThreadHooks(sources, version)
+  return sources.entry
+}
+
+async function registerThreadHooks(sources: Sources, version: Version): Promise<void> {
+  register(`./module-hooks${extname(import.meta.url)}`, import.meta.url, { data: version })
+  addHook((code, path) => sources.get(path, 'require')?.code ?? code, {
+    extensions: ['.js', '.cjs', '.mjs', '.jsx', '.ts', '.cts', '.mts', '.tsx'],
+    ignoreNodeModules: false,
+  })
+  // Here `require` does not apply the hooks to the imports of an ES module. So these modules are linked
+  // now, behind an import that throws and keeps them from running until they are required.
+  for (const url of sources.requiredModules) {
+    const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(url)}`
+    await import(`data:text/javascript,${encodeURIComponent(code)}`).catch(() => {})
+  }
+}
+
+/** Earlier versions of `registerHooks` change how CommonJS packages load. */
+const HAS_SYNC_HOOKS = ((): boolean => {
+  const [major = 0, minor = 0, patch = 0] = process.versions.node.split('.').map(Number)
+  const since = ({ 22: 22_003, 24: 11_001, 25: 1_000 } as Record<number, number>)[major]
+  return major > 25 || minor * 1_000 + patch >= (since ?? Infinity)
+})()
+
+/** The types of Node.js 20 lack `registerHooks`. */
+interface SyncHooks {
+  resolve(
+    specifier: string,
+    context: ResolveHookContext,
+    next: (specifier: string, context: ResolveHookContext) => ResolveFnOutput,
+  ): ResolveFnOutput
+  load(
+    url: string,
+    context: LoadHookContext,
+    next: (url: string, context: LoadHookContext) => LoadFnOutput,
+  ): LoadFnOutput
+}
+
+function registerSyncHooks(sources: Sources): void {
+  const kindOf = ({ conditions }: { conditions: Iterable<string> }): 'import' | 'require' =>
+    [...conditions].includes('require') ? 'require' : 'import'
+  ;(Module as unknown as { registerHooks(hooks: SyncHooks): void }).registerHooks({
+    resolve(specifier, context, next) {
+      const [parent, kind] = [context.parentURL, kindOf(context)]
+      const known = sources.lookUp(specifier, parent, kind)
+      if (known !== undefined) return { url: known, shortCircuit: true }
+      try {
+        return next(specifier, context)
+      } catch (error) {
+        return { url: sources.search(specifier, parent, kind, error), shortCircuit: true }
+      }
+    },
+    load(url, context, next) {
+      if (kindOf(context) === 'import') {
+        const source = sources.moduleAt(url)
+        if (source !== undefined) return { format: 'module', source, shortCircuit: true }
+      } else if (url.startsWith('file:')) {
+        const { format, code = '' } = sources.get(pathOf(url), 'require') ?? {}
+        if (format === 'module' || format === 'commonjs')
+          return { format, source: code, shortCircuit: true }
+      }
+      return next(url, context)
+    },
+  })
+}
+
+/** The `require` of a compiled file. It resolves as the compiler does, and reads from the snapshot. */
+function requireFor(sources: Sources, from: string, native: NodeJS.Require): NodeJS.Require {
+  const parent = pathToFileURL(from).href
+  const resolve = (specifier: string, options?: { paths?: string[] }): string => {
+    if (options !== undefined || isBuiltin(specifier)) return native.resolve(specifier, options)
+    const known = sources.lookUp(specifier, parent, 'require')
+    try {
+      return known === undefined ? native.resolve(specifier) : pathOf(known)
+    } catch (error) {
+      return pathOf(sources.search(specifier, parent, 'require', error))
+    }
+  }
+  const require = (specifier: string): unknown => {
+    if (isBuiltin(specifier)) return native(specifier)
+    const path = resolve(specifier)
+    const cached = native.cache[path]
+    const source = cached ? undefined : sources.get(path, 'require')
+    const isGone = !HAS_SYNC_HOOKS && !existsSync(path)
+    if (cached && isGone) return cached.exports
+    if (source === undefined || source.format === 'module') return native(path)
+    if (source.format === 'commonjs' && !isGone) return native(path)
+
+    const module = Object.assign(new Module(path), { filename: path })
+    if (source.format === 'json') module.exports = parseJson(path, source.code)
+    if (source.format === 'text') module.exports = source.code
+    native.cache[path] = module
+    if (source.format === 'commonjs') {
+      const names = ['exports', 'require', 'module', '__filename', '__dirname']
+      const run = compileFunction(source.code, names, { filename: path })
+      run.call(module.exports, module.exports, createRequire(path), module, path, dirname(path))
+    }
+    module.loaded = true
+    return module.exports
+  }
+  return Object.assign(require, native, { resolve: Object.assign(resolve, native.resolve) })
+}

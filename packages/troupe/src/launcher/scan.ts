@@ -1,0 +1,189 @@
+import { build, type ImportKind, type Loader, type PluginBuild } from 'esbuild'
+import { existsSync, readFileSync } from 'node:fs'
+import { createRequire, isBuiltin } from 'node:module'
+import { basename, dirname, extname, join, resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { withDecoratorMetadata } from './decorator-metadata.ts'
+import {
+  isInstalled,
+  isTypeScript,
+  ownEntry,
+  type Source,
+  stampOf,
+  type Stamps,
+} from './snapshot.ts'
+
+/** A file of the app, read and not yet compiled. */
+export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
+  format: Source['format']
+  readonly contents: string
+  readonly loader: Loader
+}
+
+/**
+ * Finds and reads the files that `statements` in `folder` load, directly or not, and checks their
+ * imports. Installed JavaScript is left to Node.js. The importer itself is under the key `ROOT`.
+ * `stamps` is also filled when the scan fails.
+ */
+export async function scan(
+  statements: string,
+  folder: string,
+  stamps: Stamps,
+): Promise<Map<string, Scanned>> {
+  const files = new Map([[ROOT, scanned(statements, 'js')]])
+  const cwd = process.cwd()
+  const { metafile } = await build({
+    stdin: { contents: statements, resolveDir: folder },
+    absWorkingDir: cwd,
+    // Only the metafile is used: esbuild resolves imports when it bundles.
+    bundle: true,
+    write: false,
+    metafile: true,
+    platform: 'node',
+    format: 'esm',
+    mainFields: ['main'],
+    conditions: conditions(),
+    ignoreAnnotations: true,
+    logLevel: 'silent',
+    plugins: [
+      {
+        name: 'app-files',
+        setup(bundler) {
+          externalizePackages(bundler)
+          readFiles(bundler, files, stamps)
+        },
+      },
+    ],
+  })
+  const locate = (key: string): [path: string, suffix: string] => {
+    const full = key === ROOT ? key : resolve(cwd, key.replace(/ with \{.*\}$/, ''))
+    const path = files.has(full) ? full : full.replace(/[?#][^\\/]*$/, '')
+    return [path, full.slice(path.length)]
+  }
+  for (const [key, input] of Object.entries(metafile.inputs)) {
+    const file = files.get(locate(key)[0])
+    if (file === undefined || file.format === 'json' || file.format === 'text') continue
+    file.format = input.format === 'esm' ? 'module' : 'commonjs'
+    for (const { path, original = path, external, kind } of input.imports) {
+      const [target, suffix] = locate(path)
+      const [specifier, url] = !external
+        ? [original, files.has(target) ? pathToFileURL(target).href + suffix : original]
+        : path.startsWith('["')
+          ? (JSON.parse(path) as [string, string])
+          : [path, path]
+      if (kind !== 'require-call') file.imports[specifier] = url
+      if (kind === 'require-call' || (file.format === 'commonjs' && kind === 'import-statement'))
+        file.requires[specifier] = url
+    }
+  }
+  return files
+}
+
+export const ROOT = '<stdin>'
+
+function scanned(contents: string, loader: Loader): Scanned {
+  const format = loader === 'json' || loader === 'text' ? loader : 'module'
+  return { contents, loader, format, imports: {}, requires: {} }
+}
+
+function conditions(): string[] {
+  const flags = `${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS'] ?? ''}`
+  const given = flags.matchAll(/(?:^| )(?:--conditions[= ]|-C )(\S+)/g)
+  return ['module-sync', 'node-addons', ...Array.from(given, ([, name]) => name as string)]
+}
+
+/** Marks the calls of `resolve` that this file makes. */
+const NESTED = 'nested'
+
+function externalizePackages(bundler: PluginBuild): void {
+  const cache = new Map<string, Promise<string>>()
+  const find = (specifier: string, kind: ImportKind, resolveDir: string): Promise<string> => {
+    const key = `${kind} ${resolveDir} ${specifier}`
+    const found =
+      cache.get(key) ??
+      Promise.resolve(
+        ownEntry(specifier) ??
+          bundler
+            .resolve(specifier, { kind, resolveDir, pluginData: NESTED })
+            .then(({ path, namespace }) => (namespace === 'file' ? path : '')),
+      )
+    cache.set(key, found)
+    return found
+  }
+  bundler.onResolve({ filter: /^[^./]/ }, async ({ path, kind, resolveDir, pluginData }) => {
+    if (pluginData === NESTED) return undefined
+    if (isBuiltin(path) || /^(data|file):/.test(path)) return { external: true }
+    const found = await find(path, kind, resolveDir)
+    // An optional package fails when it is loaded, as in Node.js.
+    if (found === '') return kind === 'import-statement' ? undefined : { external: true }
+    const isPackage = isInstalled(found) && !isTypeScript(found) && !found.endsWith('.json')
+    if (!isPackage && ownEntry(path) === undefined) return undefined
+    // The metafile does not record the specifier of an external import.
+    return { path: JSON.stringify([path, pathToFileURL(found).href]), external: true }
+  })
+  bundler.onResolve({ filter: /^\.?\.?\/.*\.node$/ }, () => ({ external: true }))
+}
+
+function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: Stamps): void {
+  const configs = new Map<string, unknown>()
+  bundler.onLoad({ filter: /./, namespace: 'file' }, async ({ path, with: { type } }) => {
+    stamps[path] ??= stampOf(path)
+    stampConfigs(dirname(path), stamps)
+    const isRaw = type === 'text' || type === 'bytes'
+    const loader = LOADERS[extname(path)] ?? (isRaw ? 'text' : undefined)
+    if (loader === undefined) return path.endsWith('.node') ? { contents: '' } : undefined
+    const text = readFileSync(path, 'utf8').replace(/^\uFEFF/, '')
+    if (isRaw) {
+      if (!files.has(path)) files.set(path, scanned(text, 'text'))
+      return { contents: text, loader: 'text' }
+    }
+    const decorated = await withDecoratorMetadata(path, text, configs, async (specifier) => {
+      const options = { kind: 'import-statement', resolveDir: dirname(path) } as const
+      const found = await bundler.resolve(specifier, options)
+      return found.errors.length === 0 && !/\.d\.[cm]?ts$/.test(found.path)
+    })
+    const file = scanned(decorated ?? text, decorated ? (loader === 'tsx' ? 'jsx' : 'js') : loader)
+    files.set(path, file)
+    return { contents: file.contents.replace(COMPUTED_PATH, '$1$2_'), loader: file.loader }
+  })
+}
+
+/** esbuild would read every file that such a path can match. Without the dot it leaves the call alone. */
+const COMPUTED_PATH = /\b((?:import|require)\s*\(\s*)(["'`])\.(?!(?:(?!\$\{)[^"'`])*\2\s*[,)])/g
+
+const LOADERS: Record<string, Loader> = {
+  '.js': 'js',
+  '.mjs': 'js',
+  '.cjs': 'js',
+  '.jsx': 'jsx',
+  '.ts': 'ts',
+  '.mts': 'ts',
+  '.cts': 'ts',
+  '.tsx': 'tsx',
+  '.json': 'json',
+  '.txt': 'text',
+}
+
+/** Includes the files that do not exist, since creating one changes the app too. */
+function stampConfigs(folder: string, stamps: Stamps): void {
+  if (join(folder, 'jsconfig.json') in stamps) return
+  for (const name of ['jsconfig.json', 'tsconfig.json', 'package.json'])
+    stampConfig(join(folder, name), stamps)
+  stampConfigs(dirname(folder), stamps)
+}
+
+function stampConfig(path: string, stamps: Stamps): void {
+  if (path in stamps) return
+  stamps[path] = stampOf(path)
+  if (stamps[path] === '' || basename(path) === 'package.json') return
+  try {
+    const bases = /"extends"\s*:\s*("[^"]*"|\[[^\]]*\])/.exec(readFileSync(path, 'utf8'))?.[1] ?? ''
+    for (const [, base = ''] of bases.matchAll(/"([^"]*)"/g)) {
+      const file = resolve(dirname(path), base)
+      if (!base.startsWith('.')) stampConfig(createRequire(path).resolve(base), stamps)
+      else stampConfig(existsSync(file) || base.endsWith('.json') ? file : `${file}.json`, stamps)
+    }
+  } catch {
+    // esbuild reports a config that it needs and cannot read.
+  }
+}

@@ -1,0 +1,178 @@
+import { appendFileSync, existsSync, readFileSync } from 'node:fs'
+import { dirname } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { TroupeError } from '../errors.ts'
+import { compileNow } from './blocking-compiler.ts'
+import {
+  type Addition,
+  INTEROP,
+  type Interop,
+  isInstalled,
+  isTypeScript,
+  NAMESPACE,
+  ownEntry,
+  readAdditions,
+  REQUIRE_FOR,
+  type Snapshot,
+  type Source,
+  stampOf,
+} from './snapshot.ts'
+
+/** The compiled app, or under `troupe dev` the file that holds it. */
+export type Version = Snapshot | string
+
+type Kind = 'import' | 'require'
+
+/** The app's files as one thread sees them: the snapshot, and what has been compiled since. */
+export class Sources {
+  readonly #files = new Map<string, Source>()
+  readonly #shared: string | undefined
+  readonly #convertsRequired: boolean
+
+  /** With `convertsRequired`, an ES module that is first named by a computed `require` becomes CommonJS. */
+  constructor(version: Version, convertsRequired = false) {
+    this.#convertsRequired = convertsRequired
+    if (typeof version !== 'string') this.#add(version)
+    else {
+      this.#shared = version
+      for (const { snapshot } of readAdditions(version)) this.#add(snapshot)
+    }
+  }
+
+  get entry(): string {
+    return this.#files.keys().next().value as string
+  }
+
+  /** The URLs of the ES modules that `require` calls name. */
+  get requiredModules(): string[] {
+    const urls = [...this.#files.values()].flatMap(({ requires }) => Object.values(requires))
+    return [...new Set(urls)].filter((url) => this.#files.get(pathOf(url))?.format === 'module')
+  }
+
+  /** The URL, if the snapshot determines it. The file itself may be gone. */
+  lookUp(specifier: string, parent: string | undefined, kind: Kind): string | undefined {
+    const importer = this.#files.get(pathOf(parent))
+    const table = importer?.[kind === 'import' ? 'imports' : 'requires'] ?? {}
+    const url = Object.hasOwn(table, specifier) ? table[specifier] : undefined
+    if (url?.startsWith('file:')) return url
+    const own = importer && ownEntry(specifier)
+    if (own !== undefined) return pathToFileURL(own).href
+    if (!/^(file:|\.{0,2}\/)/.test(specifier) || !URL.canParse(specifier, parent)) return undefined
+    const { href } = new URL(specifier, parent)
+    return href.includes(INTEROP) || this.#files.has(pathOf(href)) ? href : undefined
+  }
+
+  /** For a specifier that Node.js has failed to resolve with `error`, which is thrown if nothing is found. */
+  search(specifier: string, parent: string | undefined, kind: Kind, error: unknown): string {
+    const table = this.#files.get(pathOf(parent))?.[kind === 'import' ? 'imports' : 'requires']
+    if (table === undefined || Object.hasOwn(table, specifier)) throw error
+    const url = this.#compile(specifier, dirname(pathOf(parent)), kind)
+    if (url === undefined) throw error
+    return (table[specifier] = url)
+  }
+
+  /** Compiles the file if needed. Undefined for a file that Node.js loads by itself. */
+  get(path: string, kind: Kind): Source | undefined {
+    if (this.#files.has(path)) return this.#files.get(path)
+    if (path.startsWith(TROUPE) || isInstalled(path) || !existsSync(path)) return undefined
+    if (path.endsWith('.json') || path.endsWith('.txt')) return this.#readData(path)
+    if (!isTypeScript(path) && !/\.[cm]?js$/.test(path)) return undefined
+    try {
+      this.#compile(path, dirname(path), kind)
+    } catch (error) {
+      // Node.js decides about JavaScript.
+      if (isTypeScript(path)) throw error
+    }
+    return this.#files.get(path)
+  }
+
+  /** The ES module for a URL, or undefined if Node.js loads it by itself. */
+  moduleAt(url: string): string | undefined {
+    const path = pathOf(url)
+    const query = url.split(INTEROP)[1]
+    const interop = JSON.parse(decodeURIComponent(query ?? '{"names":[]}')) as Interop
+    if (interop.type === 'bytes')
+      return facade(`new Uint8Array([${readFileSync(path).join()}])`, interop)
+    const source = path === '' ? undefined : this.get(path, 'import')
+    if (source === undefined) return undefined
+    if (interop.type === 'text') {
+      const text = source.format === 'text' ? source.code : readFileSync(path, 'utf8')
+      return facade(JSON.stringify(text), interop)
+    }
+    if (source.format === 'module') return source.code
+    const [file, names] = [JSON.stringify(path), [...interop.names, ...source.names]]
+    return facade(`${REQUIRE_FOR}(${file})(${file})`, { ...interop, names })
+  }
+
+  /** A data file that only a computed path names is read each time, since the app may write it. */
+  #readData(path: string): Source {
+    const stamps = { [path]: stampOf(path) }
+    const code = readFileSync(path, 'utf8').replace(/^\uFEFF/, '')
+    const format = path.endsWith('.json') ? 'json' : 'text'
+    const names = format === 'json' ? Object.keys(Object(parseJson(path, code)) as object) : []
+    this.#share({ snapshot: {}, stamps })
+    return { format, code, names, imports: {}, requires: {} }
+  }
+
+  #compile(specifier: string, folder: string, kind: Kind): string | undefined {
+    const asCommonJs = kind === 'require' && this.#convertsRequired
+    const known = [...this.#files.keys()]
+    const { url, snapshot, stamps, failure } = compileNow({
+      specifier,
+      folder,
+      kind,
+      known,
+      asCommonJs,
+    })
+    this.#add(snapshot)
+    this.#share({ snapshot, stamps })
+    if (failure !== undefined) throw new TroupeError('START_FAILED', failure)
+    return url
+  }
+
+  #add(snapshot: Snapshot): void {
+    for (const [path, source] of Object.entries(snapshot))
+      if (!this.#files.has(path)) this.#files.set(path, source)
+  }
+
+  /** The launcher watches these files, and a node that starts later gets this version of them. */
+  #share(addition: Addition): void {
+    if (this.#shared !== undefined) appendFileSync(this.#shared, `${JSON.stringify(addition)}\n`)
+  }
+}
+
+export function parseJson(path: string, text: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (error) {
+    throw new SyntaxError(`${path}: ${(error as Error).message}`, { cause: error })
+  }
+}
+
+/** Empty for any URL but a file's. */
+export function pathOf(url: string | undefined): string {
+  return url?.startsWith('file:') ? fileURLToPath(url) : ''
+}
+
+/** An ES module whose exports are the properties of `expression`. */
+function facade(expression: string, { names, unwrapsDefault, hasNamespace }: Interop): string {
+  const named = [...new Set(names)].filter((name) => name !== 'default')
+  return [
+    `const value = ${expression}`,
+    `const main = ${unwrapsDefault ? 'value?.__esModule ? value.default : value' : 'value'}`,
+    'export default main',
+    'const read = (name) => { try { return value[name] } catch {} }',
+    ...named.map((name, i) => {
+      const quoted = JSON.stringify(name)
+      return `const e${i} = read(${quoted}); export { e${i} as ${quoted} }`
+    }),
+    hasNamespace ? `export const ${NAMESPACE} = ${ALL_PROPERTIES}` : '',
+  ].join(';\n')
+}
+
+const ALL_PROPERTIES = `Object.defineProperties({ default: main }, Object.fromEntries(
+  Object.keys(Object(value) === value ? value : {}).filter((name) => name !== 'default')
+    .map((name) => [name, { get: () => value[name], enumerable: true }])))`
+
+/** The folder of Troupe's packages. It is outside node_modules when Troupe is linked. */
+const TROUPE = fileURLToPath(new URL('../../../', import.meta.url))

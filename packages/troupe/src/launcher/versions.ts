@@ -1,0 +1,93 @@
+import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { compile } from './compile.ts'
+import { type Addition, isInstalled, readAdditions, type Stamps } from './snapshot.ts'
+import { SourceWatcher } from './source-watcher.ts'
+
+/** Compiles the app once for all nodes of a local cluster, and notices when it has changed. */
+export class Versions {
+  readonly #entry: string
+  readonly #onChange: (() => void) | undefined
+  readonly #watcher: SourceWatcher | undefined
+  readonly #folder = mkdtempSync(join(tmpdir(), 'troupe-'))
+  /** Two files take turns: the last good version, and the next one. The values are the bytes already read. */
+  readonly #bytesRead = new Map<string, number>()
+  #count = 0
+  /** The files that nodes have loaded by a computed path. The next version includes them. */
+  readonly #computed = new Set<string>()
+  #retry: NodeJS.Timeout | undefined
+
+  /** Watches the files if there is an `onChange`. */
+  constructor(entry: string, onChange: (() => void) | undefined) {
+    this.#entry = entry
+    this.#onChange = onChange
+    this.#watcher = onChange && new SourceWatcher(onChange, () => this.#readAdditions())
+  }
+
+  /** Compiles a version and passes its file to `deploy`. */
+  async next(deploy: (file: string) => Promise<void>): Promise<void> {
+    clearTimeout(this.#retry)
+    this.#retry = undefined
+    this.#readAdditions()
+    const stamps: Stamps = {}
+    try {
+      const snapshot = await this.#compile(stamps).finally(() => this.#watcher?.add(stamps))
+      const file = join(this.#folder, `version-${this.#count % 2}.jsonl`)
+      const line = `${JSON.stringify({ snapshot, stamps: {} } satisfies Addition)}\n`
+      writeFileSync(file, line)
+      this.#bytesRead.set(file, Buffer.byteLength(line))
+      await deploy(file)
+      this.#count++
+      const additions = readAdditions(file, Buffer.byteLength(line))
+      this.#watcher?.keepOnly(Object.assign(stamps, ...additions.map((each) => each.stamps)))
+    } catch (error) {
+      this.#watcher?.watchForNewFiles()
+      if (String(error).includes('Could not resolve')) this.#retryUntilChanged(String(error))
+      throw error
+    }
+  }
+
+  close(): void {
+    clearTimeout(this.#retry)
+    this.#retry = undefined
+    this.#watcher?.close()
+    rmSync(this.#folder, { recursive: true, force: true })
+  }
+
+  #compile(stamps: Stamps): ReturnType<typeof compile> {
+    return compile(this.#entry, [...this.#computed].filter(existsSync), stamps)
+  }
+
+  /** A missing import may appear anywhere: in a new folder, behind an alias, or in node_modules. */
+  #retryUntilChanged(failure: string): void {
+    if (this.#onChange === undefined) return
+    const timer = setTimeout(() => {
+      void this.#compile({})
+        .then(() => '', String)
+        .then((outcome) => {
+          if (this.#retry !== timer) return
+          if (outcome === failure) this.#retryUntilChanged(failure)
+          else this.#onChange?.()
+        })
+    }, RETRY_MS)
+    this.#retry = timer
+  }
+
+  #readAdditions(): void {
+    for (const [file, from] of this.#bytesRead) {
+      if ((statSync(file, { throwIfNoEntry: false })?.size ?? 0) <= from) continue
+      let end = from
+      for (const addition of readAdditions(file, from)) {
+        end += Buffer.byteLength(JSON.stringify(addition)) + 1
+        const unwatched = Object.entries(addition.stamps).filter(([p]) => !this.#watcher?.has(p))
+        this.#watcher?.add(Object.fromEntries(unwatched))
+        for (const path of Object.keys(addition.snapshot))
+          if (!isInstalled(path)) this.#computed.add(path)
+      }
+      this.#bytesRead.set(file, end)
+    }
+  }
+}
+
+const RETRY_MS = 1_000

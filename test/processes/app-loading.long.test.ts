@@ -1,0 +1,262 @@
+import {
+  mkdirSync,
+  mkdtempSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { afterAll, describe, expect, it } from 'vitest'
+import { troupe, troupeDev } from './troupe-command.ts'
+
+const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'troupe loading-')))
+afterAll(() => rmSync(scratch, { recursive: true }))
+
+type Files = Record<string, string | object>
+
+function write(folder: string, files: Files): string {
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, name)), { recursive: true })
+    const text = typeof content === 'string' ? content : JSON.stringify(content)
+    // A reload must not see half of the file.
+    writeFileSync(join(folder, 'next'), text)
+    renameSync(join(folder, 'next'), join(folder, name))
+  }
+  return folder
+}
+
+/** What the app prints after `SEEN`. It then exits, so that no node has to start. */
+async function seenIn(folder: string, entry = 'app.ts'): Promise<Record<string, unknown>> {
+  // A read-only file system has no temporary folder.
+  const variables = { TMPDIR: join(folder, 'missing') }
+  const { output } = await troupe(folder, ['start', entry], variables).ended
+  expect(output).toMatch(/^SEEN .*$/)
+  return JSON.parse(output.slice('SEEN '.length))
+}
+
+const report = (value: string): string =>
+  `console.log('SEEN', JSON.stringify(${value})); process.exit()`
+
+const PROJECT: Files = {
+  'tsconfig.json':
+    '{ "extends": "./config/base", /* JSX */ "compilerOptions": { "jsxFactory": "h" } }',
+  'config/base.json': { compilerOptions: { paths: { '@/*': ['../src/*'] } } },
+  'node_modules/mailer/package.json': { main: 'main.js' },
+  'node_modules/mailer/main.js':
+    'exports.mode = process.env.MAIL; exports.hasCache = !!require.cache',
+  'node_modules/mailer/extra.js': 'module.exports = 7',
+  'node_modules/troupe/index.js': 'throw new Error("another copy of Troupe")',
+  'shared/package.json': { name: 'shared', type: 'module', exports: './index.ts' },
+  'shared/index.ts': 'export const shared: number = 1',
+  'src/env.ts': 'process.env.MAIL = "test"',
+  'src/pool.js': 'export const pool = {}',
+  'src/types.ts':
+    'export interface Order {}\nexport type Id = string\nexport enum Size { Large = 2 }',
+  'src/barrel/index.ts': `export { Order, Size } from '../types'
+    import { Id } from '../types.js'
+    export { Id }`,
+  'src/outer.ts': `export { Order } from './barrel'\nexport * from './legacy.cjs'`,
+  'src/legacy.cjs': `module.exports = { one: 1, two: () => 2, pool: require('@/pool.js').pool }`,
+  'src/assigned.cts': 'const three: number = 3\nexport = { three }',
+  'src/babel.cjs': 'exports.__esModule = true; exports.default = "inner"',
+  'src/late.ts': `import { other } from './cycle'\nglobalThis.ranLate = true\nexport const late: number = other`,
+  'src/cycle.ts': `import './late'\nexport const other: number = 4`,
+  'src/data.json': { port: 80, 'not-a-name': 1 },
+  'src/mail.txt': 'Dear "you"',
+  'src/mail.html': '<p>',
+  'src/view.tsx': 'const h = (tag: string) => tag\nexport default <main />',
+  'src/plugins/a.ts': `import { pool } from '@/pool'\nexport const same = pool as object`,
+  'src/plugins/b.ts': `import view from '../view'\nexport const tag: string = view`,
+  'src/plugins/c.json': { locale: 'de' },
+  'src/plugins/unused.ts': 'this does not compile',
+  'src/own-names.ts': `const require = 1, __filename = 2, __dirname = 3
+    export const sum = require + __filename + __dirname`,
+  'src/syntax.ts': `export const events: string[] = []
+    const logged = (_: unknown, { name }: ClassMethodDecoratorContext) => void events.push(String(name))
+    export class Cart { @logged add() {} }
+    { using _ = { [Symbol.dispose]: () => events.push('disposed') } }
+    type Skipped = 1
+
+    export const fail = () => new Error().stack`,
+  'app.ts': `#!/usr/bin/env node
+    import './src/env'
+    import { mode, hasCache } from 'mailer'
+    import extra from 'mailer/extra'
+    import { defineApp } from 'troupe'
+    import { shared } from 'shared'
+    import { pool } from './src/pool.js'
+    import { pool as aliased } from '@/pool'
+    import { pool as imported } from '#pool'
+    import { Order, Size } from './src/barrel'
+    import * as barrel from './src/barrel'
+    import { two as starred } from './src/outer'
+    import legacy, { one, two } from './src/legacy.cjs'
+    import * as legacyAll from './src/legacy.cjs'
+    import { three } from './src/assigned.cjs'
+    import babel from './src/babel.cjs'
+    import data, { port } from './src/data.json'
+    import attributed from './src/data.json' with { type: 'json' }
+    import mail from './src/mail.txt'
+    import html from './src/mail.html' with { type: 'text' }
+    import view from './src/view'
+    import { sum } from './src/own-names'
+    import { events, fail } from './src/syntax'
+    const order: Order = {}
+    const [a, b, c] = ['a', 'b', 'c']
+    const ranEarly = 'ranLate' in globalThis
+    const missing = await import('./src/' + 'missing' + a).catch((error) => error.code)
+    let optional
+    try { require('not-installed') } catch (error) { optional = error.code }
+    ${report(`{
+      order: [mode, ranEarly],
+      packages: [hasCache, extra, shared, typeof defineApp, missing, optional],
+      identity: [aliased, imported, legacy.pool, require('./src/pool').pool].map((each) => each === pool),
+      types: [Size.Large, Object.keys(barrel)],
+      commonJs: [one, two(), legacyAll.two(), starred(), (await import('./src/legacy.cjs')).two(), three],
+      babel,
+      required: [require('./src/late').late, require('./src/late').late === (await import('./src/late')).late],
+      data: [port, data === attributed, data === require('./src/data.json'), mail, html],
+      syntax: [view, sum, events],
+      computed: [
+        (await import(\`./src/plugins/\${a}.ts\`)).same === pool,
+        (await import('@/plugins/' + a)).same === pool,
+        require(\`./src/plugins/\${b}\`).tag,
+        (await import(\`./src/plugins/\${c}.json\`)).default.locale,
+      ],
+      places: [__dirname, __filename, import.meta.url, import.meta.resolve('./src/view.js'), require.resolve('@/view')],
+      frame: fail().split('\\n')[1],
+    }`)}`,
+}
+
+it.each(['module', undefined])('loads a project of type %s', async (type) => {
+  const folder = write(join(scratch, String(type)), {
+    ...PROJECT,
+    'package.json': { type, sideEffects: false, imports: { '#pool': './src/pool.js' } },
+  })
+  symlinkSync(join(folder, 'shared'), join(folder, 'node_modules/shared'))
+  const [app, view] = [join(folder, 'app.ts'), join(folder, 'src/view.tsx')]
+  expect(await seenIn(folder)).toEqual({
+    order: ['test', false],
+    packages: [true, 7, 1, 'function', 'ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'],
+    identity: [true, true, true, true],
+    types: [2, ['Size']],
+    commonJs: [1, 2, 2, 2, 2, 3],
+    babel: type === 'module' ? { __esModule: true, default: 'inner' } : 'inner',
+    required: [4, true],
+    data: [80, true, true, 'Dear "you"', '<p>'],
+    syntax: ['main', 6, ['add', 'disposed']],
+    computed: [true, true, 'main', 'de'],
+    places: [folder, app, pathToFileURL(app).href, pathToFileURL(view).href, view],
+    frame: expect.stringContaining(`${join(folder, 'src/syntax.ts')}:7:31`),
+  })
+})
+
+it('loads a CommonJS entry, with source lines in its stacks', async () => {
+  const folder = write(join(scratch, 'cjs'), {
+    'rate.ts': 'export default 19 as number',
+    'app.cts': `import rate from './rate'
+      type Skipped = 1
+      const { stack } = new Error()
+      module.exports = {}
+      ${report(`{ rate, file: __filename, frame: stack.split('\\n')[1] }`)}`,
+  })
+  expect(await seenIn(folder, 'app.cts')).toEqual({
+    rate: 19,
+    file: join(folder, 'app.cts'),
+    frame: expect.stringContaining('app.cts:3:25'),
+  })
+})
+
+it('emits decorator metadata, also for types that are imported without "type"', async () => {
+  const folder = write(join(scratch, 'metadata'), {
+    'tsconfig.json': {
+      compilerOptions: {
+        experimentalDecorators: true,
+        emitDecoratorMetadata: true,
+        target: 'es2020',
+      },
+    },
+    'node_modules/web/index.js': 'exports.serve = 1',
+    'node_modules/only-types/index.d.ts': 'export interface Json {}',
+    'reflect.ts': `export const seen: string[][] = []
+      Reflect.metadata = (_, types) => () => void seen.push([types].flat().map((type) => type.name))
+      export const inject = () => {}`,
+    'tax.ts': `import './pricing'\nexport class Tax {}\nexport interface Rates {}`,
+    'clock.ts': 'export default class Clock {}',
+    'pricing.ts': `import { inject } from './reflect'
+      import Clock from './clock'
+      import { Rates, Tax } from './tax'
+      import { Request, serve } from 'web'
+      import { Json } from 'only-types'
+      @inject export class Pricing {
+        @inject name: string
+        constructor(clock: Clock, rates: Rates, inCycle: Tax, request: Request, json: Json) {}
+      }
+      export const [served, stack] = [serve, new Error().stack]`,
+    'app.ts': `import './tax'
+      import { Pricing, served, stack } from './pricing'
+      import { seen } from './reflect'
+      ${report(`{ seen, served, fields: Object.keys(new Pricing()), frame: stack.split('\\n')[1] }`)}`,
+  })
+  expect(await seenIn(folder)).toEqual({
+    seen: [['String'], ['Clock', 'Object', 'Object', 'Object', 'Object']],
+    served: 1,
+    fields: [],
+    frame: expect.stringContaining(`${join(folder, 'pricing.ts')}:10:46`),
+  })
+})
+
+describe('troupe dev', () => {
+  const sources = (version: number): Files => ({
+    'src/static.ts': `export default ${version} as number`,
+    'src/lazy.ts': `export default ${version} as number`,
+    'src/required.cjs': `module.exports = ${version}`,
+    'src/computed.ts': `export default ${version} as number`,
+  })
+  const folder = write(join(scratch, 'dev'), {
+    ...sources(1),
+    'tsconfig.json': { extends: './base.json' },
+    'base.json': { compilerOptions: { paths: { '@/*': ['./src/*'] } } },
+    'app.ts': `import { defineApp } from 'troupe'
+      import first from '@/static'
+      const name = ['./src/computed.ts'][0]
+      const all = async () => [
+        first, (await import('./src/lazy')).default, require('./src/required.cjs'), (await import(name)).default,
+      ]
+      export default defineApp({
+        name: 'shop', entities: {}, http: () => async (_, response) => response.end(String(await all())),
+      })`,
+  })
+
+  it('keeps the last good version, and watches every loaded file', async () => {
+    await using dev = await troupeDev(folder, '--nodes', '1')
+    const served = async (): Promise<string> => (await fetch(dev.url)).text()
+    const serves = (text: string) => expect.poll(served, { timeout: 60_000 }).toBe(text)
+    expect(await served()).toBe('1,1,1,1')
+
+    write(folder, { 'src/lazy.ts': '\nexport default = 2' })
+    expect(JSON.parse(await dev.line('Unexpected')).message).toBe(
+      'src/lazy.ts:2:16: Unexpected "="\n  export default = 2',
+    )
+    rmSync(join(folder, 'src'), { recursive: true })
+    await dev.line('Could not resolve')
+    expect((await dev.run('node', 'restart', '1')).code).toBe(0)
+    expect(await served()).toBe('1,1,1,1')
+
+    write(folder, sources(2))
+    await serves('2,2,2,2')
+    write(folder, { 'src/computed.ts': 'export default 3' })
+    await serves('2,2,2,3')
+    write(folder, { 'src/required.cjs': 'module.exports = 3' })
+    await serves('2,2,3,3')
+
+    write(folder, { 'base.json': { compilerOptions: { paths: { '@/*': ['./new/deep/*'] } } } })
+    await dev.line('Could not resolve \\"@/static')
+    write(folder, { 'new/deep/static.ts': 'export default 4' })
+    await serves('4,2,3,3')
+  })
+})
