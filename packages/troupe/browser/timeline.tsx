@@ -139,7 +139,8 @@ function Row({ entry, isChosen }: { entry: ShownEntry; isChosen: boolean }): JSX
           <div class="muted">
             {causedBy !== undefined && (
               <>
-                caused by <Flow seq={causedBy} />{' '}
+                caused by <Flow seq={causedBy} />
+                {caused.length > 0 && ', '}
               </>
             )}
             {caused.length > 0 && 'led to '}
@@ -178,7 +179,7 @@ function Flow({ seq }: { seq: number }): JSX.Element {
   )
 }
 
-function Outcome({ entry: { status, result, error } }: { entry: ShownEntry }): JSX.Element {
+function Outcome({ entry: { status, result, error, errorText } }: { entry: ShownEntry }): JSX.Element {
   return (
     <>
       {result !== undefined && (
@@ -189,7 +190,7 @@ function Outcome({ entry: { status, result, error } }: { entry: ShownEntry }): J
       {status !== 'done' && (
         <div class={status}>
           {STATUS[status]}
-          {error && `: ${error.name && `${error.name}: `}${error.message}`}
+          {errorText && `: ${errorText}`}
         </div>
       )}
       {error?.stack && (

@@ -8,6 +8,7 @@ export interface ShownEntry extends Omit<TimelineEntry, 'args' | 'caller' | 'res
   readonly caller: string | undefined
   readonly result: string | undefined
   readonly changes: readonly string[]
+  readonly errorText: string | undefined
 }
 
 /** The reply of `GET /_troupe/timeline`. */
@@ -18,12 +19,14 @@ export interface TimelinePage {
 }
 
 export function shown({ args, caller, result, changes, ...entry }: TimelineEntry): ShownEntry {
+  const { error } = entry
   return {
     ...entry,
     args: args.map(valueText).join(', '),
     caller: caller === undefined ? caller : valueText(caller),
     result: result === undefined ? result : valueText(result),
     changes: changes.map(changeText),
+    errorText: error && [...new Set([error.name, error.message])].filter(Boolean).join(': '),
   }
 }
 
@@ -45,8 +48,8 @@ export function timelineLines(entries: readonly TimelineEntry[], origin: number)
   })
 }
 
-function outcomeText({ status, result, error }: ShownEntry): string {
-  if (error !== undefined) return `${status}: ${error.name && `${error.name}: `}${error.message}`
+function outcomeText({ status, result, errorText }: ShownEntry): string {
+  if (errorText !== undefined) return `${status}: ${errorText}`
   if (result === undefined) return status
   return status === 'done' ? `→ ${result}` : `${status} → ${result}`
 }
