@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import app from './app.ts'
 
 it('cancels an unpaid order although every node crashed', async () => {
-  await using shop = await testApp(app) // three nodes on virtual time
+  await using shop = await testApp(app, { strict: true }) // three nodes on virtual time
   await shop.client.order('1').place(500)
   await shop.restart()
   await shop.clock.advance('31m')
