@@ -52,6 +52,9 @@ const PROJECT: Files = {
   'node_modules/troupe/index.js': 'throw new Error("another copy of Troupe")',
   'shared/package.json': { name: 'shared', type: 'module', exports: './index.ts' },
   'shared/index.ts': 'export const shared: number = 1',
+  'linked/package.json': { name: 'linked' },
+  'linked/index.js': 'exports.linked = 010; exports.never = () => require("./missing")',
+  'src/style.css': 'p { color: red }',
   'src/env.ts': 'process.env.MAIL = "test"',
   'src/pool.js': 'export const pool = {}',
   'src/types.ts':
@@ -69,7 +72,7 @@ const PROJECT: Files = {
   'src/mail.txt': 'Dear "you"',
   'src/mail.html': '<p>',
   'src/view.tsx': 'const h = (tag: string) => tag\nexport default <main />',
-  'src/plugins/a.ts': `import { pool } from '@/pool'\nexport const same = pool as object`,
+  'src/plugins/a.ts': `export const same: object = require('@/pool').pool`,
   'src/plugins/b.ts': `import view from '../view'\nexport const tag: string = view`,
   'src/plugins/c.json': { locale: 'de' },
   'src/plugins/unused.ts': 'this does not compile',
@@ -88,6 +91,9 @@ const PROJECT: Files = {
     import extra from 'mailer/extra'
     import { defineApp } from 'troupe'
     import { shared } from 'shared'
+    import { linked } from 'linked'
+    import './src/style.css'
+    import equals = require('./src/assigned.cts')
     import { pool } from './src/pool.js'
     import { pool as aliased } from '@/pool'
     import { pool as imported } from '#pool'
@@ -113,10 +119,10 @@ const PROJECT: Files = {
     try { require('not-installed') } catch (error) { optional = error.code }
     ${report(`{
       order: [mode, ranEarly],
-      packages: [hasCache, extra, shared, typeof defineApp, missing, optional],
+      packages: [hasCache, extra, shared, linked, typeof defineApp, missing, optional],
       identity: [aliased, imported, legacy.pool, require('./src/pool').pool].map((each) => each === pool),
       types: [Size.Large, Object.keys(barrel)],
-      commonJs: [one, two(), legacyAll.two(), starred(), (await import('./src/legacy.cjs')).two(), three],
+      commonJs: [one, two(), legacyAll.two(), starred(), (await import('./src/legacy.cjs')).two(), three, equals.three],
       babel,
       required: [require('./src/late').late, require('./src/late').late === (await import('./src/late')).late],
       data: [port, data === attributed, data === require('./src/data.json'), mail, html],
@@ -137,14 +143,15 @@ it.each(['module', undefined])('loads a project of type %s', async (type) => {
     ...PROJECT,
     'package.json': { type, sideEffects: false, imports: { '#pool': './src/pool.js' } },
   })
-  symlinkSync(join(folder, 'shared'), join(folder, 'node_modules/shared'))
+  for (const name of ['shared', 'linked'])
+    symlinkSync(join(folder, name), join(folder, 'node_modules', name))
   const [app, view] = [join(folder, 'app.ts'), join(folder, 'src/view.tsx')]
   expect(await seenIn(folder)).toEqual({
     order: ['test', false],
-    packages: [true, 7, 1, 'function', 'ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'],
+    packages: [true, 7, 1, 8, 'function', 'ERR_MODULE_NOT_FOUND', 'MODULE_NOT_FOUND'],
     identity: [true, true, true, true],
     types: [2, ['Size']],
-    commonJs: [1, 2, 2, 2, 2, 3],
+    commonJs: [1, 2, 2, 2, 2, 3, 3],
     babel: type === 'module' ? { __esModule: true, default: 'inner' } : 'inner',
     required: [4, true],
     data: [80, true, true, 'Dear "you"', '<p>'],
@@ -214,7 +221,10 @@ describe('troupe dev', () => {
   const sources = (version: number): Files => ({
     'src/static.ts': `export default ${version} as number`,
     'src/lazy.ts': `export default ${version} as number`,
-    'src/required.cjs': `module.exports = ${version}`,
+    'src/required.cjs': `module.exports = require(['./part'][0]).part * require('./unit').unit`,
+    'src/unit.ts': 'export const unit: number = 1',
+    'src/part.ts': `export { part } from './value'`,
+    'src/value.ts': `export const part: number = ${version}`,
     'src/computed.ts': `export default ${version} as number`,
   })
   const folder = write(join(scratch, 'dev'), {
@@ -251,7 +261,7 @@ describe('troupe dev', () => {
     await serves('2,2,2,2')
     write(folder, { 'src/computed.ts': 'export default 3' })
     await serves('2,2,2,3')
-    write(folder, { 'src/required.cjs': 'module.exports = 3' })
+    write(folder, { 'src/value.ts': 'export const part = 3' })
     await serves('2,2,3,3')
 
     write(folder, { 'base.json': { compilerOptions: { paths: { '@/*': ['./new/deep/*'] } } } })

@@ -5,13 +5,13 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { TroupeError } from '../errors.ts'
 import { Linker } from './link.ts'
 import { ROOT, scan, type Scanned } from './scan.ts'
-import { REQUIRE_FOR, type Snapshot, type Source, type Stamps } from './snapshot.ts'
+import { type Kind, REQUIRE_FOR, type Snapshot, type Source, type Stamps } from './snapshot.ts'
 
 /** A specifier that a running app has computed. */
 export interface CompileRequest {
   readonly specifier: string
   readonly folder: string
-  readonly kind: 'import' | 'require'
+  readonly kind: Kind
   /** The files that need no compiling. */
   readonly known: readonly string[]
   /** Converts ES modules, for versions of Node.js whose `require` does not apply module hooks to them. */
@@ -24,7 +24,7 @@ export interface CompileRequest {
  */
 export async function compile(
   entry: string,
-  others: readonly string[] = [],
+  others: readonly (readonly [path: string, kind: Kind])[] = [],
   stamps: Stamps = {},
 ): Promise<Snapshot> {
   if (!existsSync(entry)) {
@@ -35,8 +35,10 @@ export async function compile(
     )
   }
   const main = realpathSync(entry)
-  const statements = [main, ...others].map((path) => `import(${JSON.stringify(path)});`)
+  const roots = [[main, 'import'], ...others]
+  const statements = roots.map(([path, kind]) => `${kind}(${JSON.stringify(path)});`)
   const files = await scan(statements.join(''), process.cwd(), stamps).catch(failed)
+  Object.assign(files.get(main)?.requires ?? {}, files.get(ROOT)?.requires)
   const snapshot = await transform(files, [], false).catch(failed)
   return { [main]: snapshot[main] as Source, ...snapshot }
 }

@@ -12,7 +12,8 @@ export async function withDecoratorMetadata(
   configs: Map<string, unknown>,
   exists: (specifier: string) => Promise<boolean>,
 ): Promise<string | undefined> {
-  if (!/\.[cm]?tsx?$/.test(path) || !/(?<!\*\s*|['"`\w])@[\p{L}_$(]/u.test(text)) return undefined
+  if (!/\.[cm]?tsx?$/.test(path) || !/@(?<!(\*\s*|['"`\w])@)[\p{L}_$(]/u.test(text))
+    return undefined
   const options = compilerOptions(path, configs)
   if (!options?.emitDecoratorMetadata || !options.experimentalDecorators) return undefined
   const { transformSync } = await import('oxc-transform')

@@ -11,7 +11,10 @@ export function appStack(stack: string): string {
   return stack
     .split('\n')
     .filter(
-      (line) => !/^\s+at .*(node:|packages[\\/](troupe|actor|cluster|sharding)[\\/])/.test(line),
+      (line) =>
+        !/^\s+at .*(node:|\?troupe-interop=|[\\/]pirates[\\/]|packages[\\/](troupe|actor|cluster|sharding)[\\/])/.test(
+          line,
+        ),
     )
     .join('\n')
 }

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import Module, { createRequire, isBuiltin, register } from 'node:module'
 import type {
   LoadFnOutput,
@@ -6,7 +6,7 @@ import type {
   ResolveFnOutput,
   ResolveHookContext,
 } from 'node:module'
-import { dirname, extname } from 'node:path'
+import { dirname, extname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { compileFunction } from 'node:vm'
 import { addHook } from 'pirates'
@@ -27,15 +27,30 @@ export async function installLoader(version: Version): Promise<string> {
 async function registerThreadHooks(sources: Sources, version: Version): Promise<void> {
   register(`./module-hooks${extname(import.meta.url)}`, import.meta.url, { data: version })
   addHook((code, path) => sources.get(path, 'require')?.code ?? code, {
-    extensions: ['.js', '.cjs', '.mjs', '.jsx', '.ts', '.cts', '.mts', '.tsx'],
+    extensions: ['.js', '.cjs', '.mjs', '.jsx', '.ts', '.cts', '.mts', '.tsx', '.json'],
     ignoreNodeModules: false,
+    // JSON is looked up too, so that it is watched.
+    matcher: (path) => (sources.get(path, 'require')?.format ?? 'json') !== 'json',
   })
   // Here `require` does not apply the hooks to the imports of an ES module. So these modules are linked
   // now, behind an import that throws and keeps them from running until they are required.
   for (const url of sources.requiredModules) {
-    const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(url)}`
+    const first = typeof version === 'string' ? writeStandIn(url, dirname(version)) : url
+    const code = `import 'data:text/javascript,throw 0'; import ${JSON.stringify(first)}`
     await import(`data:text/javascript,${encodeURIComponent(code)}`).catch(() => {})
   }
+}
+
+/** Without sync hooks `require` needs a file. These re-export the modules of the last good version, by path. */
+const standIns = new Map<string, string>()
+
+function writeStandIn(url: string, scratch: string): string {
+  // In node_modules, it is neither compiled nor watched.
+  const file = join(scratch, 'node_modules', `${process.pid}-${standIns.size}.mjs`)
+  mkdirSync(dirname(file), { recursive: true })
+  writeFileSync(file, `export * as namespace from ${JSON.stringify(url)}`)
+  standIns.set(pathOf(url), file)
+  return pathToFileURL(file).href
 }
 
 /** Earlier versions of `registerHooks` change how CommonJS packages load. */
@@ -66,7 +81,8 @@ function registerSyncHooks(sources: Sources): void {
     resolve(specifier, context, next) {
       const [parent, kind] = [context.parentURL, kindOf(context)]
       const known = sources.lookUp(specifier, parent, kind)
-      if (known !== undefined) return { url: known, shortCircuit: true }
+      if (known !== undefined && sources.has(known)) return { url: known, shortCircuit: true }
+      if (known !== undefined) return next(kind === 'import' ? known : pathOf(known), context)
       try {
         return next(specifier, context)
       } catch (error) {
@@ -90,6 +106,7 @@ function registerSyncHooks(sources: Sources): void {
 /** The `require` of a compiled file. It resolves as the compiler does, and reads from the snapshot. */
 function requireFor(sources: Sources, from: string, native: NodeJS.Require): NodeJS.Require {
   const parent = pathToFileURL(from).href
+  sources.addRequirer(from)
   const resolve = (specifier: string, options?: { paths?: string[] }): string => {
     if (options !== undefined || isBuiltin(specifier)) return native.resolve(specifier, options)
     const known = sources.lookUp(specifier, parent, 'require')
@@ -106,6 +123,8 @@ function requireFor(sources: Sources, from: string, native: NodeJS.Require): Nod
     const source = cached ? undefined : sources.get(path, 'require')
     const isGone = !HAS_SYNC_HOOKS && !existsSync(path)
     if (cached && isGone) return cached.exports
+    const standIn = isGone ? standIns.get(path) : undefined
+    if (standIn !== undefined) return (native(standIn) as { namespace: unknown }).namespace
     if (source === undefined || source.format === 'module') return native(path)
     if (source.format === 'commonjs' && !isGone) return native(path)
 

@@ -10,7 +10,9 @@ export const initialize: InitializeHook<Version> = (version) => {
 
 export const resolve: ResolveHook = async (specifier, context, next) => {
   const known = sources.lookUp(specifier, context.parentURL, 'import')
-  if (known !== undefined) return { url: known, shortCircuit: true }
+  if (known !== undefined && sources.has(known)) return { url: known, shortCircuit: true }
+  // Other hooks, such as those of OpenTelemetry, still see the packages.
+  if (known !== undefined) return next(known, context)
   try {
     return await next(specifier, context)
   } catch (error) {

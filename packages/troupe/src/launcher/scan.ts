@@ -1,4 +1,4 @@
-import { build, type ImportKind, type Loader, type PluginBuild } from 'esbuild'
+import { build, type BuildFailure, type ImportKind, type Loader, type PluginBuild } from 'esbuild'
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { basename, dirname, extname, join, resolve } from 'node:path'
@@ -8,6 +8,7 @@ import {
   isInstalled,
   isTypeScript,
   ownEntry,
+  packageOf,
   type Source,
   stampOf,
   type Stamps,
@@ -26,6 +27,28 @@ export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
  * `stamps` is also filled when the scan fails.
  */
 export async function scan(
+  statements: string,
+  folder: string,
+  stamps: Stamps,
+): Promise<Map<string, Scanned>> {
+  try {
+    return await scanExcept([], statements, folder, stamps)
+  } catch (error) {
+    // The JavaScript of a linked package may have code that Node.js accepts and esbuild does not.
+    const refused = ((error as Partial<BuildFailure>).errors ?? []).flatMap(({ location, text }) =>
+      location &&
+      /\.[cm]?js$/.test(location.file) &&
+      /^Could not resolve|^No loader|"esm"/.test(text)
+        ? packageOf(dirname(resolve(location.file)))
+        : [],
+    )
+    if (refused.length === 0) throw error
+    return scanExcept(refused, statements, folder, stamps)
+  }
+}
+
+async function scanExcept(
+  packages: readonly string[],
   statements: string,
   folder: string,
   stamps: Stamps,
@@ -49,7 +72,7 @@ export async function scan(
       {
         name: 'app-files',
         setup(bundler) {
-          externalizePackages(bundler)
+          externalizePackages(bundler, packages)
           readFiles(bundler, files, stamps)
         },
       },
@@ -95,7 +118,7 @@ function conditions(): string[] {
 /** Marks the calls of `resolve` that this file makes. */
 const NESTED = 'nested'
 
-function externalizePackages(bundler: PluginBuild): void {
+function externalizePackages(bundler: PluginBuild, linked: readonly string[]): void {
   const cache = new Map<string, Promise<string>>()
   const find = (specifier: string, kind: ImportKind, resolveDir: string): Promise<string> => {
     const key = `${kind} ${resolveDir} ${specifier}`
@@ -116,7 +139,11 @@ function externalizePackages(bundler: PluginBuild): void {
     const found = await find(path, kind, resolveDir)
     // An optional package fails when it is loaded, as in Node.js.
     if (found === '') return kind === 'import-statement' ? undefined : { external: true }
-    const isPackage = isInstalled(found) && !isTypeScript(found) && !found.endsWith('.json')
+    const isLinked = linked.some(
+      (folder) => folder === packageOf(dirname(found)) && folder !== packageOf(resolveDir),
+    )
+    const isPackage =
+      (isInstalled(found) || isLinked) && !isTypeScript(found) && !found.endsWith('.json')
     if (!isPackage && ownEntry(path) === undefined) return undefined
     // The metafile does not record the specifier of an external import.
     return { path: JSON.stringify([path, pathToFileURL(found).href]), external: true }
@@ -131,6 +158,11 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
     stampConfigs(dirname(path), stamps)
     const isRaw = type === 'text' || type === 'bytes'
     const loader = LOADERS[extname(path)] ?? (isRaw ? 'text' : undefined)
+    if (loader === undefined && path.endsWith('.css')) {
+      // A component that is also rendered on the server may import its styles.
+      files.set(path, scanned('{}', 'json'))
+      return { contents: '{}', loader: 'json' }
+    }
     if (loader === undefined) return path.endsWith('.node') ? { contents: '' } : undefined
     const text = readFileSync(path, 'utf8').replace(/^\uFEFF/, '')
     if (isRaw) {
@@ -152,6 +184,7 @@ function readFiles(bundler: PluginBuild, files: Map<string, Scanned>, stamps: St
 const COMPUTED_PATH = /\b((?:import|require)\s*\(\s*)(["'`])\.(?!(?:(?!\$\{)[^"'`])*\2\s*[,)])/g
 
 const LOADERS: Record<string, Loader> = {
+  '': 'js',
   '.js': 'js',
   '.mjs': 'js',
   '.cjs': 'js',

@@ -1,5 +1,6 @@
-import { readFileSync, statSync } from 'node:fs'
+import { existsSync, readFileSync, statSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
 
 /** One compiled file of an app. */
 export interface Source {
@@ -24,7 +25,11 @@ export type Stamps = Record<string, string>
 export interface Addition {
   readonly snapshot: Snapshot
   readonly stamps: Stamps
+  /** The file that the path named, and how it was loaded. */
+  readonly root?: readonly [path: string, kind: Kind]
 }
+
+export type Kind = 'import' | 'require'
 
 /** What an ES module asks of a file that is not one. It travels in the query of the file's URL. */
 export interface Interop {
@@ -53,6 +58,12 @@ export function stampOf(path: string): string {
 
 export function isInstalled(path: string): boolean {
   return /[\\/]node_modules[\\/]/.test(path)
+}
+
+/** The nearest folder with a package.json, or the root of the file system. */
+export function packageOf(folder: string): string {
+  const isTop = folder === dirname(folder) || existsSync(join(folder, 'package.json'))
+  return isTop ? folder : packageOf(dirname(folder))
 }
 
 export function isTypeScript(path: string): boolean {

@@ -1,5 +1,5 @@
 import { appendFileSync, existsSync, readFileSync } from 'node:fs'
-import { dirname } from 'node:path'
+import { dirname, isAbsolute, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { TroupeError } from '../errors.ts'
 import { compileNow } from './blocking-compiler.ts'
@@ -9,6 +9,7 @@ import {
   type Interop,
   isInstalled,
   isTypeScript,
+  type Kind,
   NAMESPACE,
   ownEntry,
   readAdditions,
@@ -21,11 +22,12 @@ import {
 /** The compiled app, or under `troupe dev` the file that holds it. */
 export type Version = Snapshot | string
 
-type Kind = 'import' | 'require'
-
 /** The app's files as one thread sees them: the snapshot, and what has been compiled since. */
 export class Sources {
   readonly #files = new Map<string, Source>()
+  /** What the `require` of a file has resolved, if the thread of the hooks has compiled that file. */
+  readonly #requires = new Map<string, Record<string, string>>()
+  readonly #dataFiles = new Set<string>()
   readonly #shared: string | undefined
   readonly #convertsRequired: boolean
 
@@ -51,22 +53,31 @@ export class Sources {
 
   /** The URL, if the snapshot determines it. The file itself may be gone. */
   lookUp(specifier: string, parent: string | undefined, kind: Kind): string | undefined {
-    const importer = this.#files.get(pathOf(parent))
-    const table = importer?.[kind === 'import' ? 'imports' : 'requires'] ?? {}
-    const url = Object.hasOwn(table, specifier) ? table[specifier] : undefined
+    const table = this.#tableOf(parent, kind)
+    const url = table && Object.hasOwn(table, specifier) ? table[specifier] : undefined
     if (url?.startsWith('file:')) return url
-    const own = importer && ownEntry(specifier)
+    const own = table && ownEntry(specifier)
     if (own !== undefined) return pathToFileURL(own).href
     if (!/^(file:|\.{0,2}\/)/.test(specifier) || !URL.canParse(specifier, parent)) return undefined
     const { href } = new URL(specifier, parent)
-    return href.includes(INTEROP) || this.#files.has(pathOf(href)) ? href : undefined
+    return this.has(href) ? href : undefined
+  }
+
+  has(url: string): boolean {
+    return url.includes(INTEROP) || this.#files.has(pathOf(url))
+  }
+
+  /** Makes `lookUp` and `search` serve the `require` of this file. */
+  addRequirer(path: string): void {
+    if (!this.#files.has(path) && !this.#requires.has(path)) this.#requires.set(path, {})
   }
 
   /** For a specifier that Node.js has failed to resolve with `error`, which is thrown if nothing is found. */
   search(specifier: string, parent: string | undefined, kind: Kind, error: unknown): string {
-    const table = this.#files.get(pathOf(parent))?.[kind === 'import' ? 'imports' : 'requires']
+    const table = this.#tableOf(parent, kind)
     if (table === undefined || Object.hasOwn(table, specifier)) throw error
-    const url = this.#compile(specifier, dirname(pathOf(parent)), kind)
+    const folder = dirname(pathOf(parent))
+    const url = this.#complete(specifier, folder) ?? this.#compile(specifier, folder, kind)
     if (url === undefined) throw error
     return (table[specifier] = url)
   }
@@ -104,13 +115,30 @@ export class Sources {
     return facade(`${REQUIRE_FOR}(${file})(${file})`, { ...interop, names })
   }
 
+  /** Finds a path without its extension among the compiled files. */
+  #complete(specifier: string, folder: string): string | undefined {
+    if (!specifier.startsWith('.') && !isAbsolute(specifier)) return undefined
+    const base = resolve(folder, specifier)
+    const stems = [base, base.replace(/\.js$/, ''), join(base, 'index')]
+    const path = stems
+      .flatMap((stem) => ['.tsx', '.ts', '.jsx', '.js', '.json'].map((ending) => stem + ending))
+      .find((each) => this.#files.has(each))
+    return path && pathToFileURL(path).href
+  }
+
+  #tableOf(parent: string | undefined, kind: Kind): Record<string, string> | undefined {
+    const path = pathOf(parent)
+    const source = this.#files.get(path)
+    return kind === 'import' ? source?.imports : (source?.requires ?? this.#requires.get(path))
+  }
+
   /** A data file that only a computed path names is read each time, since the app may write it. */
   #readData(path: string): Source {
-    const stamps = { [path]: stampOf(path) }
+    if (!this.#dataFiles.has(path)) this.#share({ snapshot: {}, stamps: { [path]: stampOf(path) } })
+    this.#dataFiles.add(path)
     const code = readFileSync(path, 'utf8').replace(/^\uFEFF/, '')
     const format = path.endsWith('.json') ? 'json' : 'text'
     const names = format === 'json' ? Object.keys(Object(parseJson(path, code)) as object) : []
-    this.#share({ snapshot: {}, stamps })
     return { format, code, names, imports: {}, requires: {} }
   }
 
@@ -125,7 +153,7 @@ export class Sources {
       asCommonJs,
     })
     this.#add(snapshot)
-    this.#share({ snapshot, stamps })
+    this.#share({ snapshot, stamps, ...(pathOf(url) in snapshot && { root: [pathOf(url), kind] }) })
     if (failure !== undefined) throw new TroupeError('START_FAILED', failure)
     return url
   }

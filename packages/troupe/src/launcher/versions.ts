@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { compile } from './compile.ts'
-import { type Addition, isInstalled, readAdditions, type Stamps } from './snapshot.ts'
+import { type Addition, type Kind, readAdditions, type Stamps } from './snapshot.ts'
 import { SourceWatcher } from './source-watcher.ts'
 
 /** Compiles the app once for all nodes of a local cluster, and notices when it has changed. */
@@ -15,7 +15,7 @@ export class Versions {
   readonly #bytesRead = new Map<string, number>()
   #count = 0
   /** The files that nodes have loaded by a computed path. The next version includes them. */
-  readonly #computed = new Set<string>()
+  readonly #computed = new Map<string, Kind>()
   #retry: NodeJS.Timeout | undefined
 
   /** Watches the files if there is an `onChange`. */
@@ -56,7 +56,8 @@ export class Versions {
   }
 
   #compile(stamps: Stamps): ReturnType<typeof compile> {
-    return compile(this.#entry, [...this.#computed].filter(existsSync), stamps)
+    const others = [...this.#computed].filter(([path]) => existsSync(path))
+    return compile(this.#entry, others, stamps)
   }
 
   /** A missing import may appear anywhere: in a new folder, behind an alias, or in node_modules. */
@@ -82,8 +83,7 @@ export class Versions {
         end += Buffer.byteLength(JSON.stringify(addition)) + 1
         const unwatched = Object.entries(addition.stamps).filter(([p]) => !this.#watcher?.has(p))
         this.#watcher?.add(Object.fromEntries(unwatched))
-        for (const path of Object.keys(addition.snapshot))
-          if (!isInstalled(path)) this.#computed.add(path)
+        if (addition.root !== undefined) this.#computed.set(...addition.root)
       }
       this.#bytesRead.set(file, end)
     }
