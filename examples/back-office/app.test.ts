@@ -1,7 +1,4 @@
 import { randomUUID } from 'node:crypto'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import pg from 'pg'
 import { testApp } from 'troupe/test'
 import { expect, it, onTestFinished } from 'vitest'
@@ -62,16 +59,15 @@ it('keeps the total in step with the lines', async () => {
 })
 
 it('serves its routes, and says that totals need PostgreSQL', async () => {
-  const { client, url } = await serve()
+  await using t = await testApp(app, { deps: { reports: openReports(undefined) } })
   const get = async (path: string) => {
-    const response = await fetch(url + path)
+    const response = await t.fetch(path)
     return [response.status, await response.json()]
   }
-  await client.order('1').place('ada')
+  await t.client.order('1').place('ada')
+  await t.settled()
 
-  await expect
-    .poll(() => get('/ledger?customer=ada'), { timeout: 20_000 })
-    .toMatchObject([200, [{ seq: 1 }]])
+  expect(await get('/ledger?customer=ada')).toMatchObject([200, [{ seq: 1 }]])
   expect(await get('/orders?customer=ada')).toMatchObject([200, { orders: [{ id: '1' }] }])
   expect(await get('/orders?customer=ada&after=nonsense')).toMatchObject([400, {}])
   expect(await get('/ledger?customer=ada&before=x')).toMatchObject([400, {}])
@@ -106,14 +102,4 @@ async function newDatabase(server: string): Promise<string> {
   await admin.query(`create database ${name}`)
   onTestFinished(() => admin.query(`drop database ${name}`).then(() => admin.end()))
   return Object.assign(new URL(server), { pathname: name }).href
-}
-
-/** One node on real time, with the app's routes. They use only the node's client and dependencies. */
-async function serve() {
-  const t = await testApp(app, { real: true, nodes: 1, deps: { reports: openReports(undefined) } })
-  onTestFinished(() => t.stop())
-  const server = createServer(await app.http?.(t.nodes[0] as never)).listen(0, '127.0.0.1')
-  onTestFinished(() => void server.close())
-  await once(server, 'listening')
-  return { client: t.client, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }

@@ -1,6 +1,3 @@
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import { simulateApp, testApp } from 'troupe/test'
 import { expect, it, onTestFinished } from 'vitest'
 import app from './app.ts'
@@ -128,17 +125,19 @@ it('keeps stock and money right through crashes, partitions and store outages', 
 }, 120_000)
 
 it('accepts only signed webhooks', async () => {
-  const { client, url } = await serve()
+  await using t = await testApp(app, { deps: { payments: flakyPayments().payments } })
+  const { client } = t
   const status = async () => (await client.order('1').get()).status
   const post = async (secret: string, type = 'paid') => {
     const body = JSON.stringify({ type, orderId: '1', paymentId: 'p1' })
     const headers = { signature: sign(secret, body) }
-    return (await fetch(`${url}/webhook`, { method: 'POST', headers, body })).status
+    return (await t.fetch('/webhook', { method: 'POST', headers, body })).status
   }
   const { webhookSecret } = flakyPayments().payments
   await client.stock('mug').add(1, 900)
   await client.order('1').place('mug', 1)
-  await expect.poll(status, { timeout: 20_000 }).toBe('paying')
+  await t.settled()
+  expect(await status()).toBe('paying')
 
   expect(await post('wrong secret')).toBe(401)
   expect(await post(webhookSecret, 'x'.repeat(10_000))).toBe(413)
@@ -147,17 +146,3 @@ it('accepts only signed webhooks', async () => {
   expect([await post(webhookSecret), await post(webhookSecret)]).toEqual([204, 204])
   expect(await status()).toBe('paid')
 })
-
-/** One node on real time, with the app's routes. They use only the node's client and dependencies. */
-async function serve() {
-  const t = await testApp(app, {
-    real: true,
-    nodes: 1,
-    deps: { payments: flakyPayments().payments },
-  })
-  onTestFinished(() => t.stop())
-  const server = createServer(await app.http?.(t.nodes[0] as never)).listen(0, '127.0.0.1')
-  onTestFinished(() => void server.close())
-  await once(server, 'listening')
-  return { client: t.client, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
-}

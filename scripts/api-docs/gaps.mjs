@@ -9,7 +9,7 @@ import { Converter, ReferenceType, ReflectionKind } from 'typedoc'
 /** Parts of unions and base types, shown where they are used; and what only the runtime hands over. `typeof` needs no page. */
 const NOT_EXPORTED = new Set(
   `ByteReader ByteWriter ClassOf Codec FindCommand Lasting Machine NetworkHost Numbered PlatformHost
-  PostgresPool RegistrationCommand Remoting SimulatedPlatform SubscriptionCommand Timeout Trace`.split(
+  PostgresPool RegistrationCommand Remoting SimulatedPlatform SubscriptionCommand Timeout Trace Widened`.split(
     /\s+/,
   ),
 )
@@ -30,7 +30,10 @@ export function load(app) {
 
     const packages = app.options.getValue('packagesRequiringDocumentation')
     for (const [name, owner] of mentioned(project, packages)) {
-      if ((name === 'any' && /\.(Method|Query)Table\./.test(owner)) || NOT_EXPORTED.has(name))
+      if (
+        (name === 'any' && /\.(MethodTable|QueryTable|TypedBySchemas)\./.test(owner)) ||
+        NOT_EXPORTED.has(name)
+      )
         continue
       app.logger.validationWarning(`${name} is mentioned by ${owner}, and has no page: export it`)
     }

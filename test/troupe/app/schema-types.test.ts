@@ -1,6 +1,6 @@
 import type { StandardSchema } from '@troupe/cluster'
 import { type Client, defineApp, entity } from 'troupe'
-import { testApp } from 'troupe/test'
+import { type Inspection, testApp } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 
@@ -62,6 +62,23 @@ it('types unannotated arguments by their schemas, and lets callers pass the inpu
   expect(await t.client.account('a').has('5')).toBe(true)
   // @ts-expect-error neither the input nor the output of the schema
   await expect(t.client.account('a').date(5)).rejects.toMatchObject({ code: 'INVALID_ARGUMENTS' })
+})
+
+it('types the state of inspect', async () => {
+  interface Stock {
+    count: number
+  }
+  const stock = entity('stock', { state: { count: 1 } as Stock, methods: {} })
+  const app = defineApp({ name: 'bank', entities: { account, auditor, stock } })
+  await using t = await testApp(app, { nodes: 1 })
+  expectTypeOf((await t.inspect('account', 'a')).state).toEqualTypeOf<{ cents: number; at: Date }>()
+  expectTypeOf((await t.inspect('auditor', 'a')).state).toEqualTypeOf<number>()
+  const inspection = await t.inspect('stock', 'a')
+  const plain: Inspection = inspection
+  expect([inspection.state.count, (inspection.state as Record<string, unknown>)['count']]).toEqual([
+    1, 1,
+  ])
+  expect(plain.state).toEqual({ count: 1 })
 })
 
 declare enum Color {

@@ -12,6 +12,12 @@ export interface Backend {
   sleep(ms: number): Promise<void>
   /** Like `sleep`, but fast for long durations. */
   skip(ms: number): Promise<void>
+  /** Lets up to `ms` pass, and may end once `isDone`. Nothing waits for the first `idleMs`, so they may be skipped. */
+  wait(ms: number, idleMs: number, isDone: () => boolean): Promise<void>
+  /** How long `settled` waits for work that makes no progress. */
+  readonly stallMsMax: number
+  /** Advice for a timeout, if virtual time may have run ahead of real I/O. */
+  timeoutHint(): string | undefined
   run<T>(promise: Promise<T>): Promise<T>
   partition(groups: readonly (readonly string[])[]): void
   heal(): void

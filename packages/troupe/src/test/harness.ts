@@ -6,6 +6,8 @@ import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import type { Backend, Machine } from './backend.ts'
+import { Routes } from './routes.ts'
+import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
 import type { TestApp, TestNode } from './types.ts'
 
@@ -14,6 +16,8 @@ export function harness(app: App, backend: Backend): TestApp {
   const { machines, store, record } = backend
   const subscriptions = new TestSubscriptions(backend)
   const any = new Router(backend, subscriptions, machines, true)
+  const routes = new Routes(backend, () => any.machine)
+  const settler = new Settler(backend)
   const stop = async (): Promise<void> => {
     record.close()
     await subscriptions.stop()
@@ -85,7 +89,7 @@ export function harness(app: App, backend: Backend): TestApp {
         await waitFor(backend, () => !store.hasDue(until), 2_000)
       },
     },
-    inspect: (type, id) => any.on((node) => node.inspect(type, id)),
+    inspect: (type, id) => any.on((node) => node.inspect(type, id) as Promise<never>),
     timeline(type, id) {
       const entry = type === undefined ? undefined : app.entities[type]
       if (type !== undefined && !(entry instanceof Definition))
@@ -96,6 +100,8 @@ export function harness(app: App, backend: Backend): TestApp {
       return record.timeline.select({ type: (entry as Definition | undefined)?.name, id }).entries
     },
     errors: record.errors,
+    settled: () => settler.settled(),
+    fetch: (path, init) => routes.fetch(path, init),
     run: (promise) => backend.run(promise),
     async restart() {
       for (const machine of machines) machine.crash()
@@ -215,6 +221,9 @@ class Router implements Transport {
       return await this.#backend.run(machine.whileRunning(work(node)))
     } catch (error) {
       if (machine.node !== node) throw nodeStopped(machine)
+      const hint = this.#backend.timeoutHint()
+      if (hint !== undefined && error instanceof TroupeError && error.code.endsWith('_TIMED_OUT'))
+        error.message += `. ${hint}`
       // Running the cluster has broken the chain of awaits that leads back to the test.
       if (error instanceof Error && !error.name.startsWith('TestKit'))
         Error.captureStackTrace(error)

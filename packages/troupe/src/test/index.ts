@@ -21,7 +21,14 @@ import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
 export type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
 export type { TimelineChange, TimelineEntry, TimelineError } from '../entity/timeline/types.ts'
-export type { AppFaultOptions, SimulatedApp, TestApp, TestAppOptions, TestNode } from './types.ts'
+export type {
+  AppFaultOptions,
+  SimulatedApp,
+  StateOf,
+  TestApp,
+  TestAppOptions,
+  TestNode,
+} from './types.ts'
 
 /** A replacement has to fit the type that the entities declare, not the class that the factory returns. */
 export type TestDeps<E, Deps> = {

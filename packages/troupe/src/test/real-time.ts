@@ -23,6 +23,7 @@ export class RealBackend implements Backend {
   /** Nodes start in turn, so that each finds the addresses of the others. */
   starting: Promise<unknown> = Promise.resolve()
   isStopped = false
+  readonly stallMsMax = 60_000
   #offsetMs = 0
   #partitions: (readonly (readonly string[])[])[] = []
 
@@ -50,6 +51,13 @@ export class RealBackend implements Backend {
     await sleep(Math.min(ms, 1_000))
     this.#offsetMs += Math.max(ms - 1_000, 0)
   }
+
+  async wait(_ms: number, idleMs: number): Promise<void> {
+    this.#offsetMs += idleMs
+    await this.sleep(5)
+  }
+
+  timeoutHint(): undefined {}
 
   run<T>(promise: Promise<T>): Promise<T> {
     return promise

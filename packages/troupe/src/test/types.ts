@@ -5,6 +5,7 @@ import type { ShardingSettings } from '@troupe/sharding'
 import type { FaultOptions } from '@troupe/testkit/simulator'
 import type { Client, NodeContext } from '../app.ts'
 import type { Duration } from '../duration.ts'
+import type { Entity, Shape } from '../entity.ts'
 import type { Inspection } from '../entity/inspection.ts'
 import type { TimelineEntry } from '../entity/timeline/types.ts'
 
@@ -46,6 +47,26 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   leave(): Promise<void>
 }
 
+/**
+ * The state of an entity type. An interface becomes a plain object type, which can be cast to a `Record`.
+ *
+ * @typeParam Type - A result of `entity`.
+ */
+export type StateOf<Type> =
+  Type extends Entity<unknown, unknown, Shape<infer State>>
+    ? State extends
+        | Record<string, unknown>
+        | readonly unknown[]
+        | Date
+        | ReadonlyMap<unknown, unknown>
+        | ReadonlySet<unknown>
+        | Uint8Array
+      ? State
+      : State extends object
+        ? { [K in keyof State]: State[K] }
+        : State
+    : unknown
+
 /** An app on a test cluster. */
 export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   /** Calls through any running node, and moves to another when that one goes down. */
@@ -79,8 +100,18 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
      */
     advance(duration: Duration): Promise<void>
   }
-  /** The node, state, reminders and outbox of an entity. */
-  inspect(type: keyof E & string, id: string): Promise<Inspection>
+  /** The node, state, reminders and outbox of an entity. A state above 768 KiB is left out. */
+  inspect<Type extends keyof E & string>(
+    type: Type,
+    id: string,
+  ): Promise<Inspection & { readonly state: StateOf<E[Type]> }>
+  /**
+   * Runs time, through backoff, until no send, task or due reminder is left. Rejects with the work that is
+   * stuck after an hour, or with `real` also after a minute without progress.
+   */
+  settled(): Promise<void>
+  /** Like the global `fetch`, for a path of the app's `http` routes. It uses no network. */
+  fetch(path: string | URL, init?: RequestInit): Promise<Response>
   /** The recent calls, sends, reminders and tasks of the app, of one type or of one entity. Oldest first. */
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
   /** What reminders, sends and tasks have thrown, other than a `UserError`. Remove those that the test expects. */

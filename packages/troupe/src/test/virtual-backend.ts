@@ -81,6 +81,11 @@ export async function virtualBackend(
     now,
     sleep: (ms) => cluster.clock.advance(ms),
     skip: (ms) => (ms <= 60_000 ? cluster.clock.advance(ms) : cluster.fastForward(ms)),
+    wait: (ms, _idleMs, isDone) => cluster.fastForward(ms, isDone),
+    stallMsMax: Infinity,
+    timeoutHint: () =>
+      world.unawaitedWork &&
+      `Virtual time may have run ahead of ${world.unawaitedWork}; stub it, or pass { real: true } to testApp`,
     run: (promise) => cluster.run(promise),
     partition: (groups) => void network.partition(...groups),
     heal: () => network.heal(),

@@ -1,0 +1,129 @@
+import { reasonOf } from '@troupe/actor'
+import { TestKitError } from '@troupe/testkit'
+import { printable } from '../cli/terminal.ts'
+import { qualified } from '../entity/record.ts'
+import type { WorkItem } from '../repair/reports.ts'
+import { type StoredWork, storedWork, whyNotLoaded } from '../repair/work-reader.ts'
+import type { Backend } from './backend.ts'
+
+/** Waits for the stored work of a test. It reads the store directly, so it needs no node and loads no entity. */
+export class Settler {
+  readonly #backend: Backend
+  /** The entities that have work. */
+  readonly #work = new Map<string, StoredWork>()
+  /** Why the last read of the store failed. */
+  #storeError: string | undefined
+  #reading: Promise<void> = Promise.resolve()
+
+  constructor(backend: Backend) {
+    this.#backend = backend
+  }
+
+  async settled(): Promise<void> {
+    const stuck = await this.#backend.run(Promise.resolve().then(() => this.#wait()))
+    if (stuck !== undefined) throw new TestKitError('EXPECTATION_FAILED', stuck)
+  }
+
+  /** Resolves with a report if work is left. */
+  async #wait(): Promise<string | undefined> {
+    const backend = this.#backend
+    const { store } = backend
+    const startedAt = backend.now()
+    let changedAt = startedAt
+    for (;;) {
+      const { writes } = store
+      await (this.#reading = this.#reading.then(() => this.#readChanges()))
+      const left = this.#left(startedAt)
+      if (left.length === 0 && this.#storeError === undefined) {
+        // The reply to the last write has to reach its entity.
+        await backend.sleep(1)
+        if (store.changed.size === 0) return undefined
+        await (this.#reading = this.#reading.then(() => this.#readChanges()))
+        if (this.#left(startedAt).length === 0) return undefined
+        continue
+      }
+      const now = backend.now()
+      const waitedMs = now - startedAt
+      const active = left.filter(({ status }) => status !== 'failed')
+      if (active.length === 0 && left.length > 0)
+        return await this.#report('a task has no attempts left', left)
+      if (waitedMs >= LIMIT_MS) return await this.#report('work is left after an hour', left)
+      const nextAt = active.reduce((earliest, { dueAt }) => Math.min(earliest, dueAt), Infinity)
+      const idleMs = active.length === 0 ? 0 : Math.max(nextAt - now, 0)
+      if (idleMs > 0) changedAt = nextAt
+      if (now - changedAt > backend.stallMsMax)
+        return await this.#report(`no progress for ${backend.stallMsMax / 1000} s`, left)
+      const stepMs = Math.min(Math.max(waitedMs, idleMs, 5), LIMIT_MS - waitedMs)
+      await backend.wait(stepMs, Math.min(idleMs, stepMs), () => store.writes !== writes)
+      if (store.writes !== writes) changedAt = backend.now()
+    }
+  }
+
+  /** Goes on until no entity has changed meanwhile, since work moves from one entity to another. */
+  async #readChanges(): Promise<void> {
+    const { store } = this.#backend
+    this.#storeError = undefined
+    for (const id of store.changed) {
+      store.changed.delete(id)
+      try {
+        const state = await store.stateOf(id)
+        const work = state && (await storedWork(store, { id, dueAt: 0 }, state, 0))
+        if (work !== undefined && work.items.length > 0) this.#work.set(id, work)
+        else this.#work.delete(id)
+      } catch (error) {
+        this.#storeError = reasonOf(error)
+        store.changed.add(id)
+        return
+      }
+    }
+  }
+
+  /** A repeating reminder counts only for the occurrence that was due at `startedAt`, and while it fails. */
+  #left(startedAt: number): WorkItem[] {
+    const now = this.#backend.now()
+    return [...this.#work.values()].flatMap(({ items, repeating }) =>
+      items.filter(
+        ({ kind, attempts, dueAt, workId }) =>
+          kind !== 'reminder' || attempts > 0 || dueAt <= (repeating.has(workId) ? startedAt : now),
+      ),
+    )
+  }
+
+  async #report(problem: string, left: readonly WorkItem[]): Promise<string> {
+    const { store, machines } = this.#backend
+    const node = machines.find((machine) => machine.node !== undefined)?.node
+    const lines: string[] = []
+    const shown = left.toSorted((a, b) => b.attempts - a.attempts).slice(0, SHOWN)
+    for (const item of shown) {
+      const id = qualified(item.type, item.id)
+      const state = await store.stateOf(id).catch(() => undefined)
+      lines.push(describe(item, node && state && (await whyNotLoaded(node, id, state))))
+    }
+    if (left.length > SHOWN) lines.push(`and ${left.length - SHOWN} more`)
+    if (node === undefined) lines.push('No node is running; call restart().')
+    else if (machines.some((machine) => machine.node?.cluster.state.unreachable.length))
+      lines.push('Some nodes are unreachable; restart them, or call network.heal().')
+    if (store.failingShare > 0) lines.push('The store is failing; call store.heal().')
+    const hint = this.#backend.timeoutHint()
+    if (hint !== undefined) lines.push(hint)
+    if (this.#storeError !== undefined) lines.push(`The store cannot be read: ${this.#storeError}`)
+    return [`the app did not settle: ${problem}`, ...lines.map(printable)].join('\n  ')
+  }
+}
+
+function describe(item: WorkItem, loadError: string | undefined): string {
+  const { type, id, kind, name, key, attempts, lastError, status } = item
+  const detail = kind === 'send' ? ` to ${key}` : key && ` (key ${key})`
+  return [
+    `${type}/${id}: ${kind} ${name}${detail}`,
+    status === 'running' && 'still running',
+    `${attempts} failed ${attempts === 1 ? 'attempt' : 'attempts'}`,
+    loadError !== undefined && `the entity cannot be loaded: ${loadError}`,
+    lastError !== null && `last error: ${lastError}`,
+  ]
+    .filter(Boolean)
+    .join(', ')
+}
+
+const LIMIT_MS = 3_600_000
+const SHOWN = 10

@@ -1,0 +1,155 @@
+import { execFile } from 'node:child_process'
+import { memoryStore } from '@troupe/persistence'
+import { defineApp, entity } from 'troupe'
+import { simulateApp, testApp } from 'troupe/test'
+import { describe, expect, it } from 'vitest'
+
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
+
+const job = entity('job', {
+  state: { log: [] as string[], readyAt: 0 },
+  methods: {
+    relay(self, hops: number) {
+      self.state.log.push('relayed')
+      if (hops > 0) self.send(job, `${self.id}+`).relay(hops - 1)
+    },
+    /** Its reminder fails for `ms`, and then starts a task, which sends. */
+    chain(self, ms: number) {
+      self.state.readyAt = self.now() + ms
+      self.remind('flaky', 0)
+      self.remind('note', '2h')
+    },
+    repeat: (self, name: 'note' | 'slow', every: number) => self.remind(name, 0, { every }),
+    run: (self, task: 'work' | 'hang' | 'doomed') => self.start(task, { key: 'k' }),
+    sendBroken: (self) => self.send(job, 'target').broken(),
+    broken() {
+      throw new TypeError('no such field')
+    },
+    spawn: () => new Promise<void>(() => execFile(process.execPath, ['--version'])),
+  },
+  queries: { log: (self) => self.state.log },
+  reminders: {
+    flaky(self) {
+      if (self.now() < self.state.readyAt) throw new Error('not yet')
+      self.start('work')
+    },
+    note: (self) => void self.state.log.push('noted'),
+    async slow(self) {
+      await sleep(300)
+      self.state.log.push('slow')
+    },
+  },
+  tasks: {
+    work: {
+      async run(task) {
+        await sleep(50)
+        await task.commit((self) => self.send(job, `${task.id}+`).relay(1))
+      },
+    },
+    hang: { run: () => new Promise(() => {}) },
+    doomed: { attempts: 2, run: () => Promise.reject(new Error('out of paper')) },
+  },
+})
+const app = defineApp({ name: 'jobs', entities: { job } })
+const quiet = () => {}
+const logger = {
+  trace: quiet,
+  debug: quiet,
+  info: quiet,
+  warn: quiet,
+  error: quiet,
+  child: () => logger,
+}
+
+describe.each([false, true])('with real: %s', (real) => {
+  it('runs reminders, tasks and sends through backoff, and leaves later reminders', async () => {
+    await using t = await testApp(app, { real, nodes: 1, logger })
+    await t.settled()
+    await t.client.job('a').chain(real ? 5_000 : 600_000)
+    await t.settled()
+    expect(await t.client.job('a++').log()).toEqual(['relayed'])
+    expect(await t.inspect('job', 'a')).toMatchObject({
+      state: { log: [] },
+      reminders: [{ name: 'note' }],
+    })
+  })
+})
+
+it('does not wait for later occurrences of a repeating reminder', async () => {
+  await using t = await testApp(app)
+  const startedAt = t.clock.now()
+  await t.client.job('a').repeat('note', 10_000)
+  await t.client.job('b').repeat('slow', 100)
+  await t.settled()
+  expect(await t.client.job('a').log()).toEqual(['noted'])
+  expect(await t.client.job('b').log()).toContain('slow')
+  expect(t.clock.now() - startedAt).toBeLessThan(2_000)
+})
+
+it('finds the work of entities that are not loaded', async () => {
+  const store = memoryStore()
+  const first = await testApp(app, { store, logger })
+  await first.client.job('a').chain(30_000)
+  await first.stop()
+  await using t = await testApp(app, { store, logger })
+  await t.client.job('b').chain(30_000)
+  await t.restart()
+  await t.settled()
+  expect([await t.client.job('a++').log(), await t.client.job('b++').log()]).toEqual([
+    ['relayed'],
+    ['relayed'],
+  ])
+})
+
+it('settles under random faults', async () => {
+  await simulateApp(app, { seeds: 2, logger }, async (t) => {
+    const faults = t.faults({ duration: '20s' })
+    await t.client.job('a', { timeout: '10m' }).chain(10_000)
+    await t.settled()
+    await faults
+    expect(await t.client.job('a++').log()).toEqual(['relayed'])
+  })
+})
+
+it('names the work that is stuck after an hour', async () => {
+  await using t = await testApp(app, { logger })
+  await t.client.job('a').chain(10 * 3_600_000)
+  await t.client.job('b').sendBroken()
+  const startedAt = t.clock.now()
+  const { message } = (await t.settled().catch((error: unknown) => error)) as Error
+  expect(message).toMatch(/job\/a: reminder flaky, \d\d failed attempts, last error: .*not yet/)
+  expect(message).toMatch(
+    /job\/b: send broken to job\/target, \d\d failed attempts, .*no such field/,
+  )
+  expect(Math.round((t.clock.now() - startedAt) / 60_000)).toBe(60)
+})
+
+it('names a task that hangs', async () => {
+  await using t = await testApp(app, { logger })
+  await t.client.job('a').run('hang')
+  await expect(t.settled()).rejects.toThrow('job/a: task hang (key k), still running')
+})
+
+it('fails at once for a task that has no attempts left', async () => {
+  await using t = await testApp(app, { logger })
+  await t.client.job('a').run('doomed')
+  await expect(t.settled()).rejects.toThrow(/no attempts left\n.*2 failed attempts.*out of paper/)
+})
+
+it('says that the nodes are down or the store fails, but only if work is left', async () => {
+  await using t = await testApp(app, { nodes: 1, logger })
+  await t.client.job('a').repeat('note', 60_000)
+  await t.settled()
+  t.store.fail()
+  t.nodes[0].crash()
+  await t.settled()
+  await t.clock.advance('2m')
+  await expect(t.settled()).rejects.toThrow(
+    /reminder note.*\n.*No node is running.*\n.*store is failing/,
+  )
+})
+
+it('names the option real when a timeout has overtaken real I/O', async () => {
+  await using t = await testApp(app, { nodes: 1, logger })
+  await expect(t.client.job('a').spawn()).rejects.toThrow(/a child process.*\{ real: true \}/)
+})
