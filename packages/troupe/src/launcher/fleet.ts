@@ -53,7 +53,7 @@ export class Fleet {
   /** The addresses of ended processes, for nodes that were starting at the time. */
   readonly #ended = new Set<string>()
   readonly #spares = new Map<Slot, Child>()
-  #bundle: string | undefined
+  #version: string | undefined
   /** The variables that the running version and the spares have from the `.env` file. */
   #variables: Variables = {}
   #isStopped = false
@@ -75,9 +75,9 @@ export class Fleet {
     return this.debugging?.now() ?? performance.now()
   }
 
-  /** Replaces all nodes with ones that run `bundle`, and ends all faults. If that fails, the previous version runs. */
+  /** Replaces all nodes with ones that run `version`, and ends all faults. If that fails, the previous version runs. */
   async deploy(
-    bundle: string,
+    version: string,
     variables: Variables = readEnvFile(this.#options.envFile),
   ): Promise<void> {
     const hasNewVariables = !isDeepStrictEqual(variables, this.#variables)
@@ -87,14 +87,14 @@ export class Fleet {
     }))
     try {
       await Promise.all(
-        fresh.map(({ child }) => child.request(LOAD_MS, 'load', bundle, this.#source)),
+        fresh.map(({ child }) => child.request(LOAD_MS, 'load', version, this.#source)),
       )
     } catch (error) {
       await Promise.all(fresh.map(({ child }) => child.kill()))
       throw error
     }
     this.isDeploying = true
-    if (this.#bundle !== undefined) this.timeline.note(Date.now(), '', 'The app was reloaded')
+    if (this.#version !== undefined) this.timeline.note(Date.now(), '', 'The app was reloaded')
     try {
       await Promise.all(this.slots.map((slot) => this.#kill(slot)))
       this.#ended.clear()
@@ -103,13 +103,13 @@ export class Fleet {
         this.#adopt(slot, child)
       }
       await Promise.all(fresh.map(({ slot, child }) => this.#join(slot, child)))
-      this.#bundle = bundle
+      this.#version = version
       this.#variables = variables
       if (hasNewVariables) this.#dropSpares()
     } catch (error) {
       await Promise.all(this.slots.map((slot) => this.#kill(slot)))
-      if (this.#bundle !== undefined && this.#bundle !== bundle)
-        await this.deploy(this.#bundle, this.#variables)
+      if (this.#version !== undefined && this.#version !== version)
+        await this.deploy(this.#version, this.#variables)
       throw error
     } finally {
       this.isDeploying = false
@@ -248,7 +248,7 @@ export class Fleet {
     const child = this.#fork(slot)
     this.#adopt(slot, child)
     try {
-      await child.request(LOAD_MS, 'load', this.#bundle as string, this.#source)
+      await child.request(LOAD_MS, 'load', this.#version as string, this.#source)
       await this.#join(slot, child)
       this.#report(slot, 'is up')
     } catch (error) {
