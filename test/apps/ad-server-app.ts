@@ -5,7 +5,7 @@ import app from '../../apps/ad-server/src/app.ts'
 import { AdHttp } from '../../apps/ad-server/src/http/ad-http.ts'
 import { adminApi } from '../../apps/ad-server/src/http/admin-api.ts'
 import { BeaconTokens } from '../../apps/ad-server/src/http/beacon-token.ts'
-import { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
 import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
 import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
 
@@ -24,7 +24,7 @@ export async function startAds(
     cluster: { ...localClusterSettings(), stableAfterMs },
   })
   onTestFinished(() => cluster.stop())
-  const node = (i = 0) => AdNode.get(cluster.nodes[i as 0].system)
+  const node = (i = 0) => cluster.nodes[i as 0].deps.ads
   const served = new Map<AdNode, AdHttp>()
   const http = (i: number) =>
     served.get(node(i)) ??

@@ -8,7 +8,8 @@ import type {
 } from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
 import type { CampaignRecord } from '../../apps/ad-server/src/campaign/campaign-record.ts'
 import { Catalog } from '../../apps/ad-server/src/catalog/catalog.ts'
-import { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+import { startFixedNode } from './ad-server-fixed.ts'
 import { defaultPacingSettings } from '../../apps/ad-server/src/pacing/pacing.ts'
 import { realTime, type ScenarioOrigin } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
 import type { Scenario, ScenarioCampaign } from '../../apps/ad-server/src/scenario.ts'
@@ -94,7 +95,7 @@ export class AdCluster implements AsyncDisposable {
         ...defaultPacingSettings,
         ...(options.isPaced === true ? {} : { fixedThrottle: 0 }),
       }
-      nodes.set(node, AdNode.start(node.system, { origin, scenario, pacing }))
+      nodes.set(node, startFixedNode(node.system, { origin, scenario, pacing }))
     }
     const cluster = await TestCluster.start({ ...options, start })
     return new AdCluster(cluster, nodes)

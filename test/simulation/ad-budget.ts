@@ -7,7 +7,8 @@ import type {
   CampaignCommand,
   SpendInfo,
 } from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
-import { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+import { startFixedNode } from '../apps/ad-server-fixed.ts'
 import { defaultPacingSettings } from '../../apps/ad-server/src/pacing/pacing.ts'
 import { campaignOf, scenarioOf } from '../apps/ad-server-cluster.ts'
 
@@ -115,7 +116,7 @@ async function serveEverywhere(
     const origin = { speed: 1, realStartMs: startedAtMs, scenarioStartMs: startedAtMs + beginsAtMs }
     const store = options.hasOwnStores === true ? memoryStore() : shared
     Persistence.start(node.system, { store })
-    const ad = AdNode.start(node.system, { origin, scenario, pacing })
+    const ad = startFixedNode(node.system, { origin, scenario, pacing })
     serving.set(node, ad)
   })
   return { serving, startedAtMs: startedAtMs ?? 0, paidMicros: 0 }

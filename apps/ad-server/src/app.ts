@@ -1,8 +1,7 @@
-import { defineApp, entity } from 'troupe'
+import { defineApp, depsOf, entity, type NodeContext } from 'troupe'
 import { catalogEntity } from './catalog/catalog-entity.ts'
 import { httpService, newSecret } from './http/http-service.ts'
-import { AdNode, auctioneerType, campaignType } from './node/ad-node.ts'
-
+import { type AdDeps, AdNode, auctioneerType, campaignType } from './node/ad-node.ts'
 import { readSettings } from './settings-file.ts'
 
 /** The first proposal is kept, so all nodes agree on a secret, and it survives restarts. */
@@ -23,14 +22,15 @@ export default defineApp({
   },
   // The ServeIndex is not durable: auctions rebuild it.
   durableKeys: ['shard-*', 'takedowns', 'lease-spend-durable'],
-  deps: { settings: readSettings },
-
-  setup({ system, name, client, deps }) {
-    new AdNode(system, name, deps.settings).sync.start(client.catalog)
+  deps: {
+    settings: readSettings,
+    ads: ({ system, name }: NodeContext) =>
+      new AdNode(system, name, depsOf<AdDeps>(system).settings),
   },
 
-  async http({ system, client, deps: { settings } }) {
-    const node = AdNode.get(system)
+  setup: ({ client, deps }) => deps.ads.sync.start(client.catalog),
+
+  async http({ system, client, deps: { settings, ads: node } }) {
     await (settings.catalog ? node.sync.import(settings.catalog, '2m') : node.sync.pull('2m'))
     const signingSecret = await client.secret('signing').agree(newSecret())
     const adminToken = settings.adminToken ?? (await client.secret('admin').agree(newSecret()))

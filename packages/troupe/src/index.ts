@@ -13,6 +13,7 @@ export {
   type ShardedType,
 } from './app.ts'
 export { type StoreLeases, storeLeases } from './coordination/lease-store.ts'
+export { depsOf } from './deps.ts'
 export type { Duration } from './duration.ts'
 export type { EdgeAccess, EdgeCredentials, EdgeOptions, EdgeView } from './edge/server/options.ts'
 export { serveEdge } from './edge/server/websocket-server.ts'

@@ -1,4 +1,6 @@
-import { defineApp, entity } from 'troupe'
+import { defineApp, depsOf, entity, type NodeContext } from 'troupe'
+import { type ActorRef, Behaviors } from 'troupe/actor'
+import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
 
@@ -48,4 +50,25 @@ describe('a node in setup', () => {
 
     expect(await t.client.cart('cart-0').add()).toBe(4)
   })
+})
+
+it('gives behaviors and later factories the dependencies of their node', async () => {
+  type Deps = { first: string; second: string }
+  const greeter = EntityType.create<{ replyTo: ActorRef<string> }>('greeter', () =>
+    Behaviors.setup(({ system }) =>
+      Behaviors.receive(({ replyTo }) => {
+        replyTo.tell(depsOf<Deps>(system).second)
+        return Behaviors.same
+      }),
+    ),
+  )
+  const deps = {
+    first: () => 'real',
+    second: ({ system }: NodeContext) => `${depsOf<Deps>(system).first} and second`,
+  }
+  const app = defineApp({ name: 'deps', entities: { greeter }, deps })
+  await using t = await testApp(app, { deps: { first: 'fake' } })
+  expect(
+    await t.client.greeter('g').ask<string>((replyTo) => ({ replyTo }), { timeoutMs: 5_000 }),
+  ).toBe('fake and second')
 })

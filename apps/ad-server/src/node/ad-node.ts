@@ -1,3 +1,4 @@
+import { depsOf } from 'troupe'
 import {
   type ActorRef,
   type ActorSystem,
@@ -36,15 +37,18 @@ import { servingActor, type ServingCommand } from './serving-actor.ts'
 import { StatsReplica } from './stats-replica.ts'
 
 export const campaignType: EntityType<CampaignCommand> = EntityType.create('campaign', (entity) =>
-  Behaviors.setup(({ system }) => campaignEntity(entity, AdNode.get(system))),
+  Behaviors.setup(({ system }) => campaignEntity(entity, depsOf<AdDeps>(system).ads)),
 )
 
 export const auctioneerType: EntityType<AuctioneerCommand> = EntityType.create(
   'auctioneer',
-  (entity) => Behaviors.setup(({ system }) => auctioneerEntity(entity, AdNode.get(system))),
+  (entity) => Behaviors.setup(({ system }) => auctioneerEntity(entity, depsOf<AdDeps>(system).ads)),
 )
 
-const nodes = new WeakMap<ActorSystem, AdNode>()
+export interface AdDeps {
+  readonly settings: Settings
+  readonly ads: AdNode
+}
 
 /**
  * What one node keeps in memory, and the actors that keep it current. Requests are decided
@@ -77,7 +81,6 @@ export class AdNode {
   #openClicks = 0
 
   constructor(system: ActorSystem, name: string, settings: Settings) {
-    nodes.set(system, this)
     this.name = name
     this.system = system
     this.cluster = Cluster.get(system)
@@ -107,20 +110,6 @@ export class AdNode {
       name: 'keeper',
       behavior: () => restarted(keeperActor(this)),
     })
-  }
-
-  /** The node that the app's `setup` created. */
-  static get(system: ActorSystem): AdNode {
-    return nodes.get(system) as AdNode
-  }
-
-  /** A node with a fixed catalog, on a system that has its cluster and persistence. For simulations. */
-  static start(system: ActorSystem, settings: Settings & { readonly scenario: Scenario }): AdNode {
-    for (const type of [campaignType, auctioneerType])
-      ClusterSharding.get(system).start<never>(type, { rememberEntities: true })
-    const node = new AdNode(system, system.uid, settings)
-    node.load(settings.scenario)
-    return node
   }
 
   load(scenario: Scenario): void {

@@ -13,6 +13,7 @@ import { getHeapStatistics } from 'node:v8'
 import type { App, AppNode, Client, Entities, ListQuery, NodeContext, ShardedType } from '../app.ts'
 import { type NodeCall, withAttempt } from '../attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
+import { depsBySystem } from '../deps.ts'
 import { Definition } from '../entity.ts'
 import { RowCache } from '../entity/data/row-cache.ts'
 import { readStreamPage } from '../entity/data/stream-reader.ts'
@@ -242,7 +243,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   async #createDeps(replaced: object): Promise<void> {
     const factories = (this.app.deps ?? {}) as Record<string, (node: NodeContext) => unknown>
     checkNames(replaced, factories, TroupeError)
-    Object.assign(this.deps, replaced)
+    depsBySystem.set(this.system, Object.assign(this.deps, replaced))
     for (const [name, create] of Object.entries(factories)) {
       if (Object.hasOwn(replaced, name)) continue
       const dep = (await create(this)) as Partial<AsyncDisposable & Disposable> | undefined
