@@ -1,26 +1,48 @@
 import { once } from 'node:events'
 import { appStack } from '../launcher/explain.ts'
-import { launch, type LaunchEvent } from '../launcher/index.ts'
+import { launch, type LaunchEvent, type LocalNode } from '../launcher/index.ts'
+import { hasInspectFlag } from '../launcher/inspect-flags.ts'
+import { inspectorPort } from '../launcher/node-debugging.ts'
+import { printable, printableLines } from './terminal.ts'
 
 interface DevOptions {
   readonly nodes: number
   readonly port: number
   readonly data: string
+  readonly store?: string
+  readonly dotenv: boolean
+  readonly inspect?: boolean
+  readonly inspectPort?: number
   readonly verbose?: boolean
   readonly json?: boolean
 }
 
+interface LogRecord {
+  readonly level: number
+  readonly msg?: string
+  readonly err?: { readonly stack?: string }
+  readonly [field: string]: unknown
+}
+
 export async function dev(
   file: string,
-  { json, verbose = false, ...options }: DevOptions,
+  { json, verbose = false, data, store, dotenv, inspect, ...flags }: DevOptions,
 ): Promise<void> {
+  const inspectPort = flags.inspectPort ?? defaultInspectPort(inspect)
+  const options = {
+    ...flags,
+    ...(store === undefined ? { data } : { store }),
+    ...(dotenv && { envFile: '.env' }),
+    ...(inspectPort !== undefined && { inspectPort }),
+  }
   const signal = stopSignal()
   let hasStarted = false
   const onEvent = (event: LaunchEvent): void => {
     const text = describe(event, hasStarted, verbose)
     hasStarted ||= event.event === 'ready'
-    if (json && event.event !== 'log') console.log(JSON.stringify(event))
-    else if (text !== undefined) console[json || event.event === 'error' ? 'error' : 'log'](text)
+    if (json && event.event !== 'log') console.log(printable(JSON.stringify(event)))
+    else if (text !== undefined)
+      console[json || event.event === 'error' ? 'error' : 'log'](printableLines(text))
   }
   try {
     const cluster = await launch(file, { ...options, watch: true, onEvent, signal })
@@ -29,6 +51,23 @@ export async function dev(
   } catch (error) {
     if (!signal.aborted) throw error
   }
+}
+
+/** A debugger that is meant for this process is of use only on the nodes. */
+function defaultInspectPort(inspect = false): number | undefined {
+  const own = inspectorPort()
+  if (own === undefined && !hasInspectFlag()) return inspect ? INSPECT_PORT : undefined
+  // Without a port of its own, this process has lost it to npm.
+  return (own ?? INSPECT_PORT) === INSPECT_PORT ? INSPECT_PORT + 1 : 0
+}
+
+function debuggerLines(nodes: readonly LocalNode[]): string[] {
+  const ports = nodes.flatMap(({ name, inspectPort }) =>
+    inspectPort === undefined ? [] : `127.0.0.1:${inspectPort} (${name})`,
+  )
+  if (ports.length > 0) return [`  Debugger   ${ports.join(', ')}`]
+  // Auto attach is on, and has skipped this command as a script in node_modules.
+  return process.env['VSCODE_INSPECTOR_OPTIONS'] ? ['  Debugger   off; add --inspect'] : []
 }
 
 function stopSignal(): AbortSignal {
@@ -57,6 +96,7 @@ function describe(event: LaunchEvent, hasStarted: boolean, isVerbose: boolean): 
         `Ready with ${event.nodes.length} node${event.nodes.length > 1 ? 's' : ''}. Save a file to reload; Ctrl-C stops.`,
         `  App        ${event.url}`,
         `  Dashboard  ${event.url}/_troupe/`,
+        ...debuggerLines(event.nodes),
       ].join('\n')
     case 'error':
       return `${time} reload failed; the last good version keeps running\n${event.message}`
@@ -71,13 +111,15 @@ function describe(event: LaunchEvent, hasStarted: boolean, isVerbose: boolean): 
 
 /** A JSON log record as text. Other output stays as it is. */
 function readable(line: string, isVerbose: boolean): string | undefined {
-  let record: { level: number; msg?: string; err?: { stack?: string }; [field: string]: unknown }
+  if (!isVerbose && INSPECTOR_NOTICE.test(line)) return undefined
   try {
-    if (!/^\{"level":\d/.test(line)) return line
-    record = JSON.parse(line) as typeof record
+    return /^\{"level":\d/.test(line) ? recordText(JSON.parse(line) as LogRecord, isVerbose) : line
   } catch {
     return line
   }
+}
+
+function recordText(record: LogRecord, isVerbose: boolean): string | undefined {
   const { level, msg = '', err, time: _time, system: _system, ...fields } = record
   if (level < 40 && !isVerbose && isFromRuntime(fields)) return undefined
   const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`)
@@ -93,3 +135,7 @@ function isFromRuntime({ actor }: Record<string, unknown>): boolean {
 }
 
 const LEVELS = ['TRACE', 'DEBUG', 'INFO', 'WARN', 'ERROR']
+const INSPECT_PORT = 9_229
+/** Node.js prints these for each new process, although the ports stay the same. */
+const INSPECTOR_NOTICE =
+  /^(Debugger (listening|ending) on ws:|For help, see: https:\/\/nodejs\.org)/

@@ -26,6 +26,19 @@ program
   .option('--nodes <count>', 'node processes', wholeNumber(1, 32), 3)
   .option('--port <port>', 'the loopback port in front of all nodes', wholeNumber(0, 65_535), 7070)
   .option('--data <dir>', 'the folder for the store', '.troupe')
+  .addOption(
+    new Option(
+      '--store <store>',
+      'a PostgreSQL URL in place of --data; never read from the environment',
+    ).conflicts('data'),
+  )
+  .option('--no-dotenv', 'do not load .env')
+  .option('--inspect', 'open a debugger port on each node: 9229, 9230 and so on')
+  .option(
+    '--inspect-port <port>',
+    'the first debugger port, or 0 for any; implies --inspect',
+    wholeNumber(0, 65_500),
+  )
   .option('--verbose', "also show the runtime's info logs")
   .option('--json', 'print one JSON event a line')
   .action(async (file: string, options) => (await import('./dev.ts')).dev(file, options))

@@ -8,8 +8,9 @@ export function printable(text: string): string {
   )
 }
 
+/** Keeps line feeds and tabs. */
 export function printableLines(text: string): string {
-  return text.split('\n').map(printable).join('\n')
+  return text.replaceAll(/[^\n\t]+/g, printable)
 }
 
 /** Aligns columns. `widths` holds those of earlier rows of the table, and is updated. */

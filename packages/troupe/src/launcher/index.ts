@@ -3,13 +3,13 @@
  *
  * @module
  */
-import { resolve } from 'node:path'
 import { TroupeError } from '../errors.ts'
 import { listen } from '../gateway/http-listen.ts'
-import { lockFolder } from '../coordination/lock-file.ts'
+import { watchEnvFile } from './env-file.ts'
 import { explain } from './explain.ts'
 import { Fleet, NODES_MAX } from './fleet.ts'
 import { frontServer } from './front.ts'
+import { lockStore, storeOf } from './local-store.ts'
 import type { LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 import { Versions } from './versions.ts'
 
@@ -18,21 +18,23 @@ export type { LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './type
 
 /** Starts the app that `file` exports by default. Resolves when all nodes serve calls. No node outlives this process. */
 export async function launch(file: string, options: LaunchOptions = {}): Promise<LocalCluster> {
-  const { nodes: count = 3, port = 7070, data = '.troupe', onEvent, signal } = options
+  const { nodes: count = 3, port = 7070, onEvent, signal } = options
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new TroupeError(
       'INVALID_SETTING',
       `nodes must be a whole number from 1 to ${NODES_MAX}, got ${count}`,
     )
   }
-  if (data.includes('://'))
-    throw new TroupeError(
-      'INVALID_SETTING',
-      'data must be a folder; use troupe start for PostgreSQL',
-    )
-  const fleet = new Fleet(file, resolve(data), options)
+  const store = storeOf(options)
+  const fleet = new Fleet(file, store, options)
   const nodes = (): LocalNode[] =>
-    fleet.slots.map(({ name, child, state, url }) => ({ name, pid: child?.pid, state, url }))
+    fleet.slots.map(({ name, child, state, url }, i) => ({
+      name,
+      pid: child?.pid,
+      state,
+      url,
+      ...(fleet.debugging && { inspectPort: fleet.debugging.portOf(i) }),
+    }))
 
   // Reloads and faults take turns.
   let queue: Promise<unknown> = Promise.resolve()
@@ -48,7 +50,7 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
   let unlock: (() => void) | undefined
   const deploy = async (): Promise<void> => {
     await versions.next(async (version) => {
-      unlock ??= await lockFolder(data, 'launcher')
+      unlock ??= await lockStore(store)
       await fleet.deploy(version)
     })
     // After the requests that have been waiting.
@@ -68,9 +70,12 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
     }).catch(report)
   }
   const versions = new Versions(file, options.watch ? reload : undefined)
+  const { watch, envFile } = options
+  const unwatch = watch && envFile !== undefined ? watchEnvFile(envFile, reload) : undefined
 
   let stopping: Promise<void> | undefined
   const shutDown = async (): Promise<void> => {
+    unwatch?.()
     server.close()
     await fleet.stop()
     await queue

@@ -1,0 +1,34 @@
+import { resolve } from 'node:path'
+import { lockFolder } from '../coordination/lock-file.ts'
+import { isPostgres } from '../coordination/open-store.ts'
+import { TroupeError } from '../errors.ts'
+import type { LaunchOptions } from './types.ts'
+
+/** The absolute folder or the complete URL of a local cluster's store. It never depends on the environment. */
+export function storeOf({ store, data }: LaunchOptions): string {
+  if (store !== undefined && data !== undefined) throw invalid('set either store or data, not both')
+  if (data?.includes('://'))
+    throw invalid('data must be a folder; give a PostgreSQL URL as --store')
+  if (store === undefined || !isPostgres(store)) return resolve(store ?? data ?? '.troupe')
+  // The driver would take what is missing from PGHOST, PGPORT and PGDATABASE.
+  const spelling = [store, store.replace('@/', '@localhost/')].find((each) => URL.canParse(each))
+  const url = spelling === undefined ? undefined : new URL(spelling)
+  const hasHost = url?.searchParams.get('host') || (spelling === store && url?.hostname)
+  if (url === undefined || !hasHost || url.pathname.length < 2) {
+    throw invalid(
+      'store must name its host and database, as in postgres://user:password@localhost/shop; percent-encode special characters in the password',
+    )
+  }
+  if (!url.port && !url.searchParams.get('port')) url.searchParams.set('port', '5432')
+  return url.href
+}
+
+/** Keeps other clusters off the store. Returns the function that releases it. */
+export async function lockStore(store: string): Promise<() => void> {
+  if (!store.includes('://')) return lockFolder(store, 'launcher')
+  return (await import('../coordination/postgres-lock.ts')).lockDatabase(store)
+}
+
+function invalid(message: string): TroupeError {
+  return new TroupeError('INVALID_SETTING', message)
+}
