@@ -1,4 +1,6 @@
 /** The program of the thread that compiles for `Sources`, which has to wait without an event loop. */
+import { stop as stopEsbuild } from 'esbuild'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { type MessagePort, workerData } from 'node:worker_threads'
 import { compileComputed, type CompileRequest } from './compile.ts'
 import type { Addition, Stamps } from './snapshot.ts'
@@ -11,8 +13,7 @@ export interface CompileReply extends Addition {
 const { port, signal } = workerData as { port: MessagePort; signal: Int32Array }
 
 port.on('message', (request: CompileRequest | 'stop') => {
-  if (request === 'stop')
-    return void import('esbuild').then(({ stop }) => stop()).then(() => port.close())
+  if (request === 'stop') return void stop()
   const stamps: Stamps = {}
   void compileComputed(request, stamps)
     .catch((error: Error) => ({ snapshot: {}, failure: error.message }))
@@ -22,3 +23,10 @@ port.on('message', (request: CompileRequest | 'stop') => {
       Atomics.notify(signal, 0)
     })
 })
+
+async function stop(): Promise<void> {
+  await stopEsbuild()
+  // Only this thread can reap the process, and esbuild does not wait for its exit.
+  await sleep(1_000)
+  port.close()
+}
