@@ -18,6 +18,22 @@ export interface CompileRequest {
   readonly asCommonJs: boolean
 }
 
+interface Output {
+  readonly code: string
+  /** In base64. */
+  readonly map: string
+}
+
+/** What earlier compilations made of each path, and from which input. */
+export class OutputCache {
+  /** The stamps of the tsconfig and package files that the outputs were made with. */
+  configs = ''
+  readonly outputs: Map<string, Output & { readonly input: string }> = new Map()
+}
+
+/** Lasts as long as the compiler's thread. */
+const COMPUTED_OUTPUTS: OutputCache = new OutputCache()
+
 /**
  * Compiles each file that `entry` and the `others` name, directly or not, into a module of its own.
  * The result is a snapshot, so a node can restart on the last good version while the sources are broken.
@@ -26,6 +42,7 @@ export async function compile(
   entry: string,
   others: readonly (readonly [path: string, kind: Kind])[] = [],
   stamps: Stamps = {},
+  cache: OutputCache = new OutputCache(),
 ): Promise<Snapshot> {
   if (!existsSync(entry)) {
     stamps[resolve(entry)] = ''
@@ -39,7 +56,9 @@ export async function compile(
   const statements = roots.map(([path, kind]) => `${kind}(${JSON.stringify(path)});`)
   const files = await scan(statements.join(''), process.cwd(), stamps).catch(failed)
   Object.assign(files.get(main)?.requires ?? {}, files.get(ROOT)?.requires)
-  const snapshot = await transform(files, [], false).catch(failed)
+  const configs = Object.entries(stamps).filter(([path, stamp]) => stamp && !files.has(path))
+  const outputs = await emitChanged(files, cache, configs.map(String).toSorted().join())
+  const snapshot = link(files, outputs, new Set())
   return { [main]: snapshot[main] as Source, ...snapshot }
 }
 
@@ -51,25 +70,42 @@ export async function compileComputed(
   const statement = `try { await ${kind}(${JSON.stringify(specifier)}) } catch {}`
   const files = await scan(statement, folder, stamps).catch(failed)
   const url = files.get(ROOT)?.[kind === 'import' ? 'imports' : 'requires'][specifier]
-  const snapshot = await transform(files, known, asCommonJs).catch(failed)
-  return { url: url?.startsWith('file:') ? url : undefined, snapshot }
-}
-
-async function transform(
-  files: Map<string, Scanned>,
-  known: readonly string[],
-  asCommonJs: boolean,
-): Promise<Snapshot> {
-  files.delete(ROOT)
   const isKnown = new Set(known)
   for (const [path, file] of files) {
     if (!asCommonJs || file.format !== 'module' || isKnown.has(path)) continue
     file.format = 'commonjs'
     Object.assign(file.requires, file.imports)
   }
-  const outputs = new Map(
-    (await Promise.all([emit(files, 'module'), emit(files, 'commonjs')])).flat(),
+  const snapshot = link(files, await emitChanged(files, COMPUTED_OUTPUTS, ''), isKnown)
+  return { url: url?.startsWith('file:') ? url : undefined, snapshot }
+}
+
+/** Brings `cache` up to date with the scripts among `files`. */
+async function emitChanged(
+  files: Map<string, Scanned>,
+  cache: OutputCache,
+  configs: string,
+): Promise<ReadonlyMap<string, Output>> {
+  files.delete(ROOT)
+  const inputOf = ({ format, contents }: Scanned): string => `${format} ${contents}`
+  if (cache.configs !== configs) cache.outputs.clear()
+  cache.configs = configs
+  const changed = new Map(
+    [...files].filter(([path, file]) => cache.outputs.get(path)?.input !== inputOf(file)),
   )
+  const outputs = await Promise.all([emit(changed, 'module'), emit(changed, 'commonjs')]).catch(
+    failed,
+  )
+  for (const [path, output] of outputs.flat())
+    cache.outputs.set(path, { ...output, input: inputOf(files.get(path) as Scanned) })
+  return cache.outputs
+}
+
+function link(
+  files: Map<string, Scanned>,
+  outputs: ReadonlyMap<string, Output>,
+  isKnown: Set<string>,
+): Snapshot {
   const sources: Snapshot = {}
   for (const [path, { format, contents, imports, requires }] of files)
     sources[path] = {
@@ -95,7 +131,7 @@ async function transform(
 async function emit(
   files: Map<string, Scanned>,
   format: 'module' | 'commonjs',
-): Promise<[string, { code: string; map: string }][]> {
+): Promise<[string, Output][]> {
   const paths = [...files.keys()].filter((path) => files.get(path)?.format === format)
   if (paths.length === 0) return []
   const outdir = process.cwd()
@@ -128,7 +164,8 @@ async function emit(
   return paths.map((path, index) => {
     const map = JSON.parse(texts.get(`${index}.js.map`) as string) as { sources: string[] }
     map.sources = map.sources.map((source) => new URL(source, base).href)
-    return [path, { code: texts.get(`${index}.js`) as string, map: JSON.stringify(map) }]
+    const inline = Buffer.from(JSON.stringify(map)).toString('base64')
+    return [path, { code: texts.get(`${index}.js`) as string, map: inline }]
   })
 }
 
@@ -159,8 +196,7 @@ function finish({ format, code, requires }: Source, map: string, sources: Snapsh
     if (body.includes('__troupeMeta'))
       prologue += ` var __troupeMeta = { url: require('node:url').pathToFileURL(__filename).href, filename: __filename, dirname: __dirname };`
   }
-  const inline = Buffer.from(map).toString('base64')
-  return `${prologue}${body}//# sourceMappingURL=data:application/json;base64,${inline}\n`
+  return `${prologue}${body}//# sourceMappingURL=data:application/json;base64,${map}\n`
 }
 
 /** As in TypeScript: except in a file that Node.js itself takes for an ES module, and for packages. */

@@ -24,8 +24,16 @@ export async function installLoader(version: Version): Promise<string> {
   return sources.entry
 }
 
+/** Starts the thread of the hooks, if one is needed, so that `installLoader` is faster. */
+export function prepareLoader(): void {
+  if (HAS_SYNC_HOOKS) return
+  register(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(HOOKS)}`)}`)
+}
+
+const HOOKS = new URL(`module-hooks${extname(import.meta.url)}`, import.meta.url).href
+
 async function registerThreadHooks(sources: Sources, version: Version): Promise<void> {
-  register(`./module-hooks${extname(import.meta.url)}`, import.meta.url, { data: version })
+  register(HOOKS, { data: version })
   addHook((code, path) => sources.get(path, 'require')?.code ?? code, {
     extensions: ['.js', '.cjs', '.mjs', '.jsx', '.ts', '.cts', '.mts', '.tsx', '.json'],
     ignoreNodeModules: false,

@@ -11,6 +11,7 @@ import { type ServedNode, serveNode } from '../gateway/http-node.ts'
 import { CuttableNetwork } from '../node/cuttable-network.ts'
 import type { FromNode, NodeApi, ToNode } from './child.ts'
 import { explain } from './explain.ts'
+import { prepareLoader } from './install-loader.ts'
 import { loadApp } from './load-app.ts'
 import { timelineReporter } from './timeline-reporter.ts'
 import { GrantedClock, openInspector } from './node-debugging.ts'
@@ -112,3 +113,4 @@ new Worker(
   { eval: true, execArgv: [] },
 ).unref()
 if (!process.connected) process.exit(1)
+prepareLoader()

@@ -115,6 +115,9 @@ function conditions(): string[] {
   return ['module-sync', 'node-addons', ...Array.from(given, ([, name]) => name as string)]
 }
 
+/** Neither a path nor `node:`. Each match costs a round trip, and esbuild's filters have no lookahead. */
+const BARE = /^([^./n]|n([^o]|$)|no([^d]|$)|nod([^e]|$)|node([^:]|$))/
+
 /** Marks the calls of `resolve` that this file makes. */
 const NESTED = 'nested'
 
@@ -133,7 +136,7 @@ function externalizePackages(bundler: PluginBuild, linked: readonly string[]): v
     cache.set(key, found)
     return found
   }
-  bundler.onResolve({ filter: /^[^./]/ }, async ({ path, kind, resolveDir, pluginData }) => {
+  bundler.onResolve({ filter: BARE }, async ({ path, kind, resolveDir, pluginData }) => {
     if (pluginData === NESTED) return undefined
     if (isBuiltin(path) || /^(data|file):/.test(path)) return { external: true }
     const found = await find(path, kind, resolveDir)

@@ -1,7 +1,7 @@
 import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { compile } from './compile.ts'
+import { compile, OutputCache } from './compile.ts'
 import { type Addition, type Kind, readAdditions, type Stamps } from './snapshot.ts'
 import { SourceWatcher } from './source-watcher.ts'
 
@@ -14,6 +14,7 @@ export class Versions {
   /** Two files take turns: the last good version, and the next one. The values are the bytes already read. */
   readonly #bytesRead = new Map<string, number>()
   #count = 0
+  readonly #cache = new OutputCache()
   /** The files that nodes have loaded by a computed path. The next version includes them. */
   readonly #computed = new Map<string, Kind>()
   #retry: NodeJS.Timeout | undefined
@@ -32,7 +33,9 @@ export class Versions {
     this.#readAdditions()
     const stamps: Stamps = {}
     try {
-      const snapshot = await this.#compile(stamps).finally(() => this.#watcher?.add(stamps))
+      const snapshot = await this.#compile(stamps, this.#cache).finally(() =>
+        this.#watcher?.add(stamps),
+      )
       const file = join(this.#folder, `version-${this.#count % 2}.jsonl`)
       const line = `${JSON.stringify({ snapshot, stamps: {} } satisfies Addition)}\n`
       writeFileSync(file, line)
@@ -55,9 +58,9 @@ export class Versions {
     rmSync(this.#folder, { recursive: true, force: true })
   }
 
-  #compile(stamps: Stamps): ReturnType<typeof compile> {
+  #compile(stamps: Stamps, cache?: OutputCache): ReturnType<typeof compile> {
     const others = [...this.#computed].filter(([path]) => existsSync(path))
-    return compile(this.#entry, others, stamps)
+    return compile(this.#entry, others, stamps, cache)
   }
 
   /** A missing import may appear anywhere: in a new folder, behind an alias, or in node_modules. */
