@@ -17,6 +17,8 @@ export class Debugging {
   readonly #followers = new Map<Child, Follower>()
   readonly #report: (child: Child, message: string) => void
   #grant = firstGrant(hostMs())
+  /** The calls that have waited for a breakpoint start before this time. */
+  #busyUntil = -Infinity
   #ticking: NodeJS.Timeout | undefined
 
   constructor(firstPort: number, report: (child: Child, message: string) => void) {
@@ -79,8 +81,12 @@ export class Debugging {
     const isIdle = await child.request(60_000, 'grant', this.#grant).catch(() => undefined)
     follower.waitingSince = undefined
     if (isIdle === undefined) return
-    follower.heartbeat = { at: this.now(), isIdle }
-    if (follower.isReported) this.#report(child, 'continues')
+    const at = this.now()
+    if (follower.isReported) {
+      this.#busyUntil = at + 1_000
+      this.#report(child, 'continues')
+    }
+    follower.heartbeat = { at, isIdle: isIdle && at >= this.#busyUntil }
     follower.isReported = false
   }
 }

@@ -40,6 +40,8 @@ export class AppSockets {
     }
     const ignored = (): void =>
       void refuse(404, 'NOT_FOUND', 'no WebSocket route of the app has accepted this request')
+    socket.once('close', this.#node.timers.after(CLAIMED_MS, ignored))
+    socket.once('close', () => this.#open.delete(socket))
     catchListenerErrors(socket, fail)
     const errorListeners = socket.listenerCount('error')
     const results = this.server.rawListeners('upgrade').map(async (listener) => {
@@ -47,8 +49,6 @@ export class AppSockets {
     })
     // A handler that goes on in callbacks shows it by listening for the socket's errors.
     const isClaimed = socket.listenerCount('error') > errorListeners
-    socket.once('close', this.#node.timers.after(CLAIMED_MS, ignored))
-    socket.once('close', () => this.#open.delete(socket))
     Promise.all(results).then(
       () => isClaimed || this.#node.timers.after(UNCLAIMED_MS, ignored),
       fail,
