@@ -5,6 +5,8 @@ import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { buffer } from 'node:stream/consumers'
+import * as timers from 'node:timers'
+import { scheduler, setInterval as every } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { Worker } from 'node:worker_threads'
 import { brotliCompress, createGzip, gunzip, gzip } from 'node:zlib'
@@ -65,6 +67,19 @@ it('waits for the reply of a worker thread', async () => {
   onTestFinished(async () => void (await worker.terminate()))
   const ask = () => (worker.postMessage(1), once(worker, 'message'))
   expect(await onNode(ask)).toEqual({ outcome: [2], tookMs: 0 })
+})
+
+it('runs the timers of node:timers on the virtual clock', async () => {
+  const cancelled = vi.fn()
+  const { tookMs } = await onNode(async () => {
+    timers.clearTimeout(timers.setTimeout(cancelled, 1))
+    await new Promise((resolve) => timers.setTimeout(resolve, 1_000))
+    await promisify(timers.setTimeout)(200)
+    await scheduler.wait(30)
+    await every(4).next()
+  })
+  expect(tookMs).toBe(1_234)
+  expect(cancelled).not.toHaveBeenCalled()
 })
 
 it('aborts AbortSignal.timeout on the virtual clock', async () => {

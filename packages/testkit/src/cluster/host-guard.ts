@@ -1,5 +1,11 @@
 import { TestKitError } from '../errors.ts'
-import { builtins, type VirtualGlobals, VirtualTimeout } from './virtual-process.ts'
+import {
+  builtins,
+  builtinTimers,
+  scheduler,
+  type VirtualGlobals,
+  VirtualTimeout,
+} from './virtual-process.ts'
 
 /**
  * Keeps simulated code from learning anything of the real world.
@@ -63,11 +69,16 @@ export class HostGuard {
       intercept(builtins, 'randomUUID', 'crypto.randomUUID')
       intercept(builtins, 'sleep', 'sleep')
       intercept(AbortSignal, 'timeout', 'AbortSignal.timeout')
-      for (const key of ['clearTimeout', 'clearInterval', 'clearImmediate']) {
-        const real = Reflect.get(globalThis, key) as (timer: unknown) => void
-        replace(globalThis, key, (timer: unknown) =>
-          timer instanceof VirtualTimeout ? void timer.close() : real(timer),
-        )
+      intercept(builtins, 'every', 'every')
+      intercept(scheduler, 'wait', 'scheduler.wait')
+      for (const key of ['setTimeout', 'setInterval']) intercept(builtinTimers, key, key)
+      for (const owner of [globalThis, builtinTimers]) {
+        for (const key of ['clearTimeout', 'clearInterval', 'clearImmediate']) {
+          const real = Reflect.get(owner, key) as (timer: unknown) => void
+          replace(owner, key, (timer: unknown) =>
+            timer instanceof VirtualTimeout ? void timer.close() : real(timer),
+          )
+        }
       }
     }
     replace(globalThis, 'Date', this.#guardedDate(Reflect.get(globalThis, 'Date') as object))

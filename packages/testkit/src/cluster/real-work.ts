@@ -20,7 +20,7 @@ interface Job {
 
 /**
  * The work that simulated code hands to other threads: `node:crypto`, Web Crypto, `node:fs`, `node:zlib`,
- * DNS lookups, native addons, worker threads and module loaders. Virtual time stops until it is done.
+ * DNS lookups, native addons, WebAssembly compilation, worker threads and module loaders. Virtual time stops until it is done.
  *
  * An async hook finds most of it, because modules keep references such as `promisify(scrypt)` from before the test.
  */
@@ -30,6 +30,7 @@ export class RealWork {
   /** By async resource. */
   readonly #jobs = new Map<object, Job>()
   readonly #ignored = new Set<string>()
+  readonly #addons = new WeakSet<object>()
   readonly #isOnNode: () => boolean
   readonly #waitMs: number
   #wake: (() => void) | undefined
@@ -42,7 +43,7 @@ export class RealWork {
     },
   })
 
-  constructor(isOnNode: () => boolean, waitMs = 5_000) {
+  constructor(isOnNode: () => boolean, waitMs = 3_000) {
     this.#isOnNode = isOnNode
     this.#waitMs = waitMs
   }
@@ -57,7 +58,7 @@ export class RealWork {
     this.#hook.enable()
     const undo = [
       // A zlib stream has one async resource for all of its chunks.
-      wrap(zlibPrototype(), '_transform', (stream: Gzip, [chunk, encoding, done]) => {
+      wrap(zlibPrototype(), '_transform', (stream: Gzip, [chunk, encoding, done], call) => {
         const isOver = (): boolean =>
           stream.destroyed || stream.readableLength >= stream.readableHighWaterMark
         this.#jobs.set(stream, { name: 'node:zlib', isFinite: true, isOver })
@@ -65,20 +66,29 @@ export class RealWork {
           this.#ended(stream)
           Reflect.apply(done as () => void, stream, result)
         }
-        return [chunk, encoding, finish]
+        return call(chunk, encoding, finish)
       }),
-      wrap(MessagePort.prototype, 'postMessage', (port: MessagePort, args) => {
+      wrap(MessagePort.prototype, 'postMessage', (port: MessagePort, args, call) => {
         if (this.#isOnNode() && !this.#awaitsVitest()) {
           // An idle pool or module loader releases its port.
           const isOver = (): boolean => !(port as unknown as NodeJS.Timeout).hasRef()
           this.#add(port, { name: 'a worker thread', isFinite: false, isOver })
         }
-        return args
+        return call(...args)
       }),
-      wrap(process, 'send', (_, args) => {
+      wrap(process, 'send', (_, args, call) => {
         if (this.#isOnNode()) this.#awaitsVitest()
-        return args
+        return call(...args)
       }),
+      ...['compile', 'instantiate'].map((key) =>
+        wrap(Reflect.get(globalThis, 'WebAssembly') as object, key, (_, args, call) => {
+          const result = call(...args) as Promise<unknown>
+          const end = (): void => this.#ended(result)
+          this.#add(result, { name: 'WebAssembly', isFinite: true })
+          result.then(end, end)
+          return result
+        }),
+      ),
     ]
     return () => {
       this.#hook.disable()
@@ -104,7 +114,10 @@ export class RealWork {
   #created(type: string, resource: object): void {
     if (REQUESTS.has(type)) this.#add(resource, { name: type, isFinite: true })
     else if (!(type in asyncWrapProviders)) {
-      if (SCHEDULING.has(type) || resource instanceof AsyncResource || !this.#isOnNode()) return
+      if (SCHEDULING.has(type) || resource instanceof AsyncResource) return
+      // In Node.js 24, the callback of an addon has lost the context of its node.
+      if (!this.#isOnNode() && !this.#addons.has(executionAsyncResource())) return
+      this.#addons.add(resource)
       this.#add(resource, { name: `the native addon ${type}`, isFinite: false })
     } else if (CRYPTO_JOB.test(type)) {
       // The synchronous functions create the same resource, and give it no callback.
@@ -114,9 +127,10 @@ export class RealWork {
 
   /** Vitest loads modules by messages to its main process. False if the sender is not vitest. */
   #awaitsVitest(): boolean {
-    if (!/[\\/]node_modules[\\/]vitest[\\/]/.test(new Error().stack ?? '')) return false
-    if (this.#jobs.has(this)) return true
-    this.#add(this, { name: 'import()', isFinite: false })
+    const { stack = '' } = new Error()
+    if (!/[\\/]node_modules[\\/]vitest[\\/]/.test(stack)) return false
+    if (this.#jobs.has(this) || /[\\/]console\b/.test(stack)) return true
+    this.#add(this, { name: 'import()', isFinite: true })
     const end = (): void => this.#ended(this)
     void import('vitest').then(({ vi }) => vi.dynamicImportSettled()).then(end, end)
     return true
@@ -149,16 +163,16 @@ function zlibPrototype(): object {
   return prototype
 }
 
-/** Passes the arguments of a method through `onCall`, until the result is called. */
+/** Has `onCall` make each call of a method, until the result is called. */
 function wrap<Self>(
   owner: object,
   key: string,
-  onCall: (self: Self, args: unknown[]) => unknown[],
+  onCall: (self: Self, args: unknown[], call: (...args: unknown[]) => unknown) => unknown,
 ): () => void {
   const real: unknown = Reflect.get(owner, key)
   if (typeof real !== 'function' || wrappers.has(real)) return () => {}
   function wrapper(this: Self, ...args: unknown[]): unknown {
-    return Reflect.apply(real as () => unknown, this, onCall(this, args))
+    return onCall(this, args, (...passed) => Reflect.apply(real as () => unknown, this, passed))
   }
   wrappers.add(wrapper)
   Reflect.set(owner, key, wrapper)

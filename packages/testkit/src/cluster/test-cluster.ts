@@ -27,7 +27,7 @@ export interface TestClusterOptions extends SimulatedNodeOptions {
   readonly isTraced?: boolean
   /**
    * While the cluster runs, `Date`, `performance.now`, `Math.random`, `randomUUID`, `getRandomValues`,
-   * the global timers, `AbortSignal.timeout` and `setTimeout` of `node:timers/promises` follow virtual time
+   * timers, also those of `node:timers`, and `AbortSignal.timeout` follow virtual time
    * and the seed, and virtual time waits for work on other threads, such as `scrypt` and `readFile`.
    * Default false: the globals among them throw REAL_WORLD_IN_SIMULATION.
    */

@@ -3,6 +3,8 @@ import { syncBuiltinESMExports } from 'node:module'
 import type { Platform, Random, TimerService, TimerTask } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
 import nodeCrypto from 'node:crypto'
+import type { TimerOptions } from 'node:timers'
+import nodeTimers from 'node:timers'
 import timersPromises from 'node:timers/promises'
 
 type Time = Pick<Platform, 'clock' | 'timers'>
@@ -72,6 +74,11 @@ export class VirtualGlobals {
           if (signal?.aborted === true) end()
           else signal?.addEventListener('abort', end)
         }),
+      'scheduler.wait': (ms: number, options?: TimerOptions) =>
+        builtins.sleep(ms, undefined, options),
+      async *every(ms: number, value: unknown, options?: TimerOptions) {
+        for (;;) yield await builtins.sleep(ms, value, options)
+      },
     }
     redirectBuiltins()
   }
@@ -137,14 +144,23 @@ export class VirtualTimeout {
   }
 }
 
+export const scheduler: object = timersPromises.scheduler
 const realTimeout = AbortSignal.timeout.bind(AbortSignal)
 const realSleep: typeof timersPromises.setTimeout = timersPromises.setTimeout
 
 /** What `node:crypto` and `node:timers/promises` call once redirected; `HostGuard` intercepts these. */
-export const builtins: { randomUUID: typeof nodeCrypto.randomUUID; sleep: typeof realSleep } = {
+export const builtins: {
+  randomUUID: typeof nodeCrypto.randomUUID
+  sleep: typeof realSleep
+  every: typeof timersPromises.setInterval
+} = {
   randomUUID: nodeCrypto.randomUUID,
   sleep: realSleep,
+  every: timersPromises.setInterval,
 }
+
+/** The same for `node:timers`. */
+export const builtinTimers: Record<string, unknown> = {}
 
 let areRedirected = false
 
@@ -154,6 +170,14 @@ function redirectBuiltins(): void {
   areRedirected = true
   nodeCrypto.randomUUID = (options) => builtins.randomUUID(options)
   timersPromises.setTimeout = (ms, value, options) => builtins.sleep(ms, value, options)
+  timersPromises.setInterval = (ms, value, options) => builtins.every(ms, value, options)
+  for (const key of ['setTimeout', 'setInterval', 'clearTimeout', 'clearInterval'] as const) {
+    builtinTimers[key] = nodeTimers[key]
+    // A proxy keeps the property that `promisify` looks for.
+    const apply = (_: unknown, self: unknown, args: unknown[]): unknown =>
+      Reflect.apply(builtinTimers[key] as Callback, self, args)
+    Reflect.set(nodeTimers, key, new Proxy(nodeTimers[key], { apply }))
+  }
   syncBuiltinESMExports()
 }
 
