@@ -10,6 +10,7 @@ import { STATE_BYTES_MAX } from './entity/record.ts'
 import type {
   CheckedSchemas,
   SchemaArguments,
+  SchemaTable,
   TypedBySchemas,
   WithSchemaInputs,
 } from './entity/schema-types.ts'
@@ -260,11 +261,8 @@ export interface EntityOptions<
   readonly tags?: (state: NoInfer<State>) => readonly string[]
   /** By method or query: a Standard Schema for the argument list, or an array with one for each argument. Types unannotated parameters. */
   readonly schemas?: Schemas &
-    NoInfer<CheckedSchemas<Schemas, Methods & Queries>> & {
-      readonly [K in keyof NoInfer<Methods> | keyof NoInfer<Queries>]?:
-        | StandardSchema
-        | readonly StandardSchema[]
-    }
+    NoInfer<CheckedSchemas<Schemas, Methods & Queries>> &
+    SchemaTable<NoInfer<Schemas>, keyof NoInfer<Methods> | keyof NoInfer<Queries>>
   /** The version of the state's shape. State of a later version is refused. Default 1. */
   readonly version?: number
   /** Converts stored state of an earlier version. Required when `version` is above 1. */

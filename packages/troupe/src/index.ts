@@ -55,6 +55,7 @@ export type {
 export type {
   CheckedSchemas,
   SchemaArguments,
+  SchemaTable,
   TypedBySchemas,
   WithSchemaInputs,
 } from './entity/schema-types.ts'

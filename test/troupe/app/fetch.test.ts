@@ -157,7 +157,9 @@ it('streams a reply on virtual time, until it is cancelled or its node crashes',
 
 it('fails as production does', async () => {
   await using t = await testApp(appOf(plain), { nodes: 1 })
+  using printed = vi.spyOn(console, 'error').mockImplementation(() => {})
   const thrown = await t.fetch('/throw')
+  expect(printed).toHaveBeenCalledExactlyOnceWith(expect.stringContaining('Error: a secret'))
   expect([thrown.status, await thrown.json()]).toEqual([
     500,
     { error: { code: 'INTERNAL', message: expect.stringContaining('search the log') } },

@@ -130,6 +130,41 @@ it('names a task that hangs', async () => {
   await expect(t.settled()).rejects.toThrow('job/a: task hang (key k), still running')
 })
 
+it('names an entity that cannot be loaded', async () => {
+  const store = memoryStore()
+  const first = await testApp(app, { nodes: 1, store })
+  await first.client.job('a').repeat('note', 1_000)
+  await first.stop()
+  const migrate = () => {
+    throw new Error('bad migration')
+  }
+  const next = entity('job', { state: 0, version: 2, migrate, methods: {} })
+  await using t = await testApp(defineApp({ name: 'jobs', entities: { job: next } }), {
+    nodes: 1,
+    store,
+    logger,
+  })
+  await t.clock.advance('2s')
+  await expect(t.settled()).rejects.toThrow(
+    /job\/a: reminder note.*cannot be loaded.*bad migration/,
+  )
+})
+
+it('works on a store that cannot peek and has no due index', async () => {
+  const store = Object.assign(memoryStore(), { peek: undefined, due: undefined, rows: undefined })
+  const relay = entity('relay', {
+    state: 0,
+    methods: { begin: (self) => self.remind('pass', 0), add: (self) => ++self.state },
+    reminders: { pass: (self): void => self.send(relay, 'b').add() },
+  })
+  await using t = await testApp(defineApp({ name: 'old', entities: { relay } }), {
+    store: store as never,
+  })
+  await t.client.relay('a').begin()
+  await t.settled()
+  expect((await t.inspect('relay', 'b')).state).toBe(1)
+})
+
 it('fails at once for a task that has no attempts left', async () => {
   await using t = await testApp(app, { logger })
   await t.client.job('a').run('doomed')

@@ -1,5 +1,20 @@
 /** Relates the `schemas` of an entity type to the parameters of its methods, queries and access rules. */
 /* oxlint-disable typescript/no-explicit-any -- an argument without a typed schema is `any`; see also MethodTable */
+import type { StandardSchema } from '@troupe/cluster'
+
+/**
+ * What `schemas` may hold. A known schema is not constrained again: TypeScript 5 cannot intersect ArkType's tuples.
+ *
+ * @typeParam Schemas - The `schemas` option.
+ * @typeParam Names - The names of the methods and queries.
+ */
+export type SchemaTable<Schemas, Names extends PropertyKey> = {
+  readonly [K in Names]?: Definitely<
+    K extends keyof Schemas ? (Schemas[K] extends StandardSchema ? 'yes' : never) : never
+  > extends true
+    ? unknown
+    : StandardSchema | readonly StandardSchema[]
+}
 
 /**
  * The arguments that the schemas of `Name` return. Those without a schema are `any`.

@@ -76,13 +76,17 @@ export async function serveNode(
 }
 
 /** The server that `troupe start` runs without a token, for tests. It does not listen. */
-export async function unboundServer(node: RunningNode): Promise<Server> {
+export async function unboundServer(
+  node: RunningNode,
+  onError: (error: unknown) => void,
+): Promise<Server> {
   const routes = await routesOf(node, createServer())
   const served = { node, metrics: metricsOf(node) }
   return serverOf(
     () => served,
     () => routes,
     { token: undefined },
+    onError,
   )
 }
 
@@ -93,6 +97,7 @@ function serverOf(
   current: () => Served | undefined,
   appRoutes: () => HttpListener,
   access: Access,
+  onError?: (error: unknown) => void,
 ): Server {
   const started = (): Served => {
     const served = current()
@@ -114,6 +119,7 @@ function serverOf(
   const ownRoutes = gateway(backend, access)
   return createServer(TIMEOUTS, (request, response) => {
     const fail = (err: unknown): void => {
+      onError?.(err)
       const logId = randomUUID()
       backend.logError({ logId, err }, 'HTTP listener of the app failed')
       refuse(response, 500, 'INTERNAL', `internal error; search the log for ${logId}`)

@@ -133,7 +133,9 @@ export class Routes {
   }
 
   #serverOf(node: RunningNode): Promise<Server> {
-    const server = this.#servers.get(node) ?? onNode(node, () => unboundServer(node))
+    const server =
+      this.#servers.get(node) ??
+      onNode(node, () => unboundServer(node, (error) => this.#backend.record.routeFailed(error)))
     this.#servers.set(node, server)
     return server
   }

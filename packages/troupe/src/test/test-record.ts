@@ -44,8 +44,17 @@ export class TestRecord implements TimelineSink {
     const stack = appStack(error.stack ?? `${error.name}: ${error.message}`).slice(0, 4_000)
     const report = printableLines(`${kind} ${name} of ${type}/${id} failed: ${stack}`)
     this.#reports.set(error, report)
+    this.#print([type, name, ...stack.split('\n', 2)].join('\0'), report)
+  }
+
+  /** The test gets a 500 that refers to the log, so the error is printed but not listed. */
+  routeFailed(thrown: unknown): void {
+    const stack = appStack((isError(thrown) && thrown.stack) || String(thrown)).slice(0, 4_000)
+    if (!this.#isClosed) this.#print(stack, printableLines(`a route failed: ${stack}`))
+  }
+
+  #print(fault: string, report: string): void {
     const printed = this.#printed
-    const fault = [type, name, ...stack.split('\n', 2)].join('\0')
     if (printed === undefined || printed.has(fault) || printed.size >= PRINTED_MAX) return
     printed.add(fault)
     globalThis.console.error(`Unexpected error in the test app: ${report}`)
