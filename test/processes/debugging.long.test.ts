@@ -60,7 +60,7 @@ async function breakOn(nodes: readonly LocalNode[]) {
 const runsIn = (output: string) => output.match(/ran \w+ \w+/g)?.toSorted()
 const portsOf = (nodes: readonly LocalNode[]) => nodes.map(({ inspectPort }) => inspectPort)
 
-describe.concurrent('troupe dev', () => {
+describe.concurrent('troupe dev with a debugger', () => {
   it('waits at a breakpoint on three nodes, and still injects faults', async ({ expect }) => {
     await using cluster = await dev(project(), ['--inspect-port', '0', '--verbose'])
     const { client, nodes, url } = cluster
@@ -132,7 +132,9 @@ describe.concurrent('troupe dev', () => {
     expect(runsIn(output)?.filter((run) => run.endsWith(' a'))).toEqual(['ran take a'])
     expect(output).not.toMatch(/WARN(?!.*fsync)|ERROR|already in use/)
   }, 300_000)
+})
 
+describe('troupe dev', () => {
   it('loads .env for the nodes only, and prints no escape sequences', async () => {
     const folder = project()
     const write = (text: string) => writeFileSync(join(folder, '.env'), text)
