@@ -1,6 +1,7 @@
-import type { CampaignBidResponse } from '../campaign/campaign-protocol.ts'
+import type { BidCreative, CampaignBidResponse } from '../campaign/campaign-protocol.ts'
 import type { ScenarioPage, ScenarioSite, ScenarioSlot } from '../scenario.ts'
 import type { ScoreFormula } from '../sampling/score-formula.ts'
+import { fnv1a32 } from '../serve-index/fnv-1a.ts'
 import type { Candidate, CreativeCounts } from '../serve-index/serve-view.ts'
 
 /** What an auctioneer asks campaigns to bid on. */
@@ -29,44 +30,65 @@ export function runAuction(
   slot: ScenarioSlot,
   responses: readonly CampaignBidResponse[],
   countsOf: (creativeId: string) => CreativeCounts,
+  turn = 0,
 ): Candidate[] {
   const floorMicros = slot.floorCpmMicros ?? site.floorCpmMicros
   const categories = topCategories(page)
-  const ranked = responses.flatMap(({ campaignId, advertiserId, epoch, bids, creatives }) => {
+  const ranked = responses.flatMap((response) => {
+    const { campaignId, bids, creatives } = response
     const [category, categoryScore = 0] =
       categories.find(([name]) => bids.some((bid) => bid.category === name)) ?? []
     const bid = bids.find((each) => each.category === category)
     if (bid === undefined || bid.cpmMicros < floorMicros) return []
+    const tie = tieBreak(`${campaignId}|${slot.slotId}`, turn)
     return creatives
       .filter(({ width, height }) => width === slot.width && height === slot.height)
-      .map(({ creativeId, assetUrl, mime, width, height, landingUrl }, rank) => ({
+      .map((creative, rank) => ({
         rank,
-        candidate: {
-          creativeId,
-          campaignId,
-          advertiserId,
-          campaignEpoch: epoch,
-          assetUrl,
-          mime,
-          width,
-          height,
-          landingUrl,
-          category: bid.category,
-          cpmMicros: bid.cpmMicros,
-          floorMicros,
-          categoryScore,
-          ctrStats: countsOf(creativeId),
-        },
+        tie,
+        candidate: candidateOf(
+          response,
+          creative,
+          { ...bid, categoryScore, floorMicros },
+          countsOf(creative.creativeId),
+        ),
       }))
   })
   // Each campaign gets one place before any gets a second.
   return ranked
-    .toSorted((a, b) => a.rank - b.rank || byPrice(a.candidate, b.candidate))
+    .toSorted(
+      (a, b) => a.rank - b.rank || b.candidate.cpmMicros - a.candidate.cpmMicros || a.tie - b.tie,
+    )
     .slice(0, CANDIDATES_MAX)
     .map(({ candidate }) => candidate)
 }
 
-const CANDIDATES_MAX = 50
+export const CANDIDATES_MAX = 50
+/** In scenario time. */
+export const REAUCTION_MS = 300_000
+
+export function turnAt(scenarioMs: number): number {
+  return Math.floor(scenarioMs / REAUCTION_MS)
+}
+
+/** Orders equal bidders: the same way within a turn, so that the index is not rewritten, and differently in the next. */
+export function tieBreak(name: string, turn: number): number {
+  return fnv1a32(`${turn}|${name}|${fnv1a32(`${name}|${turn}`)}`)
+}
+
+export function candidateOf(
+  {
+    campaignId,
+    advertiserId,
+    epoch,
+  }: Pick<CampaignBidResponse, 'campaignId' | 'advertiserId' | 'epoch'>,
+  { creativeId, assetUrl, mime, width, height, landingUrl }: BidCreative,
+  bid: Pick<Candidate, 'category' | 'categoryScore' | 'cpmMicros' | 'floorMicros'>,
+  ctrStats: CreativeCounts,
+): Candidate {
+  const creative = { creativeId, assetUrl, mime, width, height, landingUrl }
+  return { ...creative, ...bid, campaignId, advertiserId, campaignEpoch: epoch, ctrStats }
+}
 
 export interface ClearingInput {
   readonly formula: ScoreFormula
@@ -93,14 +115,10 @@ export function clearingPrice(input: ClearingInput): number {
 }
 
 /** The three categories that fit a page best, best first. */
-function topCategories(page: ScenarioPage): [category: string, score: number][] {
+export function topCategories(page: ScenarioPage): [category: string, score: number][] {
   return Object.entries(page.categoryScores)
     .toSorted((a, b) => b[1] - a[1] || compareText(a[0], b[0]))
     .slice(0, 3)
-}
-
-function byPrice(a: Candidate, b: Candidate): number {
-  return b.cpmMicros - a.cpmMicros || compareText(a.creativeId, b.creativeId)
 }
 
 function compareText(a: string, b: string): number {

@@ -16,7 +16,7 @@ import type { FlatIndex } from '../serve-index/flat-index.ts'
 import type { ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
 import { namespaceOf } from '../serve-index/serve-index.ts'
 import type { CreativeCounts } from '../serve-index/serve-view.ts'
-import { bidRequestFor, runAuction } from './auction.ts'
+import { bidRequestFor, REAUCTION_MS, runAuction, turnAt } from './auction.ts'
 import { staggerMs } from './stagger.ts'
 
 export type AuctioneerCommand =
@@ -88,6 +88,8 @@ class Auctioneer {
   readonly #parts: AuctioneerParts
   readonly #context: ActorContext<Message>
   #round = 0
+  /** Rotates equal bidders. It advances with the periodic and the requested auctions. */
+  #turn: number
   #latest: { readonly round: number; readonly bids: Bids } | undefined
   /** Pages are settled in a ring, so that frequent auctions cannot starve the last ones. */
   #nextPage = 0
@@ -97,6 +99,7 @@ class Auctioneer {
     this.#entity = entity
     this.#parts = parts
     this.#context = context
+    this.#turn = turnAt(parts.clock.at(context.system.platform.clock.wallMs()))
   }
 
   handle(message: Message): void {
@@ -108,6 +111,7 @@ class Auctioneer {
       index.tell({ type: 'Remove', scope })
     if (site === undefined)
       return message.type === 'PeriodicReauction' ? this.#entity.passivate() : undefined
+    if (message.type === 'RunAuction' || message.type === 'PeriodicReauction') this.#turn++
     switch (message.type) {
       case 'Wake':
         return
@@ -185,8 +189,13 @@ class Auctioneer {
     const { catalog, flat, index } = this.#parts
     for (const slot of page.slots) {
       const place = { site: site.siteId, slot: slot.slotId }
-      const candidates = runAuction(site, page, slot, responses, (id) =>
-        this.#parts.countsOf(id),
+      const candidates = runAuction(
+        site,
+        page,
+        slot,
+        responses,
+        (id) => this.#parts.countsOf(id),
+        this.#turn,
       ).filter((candidate) => catalog.allows(place.site, place.slot, candidate))
       const held = flat.viewsOf(namespaceOf(place.site, place.slot))
       // A newcomer is appended to its own bucket. Put then writes only what else has changed.
@@ -200,8 +209,7 @@ class Auctioneer {
   }
 }
 
-/** Scenario time. The others are real time. */
-const REAUCTION_MS = 300_000
+/** In real time. */
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
 const BID_TIMEOUT_MS = 550

@@ -18,7 +18,13 @@ export interface CatalogCampaign {
 
 interface SiteEntry {
   readonly site: ScenarioSite
-  readonly slots: ReadonlyMap<string, { page: ScenarioPage; slot: ScenarioSlot }>
+  readonly slots: ReadonlyMap<string, Place>
+}
+
+interface Place {
+  readonly page: ScenarioPage
+  readonly slot: ScenarioSlot
+  readonly floorMicros: number
 }
 
 /** This node's copy of the campaigns and sites, indexed by id. */
@@ -57,6 +63,10 @@ export class Catalog {
     return this.#sites.get(siteId)?.site
   }
 
+  slot(siteId: string, slotId: string): Place | undefined {
+    return this.#sites.get(siteId)?.slots.get(slotId)
+  }
+
   /** The takedown fence: whether a candidate of this slot may still be shown, whatever the index holds. */
   allows(siteId: string, slotId: string, view: Candidate): boolean {
     let verdict = this.#verdicts.get(view)
@@ -78,7 +88,13 @@ export class Catalog {
     }
     for (const site of scenario.sites) {
       const slots = site.pages.flatMap((page) =>
-        page.slots.map((slot) => [slot.slotId, { page, slot }] as const),
+        page.slots.map(
+          (slot) =>
+            [
+              slot.slotId,
+              { page, slot, floorMicros: slot.floorCpmMicros ?? site.floorCpmMicros },
+            ] as const,
+        ),
       )
       this.#sites.set(site.siteId, { site, slots: new Map(slots) })
     }
@@ -93,15 +109,14 @@ export class Catalog {
 
   #check(siteId: string, slotId: string, view: Candidate): boolean {
     const ad = this.#creatives.get(view.creativeId)
-    const entry = this.#sites.get(siteId)
-    const place = entry?.slots.get(slotId)
-    if (ad?.entityId !== view.campaignId || entry === undefined || place === undefined) return false
+    const place = this.slot(siteId, slotId)
+    if (ad?.entityId !== view.campaignId || place === undefined) return false
     const [{ campaign, creative }, { page, slot }] = [ad, place]
     return (
       campaign.status === 'Active' &&
       targets(campaign, siteId, [view.category]) &&
       Object.hasOwn(page.categoryScores, view.category) &&
-      view.cpmMicros >= (slot.floorCpmMicros ?? entry.site.floorCpmMicros) &&
+      view.cpmMicros >= place.floorMicros &&
       view.assetUrl === creative.assetUrl &&
       view.landingUrl === creative.landingUrl &&
       [creative, slot].every(({ width, height }) => width === view.width && height === view.height)

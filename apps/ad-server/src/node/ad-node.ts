@@ -30,6 +30,7 @@ import { IndexReplica } from '../serve-index/index-replica.ts'
 import { serveIndexActor, type ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
 import { CANDIDATE_TTL_MS, VersionClock } from '../serve-index/serve-index.ts'
 import type { CreativeCounts } from '../serve-index/serve-view.ts'
+import { OutbidCampaigns } from '../serving/outbid-campaigns.ts'
 import { type AdRequest, type Decision, type Moment, ServePath } from '../serving/serve-path.ts'
 import type { Settings } from '../settings-file.ts'
 import { keeperActor } from './keeper-actor.ts'
@@ -99,6 +100,7 @@ export class AdNode {
     this.#path = new ServePath({
       index: flat,
       catalog,
+      outbid: new OutbidCampaigns(catalog),
       directory,
       leases,
       stats: this.#stats,

@@ -73,7 +73,7 @@ class Fixture {
     const random = new SeededRandom(4)
     const { index, directory, leases, stats, pacing } = this
     this.path = new ServePath(
-      { index, directory, leases, stats, pacing, random, catalog },
+      { index, directory, leases, stats, pacing, random, catalog, outbid: { *viewsFor() {} } },
       { ...defaultServeSettings, ...settings },
     )
   }

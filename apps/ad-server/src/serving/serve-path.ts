@@ -1,4 +1,4 @@
-import { clearingPrice } from '../auction/auction.ts'
+import { CANDIDATES_MAX, clearingPrice } from '../auction/auction.ts'
 import type { Leases } from '../budget/lease.ts'
 import type { CampaignDirectory } from '../campaign/campaign-directory.ts'
 import type { CampaignRecord } from '../campaign/campaign-record.ts'
@@ -12,6 +12,7 @@ import { powerScore } from '../sampling/score-formula.ts'
 import { ThompsonSampling, defaultSamplingSettings } from '../sampling/thompson-sampling.ts'
 import type { FlatIndex } from '../serve-index/flat-index.ts'
 import type { ServeView } from '../serve-index/serve-view.ts'
+import type { OutbidCampaigns } from './outbid-campaigns.ts'
 
 /**
  * Decides what a page shows, synchronously and from this node's memory. For each slot: read the index,
@@ -43,7 +44,9 @@ export class ServePath {
     const first = Math.floor(this.#parts.random.next() * slots.length)
     for (let i = 0; i < slots.length; i++) {
       const position = (first + i) % slots.length
-      ads[position] = this.#fill(this.#eligible(site, slots[position] as string, at), at)
+      const slot = slots[position] as string
+      ads[position] =
+        this.#fill(this.#eligible(site, slot, at), at) ?? this.#fillWithOutbid(site, slot, at)
     }
     return ads.some(Boolean) ? { type: 'Served', ads } : { type: 'NoContent', reason: this.#reason }
   }
@@ -62,6 +65,28 @@ export class ServePath {
       }
     }
     return eligible
+  }
+
+  /** Only a full slot of the index can have left campaigns out. */
+  #fillWithOutbid(site: string, slot: string, at: Moment): ServedAd | undefined {
+    const { index, leases, outbid } = this.#parts
+    if (index.read(site, slot, at.scenarioMs).length < CANDIDATES_MAX) return undefined
+    let mayAsk = true
+    const admit = (campaignId: string): CampaignRecord | null => {
+      if (!mayAsk && leases.leftMicros(campaignId) === 0) return null
+      if (!this.#bidders.has(campaignId)) this.#bidders.set(campaignId, this.#admit(campaignId, at))
+      return this.#bidders.get(campaignId) ?? null
+    }
+    let group: ServeView[] = []
+    for (const views of outbid.viewsFor(site, slot, at.scenarioMs, admit)) {
+      if (group.push(...views) < OUTBID_GROUP) continue
+      const ad = this.#fill(group, at)
+      if (ad !== undefined) return ad
+      // Each attempt without a lease asks for one, and one request must not ask every campaign.
+      mayAsk &&= !group.some(({ campaignId }) => leases.isWaiting(campaignId))
+      group = []
+    }
+    return this.#fill(group, at)
   }
 
   /** The pacing gate, drawn once for each campaign and request. */
@@ -120,6 +145,8 @@ export class ServePath {
   }
 }
 
+const OUTBID_GROUP = 10
+
 export interface AdRequest {
   readonly site: string
   /** At least one. */
@@ -159,6 +186,7 @@ export interface ServeParts {
   readonly pacing: Pacing
   readonly random: Random
   readonly catalog: Pick<Catalog, 'allows'>
+  readonly outbid: Pick<OutbidCampaigns, 'viewsFor'>
 }
 
 export interface ServeSettings {
