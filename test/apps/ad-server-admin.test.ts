@@ -116,7 +116,7 @@ describe('a takedown', () => {
         const startedAt = cluster.clock.now()
         expect(await admin('POST /campaigns/shoes/pause', undefined, lonely)).toMatchObject({
           status: 503,
-          body: { code: 'UNCONFIRMED' },
+          body: { code: 'UNCONFIRMED', error: expect.stringContaining('a majority of the nodes') },
         })
         expect(cluster.clock.now() - startedAt).toBeCloseTo(5_800, -2)
         expect(serve(lonely)).toBeUndefined()
@@ -136,9 +136,9 @@ describe('a takedown', () => {
     cluster.store.fail()
     expect(await admin('POST /campaigns/shoes/pause')).toMatchObject({
       status: 503,
-      body: { code: 'UNCONFIRMED' },
+      body: { code: 'UNCONFIRMED', error: expect.stringContaining('the store is unavailable') },
     })
-    expect(serve(0)).toBeUndefined()
+    expect([0, 1, 2].map((i) => serve(i))).toEqual([undefined, undefined, undefined])
     cluster.store.heal()
     await wait(30)
     expect(shown()).toBe(NOWHERE)
@@ -259,9 +259,13 @@ it.each([
 
 it('escapes ids and URLs that are not ASCII', async () => {
   const { get, serve } = await startAds(
-    scenarioOf(campaignOf('thé', { creatives: [{ ...creativeOf('茶"🍵'), landingUrl: '/ü' }] })),
+    scenarioOf(
+      campaignOf('thé', {
+        creatives: [{ ...creativeOf('茶"🍵'), landingUrl: 'https://t.example/ü' }],
+      }),
+    ),
   )
   expect(get('/v1/serve?site=site-1&slot=top').body).toMatch(/^[ -~]+$/)
   expect(serve().creativeId).toBe('茶"🍵')
-  expect(get(serve().clickUrl).headers['location']).toBe('/%C3%BC')
+  expect(get(serve().clickUrl).headers['location']).toBe('https://t.example/%C3%BC')
 })

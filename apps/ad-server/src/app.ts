@@ -31,7 +31,7 @@ export default defineApp({
   setup: ({ client, deps }) => deps.ads.sync.start(client.catalog),
 
   async http({ system, client, deps: { settings, ads: node } }) {
-    await (settings.catalog ? node.sync.import(settings.catalog, '2m') : node.sync.pull('2m'))
+    await node.sync.open(settings.catalog, settings.isSimulated !== true)
     const signingSecret = await client.secret('signing').agree(newSecret())
     const adminToken = settings.adminToken ?? (await client.secret('admin').agree(newSecret()))
     if (settings.adminToken === undefined)

@@ -7,6 +7,8 @@ export interface Settings {
   readonly adminToken?: string | undefined
   /** Imported when the node starts. */
   readonly catalog?: Scenario | undefined
+  /** The simulator's catalog replaces the stored one at each start. */
+  readonly isSimulated?: boolean
   readonly origin: ScenarioOrigin
   readonly pacing?: PacingSettings
 }
@@ -17,6 +19,7 @@ export async function readSettings(): Promise<Settings> {
   return {
     adminToken: token?.trim() || undefined,
     catalog: file ? await (await import('./catalog/catalog-file.ts')).readCatalog(file) : undefined,
+    isSimulated: Boolean(clock),
     origin: clock ? (JSON.parse(clock) as ScenarioOrigin) : realTime,
   }
 }

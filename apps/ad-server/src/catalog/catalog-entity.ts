@@ -1,60 +1,82 @@
-import { gunzipSync, gzipSync } from 'node:zlib'
 import { entity, UserError } from 'troupe'
-import type { Scenario } from '../scenario.ts'
-import { applyChange, applyTakedown, type Change, merged, validated } from './changes.ts'
+import type { Part } from './parts.ts'
 
 /** One version of the catalog. */
-export interface Snapshot {
-  revision: number
-  /** From `pack`. */
-  catalog: Uint8Array
+export interface Head {
+  readonly revision: number
+  /** The keys of its parts, in order. */
+  readonly parts?: readonly string[]
+  /** In place of `parts`, until the first change after release 0.2.0: gzipped JSON. */
+  readonly catalog?: Uint8Array
   /** The ids of the latest takedowns, so that each is applied once. */
-  takedowns: string[]
+  readonly takedowns: readonly string[]
+  /** Hashes of the latest removed items, which a restart must not bring back. */
+  readonly removed?: readonly string[]
+  readonly imported?: Imported
 }
 
-/** Compressed, a catalog of 10,000 pages fits into one call. */
-export function pack(catalog: Scenario): Uint8Array {
-  const bytes = new Uint8Array(gzipSync(JSON.stringify(catalog)))
-  if (bytes.length <= 600_000) return bytes
-  throw new UserError(
-    'TOO_LARGE',
-    'the catalog would exceed 600 kB compressed; remove campaigns or pages',
-  )
+/** The last import of a catalog file. */
+export interface Imported {
+  readonly parts: readonly string[]
+  readonly node: string
+  /** Hashes of the latest files, ending with this one. */
+  readonly files: readonly string[]
 }
 
-export function unpack(bytes: Uint8Array): Scenario {
-  return JSON.parse(gunzipSync(bytes).toString()) as Scenario
+export interface CatalogState {
+  current: Head
+  /** Parts that were added for the next revision. */
+  added?: string[]
+  /** The last import of release 0.2.0: gzipped JSON. */
+  imported?: Uint8Array
 }
 
-const EMPTY = pack(validated({}))
-
-/** The source of truth for campaigns and sites. Each method is a transaction: a throw changes nothing. */
+/**
+ * The source of truth for campaigns and sites. A catalog can exceed one call and one transaction, so a node adds the
+ * parts that it has changed, and then commits the list of all parts. If another node has committed first, it retries.
+ */
 export const catalogEntity = entity('catalog', {
-  state: { current: { revision: 0, catalog: EMPTY, takedowns: [] } as Snapshot, imported: EMPTY },
+  state: { current: { revision: 0, parts: [], takedowns: [] } } as CatalogState,
+  collections: { parts: [] as Part },
+  queries: {
+    head: ({ state }) => state.current,
+    revision: ({ state }) => state.current.revision,
+    gzippedImport: ({ state }) => state.imported,
+  },
   methods: {
-    /** Applies pending takedowns and then `change`, so that a resume always follows its pause. */
-    update({ state: { current } }, takedowns: ReadonlyMap<string, Change>, change?: Change) {
-      const fresh = [...takedowns].filter(([id]) => !current.takedowns.includes(id))
-      if (fresh.length === 0 && change === undefined) return current
-      const catalog = unpack(current.catalog)
-      for (const [, takedown] of fresh) applyTakedown(catalog, takedown)
-      if (change !== undefined) applyChange(catalog, change)
-      current.takedowns = [...current.takedowns, ...fresh.map(([id]) => id)].slice(-5_000)
-      return commit(current, catalog)
+    /** Undefined if a later revision has replaced it. */
+    part: (self, key: string) => self.collection('parts').get(key),
+
+    add(self, revision: number, key: string, part: Part) {
+      if (revision !== self.state.current.revision + 1) return
+      self.collection('parts').set(key, part)
+      ;(self.state.added ??= []).push(key)
     },
 
-    /** Applies what has changed in a catalog file since its last import. */
-    import({ state }, file: Uint8Array) {
-      if (Buffer.compare(file, state.imported) === 0) return state.current
-      const catalog = merged(unpack(state.imported), unpack(file), unpack(state.current.catalog))
-      state.imported = file
-      return commit(state.current, catalog)
+    commit(self, next: Head) {
+      const { current, added = [], imported } = self.state
+      if (next.revision !== current.revision + 1) return false
+      const used = new Set(keysOf(next))
+      for (const key of [...keysOf(current), ...added])
+        if (!used.has(key)) self.collection('parts').delete(key)
+      self.state = { current: next, ...(next.imported === undefined && { imported }) }
+      return true
     },
+
+    // Nodes on 0.2.0 read through these two during an upgrade. Their takedowns stay pending until it is over.
+    update: ({ state }, _takedowns: unknown, change?: unknown) =>
+      change === undefined ? state.current : refuseOldNode(),
+    import: ({ state }, file: Uint8Array) =>
+      state.imported && Buffer.compare(file, state.imported) === 0
+        ? state.current
+        : refuseOldNode(),
   },
 })
 
-function commit(current: Snapshot, catalog: unknown): Snapshot {
-  current.catalog = pack(validated(catalog))
-  current.revision++
-  return current
+export function keysOf({ parts = [], imported }: Head): string[] {
+  return [...parts, ...(imported?.parts ?? [])]
+}
+
+function refuseOldNode(): never {
+  throw new UserError('UNCONFIRMED', 'the catalog cannot change until all nodes are upgraded')
 }

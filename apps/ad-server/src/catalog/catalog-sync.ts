@@ -1,4 +1,4 @@
-import { type CallOptions, type Client, UserError } from 'troupe'
+import { UserError } from 'troupe'
 import { type ActorRef, type ActorSystem, Behaviors, retry } from 'troupe/actor'
 import type { Cluster } from 'troupe/cluster'
 import {
@@ -13,11 +13,10 @@ import type { Scenario } from '../scenario.ts'
 import type { FlatIndex } from '../serve-index/flat-index.ts'
 import { defaultRemoveRetrySettings } from '../serve-index/remove-retry.ts'
 import type { RemoveReply, ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
-import { type catalogEntity, pack, type Snapshot, unpack } from './catalog-entity.ts'
+import { type CatalogClient, CatalogStore, type Edit, type Version } from './catalog-store.ts'
 import type { Catalog } from './catalog.ts'
-import { applyTakedown, type Change, itemOf, validated } from './changes.ts'
-
-type CatalogClient = Client<{ catalog: typeof catalogEntity }>['catalog']
+import { applyChange, applyTakedown, type Change, itemOf, validated } from './changes.ts'
+import { importEdit } from './imports.ts'
 
 interface SyncedNode {
   readonly name: string
@@ -32,6 +31,8 @@ interface SyncedNode {
   isMember(uid: string): boolean
 }
 
+type Edited = Omit<Edit, 'takedowns'> | undefined
+
 /** What one node holds. */
 interface NodeCopy {
   readonly name: string
@@ -43,7 +44,7 @@ interface NodeCopy {
 
 /** Takedowns that the catalog entity may not have yet, by id. Durable, so that they outlive a downed node. */
 const Takedowns = LWWMapKey.create<string, Change>('takedowns')
-/** By node uid. A higher revision here tells the other nodes to fetch the catalog. */
+/** By node uid. */
 const Copies = LWWMapKey.create<string, NodeCopy>('node-copies')
 
 /**
@@ -59,9 +60,14 @@ export class CatalogSync {
   #applied = new Set<string>()
   readonly #pending = new Map<string, Change>()
   readonly #node: SyncedNode
-  #client: CatalogClient | undefined
-  #isFetching = false
-  #fetchedAt = 0
+  #store: CatalogStore | undefined
+  /** The latest revision that the entity has reported. */
+  #watched = 0
+  #isWatching = false
+  #isCatchingUp = false
+  /** The file of this node's start, if it could not be imported then. */
+  #unimported: Scenario | undefined
+  #hasWarned = false
   #announced = ''
 
   constructor(node: SyncedNode) {
@@ -87,13 +93,13 @@ export class CatalogSync {
 
   start(client: CatalogClient): void {
     const { data, system } = this.#node
-    this.#client = client
+    this.#store = new CatalogStore(client, () => this.#in(0))
     data.subscribe(Takedowns, () => this.#readTakedowns())
-    data.subscribe(Copies, () => this.#fetchIfBehind())
     const timer = Behaviors.setup<'Tick'>((context) => {
       context.timers.startTimerWithFixedDelay('tick', 'Tick', 500)
       return Behaviors.receive(() => {
-        this.#fetchIfBehind()
+        if (!this.#isWatching) void this.#watch(client)
+        this.#catchUp()
         void this.#announce()
         return Behaviors.same
       })
@@ -101,15 +107,43 @@ export class CatalogSync {
     system.systemActorOf(timer, 'catalog-sync')
   }
 
-  async import(file: Scenario, timeout: CallOptions['timeout'] = CALL_MS): Promise<void> {
-    await this.#committed(await this.#entity(timeout).import(pack(file)))
+  /** Loads the catalog when the node starts, with the changes of its file. */
+  async open(file: Scenario | undefined, isRestart: boolean): Promise<void> {
+    await this.#pull(START_MS)
+    if (file === undefined) return
+    if (this.#revision === 0) return await this.import(file, isRestart, START_MS)
+    await this.import(file, isRestart, 3 * CALL_MS).catch((err: unknown) => {
+      if (isRefusal(err)) throw err
+      // During an upgrade from 0.2.0, the catalog cannot change until this node and the others have started.
+      this.#node.system.log.warn(
+        { err },
+        'cannot import the catalog file yet; serving the stored catalog meanwhile',
+      )
+      this.#unimported = file
+    })
+  }
+
+  /** Applies what has changed in a catalog file since the last import. */
+  async import(file: Scenario, isRestart = false, timeoutMs = 3 * CALL_MS): Promise<void> {
+    const { name: node, system } = this.#node
+    const deadline = this.#in(timeoutMs)
+    await this.#write(deadline, async (from) => {
+      const previous = await (this.#store as CatalogStore).readImport(from.head, deadline)
+      const edit = importEdit(from, previous, { file, node, isRestart })
+      if (edit === 'Outdated') system.log.warn({}, OUTDATED)
+      return typeof edit === 'string' ? undefined : edit
+    })
+    this.#unimported = undefined
   }
 
   async change(change: Change): Promise<void> {
     // A majority read finds every confirmed takedown, which must be applied first.
     await this.#node.data.get(Takedowns, { consistency: readMajority({ timeoutMs: 800 }) })
     this.#readTakedowns()
-    await this.#committed(await this.#entity(CALL_MS).update(this.#pending, change))
+    await this.#write(
+      this.#in(CALL_MS),
+      ({ catalog }) => (applyChange(catalog, change), { catalog }),
+    )
   }
 
   /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes has stopped serving it. */
@@ -122,10 +156,15 @@ export class CatalogSync {
     const id = system.platform.random.id()
     this.#pending.set(id, takedown)
     this.#load()
+    const put = async (consistency: typeof writeLocal): Promise<boolean> =>
+      (await data.update(Takedowns, (map) => map.put(id, takedown), { consistency })).type ===
+      'UpdateSuccess'
+    // A local write needs only the store, which tells the two causes of a failure apart.
+    let isStored = false
     const write = async (): Promise<void> => {
-      const consistency = writeMajority({ timeoutMs })
-      const { type } = await data.update(Takedowns, (map) => map.put(id, takedown), { consistency })
-      if (type !== 'UpdateSuccess') throw new UserError('UNCONFIRMED', UNCONFIRMED)
+      if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))
+      if (!(await put(writeMajority({ timeoutMs }))))
+        throw new UserError('UNCONFIRMED', isStored ? NO_MAJORITY : NO_STORE)
     }
     // The first write is the fence that stops the ads. The second clears them out of the index.
     await Promise.all([
@@ -139,52 +178,86 @@ export class CatalogSync {
         timeoutMs: CALL_MS,
       }),
     ])
-    await this.pull(1_000).catch(() => {})
+    if (!this.#isCatchingUp) await this.#write(this.#in(1_000)).catch(() => {})
   }
 
   /** Catches up with changes made through other nodes, if the catalog entity is reachable. */
   async refresh(): Promise<void> {
-    if (this.#isBehind()) await this.pull(1_000).catch(() => {})
+    if (this.#isBehind()) await this.#pull(1_000).catch(() => {})
   }
 
-  /** Hands over the pending takedowns, and takes the latest catalog. */
-  async pull(timeout: CallOptions['timeout']): Promise<void> {
-    this.#adopt(await this.#entity(timeout).update(this.#pending))
-    void this.#announce()
-  }
-
-  #entity(timeout: CallOptions['timeout']): ReturnType<CatalogClient> {
-    return (this.#client as CatalogClient)('main', { timeout })
+  async #watch(client: CatalogClient): Promise<void> {
+    this.#isWatching = true
+    try {
+      for await (const revision of client.watch('main').revision()) {
+        this.#watched = revision
+        this.#catchUp()
+      }
+    } catch (err) {
+      this.#node.system.log.debug({ err }, 'the watch of the catalog has ended; it starts again')
+    }
+    this.#isWatching = false
   }
 
   #isBehind(): boolean {
-    return this.#revision < 0 || this.copies.some(({ revision }) => revision > this.#revision)
+    return [this.#watched, ...this.copies.map(({ revision }) => revision)].some(
+      (each) => each > this.#revision,
+    )
   }
 
-  #fetchIfBehind(): void {
-    const now = this.#node.system.platform.clock.monotonicMs()
-    // Polling covers a node that crashed between a change and its announcement.
-    const isDue = this.#isBehind() || this.#pending.size > 0 || now - this.#fetchedAt > POLL_MS
-    if (!isDue || this.#isFetching || this.#node.system.coordinatedShutdown.reason) return
-    this.#isFetching = true
-    this.#fetchedAt = now
-    void this.pull('60s')
-      .catch((err: unknown) =>
-        this.#node.system.log.warn({ err }, 'cannot fetch the catalog; serving from the last copy'),
-      )
-      .finally(() => (this.#isFetching = false))
+  /** Takes the latest catalog, and stores the pending takedowns. */
+  #catchUp(): void {
+    const { system } = this.#node
+    const file = this.#unimported
+    const isDue = this.#isBehind() || this.#pending.size > 0 || file !== undefined
+    if (!isDue || this.#isCatchingUp || system.coordinatedShutdown.reason) return
+    this.#isCatchingUp = true
+    void this.#pull(6 * CALL_MS)
+      .then(() => {
+        if (file !== undefined) return this.import(file, true)
+        return this.#pending.size > 0 ? this.#write(this.#in(CALL_MS)) : undefined
+      })
+      .then(() => (this.#hasWarned = false))
+      .catch((err: unknown) => {
+        if (isRefusal(err)) this.#unimported = undefined
+        if (!this.#hasWarned || isRefusal(err))
+          system.log.warn({ err }, 'cannot fetch the catalog; serving from the last copy')
+        this.#hasWarned = true
+      })
+      .finally(() => (this.#isCatchingUp = false))
   }
 
-  /** Waits briefly for all nodes, so that the caller's next request sees the change on any of them. */
-  async #committed(snapshot: Snapshot): Promise<void> {
-    this.#adopt(snapshot)
-    await this.#announce(writeAll({ timeoutMs: 800 }))
+  async #pull(timeoutMs: number): Promise<void> {
+    this.#adopt(await (this.#store as CatalogStore).read(this.#in(timeoutMs)))
+    void this.#announce()
   }
 
-  #adopt({ revision, catalog, takedowns }: Snapshot): void {
+  /** Applies the pending takedowns and then `edit`, so that a resume always follows its pause. */
+  async #write(
+    deadline: number,
+    edit?: (from: Version) => Promise<Edited> | Edited,
+  ): Promise<void> {
+    const version = await (this.#store as CatalogStore).write(deadline, async (from) => {
+      this.#adopt(from)
+      const takedowns = [...this.#pending.keys()]
+      const catalog = structuredClone(from.catalog)
+      for (const takedown of this.#pending.values()) applyTakedown(catalog, takedown)
+      const edited = await edit?.({ head: from.head, catalog })
+      return edited || takedowns.length > 0 ? { catalog, ...edited, takedowns } : undefined
+    })
+    this.#adopt(version)
+    // Waits briefly for all nodes, so that the caller's next request sees the change on any of them.
+    await this.#announce(edit ? writeAll({ timeoutMs: 800 }) : writeLocal)
+  }
+
+  #in(delayMs: number): number {
+    return this.#node.system.platform.clock.monotonicMs() + delayMs
+  }
+
+  #adopt({ head: { revision, takedowns }, catalog }: Version): void {
     if (revision <= this.#revision) return
     this.#revision = revision
-    this.#stored = unpack(catalog)
+    this.#stored = catalog
     this.#applied = new Set(takedowns)
     for (const id of takedowns) this.#pending.delete(id)
     this.#load()
@@ -244,8 +317,17 @@ export class CatalogSync {
   }
 }
 
+/** Another attempt would fail too. */
+function isRefusal(error: unknown): boolean {
+  return error instanceof UserError && error.code !== 'UNCONFIRMED'
+}
+
 const CALL_MS = 10_000
-const POLL_MS = 30_000
+const START_MS = 120_000
 const PENDING_MAX = 500
-const UNCONFIRMED =
+const OUTDATED =
+  'the catalog file is an older copy, and was not imported; replace it, or apply it with POST /v1/admin/catalog/reload'
+const NO_STORE =
+  'the takedown is unconfirmed: the store is unavailable. Every reachable node stops serving the ad, and the takedown is stored when the store is back; repeat the request then to confirm it'
+const NO_MAJORITY =
   'the takedown is unconfirmed: this node has applied it, but a majority of the nodes did not acknowledge it. It completes when they are reachable again; repeat the request to confirm it'

@@ -1,9 +1,10 @@
-import { isDeepStrictEqual } from 'node:util'
 import { UserError } from 'troupe'
+import { impressionMicros } from '../money.ts'
 import type { Scenario } from '../scenario.ts'
+import { digest, type Item } from './parts.ts'
 import { catalogSchema, describeIssue, type Kind, KINDS } from './schema.ts'
 
-export type Item = Record<string, unknown>
+export type { Item }
 
 /** Names an item of the catalog. `parent` is the campaign of a creative, or the site of a page or slot. */
 export interface Target {
@@ -77,33 +78,62 @@ export function validated(catalog: unknown): Scenario {
   throw new UserError('CONFLICT', error.issues.slice(0, 3).map(describeIssue).join('; '))
 }
 
-/**
- * A three-way merge: applies to `current` what differs between the previous import and the next one.
- * So new bids in a file do not undo a pause, and an item that was removed stays removed.
- */
-export function merged(previous: unknown, next: unknown, current: unknown, field = ''): unknown {
-  if (isDeepStrictEqual(previous, next)) return current
-  if (previous !== undefined && current === undefined) return undefined
-  if (typeof next !== 'object' || current === undefined) return next
-  const key = Object.entries(KINDS).find(([kind]) => `${kind}s` === field)?.[1].key
-  if (key === undefined && field !== '') return next
-  const byName = (value: unknown): Map<string, unknown> =>
-    new Map(
-      key === undefined
-        ? Object.entries(value ?? {})
-        : ((value ?? []) as Item[]).map((item) => [item[key] as string, item]),
-    )
-  const [before, after, now] = [byName(previous), byName(next), byName(current)]
-  // `Active` is the default, so a file that lists an existing campaign for the first time must not resume it.
-  if (key === undefined && !before.has('status') && after.has('status'))
-    before.set('status', 'Active')
-  const entries = [...new Set([...now.keys(), ...after.keys()])]
-    .map(
-      (name) =>
-        [name, merged(before.get(name), after.get(name), now.get(name), key ? '' : name)] as const,
-    )
-    .filter(([, value]) => value !== undefined)
-  return key === undefined ? Object.fromEntries(entries) : entries.map(([, value]) => value)
+/** Refuses values that could never work. Stored ones may stay, since earlier releases accepted them. */
+export function checkNewValues(before: Scenario, after: Scenario): void {
+  const campaigns = new Map(before.campaigns.map((each) => [each.campaignId, each]))
+  for (const { campaignId, dailyBudgetMicros, maxCpmMicros, creatives } of after.campaigns) {
+    const old = campaigns.get(campaignId)
+    const least = impressionMicros(maxCpmMicros)
+    const isNew = old?.dailyBudgetMicros !== dailyBudgetMicros || old.maxCpmMicros !== maxCpmMicros
+    if (isNew && dailyBudgetMicros > 0 && dailyBudgetMicros < least)
+      throw new UserError(
+        'INVALID',
+        `dailyBudgetMicros of campaign "${campaignId}": ${dailyBudgetMicros} cannot pay for one impression at its bid; expected 0, or at least ${least} micro-dollars (1000000 is $1)`,
+      )
+    for (const { creativeId, landingUrl } of creatives) {
+      if (/^https?:\/\//i.test(landingUrl)) continue
+      if (
+        old?.creatives.some(
+          (each) => each.creativeId === creativeId && each.landingUrl === landingUrl,
+        )
+      )
+        continue
+      throw new UserError(
+        'INVALID',
+        `landingUrl of creative "${creativeId}": a click on ${JSON.stringify(landingUrl.slice(0, 100))} would stay on the ad server; expected a URL that starts with https://`,
+      )
+    }
+  }
+}
+
+/** Every item, by a name that is unique in the catalog. */
+export function targetsOf({ campaigns, sites }: Scenario): Map<string, Target> {
+  const targets = new Map<string, Target>()
+  const add = (kind: Kind, id: string, parent?: string): unknown =>
+    targets.set(`${kind}|${parent}|${id}`, { kind, id, parent })
+  for (const { campaignId, creatives } of campaigns) {
+    add('campaign', campaignId)
+    for (const { creativeId } of creatives) add('creative', creativeId, campaignId)
+  }
+  for (const { siteId, pages } of sites) {
+    add('site', siteId)
+    for (const { url, slots } of pages) {
+      add('page', url, siteId)
+      for (const { slotId } of slots) add('slot', slotId, siteId)
+    }
+  }
+  return targets
+}
+
+/** The hashed names of the items that `after` lacks. A removed campaign or site stands for its children. */
+export function removedItems(before: Scenario, after: Scenario): string[] {
+  const kept = targetsOf(after)
+  const hasParent = ({ kind, parent }: Target): boolean =>
+    parent === undefined ||
+    kept.has(`${kind === 'creative' ? 'campaign' : 'site'}|undefined|${parent}`)
+  return [...targetsOf(before)]
+    .filter(([name, target]) => !kept.has(name) && hasParent(target))
+    .map(([name]) => digest(name))
 }
 
 function listsOf(catalog: Scenario, { kind, parent = '' }: Omit<Target, 'id'>): Item[][] {

@@ -1,0 +1,155 @@
+import { gunzipSync } from 'node:zlib'
+import { type Client, TroupeError, UserError } from 'troupe'
+import type { Scenario } from '../scenario.ts'
+import { type catalogEntity, type Head, type Imported, keysOf } from './catalog-entity.ts'
+import { checkNewValues, removedItems, validated } from './changes.ts'
+import { fromParts, type Part, toParts } from './parts.ts'
+
+export type CatalogClient = Client<{ catalog: typeof catalogEntity }>['catalog']
+
+export interface Version {
+  readonly head: Head
+  readonly catalog: Scenario
+}
+
+/** The next version of the catalog. */
+export interface Edit {
+  readonly catalog: unknown
+  /** The ids of the takedowns that it includes. */
+  readonly takedowns: readonly string[]
+  readonly imported?: Omit<Imported, 'parts'> & { readonly file: Scenario }
+}
+
+/** Reads and writes whole catalogs through the catalog entity. Each method gives up at a monotonic `deadline`. */
+export class CatalogStore {
+  readonly #client: CatalogClient
+  readonly #now: () => number
+  #latest: Version | undefined
+  #parts = new Map<string, Part>()
+  #turn: Promise<unknown> = Promise.resolve()
+
+  constructor(client: CatalogClient, now: () => number) {
+    this.#client = client
+    this.#now = now
+  }
+
+  async read(deadline: number): Promise<Version> {
+    for (;;) {
+      const head = await this.#head(deadline)
+      if (this.#latest && this.#latest.head.revision >= head.revision) return this.#latest
+      const catalog = head.catalog
+        ? gunzipped(head.catalog)
+        : await this.#fetch(head.parts ?? [], deadline)
+      if (catalog !== undefined) return this.#keep({ head, catalog })
+    }
+  }
+
+  /** The file of the last import. If a later import has replaced it, the edit that uses the result cannot commit. */
+  async readImport({ imported }: Head, deadline: number): Promise<Scenario> {
+    if (imported !== undefined)
+      return (await this.#fetch(imported.parts, deadline)) ?? fromParts([])
+    const bytes = await this.#entity(deadline).gzippedImport()
+    return bytes === undefined ? fromParts([]) : gunzipped(bytes)
+  }
+
+  /** Runs `edit` again whenever another node has committed first. An undefined edit changes nothing. */
+  write(
+    deadline: number,
+    edit: (from: Version) => Promise<Edit | undefined> | Edit | undefined,
+  ): Promise<Version> {
+    const attempts = async (): Promise<Version> => {
+      for (;;) {
+        const from = await this.read(deadline)
+        const next = await edit(from)
+        const version = next === undefined ? from : await this.#commit(from, next, deadline)
+        if (version !== undefined) return version
+      }
+    }
+    // The writes of one node take turns, so that they do not undo each other's work.
+    const written = this.#turn.then(attempts)
+    this.#turn = written.catch(() => {})
+    return written
+  }
+
+  async #commit(from: Version, edit: Edit, deadline: number): Promise<Version | undefined> {
+    const catalog = validated(edit.catalog)
+    checkNewValues(from.catalog, catalog)
+    const { head: before } = from
+    const [parts, fileParts] = [toParts(catalog), edit.imported && toParts(edit.imported.file)]
+    const head: Head = {
+      revision: before.revision + 1,
+      parts: parts.map(([key]) => key),
+      takedowns: [...before.takedowns, ...edit.takedowns].slice(-REMEMBERED),
+      removed: [...(before.removed ?? []), ...removedItems(from.catalog, catalog)].slice(
+        -REMEMBERED,
+      ),
+      ...(before.imported && { imported: before.imported }),
+      ...(edit.imported &&
+        fileParts && {
+          imported: {
+            node: edit.imported.node,
+            files: edit.imported.files,
+            parts: fileParts.map(([key]) => key),
+          },
+        }),
+    }
+    const added = new Map([...parts, ...(fileParts ?? [])])
+    for (const key of keysOf(before)) added.delete(key)
+    await inGroups([...added], ([key, part]) =>
+      this.#entity(deadline).add(head.revision, key, part),
+    )
+    if (!(await this.#entity(deadline).commit(head))) return undefined
+    for (const [key, part] of added) this.#parts.set(key, part)
+    // From its parts, as on the other nodes.
+    return this.#keep({ head, catalog: fromParts(parts.map(([, part]) => part)) })
+  }
+
+  /** An owner on release 0.2.0 has no `head`. */
+  #head(deadline: number): Promise<Head> {
+    return this.#entity(deadline)
+      .head()
+      .catch((error: unknown) => {
+        if (!(error instanceof TroupeError) || error.code !== 'UNKNOWN_METHOD') throw error
+        return this.#entity(deadline).update(new Map())
+      })
+  }
+
+  /** Undefined if a part has been replaced meanwhile. */
+  async #fetch(keys: readonly string[], deadline: number): Promise<Scenario | undefined> {
+    const parts = await inGroups(keys, async (key) => {
+      const part = this.#parts.get(key) ?? (await this.#entity(deadline).part(key))
+      if (part !== undefined) this.#parts.set(key, part)
+      return part
+    })
+    return parts.every((part) => part !== undefined) ? fromParts(parts) : undefined
+  }
+
+  #keep(version: Version): Version {
+    if (version.head.revision < (this.#latest?.head.revision ?? 0)) return this.#latest as Version
+    const used = new Set(keysOf(version.head))
+    this.#parts = new Map([...this.#parts].filter(([key]) => used.has(key)))
+    return (this.#latest = version)
+  }
+
+  #entity(deadline: number): ReturnType<CatalogClient> {
+    const timeout = Math.floor(deadline - this.#now())
+    if (timeout > 0) return this.#client('main', { timeout })
+    throw new UserError(
+      'UNCONFIRMED',
+      'the catalog was busy or its store was slow, so nothing was changed; retry later',
+    )
+  }
+}
+
+async function inGroups<T, R>(items: readonly T[], call: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = []
+  for (let i = 0; i < items.length; i += 32)
+    results.push(...(await Promise.all(items.slice(i, i + 32).map(call))))
+  return results
+}
+
+function gunzipped(bytes: Uint8Array): Scenario {
+  return JSON.parse(gunzipSync(bytes).toString()) as Scenario
+}
+
+const REMEMBERED = 5_000

@@ -1,0 +1,138 @@
+import { randomBytes } from 'node:crypto'
+import { gzipSync } from 'node:zlib'
+import { defineApp, entity } from 'troupe'
+import { memoryStore } from 'troupe/persistence'
+import { testApp } from 'troupe/test'
+import { describe, expect, it } from 'vitest'
+import app from '../../apps/ad-server/src/app.ts'
+import { validated } from '../../apps/ad-server/src/catalog/changes.ts'
+import { fromParts, toParts } from '../../apps/ad-server/src/catalog/parts.ts'
+import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
+import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
+import { startAds } from './ad-server-app.ts'
+import { campaignOf, creativeOf, scenarioOf } from './ad-server-cluster.ts'
+
+const fileOf = (ids: string, fields = {}) =>
+  validated(scenarioOf(...ids.split(' ').map((id) => campaignOf(id, fields))))
+const summary = ({ campaigns }: Scenario) =>
+  campaigns.map((each) => `${each.campaignId} ${each.status} ${each.maxCpmMicros / 1e6}`)
+
+describe('a node that restarts with a catalog file', () => {
+  async function start(file: Scenario) {
+    const ads = await startAds(file)
+    const restart = (i: number, copy: Scenario) =>
+      ads.cluster.run(ads.node(i).sync.open(copy, true))
+    const reload = (i: number, copy: Scenario) => ads.cluster.run(ads.node(i).sync.import(copy))
+    const listed = async () => summary((await ads.admin('GET /catalog')).body)
+    return { ...ads, restart, reload, listed }
+  }
+  const cpm = (dollars: number) => ({ maxCpmMicros: dollars * 1e6 })
+
+  it('changes nothing if its copy is an older one', async () => {
+    const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
+    await reload(0, fileOf('tea new', cpm(6)))
+    await restart(1, fileOf('tea banned', cpm(5)))
+    expect(await listed()).toEqual(['tea Active 6', 'new Active 6'])
+  })
+
+  it('applies the edits of an unknown file, but undoes no removal or pause until a reload', async () => {
+    const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
+    await reload(0, fileOf('tea', { ...cpm(5), status: 'Paused' }))
+    const edited = fileOf('tea banned', cpm(7))
+    for (const i of [1, 1, 2]) await restart(i, edited)
+    expect(await listed()).toEqual(['tea Paused 7'])
+    await reload(1, edited)
+    expect(await listed()).toEqual(['tea Active 7', 'banned Active 7'])
+  })
+
+  it('applies an edit that it has reverted', async () => {
+    const { restart, listed } = await start(fileOf('tea', cpm(5)))
+    await restart(0, fileOf('tea', cpm(6)))
+    await restart(0, fileOf('tea', cpm(5)))
+    expect(await listed()).toEqual(['tea Active 5'])
+  })
+})
+
+it('keeps a catalog that is larger than one call, and rewrites only the part that changes', async () => {
+  const pages = Array.from({ length: 2_200 }, () => ({
+    url: `/${randomBytes(500).toString('hex')}`,
+  }))
+  const large = validated({ ...fileOf('tea'), sites: [{ siteId: 'big', pages }] })
+  expect(gzipSync(JSON.stringify(large)).length).toBeGreaterThan(1_000_000)
+  const { admin, cluster, node } = await startAds(fileOf('tea'))
+  await cluster.run(node().sync.import(large))
+  const written = () => cluster.timeline('catalog').filter(({ name }) => name === 'add').length
+  const before = written()
+
+  expect((await admin('PATCH /campaigns/tea', { maxCpmMicros: 7e6 }, 1)).status).toBe(200)
+  expect(written() - before).toBe(1)
+  expect((await admin('GET /catalog', undefined, 2)).body.sites).toEqual(large.sites)
+})
+
+it('cuts a catalog into parts and joins them again', () => {
+  const pages = Array.from({ length: 300 }, (_, i) => ({ url: `/${i}` }))
+  const catalog = validated({
+    ...fileOf('a b c'),
+    sites: ['x', 'y'].map((siteId) => ({ siteId, pages })),
+  })
+  const parts = toParts(catalog).map(([, part]) => part)
+  expect(parts.length).toBeGreaterThan(4)
+  expect(JSON.stringify(fromParts(parts))).toBe(JSON.stringify(catalog))
+  expect(fromParts([])).toEqual(validated({}))
+})
+
+it('loses none of many concurrent changes through all nodes', async () => {
+  const { admin } = await startAds(fileOf('tea'))
+  const ids = Array.from({ length: 30 }, (_, i) => `c${i}`)
+  const replies = await Promise.all(
+    ids.map((id, i) => admin('POST /campaigns', campaignOf(id), i % 3)),
+  )
+  expect(replies.map(({ status }) => status)).toEqual(ids.map(() => 201))
+  const { body } = await admin('GET /campaigns')
+  expect(body.map(({ campaignId }: { campaignId: string }) => campaignId).sort()).toEqual(
+    [...ids, 'tea'].sort(),
+  )
+})
+
+it('refuses a relative landing URL, and a budget below one impression', async () => {
+  const { admin } = await startAds(fileOf('tea'))
+  for (const [route, body, cause] of [
+    ['POST /campaigns/tea/creatives', { ...creativeOf('x'), landingUrl: '/tea' }, 'landingUrl'],
+    ['PATCH /campaigns/tea/creatives/tea-1', { landingUrl: '/tea' }, 'landingUrl'],
+    ['PATCH /campaigns/tea', { dailyBudgetMicros: 100 }, 'one impression'],
+    ['POST /campaigns', campaignOf('new', { dailyBudgetMicros: 100 }), 'one impression'],
+  ] as const)
+    expect(await admin(route, body), route).toMatchObject({
+      status: 400,
+      body: { code: 'INVALID', error: expect.stringContaining(cause) },
+    })
+})
+
+it('opens the gzipped catalog of release 0.2.0, and keeps the values that it accepted', async () => {
+  const file = fileOf('tea banned', { dailyBudgetMicros: 100 })
+  Object.assign(file.campaigns[0]?.creatives[0] as object, { landingUrl: '/tea' })
+  const stored = { ...file, campaigns: file.campaigns.slice(0, 1) }
+  const [catalog, imported] = [stored, file].map(
+    (each) => new Uint8Array(gzipSync(JSON.stringify(each))),
+  )
+  const state = { current: { revision: 7, catalog, takedowns: [] }, imported }
+  const old = entity('catalog', {
+    state: {},
+    methods: { set: (self) => void (self.state = state) },
+  })
+  const store = memoryStore()
+  const before = await testApp(defineApp({ name: 'ads', entities: { old } }), { store })
+  await before.client.old('main').set()
+  await before.stop()
+
+  await using t = await testApp(app, { store, deps: { settings: { origin: realTime } } })
+  const { sync } = t.nodes[0].deps.ads
+  await t.run(sync.open(file, true))
+  expect((await t.inspect('catalog', 'main')).state).toEqual(state)
+  await t.run(sync.change({ op: 'update', kind: 'campaign', id: 'tea', value: { name: 'Tea' } }))
+  await t.run(sync.import({ ...file, campaigns: [...file.campaigns, ...fileOf('new').campaigns] }))
+  expect(sync.current.campaigns).toMatchObject([
+    { campaignId: 'tea', name: 'Tea', dailyBudgetMicros: 100, creatives: [{ landingUrl: '/tea' }] },
+    { campaignId: 'new' },
+  ])
+})
