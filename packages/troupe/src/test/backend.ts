@@ -1,3 +1,4 @@
+import { TroupeError } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import type { TestRecord } from './test-record.ts'
 import type { TestStore } from './test-store.ts'
@@ -34,4 +35,8 @@ export interface Machine {
   start(): Promise<void>
   crash(): void
   leave(): Promise<void>
+}
+
+export function nodeStopped({ name }: Machine): TroupeError {
+  return new TroupeError('NODE_STOPPED', `node ${name} is down; restart it, or use another node`)
 }

@@ -5,7 +5,7 @@ import { Definition } from '../entity.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
-import type { Backend, Machine } from './backend.ts'
+import { type Backend, type Machine, nodeStopped } from './backend.ts'
 import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
@@ -267,8 +267,4 @@ function waitFor(backend: Backend, condition: () => boolean, timeoutMs: number):
 function running(machine: Machine): RunningNode {
   if (machine.node === undefined) throw nodeStopped(machine)
   return machine.node
-}
-
-export function nodeStopped({ name }: Machine): TroupeError {
-  return new TroupeError('NODE_STOPPED', `node ${name} is down; restart it, or use another node`)
 }

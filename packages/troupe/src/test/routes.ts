@@ -6,8 +6,7 @@ import { TroupeError } from '../errors.ts'
 import { unboundServer } from '../gateway/http-node.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { unlessAborted } from '../start.ts'
-import type { Backend, Machine } from './backend.ts'
-import { nodeStopped } from './harness.ts'
+import { type Backend, type Machine, nodeStopped } from './backend.ts'
 import { MemorySocket } from './memory-socket.ts'
 
 interface Outgoing {
