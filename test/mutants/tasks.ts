@@ -45,8 +45,8 @@ export const taskMutants: readonly Mutant[] = [
   {
     name: 'a commit is applied although its task ended while it ran',
     file: at('tasks/run-commit'),
-    search: "    if (attempt.hasEnded) return { type: 'Ended', reason: 'it has ended' }\n",
-    replacement: '',
+    search: 'if (attempt.hasEnded) {',
+    replacement: 'if (false) {',
     tests,
   },
   {
