@@ -209,12 +209,43 @@ it('refuses bad input with its cause, and changes nothing', async () => {
   ).toEqual([400, 403, 414])
 })
 
-it('describes its routes in OpenAPI', async () => {
-  const { paths } = (await (await startAds(SHOES)).admin('GET /openapi.json')).body
-  expect(paths['/v1/admin/campaigns/{id}/pause'].post.parameters).toMatchObject([{ name: 'id' }])
-  expect(
-    paths['/v1/admin/campaigns'].post.requestBody.content['application/json'].schema.required,
-  ).toEqual(['campaignId', 'maxCpmMicros', 'dailyBudgetMicros'])
+it('describes its routes in OpenAPI, with operation ids and named schemas', async () => {
+  const { body } = await (await startAds(SHOES)).admin('GET /openapi.json')
+  const { paths, components } = body
+  const ids = Object.values<object>(paths).flatMap((item) =>
+    Object.values(item).map((each) => each.operationId),
+  )
+  expect(ids).toEqual([...new Set(ids)].filter(Boolean))
+  expect(paths['/v1/admin/campaigns/{id}/pause'].post).toMatchObject({
+    operationId: 'pauseCampaign',
+    parameters: [{ name: 'id' }],
+    responses: {
+      200: {
+        content: { 'application/json': { schema: { $ref: '#/components/schemas/Campaign' } } },
+      },
+    },
+  })
+  expect(components.schemas.NewCampaign.required).toEqual([
+    'campaignId',
+    'maxCpmMicros',
+    'dailyBudgetMicros',
+  ])
+  expect(Object.keys(components.schemas).filter((name) => name.endsWith('Output'))).toEqual([])
+  expect(JSON.stringify(body)).not.toContain('\\p{')
+})
+
+it('tells a mistyped site or slot from one without demand', async () => {
+  const { admin, get, wait } = await startAds(SHOES)
+  const unknown = (query: string) => {
+    const { status, headers } = get(`/v1/serve?${query}`)
+    return [status, headers['x-ad-unknown']]
+  }
+  expect(unknown('site=s%C3%A9&slot=top')).toEqual([204, 'site=s%C3%A9'])
+  expect(unknown('site=site-1&slot=tpo')).toEqual([204, 'slot=tpo'])
+  expect(unknown('site=site-1&slot=top&slot=tpo')).toEqual([200, 'slot=tpo'])
+  await admin('POST /campaigns/shoes/pause')
+  await wait()
+  expect(unknown('site=site-1&slot=top')).toEqual([204, undefined])
 })
 
 it('counts a click once on all nodes, and always redirects it', async () => {

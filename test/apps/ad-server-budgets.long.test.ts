@@ -1,15 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
-import type { ReserveReply } from '../../apps/ad-server/src/budget/budget-protocol.ts'
 import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
-import {
-  AdCluster,
-  askCampaign,
-  campaignOf,
-  scenarioOf,
-  SHOES,
-  shown,
-  spendInfo,
-} from './ad-server-cluster.ts'
+import { AdCluster, campaignOf, scenarioOf, shown, spendInfo } from './ad-server-cluster.ts'
 
 // Minutes of three nodes' virtual time take seconds on a busy machine.
 vi.setConfig({ testTimeout: 60_000 })
@@ -85,49 +76,9 @@ describe('a budget', () => {
       'an ad on the new day',
     )
   })
-
-  it('pays a request by message once, whatever is repeated and whoever is lost', async () => {
-    await using ads = await AdCluster.start(
-      scenarioOf(campaignOf('shoes', { dailyBudgetMicros: 1_000_000, status: 'Paused' })),
-    )
-    const reserve = (i: number, requestId: string): Promise<ReserveReply> =>
-      askCampaign(ads, i, SHOES, (replyTo) => ({
-        type: 'TryReserve',
-        requestId,
-        amountMicros: 5_000,
-        replyTo,
-      }))
-    for (let i = 0; i < 200; i++) expect((await reserve(i % 3, `r${i}`)).type).toBe('Reserved')
-    const asker = 0
-    for (const node of ads.cluster.nodes) node.crash()
-    for (const node of ads.cluster.nodes) await node.start()
-    await ads.cluster.clock.advance('2m')
-
-    expect((await reserve(asker, 'r199')).type).toBe('Reserved')
-    expect((await reserve(asker, 'new')).type).toBe('InsufficientBudget')
-    expect((await spendInfo(ads, asker)).spentMicros).toBe(1_000_000)
-  })
 })
 
 describe('a budget whose owner has a wrong clock', () => {
-  it('pays a request by message once all the same', async () => {
-    const paused = campaignOf('shoes', { dailyBudgetMicros: 1_000_000, status: 'Paused' })
-    await using ads = await AdCluster.start(scenarioOf(paused))
-    const reserve = (requestId: string): Promise<ReserveReply> =>
-      askCampaign(ads, 0, SHOES, (replyTo) => ({
-        type: 'TryReserve',
-        requestId,
-        amountMicros: 5_000,
-        replyTo,
-      }))
-    for (const byMs of [0, 3_600_000, -7_200_000]) {
-      for (const node of ads.cluster.nodes) node.jumpWall(byMs)
-      expect((await reserve('r1')).type).toBe('Reserved')
-    }
-
-    expect((await spendInfo(ads)).spentMicros).toBe(5_000)
-  })
-
   it('takes back the rights of a lost node when they are over, and not earlier', async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
@@ -139,7 +90,8 @@ describe('a budget whose owner has a wrong clock', () => {
     await ads.cluster.clock.advance('2m')
     expect((await spendInfo(ads)).outstandingMicros).toBeGreaterThan(0)
 
-    await ads.cluster.clock.advance('4m')
+    // A reserve lasts 7.5 minutes, and is recovered 5 minutes later.
+    await ads.cluster.clock.advance('9m')
     expect((await spendInfo(ads)).outstandingMicros).toBe(0)
   })
 })

@@ -2,7 +2,6 @@ import type { ActorRef } from '@troupe/actor'
 import { memoryStore, Persistence, type StoreFault } from '@troupe/persistence'
 import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import type { ReserveReply } from '../../apps/ad-server/src/budget/budget-protocol.ts'
 import { CampaignDirectory } from '../../apps/ad-server/src/campaign/campaign-directory.ts'
 import { campaignEntity } from '../../apps/ad-server/src/campaign/campaign-entity.ts'
 import type {
@@ -43,7 +42,14 @@ class CampaignsUnderTest implements AsyncDisposable {
     const ref = this.kit.spawn(
       campaignEntity(
         { ...entityOf(SHOES), epoch },
-        { ...parts, publish, isMember: () => true, journal: { spentOf: () => 0 }, countClick() {} },
+        {
+          ...parts,
+          publish,
+          isMember: () => true,
+          journal: { spendOf: () => undefined },
+          report: async () => {},
+          countClick() {},
+        },
       ),
     )
     ref.tell({ type: 'Wake' })
@@ -68,23 +74,28 @@ class CampaignsUnderTest implements AsyncDisposable {
   }
 }
 
-const reserve = (requestId: string, replyTo: ActorRef<ReserveReply>): CampaignCommand => {
-  return { type: 'TryReserve', requestId, amountMicros: 5_000, replyTo }
+const reserve = (requestId: string, replyTo: ActorRef<LeaseAnswer>): CampaignCommand => {
+  const request = { nodeId: 'n', requestId, wantMicros: 5_000, leastMicros: 5_000, servingNodes: 1 }
+  return { type: 'RequestLease', request, replyTo }
 }
-const RESERVED = { type: 'Reserved', remainingMicros: 999_995_000 } as const
+const GRANTED = {
+  type: 'LeaseGranted',
+  grantedMicros: 5_000,
+  leaseId: expect.stringMatching(/~1$/),
+}
 
 describe('CampaignEntity', () => {
   it('answers what it promises only when that is stored', async () => {
     await using f = new CampaignsUnderTest()
     const campaign = await f.start()
-    const client = f.kit.createProbe<ReserveReply>()
+    const client = f.kit.createProbe<LeaseAnswer>()
     const end = f.holdWrites()
 
     campaign.tell(reserve('r1', client.ref))
     await client.expectNoMessage('400ms')
     end()
 
-    await client.expectMessage(RESERVED)
+    expect((await client.expectMessageType('LeaseAnswer')).answer).toMatchObject(GRANTED)
   })
 
   it('keeps its money whole, and runs on, when leases are spoken of in figures that are none', async () => {
@@ -115,11 +126,11 @@ describe('CampaignEntity', () => {
   })
 
   it.each<StoreFault>(['FailsBefore', 'FailsAfter'])(
-    'answers nothing when the store %s, and charges once when it is asked again',
+    'answers nothing when the store %s, and grants once when it is asked again',
     async (fault) => {
       await using f = new CampaignsUnderTest()
       const campaign = await f.start()
-      const client = f.kit.createProbe<ReserveReply>()
+      const client = f.kit.createProbe<LeaseAnswer>()
       const end = f.holdWrites()
       campaign.tell(reserve('r1', client.ref))
       await f.kit.settle()
@@ -128,7 +139,7 @@ describe('CampaignEntity', () => {
 
       campaign.tell(reserve('r1', client.ref))
 
-      await client.expectMessage(RESERVED)
+      expect((await client.expectMessageType('LeaseAnswer')).answer).toMatchObject(GRANTED)
     },
   )
 
@@ -136,7 +147,7 @@ describe('CampaignEntity', () => {
     await using f = new CampaignsUnderTest()
     const older = await f.start(1)
     await f.start(2)
-    const client = f.kit.createProbe<ReserveReply>()
+    const client = f.kit.createProbe<LeaseAnswer>()
 
     older.tell(reserve('r1', client.ref))
 
@@ -172,15 +183,15 @@ describe('CampaignEntity', () => {
   it('goes on where the last owner stopped', async () => {
     await using f = new CampaignsUnderTest()
     const first = await f.start(1)
-    const client = f.kit.createProbe<ReserveReply>()
+    const client = f.kit.createProbe<LeaseAnswer>()
     first.tell(reserve('r1', client.ref))
-    await client.expectMessage(RESERVED)
+    expect((await client.expectMessageType('LeaseAnswer')).answer).toMatchObject(GRANTED)
     const before = f.published.at(-1)
 
     await f.start(2)
 
     const after = f.published.at(-1)
-    expect(after?.record.spentMicros).toBe(5_000)
+    expect(after?.record.outstandingMicros).toBe(5_000)
     expect(after?.record.revision).toBeGreaterThan(before?.record.revision ?? Infinity)
   })
 })

@@ -10,6 +10,7 @@ export function startFixedNode(system: ActorSystem, settings: Settings & { scena
   for (const type of [campaignType, auctioneerType])
     ClusterSharding.get(system).start<never>(type, { rememberEntities: true })
   const ads = new AdNode(system, system.uid, settings)
+  ads.report = async () => {}
   depsBySystem.set(system, { settings, ads })
   ads.load(settings.scenario)
   return ads

@@ -2,6 +2,7 @@ import { defineApp, depsOf, entity, type NodeContext } from 'troupe'
 import { catalogEntity } from './catalog/catalog-entity.ts'
 import { httpService, newSecret } from './http/http-service.ts'
 import { type AdDeps, AdNode, auctioneerType, campaignType } from './node/ad-node.ts'
+import { reportEntity } from './report/report-entity.ts'
 import { readSettings } from './settings-file.ts'
 
 /** The first proposal is kept, so all nodes agree on a secret, and it survives restarts. */
@@ -15,6 +16,7 @@ export default defineApp({
   entities: {
     // Entities with methods: each call is a stored transaction.
     catalog: catalogEntity,
+    report: reportEntity,
     secret,
     // Entities with behaviors: they run timers, and restart on another node without being called.
     campaign: { type: campaignType, rememberEntities: true },
@@ -28,7 +30,10 @@ export default defineApp({
       new AdNode(system, name, depsOf<AdDeps>(system).settings),
   },
 
-  setup: ({ client, deps }) => deps.ads.sync.start(client.catalog),
+  setup({ client, deps: { ads } }) {
+    ads.reports = client.report
+    ads.sync.start(client.catalog)
+  },
 
   async http({ system, client, deps: { settings, ads: node } }) {
     await node.sync.open(settings.catalog, settings.isSimulated !== true)

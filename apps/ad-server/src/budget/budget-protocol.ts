@@ -10,7 +10,7 @@ export interface BudgetState {
 
   readonly leasesGranted: number
   readonly leases: readonly LeaseState[]
-  /** Ids reserved or charged lately, oldest first. */
+  /** Empty. An owner on release 0.2.0 needs the field. */
   readonly recentIds: readonly string[]
   /** Earlier days with spend, oldest first. Absent in state of release 0.1.0. */
   readonly history?: readonly DaySpend[]
@@ -30,6 +30,9 @@ export interface LeaseState {
   readonly grantedMicros: number
   /** What the node says it has spent of it; already part of the campaign's spending. */
   readonly reportedMicros: number
+  /** How `reportedMicros` came about. */
+  readonly lines?: readonly Line[]
+  readonly isReserve?: boolean
   /** Spend that release 0.1.0 had recorded but not yet charged. */
   readonly beaconedMicros?: number
 }
@@ -43,34 +46,38 @@ export interface LeaseRequest {
   readonly leastMicros: number
   /** How many nodes serve, the asking one included. */
   readonly servingNodes: number
+  /** For an outage of the store: it lasts longer, and is granted only from ample money. */
+  readonly isReserve?: boolean
 }
 
-export interface LeaseReport {
-  readonly leaseId: string
-  /** Spent of the lease in all, not since the last report. */
+/** What a lease has paid for with one creative on one site. */
+export type Line = readonly [
+  creativeId: string,
+  siteId: string,
+  impressions: number,
+  spentMicros: number,
+]
+
+/** Spent of a lease in all, not since the last report. */
+export interface Spend {
   readonly spentMicros: number
+  /** Absent from nodes on release 0.2.0. */
+  readonly lines?: readonly Line[]
+}
+
+export interface LeaseReport extends Spend {
+  readonly leaseId: string
   /** True returns the rest. */
   readonly isFinal: boolean
 }
 
-export interface SpendReport {
-  readonly requestId: string
-  readonly amountMicros: number
-  /** The advertiser's calendar day of the impression. */
+/** Money that has moved from outstanding to spent. Empty ids stand for unknown ones. */
+export interface Charge {
   readonly day: number
-}
-
-export type ReserveReply =
-  | { readonly type: 'Reserved'; readonly remainingMicros: number }
-  | { readonly type: 'InsufficientBudget' }
-  /** `idsMax` reservations are remembered already; retry later, or use a lease. */
-  | { readonly type: 'TooManyReservations' }
-
-export interface SpendRecorded {
-  readonly type: 'SpendRecorded'
-  /** 0 when the impression was paid already, or cannot be. */
-  readonly chargedMicros: number
-  readonly spentTodayMicros: number
+  readonly creativeId: string
+  readonly siteId: string
+  readonly impressions: number
+  readonly spentMicros: number
 }
 
 export interface LeaseGranted {
@@ -124,17 +131,13 @@ export interface BudgetOutcome<R> {
 export interface BudgetSettings {
   /** How long a node may spend from a lease. Longer means fewer renewals and a later recovery. */
   readonly leaseTtlMs: number
+  readonly reserveTtlMs: number
   /** How long an expired lease of a lost node stays reserved, so that its durable journal can arrive. */
   readonly recoveryDelayMs: number
-  /** How long a request id is remembered. */
-  readonly idWindowMs: number
-  /** Most request ids remembered; they are part of the written state. */
-  readonly idsMax: number
 }
 
 export const defaultBudgetSettings: BudgetSettings = {
   leaseTtlMs: 30_000,
+  reserveTtlMs: 450_000,
   recoveryDelayMs: 300_000,
-  idWindowMs: 300_000,
-  idsMax: 5_000,
 }

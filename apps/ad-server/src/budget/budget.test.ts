@@ -22,99 +22,19 @@ function afterCrash(budget: Budget, now: number): Budget {
   return new Budget(structuredClone(budget.state()), now)
 }
 
-describe('reserving by message', () => {
-  it('pays 200 impressions of a dollar at 5 dollars CPM and denies the 201st', () => {
-    const budget = budgetOf()
+/** Spends one impression from a lease of its own. */
+function spendOne(budget: Budget): void {
+  const { reply } = budget.grantLease(wish({ requestId: 'one', wantMicros: PRICE }), 0)
+  const leaseId = reply.type === 'LeaseGranted' ? reply.leaseId : ''
+  budget.settleLease({ leaseId, spentMicros: PRICE, isFinal: true })
+}
 
-    const replies = Array.from(
-      { length: 201 },
-      (_, i) => budget.tryReserve(`r${i}`, PRICE, i).reply.type,
-    )
-
-    expect(replies.slice(0, 200).every((type) => type === 'Reserved')).toBe(true)
-    expect(replies[200]).toBe('InsufficientBudget')
-    expect(budget.spentMicros).toBe(1_000_000)
-  })
-
-  it('takes nothing for an id it knows, and answers as before', () => {
-    const budget = budgetOf()
-    budget.tryReserve('r1', PRICE, 0)
-
-    const again = budget.tryReserve('r1', PRICE, 10)
-
-    expect(again).toEqual({
-      reply: { type: 'Reserved', remainingMicros: 995_000 },
-      write: 'None',
-    })
-    expect(budget.spentMicros).toBe(PRICE)
-  })
-
-  it('still knows the id after a crash', () => {
-    const budget = budgetOf()
-    budget.tryReserve('r1', PRICE, 0)
-
-    const next = afterCrash(budget, 50)
-    next.tryReserve('r1', PRICE, 60)
-
-    expect(next.spentMicros).toBe(PRICE)
-  })
-
-  it.each([0, -1, 0.5, NaN, Infinity])('refuses the amount %s as a bug of the caller', (amount) => {
-    expect(() => budgetOf().tryReserve('r', amount, 0)).toThrow(RangeError)
-  })
-})
-
-describe('recording what was shown', () => {
-  it('charges an unknown id once, in either order', () => {
-    const shownFirst = budgetOf()
-    shownFirst.recordSpend({ requestId: 'r', amountMicros: PRICE, day: 100 }, 0)
-    shownFirst.recordSpend({ requestId: 'r', amountMicros: PRICE, day: 100 }, 1)
-    shownFirst.tryReserve('r', PRICE, 2)
-    const reservedFirst = budgetOf()
-    reservedFirst.tryReserve('r', PRICE, 0)
-    reservedFirst.recordSpend({ requestId: 'r', amountMicros: PRICE, day: 100 }, 1)
-
-    expect([shownFirst.spentMicros, reservedFirst.spentMicros]).toEqual([PRICE, PRICE])
-  })
-
-  it('never charges more than there is, and remembers what could not be collected', () => {
-    const budget = budgetOf(7_000)
-    budget.recordSpend({ requestId: 'a', amountMicros: PRICE, day: 100 }, 0)
-
-    const { reply } = budget.recordSpend({ requestId: 'b', amountMicros: PRICE, day: 100 }, 0)
-
-    expect(reply).toMatchObject({ chargedMicros: 2_000, spentTodayMicros: 7_000 })
-    expect(budget.uncollectedMicros).toBe(3_000)
-  })
-
-  it('begins the next day with the first spending that belongs to it', () => {
-    const budget = budgetOf()
-    budget.tryReserve('a', PRICE, 0)
-
-    budget.recordSpend({ requestId: 'b', amountMicros: PRICE, day: 101 }, 1)
-
-    expect(budget.spentMicros).toBe(PRICE)
-  })
-
-  it('does not charge a day for the impressions of the day before', () => {
-    const budget = budgetOf()
-    budget.rollDay(101)
-
-    const { reply } = budget.recordSpend({ requestId: 'late', amountMicros: PRICE, day: 100 }, 1)
-
-    expect(reply.chargedMicros).toBe(0)
-  })
-
-  it('leaves an impression from a lease to the node that reports it', () => {
-    const budget = budgetOf()
-    const { reply } = budget.grantLease(wish(), 0)
-    const leaseId = reply.type === 'LeaseGranted' ? reply.leaseId : ''
-
-    budget.recordSpend({ requestId: `${leaseId}.1`, amountMicros: PRICE, day: 100 }, 1)
-
-    expect([budget.spentMicros, budget.outstandingMicros]).toEqual([0, 100_000])
-  })
-})
+it.each([0, -1, 0.5, NaN, Infinity])(
+  'refuses the amount %s as a bug of the caller',
+  (wantMicros) => {
+    expect(() => budgetOf().grantLease(wish({ wantMicros }), 0)).toThrow(RangeError)
+  },
+)
 
 describe('leases', () => {
   function granted(
@@ -207,7 +127,8 @@ describe('leases', () => {
   it('recovers the rights of a dead node after its lease and the recovery delay, less its journaled spend', () => {
     const budget = budgetOf()
     const { leaseId } = granted(budget, wish())
-    for (const k of [1, 2, 2, 0]) budget.chargeLeases((id) => (id === leaseId ? k * PRICE : 0))
+    for (const k of [1, 2, 2, 0])
+      budget.chargeLeases((id) => ({ spentMicros: id === leaseId ? k * PRICE : 0 }))
     const end = leaseTtlMs + recoveryDelayMs
 
     expect(budget.recoverLeases(end - 1, nobodyLives).reply.leases).toBe(0)
@@ -231,6 +152,49 @@ describe('leases', () => {
     ).toBe(1)
   })
 
+  it('grants reserves from at most half of what is left, and keeps them for their longer time', () => {
+    const budget = budgetOf(600_000)
+    const reserve = (nodeId: string, leastMicros = PRICE) =>
+      wish({ nodeId, wantMicros: 1e6, leastMicros, servingNodes: 3, isReserve: true })
+
+    expect(['a', 'b', 'c'].map((id) => granted(budget, reserve(id)).micros)).toEqual([
+      1e5, 1e5, 1e5,
+    ])
+    expect(budget.grantLease(reserve('d', 100_001), 0).reply.type).toBe('LeaseRefused')
+    const next = afterCrash(budget, 0)
+    const end = defaultBudgetSettings.reserveTtlMs + recoveryDelayMs
+    expect(next.recoverLeases(end - 1, nobodyLives).reply.leases).toBe(0)
+    expect(next.recoverLeases(end, nobodyLives).reply.leases).toBe(3)
+  })
+
+  it('charges each creative and site once, and what a report does not explain as unknown', () => {
+    const charges: unknown[] = []
+    const open = (state: BudgetState) =>
+      new Budget(state, 0, undefined, (charge) => charges.push(Object.values(charge).slice(1)))
+    const budget = open(budgetOf().state())
+    const { leaseId } = granted(budget, wish())
+    const first = { leaseId, spentMicros: 10, lines: [['a', 's', 2, 10]], isFinal: false } as const
+    budget.settleLease(first)
+    const next = open(budget.state())
+    next.settleLease({
+      ...first,
+      spentMicros: 22,
+      lines: [
+        ['a', 's', 3, 15],
+        ['b', 's', 1, 7],
+      ],
+    })
+    next.settleLease(first)
+    next.settleLease({ leaseId, spentMicros: 30, isFinal: true })
+
+    expect(charges).toEqual([
+      ['a', 's', 2, 10],
+      ['a', 's', 1, 5],
+      ['b', 's', 1, 7],
+      ['', '', 0, 8],
+    ])
+  })
+
   it('holds yesterday’s rights against today’s budget', () => {
     const budget = budgetOf(120_000)
     granted(budget, wish())
@@ -244,7 +208,7 @@ describe('leases', () => {
 describe('the budget itself', () => {
   it('is not lowered below what is spent and abroad', () => {
     const budget = budgetOf()
-    budget.tryReserve('a', PRICE, 0)
+    spendOne(budget)
     budget.grantLease(wish(), 0)
 
     expect(budget.setBudget(104_999).reply).toEqual({
@@ -257,22 +221,10 @@ describe('the budget itself', () => {
     })
   })
 
-  it('is not begun again after a beacon that comes days late', () => {
-    const budget = budgetOf(PRICE)
-    budget.rollDay(105)
-    budget.tryReserve('a', PRICE, 0)
-
-    budget.recordSpend({ requestId: 'late', amountMicros: PRICE, day: 101 }, 1)
-    budget.rollDay(105)
-
-    expect(budget.tryReserve('b', PRICE, 2).reply.type).toBe('InsufficientBudget')
-    expect(budget.spentMicros).toBe(PRICE)
-  })
-
   it('counts midnights again after a clock was days ahead for a while', () => {
     const budget = budgetOf()
     budget.rollDay(140)
-    budget.tryReserve('a', PRICE, 0)
+    spendOne(budget)
     budget.rollDay(100)
 
     expect(budget.rollDay(101).reply.isNew).toBe(true)
@@ -295,22 +247,17 @@ describe('the budget itself', () => {
     const leases: string[] = []
     for (let step = 0; step < 20_000; step++) {
       const now = step * 97
-      const amountMicros = 1 + below(9_000)
       switch (below(8)) {
         case 0:
-          budget.tryReserve(`r${below(400)}`, amountMicros, now)
+          budget.rollDay(100 + Math.floor(step / 400))
           break
         case 1:
-          budget.recordSpend(
-            { requestId: `r${below(400)}`, amountMicros, day: 100 + Math.floor(step / 4_000) },
-            now,
-          )
-          break
         case 2: {
           const request = wish({
             nodeId: `n${below(3)}`,
             requestId: `q${below(300)}`,
             servingNodes: 3,
+            isReserve: below(4) === 0,
           })
           const { reply } = budget.grantLease(request, now)
           if (reply.type === 'LeaseGranted') leases.push(reply.leaseId)
@@ -336,18 +283,6 @@ describe('the budget itself', () => {
     }
     expect(leases.length).toBeGreaterThan(100)
   })
-})
-
-it('refuses reservations that it could not remember, and charges none twice', () => {
-  const budget = budgetOf()
-  const ids = Array.from({ length: defaultBudgetSettings.idsMax }, (_, i) => `r${i}`)
-  for (const id of ids) budget.tryReserve(id, 1, 0)
-  expect(budget.tryReserve('more', 1, 0).reply.type).toBe('TooManyReservations')
-  const next = afterCrash(budget, 0)
-  for (const requestId of ['unknown', ...ids])
-    next.recordSpend({ requestId, amountMicros: 1, day: 100 }, 1)
-  expect(next.spentMicros).toBe(ids.length)
-  expect(next.tryReserve('more', 1, 300_000).reply.type).toBe('Reserved')
 })
 
 it('charges the beacons that release 0.1.0 stored in an open lease', () => {

@@ -4,6 +4,7 @@ import type {
   BudgetReply,
   BudgetSettings,
   BudgetState,
+  Charge,
   DayRolled,
   LeaseReply,
   LeaseReport,
@@ -11,19 +12,17 @@ import type {
   LeaseSettled,
   LeaseState,
   LeasesRecovered,
-  ReserveReply,
-  SpendRecorded,
-  SpendReport,
+  Line,
+  Spend,
 } from './budget-protocol.ts'
 import { defaultBudgetSettings } from './budget-protocol.ts'
-import { RecentIds } from './recent-ids.ts'
 
 /**
  * One campaign's money.
  *
  * Serving nodes do not ask for every impression. They are granted blocks of spending rights (leases)
  * and spend from them alone; a block is recorded as outstanding before it is granted, so that after
- * any crash the rights that are abroad are still known. Who has no lease reserves by message.
+ * any crash the rights that are abroad are still known.
  *
  * The lease of a lost node is charged from the spend journal. The rest is freed after it has expired.
  *
@@ -34,7 +33,7 @@ export class Budget {
   readonly #settings: BudgetSettings
   readonly #campaignId: string
   readonly #incarnation: string
-  readonly #recent: RecentIds
+  readonly #onCharge: (charge: Charge) => void
   readonly #leases = new Map<string, Lease>()
   #day: number
   #budgetMicros: number
@@ -42,10 +41,15 @@ export class Budget {
   #outstandingMicros = 0
   #history: readonly DaySpend[]
   #leasesGranted: number
-  #uncollectedMicros = 0
 
   /** Goes on from what was written last. Leases abroad get their full time again: nobody knows how much of it is over. */
-  constructor(state: BudgetState, now: number, settings: BudgetSettings = defaultBudgetSettings) {
+  constructor(
+    state: BudgetState,
+    now: number,
+    settings: BudgetSettings = defaultBudgetSettings,
+    onCharge: (charge: Charge) => void = () => {},
+  ) {
+    this.#onCharge = onCharge
     this.#settings = settings
     this.#campaignId = state.campaignId
     this.#incarnation = state.incarnation
@@ -54,9 +58,8 @@ export class Budget {
     this.#spentMicros = state.spentMicros
     this.#history = state.history ?? []
     this.#leasesGranted = state.leasesGranted
-    this.#recent = new RecentIds(settings.idWindowMs, settings.idsMax)
-    for (const id of state.recentIds) this.#recent.add(id, now)
-    for (const lease of state.leases) this.#book(this.#open(lease, now), lease.beaconedMicros ?? 0)
+    for (const lease of state.leases)
+      this.#book(this.#open(lease, now), { spentMicros: lease.beaconedMicros ?? 0 })
     this.#assertCovered()
   }
 
@@ -83,11 +86,6 @@ export class Budget {
     return this.#budgetMicros - this.#spentMicros - this.#outstandingMicros
   }
 
-  /** Shown but not paid: beacons without a reservation when no money was left, or of a day that is over. */
-  get uncollectedMicros(): number {
-    return this.#uncollectedMicros
-  }
-
   get history(): readonly DaySpend[] {
     return this.#history
   }
@@ -108,40 +106,11 @@ export class Budget {
         requestId: lease.requestId,
         grantedMicros: lease.grantedMicros,
         reportedMicros: lease.reportedMicros,
+        lines: [...lease.booked.values()],
+        isReserve: lease.isReserve,
       })),
-      recentIds: this.#recent.list(),
+      recentIds: [],
     }
-  }
-
-  /** Reserves for one impression. The same id again costs nothing and gets the same answer. */
-  tryReserve(requestId: string, amountMicros: number, now: number): BudgetOutcome<ReserveReply> {
-    assertAmount(amountMicros)
-    if (this.#recent.has(requestId, now)) return unchanged(this.#reservedReply())
-    if (amountMicros > this.freeMicros) return unchanged({ type: 'InsufficientBudget' })
-    // Forgetting an id early would charge its impression a second time.
-    if (this.#recent.isFull(now)) return unchanged({ type: 'TooManyReservations' })
-    this.#recent.add(requestId, now)
-    this.#spentMicros += amountMicros
-    return this.#written(this.#reservedReply())
-  }
-
-  /**
-   * An impression was shown. Nothing happens when its id was reserved; an unknown id is charged, so
-   * far as there is money. An id from a lease is the node's to report.
-   */
-  recordSpend(spend: SpendReport, now: number): BudgetOutcome<SpendRecorded> {
-    assertAmount(spend.amountMicros)
-    // Only forward: a late beacon says nothing of the calendar, and a day begun twice is paid twice.
-    if (this.#isLeased(spend.requestId) || this.#recent.has(spend.requestId, now))
-      return unchanged(this.#recordedReply(0))
-    if (spend.day > this.#day) this.#roll(spend.day)
-    const isFull = this.#recent.isFull(now)
-    const isLate = spend.day < this.#day
-    const chargedMicros = isLate || isFull ? 0 : Math.min(spend.amountMicros, this.freeMicros)
-    if (!isFull) this.#recent.add(spend.requestId, now)
-    this.#spentMicros += chargedMicros
-    this.#uncollectedMicros += spend.amountMicros - chargedMicros
-    return this.#written(this.#recordedReply(chargedMicros))
   }
 
   /**
@@ -157,9 +126,13 @@ export class Budget {
         return unchanged(this.#grantedReply(lease))
     }
     const free = this.freeMicros
-    const { requestId, leastMicros, wantMicros } = request
-    const share = Math.floor(free / Math.max(1, request.servingNodes))
-    const grantedMicros = Math.min(free, wantMicros, Math.max(leastMicros, share))
+    const { requestId, leastMicros, wantMicros, isReserve = false } = request
+    const nodes = Math.max(1, request.servingNodes)
+    // Reserves together take at most half of what is left, since a crash locks them for minutes.
+    const share = isReserve
+      ? Math.floor((this.#budgetMicros - this.#spentMicros) / (2 * nodes))
+      : Math.max(leastMicros, Math.floor(free / nodes))
+    const grantedMicros = Math.min(free, wantMicros, share)
     if (grantedMicros < leastMicros)
       return unchanged({ type: 'LeaseRefused', requestId, reason: 'BudgetExhausted' })
     this.#leasesGranted++
@@ -170,6 +143,7 @@ export class Budget {
         requestId,
         grantedMicros,
         reportedMicros: 0,
+        isReserve,
       },
       now,
     )
@@ -184,7 +158,7 @@ export class Budget {
     const reply: LeaseSettled = { type: 'LeaseSettled', leaseId: report.leaseId }
     const lease = this.#leases.get(report.leaseId)
     if (lease === undefined) return unchanged(reply)
-    this.#book(lease, report.spentMicros)
+    this.#book(lease, report)
     if (report.isFinal) this.#close(lease)
     const outcome = this.#written(reply)
     // Money moved from outstanding to spent: forgetting it loses no right and grants none.
@@ -192,15 +166,17 @@ export class Budget {
   }
 
   /** Charges what the spend journal shows of the open leases. Returns whether that was anything new. */
-  chargeLeases(spentOf: (leaseId: string) => number): boolean {
+  chargeLeases(spendOf: (leaseId: string, knownMicros: number) => Spend | undefined): boolean {
     const before = this.#spentMicros
-    for (const lease of this.#leases.values()) this.#book(lease, spentOf(lease.leaseId))
+    for (const lease of this.#leases.values()) {
+      const spend = spendOf(lease.leaseId, lease.reportedMicros)
+      if (spend !== undefined) this.#book(lease, spend)
+    }
     return this.#spentMicros > before
   }
 
   /** Takes back what nodes that are gone can no longer have shown. Call it every few seconds. */
   recoverLeases(now: number, isLive: (nodeId: string) => boolean): BudgetOutcome<LeasesRecovered> {
-    this.#recent.expire(now)
     let recoveredMicros = 0
     let leases = 0
     for (const lease of this.#leases.values()) {
@@ -237,20 +213,39 @@ export class Budget {
       requestId: state.requestId,
       grantedMicros: state.grantedMicros,
       reportedMicros: state.reportedMicros,
-      expiresAt: now + this.#settings.leaseTtlMs,
+      booked: new Map(state.lines?.map((line) => [`${line[0]}|${line[1]}`, line])),
+      isReserve: state.isReserve === true,
+      expiresAt: now + this.#ttlOf(state),
     }
     this.#leases.set(lease.leaseId, lease)
     this.#outstandingMicros += lease.grantedMicros - lease.reportedMicros
     return lease
   }
 
-  /** Moves money from outstanding to spent until `totalMicros` of the lease are spent, never beyond the lease. */
-  #book(lease: Lease, totalMicros: number): void {
-    const total = Math.min(lease.grantedMicros, totalMicros)
-    const more = Math.max(0, total - lease.reportedMicros)
+  /** Moves money from outstanding to spent, never beyond the lease. The charges add up to exactly that money. */
+  #book(lease: Lease, { spentMicros: totalMicros, lines = [] }: Spend): void {
+    let more = Math.min(lease.grantedMicros, totalMicros) - lease.reportedMicros
+    if (more <= 0) return
     lease.reportedMicros += more
     this.#outstandingMicros -= more
     this.#spentMicros += more
+    const day = this.#day
+    for (const line of lines) {
+      const [creativeId, siteId, count, micros] = line
+      const key = `${creativeId}|${siteId}`
+      const [, , countBefore = 0, microsBefore = 0] = lease.booked.get(key) ?? []
+      if (count <= countBefore) continue
+      const spentMicros = Math.min(more, micros - microsBefore)
+      more -= spentMicros
+      lease.booked.set(key, line)
+      this.#onCharge({ day, creativeId, siteId, impressions: count - countBefore, spentMicros })
+    }
+    if (more > 0)
+      this.#onCharge({ day, creativeId: '', siteId: '', impressions: 0, spentMicros: more })
+  }
+
+  #ttlOf({ isReserve }: LeaseState): number {
+    return isReserve ? this.#settings.reserveTtlMs : this.#settings.leaseTtlMs
   }
 
   #close(lease: Lease): void {
@@ -273,23 +268,9 @@ export class Budget {
     }
   }
 
-  /** Ids of leased impressions carry the lease: no list of closed leases is needed to know them. */
-  #isLeased(requestId: string): boolean {
-    return requestId.startsWith(`${this.#incarnation}~`)
-  }
-
   #written<R>(reply: R): BudgetOutcome<R> {
     this.#assertCovered()
     return { reply, write: 'BeforeReply' }
-  }
-
-  #reservedReply(): ReserveReply {
-    const remainingMicros = Math.max(0, this.freeMicros)
-    return { type: 'Reserved', remainingMicros }
-  }
-
-  #recordedReply(chargedMicros: number): SpendRecorded {
-    return { type: 'SpendRecorded', chargedMicros, spentTodayMicros: this.#spentMicros }
   }
 
   #grantedReply(lease: Lease): LeaseReply {
@@ -299,7 +280,7 @@ export class Budget {
       requestId,
       leaseId,
       grantedMicros,
-      ttlMs: this.#settings.leaseTtlMs,
+      ttlMs: this.#ttlOf(lease),
     }
   }
 
@@ -341,6 +322,9 @@ function assertAmount(amountMicros: number): void {
 
 interface Lease extends LeaseState {
   reportedMicros: number
+  readonly isReserve: boolean
+  /** By creative and site. */
+  readonly booked: Map<string, Line>
   /** When the node stops spending from it at the latest. */
   readonly expiresAt: number
 }

@@ -4,7 +4,7 @@ import { defaultLeaseSettings, Leases } from './lease.ts'
 
 const PRICE = 5_000
 const TTL = 30_000
-const settings = defaultLeaseSettings
+const settings = { ...defaultLeaseSettings, hasReserves: false }
 
 function asked(effects: readonly LeaseEffect[]): string {
   const request = effects.find((effect) => effect.type === 'RequestLease')
@@ -13,7 +13,7 @@ function asked(effects: readonly LeaseEffect[]): string {
 
 /** A node with a block of `impressions`, granted at time 0. */
 function purseWith(impressions: number): Leases {
-  const leases = new Leases('n1')
+  const leases = new Leases('n1', settings)
   leases.prepare('c', PRICE, 0)
   const requestId = asked(leases.tick(0))
   leases.granted(
@@ -26,7 +26,7 @@ function purseWith(impressions: number): Leases {
 
 describe('asking for blocks', () => {
   it('asks for twenty impressions when a campaign gets candidates', () => {
-    const leases = new Leases('n1')
+    const leases = new Leases('n1', settings)
     leases.prepare('c', PRICE, 0)
 
     expect(leases.isWaiting('c')).toBe(true)
@@ -42,7 +42,7 @@ describe('asking for blocks', () => {
   })
 
   it('repeats the same request until it is answered', () => {
-    const leases = new Leases('n1')
+    const leases = new Leases('n1', settings)
     leases.prepare('c', PRICE, 0)
     const first = leases.tick(0)
 
@@ -62,7 +62,7 @@ describe('asking for blocks', () => {
   })
 
   it('leaves a campaign without money alone for a while', () => {
-    const leases = new Leases('n1')
+    const leases = new Leases('n1', settings)
     leases.spend('c', PRICE, 0)
     leases.refused('c', asked(leases.tick(0)), 5)
     leases.spend('c', PRICE, 6)
@@ -101,7 +101,7 @@ describe('spending', () => {
   })
 
   it('counts the time of a lease from when it was first asked for, not from the answer', () => {
-    const leases = new Leases('n1')
+    const leases = new Leases('n1', settings)
     leases.prepare('c', PRICE, 0)
     const requestId = asked(leases.tick(0))
     leases.granted('c', { requestId, leaseId: 'L1', grantedMicros: 100_000, ttlMs: TTL }, 28_999)
@@ -124,7 +124,7 @@ describe('spending', () => {
 
 describe('giving back', () => {
   it('returns a block nobody waits for any more', () => {
-    const leases = new Leases('n1')
+    const leases = new Leases('n1', settings)
     leases.prepare('c', PRICE, 0)
     const requestId = asked(leases.tick(0))
     leases.recall('c', 1)
@@ -132,7 +132,14 @@ describe('giving back', () => {
     expect(
       leases.granted('c', { requestId, leaseId: 'L1', grantedMicros: 100_000, ttlMs: TTL }, 2),
     ).toEqual([
-      { type: 'ReportLease', campaignId: 'c', leaseId: 'L1', spentMicros: 0, isFinal: true },
+      {
+        type: 'ReportLease',
+        campaignId: 'c',
+        leaseId: 'L1',
+        spentMicros: 0,
+        lines: [],
+        isFinal: true,
+      },
     ])
     expect(leases.spend('c', PRICE, 3)).toBeUndefined()
   })
@@ -142,7 +149,14 @@ describe('giving back', () => {
     leases.spend('c', PRICE, 20)
 
     expect(leases.returnAll(30)).toEqual([
-      { type: 'ReportLease', campaignId: 'c', leaseId: 'L1', spentMicros: PRICE, isFinal: true },
+      {
+        type: 'ReportLease',
+        campaignId: 'c',
+        leaseId: 'L1',
+        spentMicros: PRICE,
+        lines: [['', '', 1, PRICE]],
+        isFinal: true,
+      },
     ])
     expect(leases.spend('c', PRICE, 31)).toBeUndefined()
   })
@@ -163,7 +177,14 @@ describe('giving back', () => {
     leases.spend('c', PRICE, 20)
 
     expect(leases.tick(10 + settings.reportIntervalMs)).toEqual([
-      { type: 'ReportLease', campaignId: 'c', leaseId: 'L1', spentMicros: PRICE, isFinal: false },
+      {
+        type: 'ReportLease',
+        campaignId: 'c',
+        leaseId: 'L1',
+        spentMicros: PRICE,
+        lines: [['', '', 1, PRICE]],
+        isFinal: false,
+      },
     ])
     expect(leases.tick(10 + 2 * settings.reportIntervalMs)).toEqual([])
   })
@@ -174,7 +195,14 @@ describe('giving back', () => {
     const effects = leases.tick(settings.idleMs)
 
     expect(effects).toEqual([
-      { type: 'ReportLease', campaignId: 'c', leaseId: 'L1', spentMicros: 0, isFinal: true },
+      {
+        type: 'ReportLease',
+        campaignId: 'c',
+        leaseId: 'L1',
+        spentMicros: 0,
+        lines: [],
+        isFinal: true,
+      },
     ])
   })
 

@@ -1,3 +1,6 @@
+import type { Line, Spend } from './budget-protocol.ts'
+import { OUTAGE_MS, Reserve } from './reserve.ts'
+
 /**
  * A serving node's purse: spending rights of each campaign, held in blocks (leases).
  *
@@ -5,6 +8,8 @@
  * asked for while there is still half of one left; what is left of a block goes back when it expires,
  * when nobody spends, on recall and on shutdown. The id of an impression is made from the lease and a
  * count: it tells the campaign that the node accounts for it.
+ *
+ * A reserve is one more block, which lasts for minutes and pays only when no other can.
  *
  * Time is monotonic, and a lease counts from when it was first asked for: the node stops spending
  * before the campaign believes it could have. Reports are repeated until they are answered.
@@ -23,17 +28,25 @@ export class Leases {
   }
 
   /** The new impression's request id, or undefined when no block can pay it now. Never waits. */
-  spend(campaignId: string, amountMicros: number, now: number): string | undefined {
+  spend(
+    campaignId: string,
+    amountMicros: number,
+    now: number,
+    creativeId = '',
+    siteId = '',
+  ): string | undefined {
     const purse = this.#purseOf(campaignId, amountMicros)
     purse.lastUsedAt = now
-    for (const block of purse.blocks) {
-      if (block.expiresAt <= now || block.leftMicros < amountMicros) continue
-      block.leftMicros -= amountMicros
-      block.impressions++
-      return `${block.leaseId}.${block.impressions}`
+    let block = purse.blocks.find((each) => canPay(each, amountMicros, now))
+    if (block === undefined) {
+      purse.askedMicros = Math.max(purse.askedMicros, amountMicros)
+      block = purse.reserveBlock
+      if (block === undefined || !canPay(block, amountMicros, now)) return undefined
     }
-    purse.askedMicros = Math.max(purse.askedMicros, amountMicros)
-    return undefined
+    block.leftMicros -= amountMicros
+    addLine(block, creativeId, siteId, amountMicros)
+    purse.reserve.spent(amountMicros, now)
+    return `${block.leaseId}.${++block.impressions}`
   }
 
   /** Keeps a block ready, so that the first request after a quiet time gets an ad. */
@@ -43,6 +56,7 @@ export class Leases {
     const purse = this.#purses.get(campaignId) ?? newPurse(campaignId, wantMicros, 1)
     this.#purses.set(campaignId, purse)
     purse.wantMicros = Math.max(purse.wantMicros, wantMicros)
+    if (this.#settings.hasReserves) purse.reserve.leastMicros = wantMicros
     purse.lastUsedAt = now
   }
 
@@ -54,20 +68,21 @@ export class Leases {
   /** Blocks that no campaign has booked as closed yet, open ones included. */
   get abroad(): number {
     let blocks = 0
-    for (const purse of this.#purses.values()) blocks += purse.blocks.length + purse.closing.length
+    for (const purse of this.#purses.values()) blocks += openOf(purse).length + purse.closing.length
     return blocks
   }
 
   leftMicros(campaignId: string): number {
-    return leftOf(this.#purses.get(campaignId)?.blocks ?? [])
+    const purse = this.#purses.get(campaignId)
+    return purse === undefined ? 0 : leftOf(openOf(purse))
   }
 
   /** The spend of each lease that is not settled yet. */
-  spentByLease(): Map<string, number> {
-    const spent = new Map<string, number>()
-    for (const { blocks, closing } of this.#purses.values())
-      for (const block of [...blocks, ...closing])
-        if (block.impressions > 0) spent.set(block.leaseId, spentOf(block))
+  spentByLease(): Map<string, Required<Spend>> {
+    const spent = new Map<string, Required<Spend>>()
+    for (const purse of this.#purses.values())
+      for (const block of [...openOf(purse), ...purse.closing])
+        if (block.impressions > 0) spent.set(block.leaseId, spendOf(block))
     return spent
   }
 
@@ -78,6 +93,7 @@ export class Leases {
       this.#closeUseless(purse, now)
       this.#report(purse, now, effects)
       this.#ask(purse, now, effects)
+      this.#askForReserve(purse, now, effects)
       if (isForgotten(purse, now, this.#settings)) this.#purses.delete(purse.campaignId)
     }
     return effects
@@ -87,22 +103,31 @@ export class Leases {
   granted(campaignId: string, grant: Grant, now: number): LeaseEffect[] {
     const purse = this.#purseOf(campaignId, 1)
     if (purse.known.has(grant.leaseId)) return []
-    const request = purse.request
+    const request = [purse.request, purse.reserveRequest].find(
+      (each) => each?.requestId === grant.requestId,
+    )
     const block: Block = {
       leaseId: grant.leaseId,
       grantedMicros: grant.grantedMicros,
       leftMicros: grant.grantedMicros,
       impressions: 0,
+      lines: new Map(),
+      lineBytes: 0,
       expiresAt: -Infinity,
       reportedMicros: 0,
       reportedAt: now,
     }
     purse.known.add(grant.leaseId)
-    if (request === undefined || request.requestId !== grant.requestId) {
+    if (request === undefined) {
       purse.closing.push(block)
       return [reportOf(purse, block, true, now)]
     }
     block.expiresAt = request.firstSentAt + grant.ttlMs - this.#settings.marginMs
+    if (request === purse.reserveRequest) {
+      // An owner on release 0.2.0 grants a short lease.
+      const isWhole = grant.grantedMicros >= request.wantMicros && grant.ttlMs > OUTAGE_MS
+      return replaceReserve(purse, block, isWhole, now)
+    }
     this.#adapt(purse, now)
     purse.request = undefined
     purse.isRefused = false
@@ -113,6 +138,8 @@ export class Leases {
   /** There is nothing to grant now; asked again after a while. */
   refused(campaignId: string, requestId: string, now: number): void {
     const purse = this.#purses.get(campaignId)
+    // The campaign needs what is left for its ordinary leases.
+    if (purse?.reserveRequest?.requestId === requestId) replaceReserve(purse, undefined, false, now)
     if (purse?.request?.requestId !== requestId) return
     purse.request = undefined
     purse.isRefused = true
@@ -163,6 +190,7 @@ export class Leases {
   /** Closes blocks that have expired, are idle, or are too small for what is asked while another is there. */
   #closeUseless(purse: Purse, now: number): void {
     const isIdle = now - purse.lastUsedAt >= this.#settings.idleMs
+    if (purse.reserveBlock && (isIdle || purse.reserveBlock.expiresAt <= now)) closeReserve(purse)
     purse.blocks = purse.blocks.filter((block) => {
       const isSmall = block.leftMicros < purse.askedMicros
       if (!isIdle && block.expiresAt > now && !isSmall) return true
@@ -173,7 +201,7 @@ export class Leases {
   }
 
   #report(purse: Purse, now: number, effects: LeaseEffect[]): void {
-    for (const block of purse.blocks) {
+    for (const block of openOf(purse)) {
       const isDue = now - block.reportedAt >= this.#settings.reportIntervalMs
       if (isDue && spentOf(block) > block.reportedMicros)
         effects.push(reportOf(purse, block, false, now))
@@ -202,6 +230,37 @@ export class Leases {
     }
   }
 
+  #askForReserve(purse: Purse, now: number, effects: LeaseEffect[]): void {
+    const { campaignId, reserve } = purse
+    let request = purse.reserveRequest
+    if (request === undefined) {
+      const isIdle = now - purse.lastUsedAt >= this.#settings.idleMs
+      const wantMicros =
+        isIdle || this.#isLeaving
+          ? undefined
+          : reserve.wanted(purse.reserveBlock, purse.isRefused, now)
+      if (wantMicros === undefined) return
+      const requestId = `${this.#nodeId}#${++this.#requests}`
+      request = purse.reserveRequest = {
+        requestId,
+        wantMicros,
+        leastMicros: reserve.leastMicros,
+        firstSentAt: now,
+        sentAt: now,
+      }
+    } else if (now - request.sentAt < this.#settings.repeatAfterMs) return
+    request.sentAt = now
+    const { requestId, wantMicros, leastMicros } = request
+    effects.push({
+      type: 'RequestLease',
+      campaignId,
+      requestId,
+      wantMicros,
+      leastMicros,
+      isReserve: true,
+    })
+  }
+
   /** A block should outlast the loss of the campaign's node, five seconds or so, and not lock up money for long. */
   #adapt(purse: Purse, now: number): void {
     // The first block tells nothing yet.
@@ -224,12 +283,14 @@ export type LeaseEffect =
       readonly wantMicros: number
       /** One impression: less is of no use. */
       readonly leastMicros: number
+      readonly isReserve?: true
     }
   | {
       readonly type: 'ReportLease'
       readonly campaignId: string
       readonly leaseId: string
       readonly spentMicros: number
+      readonly lines: readonly Line[]
       readonly isFinal: boolean
     }
 
@@ -258,6 +319,8 @@ export interface LeaseSettings {
   readonly retryAfterMs: number
   /** After this long without a use the rest goes back. */
   readonly idleMs: number
+  /** False for simulated time, in which a reserve would hold hours of spend. */
+  readonly hasReserves: boolean
 }
 
 export const defaultLeaseSettings: LeaseSettings = {
@@ -269,6 +332,7 @@ export const defaultLeaseSettings: LeaseSettings = {
   repeatAfterMs: 1_000,
   retryAfterMs: 1_000,
   idleMs: 10_000,
+  hasReserves: true,
 }
 
 interface Block {
@@ -276,9 +340,20 @@ interface Block {
   readonly grantedMicros: number
   leftMicros: number
   impressions: number
+  /** By creative and site. A line is replaced when it changes. */
+  readonly lines: Map<string, Line>
+  lineBytes: number
   expiresAt: number
   reportedMicros: number
   reportedAt: number
+}
+
+interface Request {
+  readonly requestId: string
+  readonly wantMicros: number
+  readonly leastMicros: number
+  readonly firstSentAt: number
+  sentAt: number
 }
 
 /** All of one campaign. */
@@ -290,15 +365,10 @@ interface Purse {
   readonly closing: Block[]
   /** Ids of all the above: a grant delivered twice is one grant. */
   readonly known: Set<string>
-  request:
-    | {
-        readonly requestId: string
-        readonly wantMicros: number
-        readonly leastMicros: number
-        readonly firstSentAt: number
-        sentAt: number
-      }
-    | undefined
+  request: Request | undefined
+  readonly reserve: Reserve
+  reserveBlock: Block | undefined
+  reserveRequest: Request | undefined
   wantMicros: number
   /** The largest amount asked for so far: a block must pay at least this. */
   askedMicros: number
@@ -315,6 +385,9 @@ function newPurse(campaignId: string, wantMicros: number, askedMicros: number): 
     closing: [],
     known: new Set(),
     request: undefined,
+    reserve: new Reserve(),
+    reserveBlock: undefined,
+    reserveRequest: undefined,
     wantMicros,
     askedMicros,
     isRefused: false,
@@ -322,6 +395,45 @@ function newPurse(campaignId: string, wantMicros: number, askedMicros: number): 
     grantedAt: -Infinity,
     askAgainAt: -Infinity,
   }
+}
+
+function openOf({ blocks, reserveBlock }: Purse): readonly Block[] {
+  return reserveBlock === undefined ? blocks : [...blocks, reserveBlock]
+}
+
+function canPay(block: Block, amountMicros: number, now: number): boolean {
+  return block.expiresAt > now && block.leftMicros >= amountMicros
+}
+
+/** A report has to fit into one message, so further creatives and sites count as unknown. */
+function addLine(block: Block, creativeId: string, siteId: string, amountMicros: number): void {
+  const key = `${creativeId}|${siteId}`
+  const line = block.lines.get(key)
+  if (line === undefined && key !== '|') {
+    if (block.lineBytes > LINE_BYTES_MAX) return addLine(block, '', '', amountMicros)
+    block.lineBytes += 30 + Buffer.byteLength(key)
+  }
+  block.lines.set(key, [creativeId, siteId, (line?.[2] ?? 0) + 1, (line?.[3] ?? 0) + amountMicros])
+}
+
+function closeReserve(purse: Purse): void {
+  if (purse.reserveBlock === undefined) return
+  purse.reserveBlock.reportedAt = -Infinity
+  purse.closing.push(purse.reserveBlock)
+  purse.reserveBlock = undefined
+}
+
+/** The old reserve goes back with the next tick. */
+function replaceReserve(purse: Purse, block: Block | undefined, isWhole: boolean, now: number): [] {
+  closeReserve(purse)
+  purse.reserveBlock = block
+  purse.reserveRequest = undefined
+  purse.reserve.answered(isWhole, now)
+  return []
+}
+
+function spendOf(block: Block): Required<Spend> {
+  return { spentMicros: spentOf(block), lines: [...block.lines.values()] }
 }
 
 function spentOf(block: Block): number {
@@ -342,12 +454,14 @@ function reportOf(purse: Purse, block: Block, isFinal: boolean, now: number): Le
     type: 'ReportLease',
     campaignId,
     leaseId: block.leaseId,
-    spentMicros: block.reportedMicros,
+    ...spendOf(block),
     isFinal,
   }
 }
 
 function closeAll(purse: Purse): readonly Block[] {
+  closeReserve(purse)
+  purse.reserveRequest = undefined
   purse.closing.push(...purse.blocks)
   purse.blocks = []
   purse.request = undefined
@@ -355,10 +469,13 @@ function closeAll(purse: Purse): readonly Block[] {
 }
 
 function isForgotten(purse: Purse, now: number, settings: LeaseSettings): boolean {
-  const isEmpty = purse.blocks.length + purse.closing.length === 0 && purse.request === undefined
+  const isEmpty =
+    openOf(purse).length + purse.closing.length === 0 &&
+    (purse.request ?? purse.reserveRequest) === undefined
   return isEmpty && now - purse.lastUsedAt >= settings.idleMs
 }
 
+const LINE_BYTES_MAX = 300_000
 const LASTS_LEAST_MS = 5_000
 const LASTS_MOST_MS = 20_000
 /** One in use and one waiting. */

@@ -2,9 +2,12 @@ import { type ActorContext, type Behavior, Behaviors, SupervisorStrategy } from 
 import { DurableState, Effect } from 'troupe/persistence'
 import type { EntityContext } from 'troupe/sharding'
 import { type BudgetOutcome, defaultBudgetSettings } from '../budget/budget-protocol.ts'
+import type { SpendJournal } from '../budget/spend-journal.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import { impressionMicros, isMoney } from '../money.ts'
 import { DAY_MS, type ScenarioClock } from '../pacing/scenario-clock.ts'
+import type { Batch } from '../report/ledger.ts'
+import type { Source } from '../report/report-entity.ts'
 import { Campaign, type CampaignState, freshCampaign } from './campaign.ts'
 import type { CampaignDirectory } from './campaign-directory.ts'
 import type { CampaignCommand, LeaseAnswer } from './campaign-protocol.ts'
@@ -14,7 +17,9 @@ export interface CampaignEntityParts {
   readonly catalog: Catalog
   readonly directory: CampaignDirectory
   readonly clock: ScenarioClock
-  readonly journal: { spentOf(leaseId: string): number }
+  readonly journal: Pick<SpendJournal, 'spendOf'>
+  /** Resolves when the campaign's report has stored the batch. */
+  report(campaignId: string, source: Source, batch: Batch): Promise<unknown>
   /** Replicates the record to all nodes. */
   publish(record: CampaignRecord): void
   countClick(creativeId: string): void
@@ -22,7 +27,11 @@ export interface CampaignEntityParts {
   isMember(nodeId: string): boolean
 }
 
-type Message = CampaignCommand | { readonly type: 'Tick' }
+type Message =
+  | CampaignCommand
+  | { readonly type: 'Tick' }
+  /** Without a number, the attempt has failed. */
+  | { readonly type: 'Reported'; readonly number: number | undefined }
 
 /** Null: nobody has ever stored one. */
 type Stored = CampaignState | null
@@ -69,6 +78,9 @@ class CampaignOwner {
   #hasSettled = false
   #storedAt = 0
   #unlistedMs = 0
+  /** The batch of the ledger that is stored, and may be sent. */
+  #storedBatch: Batch | undefined
+  #isReporting = false
   /** Clicks are counted and confirmed after the next write. */
   #afterWrite: (() => void)[] = []
 
@@ -83,7 +95,8 @@ class CampaignOwner {
     const entry = this.#parts.catalog.campaign(this.#id)
     if (message.type === 'Tick') {
       this.#unlistedMs = entry === undefined ? this.#unlistedMs + TICK_MS : 0
-      if (this.#unlistedMs >= LINGER_MS) this.#entity.passivate()
+      if (this.#unlistedMs >= LINGER_MS && this.#campaign?.ledger.isEmpty !== false)
+        this.#entity.passivate()
     }
     // Without a configuration nothing can be answered yet: who asks will ask again.
     const campaign = (this.#campaign ??= this.#begin(stored))
@@ -91,18 +104,6 @@ class CampaignOwner {
     if (campaign.configure(entry)) this.#isDue = true
     const { budget } = campaign
     switch (message.type) {
-      case 'TryReserve': {
-        const { requestId, amountMicros, replyTo } = message
-        if (!isRequestId(requestId) || !isAmount(amountMicros)) return Effect.unhandled
-        const outcome = budget.tryReserve(requestId, amountMicros, this.#now())
-        return this.#settle(campaign, outcome, (reply) => replyTo.tell(reply))
-      }
-      case 'RecordSpend': {
-        const { requestId, amountMicros, day, replyTo } = message
-        if (!isRequestId(requestId) || !isAmount(amountMicros)) return Effect.unhandled
-        const outcome = budget.recordSpend({ requestId, amountMicros, day }, this.#now())
-        return this.#settle(campaign, outcome, (reply) => replyTo?.tell(reply))
-      }
       case 'RequestLease': {
         const { request, replyTo } = message
         const { leastMicros, wantMicros, servingNodes } = request
@@ -114,7 +115,7 @@ class CampaignOwner {
           Math.floor(budget.budgetMicros * LEASE_SHARE_MAX),
         )
         const outcome = budget.grantLease(
-          { ...request, wantMicros: Math.min(wantMicros, most) },
+          request.isReserve ? request : { ...request, wantMicros: Math.min(wantMicros, most) },
           this.#now(),
         )
         return this.#settle(campaign, outcome, (answer) => replyTo.tell(this.#answer(answer)))
@@ -133,7 +134,12 @@ class CampaignOwner {
       case 'GetSpendInfo':
         return Effect.reply(message.replyTo, campaign.spendInfo())
       case 'RecordClick': {
-        const isFirst = campaign.clicked.add(message.requestId, this.#now())
+        const isFirst = campaign.click(
+          message.requestId,
+          message.creativeId,
+          message.siteId ?? '',
+          this.#now(),
+        )
         this.#isDue = true
         this.#afterWrite.push(() => {
           if (isFirst) this.#parts.countClick(message.creativeId)
@@ -141,11 +147,18 @@ class CampaignOwner {
         })
         return Effect.none
       }
+      case 'Reported':
+        this.#isReporting = false
+        if (message.number === undefined) return Effect.none
+        campaign.ledger.confirmed(message.number)
+        this.#hasSettled ||= !campaign.ledger.isEmpty
+        return Effect.none
       case 'Wake':
       case 'Tick':
         return this.#tick(campaign)
       default:
-        return message satisfies never
+        message satisfies never
+        return Effect.unhandled
     }
   }
 
@@ -169,7 +182,8 @@ class CampaignOwner {
     const { budget } = campaign
     const scenarioNow = this.#scenarioNow()
     campaign.clicked.expire(this.#now())
-    if (budget.chargeLeases((leaseId) => this.#parts.journal.spentOf(leaseId)))
+    this.#report(campaign)
+    if (budget.chargeLeases((leaseId, known) => this.#parts.journal.spendOf(leaseId, known)))
       this.#hasSettled = true
     const rolled = budget.rollDay(Math.floor(scenarioNow / DAY_MS))
     const recovered = budget.recoverLeases(this.#now(), (nodeId) => this.#parts.isMember(nodeId))
@@ -203,11 +217,25 @@ class CampaignOwner {
     this.#storedAt = this.#now()
     const waiting = this.#afterWrite
     this.#afterWrite = []
-    return Effect.persist<Stored, Stored>(campaign.state(record.revision), () => {
+    const state = campaign.state(record.revision)
+    return Effect.persist<Stored, Stored>(state, () => {
       this.#publish(record)
+      this.#storedBatch = state.ledger?.batch
+      this.#report(campaign)
       answer?.()
       for (const then of waiting) then()
     })
+  }
+
+  /** Sends the stored batch of the ledger to the report, until that has confirmed it. */
+  #report({ ledger: { batch }, source }: Campaign): void {
+    if (batch === undefined || batch !== this.#storedBatch || this.#isReporting) return
+    this.#isReporting = true
+    this.#context.pipeToSelf(
+      this.#parts.report(...source, batch),
+      () => ({ type: 'Reported', number: batch.number }),
+      () => ({ type: 'Reported', number: undefined }),
+    )
   }
 
   #publish(record: CampaignRecord): void {
@@ -228,10 +256,6 @@ class CampaignOwner {
   }
 }
 
-function isRequestId(text: string): boolean {
-  return text.length > 0 && text.length <= REQUEST_ID_LENGTH_MAX
-}
-
 function isAmount(amountMicros: number): boolean {
   return Number.isSafeInteger(amountMicros) && amountMicros > 0
 }
@@ -240,9 +264,7 @@ const TICK_MS = 500
 /** A disk is asked for no more than it has to be: while it writes, the node does nothing else. */
 const STORE_MS = 5_000
 /** How long the entity of a removed campaign stays, to settle its leases. */
-const LINGER_MS = 600_000
+const LINGER_MS = 900_000
 /** A crash locks a lease until it is recovered, so each is a small share of the budget. */
 const LEASE_SHARE_MAX = 0.005
 const BACKOFF = { minMs: 200, maxMs: 5_000 }
-/** Ids are part of the stored state. */
-const REQUEST_ID_LENGTH_MAX = 100

@@ -5,23 +5,11 @@ import type {
   LeaseReport,
   LeaseRequest,
   LeaseSettled,
-  ReserveReply,
-  SpendRecorded,
-  SpendReport,
 } from '../budget/budget-protocol.ts'
 import type { CampaignRecord } from './campaign-record.ts'
 
 /** What a campaign's entity understands. Everything here travels between nodes. */
 export type CampaignCommand =
-  /** Pays for one impression now. The same request id again is the same payment. */
-  | {
-      readonly type: 'TryReserve'
-      readonly requestId: string
-      readonly amountMicros: number
-      readonly replyTo: ActorRef<ReserveReply>
-    }
-  /** An impression was seen. Nothing happens if it is paid already. */
-  | ({ readonly type: 'RecordSpend'; readonly replyTo?: ActorRef<SpendRecorded> } & SpendReport)
   /** A serving node asks for a block of spending rights. */
   | {
       readonly type: 'RequestLease'
@@ -49,6 +37,8 @@ export type CampaignCommand =
       readonly type: 'RecordClick'
       readonly requestId: string
       readonly creativeId: string
+      /** Absent for an ad that a node on release 0.2.0 served. */
+      readonly siteId?: string | undefined
       readonly replyTo: ActorRef<'Recorded'>
     }
   /** Starts the entity if it is not running, and has it look at its configuration. */
@@ -87,7 +77,5 @@ export interface SpendInfo {
   readonly budgetMicros: number
   readonly spentMicros: number
   readonly outstandingMicros: number
-  /** Shown and never paid, for lack of money. */
-  readonly uncollectedMicros: number
   readonly history: readonly DaySpend[]
 }

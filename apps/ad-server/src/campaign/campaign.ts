@@ -3,6 +3,8 @@ import type { BudgetSettings, BudgetState } from '../budget/budget-protocol.ts'
 import { RecentIds } from '../budget/recent-ids.ts'
 import type { CatalogCampaign } from '../catalog/catalog.ts'
 import { impressionMicros } from '../money.ts'
+import { Ledger, type LedgerState } from '../report/ledger.ts'
+import type { Source } from '../report/report-entity.ts'
 import type { ScenarioCampaign } from '../scenario.ts'
 import type { CampaignBidResponse, CampaignCommand, SpendInfo } from './campaign-protocol.ts'
 import { type CampaignRecord, targets } from './campaign-record.ts'
@@ -16,6 +18,8 @@ export interface CampaignState {
   readonly revision: number
   /** Impressions that were clicked lately. Absent in state of release 0.1.0. */
   readonly clicked?: readonly string[]
+  /** Absent in state of releases 0.1.0 and 0.2.0. */
+  readonly ledger?: LedgerState
 }
 
 /**
@@ -25,9 +29,11 @@ export interface CampaignState {
  */
 export class Campaign {
   readonly budget: Budget
+  readonly ledger: Ledger
   /** Longer than a click token counts. */
   readonly clicked = new RecentIds(360_000, 10_000)
   readonly #id: string
+  readonly #incarnation: string
   #config: ScenarioCampaign | undefined
   #configHash = 0
   #status: CampaignRecord['status']
@@ -38,13 +44,52 @@ export class Campaign {
     this.#id = state.budget.campaignId
     this.#status = state.status
     this.#epoch = state.epoch
-    this.budget = new Budget(state.budget, now, settings)
+    const ledger = (this.ledger = new Ledger(state.ledger))
+    // Earlier releases kept only the spend of each day.
+    for (const { day, spentMicros } of state.ledger
+      ? []
+      : [...(state.budget.history ?? []), state.budget])
+      if (spentMicros > 0)
+        ledger.add({ day, creativeId: '', siteId: '', impressions: 0, spentMicros })
+    this.budget = new Budget(state.budget, now, settings, (charge) => ledger.add(charge))
+    this.#incarnation = state.budget.incarnation
     for (const id of state.clicked ?? []) this.clicked.add(id, now)
   }
 
   state(revision: number): CampaignState {
     const [budget, clicked] = [this.budget.state(), this.clicked.list()]
-    return { status: this.#status, epoch: this.#epoch, budget, revision, clicked }
+    return {
+      status: this.#status,
+      epoch: this.#epoch,
+      budget,
+      revision,
+      clicked,
+      ledger: this.ledger.state(),
+    }
+  }
+
+  /** The id of its report, and who sends to it. */
+  get source(): [campaignId: string, source: Source] {
+    const source = {
+      advertiserId: this.#advertiserId,
+      incarnation: this.#incarnation,
+      name: this.#config?.name,
+    }
+    return [this.#id.slice(this.#id.indexOf('|') + 1), source]
+  }
+
+  /** False for a click that was counted already. */
+  click(requestId: string, creativeId: string, siteId: string, now: number): boolean {
+    if (!this.clicked.add(requestId, now)) return false
+    this.ledger.add({
+      day: this.budget.day,
+      creativeId,
+      siteId,
+      impressions: 0,
+      clicks: 1,
+      spentMicros: 0,
+    })
+    return true
   }
 
   /** Follows the catalog; a campaign that it no longer lists has ended. Returns whether anything changed. */
@@ -98,9 +143,8 @@ export class Campaign {
   }
 
   spendInfo(): SpendInfo {
-    const { day, budgetMicros, spentMicros, outstandingMicros, uncollectedMicros, history } =
-      this.budget
-    const money = { budgetMicros, spentMicros, outstandingMicros, uncollectedMicros }
+    const { day, budgetMicros, spentMicros, outstandingMicros, history } = this.budget
+    const money = { budgetMicros, spentMicros, outstandingMicros }
     return { type: 'SpendInfo', status: this.#status, epoch: this.#epoch, day, ...money, history }
   }
 

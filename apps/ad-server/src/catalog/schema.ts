@@ -49,12 +49,19 @@ const creative = z.strictObject({
   clickRate: share.optional().describe('used only by the traffic simulator'),
 })
 
+const newCreative = creative.transform(withAsset).meta({ id: 'NewCreative' })
+
 const campaign = z.strictObject({
   campaignId: id.max(100, 'expected at most 100 characters'),
   advertiserId: id.max(100, 'expected at most 100 characters').default('house'),
   name: z
     .string()
-    .regex(/^[^\p{Cc}\p{Cs}\uFFFE\uFFFF]{1,200}$/u, 'expected one line of up to 200 characters')
+    // Not a pattern, since validators of OpenAPI outside JavaScript do not know these classes.
+    .refine(
+      (text) => /^[^\p{Cc}\p{Cs}\uFFFE\uFFFF]{1,200}$/u.test(text),
+      'expected one line of up to 200 characters',
+    )
+    .describe('one line of up to 200 characters')
     .optional(),
   status: z.enum(['Active', 'Paused']).default('Active'),
   maxCpmMicros: cpm,
@@ -62,7 +69,7 @@ const campaign = z.strictObject({
   dailyBudgetMicros: whole(0, 1e15, MICROS),
   categories: z.array(id).max(1_000).default([]),
   siteAllowlist: z.array(id).max(1_000).default([]),
-  creatives: z.array(creative.transform(withAsset)).max(200).default([]),
+  creatives: z.array(newCreative).max(200).default([]),
 })
 
 const slot = z.strictObject({
@@ -93,26 +100,60 @@ const site = z.strictObject({
     .describe('slots with the URL of their page, which is created if necessary'),
 })
 
-/** For each kind of item: the name of its id, its schema, and the fields that a PATCH may set. */
+const storedCreative = creative.required({ assetUrl: true, mime: true }).meta({ id: 'Creative' })
+const storedCampaign = campaign
+  .extend({ creatives: z.array(storedCreative) })
+  .meta({ id: 'Campaign' })
+const storedPage = page.extend({}).meta({ id: 'Page' })
+const storedSlot = slot.extend({ pageUrl: url.optional() }).meta({ id: 'Slot' })
+const storedSite = site
+  .extend({ pages: z.array(storedPage), slots: z.array(storedSlot).optional() })
+  .meta({ id: 'Site' })
+
+/** For each kind of item: the name of its id, and its schemas for a POST, a PATCH and a reply. */
 export const KINDS = {
   campaign: {
     key: 'campaignId',
-    create: campaign,
-    update: patchOf(campaign, 'campaignId', 'advertiserId', 'creatives'),
+    create: campaign.meta({ id: 'NewCampaign' }),
+    update: patchOf('CampaignPatch', campaign, 'campaignId', 'advertiserId', 'creatives'),
+    stored: storedCampaign,
   },
   creative: {
     key: 'creativeId',
-    create: creative.transform(withAsset),
-    update: patchOf(creative, 'creativeId'),
+    create: newCreative,
+    update: patchOf('CreativePatch', creative, 'creativeId'),
+    stored: storedCreative,
   },
   site: {
     key: 'siteId',
-    create: site.transform(withSlotsOnPages),
-    update: patchOf(site, 'siteId', 'pages', 'slots'),
+    create: site.transform(withSlotsOnPages).meta({ id: 'NewSite' }),
+    update: patchOf('SitePatch', site, 'siteId', 'pages', 'slots'),
+    stored: storedSite,
   },
-  page: { key: 'url', create: page, update: patchOf(page, 'url', 'slots') },
-  slot: { key: 'slotId', create: placedSlot, update: patchOf(slot, 'slotId') },
+  page: {
+    key: 'url',
+    create: page.meta({ id: 'NewPage' }),
+    update: patchOf('PagePatch', page, 'url', 'slots'),
+    stored: storedPage,
+  },
+  slot: {
+    key: 'slotId',
+    create: placedSlot.meta({ id: 'NewSlot' }),
+    update: patchOf('SlotPatch', slot, 'slotId'),
+    stored: storedSlot,
+  },
 } as const
+
+/** A catalog in a reply. */
+export const storedCatalog = z
+  .object({
+    name: z.string(),
+    source: z.string(),
+    campaigns: z.array(storedCampaign),
+    sites: z.array(storedSite),
+    trafficByHour: z.array(z.number()).optional(),
+  })
+  .meta({ id: 'Catalog' })
 
 export type Kind = keyof typeof KINDS
 
@@ -176,14 +217,14 @@ export function describeIssue({ path, message }: z.core.$ZodIssue): string {
 }
 
 /** All fields but `fixed`, without defaults. Null clears an optional field. */
-function patchOf(schema: z.ZodObject, ...fixed: string[]) {
+function patchOf(title: string, schema: z.ZodObject, ...fixed: string[]) {
   const fields = Object.entries<z.ZodType>(schema.shape)
     .filter(([name]) => !fixed.includes(name))
     .map(([name, type]) => {
       if (type instanceof z.ZodDefault) return [name, z.optional(type.unwrap())] as const
       return [name, type instanceof z.ZodOptional ? type.nullish() : type.optional()] as const
     })
-  return z.strictObject(Object.fromEntries(fields))
+  return z.strictObject(Object.fromEntries(fields)).meta({ id: title })
 }
 
 function withAsset(input: z.output<typeof creative>) {

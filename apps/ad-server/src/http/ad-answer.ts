@@ -25,7 +25,7 @@ export class AdAnswers {
   }
 
   body({ site, slots }: AdRequest, ads: readonly (ServedAd | undefined)[], now: number): string {
-    const parts = ads.map((ad, i) => ad && this.#prepare(ad.view, slots[i] as string))
+    const parts = ads.map((ad, i) => ad && this.#prepare(ad.view, site, slots[i] as string))
     const digests = parts.reduce((all, part) => all + (part?.digest ?? ''), '')
     const { impression, click } = this.#tokens.sign(
       (ads.find(Boolean) as ServedAd).requestId,
@@ -43,7 +43,7 @@ export class AdAnswers {
     return `{"site":${asciiJson(site)},"ads":[${list}]}`
   }
 
-  #prepare(view: ServeView, slot: string) {
+  #prepare(view: ServeView, siteId: string, slot: string) {
     let part = this.#prepared.get(view)
     if (part === undefined) {
       const { campaignId, creativeId, version, assetUrl, mime, width, height } = view
@@ -57,7 +57,7 @@ export class AdAnswers {
         width,
         height,
       })
-      const { payload, digest } = describeAd(view)
+      const { payload, digest } = describeAd({ ...view, siteId })
       this.#prepared.set(view, (part = { json: json.slice(0, -1), payload, digest }))
     }
     return part

@@ -80,20 +80,33 @@ export class AdHttp {
     counts.requests++
     if (decision.type === 'NoContent') {
       count(counts.noContent, decision.reason)
-      const headers = {
-        ...OPEN,
-        'access-control-expose-headers': 'x-ad-reason',
-        'x-ad-reason': decision.reason,
-      }
-      return { status: 204, headers, body: '' }
+      const headers = { ...OPEN, ...EXPOSED, 'x-ad-reason': decision.reason }
+      return { status: 204, headers: this.#withUnknown(headers, request), body: '' }
     }
     counts.served++
     for (const ad of decision.ads) if (ad !== undefined) counts.ads++
     return {
       status: 200,
-      headers: JSON_HEADERS,
+      headers: decision.ads.includes(undefined)
+        ? this.#withUnknown(JSON_HEADERS, request)
+        : JSON_HEADERS,
       body: this.#answers.body(request, decision.ads, at.wallMs),
     }
+  }
+
+  /** Tells a mistyped site or slot from one without demand. */
+  #withUnknown(headers: HttpAnswer['headers'], { site, slots }: AdRequest): HttpAnswer['headers'] {
+    const { catalog } = this.#node
+    const unknown =
+      catalog.site(site) === undefined
+        ? [`site=${encodeURIComponent(site)}`]
+        : slots
+            .filter((slot) => !catalog.slot(site, slot))
+            .map((slot) => `slot=${encodeURIComponent(slot)}`)
+    // A proxy refuses a reply with long headers.
+    return unknown.length === 0
+      ? headers
+      : { ...headers, ...EXPOSED, 'x-ad-unknown': unknown.slice(0, 3).join('&') }
   }
 
   #beacon(event: BeaconEvent, tokens: readonly string[]): HttpAnswer {
@@ -143,6 +156,7 @@ function count(counts: Record<string, number>, key: string): void {
 
 /** Pages of any origin may request ads. */
 const OPEN = { 'access-control-allow-origin': '*', 'cache-control': 'no-store' }
+const EXPOSED = { 'access-control-expose-headers': 'x-ad-reason, x-ad-unknown' }
 const JSON_HEADERS = { ...OPEN, 'content-type': 'application/json; charset=utf-8' }
 const URL_LENGTH_MAX = 8_000
 export const SLOTS_MAX = 20

@@ -4,10 +4,13 @@ import * as z from 'zod'
 import type { SpendInfo } from '../campaign/campaign-protocol.ts'
 import { campaignEntityId } from '../campaign/campaign-record.ts'
 import { type Item, itemOf, itemsOf, type Target } from '../catalog/changes.ts'
-import { catalogSchema, type Kind, KINDS } from '../catalog/schema.ts'
+import { type Kind, KINDS, storedCatalog } from '../catalog/schema.ts'
+import { identifierFault } from '../identifier.ts'
 import type { AdNode } from '../node/ad-node.ts'
 import { nodeStats } from '../node/node-stats.ts'
 import { DAY_MS } from '../pacing/scenario-clock.ts'
+import type { ReportClient } from '../report/report-entity.ts'
+import { dateOf, readReport, reportSchema, toCsv } from '../report/report.ts'
 import { meanRate } from '../sampling/thompson-sampling.ts'
 import type { ScenarioCampaign, ScenarioPage } from '../scenario.ts'
 import { readSettings } from '../settings-file.ts'
@@ -29,13 +32,17 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
   api.on(
     'GET',
     '/stats',
-    { summary: "This node's counters and latency histograms", returns: z.looseObject({}) },
+    {
+      id: 'getStats',
+      summary: "This node's counters and latency histograms",
+      returns: z.looseObject({}),
+    },
     () => nodeStats(node, ads),
   )
   api.on(
     'GET',
     '/nodes',
-    { summary: 'What each node holds', returns: z.array(nodeCopy) },
+    { id: 'listNodes', summary: 'What each node holds', returns: z.array(nodeCopy) },
     () => sync.copies,
   )
   api.hono.use(async (_, next) => {
@@ -60,33 +67,44 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
   }
 
   for (const [kind, path] of COLLECTIONS) {
-    const { key, create: returns, update: patch } = KINDS[kind]
-    api.on('GET', path, { summary: `List ${kind}s`, returns: z.array(returns) }, (params) =>
-      itemsOf(sync.current, targetOf(kind, params)).map(withSlots),
+    const { key, create, update: patch, stored: returns } = KINDS[kind]
+    const name = kind.charAt(0).toUpperCase() + kind.slice(1)
+    api.on(
+      'GET',
+      path,
+      { id: `list${name}s`, summary: `List ${kind}s`, returns: z.array(returns) },
+      (params) => itemsOf(sync.current, targetOf(kind, params)).map(withSlots),
     )
     api.on<Item>(
       'POST',
       path,
-      { summary: `Create a ${kind}`, body: returns, returns, status: 201 },
+      { id: `create${name}`, summary: `Create a ${kind}`, body: create, returns, status: 201 },
       async (params, value) => {
         const target = targetOf(kind, { ...params, id: value[key] as string })
         await sync.change({ op: 'create', ...target, value })
         return show(target)
       },
     )
-    api.on('GET', `${path}/:id`, { summary: `Get a ${kind} by its ${key}`, returns }, (params) =>
-      show(targetOf(kind, params)),
+    api.on(
+      'GET',
+      `${path}/:id`,
+      { id: `get${name}`, summary: `Get a ${kind} by its ${key}`, returns },
+      (params) => show(targetOf(kind, params)),
     )
     api.on(
       'PATCH',
       `${path}/:id`,
-      { summary: `Change a ${kind}`, body: patch, returns },
+      { id: `update${name}`, summary: `Change a ${kind}`, body: patch, returns },
       (params, value) => update(targetOf(kind, params), value),
     )
     api.on(
       'DELETE',
       `${path}/:id`,
-      { summary: `Remove a ${kind} (a takedown)`, returns: z.object({ removed: z.string() }) },
+      {
+        id: `remove${name}`,
+        summary: `Remove a ${kind} (a takedown)`,
+        returns: z.object({ removed: z.string() }),
+      },
       async (params) => {
         await sync.takeDown({ op: 'remove', ...targetOf(kind, params) })
         return { removed: params['id'] }
@@ -94,20 +112,27 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
     )
   }
 
-  const returns = KINDS.campaign.create
+  const returns = KINDS.campaign.stored
   api.on(
     'POST',
     '/campaigns/:id/pause',
-    { summary: 'Pause a campaign (a takedown)', returns },
+    { id: 'pauseCampaign', summary: 'Pause a campaign (a takedown)', returns },
     (params) => update(targetOf('campaign', params), { status: 'Paused' }),
   )
-  api.on('POST', '/campaigns/:id/resume', { summary: 'Resume a campaign', returns }, (params) =>
-    update(targetOf('campaign', params), { status: 'Active' }),
+  api.on(
+    'POST',
+    '/campaigns/:id/resume',
+    { id: 'resumeCampaign', summary: 'Resume a campaign', returns },
+    (params) => update(targetOf('campaign', params), { status: 'Active' }),
   )
   api.on(
     'POST',
     '/sites/:id/auction',
-    { summary: "Auction a site's slots now", returns: z.object({ bidders: z.int() }) },
+    {
+      id: 'runAuction',
+      summary: "Auction a site's slots now",
+      returns: z.object({ bidders: z.int() }),
+    },
     async (params) => {
       const auctioneer = node.auctioneers.entityRef(
         show(targetOf('site', params))['siteId'] as string,
@@ -121,18 +146,25 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
   api.on(
     'GET',
     '/spend',
-    { summary: "Today's spend against plan, and learned click rates", returns: z.array(spend) },
+    {
+      id: 'listSpend',
+      summary: "Today's spend against plan, and learned click rates",
+      returns: z.array(spend),
+    },
     () => sync.current.campaigns.map((campaign) => spendOf(node, campaign)),
   )
   api.on(
     'GET',
     '/campaigns/:id/spend',
     {
+      id: 'getCampaignSpend',
       summary: "A campaign's spend, with earlier days",
-      returns: spend.extend({ history: z.array(daySpend) }),
+      returns: spend.extend({ history: z.array(daySpend) }).meta({ id: 'CampaignSpend' }),
     },
     async (params) => {
-      const campaign = show(targetOf('campaign', params)) as unknown as ScenarioCampaign
+      const { id } = targetOf('campaign', params)
+      const campaign = sync.current.campaigns.find(({ campaignId }) => campaignId === id)
+      if (campaign === undefined) return await removedSpend(node, id.slice(id.indexOf('|') + 1))
       const { day, spentMicros, history } = await node
         .campaign(campaignEntityId(campaign.advertiserId, campaign.campaignId))
         .ask<SpendInfo>((replyTo) => ({ type: 'GetSpendInfo', replyTo }), ASK)
@@ -146,14 +178,51 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
 
   api.on(
     'GET',
+    '/reports',
+    {
+      id: 'getReport',
+      summary: 'Impressions, clicks and spend for each day, campaign, creative and site',
+      query: reportQuery,
+      returns: reportSchema,
+      alsoAs: 'text/csv',
+    },
+    async (_params, _body, { from, to, campaignId, format }) => {
+      const last = to === undefined ? todayOf(node) : Date.parse(to) / DAY_MS
+      const first = from === undefined ? last : Date.parse(from) / DAY_MS
+      if (first > last)
+        throw new UserError(
+          'INVALID',
+          `from: ${from} is after ${dateOf(last)}; expected the first day of the range`,
+        )
+      const report = await readReport(
+        node.reports as ReportClient,
+        Math.max(first, 0),
+        last,
+        campaignId,
+      )
+      if (format !== 'csv') return report
+      const headers = {
+        'content-type': 'text/csv; charset=utf-8',
+        'content-disposition': `attachment; filename="report-${report.from}-${report.to}.csv"`,
+      }
+      return new Response(toCsv(report), { headers })
+    },
+  )
+
+  api.on(
+    'GET',
     '/catalog',
-    { summary: 'Export the catalog', returns: catalogSchema },
+    { id: 'getCatalog', summary: 'Export the catalog', returns: storedCatalog },
     () => sync.current,
   )
   api.on(
     'POST',
     '/catalog/reload',
-    { summary: "Import this node's --catalog file again", returns: catalogSchema },
+    {
+      id: 'reloadCatalog',
+      summary: "Import this node's --catalog file again",
+      returns: storedCatalog,
+    },
     async () => {
       const { catalog } = await readSettings().catch(({ message }: Error) => {
         throw new UserError('INVALID', message)
@@ -197,34 +266,73 @@ function spendOf(node: AdNode, campaign: ScenarioCampaign): z.output<typeof spen
   }
 }
 
-function dateOf(day: number): string {
-  return new Date(day * DAY_MS).toISOString().slice(0, 10)
+/** A removed campaign still has to be billed, so its spend comes from its report. */
+async function removedSpend(node: AdNode, campaignId: string): Promise<object> {
+  const today = todayOf(node)
+  const days = new Map<string, number>()
+  if (identifierFault(campaignId) === undefined)
+    for (const { date, spentMicros } of (
+      await readReport(node.reports as ReportClient, today - 90, today, campaignId)
+    ).rows)
+      days.set(date, (days.get(date) ?? 0) + spentMicros)
+  if (days.size === 0) itemOf(node.sync.current, { kind: 'campaign', id: campaignId })
+  const date = dateOf(today)
+  const history = [...days]
+    .filter(([each]) => each !== date)
+    .map(([each, spentMicros]) => ({ date: each, spentMicros }))
+  return {
+    campaignId,
+    date,
+    budgetMicros: 0,
+    spentMicros: days.get(date) ?? 0,
+    plannedMicros: 0,
+    creatives: [],
+    history,
+  }
 }
 
+function todayOf(node: AdNode): number {
+  return Math.floor(node.moment().scenarioMs / DAY_MS)
+}
+
+const isoDate = z.iso.date('expected a date such as 2026-03-31')
+const reportQuery = z.strictObject({
+  from: isoDate.optional().describe('the first day; default: the last one'),
+  to: isoDate.optional().describe('the last day, in UTC; default: today'),
+  campaignId: z
+    .string()
+    .refine((text) => !identifierFault(text), 'expected the id of a campaign')
+    .optional(),
+  format: z.enum(['json', 'csv']).default('json'),
+})
 const ASK = { timeoutMs: 5_000 }
-const daySpend = z.object({ date: z.iso.date(), spentMicros: z.int() })
-const spend = daySpend.extend({
-  campaignId: z.string(),
-  budgetMicros: z.int(),
-  plannedMicros: z.int(),
-  creatives: z
-    .array(
-      z.object({
-        creativeId: z.string(),
-        impressions: z.int(),
-        clicks: z.int(),
-        clickRate: z.number(),
-        deviation: z.number(),
-      }),
-    )
-    .describe(
-      'counts of the last hour, with the mean and standard deviation of the Beta posterior',
-    ),
-})
-const nodeCopy = z.object({
-  name: z.string(),
-  isReachable: z.boolean(),
-  revision: z.int(),
-  pendingTakedowns: z.int(),
-  entries: z.record(z.string(), z.int()).describe('index entries by advertiser|campaign'),
-})
+const daySpend = z.object({ date: z.iso.date(), spentMicros: z.int() }).meta({ id: 'DaySpend' })
+const spend = daySpend
+  .extend({
+    campaignId: z.string(),
+    budgetMicros: z.int(),
+    plannedMicros: z.int(),
+    creatives: z
+      .array(
+        z.object({
+          creativeId: z.string(),
+          impressions: z.int(),
+          clicks: z.int(),
+          clickRate: z.number(),
+          deviation: z.number(),
+        }),
+      )
+      .describe(
+        'counts of the last hour, with the mean and standard deviation of the Beta posterior',
+      ),
+  })
+  .meta({ id: 'Spend' })
+const nodeCopy = z
+  .object({
+    name: z.string(),
+    isReachable: z.boolean(),
+    revision: z.int(),
+    pendingTakedowns: z.int(),
+    entries: z.record(z.string(), z.int()).describe('index entries by advertiser|campaign'),
+  })
+  .meta({ id: 'Node' })

@@ -4,19 +4,26 @@ import { hash, timingSafeEqual } from 'node:crypto'
 import { TroupeError, UserError } from 'troupe'
 import { ActorError, type Logger } from 'troupe/actor'
 import * as z from 'zod'
+import { createDocument, type ZodOpenApiOperationObject } from 'zod-openapi'
 import { describeIssue } from '../catalog/schema.ts'
 
-interface Operation<Body> {
+interface Operation<Body, Query> {
+  /** The name of the operation in a generated client. */
+  readonly id: string
   readonly summary: string
   readonly body?: z.ZodType<Body>
+  readonly query?: z.ZodType<Query> & z.ZodObject
   readonly returns: z.ZodType
+  /** The handler may return this type as a `Response`. */
+  readonly alsoAs?: 'text/csv'
   readonly status?: 201
 }
 
 /** A Hono app with a bearer token. One declaration gives a route its validation and its OpenAPI entry. */
 export class AdminRouter {
   readonly hono = new Hono()
-  readonly #operations: [method: string, path: string, operation: Operation<unknown>][] = []
+  readonly #operations: [method: string, path: string, operation: Operation<unknown, unknown>][] =
+    []
 
   constructor(token: string, log: Logger) {
     const expected = hash('sha256', token, 'buffer')
@@ -45,58 +52,59 @@ export class AdminRouter {
       })
   }
 
-  on<Body>(
+  on<Body, Query = unknown>(
     method: string,
     path: string,
-    operation: Operation<Body>,
-    handle: (params: Record<string, string>, body: Body) => object | Promise<object>,
+    operation: Operation<Body, Query>,
+    handle: (params: Record<string, string>, body: Body, query: Query) => object | Promise<object>,
   ): void {
     this.#operations.push([method, path, operation])
     this.hono.on(method, path, async (c) => {
       const text = await readBody(c, 512 * 1024)
-      const body = operation.body && parse(operation.body, text)
-      return c.json(await handle(c.req.param(), body as Body), operation.status ?? 200)
+      const body = operation.body && parse(operation.body, () => JSON.parse(text))
+      const format = c.req.header('accept')?.startsWith('text/csv') ? { format: 'csv' } : {}
+      const query =
+        operation.query && parse<Query>(operation.query, () => ({ ...format, ...c.req.query() }))
+      const result = await handle(c.req.param(), body as Body, query as Query)
+      return result instanceof Response
+        ? c.newResponse(result.body, result)
+        : c.json(result, operation.status ?? 200)
     })
   }
 
   #openApi(): object {
-    const paths: Record<string, Record<string, object>> = {}
-    const error = content(z.object({ code: z.enum(Object.keys(STATUSES)), error: z.string() }))
-    const failures = Object.entries(STATUSES)
-    for (const [method, path, { summary, body, returns, status = 200 }] of this.#operations) {
+    const json = (schema: z.ZodType) => ({ 'application/json': { schema } })
+    const failures = Object.fromEntries(
+      Object.entries(STATUSES).map(([id, [status, description]]) => [
+        status,
+        { id, description, content: json(problem) },
+      ]),
+    )
+    const paths: Record<string, Record<string, ZodOpenApiOperationObject>> = {}
+    for (const [
+      method,
+      path,
+      { id, summary, body, query, returns, alsoAs, status = 200 },
+    ] of this.#operations) {
+      const names = [...path.matchAll(/:(\w+)/g)].map(([, name]) => [name, z.string()])
       const item = (paths[`/v1/admin${path.replaceAll(/:(\w+)/g, '{$1}')}`] ??= {})
+      const content = { ...json(returns), ...(alsoAs && { [alsoAs]: { schema: z.string() } }) }
       item[method.toLowerCase()] = {
+        operationId: id,
         summary,
-        parameters: [...path.matchAll(/:(\w+)/g)].map(([, name]) => ({
-          name,
-          in: 'path',
-          required: true,
-          schema: { type: 'string' },
-        })),
-        requestBody: body && { required: true, ...content(body) },
-        responses: {
-          [status]: { description: 'Success', ...content(returns) },
-          ...Object.fromEntries(
-            failures.map(([code, [number]]) => [
-              number,
-              { $ref: `#/components/responses/${code}` },
-            ]),
-          ),
-        },
+        requestParams: { path: z.object(Object.fromEntries(names)), ...(query && { query }) },
+        ...(body && { requestBody: { required: true, content: json(body) } }),
+        responses: { [status]: { description: 'Success', content }, ...failures },
       }
     }
-    return {
+    return createDocument({
       openapi: '3.1.0',
       info: { title: 'Troupe ad server admin API', version: '1' },
+      servers: [{ url: '/' }],
       security: [{ token: [] }],
       paths,
-      components: {
-        securitySchemes: { token: { type: 'http', scheme: 'bearer' } },
-        responses: Object.fromEntries(
-          failures.map(([code, [, description]]) => [code, { description, ...error }]),
-        ),
-      },
-    }
+      components: { securitySchemes: { token: { type: 'http', scheme: 'bearer' } } },
+    })
   }
 }
 
@@ -113,28 +121,28 @@ async function readBody(c: Context, bytesMax: number): Promise<string> {
   return new TextDecoder().decode(Buffer.concat(chunks))
 }
 
-function parse<Body>(schema: z.ZodType<Body>, text: string): Body {
+function parse<Body>(schema: z.ZodType<Body>, read: () => unknown): Body {
   try {
-    return schema.parse(JSON.parse(text))
+    return schema.parse(read())
   } catch (error) {
-    const problem =
+    const cause =
       error instanceof z.ZodError
         ? error.issues.slice(0, 5).map(describeIssue).join('; ')
         : `the body is not valid JSON: ${(error as Error).message}`
-    throw new UserError('INVALID', problem)
+    throw new UserError('INVALID', cause)
   }
 }
 
-function content(schema: z.ZodType): object {
-  return { content: { 'application/json': { schema: z.toJSONSchema(schema, { io: 'input' }) } } }
-}
-
 const STATUSES: Record<string, [ContentfulStatusCode, description: string]> = {
-  INVALID: [400, 'The body does not match the schema'],
+  INVALID: [400, 'The body or query does not match the schema'],
   UNAUTHORIZED: [401, 'The token is missing or wrong'],
   NOT_FOUND: [404, 'An id is unknown'],
   CONFLICT: [409, 'An id is already in use'],
-  TOO_LARGE: [413, 'The body or the catalog is too large'],
+  TOO_LARGE: [413, 'The body, the catalog or the report is too large'],
   BUSY: [429, 'Too many takedowns are pending'],
   UNCONFIRMED: [503, 'A takedown completes later; any other change may or may not be applied'],
 }
+
+const problem = z
+  .object({ code: z.enum(Object.keys(STATUSES)), error: z.string() })
+  .meta({ id: 'Problem' })

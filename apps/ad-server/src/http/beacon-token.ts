@@ -8,6 +8,8 @@ export interface ClickTarget {
   /** The id of the campaign's entity. */
   readonly campaignId: string
   readonly landingUrl: string
+  /** Absent in a token of release 0.2.0, whose nodes ignore it. */
+  readonly siteId?: string | undefined
 }
 
 export interface Beacon {
@@ -78,19 +80,23 @@ export function hmacSha256(hexKey: string): (text: string) => string {
 }
 
 /** The parts of a token that are the same for every impression of a creative. */
-export function describeAd({ creativeId, campaignId, landingUrl }: ClickTarget): {
+export function describeAd({ creativeId, campaignId, landingUrl, siteId }: ClickTarget): {
   payload: string
   digest: string
 } {
-  const payload = Buffer.from([creativeId, campaignId, landingUrl].join('\n')).toString('base64url')
+  const fields = [creativeId, campaignId, landingUrl, ...(siteId === undefined ? [] : [siteId])]
+  const payload = Buffer.from(fields.join('\n')).toString('base64url')
   return { payload, digest: digestOf(payload) }
 }
 
 function targetOf(payload: string): ClickTarget {
-  const [creativeId = '', campaignId = '', landingUrl = ''] = Buffer.from(payload, 'base64url')
+  const [creativeId = '', campaignId = '', landingUrl = '', siteId] = Buffer.from(
+    payload,
+    'base64url',
+  )
     .toString()
     .split('\n')
-  return { creativeId, campaignId, landingUrl }
+  return { creativeId, campaignId, landingUrl, ...(siteId !== undefined && { siteId }) }
 }
 
 function digestOf(payload: string): string {

@@ -11,7 +11,7 @@ import { Cluster, ClusterSingleton } from 'troupe/cluster'
 import { DistributedData } from 'troupe/replicator'
 import { ClusterSharding, type EntityRef, EntityType } from 'troupe/sharding'
 import { type AuctioneerCommand, auctioneerEntity } from '../auction/auctioneer-entity.ts'
-import { Leases } from '../budget/lease.ts'
+import { defaultLeaseSettings, Leases } from '../budget/lease.ts'
 import { SpendJournal } from '../budget/spend-journal.ts'
 import { CampaignDirectory } from '../campaign/campaign-directory.ts'
 import { campaignEntity } from '../campaign/campaign-entity.ts'
@@ -20,9 +20,11 @@ import type { CampaignRecord } from '../campaign/campaign-record.ts'
 import { CampaignReplica } from '../campaign/campaign-replica.ts'
 import { CatalogSync } from '../catalog/catalog-sync.ts'
 import { Catalog } from '../catalog/catalog.ts'
-import type { BeaconEvent } from '../http/beacon-token.ts'
+import type { BeaconEvent, ClickTarget } from '../http/beacon-token.ts'
 import { Pacing } from '../pacing/pacing.ts'
 import { ScenarioClock } from '../pacing/scenario-clock.ts'
+import type { Batch } from '../report/ledger.ts'
+import type { ReportClient, Source } from '../report/report-entity.ts'
 import { CreativeStats } from '../sampling/creative-stats.ts'
 import type { Scenario } from '../scenario.ts'
 import { FlatIndex } from '../serve-index/flat-index.ts'
@@ -70,6 +72,8 @@ export class AdNode {
   readonly index: ActorRef<ServeIndexCommand>
   readonly campaigns = this.#entitiesOf(campaignType)
   readonly auctioneers = this.#entitiesOf(auctioneerType)
+  /** Set by the app's `setup`. */
+  reports: ReportClient | undefined
   /** Clicks that their campaign did not confirm. */
   lostClicks = 0
   readonly #stats = new CreativeStats()
@@ -95,7 +99,10 @@ export class AdNode {
     this.#statsReplica = new StatsReplica(data, this.#stats, cluster.self.uid)
     this.#statsReplica.follow(() => this.moment().wallMs)
     this.index = this.#startIndex()
-    const leases = new Leases(cluster.self.uid)
+    const leases = new Leases(cluster.self.uid, {
+      ...defaultLeaseSettings,
+      hasReserves: this.clock.speed === 1,
+    })
     const random = system.platform.random.fork('serving')
     this.#path = new ServePath({
       index: flat,
@@ -148,15 +155,16 @@ export class AdNode {
     {
       campaignId,
       creativeId,
+      siteId,
       requestId,
-    }: Record<'campaignId' | 'creativeId' | 'requestId', string>,
+    }: Omit<ClickTarget, 'landingUrl'> & { readonly requestId: string },
   ): void {
     if (event !== 'click' || this.catalog.campaign(campaignId) === undefined) return
     if (this.#openClicks >= OPEN_CLICKS_MAX) return void this.lostClicks++
     this.#openClicks++
     void askAgain<CampaignCommand, 'Recorded'>(
       this.campaign(campaignId),
-      (replyTo) => ({ type: 'RecordClick', creativeId, requestId, replyTo }),
+      (replyTo) => ({ type: 'RecordClick', creativeId, siteId, requestId, replyTo }),
       { attempts: 20, timeoutMs: 5_000 },
     )
       .catch(() => this.lostClicks++)
@@ -178,6 +186,10 @@ export class AdNode {
 
   campaign(entityId: string): EntityRef<CampaignCommand> {
     return this.campaigns.entityRef(entityId)
+  }
+
+  async report(campaignId: string, source: Source, batch: Batch): Promise<void> {
+    await (this.reports as ReportClient)(campaignId).add(source, batch)
   }
 
   publish(record: CampaignRecord): void {

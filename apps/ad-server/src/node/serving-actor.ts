@@ -145,15 +145,19 @@ class ServingDriver {
       const campaign = this.#parts.campaign(effect.campaignId)
       switch (effect.type) {
         case 'RequestLease': {
-          const { requestId, wantMicros, leastMicros } = effect
+          const { requestId, wantMicros, leastMicros, isReserve = false } = effect
           const servingNodes = this.#parts.servingNodes()
-          const request = { nodeId, requestId, wantMicros, leastMicros, servingNodes }
+          const request = { nodeId, requestId, wantMicros, leastMicros, servingNodes, isReserve }
           campaign.tell({ type: 'RequestLease', request, replyTo })
           break
         }
         case 'ReportLease': {
-          const { leaseId, spentMicros, isFinal } = effect
-          campaign.tell({ type: 'ReportLease', report: { leaseId, spentMicros, isFinal }, replyTo })
+          const { leaseId, spentMicros, lines, isFinal } = effect
+          campaign.tell({
+            type: 'ReportLease',
+            report: { leaseId, spentMicros, lines, isFinal },
+            replyTo,
+          })
           break
         }
         default:

@@ -25,6 +25,7 @@ export class ServePath {
   readonly #sampling: ThompsonSampling
   /** For the current request: the record of each campaign that takes part, or null. */
   #bidders = new Map<string, CampaignRecord | null>()
+  #site = ''
   #reason: NoContentReason = 'noCandidates'
 
   constructor(parts: ServeParts, settings: ServeSettings = defaultServeSettings) {
@@ -38,6 +39,7 @@ export class ServePath {
 
   decide({ site, slots }: AdRequest, at: Moment): Decision {
     this.#bidders = new Map()
+    this.#site = site
     this.#reason = 'noCandidates'
     const ads = slots.map((): ServedAd | undefined => undefined)
     // The slot that is filled first has the widest choice, so it is picked at random.
@@ -113,7 +115,13 @@ export class ServePath {
         if (views[i]?.campaignId === campaignId) sampling.exclude(i)
       const clearingCpmMicros = this.#price(view, best, views.length)
       const amountMicros = impressionMicros(clearingCpmMicros)
-      const requestId = leases.spend(campaignId, amountMicros, at.monotonicMs)
+      const requestId = leases.spend(
+        campaignId,
+        amountMicros,
+        at.monotonicMs,
+        view.creativeId,
+        this.#site,
+      )
       if (requestId !== undefined) {
         stats.impression(view.creativeId, at.wallMs)
         pacing.spent(record, amountMicros)
