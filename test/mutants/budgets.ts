@@ -1,7 +1,49 @@
 import type { Mutant } from './mutant.ts'
 
+function billing(name: string, file: string, search: string, replacement: string): Mutant {
+  const tests = ['test/simulation/ad-outage.test']
+  return {
+    name: `billing: ${name}`,
+    file: `apps/ad-server/src/${file}.ts`,
+    search,
+    replacement,
+    tests,
+  }
+}
+
 /** What a campaign pays, and when. */
 export const budgetMutants: readonly Mutant[] = [
+  billing('a reserve ignores the rate', 'budget/reserve', 'this.#ratePerMs(now) * OUTAGE_MS', '0'),
+  billing(
+    'a reserve ends with an ordinary lease',
+    'budget/budget',
+    'isReserve ? this.#settings.reserveTtlMs',
+    'isReserve ? this.#settings.leaseTtlMs',
+  ),
+  billing(
+    'the report applies a batch twice',
+    'report/report-entity',
+    'batch.number <= (',
+    'batch.number < (',
+  ),
+  billing(
+    'the ledger is not stored',
+    'campaign/campaign',
+    'new Ledger(state.ledger)',
+    'new Ledger(state.ledger && { ...state.ledger, batch: undefined, lines: [] })',
+  ),
+  billing(
+    'booked lines are not stored',
+    'budget/budget',
+    'lines: [...lease.booked.values()]',
+    'lines: []',
+  ),
+  billing(
+    'the journal has no lines',
+    'budget/spend-journal',
+    'if (position === undefined) return',
+    'if (position !== key) return',
+  ),
   {
     name: 'a day that comes back is paid anew',
     file: 'apps/ad-server/src/budget/budget.ts',

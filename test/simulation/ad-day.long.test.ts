@@ -4,7 +4,7 @@ import { SeededRandom } from '../../apps/ad-server/src/random.ts'
 import { builtInDrive } from '../../apps/ad-server/src/scenario/built-in.ts'
 import { startAds } from '../apps/ad-server-app.ts'
 
-it('over a day with crashes, each campaign is charged what was shown, delivers 95 % and lasts until 23:00', async () => {
+it('over a day with crashes, each campaign is charged what was shown, reports that, delivers 95 % and lasts until 23:00', async () => {
   const [speed, rate] = [240, 100]
   const { scenario, traffic } = builtInDrive({ slotsPerDay: rate * 3 * (86_400 / speed) })
   const { admin, cluster, node, wait } = await startAds(scenario, { speed, isPaced: true })
@@ -51,6 +51,13 @@ it('over a day with crashes, each campaign is charged what was shown, delivers 9
     by23,
   } of tallies.values()) {
     const { history } = (await admin(`GET /campaigns/${campaignId}/spend`)).body
+    const { totals, rows } = (
+      await admin(
+        `GET /reports?campaignId=${campaignId}&from=${history[0].date}&to=${history[0].date}`,
+      )
+    ).body
+    expect.soft(totals.spentMicros, campaignId).toBe(history[0].spentMicros)
+    expect.soft(rows, campaignId).not.toContainEqual(expect.objectContaining({ siteId: '' }))
     expect.soft(Math.abs(history[0].spentMicros / shown - 1), campaignId).toBeLessThan(0.001)
     expect.soft(shown, campaignId).toBeLessThanOrEqual(budget)
     expect.soft(shown / budget, campaignId).toBeGreaterThan(0.95)

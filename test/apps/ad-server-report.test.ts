@@ -1,0 +1,116 @@
+import { parse } from 'csv-parse/sync'
+import { expect, it } from 'vitest'
+import { Campaign, freshCampaign } from '../../apps/ad-server/src/campaign/campaign.ts'
+import { toCsv } from '../../apps/ad-server/src/report/report.ts'
+import { startAds } from './ad-server-app.ts'
+import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
+
+const SHOES = scenarioOf(campaignOf('shoes', { name: 'Shoes' }))
+
+it('reports impressions, clicks and spend after a restart and the removal of the campaign', async () => {
+  const { admin, cluster, get, serve, wait } = await startAds(SHOES)
+  const ads = [0, 1, 2, 0].map((i) => serve(i))
+  for (const i of [1, 2]) get(ads[0].clickUrl, i)
+  await wait()
+  await cluster.restart()
+  await wait(10)
+  await admin('DELETE /campaigns/shoes')
+  await wait(10)
+
+  const counts = { impressions: 4, clicks: 1, spentMicros: 4_000 }
+  const names = { advertiserId: 'adv', campaignId: 'shoes', campaignName: 'Shoes' }
+  const row = { date: '2026-01-01', ...names, creativeId: 'shoes-1', siteId: 'site-1', ...counts }
+  expect((await admin('GET /reports')).body).toEqual({
+    from: row.date,
+    to: row.date,
+    rows: [row],
+    totals: counts,
+  })
+  expect((await admin('GET /campaigns/shoes/spend')).body).toMatchObject({ spentMicros: 4_000 })
+  expect((await admin('GET /campaigns/never/spend')).status).toBe(404)
+  for (const [query, rows] of [
+    ['from=2025-12-01&to=2026-02-01', [row]],
+    ['from=2025-12-01&to=2025-12-31', []],
+    ['from=2026-01-02&to=2026-01-02', []],
+    ['campaignId=shoes', [row]],
+    ['campaignId=shoe', []],
+  ] as const)
+    expect((await admin(`GET /reports?${query}`)).body.rows, query).toEqual(rows)
+  for (const query of [
+    'from=2026-02-30',
+    'from=2026-01-02&to=2026-01-01',
+    'format=xml',
+    'form=2026-01-01',
+  ])
+    expect(await admin(`GET /reports?${query}`), query).toMatchObject({
+      status: 400,
+      body: { code: 'INVALID' },
+    })
+})
+
+it('applies a batch once, and reads more lines than one page holds', async () => {
+  const { admin, cluster } = await startAds(SHOES)
+  const source = { advertiserId: 'adv', incarnation: 'x', name: undefined }
+  const day = Date.UTC(2026, 0, 1) / 86_400_000
+  const counts = { impressions: 2, clicks: 1, spentMicros: 7 }
+  const lines = Array.from({ length: 1_000 }, (_, i) => ({
+    day,
+    creativeId: `c${i}`,
+    siteId: 's',
+    ...counts,
+  }))
+  for (const number of [1, 1, 2, 1])
+    await cluster.client.report('hats').add(source, { number, lines })
+  expect((await admin('GET /reports')).body.totals).toEqual({
+    impressions: 4_000,
+    clicks: 2_000,
+    spentMicros: 14_000,
+  })
+})
+
+it('takes over the daily spend that earlier releases kept, once', () => {
+  const fresh = freshCampaign('adv|shoes', 'x', 9)
+  const budget = {
+    ...fresh.budget,
+    budgetMicros: 9,
+    spentMicros: 5,
+    history: [{ day: 7, spentMicros: 3 }],
+  }
+  const state = new Campaign(new Campaign({ ...fresh, budget }, 0).state(1), 0).state(2)
+  expect(state.ledger).toMatchObject({
+    lines: [],
+    batch: {
+      number: 1,
+      lines: [
+        { day: 7, spentMicros: 3 },
+        { day: 9, spentMicros: 5 },
+      ],
+    },
+  })
+})
+
+it.each([
+  ['=cmd|calc', "'=cmd|calc"],
+  ['+1', "'+1"],
+  ['-tea', "'-tea"],
+  ['@home', "'@home"],
+  ['007', "'007"],
+  ['1e5', "'1e5"],
+  ['2026-03', "'2026-03"],
+  ['a,"b";=c', 'a,"b";=c'],
+  ['300x250 thé', '300x250 thé'],
+])('writes the name %s as text in CSV', (name, cell) => {
+  const ids = {
+    advertiserId: name,
+    campaignId: name,
+    campaignName: name,
+    creativeId: name,
+    siteId: name,
+  }
+  const totals = { impressions: 1, clicks: 0, spentMicros: 5 }
+  const csv = toCsv({ from: '', to: '', rows: [{ date: '2026-01-01', ...ids, ...totals }], totals })
+  expect(parse(csv, { bom: true })).toEqual([
+    ['date', ...Object.keys({ ...ids, ...totals })],
+    ['2026-01-01', cell, cell, cell, cell, cell, '1', '0', '5'],
+  ])
+})

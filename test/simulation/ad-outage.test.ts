@@ -1,0 +1,15 @@
+import { it } from 'vitest'
+import { seedsOf } from '../../packages/testkit/src/simulation/seeds.ts'
+import { adsOutlastOutage, reportEqualsCharges } from './ad-outage.ts'
+
+const seeds = (count: number) => [...seedsOf(process.env, count).seeds]
+
+it.each(seeds(1))(
+  'ads are served through five minutes without the store, seed %i',
+  adsOutlastOutage,
+)
+
+it.each(seeds(6))(
+  'the report equals the charges under store faults and crashes, seed %i',
+  reportEqualsCharges,
+)

@@ -1,0 +1,67 @@
+import { expect } from 'vitest'
+import { SeededRandom } from '../../apps/ad-server/src/random.ts'
+import { startAds } from '../apps/ad-server-app.ts'
+import { campaignOf, creativeOf, scenarioOf } from '../apps/ad-server-cluster.ts'
+
+/** Traffic on three nodes that books what each creative was paid. */
+async function traffic(seed: number, dailyBudgetMicros: number) {
+  const creatives = ['a', 'b'].map(creativeOf)
+  const ads = await startAds(scenarioOf(campaignOf('shoes', { dailyBudgetMicros, creatives })), {
+    seed,
+  })
+  const paid = new Map<string, number>()
+  /** Each running node gets `perSecond` requests. Resolves with the share that got an ad. */
+  const run = async (seconds: number, perSecond: number) => {
+    let [requests, served] = [0, 0]
+    for (let second = 0; second < seconds; second++, await ads.wait(1)) {
+      for (const i of [0, 1, 2].filter((each) => ads.cluster.nodes[each]?.isRunning)) {
+        for (let k = 0; k < perSecond; k++, requests++) {
+          const decision = ads.node(i).decide({ site: 'site-1', slots: ['top'] })
+          const ad = decision.type === 'Served' ? decision.ads[0] : undefined
+          if (ad === undefined) continue
+          served++
+          paid.set(ad.view.creativeId, (paid.get(ad.view.creativeId) ?? 0) + ad.amountMicros)
+        }
+      }
+    }
+    return served / requests
+  }
+  /** Every ad is charged and reported once. */
+  const check = async () => {
+    await ads.wait(30)
+    const { rows, totals } = (await ads.admin('GET /reports')).body
+    const { spentMicros } = (await ads.admin('GET /campaigns/shoes/spend')).body
+    expect(
+      new Map(rows.map((row: Record<string, unknown>) => [row['creativeId'], row['spentMicros']])),
+    ).toEqual(paid)
+    expect([totals.spentMicros, totals.impressions * 1_000]).toEqual([spentMicros, spentMicros])
+    expect(spentMicros).toBeLessThanOrEqual(dailyBudgetMicros)
+    return spentMicros as number
+  }
+  return { ...ads, run, check }
+}
+
+/** The rate is 7 times what the smallest reserve pays for. */
+export async function adsOutlastOutage(seed: number) {
+  const { cluster, run, check } = await traffic(seed, 1e9)
+  await run(20 + new SeededRandom(seed).below(130), 25)
+  cluster.store.fail()
+  expect(await run(300, 25)).toBe(1)
+  cluster.store.heal()
+  await run(10, 25)
+  await check()
+}
+
+/** Failing writes may be stored nonetheless, and single nodes crash a second after their last ad. */
+export async function reportEqualsCharges(seed: number) {
+  const random = new SeededRandom(seed)
+  const { cluster, run, check, wait } = await traffic(seed, [3e6, 1e9][seed % 2] as number)
+  for (let round = 0; round < 5; round++) {
+    cluster.store.fail([0, 0.3, 1][random.below(3)])
+    await run(2 + random.below(12), 40)
+    cluster.store.heal()
+    if (random.next() < 0.6) await cluster.nodes[random.below(3) as 0].restart()
+    await wait(random.below(8))
+  }
+  expect(await check()).toBeGreaterThan(0)
+}
