@@ -6,8 +6,10 @@ import { AdHttp } from '../../apps/ad-server/src/http/ad-http.ts'
 import { adminApi } from '../../apps/ad-server/src/http/admin-api.ts'
 import { BeaconTokens } from '../../apps/ad-server/src/http/beacon-token.ts'
 import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
-import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
 import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
+
+/** When virtual time begins. */
+const START_MS = Date.UTC(2026, 0, 1)
 
 /** The whole app on three simulated nodes, with its routes but without sockets. */
 export async function startAds(
@@ -15,7 +17,7 @@ export async function startAds(
   { speed = 1, isPaced = false, seed = 1, stableAfterMs = 3_000 } = {},
 ) {
   const settings = {
-    origin: { ...realTime, speed },
+    origin: { realStartMs: START_MS, scenarioStartMs: START_MS, speed },
     ...(!isPaced && { pacing: { lead: 0.02, fixedThrottle: 0 } }),
   }
   const cluster = await testApp(app, {
