@@ -41,8 +41,8 @@ export const budgetMutants: readonly Mutant[] = [
   billing(
     'the journal has no lines',
     'budget/spend-journal',
-    'if (position === undefined) return',
-    'if (position !== key) return',
+    'spend = { spentMicros, lines }',
+    'spend = { spentMicros }',
   ),
   {
     name: 'a day that comes back is paid anew',

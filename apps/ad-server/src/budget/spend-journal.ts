@@ -13,40 +13,28 @@ import type { Line, Spend } from './budget-protocol.ts'
 export class SpendJournal {
   readonly #data: DistributedData
   readonly #written = { memory: new Map<string, Entry>(), durable: new Map<string, Entry>() }
-  /** The keys of each lease's lines. */
-  readonly #lines = {
-    memory: new Map<string, Set<string>>(),
-    durable: new Map<string, Set<string>>(),
-  }
   #seenAtLastSweep = new Set<string>()
 
   constructor(data: DistributedData) {
     this.#data = data
-    for (const name of NAMES) {
-      data.subscribe(KEYS[name], ({ value, changed }) => {
-        for (const key of changed) this.#index(this.#lines[name], key, value.has(key))
-      })
-    }
   }
 
   /** Undefined unless it exceeds `knownMicros`. */
   spendOf(leaseId: string, knownMicros: number): Spend | undefined {
     let spend: Spend | undefined
-    for (const name of NAMES) {
-      const map = this.#data.read(KEYS[name])
+    for (const key of Object.values(KEYS)) {
+      const map = this.#data.read(key)
       const spentMicros = (map?.get(leaseId) ?? 0) as number
       if (spentMicros <= (spend?.spentMicros ?? knownMicros)) continue
-      const keys = [...(this.#lines[name].get(leaseId) ?? [])]
-      spend = {
-        spentMicros,
-        lines: keys.flatMap((key) => (map?.has(key) ? [map.get(key) as Line] : [])),
-      }
+      const lines: Line[] = []
+      for (let line; (line = map?.get(`${leaseId}|${lines.length}`));) lines.push(line as Line)
+      spend = { spentMicros, lines }
     }
     return spend
   }
 
   /** Replaces this node's entries. A lease has one holder, so writes never conflict. */
-  write(to: (typeof NAMES)[number], spends: ReadonlyMap<string, Required<Spend>>): void {
+  write(to: keyof typeof KEYS, spends: ReadonlyMap<string, Required<Spend>>): void {
     const before = this.#written[to]
     const entries = new Map<string, Entry>()
     for (const [leaseId, { spentMicros, lines }] of spends) {
@@ -73,19 +61,10 @@ export class SpendJournal {
     for (const key of keys)
       void this.#data.update(key, (map) => old.forEach((leaseId) => map.remove(leaseId)))
   }
-
-  #index(lines: Map<string, Set<string>>, key: string, exists: boolean): void {
-    const [leaseId = '', position] = key.split('|')
-    if (position === undefined) return
-    const keys = lines.get(leaseId) ?? new Set()
-    if (exists) lines.set(leaseId, keys.add(key))
-    else if (keys.delete(key) && keys.size === 0) lines.delete(leaseId)
-  }
 }
 
 type Entry = number | Line
 
-const NAMES = ['memory', 'durable'] as const
 const KEYS = {
   memory: LWWMapKey.create<string, Entry>('lease-spend'),
   durable: LWWMapKey.create<string, Entry>('lease-spend-durable'),
