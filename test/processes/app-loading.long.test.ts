@@ -178,6 +178,45 @@ it('loads a CommonJS entry, with source lines in its stacks', async () => {
   })
 })
 
+it('loads import cycles and CommonJS barrels', async () => {
+  const folder = write(join(scratch, 'cycles'), {
+    'package.json': { type: 'module' },
+    'node_modules/esm/package.json': { type: 'module', exports: './index.js' },
+    'node_modules/esm/index.js': 'export default 5',
+    'order.ts': `import './stock'
+      let calls: number
+      export function count() { return (calls = (calls ?? 0) + 1) }
+      export class Order { text = \`\n}\nconst order\` }
+      export namespace Order { export const max = 9 }
+      export const order = 1`,
+    'stock.ts': `import { count, order, Order } from './order'
+      export const early = [typeof order, typeof Order, count()]`,
+    'user.ts': `import five from 'esm'
+      import { nameOf } from './session.cjs'
+      export default { name: 'ann', greet: () => nameOf() + five }`,
+    'session.cjs': `const user = require('./user')\nexports.nameOf = () => user.default.name`,
+    'one.cjs': 'module.exports = { one: 1 }',
+    'two.cjs': 'module.exports = { two: 2 }',
+    'service.cjs': 'module.exports = new (class { get() { return 3 } })()',
+    'größe.ts': 'export type Maß = 1\nexport const größe = 4',
+    'barrel.ts': `export * from './one.cjs'\nexport * from './two.cjs'\nexport { Maß, größe } from './größe'`,
+    'app.ts': `import { Order } from './order'
+      import { early } from './stock'
+      import user from './user'
+      import { one, two, größe } from './barrel'
+      import * as service from './service.cjs'
+      ${report(`{
+        early, late: [new Order().text, Order.max], mixed: user.greet(), names: [one, two, service.get(), größe],
+      }`)}`,
+  })
+  expect(await seenIn(folder)).toEqual({
+    early: ['undefined', 'undefined', 1],
+    late: ['\n}\nconst order', 9],
+    mixed: 'ann5',
+    names: [1, 2, 3, 4],
+  })
+})
+
 it('emits decorator metadata, also for types that are imported without "type"', async () => {
   const folder = write(join(scratch, 'metadata'), {
     'tsconfig.json': {

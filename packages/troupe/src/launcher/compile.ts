@@ -3,6 +3,8 @@ import { existsSync, readFileSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { TroupeError } from '../errors.ts'
+import { cyclesOf, hoistDeclarations, needsCommonJs } from './import-cycles.ts'
+import { applyEdits } from './import-statements.ts'
 import { Linker } from './link.ts'
 import { ROOT, scan, type Scanned } from './scan.ts'
 import { type Kind, REQUIRE_FOR, type Snapshot, type Source, type Stamps } from './snapshot.ts'
@@ -56,6 +58,7 @@ export async function compile(
   const statements = roots.map(([path, kind]) => `${kind}(${JSON.stringify(path)});`)
   const files = await scan(statements.join(''), process.cwd(), stamps).catch(failed)
   Object.assign(files.get(main)?.requires ?? {}, files.get(ROOT)?.requires)
+  prepareCycles(files)
   const configs = Object.entries(stamps).filter(([path, stamp]) => stamp && !files.has(path))
   const outputs = await emitChanged(files, cache, configs.map(String).toSorted().join())
   const snapshot = link(files, outputs, new Set())
@@ -71,13 +74,25 @@ export async function compileComputed(
   const files = await scan(statement, folder, stamps).catch(failed)
   const url = files.get(ROOT)?.[kind === 'import' ? 'imports' : 'requires'][specifier]
   const isKnown = new Set(known)
-  for (const [path, file] of files) {
-    if (!asCommonJs || file.format !== 'module' || isKnown.has(path)) continue
-    file.format = 'commonjs'
-    Object.assign(file.requires, file.imports)
-  }
+  prepareCycles(files)
+  for (const [path, file] of files) if (asCommonJs && !isKnown.has(path)) convert(file)
   const snapshot = link(files, await emitChanged(files, COMPUTED_OUTPUTS, ''), isKnown)
   return { url: url?.startsWith('file:') ? url : undefined, snapshot }
+}
+
+function prepareCycles(files: ReadonlyMap<string, Scanned>): void {
+  for (const cycle of cyclesOf(files)) {
+    const members = Array.from(cycle, (path) => files.get(path) as Scanned)
+    if (needsCommonJs(cycle, files)) members.forEach(convert)
+    for (const file of members) file.isInCycle = true
+  }
+}
+
+function convert(file: Scanned): void {
+  if (file.format !== 'module') return
+  file.format = 'commonjs'
+  file.isConverted = true
+  Object.assign(file.requires, file.imports)
 }
 
 /** Brings `cache` up to date with the scripts among `files`. */
@@ -107,13 +122,14 @@ function link(
   isKnown: Set<string>,
 ): Snapshot {
   const sources: Snapshot = {}
-  for (const [path, { format, contents, imports, requires }] of files)
+  for (const [path, { format, contents, imports, requires, isConverted }] of files)
     sources[path] = {
       format,
       code: outputs.get(path)?.code ?? contents,
       imports,
       requires,
       names: [],
+      isConverted,
     }
 
   const linker = new Linker(sources)
@@ -122,7 +138,15 @@ function link(
     if (isKnown.has(path)) continue
     const linked = linker.link(source, (specifier) => unwrapsDefault(path, specifier))
     const map = outputs.get(path)?.map
-    snapshot[path] = map ? { ...linked, code: finish(linked, map, sources) } : linked
+    const { code } = linked
+    // Files that were written as CommonJS keep their own rules.
+    const isHoisted =
+      files.get(path)?.isInCycle && (source.format === 'module' || source.isConverted)
+    const hoisted = {
+      ...linked,
+      code: isHoisted ? applyEdits(code, hoistDeclarations(code)) : code,
+    }
+    snapshot[path] = map ? { ...linked, code: finish(hoisted, map, sources) } : linked
   }
   return snapshot
 }
@@ -144,6 +168,8 @@ async function emit(
     target: `node${process.versions.node}`,
     sourcemap: 'external',
     keepNames: true,
+    // The linker compares names as they are printed.
+    charset: 'utf8',
     ignoreAnnotations: true,
     logLevel: 'silent',
     banner: { js: PROLOGUE },
@@ -178,7 +204,11 @@ const COMMONJS_NAMES = {
   __filename: 'import.meta.filename',
 }
 
-function finish({ format, code, requires }: Source, map: string, sources: Snapshot): string {
+function finish(
+  { format, code, requires, isConverted }: Source,
+  map: string,
+  sources: Snapshot,
+): string {
   let body = code.slice(PROLOGUE.length)
   let prologue: string
   if (format === 'module') {
@@ -187,12 +217,20 @@ function finish({ format, code, requires }: Source, map: string, sources: Snapsh
       : 'export {};'
   } else {
     // In a package of type module, esbuild assumes that no required file is an ES module.
-    body = body.replace(/(__toESM\(require\("(.*?)"\)), 1\)/g, (call, head, specifier: string) => {
-      const url = requires[specifier] ?? ''
-      return url.startsWith('file:') && fileURLToPath(url) in sources ? `${head}   )` : call
-    })
-    const directive = body.startsWith('\n"use strict"') ? '"use strict"; ' : ''
+    body = body.replace(
+      /__toESM\((require\("(.*?)"\))(, 1)?\)/g,
+      (call, load, specifier: string) => {
+        const url = requires[specifier] ?? ''
+        if (url.startsWith('file:') && fileURLToPath(url) in sources)
+          return `__toESM(${load})`.padEnd(call.length)
+        return isConverted ? `__troupeImport(${load})` : call
+      },
+    )
+    const directive = isConverted || body.startsWith('\n"use strict"') ? '"use strict"; ' : ''
     prologue = `${directive}require = ${REQUIRE_FOR}(__filename, require);`
+    // A converted file sees a package as `import` would show it.
+    if (body.includes('__troupeImport'))
+      prologue += ` var __troupeImport = (m) => m?.[Symbol.toStringTag] === 'Module' && !Object.isExtensible(m) ? m : __toESM(m, 1);`
     if (body.includes('__troupeMeta'))
       prologue += ` var __troupeMeta = { url: require('node:url').pathToFileURL(__filename).href, filename: __filename, dirname: __dirname };`
   }

@@ -1,5 +1,6 @@
 import { getTsconfig } from 'get-tsconfig'
 import { basename } from 'node:path'
+import { TroupeError } from '../errors.ts'
 import { applyEdits, type Edit, importStatements, printImport } from './import-statements.ts'
 
 /**
@@ -16,7 +17,10 @@ export async function withDecoratorMetadata(
     return undefined
   const options = compilerOptions(path, configs)
   if (!options?.emitDecoratorMetadata || !options.experimentalDecorators) return undefined
-  const { transformSync } = await import('oxc-transform')
+  const { transformSync } = await import('oxc-transform').catch((cause: unknown) => {
+    const message = `${path} needs emitDecoratorMetadata, but the native binary of oxc-transform did not load; reinstall with optional dependencies on this platform, or turn the option off`
+    throw new TroupeError('START_FAILED', message, { cause })
+  })
   const definesFields =
     options.useDefineForClassFields ?? !/^es(\d|201\d|202[01])$/i.test(options.target ?? '')
   const transform = (emitDecoratorMetadata: boolean): ReturnType<typeof transformSync> =>

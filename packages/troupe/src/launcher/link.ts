@@ -100,10 +100,26 @@ export class Linker {
     )
     if (stars.some((star) => !opaque.includes(star) && this.#isValue(target, star, name, seen)))
       return true
-    const [only, second] = opaque
-    if (only !== undefined && second === undefined)
-      this.#starred.set(only, (this.#starred.get(only) ?? new Set<string>()).add(name))
-    return only !== undefined
+    const provider = opaque.length === 1 ? opaque[0] : this.#providerOf(name, target, opaque)
+    if (provider !== undefined)
+      this.#starred.set(provider, (this.#starred.get(provider) ?? new Set<string>()).add(name))
+    return opaque.length > 0
+  }
+
+  /** A name that two `export *` offer is ambiguous, so only the file that defines it may. */
+  #providerOf(
+    name: string,
+    barrel: Source,
+    stars: readonly ImportStatement[],
+  ): ImportStatement | undefined {
+    const fileOf = ({ specifier }: ImportStatement): Source | undefined =>
+      this.#target(barrel.imports[specifier])
+    const asKey = new RegExp(`[{,]\\s*(async )?${escaped(name)}\\s*[:(,}]`)
+    const exportedPart = (code = ''): string => /\bmodule\.exports\b[^]*/.exec(code)?.[0] ?? ''
+    return (
+      stars.find((star) => this.#namesOf(fileOf(star)).includes(name)) ??
+      stars.find((star) => asKey.test(exportedPart(fileOf(star)?.code)))
+    )
   }
 
   #isLocalValue(source: Source, local = '', seen?: Set<string>): boolean {
@@ -134,4 +150,8 @@ export class Linker {
     this.#lexed.set(source, lexed)
     return lexed
   }
+}
+
+function escaped(text: string): string {
+  return text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')
 }

@@ -7,6 +7,7 @@ import { withDecoratorMetadata } from './decorator-metadata.ts'
 import {
   isInstalled,
   isTypeScript,
+  type Kind,
   ownEntry,
   packageOf,
   type Source,
@@ -17,6 +18,10 @@ import {
 /** A file of the app, read and not yet compiled. */
 export interface Scanned extends Pick<Source, 'imports' | 'requires'> {
   format: Source['format']
+  isConverted?: true
+  isInCycle?: true
+  /** The paths that it loads while it is being loaded. */
+  readonly loads: Map<string, Kind>
   readonly contents: string
   readonly loader: Loader
 }
@@ -97,6 +102,13 @@ async function scanExcept(
       if (kind !== 'require-call') file.imports[specifier] = url
       if (kind === 'require-call' || (file.format === 'commonjs' && kind === 'import-statement'))
         file.requires[specifier] = url
+      if (external) continue
+      if (
+        kind === 'require-call'
+          ? requiresAtTopLevel(file.contents, specifier)
+          : kind === 'import-statement'
+      )
+        file.loads.set(target, specifier in file.requires ? 'require' : 'import')
     }
   }
   return files
@@ -106,7 +118,18 @@ export const ROOT = '<stdin>'
 
 function scanned(contents: string, loader: Loader): Scanned {
   const format = loader === 'json' || loader === 'text' ? loader : 'module'
-  return { contents, loader, format, imports: {}, requires: {} }
+  return { contents, loader, format, imports: {}, requires: {}, loads: new Map() }
+}
+
+/** Judged by indentation. A wrong guess matters only inside a cycle. */
+function requiresAtTopLevel(code: string, specifier: string): boolean {
+  const lines = code.match(/^\S.*\brequire\(.*/gm) ?? []
+  return lines.some((line) =>
+    [`'`, '"'].some((quote) => {
+      const at = line.indexOf(`require(${quote}${specifier}${quote}`)
+      return at >= 0 && !/(=>|\bfunction\b)[^;]*$/.test(line.slice(0, at))
+    }),
+  )
 }
 
 function conditions(): string[] {

@@ -13,6 +13,8 @@ export interface Source {
   readonly requires: Record<string, string>
   /** The names that Node.js would offer to importers, unless the file is an ES module. */
   readonly names: string[]
+  /** It was written as an ES module, and has been compiled to CommonJS. */
+  readonly isConverted?: true | undefined
 }
 
 /** Compiled files by their path. The app's entry is the first. */

@@ -112,7 +112,8 @@ export class Sources {
     }
     if (source.format === 'module') return source.code
     const [file, names] = [JSON.stringify(path), [...interop.names, ...source.names]]
-    return facade(`${REQUIRE_FOR}(${file})(${file})`, { ...interop, names })
+    const unwrapsDefault = source.isConverted ?? interop.unwrapsDefault ?? false
+    return facade(`${REQUIRE_FOR}(${file})(${file})`, { ...interop, names, unwrapsDefault })
   }
 
   /** Finds a path without its extension among the compiled files. */
@@ -198,7 +199,7 @@ function facade(expression: string, { names, unwrapsDefault, hasNamespace }: Int
   ].join(';\n')
 }
 
-const ALL_PROPERTIES = `Object.defineProperties({ default: main }, Object.fromEntries(
+const ALL_PROPERTIES = `Object.defineProperties({ __proto__: Object.getPrototypeOf(Object(value)), default: main }, Object.fromEntries(
   Object.keys(Object(value) === value ? value : {}).filter((name) => name !== 'default')
     .map((name) => [name, { get: () => value[name], enumerable: true }])))`
 

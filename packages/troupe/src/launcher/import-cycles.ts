@@ -1,0 +1,61 @@
+/** Import cycles that a bundler and the CommonJS output of `tsc` accept, and ES modules do not. */
+import { initSync, parse } from 'es-module-lexer'
+import type { Edit } from './import-statements.ts'
+import type { Scanned } from './scan.ts'
+
+/** The groups of files that load each other (Tarjan's strongly connected components). */
+export function cyclesOf(files: ReadonlyMap<string, Scanned>): Set<string>[] {
+  const cycles: Set<string>[] = []
+  const stack: string[] = []
+  const lowest = new Map<string, number>()
+  const visit = (path: string): number => {
+    if (lowest.has(path)) return lowest.get(path) as number
+    const index = stack.push(path) - 1
+    lowest.set(path, index)
+    const low = Math.min(index, ...Array.from(files.get(path)?.loads.keys() ?? [], visit))
+    lowest.set(path, low)
+    if (low < index) return low
+    const members = stack.splice(index)
+    for (const member of members) lowest.set(member, Infinity)
+    if (members.length > 1) cycles.push(new Set(members))
+    return Infinity
+  }
+  for (const path of files.keys()) visit(path)
+  return cycles
+}
+
+/**
+ * Node.js refuses a cycle through a `require` unless all of its files are CommonJS. With an exported variable
+ * that refusal stays, because the importers of a CommonJS file would silently miss later assignments.
+ */
+export function needsCommonJs(cycle: Set<string>, files: ReadonlyMap<string, Scanned>): boolean {
+  const members = Array.from(cycle, (path) => files.get(path) as Scanned)
+  return (
+    members.some(({ loads }) =>
+      [...loads].some(([to, kind]) => kind === 'require' && cycle.has(to)),
+    ) && !members.some(({ contents }) => /^\s*export (let|var) /m.test(contents))
+  )
+}
+
+/** Turns top-level declarations into `var`, so that one that is read too early is undefined. */
+export function hoistDeclarations(code: string): Edit[] {
+  const edits: Edit[] = []
+  let isInClass = false
+  for (const { 1: keyword, 2: name, index: start } of topLevel(code)) {
+    if (keyword === 'class') edits.push({ start, end: start, text: `var ${name} = ` })
+    else if (keyword)
+      edits.push({ start, end: start + keyword.length, text: 'var'.padEnd(keyword.length) })
+    else if (isInClass) edits.push({ start, end: start + 1, text: '};' })
+    isInClass = keyword === 'class'
+  }
+  return edits
+}
+
+/** The compiler indents all other code. The lexer finds a marker only outside template literals and comments. */
+function topLevel(code: string): RegExpExecArray[] {
+  const pattern = /^(?:(const|let|class) (\S+)|\}$)/gm
+  const marked = code.replace(pattern, (text, _keyword, _name, at) => `import('@${at}');${text}`)
+  initSync()
+  const found = new Set(parse(marked)[0].map(({ n }) => n))
+  return [...code.matchAll(pattern)].filter(({ index }) => found.has(`@${index}`))
+}
