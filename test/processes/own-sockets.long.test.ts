@@ -51,6 +51,10 @@ it.concurrent.for([
   failing.send('throw')
   await once(failing, 'close')
   await command.line('thrown by a message handler')
+  const invalid = await open('/count')
+  invalid.send(Buffer.of(0xff), { binary: false })
+  await once(invalid, 'close')
+  if (library === 'ws') await command.line('received an invalid frame')
   expect(await count(socket)).toBe(`${library} 2`)
 
   deaf.pause()

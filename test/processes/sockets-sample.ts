@@ -13,7 +13,7 @@ export default defineApp({
   async http(node, server) {
     const library = process.env['LIBRARY']
     const serve = (socket: WebSocket) =>
-      void socket.on('error', console.error).on('message', (data: Buffer) => {
+      void socket.on('message', (data: Buffer) => {
         if (String(data) === 'throw') throw new Error('thrown by a message handler')
         void node.client
           .counter(String(data))

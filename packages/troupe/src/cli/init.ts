@@ -85,6 +85,8 @@ export function init(folder: string, { example }: { readonly example?: string } 
         'npx vitest run',
         'npx troupe dev',
       ]
+  if (!readFileSync(join(folder, '.gitignore'), 'utf8').includes('.troupe'))
+    console.log('\nAdd .troupe/ to .gitignore: troupe dev keeps its data there.')
   console.log(`\nNext${folder === '.' ? '' : `, in ${folder}`}:\n  ${steps.join('\n  ')}`)
 }
 

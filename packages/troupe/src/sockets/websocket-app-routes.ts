@@ -20,6 +20,26 @@ export class AppSockets {
         node.timers.after(CLOSE_MS, () => this.#open.forEach((socket) => socket.destroy()))
       },
     )
+    process.on('uncaughtExceptionMonitor', this.#surviveInvalidFrame)
+    void node.system.whenTerminated.then(() =>
+      process.off('uncaughtExceptionMonitor', this.#surviveInvalidFrame),
+    )
+  }
+
+  /**
+   * `ws` closes the connection and then throws if its socket has no `error` listener, so any client could end
+   * the node. The handler exists only for this one exception; all others keep their default effect.
+   */
+  readonly #surviveInvalidFrame = (error: unknown, origin: string): void => {
+    const { code, message } = Object(error) as NodeJS.ErrnoException
+    if (origin !== 'uncaughtException' || typeof code !== 'string' || !code.startsWith('WS_ERR_'))
+      return
+    process.once('uncaughtException', () =>
+      this.#node.system.log.warn(
+        { code, reason: message },
+        'WebSocket of the app received an invalid frame',
+      ),
+    )
   }
 
   /** False if the app does not listen for upgrades. */
