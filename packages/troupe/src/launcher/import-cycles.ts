@@ -33,9 +33,11 @@ export function needsCommonJs(cycle: Set<string>, files: ReadonlyMap<string, Sca
   return (
     members.some(({ loads }) =>
       [...loads].some(([to, kind]) => kind === 'require' && cycle.has(to)),
-    ) && !members.some(({ contents }) => /^\s*export (let|var) /m.test(contents))
+    ) && !members.some(({ contents }) => EXPORTS_VARIABLE.test(contents))
   )
 }
+
+const EXPORTS_VARIABLE = /\bexport\s+(?:let|var)\s|^(?:let|var) (\w+)[^]*\bexport\s*\{[^}]*\b\1\b/m
 
 /** Turns top-level declarations into `var`, so that one that is read too early is undefined. */
 export function hoistDeclarations(code: string): Edit[] {
