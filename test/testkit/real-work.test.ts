@@ -1,6 +1,15 @@
-import { pbkdf2, randomBytes, scrypt, scryptSync } from 'node:crypto'
+import {
+  generateKeyPair,
+  generateKeyPairSync,
+  hkdf,
+  pbkdf2,
+  randomBytes,
+  scrypt,
+  scryptSync,
+  sign,
+} from 'node:crypto'
 import { once } from 'node:events'
-import { createReadStream, readFile as readFileCallback } from 'node:fs'
+import { createReadStream, fstat, readFile as readFileCallback } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -31,12 +40,25 @@ async function onNode(work: () => Promise<unknown>) {
 
 // Taken before any cluster runs, as an application's modules take them.
 const hash = promisify(scrypt)
+const signed = promisify(sign)
+const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-521' })
 const file = new URL(import.meta.url)
 const noise = randomBytes(300_000)
 
 it.each<[string, () => Promise<unknown>]>([
   ['scrypt', () => hash('secret', 'salt', 32)],
   ['scryptSync', async () => scryptSync('secret', 'salt', 32)],
+  [
+    'scrypt with a callback',
+    () => new Promise((done) => scrypt('secret', 'salt', 32, () => done(0))),
+  ],
+  ['sign, promisified', () => signed('sha512', noise, privateKey)],
+  ['sign with a callback', () => new Promise((done) => sign('sha512', noise, privateKey, done))],
+  ['sign without a callback', () => new Promise((done) => done(sign('sha512', noise, privateKey)))],
+  ['randomBytes without a callback', () => new Promise((done) => done(randomBytes(8)))],
+  ['generateKeyPair', () => promisify(generateKeyPair)('ec', { namedCurve: 'P-521' })],
+  ['hkdf', () => promisify(hkdf)('sha512', noise, 'salt', 'info', 64)],
+  ['an invalid argument of node:fs', () => promisify(fstat)(-1).catch(() => 'invalid')],
   ['pbkdf2', () => promisify(pbkdf2)('secret', 'salt', 50_000, 32, 'sha256')],
   ['randomBytes', () => promisify(randomBytes)(5_000_000)],
   ['a digest', () => crypto.subtle.digest('SHA-512', noise)],
@@ -68,6 +90,17 @@ it('waits for the reply of a worker thread', async () => {
   const ask = () => (worker.postMessage(1), once(worker, 'message'))
   expect(await onNode(ask)).toEqual({ outcome: [2], tookMs: 0 })
 })
+
+it('waits only once for a worker thread that never replies', async () => {
+  const worker = new Worker(`require('node:worker_threads').parentPort.on('message', () => {})`, {
+    eval: true,
+    execArgv: [],
+  }).on('message', () => {})
+  onTestFinished(async () => void (await worker.terminate()))
+  using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  for (const n of [1, 2]) await onNode(async () => worker.postMessage(n))
+  expect(warning).toHaveBeenCalledOnce()
+}, 30_000)
 
 it('runs the timers of node:timers on the virtual clock', async () => {
   const cancelled = vi.fn()

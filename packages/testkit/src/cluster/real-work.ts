@@ -4,9 +4,11 @@ import {
   createHook,
   executionAsyncResource,
 } from 'node:async_hooks'
+import { subtle } from 'node:crypto'
 import { MessagePort } from 'node:worker_threads'
 import { Gzip } from 'node:zlib'
 import { elapsed, isDoneWithin, settled } from '../real-time.ts'
+import { isCallbackCall, watchCryptoCalls } from './crypto-calls.ts'
 
 /** One operation that runs outside the event loop. */
 interface Job {
@@ -16,6 +18,7 @@ interface Job {
   readonly isFinite: boolean
   /** For the ways to end other than a callback. */
   readonly isOver?: () => boolean
+  waitedFrom?: number
 }
 
 /**
@@ -46,6 +49,7 @@ export class RealWork {
   constructor(isOnNode: () => boolean, waitMs = 3_000) {
     this.#isOnNode = isOnNode
     this.#waitMs = waitMs
+    watchCryptoCalls()
   }
 
   get hasPending(): boolean {
@@ -72,7 +76,8 @@ export class RealWork {
         if (this.#isOnNode() && !this.#awaitsVitest()) {
           // An idle pool or module loader releases its port.
           const isOver = (): boolean => !(port as unknown as NodeJS.Timeout).hasRef()
-          this.#add(port, { name: 'a worker thread', isFinite: false, isOver })
+          if (silentPorts.has(port)) this.unawaited = WORKER
+          else this.#add(port, { name: WORKER, isFinite: false, isOver })
         }
         return call(...args)
       }),
@@ -81,14 +86,9 @@ export class RealWork {
         return call(...args)
       }),
       ...['compile', 'instantiate'].map((key) =>
-        wrap(Reflect.get(globalThis, 'WebAssembly') as object, key, (_, args, call) => {
-          const result = call(...args) as Promise<unknown>
-          const end = (): void => this.#ended(result)
-          this.#add(result, { name: 'WebAssembly', isFinite: true })
-          result.then(end, end)
-          return result
-        }),
+        this.#awaitResults(Reflect.get(globalThis, 'WebAssembly') as object, key, 'WebAssembly'),
       ),
+      ...Object.keys(SUBTLE).map((key) => this.#awaitResults(SUBTLE, key, 'Web Crypto')),
     ]
     return () => {
       this.#hook.disable()
@@ -97,16 +97,37 @@ export class RealWork {
     }
   }
 
+  /** Makes a job of each promise that a method returns. */
+  #awaitResults(owner: object, key: string, name: string): () => void {
+    return wrap(owner, key, (_, args, call) => {
+      const result = call(...args)
+      const end = (): void => this.#ended(end)
+      this.#add(end, { name, isFinite: true })
+      Promise.resolve(result).then(end, end)
+      return result
+    })
+  }
+
   /** Waits in real time for all jobs, and for those that their callbacks start. */
   async finish(): Promise<void> {
     const startedAt = elapsed()
+    let quietPolls = 0
     while (this.hasPending) {
-      await isDoneWithin(new Promise<void>((resolve) => (this.#wake = resolve)), POLL_MS)
+      const hasEnded = await isDoneWithin(
+        new Promise<void>((resolve) => (this.#wake = resolve)),
+        POLL_MS,
+      )
       await settled()
-      const waitedMs = elapsed() - startedAt
+      // A job of another kind may keep a file request waiting for a thread.
+      const isQuiet =
+        !hasEnded && [...this.#jobs.values()].every(({ name }) => name === 'FSREQCALLBACK')
+      quietPolls = isQuiet ? quietPolls + 1 : 0
+      if (quietPolls > FILE_POLLS_MAX) return this.#dropFileRequests()
+      const now = elapsed()
       for (const [key, job] of this.#jobs) {
-        const limitMs = job.isFinite ? WAIT_MS_MAX : this.#waitMs
-        if (waitedMs > limitMs) this.#giveUp(key, job, limitMs)
+        if (now - startedAt > WAIT_MS_MAX) this.#giveUp(key, job, WAIT_MS_MAX)
+        else if (!job.isFinite && now - (job.waitedFrom ??= now) > this.#waitMs)
+          this.#giveUp(key, job, this.#waitMs)
       }
     }
   }
@@ -120,9 +141,14 @@ export class RealWork {
       this.#addons.add(resource)
       this.#add(resource, { name: `the native addon ${type}`, isFinite: false })
     } else if (CRYPTO_JOB.test(type)) {
-      // The synchronous functions create the same resource, and give it no callback.
-      this.#add(resource, { name: type, isFinite: true, isOver: () => !('ondone' in resource) })
+      if (isCallbackCall()) this.#add(resource, { name: type, isFinite: true })
     } else if (UNAWAITED.has(type) && this.#isOnNode()) this.unawaited = UNAWAITED.get(type)
+  }
+
+  /** A callback function of `node:fs` may create its request and then throw for an argument. It never calls back. */
+  #dropFileRequests(): void {
+    this.#jobs.clear()
+    this.unawaited = 'a slow call of node:fs'
   }
 
   /** Vitest loads modules by messages to its main process. False if the sender is not vitest. */
@@ -146,6 +172,7 @@ export class RealWork {
 
   #giveUp(key: object, { name }: Job, limitMs: number): void {
     this.#jobs.delete(key)
+    if (name === WORKER) silentPorts.add(key)
     if (this.#ignored.has(name)) return
     this.#ignored.add(name)
     this.unawaited = name
@@ -182,6 +209,11 @@ function wrap<Self>(
 /** Only one world observes at a time. */
 const wrappers = new WeakSet<object>()
 
+/** Ports that have left a message without a reply. Later tests and seeds do not wait for them again. */
+const silentPorts = new WeakSet<object>()
+
+const WORKER = 'a worker thread'
+const SUBTLE: object = Object.getPrototypeOf(subtle)
 /** Resource types that call back exactly once. */
 const REQUESTS = new Set([
   'FSREQCALLBACK',
@@ -195,11 +227,13 @@ const CRYPTO_JOB = /(?<!HTTPCLIENT)REQUEST$/
 const SCHEDULING = new Set(['Timeout', 'Immediate', 'TickObject', 'Microtask'])
 const UNAWAITED = new Map([
   ['PROCESSWRAP', 'a child process'],
-  ['WORKER', 'a worker thread'],
+  ['WORKER', WORKER],
   ['UDPSENDWRAP', 'a UDP socket'],
   ['UDPWRAP', 'a UDP socket'],
   ['TCPCONNECTWRAP', 'a network connection'],
   ['PIPECONNECTWRAP', 'a network connection'],
 ])
 const POLL_MS = 2
+/** Counted in polls, so that a blocked event loop does not use up the wait. */
+const FILE_POLLS_MAX = 750
 const WAIT_MS_MAX = 30_000
