@@ -1,6 +1,6 @@
 import type { StandardSchema } from '@troupe/cluster'
-import { type Client, defineApp, entity } from 'troupe'
-import { type Inspection, testApp } from 'troupe/test'
+import { type Client, defineApp, type Entity, entity, type Self } from 'troupe'
+import { type Inspection, type TestApp, testApp } from 'troupe/test'
 import { expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 
@@ -79,6 +79,43 @@ it('types the state of inspect', async () => {
     1, 1,
   ])
   expect(plain.state).toEqual({ count: 1 })
+})
+
+it('keeps programs compiling that were written without these types', async () => {
+  const methods = { add: (self: Self<number>, n: number) => (self.state += n) }
+  const annotated: Entity<typeof methods> = entity('annotated', {
+    state: 0,
+    schemas: { add: [z.string().transform(Number)] },
+    methods,
+  })
+  const parsed = z.preprocess((raw) => JSON.parse(String(raw)), z.object({ n: z.number() }))
+  const raw = entity('raw', {
+    state: { count: 0, name: '' },
+    schemas: { put: [parsed], add: [z.coerce.number()] },
+    methods: {
+      put: (self, value) => (self.state.count = value.n),
+      add: (self, n: number) => (self.state.count += n),
+    },
+  })
+  const entities = { annotated, raw }
+  await using t = await testApp(defineApp({ name: 'old', entities }), { nodes: 1 })
+  const handle = t.client.raw('a')
+  expect(await handle.put('{"n":2}')).toBe(2)
+  const fake: Pick<typeof handle, 'add'> = { add: async (n: number) => n }
+  const twice = (n: Parameters<typeof handle.add>[0]): number => 2 * n
+  expect(await fake.add(twice(1))).toBe(2)
+
+  const inspection = await t.inspect('raw', 'a')
+  expect((inspection.state as { count: number }).count).toBe(2)
+  const plain: Inspection = inspection
+  const own: Pick<TestApp<Record<string, Entity>>, 'inspect'> = { inspect: async () => plain }
+  const stateOf = async <E, S>(app: TestApp<E>, type: keyof E & string) =>
+    (await app.inspect(type, 'a')).state as S
+  const spread: TestApp<typeof entities> = { ...t, stop: async () => {} }
+  const untyped: TestApp = t
+  expect(await own.inspect('raw', 'a')).toBe(plain)
+  expect(await stateOf(spread, 'raw')).toEqual(plain.state)
+  expect(untyped.nodes).toHaveLength(1)
 })
 
 declare enum Color {

@@ -69,8 +69,8 @@ export type WithSchemaInputs<Methods, Schemas> =
   Definitely<[Converting<Schemas>] extends [never] ? never : 'yes'> extends true
     ? {
         readonly [K in keyof Methods]: K extends Converting<Schemas>
-          ? Methods[K] extends (self: never, ...args: infer A) => infer R
-            ? (self: never, ...args: Widened<A, Schemas[K]>) => R
+          ? Methods[K] extends (self: infer First, ...args: infer A) => infer R
+            ? (self: First, ...args: Widened<A, Schemas[K]>) => R
             : never
           : Methods[K]
       }
@@ -122,16 +122,25 @@ type Widened<Args extends unknown[], Entry> = {
 
 /** What a caller may pass at `Index` besides the schema's output. */
 type Extra<Entry, Index> = Index extends unknown
-  ? Converted<At<ListOf<Entry, 'input'>, Index>, At<ListOf<Entry, 'output'>, Index>>
+  ? Converted<
+      At<ListOf<Entry, 'input'>, Index>,
+      At<ListOf<Entry, 'output'>, Index>,
+      At<Entry, Index>
+    >
   : never
 
-/** An unknown input means coercion only for a scalar: an object schema annotated as `ZodType<T>` has one too. */
-type Converted<Input, Output> = [Input] extends [Output]
+/** The result of `z.preprocess` in Zod 4 and 3. */
+type Preprocessing = { readonly in: unknown; readonly out: unknown } | { sourceType(): unknown }
+
+/** An unknown input does not always mean conversion: an object schema annotated as `ZodType<T>` has one too. */
+type Converted<Input, Output, Schema> = [Input] extends [Output]
   ? never
   : unknown extends Input
     ? [Output] extends [Primitive | Date]
-      ? unknown
-      : never
+      ? any
+      : Schema extends Preprocessing
+        ? any
+        : never
     : Input
 
 /** Unknown beyond the end of a tuple. */

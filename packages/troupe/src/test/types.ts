@@ -67,6 +67,13 @@ export type StateOf<Type> =
         : State
     : unknown
 
+/**
+ * Adds nothing for an unknown state, so that any `Inspection` fits.
+ *
+ * @typeParam State - The state of an entity type.
+ */
+export type TypedState<State> = unknown extends State ? unknown : { readonly state: State }
+
 /** An app on a test cluster. */
 export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   /** Calls through any running node, and moves to another when that one goes down. */
@@ -104,7 +111,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   inspect<Type extends keyof E & string>(
     type: Type,
     id: string,
-  ): Promise<Inspection & { readonly state: StateOf<E[Type]> }>
+  ): Promise<Inspection & TypedState<StateOf<E[Type]>>>
   /**
    * Runs time, through backoff, until no send, task or due reminder is left. Rejects with the work that is
    * stuck after an hour, or with `real` also after a minute without progress.
