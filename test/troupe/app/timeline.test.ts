@@ -245,6 +245,26 @@ describe('the errors of a test app', () => {
     expect(t.errors).toMatchObject([{ code: 'STATE_UNREADABLE' }])
   })
 
+  it('lists a thrown value that has no text, and a task that times out without a fault', async () => {
+    const odd = entity('odd', {
+      state: 0,
+      methods: { arm: (self) => self.remind('bare', '1s'), begin: (self) => self.start('hang') },
+      reminders: { bare: () => Promise.reject(Object.create(null)) },
+      tasks: { hang: { timeout: '1s', attempts: 1, run: () => new Promise(() => {}) } },
+    })
+    await using t = await testApp(defineApp({ name: 'odd', entities: { odd } }), { nodes: 1 })
+    await t.client.odd('1').begin()
+    await t.clock.advance('2s')
+    expect(t.errors.splice(0)).toMatchObject([{ code: 'TASK_TIMED_OUT' }])
+    await t.client.odd('2').begin()
+    t.store.fail()
+    await t.clock.advance('2s')
+    t.store.heal()
+    await t.client.odd('3').arm()
+    await t.clock.advance('5s')
+    expect(t.errors).toMatchObject([{ message: '[Object: null prototype] {}' }])
+  })
+
   it('prints nothing when the test has a logger', async () => {
     const { logger } = complaints()
     await using t = await testApp(app, { logger })

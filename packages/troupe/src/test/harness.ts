@@ -70,6 +70,7 @@ export function harness(app: App, backend: Backend): TestApp {
         }
         if (names.length === 1) names.push(all.filter((name) => !names[0]?.includes(name)))
         backend.partition(names)
+        record.hasFaults = true
         note(`network partition: ${names.map((group) => group.join(' ')).join(' | ')}`)
       },
       heal() {
@@ -78,7 +79,10 @@ export function harness(app: App, backend: Backend): TestApp {
       },
     },
     store: {
-      fail: (share = 1) => void (store.failingShare = share),
+      fail(share = 1) {
+        store.failingShare = share
+        record.hasFaults = true
+      },
       heal: () => void (store.failingShare = 0),
     },
     clock: {

@@ -117,7 +117,10 @@ export async function simulateApp<E, Deps>(
         seed: simulation.seed,
         random: simulation.random('scenario'),
         workload: simulation.workload,
-        faults: (which = {}) => injectFaults(simulation, backend, which, ++rounds),
+        faults(which = {}) {
+          record.hasFaults = true
+          return injectFaults(simulation, backend, which, ++rounds)
+        },
       })
     } finally {
       record.close()

@@ -1,8 +1,10 @@
 /** What a test app has run, and the errors that reached no caller. */
+import { inspect } from 'node:util'
 import { printable, printableLines } from '../cli/terminal.ts'
 import { timelineLines } from '../entity/timeline/text.ts'
 import { Timeline } from '../entity/timeline/timeline.ts'
 import type { Begun, TimelineEvent, TimelineSink } from '../entity/timeline/types.ts'
+import { TroupeError } from '../errors.ts'
 import { appStack } from '../launcher/explain.ts'
 import type { TestAppOptions } from './types.ts'
 
@@ -15,6 +17,8 @@ export class TestRecord implements TimelineSink {
   readonly timeline: Timeline = new Timeline()
   /** The test may remove those that it expects. */
   readonly errors: Error[] = []
+  /** Whether the test has caused a fault so far. */
+  hasFaults = false
   readonly #reports = new WeakMap<Error, string>()
   /** Work is retried, and its error is listed once. */
   readonly #seen = new Set<string>()
@@ -35,13 +39,15 @@ export class TestRecord implements TimelineSink {
   }
 
   unexpected(thrown: unknown, { kind, name, type, id, work }: Begun): void {
-    const error = isError(thrown) ? thrown : new Error(String(thrown), { cause: thrown })
+    const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
+    // A fault can use up the time of a task.
+    if (this.hasFaults && error instanceof TroupeError && error.code === 'TASK_TIMED_OUT') return
     const key = [type, id, work, String(error.message).slice(0, 200)].join('\0')
     if (this.#isClosed || this.#seen.has(key) || this.errors.length >= ERRORS_MAX) return
     if (this.#seen.size >= 10 * ERRORS_MAX) this.#seen.clear()
     this.#seen.add(key)
     this.errors.push(error)
-    const stack = appStack(error.stack ?? `${error.name}: ${error.message}`).slice(0, 4_000)
+    const stack = stackOf(error)
     const report = printableLines(`${kind} ${name} of ${type}/${id} failed: ${stack}`)
     this.#reports.set(error, report)
     this.#print([type, name, ...stack.split('\n', 2)].join('\0'), report)
@@ -49,7 +55,7 @@ export class TestRecord implements TimelineSink {
 
   /** The test gets a 500 that refers to the log, so the error is printed but not listed. */
   routeFailed(thrown: unknown): void {
-    const stack = appStack((isError(thrown) && thrown.stack) || String(thrown)).slice(0, 4_000)
+    const stack = stackOf(thrown)
     if (!this.#isClosed) this.#print(stack, printableLines(`a route failed: ${stack}`))
   }
 
@@ -67,6 +73,7 @@ export class TestRecord implements TimelineSink {
     this.#started.add(name)
     machine.whileRunning(new Promise(() => {})).catch(() => {
       if (this.#isClosed) return
+      this.hasFaults = true
       this.timeline.interrupt(name)
       this.timeline.note(now(), name, 'stopped')
     })
@@ -99,6 +106,16 @@ export class TestRecord implements TimelineSink {
 /** By shape, because `instanceof` fails for the errors of another realm (Jest). */
 function isError(value: unknown): value is Error {
   return typeof (value as Error | undefined)?.message === 'string'
+}
+
+/** Unlike `String`, it accepts every value. */
+function textOf(thrown: unknown): string {
+  return typeof thrown === 'string' ? thrown : inspect(thrown)
+}
+
+function stackOf(thrown: unknown): string {
+  const stack = isError(thrown) ? (thrown.stack ?? `${thrown.name}: ${thrown.message}`) : thrown
+  return appStack(textOf(stack)).slice(0, 4_000)
 }
 
 const ENTRIES_SHOWN = 60

@@ -185,5 +185,4 @@ const TRANSIENT = new Set<TroupeErrorCode>([
   'NODE_STOPPED',
   'OUTCOME_UNKNOWN',
   'STORE_UNAVAILABLE',
-  'TASK_TIMED_OUT',
 ])
