@@ -38,7 +38,7 @@ it('over a day with crashes, each campaign is charged what was shown, reports th
 
         if (hour < 23) tally.by23 = tally.shown
         if (random.next() < server.catalog.creative(ad.view.creativeId)!.creative.clickRate!)
-          server.beacon('click', { ...ad.view, ...ad })
+          server.beacon('click', { ...ad.view, ...ad, siteId })
       }
     }
   }
