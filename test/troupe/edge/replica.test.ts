@@ -30,11 +30,13 @@ describe('updates of an edge replica', () => {
     second.subscribe(Views)
     expect(second.read(Views)?.value).toBe(3)
     expect(second.replicaId).toBe(first.replicaId)
+    expect([second.unsynced(Views), second.unsynced(Stock)]).toEqual([3, 2])
 
     await expectCounted(field, 3, second)
     expect(second.read(Views)?.value).toBe(3)
     expect(field.cluster.nodes[0].data.read(Stock)?.value).toBe(-2)
     expect(statuses).toEqual(['offline', 'syncing', 'synced'])
+    expect([second.unsynced(Views), second.unsynced(Stock)]).toEqual([0, 0])
   })
 
   it('survive a crash of all nodes once synced', async () => {
@@ -306,6 +308,25 @@ describe('subscriptions of an edge replica', () => {
 })
 
 describe('the connection of an edge replica', () => {
+  it('tells a status listener of each new error once, and of its end', async () => {
+    await using field = await startField(app)
+    let token = 'wrong'
+    const edge = await field.client({ nodes: ['a'], token: () => token })
+    const heard: string[] = []
+    edge.onStatus((status) => heard.push(`${status} ${edge.error?.code ?? 'ok'}`))
+    await field.advance(60_000)
+    expect(heard.splice(0)).toEqual(['offline ok', 'offline UNAUTHORIZED'])
+
+    token = 'reader'
+    edge.connect()
+    expect(heard.splice(0)).toEqual(['offline ok'])
+    await field.run(edge.whenSynced())
+    await view(edge)
+    await field.advance(500)
+    await edge.discard(Views)
+    expect(heard).toEqual(['synced ok', 'syncing ok', 'syncing FORBIDDEN', 'synced ok'])
+  })
+
   it('keeps refused updates until a token allows them', async () => {
     await using field = await startField(app)
     let token = 'wrong'

@@ -4,7 +4,7 @@ import { EdgeError } from '../errors.ts'
 import { exceeds, FRAMES_PER_SECOND, READS_MAX, replicaIdOf, type ToClient } from '../protocol.ts'
 import { amountOf, checkKey, checkWait } from './arguments.ts'
 import { Exchange } from './exchange.ts'
-import { type Ledger, type LedgerRecord, pendingIn, type Slot } from './ledger.ts'
+import { type Ledger, type LedgerRecord, pendingIn, type Slot, unconfirmed } from './ledger.ts'
 import { Link } from './link.ts'
 import { Mirror } from './mirror.ts'
 import type { EdgePlatform } from './platform.ts'
@@ -98,6 +98,17 @@ export class EdgeReplica implements Edge {
     await this.#change((ledger) => ledger.add(key.name, key.type.typeName, amount))
   }
 
+  unsynced(key: AnyKey): number {
+    checkKey(key)
+    let amount = 0
+    for (const slot of this.#pending.values()) {
+      if (slot.name !== key.name) continue
+      const { up, down } = unconfirmed(slot)
+      amount += up + down
+    }
+    return amount
+  }
+
   async discard(key: AnyKey): Promise<void> {
     checkKey(key)
     await this.#change((ledger) => ledger.discard(key.name))
@@ -124,8 +135,14 @@ export class EdgeReplica implements Edge {
   }
 
   onStatus(listener: (status: EdgeStatus) => unknown): () => void {
-    let last: EdgeStatus | undefined
-    return this.#observe(() => last !== this.status && listener((last = this.status)))
+    let last: string | undefined
+    return this.#observe(() => {
+      const { status, error } = this
+      const before = last
+      // Each failed retry makes a new error object, which is not a change.
+      last = `${status} ${error?.code} ${error?.message}`
+      return last !== before && listener(status)
+    })
   }
 
   async whenReached<T extends Crdt, View>(
@@ -185,6 +202,7 @@ export class EdgeReplica implements Edge {
     this.#checkOpen()
     this.#linkError = undefined
     this.#link.start()
+    this.#advance()
   }
 
   disconnect(): void {

@@ -60,8 +60,10 @@ export interface Edge extends AsyncDisposable {
   ): Promise<View>
   /** Resolves when the updates and subscriptions made before this call are synced. Rejects if a node refuses one. */
   whenSynced(options?: EdgeWaitOptions): Promise<void>
-  /** Calls `listener` at once and after each change of `status`. Returns the function that ends this. */
+  /** Calls `listener` at once and after each change of `status` or `error`. Returns the function that ends this. */
   onStatus(listener: (status: EdgeStatus) => unknown): () => void
+  /** The sum of this client's increments and decrements of a key that the cluster has not stored yet. Never negative. */
+  unsynced(key: AnyKey): number
   /** Drops the unsynced updates of a key that the cluster refuses. */
   discard(key: AnyKey): Promise<void>
   /** Connects now, without waiting for the backoff. */
