@@ -9,14 +9,12 @@ const device = (page: Page, n = 1) => page.getByRole('region', { name: `device-$
 const hasStatus = (page: Page, status: string) =>
   device(page).getByRole('status').getByText(status).waitFor()
 const hasRow = (page: Page, name: string) => page.getByRole('row', { name, exact: true }).waitFor()
-
-async function view(page: Page, ad: string, times: number) {
-  const before = Number((await device(page).locator('small').innerText()).split(': ')[1])
-  await device(page).getByRole('button', { name: ad }).click({ clickCount: times })
-  await device(page)
-    .getByText(`Views since page load: ${before + times}`)
+const hasUnsynced = (page: Page, views: number) =>
+  device(page)
+    .getByText(new RegExp(`^${views} unsynced views?$`))
     .waitFor()
-}
+const view = (page: Page, ad: string, times: number) =>
+  device(page).getByRole('button', { name: ad }).click({ clickCount: times })
 
 it.skipIf(chromiumPath === undefined)(
   'the page counts exactly through reloads, two tabs and cleared storage',
@@ -31,16 +29,20 @@ it.skipIf(chromiumPath === undefined)(
     await page.goto(url)
     await view(page, 'ad-1', 1)
     await hasRow(page, 'ad-1 1 5 active')
+    await hasStatus(page, 'synced')
 
     // The offline switch, with a reload.
     await device(page).getByRole('switch').check()
     await view(page, 'ad-1', 4)
+    await hasUnsynced(page, 4)
     await page.reload()
     await view(page, 'ad-1', 2)
     await hasStatus(page, 'offline')
+    await device(page).getByText('ad-1: 6').waitFor()
     await hasRow(page, 'ad-1 1 5 active')
     await device(page).getByRole('switch').uncheck()
     await hasRow(page, 'ad-1 7 5 withdrawn')
+    await hasUnsynced(page, 0)
     for (const n of [1, 2, 3, 4, 5])
       await device(page, n).getByRole('button', { name: 'ad-1' }).waitFor({ state: 'detached' })
 
@@ -49,19 +51,24 @@ it.skipIf(chromiumPath === undefined)(
     const tab = await context.newPage()
     await tab.goto(url)
     await Promise.all([view(page, 'ad-2', 20), view(tab, 'ad-2', 20)])
+    await Promise.all([hasUnsynced(page, 40), hasUnsynced(tab, 40)])
     await tab.close()
     await device(page).getByRole('switch').uncheck()
     await hasRow(page, 'ad-2 40 5 withdrawn')
+    await hasUnsynced(page, 0)
 
     // The browser itself is offline.
     await page.evaluate('navigator.serviceWorker.ready')
     await context.setOffline(true)
     await hasStatus(page, 'offline')
     await view(page, 'ad-3', 1)
+    await hasUnsynced(page, 1)
     await page.reload()
     await view(page, 'ad-3', 1)
+    await hasUnsynced(page, 2)
     await context.setOffline(false)
     await hasRow(page, 'ad-3 2 5 active')
+    await hasUnsynced(page, 0)
 
     // The storage is cleared under the open page, and then before a reload.
     const devtools = await context.newCDPSession(page)
@@ -69,13 +76,16 @@ it.skipIf(chromiumPath === undefined)(
       devtools.send('Storage.clearDataForOrigin', { origin: url, storageTypes: 'indexeddb' })
     await device(page).getByRole('switch').check()
     await view(page, 'ad-4', 2)
+    await hasUnsynced(page, 2)
     await clear()
     await view(page, 'ad-4', 1)
+    await hasUnsynced(page, 3)
     await device(page).getByRole('switch').uncheck()
     await hasStatus(page, 'synced')
     await clear()
     await page.reload()
     await view(page, 'ad-4', 1)
+    await hasRow(page, 'ad-4 4 5 active')
     await hasStatus(page, 'synced')
 
     for (const row of [

@@ -1,7 +1,6 @@
 import { type JSX, render } from 'preact'
-import { useState } from 'preact/hooks'
 import { type Edge, openEdge } from 'troupe/edge'
-import { activeAds, activeAdsOf, countView, viewsOf } from '../src/device.ts'
+import { activeAds, activeAdsOf, countView, unsyncedViews, viewsOf } from '../src/device.ts'
 import type { Round } from '../src/round.ts'
 
 // Set by the server when it bundles the page.
@@ -21,38 +20,51 @@ function Heading({ name, edge: { status, error } }: Replica): JSX.Element {
   return (
     <header>
       <h2>{name}</h2>
-      <span role="status" class={status} title={error?.message}>
+      <span role="status" class={status}>
         {status}
       </span>
+      {error && <p class="error">{error.message}</p>}
     </header>
   )
 }
 
 function Device({ name, edge }: Replica): JSX.Element {
-  const [views, setViews] = useState(0)
   const ads = activeAds(edge, ROUND)
-  const view = (adId: string): void =>
-    void countView(edge, ROUND, adId).then(() => setViews((count) => count + 1), showError)
+  const unsynced = ROUND.adIds
+    .map((adId) => ({ adId, views: unsyncedViews(edge, ROUND, adId) }))
+    .filter(({ views }) => views > 0)
+  const total = unsynced.reduce((sum, { views }) => sum + views, 0)
   const toggle = (): void => {
     localStorage.setItem(name, isSwitchedOff(name) ? 'online' : 'offline')
     applySwitches()
   }
   return (
-    <section aria-label={name}>
+    <section aria-label={name} class="device">
       <Heading name={name} edge={edge} />
-      <label>
-        <input type="checkbox" role="switch" checked={isSwitchedOff(name)} onChange={toggle} />{' '}
-        Offline
-      </label>
+      <div>
+        <p class={total > 0 ? 'unsynced waiting' : 'unsynced'} aria-live="polite">
+          <strong>{total}</strong> unsynced {total === 1 ? 'view' : 'views'}
+        </p>
+        <p class="quiet">
+          {unsynced.map(({ adId, views }) => `${adId}: ${views}`).join(', ') ||
+            'The cluster has every view.'}
+        </p>
+      </div>
       <div class="ads">
         {ads.map((adId) => (
-          <button key={adId} onClick={() => view(adId)}>
+          <button
+            key={adId}
+            onClick={() => void countView(edge, ROUND, adId).then(draw, showError)}
+          >
             View {adId}
           </button>
         ))}
-        {ads.length === 0 && 'No active ads'}
+        {ads.length === 0 && <p class="quiet">No active ads</p>}
       </div>
-      <small>Views since page load: {views}</small>
+      <label>
+        <input type="checkbox" role="switch" checked={isSwitchedOff(name)} onChange={toggle} />
+        Offline
+      </label>
     </section>
   )
 }
@@ -72,16 +84,24 @@ function Counts({ name, edge }: Replica): JSX.Element {
           </tr>
         </thead>
         <tbody>
-          {ROUND.adIds.map((adId) => (
-            <tr key={adId}>
-              <td>{adId}</td>
-              <td>{edge.read(viewsOf(ROUND, adId))?.value ?? 0}</td>
-              <td>{ROUND.limit}</td>
-              <td>{active && (active.has(adId) ? 'active' : 'withdrawn')}</td>
-            </tr>
-          ))}
+          {ROUND.adIds.map((adId) => {
+            const views = edge.read(viewsOf(ROUND, adId))?.value ?? 0
+            const state = active && (active.has(adId) ? 'active' : 'withdrawn')
+            return (
+              <tr key={adId} class={state}>
+                <td>{adId}</td>
+                <td>
+                  <progress max={ROUND.limit} value={views} aria-hidden="true" />
+                  {views}
+                </td>
+                <td>{ROUND.limit}</td>
+                <td>{state}</td>
+              </tr>
+            )
+          })}
         </tbody>
       </table>
+      <p class="quiet">An offline device can show an ad past its limit. Those views count too.</p>
     </section>
   )
 }
@@ -126,16 +146,15 @@ async function openReplica(name: string): Promise<Replica> {
     onError: showError,
   })
   edge.subscribe(activeAdsOf(ROUND), draw)
+  // A device needs no counts, but this is how it hears of the views that another tab stores.
+  for (const adId of ROUND.adIds) edge.subscribe(viewsOf(ROUND, adId), draw, { onDeleted: draw })
   edge.onStatus(draw)
   return { name, edge }
 }
 
 try {
   devices.push(...(await Promise.all(DEVICES.map(openReplica))))
-  const cluster = await openReplica('Cluster')
-  for (const adId of ROUND.adIds)
-    cluster.edge.subscribe(viewsOf(ROUND, adId), draw, { onDeleted: draw })
-  monitor = cluster
+  monitor = await openReplica('Cluster')
   draw()
   addEventListener('storage', applySwitches)
   await navigator.serviceWorker?.register('/service-worker.js')

@@ -18,6 +18,11 @@ export function activeAds(edge: Edge, round: Round): string[] {
   return round.adIds.filter((adId) => active?.has(adId))
 }
 
+/** The views of an ad that only this device knows of. */
+export function unsyncedViews(edge: Edge, round: Round, adId: string): number {
+  return edge.unsynced(viewsOf(round, adId))
+}
+
 /** Resolves when the device has stored the view. Show the ad only then. */
 export function countView(edge: Edge, round: Round, adId: string): Promise<void> {
   return edge.update(viewsOf(round, adId), (views) => views.increment())
