@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { readFile } from 'node:fs/promises'
 import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
@@ -30,17 +31,23 @@ it('hears the figures as they change', async () => {
   expect(events.at(-1)?.summary.requests).toBeGreaterThan(events[0]?.summary.requests ?? Infinity)
 })
 
-it('shows what a node serves, and hands its beacons on', async () => {
-  let answer: { status: number; ads: ({ impUrl: string; assetUrl: string } | null)[] }
+it('shows what a node serves, hands its beacons on, and has its landing page', async () => {
+  let answer: {
+    status: number
+    ads: ({ impUrl: string; clickUrl: string; assetUrl: string } | null)[]
+  }
   do answer = (await (await fetch(`${url}ad`)).json()) as typeof answer
   while (answer.status !== 200)
   const ad = answer.ads.find(Boolean)
   const beacon = await fetch(`${url}beacon?path=${encodeURIComponent(ad?.impUrl ?? '')}`)
   const image = await fetch(new URL(ad?.assetUrl ?? '', url))
+  const landing = await fetch(new URL(ad?.clickUrl ?? '', url))
 
   expect(beacon.status).toBe(204)
   expect(image.headers.get('content-type')).toBe('image/svg+xml')
-  expect(await image.text()).toContain('.example')
+  expect(await image.text()).toContain('>127.0.0.1</text>')
+  expect(landing.url).toContain(`${url}landing/`)
+  expect(await landing.text()).toContain('made up this campaign')
 })
 
 it.each([
@@ -66,7 +73,7 @@ it('refuses a foreign Host header', async () => {
 })
 
 it.skipIf(!chromiumPath)(
-  'on a phone: creates a campaign, shows its ad on another origin, counts a click, pauses it',
+  'on a phone: creates a slot and a campaign, shows its ad on another origin, and edits, pauses and bills it',
   async () => {
     let tag = ''
     const publisher = createServer(({ url: path }, response) =>
@@ -80,11 +87,6 @@ it.skipIf(!chromiumPath)(
     onTestFinished(async () => {
       await browser.close()
       publisher.close()
-    })
-    await fetch(`${url}v1/admin/sites`, {
-      method: 'POST',
-      headers: { authorization: `Bearer ${token}` },
-      body: JSON.stringify({ siteId: 'mine', slots: [{ slotId: 'box', width: 336, height: 280 }] }),
     })
     const page = await browser.newPage({ viewport: { width: 360, height: 740 } })
     const errors: Error[] = []
@@ -100,17 +102,26 @@ it.skipIf(!chromiumPath)(
     await page.locator('#sign-in').getByText('missing or wrong').waitFor()
     await page.getByLabel('Admin token').fill(token)
     await press('Sign in')
-    await page.getByLabel('Name').fill(name)
-    await page.getByLabel('Landing page').fill(`${origin}/landing`)
-    await page.selectOption('[name=size]', '336x280')
+    await page.getByLabel('Site id').fill('mine')
+    await page.getByLabel('Slot id').fill('box')
+    await page.getByLabel('Width').fill('336')
+    await page.getByLabel('Height').fill('280')
+    await press('Add slot')
+    await page.getByText('Added box to the new site mine').waitFor()
+    const form = page.locator('#create')
+    await form.getByLabel('Name').fill(name)
+    await form.getByLabel('Landing page').fill(`${origin}/landing`)
+    await form.getByLabel('Size').selectOption('336x280')
     await press('Create campaign')
     const row = page.locator('#managed li', { hasText: name })
     const copies = () =>
       expect.poll(() => row.locator('.badge').allTextContents(), { timeout: 30_000 })
     await copies().toEqual(['node-1: 1', 'node-2: 1', 'node-3: 1'])
 
-    await page.selectOption('[name=site]', 'mine')
-    tag = await page.innerText('#tag')
+    await page.context().grantPermissions(['clipboard-read', 'clipboard-write'])
+    await press('Copy tag')
+    await page.getByText('Copied.').waitFor()
+    tag = await page.evaluate('navigator.clipboard.readText()')
     const reader = await browser.newPage()
     const beacon = reader.waitForResponse(/v1\/imp/)
     await reader.goto(origin)
@@ -120,19 +131,47 @@ it.skipIf(!chromiumPath)(
       reader.click('.troupe-ad img'),
     ])
     await landing.waitForURL(`${origin}/landing`)
-    await row.locator('summary').click()
+    await row.getByText('Creatives', { exact: true }).click()
     await expect
       .poll(() => row.locator('td').allTextContents(), { timeout: 30_000 })
       .toEqual([expect.any(String), '1', '1', expect.stringContaining('66.67%')])
+    await row.getByText('Today: 1 impression, 1 click').waitFor()
+
+    // Polls leave the typed values and the focus alone.
+    await row.getByText('Edit bid and budget').click()
+    await row.getByLabel('Bid').fill('7.25')
+    await row.getByLabel('Daily budget').fill('0.001')
+    for (let i = 0; i < 2; i++) await page.waitForResponse('**/admin/spend')
+    await page.keyboard.press('Enter')
+    await row.getByText('$0.001 cannot pay for one impression').waitFor()
+    await row.getByLabel('Daily budget').fill('250.5')
+    await press('Save')
+    await row.getByText('bid $7.25 per 1,000').waitFor()
+    await row.getByText('budget $250.50').waitFor()
+    await press('Add creative')
+    await row.getByRole('link').nth(1).waitFor()
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(360)
 
     await press('Pause')
     await row.getByText('Paused on a majority').waitFor()
+    await row.getByText('Paused', { exact: true }).waitFor()
     await copies().toEqual(['node-1: none', 'node-2: none', 'node-3: none'])
     await reader.reload()
     expect(await reader.getAttribute('[data-empty]', 'data-empty')).toBe('noCandidates')
+    tag = tag.replace('"box"', '"bxo"')
+    await Promise.all([
+      reader.waitForEvent('console', (message) => message.text().includes('has no slot "bxo"')),
+      reader.reload(),
+    ])
+
     await press('Remove')
-    await row.getByText('Removed on a majority').waitFor()
+    await expect
+      .poll(() => row.locator('.outcome').innerText(), { timeout: 30_000 })
+      .toContain('Removed on a majority')
+    await page.getByRole('row', { name: `${name} (removed)` }).waitFor()
+    await page.locator('#chart canvas').waitFor()
+    const [download] = await Promise.all([page.waitForEvent('download'), press('Download CSV')])
+    expect(await readFile(await download.path(), 'utf8')).toMatch(/cake""",[^,]+,mine,1,1,[1-9]/)
     expect(errors).toEqual([])
   },
 )

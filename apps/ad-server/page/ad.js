@@ -29,6 +29,10 @@
     const response = await fetch(url, { signal: AbortSignal.timeout(10_000) })
     const { ads = [], error } = response.status === 204 ? {} : await response.json()
     if (!response.ok) throw new Error(error?.message ?? error)
+    for (const [kind, id] of new URLSearchParams(response.headers.get('x-ad-unknown') ?? ''))
+      console.warn(
+        `troupe ads: the ad server has no ${kind} ${JSON.stringify(id)}; check data-${kind} in the tag`,
+      )
     for (const [i, box] of [...boxes.values()].entries()) {
       if (ads[i]) box.append(linkTo(ads[i]))
       else box.dataset.empty = response.headers.get('x-ad-reason') ?? 'unfilled'

@@ -1,18 +1,14 @@
 // The live page: listens to the figures that the launcher sends, and asks for an ad now and then.
 // Text from outside enters as text, never as markup.
 
-export const $ = (id) => document.getElementById(id)
+import { $, count, dollars, element, update } from './dom.js'
+
 const setText = (id, text) => {
-  const element = $(id)
-  if (element.textContent !== text) element.textContent = text
+  update($(id), { textContent: text })
 }
 
 // ---- figures as text ----
 
-const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
-export const count = (n) => whole.format(Math.round(n))
-export const dollars = (micros) =>
-  `$${(micros / 1e6).toLocaleString('en', { minimumFractionDigits: 2, maximumFractionDigits: 2 })}`
 const ms = (value) => {
   if (value === 0) return '–'
   if (value >= 100) return value.toFixed(0)
@@ -202,7 +198,8 @@ function showEvents(notices) {
 let isAsking = false
 
 async function askForAds() {
-  if (isAsking) return
+  // A link is not replaced while the keyboard is on it.
+  if (isAsking || document.querySelector('.slot :focus-visible')) return
   isAsking = true
   try {
     const answer = await (await fetch('ad')).json()
@@ -232,19 +229,11 @@ function fill(slot, ad, reason) {
   image.alt = `ad of ${ad.campaignId}`
   image.title = ad.creativeId
   image.addEventListener('load', () => void beacon(ad.impUrl), { once: true })
-  image.addEventListener('click', () => void click(ad), { once: true })
-  slot.replaceChildren(image)
+  const link = element('a', { href: ad.clickUrl, target: '_blank', rel: 'noopener' }, image)
+  slot.replaceChildren(link)
 }
 
 const beacon = (path) => fetch(`beacon?path=${encodeURIComponent(path)}`)
-
-async function click(ad) {
-  const { ok } = await beacon(ad.clickUrl)
-  setText(
-    'ad-more',
-    ok ? `Click on ${ad.creativeId} counted.` : `Click on ${ad.creativeId} refused.`,
-  )
-}
 
 // ---- listening ----
 
@@ -260,7 +249,7 @@ let seen = 0
 const events = new EventSource('events')
 events.addEventListener('error', () => {
   // A node without the simulator closes the stream permanently.
-  if (events.readyState === EventSource.CLOSED) setState('no simulator', '')
+  if (events.readyState === EventSource.CLOSED) $('state').hidden = true
   else setState('not connected', 'bad')
 })
 events.addEventListener('summary', ({ data }) => {

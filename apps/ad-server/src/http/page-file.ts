@@ -27,7 +27,17 @@ export function pageRoutes(): Hono {
   return routes
 }
 
-const ASSETS = ['page.css', 'page.js', 'admin.js', 'icon.svg']
+const ASSETS = [
+  'page.css',
+  'icon.svg',
+  'page.js',
+  'admin.js',
+  'api.js',
+  'campaigns.js',
+  'dom.js',
+  'report.js',
+  'sites.js',
+]
 const TYPES: Record<string, string> = {
   html: 'text/html',
   css: 'text/css',

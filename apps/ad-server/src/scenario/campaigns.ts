@@ -1,4 +1,4 @@
-import type { ScenarioCampaign, ScenarioCreative } from '../scenario.ts'
+import type { Scenario, ScenarioCampaign, ScenarioCreative } from '../scenario.ts'
 import { CATEGORY } from './page-categories.ts'
 import { SLOT_SIZES } from './sites.ts'
 
@@ -66,11 +66,28 @@ function campaignOf(
         mime: 'image/svg+xml',
         width: size.width,
         height: size.height,
-        landingUrl: `https://${campaignId}.example/`,
+        landingUrl: placeholderUrl(campaignId),
         clickRate: Math.min(1, advertiser.clickRate * appeal),
       })),
     ),
   }
+}
+
+/** Points the made-up campaigns at the landing pages that the simulator serves under `pageUrl`. */
+export function withLandingPages(scenario: Scenario, pageUrl: string): Scenario {
+  const campaigns = scenario.campaigns.map(({ creatives, ...campaign }) => ({
+    ...campaign,
+    creatives: creatives.map((creative) =>
+      creative.landingUrl === placeholderUrl(campaign.campaignId)
+        ? { ...creative, landingUrl: `${pageUrl}landing/${campaign.campaignId}` }
+        : creative,
+    ),
+  }))
+  return { ...scenario, campaigns }
+}
+
+function placeholderUrl(campaignId: string): string {
+  return `https://${campaignId}.example/`
 }
 
 interface Product {

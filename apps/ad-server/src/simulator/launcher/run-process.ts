@@ -6,6 +6,7 @@ import { DAY_MS, ScenarioClock, type ScenarioOrigin } from '../../pacing/scenari
 import { SeededRandom } from '../../random.ts'
 import type { Scenario } from '../../scenario.ts'
 import { builtInDrive, catalogDrive } from '../../scenario/built-in.ts'
+import { withLandingPages } from '../../scenario/campaigns.ts'
 import { readRecordings } from '../../scenario/replay-file.ts'
 import { replayDrive } from '../../scenario/replay.ts'
 import type { Drive } from '../../scenario/traffic.ts'
@@ -139,7 +140,7 @@ class Run {
       if (pagePort !== 0 && page.port !== pagePort)
         this.#notice(`port ${pagePort} is in use, so the page is at ${page.url}`)
       this.#show('starting')
-      await this.#nodes.start(drive.scenario, this.#origin, stop)
+      await this.#nodes.start(this.#withLandingPages(drive.scenario), this.#origin, stop)
       const index = new IndexWatch()
       await this.#until('starting', 30_000, ({ nodes }) =>
         index.isFilled(
@@ -196,7 +197,7 @@ class Run {
       if (config.replayFolder !== undefined && Math.floor(scenarioNowMs / DAY_MS) !== day) {
         day = Math.floor(scenarioNowMs / DAY_MS)
         this.#nodes
-          .load(drive.scenarioOn(scenarioNowMs))
+          .load(this.#withLandingPages(drive.scenarioOn(scenarioNowMs)))
           .catch((error: Error) =>
             this.#notice(`the bids of the new day were not loaded: ${error.message}`),
           )
@@ -244,6 +245,11 @@ class Run {
       if (isDone(this.#show(phase))) return
       await sleep(Math.max(0, Math.min(500, deadline - performance.now() + 1)))
     }
+  }
+
+  /** A user's catalog keeps its own URLs. */
+  #withLandingPages(scenario: Scenario): Scenario {
+    return scenario.name === 'catalog' ? scenario : withLandingPages(scenario, this.#page.url)
   }
 
   #scenarioNow(): number {

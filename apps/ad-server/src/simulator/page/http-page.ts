@@ -6,9 +6,10 @@ import { once } from 'node:events'
 import { createServer, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { ServeAnswer } from '../../http/ad-answer.ts'
-import { pageRoutes } from '../../http/page-file.ts'
+import { PAGE_HEADERS, pageRoutes } from '../../http/page-file.ts'
 import { portError } from '../launcher/http-ports.ts'
 import type { HttpLoad } from '../load/http-load.ts'
+import { landingPage } from './landing-page.ts'
 import { encodePageEvent, type PageEvent } from './page-event.ts'
 
 /** The page's port, on loopback: the simulator's figures as server-sent events, and a proxy to the nodes. */
@@ -40,6 +41,9 @@ export class HttpPage {
         this.#viewers.add(outgoing.on('close', () => this.#viewers.delete(outgoing)))
         return RESPONSE_ALREADY_SENT
       })
+      .get('/landing/:campaignId', (c) =>
+        c.html(landingPage(c.req.param('campaignId')), 200, PAGE_HEADERS),
+      )
       // These two are routes of release 0.1.0.
       .get('/ad', async (c) => {
         const [path, startedAt] = [load.nextPath(), performance.now()]

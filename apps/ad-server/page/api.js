@@ -1,0 +1,98 @@
+// Calls of the admin API, and the forms and polls that make them.
+import { dollars, say } from './dom.js'
+
+export async function request(method, path, body) {
+  const response = await fetch(`/v1/admin${path}`, {
+    method,
+    headers: {
+      authorization: `Bearer ${sessionStorage.token}`,
+      'content-type': 'application/json',
+    },
+    signal: AbortSignal.timeout(20_000),
+    ...(body && { body: JSON.stringify(body) }),
+  }).catch((cause) => {
+    throw new Error('the server does not reply', { cause })
+  })
+  if (response.ok) return response
+  if (response.status === 401) signIn('')
+  const { error = `the server replied with status ${response.status}` } = await response
+    .json()
+    .catch(() => ({}))
+  throw new Error(inFormTerms(error.message ?? error))
+}
+
+export const api = async (method, path, body) => (await request(method, path, body)).json()
+
+/** The API speaks of JSON keys and micro-dollars, and the forms of labels and dollars. */
+function inFormTerms(message) {
+  return message
+    .replace(/(^|; )(?:\w+\[\d+\]\.)?(\w+)/g, (all, start, key) =>
+      LABELS.has(key) ? start + LABELS.get(key) : all,
+    )
+    .replace(/(\d+)(?= cannot pay)|(\d+) micro-dollars \(1000000 is \$1\)/g, (_, got, least) =>
+      dollars(Number(got ?? least), 6),
+    )
+    .replace('change it with PATCH', 'choose another name')
+}
+
+const LABELS = new Map([
+  ['dailyBudgetMicros', 'Daily budget'],
+  ['landingUrl', 'Landing page'],
+  ['assetUrl', 'Image URL'],
+  ['siteId', 'Site id'],
+  ['slotId', 'Slot id'],
+])
+
+/** An empty token signs out. */
+export function signIn(token) {
+  sessionStorage.token = token
+  for (const part of document.querySelectorAll('.admin')) part.hidden = token === ''
+  for (const part of document.querySelectorAll('.guest')) part.hidden = token !== ''
+}
+
+const polls = []
+
+/** Shows what `load` returns, regularly and after each action. A slow server is asked less often. */
+export function poll(everyMs, output, load, show) {
+  let [started, shown] = [0, 0]
+  const run = async () => {
+    if (!sessionStorage.token || document.hidden) return
+    const number = ++started
+    try {
+      const loaded = await load()
+      if (number < shown) return
+      shown = number
+      show(loaded)
+      say(output, '')
+    } catch (error) {
+      if (number > shown) say(output, `Not up to date: ${error.message}`, 'bad')
+    }
+  }
+  const repeat = async () => {
+    const startedAt = performance.now()
+    await run()
+    window.setTimeout(repeat, everyMs + Math.min(5_000, 2 * (performance.now() - startedAt)))
+  }
+  polls.push(run)
+  window.setTimeout(repeat)
+  return run
+}
+
+/** Runs an action, and shows its outcome in `output`. A second press meanwhile does nothing. */
+export async function act(output, work) {
+  if (output.className === 'working') return
+  say(output, 'Working…', 'working')
+  try {
+    say(output, await work(), 'good')
+  } catch (error) {
+    say(output, error.message, 'bad')
+  }
+  for (const run of polls) void run()
+}
+
+export function onSubmit(form, work) {
+  form.addEventListener('submit', (event) => {
+    event.preventDefault()
+    void act(form.querySelector('output'), () => work(Object.fromEntries(new FormData(form))))
+  })
+}
