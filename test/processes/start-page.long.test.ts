@@ -165,9 +165,7 @@ it.skipIf(!chromiumPath)(
     ])
 
     await press('Remove')
-    await expect
-      .poll(() => row.locator('.outcome').innerText(), { timeout: 30_000 })
-      .toContain('Removed on a majority')
+    await row.getByText('Removed on a majority').waitFor()
     await page.getByRole('row', { name: `${name} (removed)` }).waitFor()
     await page.locator('#chart canvas').waitFor()
     const [download] = await Promise.all([page.waitForEvent('download'), press('Download CSV')])

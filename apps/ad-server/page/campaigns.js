@@ -16,7 +16,7 @@ export function showCampaigns(campaigns, spend, nodes) {
     // A removed campaign stays for a while, to show it leaving the nodes.
     row.removedAt = listed.has(row.campaign) ? undefined : (row.removedAt ?? Date.now())
     // That time starts when the outcome of the removal is shown.
-    if (row.removedAt && row.part('outcome').className === 'working') row.removedAt = Date.now()
+    if (row.removedAt && row.outcome.className === 'working') row.removedAt = Date.now()
     showRow(row, spendById.get(id), nodes)
   }
   $('no-campaigns').hidden = rows.size > 0
@@ -28,10 +28,10 @@ const copyOf = (template) => $(template).content.firstElementChild.cloneNode(tru
 function addRow({ campaignId }) {
   const item = copyOf('campaign-row')
   const part = (name) => item.querySelector(`.${name}`)
-  const row = { item, part, creatives: new Map() }
+  const row = { item, part, outcome: part('outcome'), creatives: new Map() }
   const path = `/campaigns/${encodeURIComponent(campaignId)}`
   const send = (method, suffix, done) =>
-    act(part('outcome'), async () => {
+    act(row.outcome, async () => {
       const startedAt = performance.now()
       await api(method, `${path}${suffix}`)
       return `${done} in ${count(performance.now() - startedAt)} ms.`
