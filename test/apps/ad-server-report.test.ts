@@ -1,6 +1,10 @@
 import { parse } from 'csv-parse/sync'
 import { expect, it } from 'vitest'
-import { Campaign, freshCampaign } from '../../apps/ad-server/src/campaign/campaign.ts'
+import {
+  Campaign,
+  type CampaignState,
+  freshCampaign,
+} from '../../apps/ad-server/src/campaign/campaign.ts'
 import { toCsv } from '../../apps/ad-server/src/report/report.ts'
 import { startAds } from './ad-server-app.ts'
 import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
@@ -68,25 +72,32 @@ it('applies a batch once, and reads more lines than one page holds', async () =>
   })
 })
 
-it('takes over the daily spend that earlier releases kept, once', () => {
-  const fresh = freshCampaign('adv|shoes', 'x', 9)
-  const budget = {
-    ...fresh.budget,
-    budgetMicros: 9,
-    spentMicros: 5,
-    history: [{ day: 7, spentMicros: 3 }],
+it('takes over the daily spend of an owner on release 0.2.0, also of one that has dropped the ledger', async () => {
+  const { admin, cluster } = await startAds(SHOES)
+  const fresh = freshCampaign('adv|hats', 'x', 9)
+  let state: CampaignState = {
+    ...fresh,
+    budget: { ...fresh.budget, budgetMicros: 99, history: [{ day: 7, spentMicros: 3 }] },
   }
-  const state = new Campaign(new Campaign({ ...fresh, budget }, 0).state(1), 0).state(2)
-  expect(state.ledger).toMatchObject({
-    lines: [],
-    batch: {
-      number: 1,
-      lines: [
-        { day: 7, spentMicros: 3 },
-        { day: 9, spentMicros: 5 },
-      ],
-    },
-  })
+  for (const micros of [5, 20]) {
+    // The old owner charges, and stores only the fields that it knows.
+    const { ledger: _, budget, ...known } = state
+    const campaign = new Campaign(
+      { ...known, budget: { ...budget, spentMicros: budget.spentMicros + micros } },
+      0,
+    )
+    for (const click of ['a', 'b']) {
+      campaign.click(click + micros, 'hats-1', 'site-1', 0)
+      state = campaign.state(state.revision + 1)
+      await cluster.client.report('hats').add(campaign.source[1], state.ledger!.batch!)
+      campaign.ledger.confirmed(state.ledger!.batch!.number)
+    }
+  }
+  expect((await admin('GET /reports?from=1970-01-01')).body.rows).toMatchObject([
+    { date: '1970-01-08', creativeId: '', spentMicros: 3 },
+    { date: '1970-01-10', creativeId: '', spentMicros: 25 },
+    { date: '1970-01-10', creativeId: 'hats-1', clicks: 4 },
+  ])
 })
 
 it.each([
@@ -97,6 +108,10 @@ it.each([
   ['007', "'007"],
   ['1e5', "'1e5"],
   ['2026-03', "'2026-03"],
+  ...['May 2026', 'SEPT2', '1-Mar', '$5', '(5)', ' 5', '9 am', '#N/A', ' =1', 'TRUE'].map(
+    (name) => [name, `'${name}`],
+  ),
+  ...['May', 'market-1', 'e1', 'Spring 2026'].map((name) => [name, name]),
   ['a,"b";=c', 'a,"b";=c'],
   ['300x250 thé', '300x250 thé'],
 ])('writes the name %s as text in CSV', (name, cell) => {
@@ -113,4 +128,10 @@ it.each([
     ['date', ...Object.keys({ ...ids, ...totals })],
     ['2026-01-01', cell, cell, cell, cell, cell, '1', '0', '5'],
   ])
+})
+
+it('replies 503 while the store is away', async () => {
+  const { admin, cluster } = await startAds(SHOES)
+  cluster.store.fail()
+  expect(await admin('GET /reports')).toMatchObject({ status: 503, body: { code: 'UNCONFIRMED' } })
 })

@@ -167,6 +167,16 @@ describe('leases', () => {
     expect(next.recoverLeases(end, nobodyLives).reply.leases).toBe(3)
   })
 
+  it('keeps money free when one crash after another locks a reserve', () => {
+    const budget = budgetOf(800_000)
+    const reserve = (nodeId: string) =>
+      wish({ nodeId, wantMicros: 1e6, servingNodes: 1, isReserve: true })
+
+    expect(['a', 'b', 'c'].map((id) => granted(budget, reserve(id)).micros)).toEqual([
+      4e5, 2e5, 1e5,
+    ])
+  })
+
   it('charges each creative and site once, and what a report does not explain as unknown', () => {
     const charges: unknown[] = []
     const open = (state: BudgetState) =>

@@ -128,9 +128,8 @@ export class Budget {
     const free = this.freeMicros
     const { requestId, leastMicros, wantMicros, isReserve = false } = request
     const nodes = Math.max(1, request.servingNodes)
-    // Reserves together take at most half of what is left, since a crash locks them for minutes.
     const share = isReserve
-      ? Math.floor((this.#budgetMicros - this.#spentMicros) / (2 * nodes))
+      ? this.#reserveShare(request.nodeId, nodes)
       : Math.max(leastMicros, Math.floor(free / nodes))
     const grantedMicros = Math.min(free, wantMicros, share)
     if (grantedMicros < leastMicros)
@@ -204,6 +203,19 @@ export class Budget {
       return unchanged({ type: 'BudgetRejected', leastMicros })
     this.#budgetMicros = budgetMicros
     return this.#written({ type: 'BudgetChanged', budgetMicros })
+  }
+
+  /**
+   * The reserves of the serving nodes take at most half of what is left. A crash locks a reserve for minutes, so the
+   * share shrinks with each locked one, and repeated crashes cannot lock the whole budget.
+   */
+  #reserveShare(nodeId: string, nodes: number): number {
+    const leftMicros = this.#budgetMicros - this.#spentMicros
+    let othersMicros = 0
+    for (const lease of this.#leases.values())
+      if (lease.isReserve && lease.nodeId !== nodeId)
+        othersMicros += lease.grantedMicros - lease.reportedMicros
+    return Math.floor(Math.min(leftMicros / (2 * nodes), (leftMicros - othersMicros) / (nodes + 1)))
   }
 
   #open(state: LeaseState, now: number): Lease {

@@ -3,7 +3,7 @@ import type { BudgetSettings, BudgetState } from '../budget/budget-protocol.ts'
 import { RecentIds } from '../budget/recent-ids.ts'
 import type { CatalogCampaign } from '../catalog/catalog.ts'
 import { impressionMicros } from '../money.ts'
-import { Ledger, type LedgerState } from '../report/ledger.ts'
+import { Ledger, ledgerOf, type LedgerState } from '../report/ledger.ts'
 import type { Source } from '../report/report-entity.ts'
 import type { ScenarioCampaign } from '../scenario.ts'
 import type { CampaignBidResponse, CampaignCommand, SpendInfo } from './campaign-protocol.ts'
@@ -44,14 +44,9 @@ export class Campaign {
     this.#id = state.budget.campaignId
     this.#status = state.status
     this.#epoch = state.epoch
-    const ledger = (this.ledger = new Ledger(state.ledger))
-    // Earlier releases kept only the spend of each day.
-    for (const { day, spentMicros } of state.ledger
-      ? []
-      : [...(state.budget.history ?? []), state.budget])
-      if (spentMicros > 0)
-        ledger.add({ day, creativeId: '', siteId: '', impressions: 0, spentMicros })
-    this.budget = new Budget(state.budget, now, settings, (charge) => ledger.add(charge))
+    const days = [...(state.budget.history ?? []), state.budget]
+    this.ledger = state.ledger ? new Ledger(state.ledger) : ledgerOf(days, state.revision + 1)
+    this.budget = new Budget(state.budget, now, settings, (charge) => this.ledger.add(charge))
     this.#incarnation = state.budget.incarnation
     for (const id of state.clicked ?? []) this.clicked.add(id, now)
   }
@@ -64,7 +59,7 @@ export class Campaign {
       budget,
       revision,
       clicked,
-      ledger: this.ledger.state(),
+      ledger: this.ledger.state(revision),
     }
   }
 

@@ -65,11 +65,11 @@ export const catalogEntity = entity('catalog', {
 
     // Nodes on 0.2.0 read through these two during an upgrade. Their takedowns stay pending until it is over.
     update: ({ state }, _takedowns: unknown, change?: unknown) =>
-      change === undefined ? state.current : refuseOldNode(),
+      change === undefined && state.current.catalog ? state.current : refuseUntilUpgraded(),
     import: ({ state }, file: Uint8Array) =>
       state.imported && Buffer.compare(file, state.imported) === 0
         ? state.current
-        : refuseOldNode(),
+        : refuseUntilUpgraded(),
   },
 })
 
@@ -77,6 +77,9 @@ export function keysOf({ parts = [], imported }: Head): string[] {
   return [...parts, ...(imported?.parts ?? [])]
 }
 
-function refuseOldNode(): never {
-  throw new UserError('UNCONFIRMED', 'the catalog cannot change until all nodes are upgraded')
+export function refuseUntilUpgraded(): never {
+  throw new UserError(
+    'UNCONFIRMED',
+    'this use of the catalog has to wait until all nodes are upgraded from release 0.2',
+  )
 }

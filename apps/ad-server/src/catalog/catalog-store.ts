@@ -1,7 +1,13 @@
 import { gunzipSync } from 'node:zlib'
 import { type Client, TroupeError, UserError } from 'troupe'
 import type { Scenario } from '../scenario.ts'
-import { type catalogEntity, type Head, type Imported, keysOf } from './catalog-entity.ts'
+import {
+  type catalogEntity,
+  type Head,
+  type Imported,
+  keysOf,
+  refuseUntilUpgraded,
+} from './catalog-entity.ts'
 import { checkNewValues, removedItems, validated } from './changes.ts'
 import { fromParts, type Part, toParts } from './parts.ts'
 
@@ -66,7 +72,10 @@ export class CatalogStore {
       }
     }
     // The writes of one node take turns, so that they do not undo each other's work.
-    const written = this.#turn.then(attempts)
+    const written = this.#turn.then(attempts).catch((error: unknown) => {
+      if (isOldOwner(error)) refuseUntilUpgraded()
+      throw error
+    })
     this.#turn = written.catch(() => {})
     return written
   }
@@ -104,12 +113,11 @@ export class CatalogStore {
     return this.#keep({ head, catalog: fromParts(parts.map(([, part]) => part)) })
   }
 
-  /** An owner on release 0.2.0 has no `head`. */
   #head(deadline: number): Promise<Head> {
     return this.#entity(deadline)
       .head()
       .catch((error: unknown) => {
-        if (!(error instanceof TroupeError) || error.code !== 'UNKNOWN_METHOD') throw error
+        if (!isOldOwner(error)) throw error
         return this.#entity(deadline).update(new Map())
       })
   }
@@ -139,6 +147,11 @@ export class CatalogStore {
       'the catalog was busy or its store was slow, so nothing was changed; retry later',
     )
   }
+}
+
+/** An owner on release 0.2.0 has only `update` and `import`. */
+function isOldOwner(error: unknown): boolean {
+  return error instanceof TroupeError && error.code === 'UNKNOWN_METHOD'
 }
 
 async function inGroups<T, R>(items: readonly T[], call: (item: T) => Promise<R>): Promise<R[]> {

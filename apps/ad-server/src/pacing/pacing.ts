@@ -45,11 +45,13 @@ export class Pacing {
   }
 
   /** The probability that the campaign takes part in a request; may lie outside of 0 to 1. */
-  participation(record: CampaignRecord, plannedShare: number): number {
+  participation(record: CampaignRecord, scenarioMs: number): number {
     const { fixedThrottle, lead } = this.#settings
     if (fixedThrottle !== undefined) return 1 - fixedThrottle
-    const spent = record.spentMicros + this.servingNodes * (this.#unpublished.get(record) ?? 0)
-    return 1 + (plannedShare - spent / record.budgetMicros) / lead
+    // While the store is away, the record remains yesterday's after midnight.
+    const published = record.day < Math.floor(scenarioMs / DAY_MS) ? 0 : record.spentMicros
+    const spent = published + this.servingNodes * (this.#unpublished.get(record) ?? 0)
+    return 1 + (this.plannedShare(scenarioMs) - spent / record.budgetMicros) / lead
   }
 
   spent(record: CampaignRecord, amountMicros: number): void {

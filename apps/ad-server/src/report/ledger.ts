@@ -1,4 +1,4 @@
-import type { Charge } from '../budget/budget-protocol.ts'
+import type { Charge, DaySpend } from '../budget/budget-protocol.ts'
 
 /** What a campaign has shown on one day, with one creative, on one site. Empty ids stand for unknown ones. */
 export interface ReportLine {
@@ -13,11 +13,12 @@ export interface ReportLine {
 /** Numbered, so that the report applies it once however often it is sent. */
 export interface Batch {
   readonly number: number
+  /** What whole days have cost. The report adds the part that it lacks. */
+  readonly totals?: readonly DaySpend[]
   readonly lines: readonly ReportLine[]
 }
 
 export interface LedgerState {
-  readonly batches: number
   readonly batch: Batch | undefined
   readonly lines: readonly ReportLine[]
 }
@@ -29,13 +30,9 @@ export interface LedgerState {
 export class Ledger {
   /** Sent until it is confirmed. */
   batch: Batch | undefined
-  #batches: number
   readonly #lines = new Map<string, ReportLine>()
 
-  constructor(
-    { batches, batch, lines }: LedgerState = { batches: 0, batch: undefined, lines: [] },
-  ) {
-    this.#batches = batches
+  constructor({ batch, lines }: LedgerState) {
     this.batch = batch
     for (const line of lines) this.add(line)
   }
@@ -49,19 +46,30 @@ export class Ledger {
     this.#lines.set(key, sumOf({ clicks: 0, ...line }, this.#lines.get(key)))
   }
 
-  /** Makes the next batch, if the last one was confirmed. It must be stored before it is sent. */
-  state(): LedgerState {
+  /** Makes the next batch, if the last one was confirmed. It must be stored before it is sent. `number` only rises. */
+  state(number: number): LedgerState {
     if (this.batch === undefined && this.#lines.size > 0) {
       const taken = [...this.#lines].slice(0, BATCH_LINES_MAX)
       for (const [key] of taken) this.#lines.delete(key)
-      this.batch = { number: ++this.#batches, lines: taken.map(([, line]) => line) }
+      this.batch = { number, lines: taken.map(([, line]) => line) }
     }
-    return { batches: this.#batches, batch: this.batch, lines: [...this.#lines.values()] }
+    return { batch: this.batch, lines: [...this.#lines.values()] }
   }
 
   confirmed(number: number): void {
     if (this.batch?.number === number) this.batch = undefined
   }
+}
+
+/** An owner on release 0.2.0 keeps only the spend of each day, and drops the ledger of a newer owner. */
+export function ledgerOf(days: readonly DaySpend[], number: number): Ledger {
+  const totals = days.flatMap(({ day, spentMicros }) =>
+    spentMicros > 0 ? { day, spentMicros } : [],
+  )
+  return new Ledger({
+    batch: totals.length > 0 ? { number, totals, lines: [] } : undefined,
+    lines: [],
+  })
 }
 
 export function sumOf<Line extends ReportLine>(line: Line, other: ReportLine | undefined): Line {

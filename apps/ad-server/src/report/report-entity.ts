@@ -25,15 +25,20 @@ export const reportEntity = entity('report', {
       self.state.applied.set(incarnation, batch.number)
       self.state.name = name ?? self.state.name
       const lines = self.collection('lines')
-      await Promise.all(
-        batch.lines.map(async (line) => {
-          // The ids together can exceed the length of a key.
-          const key =
-            dayKey(line.day) +
-            hash('sha256', `${advertiserId}|${line.creativeId}|${line.siteId}`, 'base64url')
-          lines.set(key, sumOf({ ...line, advertiserId }, await lines.get(key)))
-        }),
-      )
+      const add = async (line: ReportLine): Promise<void> => {
+        // The ids together can exceed the length of a key.
+        const key =
+          dayKey(line.day) +
+          hash('sha256', `${advertiserId}|${line.creativeId}|${line.siteId}`, 'base64url')
+        lines.set(key, sumOf({ ...line, advertiserId }, await lines.get(key)))
+      }
+      for (let { day, spentMicros } of batch.totals ?? []) {
+        for await (const [, line] of lines.entries({ prefix: dayKey(day) }))
+          if (line.advertiserId === advertiserId) spentMicros -= line.spentMicros
+        if (spentMicros > 0)
+          await add({ day, creativeId: '', siteId: '', impressions: 0, clicks: 0, spentMicros })
+      }
+      await Promise.all(batch.lines.map(add))
     },
 
     /** A page of the days `from` to `to`. Pass `next` as `after` for the following page. */

@@ -57,7 +57,7 @@ export async function readReport(
     }
   }
   let group: string[] = []
-  for await (const id of campaignId === undefined ? client.list() : [campaignId]) {
+  for await (const id of campaignId === undefined ? campaignIdsOf(client) : [campaignId]) {
     if (group.push(id) < 32) continue
     await Promise.all(group.map(read))
     group = []
@@ -78,10 +78,19 @@ export async function readReport(
   return { from: dateOf(from), to: dateOf(to), rows: sorted.map(([, each]) => each), totals }
 }
 
+/** A listing rejects with the store's own error. */
+async function* campaignIdsOf(client: ReportClient): AsyncGenerator<string> {
+  try {
+    yield* client.list()
+  } catch (error) {
+    throw new UserError('UNCONFIRMED', `cannot read the report: ${(error as Error).message}`)
+  }
+}
+
 /** A name that a spreadsheet would take for a formula, a number or a date starts with an apostrophe. */
 export function toCsv({ rows }: Report): string {
   const asText = (text: string, { column }: { readonly column?: unknown }): string =>
-    column !== 'date' && /^(\d[\d\s.,:/%e+-]*|[.,]\d+|true|false)$/i.test(text) ? `'${text}` : text
+    column !== 'date' && isConverted(text) ? `'${text}` : text
   return stringify(rows, {
     columns: Object.keys(row.shape),
     header: true,
@@ -93,8 +102,16 @@ export function toCsv({ rows }: Report): string {
   })
 }
 
+/** Such as `007`, `1e5`, `$5`, `May 2026`, `9 am`, `TRUE` and `#N/A`. */
+function isConverted(text: string): boolean {
+  if (/^\s*(true|false)\s*$|^\s*[#=+@-]/i.test(text)) return true
+  return /\d/.test(text) && !/\p{L}/u.test(text.replaceAll(NUMERIC_WORDS, ''))
+}
+
 export function dateOf(day: number): string {
   return new Date(day * DAY_MS).toISOString().slice(0, 10)
 }
 
+const NUMERIC_WORDS =
+  /jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t(ember)?)?|oct(ober)?|(nov|dec)(ember)?|(?<=\d) ?([ap]m|[et])/gi
 const ROWS_MAX = 200_000

@@ -284,3 +284,9 @@ it.each([
     ads: [{ view: { creativeId: 'b' }, clearingCpmMicros: 1_000_000 }],
   })
 })
+
+it("does not pace by yesterday's spend when the store is away at midnight", () => {
+  const node = new Fixture().show('top', view('a')).pay('adv|a', 100_000)
+  node.directory.observe(record('adv|a', { day: -1, spentMicros: 900_000_000, revision: 2 }))
+  expect(shown(node.decide())).toEqual(['a'])
+})

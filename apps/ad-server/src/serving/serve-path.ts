@@ -97,7 +97,7 @@ export class ServePath {
     const record = directory.recordOf(campaignId)
     if (record?.status !== 'Active') return null
     if (record.isExhausted) return this.#note('budget')
-    const probability = pacing.participation(record, pacing.plannedShare(at.scenarioMs))
+    const probability = pacing.participation(record, at.scenarioMs)
     return probability >= 1 || random.next() < probability ? record : this.#note('paced')
   }
 
