@@ -136,3 +136,18 @@ it('opens the gzipped catalog of release 0.2.0, and keeps the values that it acc
     { campaignId: 'new' },
   ])
 })
+
+it('fills a slot from an outbid campaign after a takedown while the store is away', async () => {
+  const poor = Array.from({ length: 50 }, (_, i) =>
+    campaignOf(`poor${i}`, { dailyBudgetMicros: 5_000 }),
+  )
+  const { admin, cluster, serve } = await startAds(
+    scenarioOf(...poor, campaignOf('rich', { maxCpmMicros: 1e6 })),
+  )
+  cluster.store.fail()
+  await admin('POST /campaigns/poor0/pause')
+  const shown = Array.from({ length: 300 }, () => serve()?.creativeId)
+  expect(shown).not.toContain(undefined)
+  expect(shown).not.toContain('poor0-1')
+  expect(shown.at(-1)).toBe('rich-1')
+})

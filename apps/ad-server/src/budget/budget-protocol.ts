@@ -108,16 +108,6 @@ export interface LeasesRecovered {
   readonly recoveredMicros: number
 }
 
-export interface DayRolled {
-  readonly type: 'DayRolled'
-  readonly day: number
-  readonly isNew: boolean
-}
-
-export type BudgetReply =
-  | { readonly type: 'BudgetChanged'; readonly budgetMicros: number }
-  | { readonly type: 'BudgetRejected'; readonly leastMicros: number }
-
 /**
  * What a step of the budget asks of its driver. `BeforeReply`: the state must be written before the
  * reply leaves, and dropped together with the reply when writing fails. `Later`: with the next batch; a

@@ -221,14 +221,8 @@ describe('the budget itself', () => {
     spendOne(budget)
     budget.grantLease(wish(), 0)
 
-    expect(budget.setBudget(104_999).reply).toEqual({
-      type: 'BudgetRejected',
-      leastMicros: 105_000,
-    })
-    expect(budget.setBudget(105_000).reply).toEqual({
-      type: 'BudgetChanged',
-      budgetMicros: 105_000,
-    })
+    budget.setBudget(104_999)
+    expect(budget.budgetMicros).toBe(105_000)
   })
 
   it('counts midnights again after a clock was days ahead for a while', () => {
@@ -237,7 +231,7 @@ describe('the budget itself', () => {
     spendOne(budget)
     budget.rollDay(100)
 
-    expect(budget.rollDay(101).reply.isNew).toBe(true)
+    expect(budget.rollDay(101)).toBe(true)
     expect(budget.spentMicros).toBe(0)
   })
 

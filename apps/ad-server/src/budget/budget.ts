@@ -1,11 +1,9 @@
 import type {
   DaySpend,
   BudgetOutcome,
-  BudgetReply,
   BudgetSettings,
   BudgetState,
   Charge,
-  DayRolled,
   LeaseReply,
   LeaseReport,
   LeaseRequest,
@@ -188,21 +186,27 @@ export class Budget {
     return leases === 0 ? unchanged(reply) : this.#written(reply)
   }
 
-  /** The advertiser's calendar says it is `day`. A later day starts with nothing spent; rights abroad stay abroad. */
-  rollDay(day: number): BudgetOutcome<DayRolled> {
+  /** A later day starts with nothing spent, and open leases stay open. Returns whether the day has changed. */
+  rollDay(day: number): boolean {
     const before = this.#day
-    this.#roll(day)
-    const reply: DayRolled = { type: 'DayRolled', day: this.#day, isNew: this.#day > before }
-    return { reply, write: this.#day === before ? 'None' : 'BeforeReply' }
+    if (day > this.#day) {
+      if (this.#spentMicros > 0)
+        this.#history = [
+          ...this.#history,
+          { day: this.#day, spentMicros: this.#spentMicros },
+        ].slice(-HISTORY_DAYS)
+      this.#day = day
+      this.#spentMicros = 0
+    } else if (day < this.#day - 1) {
+      // A clock that had jumped days ahead is back: without this no midnight would count until it gets there.
+      this.#day = day
+    }
+    return this.#day !== before
   }
 
-  /** Refused when less than what is spent and abroad: rights already granted cannot be called back. */
-  setBudget(budgetMicros: number): BudgetOutcome<BudgetReply> {
-    const leastMicros = this.#spentMicros + this.#outstandingMicros
-    if (!Number.isSafeInteger(budgetMicros) || budgetMicros < leastMicros)
-      return unchanged({ type: 'BudgetRejected', leastMicros })
-    this.#budgetMicros = budgetMicros
-    return this.#written({ type: 'BudgetChanged', budgetMicros })
+  /** Leases cannot be revoked, so a lower budget takes effect as they are returned. Call it again then. */
+  setBudget(budgetMicros: number): void {
+    this.#budgetMicros = Math.max(budgetMicros, this.#spentMicros + this.#outstandingMicros)
   }
 
   /**
@@ -263,21 +267,6 @@ export class Budget {
   #close(lease: Lease): void {
     this.#outstandingMicros -= lease.grantedMicros - lease.reportedMicros
     this.#leases.delete(lease.leaseId)
-  }
-
-  #roll(day: number): void {
-    if (day > this.#day) {
-      if (this.#spentMicros > 0)
-        this.#history = [
-          ...this.#history,
-          { day: this.#day, spentMicros: this.#spentMicros },
-        ].slice(-HISTORY_DAYS)
-      this.#day = day
-      this.#spentMicros = 0
-    } else if (day < this.#day - 1) {
-      // A clock that had jumped days ahead is back: without this no midnight would count until it gets there.
-      this.#day = day
-    }
   }
 
   #written<R>(reply: R): BudgetOutcome<R> {

@@ -185,14 +185,14 @@ class CampaignOwner {
     this.#report(campaign)
     if (budget.chargeLeases((leaseId, known) => this.#parts.journal.spendOf(leaseId, known)))
       this.#hasSettled = true
-    const rolled = budget.rollDay(Math.floor(scenarioNow / DAY_MS))
+    const isNewDay = budget.rollDay(Math.floor(scenarioNow / DAY_MS))
     const recovered = budget.recoverLeases(this.#now(), (nodeId) => this.#parts.isMember(nodeId))
     if (recovered.reply.leases > 0)
       this.#context.log.info(
         { leases: recovered.reply.leases, micros: recovered.reply.recoveredMicros },
         'recovered the budget leases of lost nodes',
       )
-    const isStale = rolled.write !== 'None' || recovered.write !== 'None'
+    const isStale = isNewDay || recovered.write !== 'None'
     const { maxCpmMicros } = this.#published ?? {}
     const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
     const isLate = this.#hasSettled && this.#now() - this.#storedAt >= STORE_MS

@@ -92,15 +92,13 @@ export class Campaign {
     const { budget } = this
     const { campaign: config, hash = 0 } = entry ?? {}
     const status = config?.status ?? 'Ended'
-    // Leases cannot be revoked, so a lower budget takes effect as they are returned.
-    const committedMicros = budget.spentMicros + budget.outstandingMicros
-    const budgetMicros = Math.max(config?.dailyBudgetMicros ?? 0, committedMicros)
-    const isChanged = hash !== this.#configHash || budgetMicros !== budget.budgetMicros
+    const before = budget.budgetMicros
+    budget.setBudget(config?.dailyBudgetMicros ?? 0)
+    const isChanged = hash !== this.#configHash || budget.budgetMicros !== before
     if (this.#status === 'Active' && status !== 'Active') this.#epoch++
     this.#status = status
     this.#config = config
     this.#configHash = hash
-    budget.setBudget(budgetMicros)
     return isChanged
   }
 

@@ -1,4 +1,4 @@
-import { candidateOf, tieBreak, topCategories, turnAt } from '../auction/auction.ts'
+import { candidateOf, CANDIDATES_MAX, tieBreak, topCategories, turnAt } from '../auction/auction.ts'
 import { type CampaignRecord, targets } from '../campaign/campaign-record.ts'
 import type { Catalog } from '../catalog/catalog.ts'
 import type { Scenario, ScenarioCampaign } from '../scenario.ts'
@@ -6,12 +6,15 @@ import { type ServeView, serveView } from '../serve-index/serve-view.ts'
 
 /**
  * The campaigns for which a slot's auction had no place. The index holds only the highest bids, so when all of those
- * are paced or out of money, the request looks further in this node's catalog.
+ * are paced or out of money, the request looks further in this node's catalog. The number of entries in the index
+ * says nothing about that: takedowns and late bids leave places empty, for as long as the store is away.
  */
 export class OutbidCampaigns {
   readonly #catalog: Catalog
   /** By the size of their creatives, highest bid first. */
-  #bySize = new Map<string, [entityId: string, campaign: ScenarioCampaign][]>()
+  #bySize = new Map<string, Entry[]>()
+  /** Of those, the ones that target a site and its page's categories. */
+  readonly #byPlace = new Map<string, readonly Entry[]>()
   #sorted: { readonly scenario: Scenario | undefined; readonly turn: number } | undefined
 
   constructor(catalog: Catalog) {
@@ -28,13 +31,21 @@ export class OutbidCampaigns {
     const place = this.#catalog.slot(siteId, slotId)
     if (place === undefined) return
     const { page, slot, floorMicros } = place
+    const size = `${slot.width}x${slot.height}`
+    const fitting = this.#fitting(size, scenarioMs)
+    if (fitting.length < CROWD) return
     const categories = topCategories(page)
     const names = categories.map(([name]) => name)
-    for (const [campaignId, campaign] of this.#fitting(
-      `${slot.width}x${slot.height}`,
-      scenarioMs,
-    )) {
-      const record = targets(campaign, siteId, names) ? admit(campaignId) : null
+    const key = `${siteId}|${size}|${names.join('|')}`
+    let eligible = this.#byPlace.get(key)
+    if (eligible === undefined) {
+      if (this.#byPlace.size >= PLACES_MAX) this.#byPlace.clear()
+      eligible = fitting.filter(([, campaign]) => targets(campaign, siteId, names))
+      this.#byPlace.set(key, eligible)
+    }
+    if (eligible.length < CROWD) return
+    for (const [campaignId, campaign] of eligible) {
+      const record = admit(campaignId)
       if (record === null || record.maxCpmMicros < floorMicros) continue
       const [category, categoryScore] = categories.find(([name]) =>
         targets(campaign, siteId, [name]),
@@ -47,12 +58,13 @@ export class OutbidCampaigns {
     }
   }
 
-  #fitting(size: string, scenarioMs: number): readonly [string, ScenarioCampaign][] {
+  #fitting(size: string, scenarioMs: number): readonly Entry[] {
     const catalog = this.#catalog
     const [{ scenario }, turn] = [catalog, turnAt(scenarioMs)]
     if (this.#sorted?.scenario !== scenario || this.#sorted?.turn !== turn) {
       this.#sorted = { scenario, turn }
       this.#bySize = new Map()
+      this.#byPlace.clear()
       const ranked = [...catalog.campaignIds]
         .map((id) => ({
           id,
@@ -72,5 +84,10 @@ export class OutbidCampaigns {
   }
 }
 
+type Entry = readonly [entityId: string, campaign: ScenarioCampaign]
+
+/** Fewer campaigns all have a place in the index. Below its size, since takedowns may follow an auction. */
+const CROWD = CANDIDATES_MAX / 2
+const PLACES_MAX = 2_000
 const CREATIVES_MAX = 5
 const UNSEEN = { impressions: 0, clicks: 0 }

@@ -8,8 +8,8 @@ import { CreativeStats } from '../sampling/creative-stats.ts'
 import { FlatIndex } from '../serve-index/flat-index.ts'
 import { bucketOf, mapKey, namespaceOf } from '../serve-index/serve-index.ts'
 import type { ServeView } from '../serve-index/serve-view.ts'
-import type { Decision, Moment, ServeSettings } from './serve-path.ts'
-import { defaultServeSettings, ServePath } from './serve-path.ts'
+import type { Decision, Moment } from './serve-path.ts'
+import { ServePath } from './serve-path.ts'
 
 const NOW = 10_000_000
 const HOUR = 3_600_000
@@ -68,14 +68,20 @@ class Fixture {
   readonly path: ServePath
   #grants = 0
 
-  constructor(settings: Partial<ServeSettings> = {}) {
+  constructor() {
     const catalog = { allows: () => true }
     const random = new SeededRandom(4)
     const { index, directory, leases, stats, pacing } = this
-    this.path = new ServePath(
-      { index, directory, leases, stats, pacing, random, catalog, outbid: { *viewsFor() {} } },
-      { ...defaultServeSettings, ...settings },
-    )
+    this.path = new ServePath({
+      index,
+      directory,
+      leases,
+      stats,
+      pacing,
+      random,
+      catalog,
+      outbid: { *viewsFor() {} },
+    })
   }
 
   show(slot: string, ...views: readonly ServeView[]): this {
@@ -201,14 +207,6 @@ describe('paying', () => {
 
     expect(alone).toMatchObject({ ads: [{ clearingCpmMicros: 1_000_000 }] })
     expect(rivals).toMatchObject({ ads: [{ clearingCpmMicros: 5_000_000 }] })
-  })
-
-  it('charges the bid when first price is chosen', () => {
-    const node = new Fixture({ isFirstPrice: true }).show('top', view('a')).pay('adv|a', 100_000)
-
-    expect(node.decide()).toMatchObject({
-      ads: [{ clearingCpmMicros: 5_000_000, amountMicros: 5_000 }],
-    })
   })
 
   it('never gives an impression away', () => {

@@ -1,4 +1,4 @@
-import { CANDIDATES_MAX, clearingPrice } from '../auction/auction.ts'
+import { clearingPrice } from '../auction/auction.ts'
 import type { Leases } from '../budget/lease.ts'
 import type { CampaignDirectory } from '../campaign/campaign-directory.ts'
 import type { CampaignRecord } from '../campaign/campaign-record.ts'
@@ -7,7 +7,6 @@ import type { Pacing } from '../pacing/pacing.ts'
 import { CPM_MICROS_MIN, impressionMicros } from '../money.ts'
 import type { Random } from '../random.ts'
 import type { CreativeStats } from '../sampling/creative-stats.ts'
-import type { ScoreFormula } from '../sampling/score-formula.ts'
 import { powerScore } from '../sampling/score-formula.ts'
 import { ThompsonSampling, defaultSamplingSettings } from '../sampling/thompson-sampling.ts'
 import type { FlatIndex } from '../serve-index/flat-index.ts'
@@ -21,19 +20,17 @@ import type { OutbidCampaigns } from './outbid-campaigns.ts'
  */
 export class ServePath {
   readonly #parts: ServeParts
-  readonly #settings: ServeSettings
   readonly #sampling: ThompsonSampling
   /** For the current request: the record of each campaign that takes part, or null. */
   #bidders = new Map<string, CampaignRecord | null>()
   #site = ''
   #reason: NoContentReason = 'noCandidates'
 
-  constructor(parts: ServeParts, settings: ServeSettings = defaultServeSettings) {
+  constructor(parts: ServeParts) {
     this.#parts = parts
-    this.#settings = settings
     this.#sampling = new ThompsonSampling(parts.random, {
       ...defaultSamplingSettings,
-      formula: settings.formula,
+      formula: FORMULA,
     })
   }
 
@@ -69,10 +66,8 @@ export class ServePath {
     return eligible
   }
 
-  /** Only a full slot of the index can have left campaigns out. */
   #fillWithOutbid(site: string, slot: string, at: Moment): ServedAd | undefined {
-    const { index, leases, outbid } = this.#parts
-    if (index.read(site, slot, at.scenarioMs).length < CANDIDATES_MAX) return undefined
+    const { leases, outbid } = this.#parts
     let mayAsk = true
     const admit = (campaignId: string): CampaignRecord | null => {
       if (!mayAsk && leases.leftMicros(campaignId) === 0) return null
@@ -133,12 +128,11 @@ export class ServePath {
   }
 
   #price(view: ServeView, position: number, count: number): number {
-    if (this.#settings.isFirstPrice) return view.cpmMicros
     let runnerUpMeanScore = 0
     for (let i = 0; i < count; i++)
       runnerUpMeanScore = Math.max(runnerUpMeanScore, this.#sampling.meanScore(i))
     return clearingPrice({
-      formula: this.#settings.formula,
+      formula: FORMULA,
       runnerUpMeanScore,
       winnerMeanEngagement: this.#sampling.meanEngagement(position),
       // An impression that costs nothing would escape every budget.
@@ -153,6 +147,7 @@ export class ServePath {
   }
 }
 
+const FORMULA = powerScore(0.5)
 const OUTBID_GROUP = 10
 
 export interface AdRequest {
@@ -195,15 +190,4 @@ export interface ServeParts {
   readonly random: Random
   readonly catalog: Pick<Catalog, 'allows'>
   readonly outbid: Pick<OutbidCampaigns, 'viewsFor'>
-}
-
-export interface ServeSettings {
-  readonly formula: ScoreFormula
-  /** True charges the bid instead of the second price. */
-  readonly isFirstPrice: boolean
-}
-
-export const defaultServeSettings: ServeSettings = {
-  formula: powerScore(0.5),
-  isFirstPrice: false,
 }
