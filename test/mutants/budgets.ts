@@ -8,6 +8,9 @@ function billing(name: string, file: string, search: string, replacement: string
     search,
     replacement,
     tests,
+    simulation: name.startsWith('a reserve')
+      ? 'ads are served through five minutes'
+      : 'the report equals the charges',
   }
 }
 
