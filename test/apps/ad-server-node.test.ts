@@ -5,6 +5,7 @@ import { CapturedLogs } from '@troupe/testkit'
 import type { RemoveReply } from '../../apps/ad-server/src/serve-index/serve-index-actor.ts'
 import { bucketOf, mapKey } from '../../apps/ad-server/src/serve-index/serve-index.ts'
 import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
+import { startAds } from './ad-server-app.ts'
 import {
   AdCluster,
   campaignOf,
@@ -288,4 +289,20 @@ describe('expired candidates', () => {
     expect(ALL.map(heldBy)).toEqual([0, 0, 0])
     expect(ALL.map((i) => ads.at(i).flat.size)).toEqual([0, 0, 0])
   })
+})
+
+it('keeps a click that arrives just before all nodes stop gracefully', async () => {
+  const { admin, cluster, get, serve, wait } = await startAds(scenarioOf(campaignOf('shoes')))
+  // Without leases to return, nothing else makes the campaign write.
+  const { clickUrl } = serve()
+  await admin('POST /campaigns/shoes/pause')
+  await wait(10)
+  for (const node of cluster.nodes.slice(1)) await node.leave()
+  await wait(10)
+  get(clickUrl)
+  await cluster.nodes[0].leave()
+  await cluster.restart()
+  await wait(15)
+
+  expect((await admin('GET /reports')).body.totals).toMatchObject({ impressions: 1, clicks: 1 })
 })

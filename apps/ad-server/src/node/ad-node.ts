@@ -83,7 +83,7 @@ export class AdNode {
   readonly #serving: ActorRef<ServingCommand>
   #hasActivity = false
   #isServingAwake = false
-  #openClicks = 0
+  readonly #openClicks = new Set<Promise<unknown>>()
 
   constructor(system: ActorSystem, name: string, settings: Settings) {
     this.name = name
@@ -160,15 +160,15 @@ export class AdNode {
     }: Omit<ClickTarget, 'landingUrl'> & { readonly requestId: string },
   ): void {
     if (event !== 'click' || this.catalog.campaign(campaignId) === undefined) return
-    if (this.#openClicks >= OPEN_CLICKS_MAX) return void this.lostClicks++
-    this.#openClicks++
-    void askAgain<CampaignCommand, 'Recorded'>(
+    if (this.#openClicks.size >= OPEN_CLICKS_MAX) return void this.lostClicks++
+    const recorded: Promise<unknown> = askAgain<CampaignCommand, 'Recorded'>(
       this.campaign(campaignId),
       (replyTo) => ({ type: 'RecordClick', creativeId, siteId, requestId, replyTo }),
       { attempts: 20, timeoutMs: 5_000 },
     )
       .catch(() => this.lostClicks++)
-      .finally(() => this.#openClicks--)
+      .finally(() => this.#openClicks.delete(recorded))
+    this.#openClicks.add(recorded)
   }
 
   /** Impressions and clicks of the last hour, on all nodes. */
@@ -256,6 +256,9 @@ export class AdNode {
         await ref.ask<'Returned'>((replyTo) => ({ type: 'ReturnLeases', replyTo }), {
           timeoutMs: 2_000,
         })
+    })
+    system.coordinatedShutdown.addTask('service-stop', 'record clicks', async () => {
+      if (!cluster.isShutDown) await Promise.all(this.#openClicks)
     })
     return ref
   }
