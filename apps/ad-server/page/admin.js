@@ -57,7 +57,8 @@ onSubmit($('sign-in'), async ({ token }) => {
 async function offerDashboard() {
   const response = await fetch('/_troupe/', { signal: AbortSignal.timeout(20_000) }).catch(() => {})
   $('dashboard').hidden = !response?.ok && response?.status !== 401
-  if (response === undefined || response.status >= 500) window.setTimeout(offerDashboard, 2_000)
+  if (response === undefined || response.status >= 500)
+    window.setTimeout(() => void offerDashboard(), 2_000)
 }
 
 function readToken() {

@@ -71,10 +71,13 @@ export function poll(everyMs, output, load, show) {
   const repeat = async () => {
     const startedAt = performance.now()
     await run()
-    window.setTimeout(repeat, everyMs + Math.min(5_000, 2 * (performance.now() - startedAt)))
+    window.setTimeout(
+      () => void repeat(),
+      everyMs + Math.min(5_000, 2 * (performance.now() - startedAt)),
+    )
   }
   polls.push(run)
-  window.setTimeout(repeat)
+  window.setTimeout(() => void repeat())
   return run
 }
 

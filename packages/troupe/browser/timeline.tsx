@@ -179,7 +179,11 @@ function Flow({ seq }: { seq: number }): JSX.Element {
   )
 }
 
-function Outcome({ entry: { status, result, error, errorText } }: { entry: ShownEntry }): JSX.Element {
+function Outcome({
+  entry: { status, result, error, errorText },
+}: {
+  entry: ShownEntry
+}): JSX.Element {
   return (
     <>
       {result !== undefined && (
