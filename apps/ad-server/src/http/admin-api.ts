@@ -43,7 +43,7 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
     'GET',
     '/nodes',
     { id: 'listNodes', summary: 'What each node holds', returns: z.array(nodeCopy) },
-    () => sync.copies,
+    () => sync.copies.list(),
   )
   api.hono.use(async (_, next) => {
     await sync.refresh()

@@ -64,7 +64,7 @@ export class AdNode {
   readonly data: DistributedData
   readonly clock: ScenarioClock
   readonly catalog = new Catalog()
-  readonly sync: CatalogSync = new CatalogSync(this)
+  readonly sync: CatalogSync
   readonly directory = new CampaignDirectory()
   readonly flat = new FlatIndex()
   readonly pacing: Pacing
@@ -90,6 +90,7 @@ export class AdNode {
     this.system = system
     this.cluster = Cluster.get(system)
     this.data = DistributedData.get(system)
+    this.sync = new CatalogSync(this)
     this.clock = new ScenarioClock(settings.origin)
     this.pacing = new Pacing(settings.pacing)
     const { cluster, data, directory, catalog, flat, pacing } = this
