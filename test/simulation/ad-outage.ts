@@ -5,7 +5,7 @@ import { campaignOf, creativeOf, scenarioOf } from '../apps/ad-server-cluster.ts
 
 /** Traffic on three nodes that books what each creative was paid. */
 async function traffic(seed: number, dailyBudgetMicros: number) {
-  const creatives = Array.from({ length: 20 }, (_, i) => creativeOf(`c${i}`))
+  const creatives = Array.from({ length: 40 }, (_, i) => creativeOf(`c${i}`))
   const ads = await startAds(scenarioOf(campaignOf('shoes', { dailyBudgetMicros, creatives })), {
     seed,
   })

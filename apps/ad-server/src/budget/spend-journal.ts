@@ -8,11 +8,16 @@ import type { Line, Spend } from './budget-protocol.ts'
  * The in-memory key is written often. The durable key is written once a second, and covers a crash of
  * all nodes and a node that is downed during a partition.
  *
- * A lease has an entry for its total, and one for each creative and site, so that a write carries only what changed.
+ * | Key | Value |
+ * |---|---|
+ * | `LEASE` | Its total |
+ * | `LEASE|N` | `CREATIVE|SITE` of line N, written once |
+ * | `LEASE|counts|N` | The impressions and micros of 32 lines from N on. One entry for many lines keeps a write small |
  */
 export class SpendJournal {
   readonly #data: DistributedData
-  readonly #written = { memory: new Map<string, Entry>(), durable: new Map<string, Entry>() }
+  /** The entries of each lease. */
+  readonly #written = { memory: new Map<string, Entries>(), durable: new Map<string, Entries>() }
   #seenAtLastSweep = new Set<string>()
 
   constructor(data: DistributedData) {
@@ -27,7 +32,17 @@ export class SpendJournal {
       const spentMicros = (map?.get(leaseId) ?? 0) as number
       if (spentMicros <= (spend?.spentMicros ?? knownMicros)) continue
       const lines: Line[] = []
-      for (let line; (line = map?.get(`${leaseId}|${lines.length}`));) lines.push(line as Line)
+      for (
+        let counts;
+        lines.length % GROUP === 0 && (counts = map?.get(`${leaseId}|counts|${lines.length}`));
+      ) {
+        for (const [impressions, micros] of JSON.parse(counts as string) as [number, number][]) {
+          const [creativeId = '', siteId = ''] = String(
+            map?.get(`${leaseId}|${lines.length}`) ?? '',
+          ).split('|')
+          lines.push([creativeId, siteId, impressions, micros])
+        }
+      }
       spend = { spentMicros, lines }
     }
     return spend
@@ -35,16 +50,32 @@ export class SpendJournal {
 
   /** Replaces this node's entries. A lease has one holder, so writes never conflict. */
   write(to: keyof typeof KEYS, spends: ReadonlyMap<string, Required<Spend>>): void {
-    const before = this.#written[to]
-    const entries = new Map<string, Entry>()
+    const written = this.#written[to]
+    const changed: [string, Entry][] = []
+    const settled: string[] = []
     for (const [leaseId, { spentMicros, lines }] of spends) {
-      entries.set(leaseId, spentMicros)
-      for (const [i, line] of lines.entries()) entries.set(`${leaseId}|${i}`, line)
+      const entries: Entries = written.get(leaseId) ?? { values: new Map(), lineCount: 0 }
+      if (entries.values.get(leaseId) === spentMicros) continue
+      written.set(leaseId, entries)
+      const put = (key: string, value: Entry): void => {
+        if (entries.values.get(key) !== value) changed.push([key, value])
+        entries.values.set(key, value)
+      }
+      put(leaseId, spentMicros)
+      for (const [creativeId, siteId] of lines.slice(entries.lineCount))
+        put(`${leaseId}|${entries.lineCount++}`, `${creativeId}|${siteId}`)
+      for (let i = 0; i < lines.length; i += GROUP)
+        put(
+          `${leaseId}|counts|${i}`,
+          JSON.stringify(lines.slice(i, i + GROUP).map((line) => line.slice(2))),
+        )
     }
-    const changed = [...entries].filter(([key, entry]) => before.get(key) !== entry)
-    const settled = [...before.keys()].filter((key) => !entries.has(key))
+    for (const [leaseId, { values }] of written) {
+      if (spends.has(leaseId)) continue
+      for (const key of values.keys()) settled.push(key)
+      written.delete(leaseId)
+    }
     if (changed.length + settled.length === 0) return
-    this.#written[to] = entries
     void this.#data.update(KEYS[to], (map) => {
       for (const [key, entry] of changed) map.put(key, entry)
       for (const key of settled) map.remove(key)
@@ -63,8 +94,14 @@ export class SpendJournal {
   }
 }
 
-type Entry = number | Line
+type Entry = number | string
 
+interface Entries {
+  readonly values: Map<string, Entry>
+  lineCount: number
+}
+
+const GROUP = 32
 const KEYS = {
   memory: LWWMapKey.create<string, Entry>('lease-spend'),
   durable: LWWMapKey.create<string, Entry>('lease-spend-durable'),
