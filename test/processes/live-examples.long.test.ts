@@ -148,7 +148,8 @@ describe.skipIf(chromiumPath === undefined)('in Chromium, under troupe dev', () 
     const page = await open(`${dev.url}/_troupe/`, WITHOUT_POLL)
     await page.getByRole('link', { name: 'Entities' }).click()
     await page.getByText('s1', { exact: true }).click()
-    const shown = () => page.locator('main').innerText()
+    // The timeline below shows the same text again.
+    const shown = async () => (await page.locator('main').innerText()).replace(/\nTimeline[^]*/, '')
     await eventually(shown).toMatch(/Collection items[^]*first[^]*Stream log[^]*first/)
 
     for (const text of ['second', HTML]) {

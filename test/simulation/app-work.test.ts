@@ -26,7 +26,7 @@ it('applies calls and stored work once and in order, and leaves nothing behind',
 
 const WITHOUT: Record<string, readonly [failure: RegExp, disable: () => void]> = {
   'the numbers of a series': [
-    /send \d+ of \d was applied twice|disturbed the sends of desk[^]*\+ +(\d+),\n +\1,/,
+    /send \d+ of \d was applied twice|disturbed the sends of desk[^]*(\+ +(\d+),\n +\2,| (\d+),\n\+ +\3,)/,
     () => {
       const { decide } = CallHistory.prototype
       vi.spyOn(CallHistory.prototype, 'decide').mockImplementation(function (
