@@ -78,6 +78,9 @@ const PROJECT: Files = {
   'src/plugins/unused.ts': 'this does not compile',
   'src/own-names.ts': `const require = 1, __filename = 2, __dirname = 3
     export const sum = require + __filename + __dirname`,
+  'src/script.ts': `const __dirname = 'own'
+    Object.assign(globalThis, { scriptFolder: __dirname })`,
+  'src/hidden.ts': `export const separator: string = eval('require')('node:path').posix.sep`,
   'src/syntax.ts': `export const events: string[] = []
     const logged = (_: unknown, { name }: ClassMethodDecoratorContext) => void events.push(String(name))
     export class Cart { @logged add() {} }
@@ -110,6 +113,8 @@ const PROJECT: Files = {
     import html from './src/mail.html' with { type: 'text' }
     import view from './src/view'
     import { sum } from './src/own-names'
+    import './src/script'
+    import { separator } from './src/hidden'
     import { events, fail } from './src/syntax'
     const order: Order = {}
     const [a, b, c] = ['a', 'b', 'c']
@@ -126,7 +131,7 @@ const PROJECT: Files = {
       babel,
       required: [require('./src/late').late, require('./src/late').late === (await import('./src/late')).late],
       data: [port, data === attributed, data === require('./src/data.json'), mail, html],
-      syntax: [view, sum, events],
+      syntax: [view, sum, events, globalThis.scriptFolder, separator],
       computed: [
         (await import(\`./src/plugins/\${a}.ts\`)).same === pool,
         (await import('@/plugins/' + a)).same === pool,
@@ -155,7 +160,7 @@ it.each(['module', undefined])('loads a project of type %s', async (type) => {
     babel: type === 'module' ? { __esModule: true, default: 'inner' } : 'inner',
     required: [4, true],
     data: [80, true, true, 'Dear "you"', '<p>'],
-    syntax: ['main', 6, ['add', 'disposed']],
+    syntax: ['main', 6, ['add', 'disposed'], 'own', '/'],
     computed: [true, true, 'main', 'de'],
     places: [folder, app, pathToFileURL(app).href, pathToFileURL(view).href, view],
     frame: expect.stringContaining(`${join(folder, 'src/syntax.ts')}:7:31`),

@@ -198,6 +198,8 @@ async function emit(
 /** Reserves the first line, so that the source map allows for it. */
 const PROLOGUE = '//'
 
+const DECLARES_REQUIRE = /\b(const|let|var|function|import)\b[^;=]*\brequire\b|\brequire =/
+
 const COMMONJS_NAMES = {
   require: '__troupeRequire',
   __dirname: 'import.meta.dirname',
@@ -215,6 +217,9 @@ function finish(
     prologue = body.includes('__troupeRequire')
       ? `export {}; var __troupeRequire = ${REQUIRE_FOR}(import.meta.filename);`
       : 'export {};'
+    // Code that hides a `require` from bundlers.
+    if (/\beval\(/.test(body) && !DECLARES_REQUIRE.test(body))
+      prologue += ` var require = ${REQUIRE_FOR}(import.meta.filename);`
   } else {
     // In a package of type module, esbuild assumes that no required file is an ES module.
     body = body.replace(
@@ -233,6 +238,8 @@ function finish(
       prologue += ` var __troupeImport = (m) => m?.[Symbol.toStringTag] === 'Module' && !Object.isExtensible(m) ? m : __toESM(m, 1);`
     if (body.includes('__troupeMeta'))
       prologue += ` var __troupeMeta = { url: require('node:url').pathToFileURL(__filename).href, filename: __filename, dirname: __dirname };`
+    // In a block, the file's own declarations do not collide with the parameters of CommonJS.
+    if (/^(const|let)\b.*\b__(dir|file)name\b/m.test(body)) body = `{${body}}\n`
   }
   return `${prologue}${body}//# sourceMappingURL=data:application/json;base64,${map}\n`
 }
