@@ -97,6 +97,9 @@ it.skipIf(!chromiumPath)(
     const name = '<b>Tea</b> & "cake"'
 
     await page.goto(url)
+    await page.getByLabel('Admin token').fill('tö€')
+    await page.keyboard.press('Enter')
+    await page.getByText('a character that no token can have').waitFor()
     await page.getByLabel('Admin token').fill('wrong')
     await press('Sign in')
     await page.locator('#sign-in').getByText('missing or wrong').waitFor()
@@ -170,6 +173,8 @@ it.skipIf(!chromiumPath)(
     await page.locator('#chart canvas').waitFor()
     const [download] = await Promise.all([page.waitForEvent('download'), press('Download CSV')])
     expect(await readFile(await download.path(), 'utf8')).toMatch(/cake""",[^,]+,mine,1,1,[1-9]/)
+    await page.locator('#range [name=from]').fill('1999-01-01')
+    await page.getByText('enter two days from 2000 to 2099').waitFor()
     expect(errors).toEqual([])
   },
 )

@@ -2,6 +2,11 @@
 import { dollars, say } from './dom.js'
 
 export async function request(method, path, body) {
+  // `fetch` refuses such a header, and sends nothing.
+  if (/[^ -\u00ff]/.test(sessionStorage.token)) {
+    signIn('')
+    throw new Error('the admin token is wrong: it has a character that no token can have')
+  }
   const response = await fetch(`/v1/admin${path}`, {
     method,
     headers: {

@@ -1,6 +1,6 @@
 // The report for a range of days: totals, a chart, a table and the CSV file.
 import { api, onSubmit, poll, request } from './api.js'
-import { $, count, dollars, element, setRows, update } from './dom.js'
+import { $, count, dollars, element, say, setRows, update } from './dom.js'
 import UPlot from './uplot.js'
 
 const DAY_MS = 86_400_000
@@ -36,8 +36,8 @@ async function load() {
   for (const listener of todayListeners) listener()
   update(from, { defaultValue: dateOf(Date.parse(date) - 6 * DAY_MS) })
   update(to, { defaultValue: date })
-  // A date is empty or out of range while it is being typed.
-  if (!from.validity.valid || !to.validity.valid) return shown
+  if (!from.validity.valid || !to.validity.valid)
+    throw new Error('enter two days from 2000 to 2099')
   if (from.value > to.value) throw new Error('the first day is after the last one')
   const query = rangeQuery()
   let range = cached
@@ -101,7 +101,7 @@ function newChart() {
   const day = (n) =>
     new Date(n * DAY_MS).toLocaleDateString('en', {
       month: 'short',
-      day: 'numeric',
+      [Date.parse(shown.to) - Date.parse(shown.from) > 365 * DAY_MS ? 'year' : 'day']: 'numeric',
       timeZone: 'UTC',
     })
   const wholeSteps = Array.from({ length: 16 }, (_, n) => [1, 2, 5].map((m) => m * 10 ** n)).flat()
@@ -145,9 +145,12 @@ function newChart() {
 }
 
 const refresh = poll(2_000, $('report-problem'), load, show)
-$('range').addEventListener('change', ({ target }) =>
-  target === metric ? show(shown) : void refresh(),
-)
+$('range').addEventListener('change', ({ target }) => {
+  // The error of an earlier download.
+  say($('range').querySelector('output'), '')
+  if (target === metric) show(shown)
+  else void refresh()
+})
 matchMedia('(prefers-color-scheme: dark)').addEventListener('change', () => show(shown))
 
 onSubmit($('range'), async (range) => {
