@@ -45,13 +45,16 @@ export function httpService(node: AdNode, signingSecret: string, adminToken: str
     )
   const others = getRequestListener(routes.fetch, { overrideGlobalObjects: false })
 
-  // The responses of one event loop turn are written together, which costs less CPU time under load.
+  // Under load, the responses of one event loop turn are written together, which costs less CPU time. Otherwise each is
+  // written at once, because the node's actors may run before the turn ends.
   const unsent: {
     response: ServerResponse
     answer: HttpAnswer
     startedAt: number
     isAd: boolean
   }[] = []
+  let inTurn = 0
+  let inLastTurn = 0
   const flush = (): void => {
     for (const { response, answer, startedAt, isAd } of unsent.splice(0)) {
       const headers: string[] = []
@@ -61,16 +64,25 @@ export function httpService(node: AdNode, signingSecret: string, adminToken: str
       if (isAd) ads.handlingMs.record(performance.now() - startedAt)
     }
   }
+  const endTurn = (): void => {
+    inLastTurn = inTurn
+    inTurn = 0
+    flush()
+  }
 
   // Ad requests and beacons skip the router, which would cost more than the decision.
   return (request, response) => {
     const startedAt = performance.now()
     const decided = ads.counts.requests
-    if (unsent.length === 0) setImmediate(flush)
     const answer = ads.answer({ method: request.method ?? '', target: request.url ?? '' })
     if (answer === undefined) return others(request, response)
-    if (unsent.push({ response, answer, startedAt, isAd: ads.counts.requests > decided }) >= 64)
-      flush()
+    unsent.push({ response, answer, startedAt, isAd: ads.counts.requests > decided })
+    if (inTurn++ === 0) setImmediate(endTurn)
+    if (Math.max(inTurn, inLastTurn) <= UNBATCHED_MAX || unsent.length >= BATCH_MAX) flush()
     return undefined
   }
 }
+
+/** More requests in one turn count as load. */
+const UNBATCHED_MAX = 4
+const BATCH_MAX = 64
