@@ -3,7 +3,7 @@ import { findPath } from '../entity/indexes/find-client.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, type Transport } from '../handles.ts'
 import { decode, encode } from '../values.ts'
-import { pathWithId } from './http-ids.ts'
+import { ACCEPT_WITH_PLACEHOLDER, pathWithId } from './http-ids.ts'
 
 /** Talks to a gateway with nothing but `fetch`. Runs in browsers too. */
 export class GatewayClient implements Omit<Transport, 'subscribe'> {
@@ -12,6 +12,12 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   #wasReached = false
   /** The gateway's clock minus this one, as of the latest reply. */
   #clockOffsetMs = 0
+  #hasGatewayTime = false
+  /**
+   * A CORS proxy that was configured for 0.2.0 refuses `Troupe-Deadline`, or hides the `Troupe-Time` that a wrong clock
+   * needs. Calls then go without a deadline, until a reply shows that time.
+   */
+  #omitsDeadline = false
 
   constructor(url: string | URL, token: string | undefined) {
     this.#base = gatewayUrl(url)
@@ -45,17 +51,22 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       const leftMs = Math.max(Math.ceil(deadline - performance.now()), 1)
       headers['troupe-timeout'] = String(leftMs)
       const offsetMs = this.#clockOffsetMs
-      headers['troupe-deadline'] = String(Math.max(Date.now() + offsetMs + leftMs, 1))
+      const hasDeadline = !this.#omitsDeadline
+      const added = hasDeadline
+        ? { 'troupe-deadline': String(Math.max(Date.now() + offsetMs + leftMs, 1)) }
+        : { accept: ACCEPT_WITH_PLACEHOLDER }
+      const init = { method: 'POST', headers: { ...headers, ...added }, body }
       let waitMs: number
       try {
         // The gateway gets time to report the cause of a timeout.
-        return await this.request(path, { method: 'POST', headers, body }, leftMs + 500, signal)
+        return await this.request(path, init, leftMs + 500, signal)
       } catch (error) {
         const reply =
           error instanceof TroupeError && error.cause instanceof ForeignReply
             ? error.cause
             : undefined
-        if (!this.#mayRetry(error, offsetMs)) {
+        if (hasDeadline && this.#mayComeFromDeadline(error)) this.#omitsDeadline = true
+        else if (!this.#mayRetry(error, offsetMs)) {
           if (reply !== undefined && 'troupe-retry' in headers)
             (error as Error).message += '. An earlier attempt may have been applied'
           throw error
@@ -116,7 +127,11 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       })
       this.#wasReached = true
       const time = Number(response.headers.get('troupe-time'))
-      if (Number.isSafeInteger(time) && time > 0) this.#clockOffsetMs = time - Date.now()
+      if (Number.isSafeInteger(time) && time > 0) {
+        this.#clockOffsetMs = time - Date.now()
+        this.#hasGatewayTime = true
+        this.#omitsDeadline = false
+      }
       text = await response.text()
     } catch (error) {
       signal?.throwIfAborted()
@@ -134,6 +149,14 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       signal?.removeEventListener('abort', abort)
     }
     return resultOf(response, text) as T
+  }
+
+  #mayComeFromDeadline(error: unknown): error is TroupeError {
+    if (!(error instanceof TroupeError)) return false
+    if (error.code === 'CALL_EXPIRED') return !this.#hasGatewayTime
+    // A browser reports a refused preflight as it does a network failure.
+    const origin = (globalThis as { location?: { origin: string } }).location?.origin
+    return error.cause instanceof TypeError && origin !== undefined && origin !== this.#base.origin
   }
 
   /** `offsetMs`: the clock offset with which the failed attempt's deadline was computed. */

@@ -11,7 +11,7 @@ import { encode } from '../values.ts'
 import { type Access, FOREIGN_REQUEST, hasToken, isLocalRequest } from './access.ts'
 import { browserClient, dashboardFile } from './dashboard-file.ts'
 import { callReply, serveCall } from './http-call.ts'
-import { idOf } from './http-ids.ts'
+import { ACCEPT_WITH_PLACEHOLDER, idOf } from './http-ids.ts'
 import {
   type Backend,
   badRequest,
@@ -99,7 +99,9 @@ function addEntityRoutes(routes: Hono, backend: Backend): void {
   routes.post('/entities/:type/:id/:method', async (c) => {
     const { incoming } = c.env as { incoming: IncomingMessage }
     const { type, method } = c.req.param()
-    const id = (): string => idOf(c.req, c.req.header('troupe-deadline') !== undefined)
+    const { accept, 'troupe-deadline': deadline } = incoming.headers
+    const id = (): string =>
+      idOf(c.req, deadline !== undefined || accept === ACCEPT_WITH_PLACEHOLDER)
     return respond(c, await callReply(backend, incoming, { type, id, method }))
   })
   routes.all('/entities/:type/:id/:method', (c) =>

@@ -8,6 +8,8 @@ import { TroupeError } from '../errors.ts'
 const PLACEHOLDER = '@id'
 /** The placeholder of 0.2.0 clients. Without a query it is an ordinary id. */
 const OLD_PLACEHOLDER = '-'
+/** Marks a call of `connect()` that cannot send `Troupe-Deadline`. CORS allows `Accept` without configuration. */
+export const ACCEPT_WITH_PLACEHOLDER = 'application/json; troupe=0.3, */*'
 const PLAIN_ID = /^(?!\.+$|@id$)[\w.:@-]+$/
 
 /** The relative URL `BEFORE/ID/AFTER`. Read the id with `idOf`. */
