@@ -6,7 +6,7 @@ import type { Caller } from './caller.ts'
 import type { RowCache } from './data/row-cache.ts'
 import type { Ticked } from './live/protocol.ts'
 import type { Capacity } from './history/call-history.ts'
-import type { SnapshotCache } from './snapshot-cache.ts'
+import type { StateCache } from './state-cache.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
 import type { Recorder } from './timeline/recorder.ts'
@@ -34,7 +34,7 @@ export interface Environment extends NodeContext, Capacity, Pick<Transport, 'pag
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }
   readonly rowCache: RowCache
-  readonly snapshots: SnapshotCache
+  readonly stateCache: StateCache
   readonly unconfirmedWrites: UnconfirmedWrites
   /** By entity type, then by task. */
   readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>

@@ -275,7 +275,7 @@ export class StoredEntity {
   }
 
   deleted(): void {
-    this.owner.environment.snapshots.forget(this)
+    this.owner.environment.stateCache.forget(this)
     this.#scrubAt = Math.ceil(this.history.sessionsEndAt) + 1
   }
 
@@ -405,7 +405,7 @@ export class StoredEntity {
 
   discard(failure: Reply): void {
     this.failure ??= failure
-    this.owner.environment.snapshots.forget(this)
+    this.owner.environment.stateCache.forget(this)
     if (this.tasks !== undefined) this.owner.planTasks(this)
     const waiters = [...(this.#writing ?? []), ...(this.#next ?? [])]
     this.#writing = this.#next = undefined

@@ -31,7 +31,7 @@ import {
   type Trace,
 } from './protocol.ts'
 import { qualified, type Reminder } from './record.ts'
-import type { SnapshotCache } from './snapshot-cache.ts'
+import type { StateCache } from './state-cache.ts'
 import { isTag, type StoredEntity } from './stored-entity.ts'
 import { TaskDraft } from './tasks/task-draft.ts'
 import { Tasks } from './tasks/tasks.ts'
@@ -93,7 +93,7 @@ export class Transaction implements Self<unknown> {
 
   get state(): unknown {
     this.#checkOpen()
-    if (this.#draft === UNREAD) this.#draft = this.#snapshots.decode(this.#entity, this.#base)
+    if (this.#draft === UNREAD) this.#draft = this.#stateCache.decode(this.#entity, this.#base)
     return this.#draft
   }
 
@@ -288,7 +288,7 @@ export class Transaction implements Self<unknown> {
     if (this.#excess !== undefined) throw this.#excess
     const entity = this.#entity
     const base = this.#base
-    const text = this.#draft === UNREAD ? base : this.#snapshots.encode(entity, this.#draft, base)
+    const text = this.#draft === UNREAD ? base : this.#stateCache.encode(entity, this.#draft, base)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
     const hasRows = this.#rows?.hasChanges === true
     // An assigned state is stored even if it equals the initial one, which a later release may change.
@@ -416,8 +416,8 @@ export class Transaction implements Self<unknown> {
     return this.#cause.isSetup === true
   }
 
-  get #snapshots(): SnapshotCache {
-    return this.#entity.owner.environment.snapshots
+  get #stateCache(): StateCache {
+    return this.#entity.owner.environment.stateCache
   }
 
   get #base(): string {

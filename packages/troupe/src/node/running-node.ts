@@ -28,7 +28,7 @@ import { listFailed, readFailed } from '../entity/read-failed.ts'
 import type { Command, Reply } from '../entity/protocol.ts'
 import { toError } from '../entity/failure.ts'
 import { qualified } from '../entity/record.ts'
-import { SnapshotCache } from '../entity/snapshot-cache.ts'
+import { StateCache } from '../entity/state-cache.ts'
 import { isTag } from '../entity/stored-entity.ts'
 import { slotsOf, type TaskSlots } from '../entity/tasks/task-slots.ts'
 import { Recorder } from '../entity/timeline/recorder.ts'
@@ -106,7 +106,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly unconfirmedWrites: UnconfirmedWrites = new UnconfirmedWrites()
   readonly taskSlots: Map<string, ReadonlyMap<string, TaskSlots>> = new Map()
   readonly rowCache: RowCache = new RowCache(ROW_CACHE_BYTES)
-  readonly snapshots: SnapshotCache = new SnapshotCache(getHeapStatistics().heap_size_limit / 256)
+  readonly stateCache: StateCache = new StateCache(getHeapStatistics().heap_size_limit / 256)
   readonly hub: Hub = new Hub(this)
   readonly resultBytesMax: number = getHeapStatistics().heap_size_limit / 8
 

@@ -3,14 +3,14 @@ import { deepStrictEqual } from 'node:assert'
 import { afterEach, expect, it, vi } from 'vitest'
 import { decode, encode } from '../values.ts'
 import { STATE_BYTES_MAX } from './record.ts'
-import { Snapshot } from './snapshot.ts'
-import { SnapshotCache } from './snapshot-cache.ts'
+import { SplitJson } from './split-json.ts'
+import { StateCache } from './state-cache.ts'
 
 type State = Record<string, unknown> & { items: ReturnType<typeof itemsOf> }
 type Container = Record<string, unknown> | unknown[] | Map<unknown, unknown>
 
 /** One entity whose calls use the cache. Each call is compared with plain decoding and encoding. */
-function entityWith(initial: unknown, cache = new SnapshotCache(Infinity)) {
+function entityWith(initial: unknown, cache = new StateCache(Infinity)) {
   const entity = {
     text: encode(initial, 'state', STATE_BYTES_MAX),
     call(method: (state: State) => unknown, commits = true) {
@@ -139,7 +139,7 @@ it('checks the unchanged parts of a large state too', () => {
 })
 
 it('parses and serializes only the part of a large state that changes', () => {
-  const [cache, entity] = [new SnapshotCache(Infinity), {}]
+  const [cache, entity] = [new StateCache(Infinity), {}]
   let text = encode({ shop: { items: itemsOf(2_000) } }, 'state')
   const change = (i: number) => {
     const state = cache.decode(entity, text) as { shop: State }
@@ -172,8 +172,8 @@ it.each<[string, unknown, (state: State, i: number) => unknown]>([
     },
     (state, i) => (state['count'] = i),
   ],
-])('keeps no snapshot of %s for most calls, and tries again later', (_, initial, change) => {
-  const cache = new SnapshotCache(Infinity)
+])('keeps no split of %s for most calls, and tries again later', (_, initial, change) => {
+  const cache = new StateCache(Infinity)
   const entity = entityWith(initial, cache)
   const isKept = Array.from({ length: 270 }, (__, i) => {
     entity.call((state) => change(state, i))
@@ -184,8 +184,8 @@ it.each<[string, unknown, (state: State, i: number) => unknown]>([
   expect(isKept.at(-1)).toBe(true)
 })
 
-it('keeps the snapshot of a list that changes in place and grows', () => {
-  const cache = new SnapshotCache(Infinity)
+it('keeps the split of a list that changes in place and grows', () => {
+  const cache = new StateCache(Infinity)
   const entity = entityWith({ name: 'shop', shop: { open: true, items: itemsOf(200) } }, cache)
   for (let i = 0; i < 40; i++) {
     entity.call((state) => {
@@ -199,20 +199,20 @@ it('keeps the snapshot of a list that changes in place and grows', () => {
 
 it('does not keep a part for each small item that a large one has passed', () => {
   const items: unknown[] = Array.from({ length: 400 }, () => 0)
-  let snapshot = new Snapshot(JSON.stringify(items))
+  let split = new SplitJson(JSON.stringify(items))
   for (let i = 0; i < 1_200; i++) {
     items.fill(0)[i % items.length] = 'x'.repeat(20_000 + i)
-    snapshot = snapshot.next(items).next(items.with(i % items.length, 'y'.repeat(20_000)))
+    split = split.next(items).next(items.with(i % items.length, 'y'.repeat(20_000)))
   }
-  snapshot = snapshot.next(items.fill(1))
+  split = split.next(items.fill(1))
   const parse = vi.spyOn(JSON, 'parse')
 
-  expect(snapshot.copy()).toEqual(items)
+  expect(split.copy()).toEqual(items)
   expect(parse.mock.calls.length).toBeLessThan(10)
 })
 
 it('writes valid JSON if a getter returns undefined after it has been checked', () => {
-  const [cache, entity] = [new SnapshotCache(Infinity), {}]
+  const [cache, entity] = [new StateCache(Infinity), {}]
   const items = itemsOf(200)
   const values = [2]
   const state = {
@@ -228,7 +228,7 @@ it('writes valid JSON if a getter returns undefined after it has been checked', 
 })
 
 it('keeps the most recently used states up to its limit', () => {
-  const cache = new SnapshotCache(50_000)
+  const cache = new StateCache(50_000)
   const entities = [1, 2, 3].map(() => entityWith({ text: 'x'.repeat(20_000) }, cache))
   for (const i of [0, 1, 0, 2]) entities[i]!.call(() => {})
   const { length } = entities[0]!.text

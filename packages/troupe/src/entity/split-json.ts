@@ -4,7 +4,7 @@
  * Copying values is several times faster than parsing them, and comparing them is faster than serializing them. The
  * values come only from `JSON.parse` and are never handed out, so they cannot differ from the text.
  */
-export class Snapshot {
+export class SplitJson {
   readonly text: string
   /** Those of an array that holds the value. */
   readonly #parts: readonly Part[]
@@ -19,13 +19,13 @@ export class Snapshot {
     return copyChildren(this.#parts, true)[0]
   }
 
-  /** The snapshot of `JSON.stringify(json)`; this one if nothing differs. `json` holds only JSON values. */
-  next(json: unknown): Snapshot {
+  /** The split of `JSON.stringify(json)`; this one if nothing differs. `json` holds only JSON values. */
+  next(json: unknown): SplitJson {
     const parts = nextParts([json], true, this.#parts)
     if (parts === this.#parts) return this
     const text = textOf(parts)
     // Parts are never joined, so a large item that moves through a list of small ones leaves a part for each.
-    return new Snapshot(text, partCount(parts) * PART_LENGTH_MIN > text.length ? undefined : parts)
+    return new SplitJson(text, partCount(parts) * PART_LENGTH_MIN > text.length ? undefined : parts)
   }
 
   /** Whether the next call would cost more with it than with `JSON.parse` and `JSON.stringify`. */
