@@ -19,7 +19,11 @@ export default class TallyReporter implements Reporter {
         const { state } = test.result()
         if (state === 'passed') passed++
         else if (state === 'failed') failedHere++
-        else skipped++
+        else {
+          skipped++
+          if (process.env['CI'])
+            console.log(`skipped: ${module.relativeModuleId} > ${test.fullName}`)
+        }
       }
       failed += module.state() === 'failed' && failedHere === 0 ? 1 : failedHere
     }
