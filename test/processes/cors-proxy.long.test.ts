@@ -41,6 +41,27 @@ describe.skipIf(chromiumPath === undefined)('connect() on a page behind a CORS p
     },
   )
 
+  it('marks no call as a retry because its preflight was refused', async () => {
+    const { deposit, control } = await pageBehind({ allow: OF_0_2, expose: '*' })
+
+    const balances = await Promise.all(Array.from({ length: 12 }, () => deposit('ada')))
+
+    expect(new Set(balances).size).toBe(12)
+    expect(await deposit('ada')).toBe(1_300)
+    expect(control.retries).toBe(0)
+  })
+
+  it.each([0, 1])('keeps the deadline when call %i meets a network failure', async (earlier) => {
+    const { deposit, seen, control } = await pageBehind({ allow: '*, authorization', expose: '*' })
+    if (earlier > 0) await deposit('bob')
+    control.cuts = 3
+
+    expect(await deposit('ada')).toBe(100)
+
+    expect(control.retries).toBeGreaterThan(0)
+    expect(seen).not.toContain(false)
+  })
+
   it('refuses a call without a deadline that has lost its query', async () => {
     const { deposit } = await pageBehind({ allow: OF_0_2, expose: '', aheadMs: 0, hasQuery: false })
 
@@ -61,12 +82,17 @@ async function pageBehind({ allow = '', expose = '', aheadMs = 0, hasQuery = tru
   const backend = { now: clock.wallMs, call: (call) => node.callEncoded(call) } as Backend
   const routes = gateway(backend, { token: 'secret' })
   const seen: boolean[] = []
+  const control = { cuts: 0, retries: 0 }
   const proxyUrl = await listen((request, response) => {
+    // Chromium itself repeats a request that fails on a reused connection.
+    response.setHeader('connection', 'close')
     response.setHeader('access-control-allow-origin', '*')
     response.setHeader('access-control-allow-headers', allow)
     response.setHeader('access-control-expose-headers', expose)
     if (request.method === 'OPTIONS') return void text(request).then(() => response.end())
     if (request.method === 'POST') seen.push('troupe-deadline' in request.headers)
+    if ('troupe-retry' in request.headers) control.retries++
+    if (request.method === 'POST' && control.cuts-- > 0) return void request.socket.destroy()
     if (!hasQuery) request.url = request.url!.split('?')[0]
     return void routes(request, response)
   })
@@ -78,7 +104,7 @@ async function pageBehind({ allow = '', expose = '', aheadMs = 0, hasQuery = tru
   })`)
   const deposit = (id: string) =>
     page.evaluate(`client.account(${JSON.stringify(id)}, { timeout: '10s' }).deposit(100)`)
-  return { deposit, seen }
+  return { deposit, seen, control }
 }
 
 async function listen(listener: RequestListener): Promise<string> {

@@ -12,12 +12,12 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   #wasReached = false
   /** The gateway's clock minus this one, as of the latest reply. */
   #clockOffsetMs = 0
-  #hasGatewayTime = false
   /**
-   * A CORS proxy that was configured for 0.2.0 refuses `Troupe-Deadline`, or hides the `Troupe-Time` that a wrong clock
-   * needs. Calls then go without a deadline, until a reply shows that time.
+   * A proxy that was configured for 0.2.0 may hide `Troupe-Time`, or refuse `Troupe-Deadline` in a CORS preflight. Calls
+   * go without a deadline once it has failed for either reason.
    */
-  #omitsDeadline = false
+  #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
+  #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
 
   constructor(url: string | URL, token: string | undefined) {
     this.#base = gatewayUrl(url)
@@ -51,7 +51,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       const leftMs = Math.max(Math.ceil(deadline - performance.now()), 1)
       headers['troupe-timeout'] = String(leftMs)
       const offsetMs = this.#clockOffsetMs
-      const hasDeadline = !this.#omitsDeadline
+      const hasDeadline = this.#deadline !== 'refused' && this.#time !== 'hidden'
       const added = hasDeadline
         ? { 'troupe-deadline': String(Math.max(Date.now() + offsetMs + leftMs, 1)) }
         : { accept: ACCEPT_WITH_PLACEHOLDER }
@@ -61,11 +61,18 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
         // The gateway gets time to report the cause of a timeout.
         return await this.request(path, init, leftMs + 500, signal)
       } catch (error) {
+        // The browser has not sent this attempt, so the next one is not a retry.
+        if (
+          hasDeadline &&
+          isFetchFailure(error) &&
+          (await this.#isDeadlineRefused(deadline, signal))
+        )
+          continue
         const reply =
           error instanceof TroupeError && error.cause instanceof ForeignReply
             ? error.cause
             : undefined
-        if (hasDeadline && this.#mayComeFromDeadline(error)) this.#omitsDeadline = true
+        if (hasDeadline && this.#time !== 'shown' && isExpired(error)) this.#time = 'hidden'
         else if (!this.#mayRetry(error, offsetMs)) {
           if (reply !== undefined && 'troupe-retry' in headers)
             (error as Error).message += '. An earlier attempt may have been applied'
@@ -126,11 +133,11 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
         signal: controller.signal,
       })
       this.#wasReached = true
+      if ('troupe-deadline' in headers) this.#deadline = 'allowed'
       const time = Number(response.headers.get('troupe-time'))
       if (Number.isSafeInteger(time) && time > 0) {
         this.#clockOffsetMs = time - Date.now()
-        this.#hasGatewayTime = true
-        this.#omitsDeadline = false
+        this.#time = 'shown'
       }
       text = await response.text()
     } catch (error) {
@@ -151,12 +158,23 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return resultOf(response, text) as T
   }
 
-  #mayComeFromDeadline(error: unknown): error is TroupeError {
-    if (!(error instanceof TroupeError)) return false
-    if (error.code === 'CALL_EXPIRED') return !this.#hasGatewayTime
-    // A browser reports a refused preflight as it does a network failure.
+  /** A browser reports a refused preflight as it does a network failure, so harmless requests tell them apart. */
+  async #isDeadlineRefused(until: number, signal: AbortSignal | undefined): Promise<boolean> {
     const origin = (globalThis as { location?: { origin: string } }).location?.origin
-    return error.cause instanceof TypeError && origin !== undefined && origin !== this.#base.origin
+    if (origin === undefined || origin === this.#base.origin) return false
+    for (const name of ['troupe-timeout', 'troupe-deadline', 'troupe-timeout', 'troupe-deadline']) {
+      if (this.#deadline !== 'unknown') return this.#deadline === 'refused'
+      const leftMs = Math.max(until - performance.now(), 1)
+      const hasFailed = await this.request(
+        'alive',
+        { headers: { [name]: '1' } },
+        leftMs,
+        signal,
+      ).then(() => false, isFetchFailure)
+      if (hasFailed !== (name === 'troupe-deadline')) return false
+    }
+    if (this.#deadline === 'unknown') this.#deadline = 'refused'
+    return this.#deadline === 'refused'
   }
 
   /** `offsetMs`: the clock offset with which the failed attempt's deadline was computed. */
@@ -167,6 +185,14 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       return Math.abs(this.#clockOffsetMs - offsetMs) > CLOCK_ERROR_MS_MAX
     return error.code === 'UNREACHABLE' || error.code === 'NODE_STOPPED'
   }
+}
+
+function isFetchFailure(error: unknown): boolean {
+  return error instanceof TroupeError && error.cause instanceof TypeError
+}
+
+function isExpired(error: unknown): error is TroupeError {
+  return error instanceof TroupeError && error.code === 'CALL_EXPIRED'
 }
 
 /** Half of the clock skew that a gateway tolerates. */
