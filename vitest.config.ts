@@ -34,7 +34,10 @@ const sources = ['packages', 'apps'].flatMap((parent) =>
 export default defineConfig({
   ...fromSources,
   test: {
-    reporters: [process.env['CI'] ? 'dot' : 'default', './scripts/lib/tally-reporter.ts'],
+    reporters: [
+      ...(process.env['CI'] ? ['dot', './scripts/lib/slowest-reporter.ts'] : ['default']),
+      './scripts/lib/tally-reporter.ts',
+    ],
     // Many tests make reminders, sends and tasks fail on purpose.
     onConsoleLog: (text) => !text.startsWith('Unexpected error in the test app'),
     projects: [
