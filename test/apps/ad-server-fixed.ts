@@ -3,7 +3,7 @@ import { ClusterSharding } from 'troupe/sharding'
 import { AdNode, auctioneerType, campaignType } from '../../apps/ad-server/src/node/ad-node.ts'
 import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
 import type { Settings } from '../../apps/ad-server/src/settings-file.ts'
-import { depsBySystem } from '../../packages/troupe/src/deps.ts'
+import { depsBySystem } from '../../packages/troupe/src/api/deps.ts'
 
 /** A node with a fixed catalog, on a system that has its cluster and persistence but runs no app. */
 export function startFixedNode(system: ActorSystem, settings: Settings & { scenario: Scenario }) {

@@ -4,7 +4,7 @@ import { appendFileSync, createReadStream, mkdtempSync, readFileSync, rmSync } f
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { Encoder } from '../../packages/troupe/src/transfer/format.ts'
+import { Encoder } from '../../packages/troupe/src/store/transfer/format.ts'
 import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
 import { root } from '../repo/repository.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'

@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
-import { Decoder, Encoder } from '../../packages/troupe/src/transfer/format.ts'
+import { Decoder, Encoder } from '../../packages/troupe/src/store/transfer/format.ts'
 import { FIXTURES } from './fixture.ts'
 
 it.each(['store.jsonl', 'large.jsonl.gz'])(

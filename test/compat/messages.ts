@@ -1,5 +1,5 @@
 import type { ToClient, ToNode } from '../../packages/troupe/src/edge/protocol.ts'
-import type * as Live from '../../packages/troupe/src/live/protocol.ts'
+import type * as Live from '../../packages/troupe/src/client/live-protocol.ts'
 
 const cursor = { epoch: 'épo', changes: 2 ** 35, digest: 'abc' }
 const opening = { channel: 300, name: 'vues/é', typeName: 'PNCounter' }

@@ -28,7 +28,7 @@ import {
   LIVE_PATH,
   LIVE_VERSION,
   SERVICE_PATH,
-} from '../../packages/troupe/src/live/protocol.ts'
+} from '../../packages/troupe/src/client/live-protocol.ts'
 import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
 import { writeBooks } from './ad-books.ts'
 import { enterCampaigns, runAdServer } from './ad-server.ts'

@@ -7,13 +7,13 @@ import { BeaconTokens } from '../../apps/ad-server/src/http/beacon-token.ts'
 import { SpendJournal } from '../../apps/ad-server/src/budget/spend-journal.ts'
 import { Ledger } from '../../apps/ad-server/src/report/ledger.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
-import { parseRequest } from '../../packages/troupe/src/live/parse-request.ts'
+import { parseRequest } from '../../packages/troupe/src/server/live/parse-request.ts'
 import {
   frameOf,
   LIVE_PATH,
   LIVE_VERSION,
   SERVICE_PATH,
-} from '../../packages/troupe/src/live/protocol.ts'
+} from '../../packages/troupe/src/client/live-protocol.ts'
 import { root } from '../repo/repository.ts'
 import { CHARGES, JOURNAL, LEASE_ID, SPEND, startBooks } from './ad-books.ts'
 import {

@@ -67,7 +67,7 @@ export const indexMutants: readonly Mutant[] = [
   ),
   mutant(
     'a new version of a type keeps the entries of the old one',
-    `${ENTITY}/indexes/entries`,
+    'packages/troupe/src/record/index-entries',
     APP,
     '@${version}',
   ),
@@ -99,7 +99,7 @@ export const indexMutants: readonly Mutant[] = [
   ),
   mutant(
     'a repair drops the entries',
-    'packages/troupe/src/repair/repair-driver',
+    'packages/troupe/src/entity/repair/repair-driver',
     APP,
     '    indexes,\n',
   ),

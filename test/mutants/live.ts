@@ -4,7 +4,7 @@ const SIMULATION = {
   tests: ['test/simulation/app-live.test'],
   simulation: 'shows clients with sockets only what is committed, current and allowed',
 }
-const FEED = { tests: ['packages/troupe/src/entity/live/feed.test'] }
+const FEED = { tests: ['packages/troupe/src/entity/subscriptions/feed.test'] }
 const SESSIONS = { tests: ['test/troupe/app/live-sessions.test'] }
 
 function mutant(
@@ -27,24 +27,24 @@ function mutant(
 export const liveMutants: readonly Mutant[] = [
   mutant(
     'a query needs no lease',
-    'entity/live/queries',
+    'entity/subscriptions/queries',
     "if (environment.cluster.isFenced) return busy('the node has no lease')",
   ),
   mutant(
     'a first result needs no lease',
-    'entity/live/publisher',
+    'entity/subscriptions/publisher',
     'environment.cluster.isFenced ? undefined : entity?.committed',
     'entity?.committed',
   ),
   mutant(
     'a query reads the state in memory',
-    'entity/live/queries',
+    'entity/subscriptions/queries',
     'reader.evaluate(use, committed.state)',
     'reader.evaluate(use, entity.state)',
   ),
   mutant(
     'a watch reads the state in memory',
-    'entity/live/publisher',
+    'entity/subscriptions/publisher',
     'reader.evaluate(member, committed.state)',
     'reader.evaluate(member, this.#host.loaded?.state)',
   ),
@@ -57,7 +57,7 @@ export const liveMutants: readonly Mutant[] = [
   ),
   mutant(
     'a new subscriber passes no rule',
-    'entity/live/publisher',
+    'entity/subscriptions/publisher',
     'if (!reader.allows(member, committed.state)) return this.#refuse(member)',
   ),
   mutant(
@@ -67,7 +67,7 @@ export const liveMutants: readonly Mutant[] = [
   ),
   mutant(
     'a durable revocation ends no subscription',
-    'entity/live/publisher',
+    'entity/subscriptions/publisher',
     'if (failure === undefined) return this.#refuse(member)',
     'if (failure === undefined) return',
   ),
@@ -84,72 +84,72 @@ export const liveMutants: readonly Mutant[] = [
   ),
   mutant(
     'a tail overtakes a revocation',
-    'entity/live/feed',
+    'entity/subscriptions/feed',
     'source !== undefined && this.#ended.length === 0',
     'source !== undefined',
     FEED,
   ),
   mutant(
     'a node overlooks a lost request',
-    'entity/live/upstream',
+    'entity/subscriptions/upstream',
     'if (isSilent || (',
     'if ((',
     FEED,
   ),
   mutant(
     'a node overlooks a lost update',
-    'entity/live/upstream',
+    'entity/subscriptions/upstream',
     'update.number !== this.#received + 1',
     'update.number <= this.#received',
     FEED,
   ),
   mutant(
     'a follower goes on in a recreated stream',
-    'entity/live/subscriptions',
+    'entity/subscriptions/subscriptions',
     'if (this.#era !== undefined && this.#era !== end.era) throw streamReset(this.#label)',
   ),
   mutant(
     'a follower resumes without its era',
-    'entity/live/live-client',
+    'client/live-client',
     'event.entries.length, era: event.era }',
     'event.entries.length }',
   ),
   mutant(
     'a follower resumes before its last entries',
-    'entity/live/live-client',
+    'client/live-client',
     'after: seq + event.entries.length,',
     'after: seq,',
   ),
-  mutant('users share their call ids', 'attempt', "(request.user?.scope ?? '') + "),
+  mutant('users share their call ids', 'node/attempt', "(request.user?.scope ?? '') + "),
   mutant(
     'a watcher gets the result of another caller',
-    'entity/live/publisher',
+    'entity/subscriptions/publisher',
     '!evaluation.readsCaller && ',
   ),
   mutant(
     'a user stays in the list of watchers',
-    'entity/live/presence',
+    'entity/subscriptions/presence',
     'if (own?.size === 0) this.#byId.delete(id)',
     '',
-    { tests: ['packages/troupe/src/entity/live/presence.test'] },
+    { tests: ['packages/troupe/src/entity/subscriptions/presence.test'] },
   ),
   mutant(
     'a session goes on for a changed caller',
-    'live/session',
+    'server/live/session',
     'else if (user !== this.#user)',
     'else if (user === null)',
     SESSIONS,
   ),
   mutant(
     'a large result is sent once for each watcher',
-    'entity/live/feed',
+    'entity/subscriptions/feed',
     ' && !(isShared && count < SHARING_MAX)',
     '',
     FEED,
   ),
   mutant(
     'pages that wait for a client are not counted',
-    'live/requests',
+    'server/live/requests',
     'const bytes = sizeOf(event)',
     'const bytes = 0',
     SESSIONS,

@@ -14,31 +14,31 @@ function mutant(name: string, file: string, search: string, replacement: string)
 export const repairMutants: readonly Mutant[] = [
   mutant(
     'a late purge erases a later entity',
-    'repair/repair-driver',
+    'entity/repair/repair-driver',
     ' && stored.generation === repair.generation',
     '',
   ),
   mutant(
     'a drop erases the tags',
-    'repair/repair-driver',
+    'entity/repair/repair-driver',
     'tags.filter((tag) => tag !== DUE_TAG)',
     'tags.slice(0, 0)',
   ),
   mutant(
     'a drop stores an old state under the new version',
-    'repair/repair-driver',
+    'entity/repair/repair-driver',
     'encodeRecord(record, state.version)',
     'encodeRecord(record, owner.definition.version)',
   ),
   mutant(
     'a hanging method keeps its turn',
-    'repair/repair-driver',
+    'entity/repair/repair-driver',
     'entity.running?.interrupt(reason)',
     '',
   ),
   mutant(
     'a drop takes the later sends of its row along',
-    'repair/edit-work',
+    'record/work/edit-work',
     'sends.filter((each) => each !== found)',
     'sends.slice(0, sends.indexOf(found))',
   ),

@@ -2,7 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const arbitration = 'packages/cluster/src/arbiter/arbitration.ts'
 const gate = 'packages/cluster/src/membership/join-gate.ts'
-const watch = 'packages/troupe/src/coordination/store-watch.ts'
+const watch = 'packages/troupe/src/store/store-watch.ts'
 const simulated = ['test/simulation/store-copies']
 const watched = ['test/troupe/app/store-watch']
 

@@ -1,21 +1,21 @@
 import type { Mutant } from './mutant.ts'
 
-const at = (file: string): string => `packages/troupe/src/entity/${file}.ts`
+const at = (file: string): string => `packages/troupe/src/${file}.ts`
 const tests = ['test/troupe/app/tasks.long.test']
-const driver = at('tasks/task-driver')
+const driver = at('entity/tasks/task-driver')
 
 /** Which attempt of a task may run and commit. */
 export const taskMutants: readonly Mutant[] = [
   {
     name: 'a cancelled or replaced task goes on committing',
-    file: at('tasks/tasks'),
+    file: at('record/work/tasks'),
     search: '    if (replaced !== undefined) this.ended.push(replaced)\n',
     replacement: '',
     tests,
   },
   {
     name: 'a task commits until its cancel is durable',
-    file: at('transaction'),
+    file: at('entity/transaction'),
     search:
       '    if (this.#isDeleted || this.#tasks !== undefined) entity.owner.planTasks(entity)\n',
     replacement: '',
@@ -23,28 +23,28 @@ export const taskMutants: readonly Mutant[] = [
   },
   {
     name: 'a task outlives the deletion of its entity',
-    file: at('transaction'),
+    file: at('entity/transaction'),
     search: '    if (this.#isDeleted) entity.tasks?.clear()\n',
     replacement: '',
     tests,
   },
   {
     name: 'a task that has ended queues further commits',
-    file: at('tasks/task-attempt'),
+    file: at('entity/tasks/task-attempt'),
     search: '        this.#checkOpen()\n        this.pending++\n',
     replacement: '        this.pending++\n',
     tests,
   },
   {
     name: 'a task that has ended makes further calls',
-    file: at('tasks/task-attempt'),
+    file: at('entity/tasks/task-attempt'),
     search: '    this.#checkOpen()\n    const { caller }',
     replacement: '    const { caller }',
     tests,
   },
   {
     name: 'a commit is applied although its task ended while it ran',
-    file: at('tasks/run-commit'),
+    file: at('entity/tasks/run-commit'),
     search: 'if (attempt.hasEnded) {',
     replacement: 'if (false) {',
     tests,
@@ -58,7 +58,7 @@ export const taskMutants: readonly Mutant[] = [
   },
   {
     name: 'a commit of a task that may be stored is reported as not applied',
-    file: at('tasks/tasks'),
+    file: at('record/work/tasks'),
     search: 'this.writes > writes && !this.#isAnswered',
     replacement: 'this.writes > writes && !this.#isAnswered && false',
     tests,
@@ -72,14 +72,14 @@ export const taskMutants: readonly Mutant[] = [
   },
   {
     name: 'a task keeps the number of its attempt after a failover',
-    file: at('tasks/stored-task'),
+    file: at('record/work/stored-task'),
     search: '(task.attempt ?? 0) + Number(!isExhausted(task, attempts))',
     replacement: '(task.spent ?? 0) + Number(!isExhausted(task, attempts))',
     tests,
   },
   {
     name: 'a running task leaves no lease for the next owner',
-    file: at('tasks/tasks'),
+    file: at('record/work/tasks'),
     search: 'this.needsLease ? this.#leaseEndsAt : Infinity)',
     replacement: 'Infinity)',
     tests,

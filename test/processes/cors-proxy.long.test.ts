@@ -8,8 +8,8 @@ import { CapturedLogs } from '@troupe/testkit'
 import type { Browser } from 'playwright-core'
 import { defineApp, entity } from 'troupe'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { type Backend, gateway } from '../../packages/troupe/src/gateway/http-gateway.ts'
-import { startNode } from '../../packages/troupe/src/start.ts'
+import { type Backend, gateway } from '../../packages/troupe/src/server/gateway/http-gateway.ts'
+import { startNode } from '../../packages/troupe/src/node/start.ts'
 import { chromiumPath, launchChromium } from './chromium.ts'
 
 vi.setConfig({ testTimeout: 60_000, hookTimeout: 60_000 })

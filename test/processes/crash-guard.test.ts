@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { FolderRecords } from '../../packages/troupe/src/coordination/folder-store.ts'
+import { FolderRecords } from '../../packages/troupe/src/store/coordination/folder-store.ts'
 import { errorsIn, execution, guardedProcess, localNode } from './guarded-nodes.ts'
 
 const store = mkdtempSync(join(tmpdir(), 'troupe-guard-'))

@@ -9,11 +9,11 @@ import {
   openAppStore,
   openStore,
   recordsOf,
-} from '../../packages/troupe/src/coordination/open-store.ts'
-import { renameApp } from '../../packages/troupe/src/coordination/records.ts'
-import { Encoder } from '../../packages/troupe/src/transfer/format.ts'
-import type { Item } from '../../packages/troupe/src/transfer/items.ts'
-import { exportStore } from '../../packages/troupe/src/transfer/transfer.ts'
+} from '../../packages/troupe/src/store/open-store.ts'
+import { renameApp } from '../../packages/troupe/src/store/coordination/records.ts'
+import { Encoder } from '../../packages/troupe/src/store/transfer/format.ts'
+import type { Item } from '../../packages/troupe/src/store/transfer/items.ts'
+import { exportStore } from '../../packages/troupe/src/store/transfer/transfer.ts'
 import { FIXTURES, RELEASES, unpack } from '../compat/fixture.ts'
 import { contentAfter } from '../compat/formats.ts'
 import { root } from '../repo/repository.ts'

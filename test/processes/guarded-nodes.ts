@@ -3,7 +3,7 @@ import { pino } from 'pino'
 import { join } from 'node:path'
 import { defineApp, entity } from 'troupe'
 import type { Execution } from '../../packages/troupe/src/crash-guard/guard.ts'
-import { startNode } from '../../packages/troupe/src/start.ts'
+import { startNode } from '../../packages/troupe/src/node/start.ts'
 import { root } from '../repo/repository.ts'
 import { program } from './troupe-command.ts'
 

@@ -3,7 +3,7 @@ import type { IndexStore, PersistenceStore } from '@troupe/persistence'
 import { lmdbLayout } from '@troupe/persistence/lmdb'
 import { open } from 'lmdb'
 import { describe, expect, it } from 'vitest'
-import { openStore } from '../../packages/troupe/src/coordination/open-store.ts'
+import { openStore } from '../../packages/troupe/src/store/open-store.ts'
 import { begun, completed, idsIn, indexed } from '../persistence/index-conformance.ts'
 import { contentOf, imported, KINDS, useStores } from './transfers.ts'
 

@@ -8,8 +8,8 @@ import { CapturedLogs } from '@troupe/testkit'
 import { defineApp, entity, type HttpListener, TroupeError } from 'troupe'
 import { connect } from 'troupe/client'
 import { expect, it, onTestFinished } from 'vitest'
-import { type Backend, gateway } from '../../packages/troupe/src/gateway/http-gateway.ts'
-import { startNode } from '../../packages/troupe/src/start.ts'
+import { type Backend, gateway } from '../../packages/troupe/src/server/gateway/http-gateway.ts'
+import { startNode } from '../../packages/troupe/src/node/start.ts'
 
 const account = entity('account', {
   state: { cents: 0 },

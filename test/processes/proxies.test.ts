@@ -4,8 +4,8 @@ import type { AddressInfo } from 'node:net'
 import type { HttpListener } from 'troupe'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { TroupeError } from '../../packages/troupe/src/errors.ts'
-import { entityPath, GatewayClient } from '../../packages/troupe/src/gateway/http-client.ts'
-import { type Backend, gateway } from '../../packages/troupe/src/gateway/http-gateway.ts'
+import { entityPath, GatewayClient } from '../../packages/troupe/src/client/http-client.ts'
+import { type Backend, gateway } from '../../packages/troupe/src/server/gateway/http-gateway.ts'
 import { hasNginx, startNginx } from './nginx.ts'
 
 const IDS = [

@@ -2,7 +2,7 @@ import { cpSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { TIMELINE } from '../../packages/troupe/src/coordination/records.ts'
+import { TIMELINE } from '../../packages/troupe/src/store/coordination/records.ts'
 import { CulpritList } from '../../packages/troupe/src/crash-guard/culprit-list.ts'
 import {
   CONVERSATION,

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Client } from 'pg'
 import { afterAll, beforeAll } from 'vitest'
-import { Decoder } from '../../packages/troupe/src/transfer/format.ts'
-import type { Item } from '../../packages/troupe/src/transfer/items.ts'
+import { Decoder } from '../../packages/troupe/src/store/transfer/format.ts'
+import type { Item } from '../../packages/troupe/src/store/transfer/items.ts'
 import {
   exportStore,
   importStore,
   type Progress,
-} from '../../packages/troupe/src/transfer/transfer.ts'
+} from '../../packages/troupe/src/store/transfer/transfer.ts'
 import { postgresPrograms, startPostgres } from './postgres-server.ts'
 
 export type Kind = 'folder' | 'postgres'

@@ -1,7 +1,7 @@
 import { readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { recordsOf } from '../../packages/troupe/src/coordination/open-store.ts'
+import { recordsOf } from '../../packages/troupe/src/store/open-store.ts'
 import { root } from '../repo/repository.ts'
 import { chromiumPath, launchChromium } from './chromium.ts'
 import { hasNginx, startNginx } from './nginx.ts'

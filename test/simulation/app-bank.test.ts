@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
-import { ReceiptLog } from '../../packages/troupe/src/entity/history/receipt-log.ts'
-import { Sessions } from '../../packages/troupe/src/entity/history/sessions.ts'
+import { ReceiptLog } from '../../packages/troupe/src/record/history/receipt-log.ts'
+import { Sessions } from '../../packages/troupe/src/record/history/sessions.ts'
 import { simulateBank } from './app-bank.ts'
 
 it('conserves money, applies no call twice and loses no reminder under faults', async () => {

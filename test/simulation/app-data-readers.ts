@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { inspect, isDeepStrictEqual } from 'node:util'
 import type { EntityClient, FindOptions } from 'troupe'
-import type { Shape } from '../../packages/troupe/src/entity.ts'
+import type { Shape } from '../../packages/troupe/src/api/entity.ts'
 import type { History, Version } from './app-data-history.ts'
 import {
   type BoxState,

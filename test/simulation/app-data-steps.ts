@@ -1,7 +1,7 @@
 /** Runs the steps of one transaction against `self` and against the model, and notes where they differ. */
 import { inspect, isDeepStrictEqual } from 'node:util'
 import { type EntriesOptions, type Self, type StreamOptions, UserError } from 'troupe'
-import type { Parts } from '../../packages/troupe/src/entity.ts'
+import type { Parts } from '../../packages/troupe/src/api/entity.ts'
 import type { Execution, History } from './app-data-history.ts'
 import {
   type BoxState,

@@ -7,8 +7,8 @@ import {
   type Row,
   type Write,
 } from 'troupe/persistence'
-import { withMethods } from '../../packages/troupe/src/coordination/open-store.ts'
-import { decodeRecord } from '../../packages/troupe/src/entity/record.ts'
+import { withMethods } from '../../packages/troupe/src/store/open-store.ts'
+import { decodeRecord } from '../../packages/troupe/src/record/record.ts'
 import type { History } from './app-data-history.ts'
 import {
   type BoxState,

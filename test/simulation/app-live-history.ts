@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { entity, UserError, type View } from 'troupe'
 import type { Write } from 'troupe/persistence'
 import { z } from 'zod'
-import { decodeRecord } from '../../packages/troupe/src/entity/record.ts'
+import { decodeRecord } from '../../packages/troupe/src/record/record.ts'
 
 export const USERS = ['ann', 'bob', 'eve'] as const
 export const ROOMS = ['r', 's'] as const

@@ -1,9 +1,13 @@
 /** WebSockets between real `SocketClient`s and `Session`s, on the simulator's time. */
 import type { Random } from 'troupe/actor'
 import type { World } from '../../packages/testkit/src/cluster/world.ts'
-import { Session } from '../../packages/troupe/src/live/session.ts'
-import { type Entrance, Sessions, userEntrance } from '../../packages/troupe/src/live/sessions.ts'
-import type { LivePlatform } from '../../packages/troupe/src/live/socket-client.ts'
+import { Session } from '../../packages/troupe/src/server/live/session.ts'
+import {
+  type Entrance,
+  Sessions,
+  userEntrance,
+} from '../../packages/troupe/src/server/live/sessions.ts'
+import type { LivePlatform } from '../../packages/troupe/src/client/socket-client.ts'
 import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
 import { Close, type SocketEvents } from '../../packages/troupe/src/sockets/platform.ts'
 import type { Machine } from '../../packages/troupe/src/test/backend.ts'

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import type { PersistenceStore } from 'troupe/persistence'
 import type { Simulation } from 'troupe/testkit/simulator'
-import type { Repair } from '../../packages/troupe/src/entity/protocol.ts'
+import type { Repair } from '../../packages/troupe/src/record/protocol.ts'
 import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
 import type {
   RawRecord,
   WorkCursor,
   WorkItem,
   WorkPage,
-} from '../../packages/troupe/src/repair/reports.ts'
+} from '../../packages/troupe/src/client/repair-reports.ts'
 import type { Backend } from '../../packages/troupe/src/test/backend.ts'
 import type { TrayState } from './app-work-entities.ts'
 

@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks'
-import { watchedValues, WRITES_QUERY } from '../src/entity/live/live-client.ts'
-import { GatewayClient } from '../src/gateway/http-client.ts'
-import { serviceTransport } from '../src/live/websocket-client.ts'
+import { watchedValues, WRITES_QUERY } from '../src/client/live-client.ts'
+import { GatewayClient } from '../src/client/http-client.ts'
+import { serviceTransport } from '../src/client/websocket-client.ts'
 import { encode } from '../src/values.ts'
 
 export const TOKEN = 'troupe-token'

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
-import { type ClusterReport, type MethodReport } from '../src/gateway/reports.ts'
+import { type ClusterReport, type MethodReport } from '../src/client/node-reports.ts'
 import { LATENCY_BUCKETS_MS } from '../src/latency-buckets.ts'
 import { Card, Table } from './parts.tsx'
 

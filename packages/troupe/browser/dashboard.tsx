@@ -1,6 +1,6 @@
 import { type JSX, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import type { ClusterReport } from '../src/gateway/reports.ts'
+import type { ClusterReport } from '../src/client/node-reports.ts'
 import { TOKEN, usePolled } from './api.ts'
 import { Calls, useCallHistory } from './calls.tsx'
 import { DeadLetters } from './dead-letters.tsx'

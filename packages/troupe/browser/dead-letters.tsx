@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import type { ClusterReport } from '../src/gateway/reports.ts'
+import type { ClusterReport } from '../src/client/node-reports.ts'
 import { Card, Table } from './parts.tsx'
 
 export function DeadLetters({ cluster }: { cluster: ClusterReport }): JSX.Element {

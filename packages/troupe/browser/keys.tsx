@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { NodeAnswer } from '../src/gateway/reports.ts'
+import type { NodeAnswer } from '../src/client/node-reports.ts'
 import { usePolled } from './api.ts'
 import { Card, Choices, Problem, Table } from './parts.tsx'
 

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ClusterReport, Fault, NodeAnswer, NodeReport } from '../src/gateway/reports.ts'
+import type { ClusterReport, Fault, NodeAnswer, NodeReport } from '../src/client/node-reports.ts'
 import { api, type ApiError } from './api.ts'
 import { Card, Problem, Table } from './parts.tsx'
 

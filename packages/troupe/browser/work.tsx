@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
-import { RepairClient } from '../src/repair/repair-client.ts'
-import type { Unreadable, WorkItem } from '../src/repair/reports.ts'
+import { RepairClient } from '../src/client/repair-client.ts'
+import type { Unreadable, WorkItem } from '../src/client/repair-reports.ts'
 import { api, type ApiError, errorText, type Polled } from './api.ts'
 import { Card, Problem, Table } from './parts.tsx'
 

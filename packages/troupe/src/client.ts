@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { Client, EntityClient } from './app.ts'
-import type { Entity, Shape } from './entity.ts'
-import { checkOptionNames } from './entity/data/stream-client.ts'
+import type { Client, EntityClient } from './api/app.ts'
+import type { Entity, Shape } from './api/entity.ts'
+import { checkOptionNames } from './client/stream-client.ts'
 import { TroupeError } from './errors.ts'
-import { byName, entityClient, type Transport } from './handles.ts'
-import { serviceTransport, userTransport } from './live/websocket-client.ts'
+import { byName, entityClient, type Transport } from './client/handles.ts'
+import { serviceTransport, userTransport } from './client/websocket-client.ts'
 
 export { TroupeError, UserError } from './errors.ts'
 

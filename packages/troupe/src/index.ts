@@ -11,12 +11,12 @@ export {
   type NodeContext,
   type RequiredDeps,
   type ShardedType,
-} from './app.ts'
-export { type StoreLeases, storeLeases } from './coordination/lease-store.ts'
-export { depsOf } from './deps.ts'
+} from './api/app.ts'
+export { type StoreLeases, storeLeases } from './store/coordination/lease-store.ts'
+export { depsOf } from './api/deps.ts'
 export type { Duration } from './duration.ts'
-export type { EdgeAccess, EdgeCredentials, EdgeOptions, EdgeView } from './edge/server/options.ts'
-export { serveEdge } from './edge/server/websocket-server.ts'
+export type { EdgeAccess, EdgeCredentials, EdgeOptions, EdgeView } from './edge/options.ts'
+export { serveEdge } from './server/edge/websocket-server.ts'
 export {
   type AnyParts,
   type CallOptions,
@@ -34,8 +34,8 @@ export {
   type Task,
   type TaskDefinition,
   type TaskOptions,
-} from './entity.ts'
-export type { Collection, EntriesOptions, StreamEntry, StreamOptions } from './entity/data/types.ts'
+} from './api/entity.ts'
+export type { Collection, EntriesOptions, StreamEntry, StreamOptions } from './api/data-types.ts'
 export type {
   FindOptions,
   Found,
@@ -43,7 +43,7 @@ export type {
   IndexPrefix,
   IndexTable,
   InspectedIndex,
-} from './entity/indexes/types.ts'
+} from './api/index-types.ts'
 export type {
   FollowOptions,
   QueryTable,
@@ -51,14 +51,14 @@ export type {
   View,
   Watched,
   WatchOptions,
-} from './entity/live/types.ts'
+} from './api/live-types.ts'
 export type {
   CheckedSchemas,
   SchemaArguments,
   SchemaTable,
   TypedBySchemas,
   WithSchemaInputs,
-} from './entity/schema-types.ts'
+} from './api/schema-types.ts'
 export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'
-export { serveLive } from './live/websocket-server.ts'
-export { start, type StartOptions } from './start.ts'
+export { serveLive } from './server/live/websocket-server.ts'
+export { start, type StartOptions } from './node/start.ts'

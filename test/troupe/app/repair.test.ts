@@ -3,8 +3,8 @@ import { memoryStore, type PersistenceStore } from 'troupe/persistence'
 import { testApp, type TestApp } from 'troupe/test'
 import { beforeEach, describe, expect, it, vi } from 'vitest'
 import { MetricSources } from '@troupe/actor/spi'
-import { withMethods } from '../../../packages/troupe/src/coordination/open-store.ts'
-import type { Reply } from '../../../packages/troupe/src/entity/protocol.ts'
+import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
+import type { Reply } from '../../../packages/troupe/src/record/protocol.ts'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import type {
   RawRecord,
@@ -12,7 +12,7 @@ import type {
   WorkItem,
   WorkPage,
   WorkQuery,
-} from '../../../packages/troupe/src/repair/reports.ts'
+} from '../../../packages/troupe/src/client/repair-reports.ts'
 import { range, sleep, watchedStore } from './watched-store.ts'
 
 const world = { isDown: true, nodes: [] as RunningNode[] }

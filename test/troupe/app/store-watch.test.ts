@@ -12,9 +12,12 @@ import { join } from 'node:path'
 import { pino } from 'pino'
 import { defineApp, entity, start } from 'troupe'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { withMethods } from '../../../packages/troupe/src/coordination/open-store.ts'
-import type { Records, StoredRecord } from '../../../packages/troupe/src/coordination/records.ts'
-import { StoreWatch } from '../../../packages/troupe/src/coordination/store-watch.ts'
+import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
+import type {
+  Records,
+  StoredRecord,
+} from '../../../packages/troupe/src/store/coordination/records.ts'
+import { StoreWatch } from '../../../packages/troupe/src/store/store-watch.ts'
 
 const WRITE: Write = {
   id: 'account|ada',

@@ -4,8 +4,8 @@ import { testApp, type TestNode } from 'troupe/test'
 import type { EdgePlatform } from '../../../packages/troupe/src/edge/client/platform.ts'
 import { EdgeReplica } from '../../../packages/troupe/src/edge/client/replica.ts'
 import { SavedState } from '../../../packages/troupe/src/edge/client/saved-state.ts'
-import { Hub } from '../../../packages/troupe/src/edge/server/hub.ts'
-import { Session } from '../../../packages/troupe/src/edge/server/session.ts'
+import { Hub } from '../../../packages/troupe/src/server/edge/hub.ts'
+import { Session } from '../../../packages/troupe/src/server/edge/session.ts'
 
 const STEP_MS = 10
 

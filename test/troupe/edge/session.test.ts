@@ -9,7 +9,7 @@ import {
   type ToNode,
   toNode,
 } from '../../../packages/troupe/src/edge/protocol.ts'
-import { Session } from '../../../packages/troupe/src/edge/server/session.ts'
+import { Session } from '../../../packages/troupe/src/server/edge/session.ts'
 import app, { Ads, Prices, Views } from './app.ts'
 import { startField } from './field.ts'
 

@@ -3,7 +3,7 @@ import { appStack } from '../launcher/explain.ts'
 import { launch, type LaunchEvent, type LocalNode } from '../launcher/index.ts'
 import { hasInspectFlag } from '../launcher/inspect-flags.ts'
 import { inspectorPort } from '../launcher/node-debugging.ts'
-import { printable, printableLines } from './terminal.ts'
+import { printable, printableLines } from '../terminal.ts'
 
 interface DevOptions {
   readonly nodes: number

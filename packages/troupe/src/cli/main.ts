@@ -1,11 +1,11 @@
 /** The `troupe` command. Each subcommand loads only its own code. */
 import { Argument, Command, InvalidArgumentError, Option } from 'commander'
-import { FAULTS } from '../gateway/reports.ts'
+import { FAULTS } from '../client/node-reports.ts'
 import { explain } from '../launcher/explain.ts'
 import { installation } from './installation.ts'
 import { call, fault, inspect, status, watch } from './remote.ts'
 import { changeWork, inspectRaw, listWork, purge } from './repair.ts'
-import { printableLines } from './terminal.ts'
+import { printableLines } from '../terminal.ts'
 
 const program = new Command('troupe')
   .description('Durable entities on a cluster of Node.js processes')

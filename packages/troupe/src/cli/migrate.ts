@@ -1,6 +1,6 @@
-import { renameApp } from '../coordination/records.ts'
+import { renameApp } from '../store/coordination/records.ts'
 import { TroupeError } from '../errors.ts'
-import { isPostgres, notOpened, openStore, recordsOf } from '../coordination/open-store.ts'
+import { isPostgres, notOpened, openStore, recordsOf } from '../store/open-store.ts'
 
 interface MigrateFlags {
   readonly store?: string
@@ -11,7 +11,7 @@ interface MigrateFlags {
 
 export async function migrate({ store, role, print, renameApp: app }: MigrateFlags): Promise<void> {
   if (print) {
-    const { appMigrationSql } = await import('../coordination/postgres-records.ts')
+    const { appMigrationSql } = await import('../store/coordination/postgres-records.ts')
     process.stdout.write(appMigrationSql(role))
     return
   }

@@ -1,16 +1,16 @@
 /** The subcommands that talk to a running app. */
 import { inspect as show } from 'node:util'
-import type { CallOptions } from '../entity.ts'
+import type { CallOptions } from '../api/entity.ts'
 import type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
-import { watchedValues } from '../entity/live/live-client.ts'
-import type { User } from '../entity/live/types.ts'
+import { watchedValues } from '../client/live-client.ts'
+import type { User } from '../api/live-types.ts'
 import { TroupeError, UserError } from '../errors.ts'
-import { entityPath, GatewayClient } from '../gateway/http-client.ts'
-import type { ClusterReport, Fault } from '../gateway/reports.ts'
-import { listIds, type Transport } from '../handles.ts'
-import { serviceTransport } from '../live/websocket-client.ts'
+import { entityPath, GatewayClient } from '../client/http-client.ts'
+import type { ClusterReport, Fault } from '../client/node-reports.ts'
+import { listIds, type Transport } from '../client/handles.ts'
+import { serviceTransport } from '../client/websocket-client.ts'
 import { decode, encode } from '../values.ts'
-import { printable, printableLines, tableLines } from './terminal.ts'
+import { printable, printableLines, tableLines } from '../terminal.ts'
 
 export interface Connection {
   readonly url: string

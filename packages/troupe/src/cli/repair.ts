@@ -1,10 +1,10 @@
 /** `troupe work`, `troupe inspect --raw` and `troupe purge`. */
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { RepairClient } from '../repair/repair-client.ts'
-import type { RawBytes, WorkItem } from '../repair/reports.ts'
+import { RepairClient } from '../client/repair-client.ts'
+import type { RawBytes, WorkItem } from '../client/repair-reports.ts'
 import { clientOf, type Connection } from './remote.ts'
-import { printable, tableLines } from './terminal.ts'
+import { printable, tableLines } from '../terminal.ts'
 
 interface ListOptions extends Connection {
   readonly type?: string

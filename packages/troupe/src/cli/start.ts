@@ -2,10 +2,10 @@ import { terminateOnSignals } from '@troupe/actor'
 import { existsSync } from 'node:fs'
 import { hostname, networkInterfaces } from 'node:os'
 import { pino } from 'pino'
-import type { App } from '../app.ts'
-import { type ServedNode, serveNode } from '../gateway/http-node.ts'
-import { loadApp } from '../launcher/load-app.ts'
-import { unlessAborted } from '../start.ts'
+import type { App } from '../api/app.ts'
+import { type ServedNode, serveNode } from '../server/http-node.ts'
+import { loadApp } from '../loader/load-app.ts'
+import { unlessAborted } from '../node/start.ts'
 import { followTls, readTls, type TlsFlags } from './certificates.ts'
 import { clusterHosts } from './cluster-hosts.ts'
 
@@ -77,7 +77,7 @@ function exitSoon(): void {
 /** JavaScript is imported as it is. TypeScript is compiled in memory. */
 async function load(file: string): Promise<App> {
   if (/\.m?js$/.test(file) && existsSync(file)) return loadApp(undefined, file)
-  const { compile } = await import('../launcher/compile.ts')
+  const { compile } = await import('../loader/compile.ts')
   try {
     return await loadApp(await compile(file), file)
   } finally {

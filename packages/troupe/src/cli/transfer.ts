@@ -1,7 +1,7 @@
 import { constants } from 'node:os'
-import { isPostgres } from '../coordination/open-store.ts'
-import { type Counts, quoted } from '../transfer/items.ts'
-import { exportStore, importStore, type Progress } from '../transfer/transfer.ts'
+import { isPostgres } from '../store/open-store.ts'
+import { type Counts, quoted } from '../store/transfer/items.ts'
+import { exportStore, importStore, type Progress } from '../store/transfer/transfer.ts'
 
 export async function exportCommand({ store, out }: { store: string; out: string }): Promise<void> {
   const stop = new AbortController()

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto'
-import type { Records } from '../coordination/records.ts'
+import type { Records } from '../store/coordination/records.ts'
 import {
   type Culprit,
   decodeCulprits,

@@ -1,7 +1,7 @@
 /** The watchdog thread loads this module, and with it a store driver, only when it has something to record. */
 import { isAbsolute } from 'node:path'
-import { FolderRecords } from '../coordination/folder-store.ts'
-import type { Records } from '../coordination/records.ts'
+import { FolderRecords } from '../store/coordination/folder-store.ts'
+import type { Records } from '../store/coordination/records.ts'
 import { CulpritList, keyOf } from './culprit-list.ts'
 import type { Culprit } from './culprits.ts'
 
@@ -27,5 +27,8 @@ export async function record(
 /** Unlike `recordsOf`, it loads none of the runtime for a folder. An exiting process waits for this. */
 async function recordsAt(store: string): Promise<Records> {
   if (isAbsolute(store)) return new FolderRecords(store)
-  return new (await import('../coordination/postgres-records.ts')).PostgresRecords(store, false)
+  return new (await import('../store/coordination/postgres-records.ts')).PostgresRecords(
+    store,
+    false,
+  )
 }

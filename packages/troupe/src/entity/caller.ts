@@ -2,7 +2,7 @@ import { ActorError, type ActorRef, type ActorSystem, reasonOf } from '@troupe/a
 import { checkNames, detached, type OwnAskOptions } from '@troupe/actor/spi'
 import type { EntityRef, Shards } from '@troupe/sharding'
 import { durationMs } from '../duration.ts'
-import type { CallOptions, Definition } from '../entity.ts'
+import type { CallOptions, Definition } from '../api/entity.ts'
 import {
   type Call,
   type CallKey,
@@ -16,16 +16,16 @@ import {
   type Request,
   seriesOf,
   UNTIL_RELEASED,
-} from './protocol.ts'
-import { checkListed, encodeUser } from './live/access.ts'
-import { streamOf } from './live/protocol.ts'
-import { toError } from './failure.ts'
-import { qualified, type Target } from './record.ts'
+} from '../record/protocol.ts'
+import { checkListed, encodeUser } from './subscriptions/access.ts'
+import { streamOf } from '../record/feed-protocol.ts'
+import { toError } from '../record/failure.ts'
+import { qualified, type Target } from '../record/record.ts'
 import { TroupeError } from '../errors.ts'
-import { CALL_TIMEOUT_MS } from '../handles.ts'
+import { CALL_TIMEOUT_MS } from '../client/handles.ts'
 import { decode, encode } from '../values.ts'
 import type { AppMetrics } from './metrics.ts'
-import type { Batch, Release } from './work/outbox.ts'
+import type { Batch, Release } from '../record/work/outbox.ts'
 import type { Timers } from '../timers.ts'
 
 export interface StartedType {

@@ -8,20 +8,20 @@ import {
 } from '@troupe/actor'
 import { detached, limitHandlers, renewHandlerLimit } from '@troupe/actor/spi'
 import { type EntityContext, EntityType } from '@troupe/sharding'
-import type { Definition } from '../entity.ts'
+import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
-import { CALL_TIMEOUT_MS } from '../handles.ts'
-import { repairEntity } from '../repair/repair-driver.ts'
+import { CALL_TIMEOUT_MS } from '../client/handles.ts'
+import { repairEntity } from './repair/repair-driver.ts'
 import { readSamples } from './data/samples.ts'
 import type { Environment } from './environment.ts'
-import { toFailure } from './failure.ts'
-import type { Run, Verdict } from './history/call-history.ts'
+import { toFailure } from '../record/failure.ts'
+import type { Run, Verdict } from '../record/history/call-history.ts'
 import { type Arrival, Inbox } from './inbox.ts'
 import { writeEntries } from './indexes/write-entries.ts'
 import { inspect } from './inspection.ts'
-import { Publisher, type Publishing } from './live/publisher.ts'
-import { endsNode, isQuery, serveQuery } from './live/queries.ts'
-import { Reader } from './live/reader.ts'
+import { Publisher, type Publishing } from './subscriptions/publisher.ts'
+import { endsNode, isQuery, serveQuery } from './subscriptions/queries.ts'
+import { Reader } from './subscriptions/reader.ts'
 import {
   busy,
   type Call,
@@ -30,8 +30,8 @@ import {
   NOTHING,
   type Repair,
   type Reply,
-} from './protocol.ts'
-import { qualified } from './record.ts'
+} from '../record/protocol.ts'
+import { qualified } from '../record/record.ts'
 import { MethodRun } from './run-method.ts'
 import { StoredEntity, storeFailure } from './stored-entity.ts'
 import { TaskDriver, type TaskHost } from './tasks/task-driver.ts'

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
 import { type Arrival, Inbox } from './inbox.ts'
-import { callOf, forSeeds, START } from './machines.test-support.ts'
-import type { Call } from './protocol.ts'
+import { callOf, forSeeds, START } from '../record/machines.test-support.ts'
+import type { Call } from '../record/protocol.ts'
 
 it('counts each waiting call once, also when callers use the same sequence numbers', () => {
   forSeeds(4, (dice) => {

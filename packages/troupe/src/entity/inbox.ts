@@ -1,4 +1,4 @@
-import { type Call, kindOf } from './protocol.ts'
+import { type Call, kindOf } from '../record/protocol.ts'
 
 /** A call from its arrival to the end of its method. */
 export interface Arrival {

@@ -1,9 +1,9 @@
 import { encode, VALUE_BYTES_MAX } from '../values.ts'
 import type { DataSamples } from './data/samples.ts'
-import { toInspection } from './indexes/entries.ts'
-import type { InspectedIndex } from './indexes/types.ts'
+import { toInspection } from '../record/index-entries.ts'
+import type { InspectedIndex } from '../api/index-types.ts'
 import type { StoredEntity } from './stored-entity.ts'
-import type { StoredTask } from './tasks/stored-task.ts'
+import type { StoredTask } from '../record/work/stored-task.ts'
 
 /** A view of one entity, for tests and operators. */
 export interface Inspection extends DataSamples {

@@ -9,17 +9,17 @@ import {
   type Stored,
   type Write,
 } from '@troupe/persistence'
-import type { Definition } from '../entity.ts'
+import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode } from '../values.ts'
-import { type Changes, EntityData } from './data/entity-data.ts'
+import { type Changes, EntityData } from '../record/data/entity-data.ts'
 import { eraseGarbage } from './data/eraser.ts'
 import type { Environment } from './environment.ts'
-import { toFailure } from './failure.ts'
-import { CallHistory } from './history/call-history.ts'
-import { entriesOf, type Entry, toWrite } from './indexes/entries.ts'
-import type { Reader } from './live/reader.ts'
-import { type Command, type Reply, UNTIL_RELEASED } from './protocol.ts'
+import { toFailure } from '../record/failure.ts'
+import { CallHistory } from '../record/history/call-history.ts'
+import { entriesOf, type Entry, toWrite } from '../record/index-entries.ts'
+import type { Reader } from './subscriptions/reader.ts'
+import { type Command, type Reply, UNTIL_RELEASED } from '../record/protocol.ts'
 import {
   type DataSummary,
   DUE_TAG,
@@ -28,12 +28,12 @@ import {
   hasRows,
   type KeyRange,
   qualified,
-} from './record.ts'
-import { type Lane, Tasks } from './tasks/tasks.ts'
+} from '../record/record.ts'
+import { type Lane, Tasks } from '../record/work/tasks.ts'
 import { type Unmigrated, type Upgraded, upgraderOf } from './upgrade.ts'
-import { Attempts } from './work/attempts.ts'
-import { type Batch, Outbox } from './work/outbox.ts'
-import { type Page, reminderKeys, Reminders } from './work/reminders.ts'
+import { Attempts } from '../record/work/attempts.ts'
+import { type Batch, Outbox } from '../record/work/outbox.ts'
+import { type Page, reminderKeys, Reminders } from '../record/work/reminders.ts'
 
 /** The actor for which an entity is loaded. */
 export interface Owner {

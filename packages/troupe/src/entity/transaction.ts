@@ -10,16 +10,16 @@ import type {
   Self,
   Sender,
   TaskOptions,
-} from '../entity.ts'
+} from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
-import { byName } from '../handles.ts'
+import { byName } from '../client/handles.ts'
 import { decode } from '../values.ts'
 import { DataDraft } from './data/data-draft.ts'
-import { EntityData } from './data/entity-data.ts'
-import { ERA_LENGTH } from './data/layout.ts'
-import type { Collection, StreamEntry, StreamOptions } from './data/types.ts'
-import { checkedEntries } from './indexes/entries.ts'
-import { noCaller } from './live/access.ts'
+import { EntityData } from '../record/data/entity-data.ts'
+import { ERA_LENGTH } from '../record/data/layout.ts'
+import type { Collection, StreamEntry, StreamOptions } from '../api/data-types.ts'
+import { checkedEntries } from '../record/index-entries.ts'
+import { noCaller } from './subscriptions/access.ts'
 import {
   type Call,
   type CallKey,
@@ -29,16 +29,16 @@ import {
   kindOf,
   SKEW_MS,
   type Trace,
-} from './protocol.ts'
-import { qualified, type Reminder } from './record.ts'
-import type { StateCache } from './state-cache.ts'
+} from '../record/protocol.ts'
+import { qualified, type Reminder } from '../record/record.ts'
+import type { StateCache } from '../record/state-cache.ts'
 import { isTag, type StoredEntity } from './stored-entity.ts'
 import { TaskDraft } from './tasks/task-draft.ts'
-import { Tasks } from './tasks/tasks.ts'
+import { Tasks } from '../record/work/tasks.ts'
 import type { Recording } from './timeline/recorder.ts'
 import { refuseInvalid } from './validation.ts'
-import { checkOutboxSize, type NewSend } from './work/outbox.ts'
-import { reminderId, REMINDERS_MAX } from './work/reminders.ts'
+import { checkOutboxSize, type NewSend } from '../record/work/outbox.ts'
+import { reminderId, REMINDERS_MAX } from '../record/work/reminders.ts'
 
 export type Cause = Call | Reminder
 

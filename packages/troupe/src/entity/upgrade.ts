@@ -1,11 +1,11 @@
 /** Brings a stored record to the version of its entity type. */
 import type { Stored } from '@troupe/persistence'
 import type { CrashGuard } from '../crash-guard/guard.ts'
-import type { Definition } from '../entity.ts'
+import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
-import { digest } from './protocol.ts'
-import { decodeRecord, type EntityRecord, STATE_BYTES_MAX } from './record.ts'
+import { digest } from '../record/protocol.ts'
+import { decodeRecord, type EntityRecord, STATE_BYTES_MAX } from '../record/record.ts'
 
 export interface Unmigrated {
   readonly state: string

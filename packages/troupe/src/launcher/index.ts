@@ -4,7 +4,7 @@
  * @module
  */
 import { TroupeError } from '../errors.ts'
-import { listen } from '../gateway/http-listen.ts'
+import { listen } from '../server/http-listen.ts'
 import { watchEnvFile } from './env-file.ts'
 import { explain } from './explain.ts'
 import { Fleet, NODES_MAX } from './fleet.ts'
@@ -13,7 +13,7 @@ import { lockStore, storeOf } from './local-store.ts'
 import type { LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 import { Versions } from './versions.ts'
 
-export type { Fault } from '../gateway/reports.ts'
+export type { Fault } from '../client/node-reports.ts'
 export type { LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 
 /** Starts the app that `file` exports by default. Resolves when all nodes serve calls. No node outlives this process. */

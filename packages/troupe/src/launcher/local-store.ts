@@ -1,6 +1,6 @@
 import { resolve } from 'node:path'
-import { lockFolder } from '../coordination/lock-file.ts'
-import { isPostgres } from '../coordination/open-store.ts'
+import { lockFolder } from '../store/coordination/lock-file.ts'
+import { isPostgres } from '../store/open-store.ts'
 import { TroupeError } from '../errors.ts'
 import type { LaunchOptions } from './types.ts'
 
@@ -26,7 +26,7 @@ export function storeOf({ store, data }: LaunchOptions): string {
 /** Keeps other clusters off the store. Returns the function that releases it. */
 export async function lockStore(store: string): Promise<() => void> {
   if (!store.includes('://')) return lockFolder(store, 'launcher')
-  return (await import('../coordination/postgres-lock.ts')).lockDatabase(store)
+  return (await import('../store/coordination/postgres-lock.ts')).lockDatabase(store)
 }
 
 function invalid(message: string): TroupeError {

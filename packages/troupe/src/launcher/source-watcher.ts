@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs'
 import { dirname } from 'node:path'
-import { isInstalled, stampOf, type Stamps } from './snapshot.ts'
+import { isInstalled, stampOf, type Stamps } from '../loader/snapshot.ts'
 
 /**
  * Reports changes of the app's files. It polls, because a file system watcher stays with a folder that a

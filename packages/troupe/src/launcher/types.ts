@@ -1,4 +1,4 @@
-import type { Fault } from '../gateway/reports.ts'
+import type { Fault } from '../client/node-reports.ts'
 
 /** Options of `launch`. */
 export interface LaunchOptions {

@@ -1,8 +1,8 @@
 import { existsSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { compile, OutputCache } from './compile.ts'
-import { type Addition, type Kind, readAdditions, type Stamps } from './snapshot.ts'
+import { compile, OutputCache } from '../loader/compile.ts'
+import { type Addition, type Kind, readAdditions, type Stamps } from '../loader/snapshot.ts'
 import { SourceWatcher } from './source-watcher.ts'
 
 /** Compiles the app once for all nodes of a local cluster, and notices when it has changed. */

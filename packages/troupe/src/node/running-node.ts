@@ -10,40 +10,48 @@ import {
   type Shards,
 } from '@troupe/sharding'
 import { getHeapStatistics } from 'node:v8'
-import type { App, AppNode, Client, Entities, ListQuery, NodeContext, ShardedType } from '../app.ts'
-import { type NodeCall, withAttempt } from '../attempt.ts'
+import type {
+  App,
+  AppNode,
+  Client,
+  Entities,
+  ListQuery,
+  NodeContext,
+  ShardedType,
+} from '../api/app.ts'
+import { type NodeCall, withAttempt } from './attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
-import { depsBySystem } from '../deps.ts'
-import { Definition } from '../entity.ts'
-import { RowCache } from '../entity/data/row-cache.ts'
+import { depsBySystem } from '../api/deps.ts'
+import { Definition } from '../api/entity.ts'
+import { RowCache } from '../record/data/row-cache.ts'
 import { readStreamPage } from '../entity/data/stream-reader.ts'
 import { entityType } from '../entity/entity-actor.ts'
 import type { Environment } from '../entity/environment.ts'
 import { readFindPage } from '../entity/indexes/find-reader.ts'
 import { IndexFiller } from '../entity/indexes/index-filler.ts'
 import type { Inspection } from '../entity/inspection.ts'
-import { Hub } from '../entity/live/hub.ts'
-import type { SubscribeRequest, Subscription } from '../entity/live/live-client.ts'
+import { Hub } from '../entity/subscriptions/hub.ts'
+import type { SubscribeRequest, Subscription } from '../client/live-client.ts'
 import { listFailed, readFailed } from '../entity/read-failed.ts'
-import type { Command, Reply } from '../entity/protocol.ts'
-import { toError } from '../entity/failure.ts'
-import { qualified } from '../entity/record.ts'
-import { StateCache } from '../entity/state-cache.ts'
+import type { Command, Reply } from '../record/protocol.ts'
+import { toError } from '../record/failure.ts'
+import { qualified } from '../record/record.ts'
+import { StateCache } from '../record/state-cache.ts'
 import { isTag } from '../entity/stored-entity.ts'
 import { slotsOf, type TaskSlots } from '../entity/tasks/task-slots.ts'
 import { Recorder } from '../entity/timeline/recorder.ts'
 import type { TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
-import { entityClient, type PageRequest, type Transport } from '../handles.ts'
+import { entityClient, type PageRequest, type Transport } from '../client/handles.ts'
 import { decode, VALUE_BYTES_MAX } from '../values.ts'
 import { Caller } from '../entity/caller.ts'
 import { AppMetrics } from '../entity/metrics.ts'
 import { Scheduler } from '../entity/work/scheduler.ts'
 import { UnconfirmedWrites } from '../entity/unconfirmed-writes.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
-import { RepairTools } from '../repair/repair-tools.ts'
-import type { RepairRequest } from '../repair/reports.ts'
-import { WorkGauges } from '../repair/work-gauges.ts'
+import { RepairTools } from './repair-tools.ts'
+import type { RepairRequest } from '../client/repair-reports.ts'
+import { WorkGauges } from './work-gauges.ts'
 import { Timers } from '../timers.ts'
 
 /** Link limits under which the largest call fits into one message. */

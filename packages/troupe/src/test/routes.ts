@@ -3,9 +3,9 @@ import { type IncomingMessage, request as httpRequest, type Server } from 'node:
 import { pipeline, type Readable } from 'node:stream'
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib'
 import { TroupeError } from '../errors.ts'
-import { unboundServer } from '../gateway/http-node.ts'
+import { unboundServer } from '../server/http-node.ts'
 import type { RunningNode } from '../node/running-node.ts'
-import { unlessAborted } from '../start.ts'
+import { unlessAborted } from '../node/start.ts'
 import { type Backend, type Machine, nodeStopped } from './backend.ts'
 import { MemorySocket } from './memory-socket.ts'
 

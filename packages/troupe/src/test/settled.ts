@@ -1,9 +1,9 @@
 import { reasonOf } from '@troupe/actor'
 import { TestKitError } from '@troupe/testkit'
-import { printable } from '../cli/terminal.ts'
-import { qualified } from '../entity/record.ts'
-import type { WorkItem } from '../repair/reports.ts'
-import { type StoredWork, storedWork, whyNotLoaded } from '../repair/work-reader.ts'
+import { printable } from '../terminal.ts'
+import { qualified } from '../record/record.ts'
+import type { WorkItem } from '../client/repair-reports.ts'
+import { type StoredWork, storedWork, whyNotLoaded } from '../node/work-reader.ts'
 import type { Backend } from './backend.ts'
 
 /** Waits for the stored work of a test. It reads the store directly, so it needs no node and loads no entity. */

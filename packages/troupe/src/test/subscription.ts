@@ -1,4 +1,4 @@
-import type { LiveEvent, SubscribeRequest, Subscription } from '../entity/live/live-client.ts'
+import type { LiveEvent, SubscribeRequest, Subscription } from '../client/live-client.ts'
 import type { Backend, Machine } from './backend.ts'
 
 /**

@@ -1,6 +1,6 @@
 /** What a test app has run, and the errors that reached no caller. */
 import { inspect } from 'node:util'
-import { printable, printableLines } from '../cli/terminal.ts'
+import { printable, printableLines } from '../terminal.ts'
 import { timelineLines } from '../entity/timeline/text.ts'
 import { Timeline } from '../entity/timeline/timeline.ts'
 import type { Begun, TimelineEvent, TimelineSink } from '../entity/timeline/types.ts'

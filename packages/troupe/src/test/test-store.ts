@@ -8,7 +8,7 @@ import type {
   WriteOutcome,
 } from '@troupe/persistence'
 import type { DurableStore } from '@troupe/replicator'
-import { withMethods } from '../coordination/open-store.ts'
+import { withMethods } from '../store/open-store.ts'
 
 /** The store that the nodes of a test share. It injects faults and tracks when work falls due. */
 export class TestStore {

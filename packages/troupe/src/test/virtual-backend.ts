@@ -1,7 +1,7 @@
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
-import type { App } from '../app.ts'
+import type { App } from '../api/app.ts'
 import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
 import { Timers } from '../timers.ts'

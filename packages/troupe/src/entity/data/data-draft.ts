@@ -7,7 +7,7 @@ import {
   type EntityData,
   TRANSACTION_BYTES_MAX,
   TRANSACTION_ROWS_MAX,
-} from './entity-data.ts'
+} from '../../record/data/entity-data.ts'
 import {
   type Bounds,
   collectionPath,
@@ -23,10 +23,15 @@ import {
   startingWith,
   textOf,
   windowOf,
-} from './layout.ts'
-import { mergedRows, type Scan } from './merged-rows.ts'
-import { checkCount, checkOptionNames, checkStreamOptions } from './stream-client.ts'
-import type { Collection, EntriesOptions, StreamEntry, StreamOptions } from './types.ts'
+} from '../../record/data/layout.ts'
+import { mergedRows, type Scan } from '../../record/data/merged-rows.ts'
+import { checkCount, checkOptionNames, checkStreamOptions } from '../../client/stream-client.ts'
+import type {
+  Collection,
+  EntriesOptions,
+  StreamEntry,
+  StreamOptions,
+} from '../../api/data-types.ts'
 
 /** The transaction that a draft belongs to. */
 export interface DraftOwner {

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest'
 import { WorkLimit } from '../work/work-limit.ts'
-import { EntityData } from './entity-data.ts'
+import { EntityData } from '../../record/data/entity-data.ts'
 import { eraseGarbage } from './eraser.ts'
-import { RowCache } from './row-cache.ts'
+import { RowCache } from '../../record/data/row-cache.ts'
 
 it('keeps its permit until the store has erased the page', async () => {
   const limit = new WorkLimit(1)

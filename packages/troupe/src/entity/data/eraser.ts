@@ -1,8 +1,8 @@
 import type { Row } from '@troupe/persistence'
-import type { KeyRange } from '../record.ts'
+import type { KeyRange } from '../../record/record.ts'
 import type { WorkLimit } from '../work/work-limit.ts'
-import type { EntityData } from './entity-data.ts'
-import { isLastPage, PAGE_BYTES, PAGE_ROWS } from './merged-rows.ts'
+import type { EntityData } from '../../record/data/entity-data.ts'
+import { isLastPage, PAGE_BYTES, PAGE_ROWS } from '../../record/data/merged-rows.ts'
 
 /** The loaded entity. */
 interface Erasing {

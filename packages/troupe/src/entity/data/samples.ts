@@ -1,8 +1,15 @@
 /** A few rows of each collection and stream, for `inspect`. */
 import type { Row } from '@troupe/persistence'
 import type { StoredEntity } from '../stored-entity.ts'
-import { collectionPath, entryPaths, inEra, seqOf, startingWith, textOf } from './layout.ts'
-import { isLastPage } from './merged-rows.ts'
+import {
+  collectionPath,
+  entryPaths,
+  inEra,
+  seqOf,
+  startingWith,
+  textOf,
+} from '../../record/data/layout.ts'
+import { isLastPage } from '../../record/data/merged-rows.ts'
 
 /** The start of a collection. */
 export interface CollectionSample {

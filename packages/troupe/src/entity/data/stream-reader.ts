@@ -2,13 +2,25 @@
 import type { Persistence } from '@troupe/persistence'
 import { TroupeError } from '../../errors.ts'
 import type { Environment } from '../environment.ts'
-import { endQueryOf, type StreamEnd } from '../live/protocol.ts'
+import { endQueryOf, type StreamEnd } from '../../record/feed-protocol.ts'
 import { readFailed } from '../read-failed.ts'
-import { decodeRecord, qualified } from '../record.ts'
+import { decodeRecord, qualified } from '../../record/record.ts'
 import { readable } from '../stored-entity.ts'
-import { boundsOf, decodeEntry, entryPaths, inEra, seqOf, textOf, windowOf } from './layout.ts'
-import { PAGE_BYTES, PAGE_ROWS } from './merged-rows.ts'
-import { checkStreamOptions, type StreamPage, type StreamRequest } from './stream-client.ts'
+import {
+  boundsOf,
+  decodeEntry,
+  entryPaths,
+  inEra,
+  seqOf,
+  textOf,
+  windowOf,
+} from '../../record/data/layout.ts'
+import { PAGE_BYTES, PAGE_ROWS } from '../../record/data/merged-rows.ts'
+import {
+  checkStreamOptions,
+  type StreamPage,
+  type StreamRequest,
+} from '../../client/stream-client.ts'
 
 type Request = Omit<StreamRequest, 'kind'>
 

@@ -1,4 +1,4 @@
-import { invalidCursor } from './find-client.ts'
+import { invalidCursor } from '../../client/find-client.ts'
 
 /** The cursors of one query: the position after the prefix, then a checksum of query and position. */
 export class Cursors {

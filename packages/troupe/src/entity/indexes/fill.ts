@@ -1,5 +1,5 @@
 import type { MissingPage } from '@troupe/persistence'
-import { unqualified } from '../record.ts'
+import { unqualified } from '../../record/record.ts'
 
 export type FillStep =
   | { readonly type: 'Scan'; readonly after: string }

@@ -1,17 +1,17 @@
 /** Serves one page of `find` from the store. */
 import type { IndexHit, IndexStore } from '@troupe/persistence'
-import type { Definition } from '../../entity.ts'
+import type { Definition } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
 import { decode } from '../../values.ts'
 import type { Environment } from '../environment.ts'
-import { plainStateOf, unqualified } from '../record.ts'
+import { plainStateOf, unqualified } from '../../record/record.ts'
 import { readable } from '../stored-entity.ts'
 import { upgraderOf } from '../upgrade.ts'
 import { Cursors } from './cursor.ts'
-import { entriesOf, storedName } from './entries.ts'
-import { boundsOf, type FindPage, type FindRequest } from './find-client.ts'
+import { entriesOf, storedName } from '../../record/index-entries.ts'
+import { boundsOf, type FindPage, type FindRequest } from '../../client/find-client.ts'
 import type { IndexFiller, IndexState } from './index-filler.ts'
-import type { Found } from './types.ts'
+import type { Found } from '../../api/index-types.ts'
 
 export async function readFindPage(
   environment: Environment,

@@ -1,11 +1,11 @@
 import { type ActorRef, Behaviors, reasonOf, Receptionist, ServiceKey } from '@troupe/actor'
 import { detached, type Figure, MetricSources, nameFor, SparingLog } from '@troupe/actor/spi'
 import type { IndexRound, IndexStore } from '@troupe/persistence'
-import { Definition } from '../../entity.ts'
+import { Definition } from '../../api/entity.ts'
 import type { Environment } from '../environment.ts'
-import { digest, type Reply } from '../protocol.ts'
-import { unqualified } from '../record.ts'
-import { storedName } from './entries.ts'
+import { digest, type Reply } from '../../record/protocol.ts'
+import { unqualified } from '../../record/record.ts'
+import { storedName } from '../../record/index-entries.ts'
 import { Fill } from './fill.ts'
 
 /** What a node knows about one of its indexes. */

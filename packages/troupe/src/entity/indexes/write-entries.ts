@@ -1,9 +1,9 @@
 /** The owner's side of a fill. */
 import { TroupeError } from '../../errors.ts'
-import { toFailure } from '../failure.ts'
-import { busy, type Command, digest, NOTHING, type Reply } from '../protocol.ts'
+import { toFailure } from '../../record/failure.ts'
+import { busy, type Command, digest, NOTHING, type Reply } from '../../record/protocol.ts'
 import type { StoredEntity } from '../stored-entity.ts'
-import { storedName } from './entries.ts'
+import { storedName } from '../../record/index-entries.ts'
 
 /** A result means that the store has seen a write after which the entity is not missing from the index. */
 export async function writeEntries(

@@ -1,8 +1,8 @@
 /** Runs the function of a commit as a transaction of its entity. */
 import { TroupeError } from '../../errors.ts'
-import type { Self } from '../../entity.ts'
-import { toError } from '../failure.ts'
-import { type Call, KEY_RETENTION_MS, type Reply } from '../protocol.ts'
+import type { Self } from '../../api/entity.ts'
+import { toError } from '../../record/failure.ts'
+import { type Call, KEY_RETENTION_MS, type Reply } from '../../record/protocol.ts'
 import { MethodRun } from '../run-method.ts'
 import type { Commit } from './task-attempt.ts'
 

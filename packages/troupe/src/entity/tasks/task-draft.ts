@@ -1,9 +1,9 @@
 import { checkNames } from '@troupe/actor/spi'
-import type { TaskOptions } from '../../entity.ts'
+import type { TaskOptions } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
 import { isTag, type StoredEntity } from '../stored-entity.ts'
-import { reminderId, REMINDERS_MAX } from '../work/reminders.ts'
-import type { StoredTask } from './stored-task.ts'
+import { reminderId, REMINDERS_MAX } from '../../record/work/reminders.ts'
+import type { StoredTask } from '../../record/work/stored-task.ts'
 
 /** The tasks that one transaction starts and cancels. */
 export class TaskDraft {

@@ -1,12 +1,12 @@
 import { reasonOf } from '@troupe/actor'
 import { detached, tellLast } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
-import { type Failure, toError, toFailure } from '../failure.ts'
-import { NOTHING, type Reply, SKEW_MS } from '../protocol.ts'
+import { type Failure, toError, toFailure } from '../../record/failure.ts'
+import { NOTHING, type Reply, SKEW_MS } from '../../record/protocol.ts'
 import type { StoredEntity } from '../stored-entity.ts'
-import type { Page } from '../work/reminders.ts'
+import type { Page } from '../../record/work/reminders.ts'
 import type { Worker } from '../work/work-driver.ts'
-import type { CheckedTask } from './definition.ts'
+import type { CheckedTask } from '../../api/task-definition.ts'
 import { runCommit } from './run-commit.ts'
 import {
   begun,
@@ -20,10 +20,10 @@ import {
   type Moment,
   postponed,
   type StoredTask,
-} from './stored-task.ts'
+} from '../../record/work/stored-task.ts'
 import { type Commit, executionOf, type Supervisor, TaskAttempt } from './task-attempt.ts'
 import type { TaskSlots } from './task-slots.ts'
-import type { Lane, Tasks } from './tasks.ts'
+import type { Lane, Tasks } from '../../record/work/tasks.ts'
 
 /** The actor whose tasks are driven. */
 export interface TaskHost extends Worker {

@@ -1,7 +1,7 @@
-import { BACKOFF_MS_MAX } from '../work/attempts.ts'
+import { BACKOFF_MS_MAX } from '../../record/work/attempts.ts'
 import { WorkLimit } from '../work/work-limit.ts'
-import type { CheckedTask } from './definition.ts'
-import type { Moment } from './stored-task.ts'
+import type { CheckedTask } from '../../api/task-definition.ts'
+import type { Moment } from '../../record/work/stored-task.ts'
 
 /**
  * Bounds the attempts of one task on one node, in number and in the size of their states. Pure.

@@ -1,7 +1,7 @@
 /** Says what a transaction has changed, in a bounded size. Pure. */
-import type { DataChange } from '../data/entity-data.ts'
-import { isCollectionPath, seqOf } from '../data/layout.ts'
-import type { Reminder, Target } from '../record.ts'
+import type { DataChange } from '../../record/data/entity-data.ts'
+import { isCollectionPath, seqOf } from '../../record/data/layout.ts'
+import type { Reminder, Target } from '../../record/record.ts'
 import type { EncodedChange, Progress } from './types.ts'
 
 type Scheduled = ReadonlyMap<string, Reminder | undefined>

@@ -1,9 +1,9 @@
 /** Reports what the entities of one node run. Only `troupe dev` and test apps have a recorder. */
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
 import type { Timers } from '../../timers.ts'
-import { type Failure, toError, toFailure } from '../failure.ts'
-import { type Call, kindOf, type Reply } from '../protocol.ts'
-import type { Reminder } from '../record.ts'
+import { type Failure, toError, toFailure } from '../../record/failure.ts'
+import { type Call, kindOf, type Reply } from '../../record/protocol.ts'
+import type { Reminder } from '../../record/record.ts'
 import { type Applied, bounded, boundedArguments, STARTS_MAX, summaryOf } from './changes.ts'
 import type { Begun, Progress, TimelineError, TimelineSink } from './types.ts'
 

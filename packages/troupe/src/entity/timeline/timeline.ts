@@ -1,6 +1,6 @@
 /** The recent events of all nodes of a local or test cluster, bounded in bytes. Pure. */
 import { decode } from '../../values.ts'
-import { qualified } from '../record.ts'
+import { qualified } from '../../record/record.ts'
 import { STARTS_MAX } from './changes.ts'
 import type {
   Begun,

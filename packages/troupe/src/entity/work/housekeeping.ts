@@ -1,8 +1,8 @@
 /** Erases the receipts that no retry needs any more. Runs in the entity's turn. */
 import { detached } from '@troupe/actor/spi'
-import { EXPIRIES } from '../history/receipt-rows.ts'
-import type { Receipt } from '../history/receipt.ts'
-import { unqualified } from '../record.ts'
+import { EXPIRIES } from '../../record/history/receipt-rows.ts'
+import type { Receipt } from '../../record/history/receipt.ts'
+import { unqualified } from '../../record/record.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 
 /** No further attempt will be made under these ids. */

@@ -2,9 +2,9 @@ import { ActorError, reasonOf } from '@troupe/actor'
 import { SparingLog } from '@troupe/actor/spi'
 import type { Due, DueQuery } from '@troupe/persistence'
 import type { Environment } from '../environment.ts'
-import type { Reply } from '../protocol.ts'
-import { DUE_TAG, unqualified } from '../record.ts'
-import { backoffMs } from './attempts.ts'
+import type { Reply } from '../../record/protocol.ts'
+import { DUE_TAG, unqualified } from '../../record/record.ts'
+import { backoffMs } from '../../record/work/attempts.ts'
 
 /**
  * Wakes entities whose reminders or sends are due, or whose receipts have expired, from the store's indexes. Work

@@ -1,7 +1,7 @@
 import { reasonOf } from '@troupe/actor'
 import { tellLast } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
-import { toFailure } from '../failure.ts'
+import { toFailure } from '../../record/failure.ts'
 import type { Arrival, Inbox } from '../inbox.ts'
 import {
   busy,
@@ -11,13 +11,13 @@ import {
   type Reply,
   type Send,
   SKEW_MS,
-} from '../protocol.ts'
-import type { Reminder, Suspect } from '../record.ts'
+} from '../../record/protocol.ts'
+import type { Reminder, Suspect } from '../../record/record.ts'
 import { MethodRun } from '../run-method.ts'
 import { type Owner, type StoredEntity, storeFailure } from '../stored-entity.ts'
-import { afterFailure } from './attempts.ts'
+import { afterFailure } from '../../record/work/attempts.ts'
 import { releaseReceipts, sweepReceipts } from './housekeeping.ts'
-import { reminderId } from './reminders.ts'
+import { reminderId } from '../../record/work/reminders.ts'
 import type { WorkLimit } from './work-limit.ts'
 
 /** The actor whose work is driven. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { forSeeds } from '../machines.test-support.ts'
+import { forSeeds } from '../../record/machines.test-support.ts'
 import { WorkLimit } from './work-limit.ts'
 
 it('keeps to the limit, wastes no permit, and serves the oldest waiter of the type that has the fewest', () => {

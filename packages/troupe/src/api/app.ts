@@ -1,0 +1,204 @@
+import type { ActorSystem } from '@troupe/actor'
+import { checkNames } from '@troupe/actor/spi'
+import type { Cluster } from '@troupe/cluster'
+import type { DistributedData } from '@troupe/replicator'
+import type { EntityRef, EntityType, StartOptions } from '@troupe/sharding'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { checkEdgeOptions, type EdgeOptions } from '../edge/options.ts'
+import {
+  type CallOptions,
+  checkName,
+  Definition,
+  type Entity,
+  type Handle,
+  type Shape,
+} from './entity.ts'
+import type { StreamEntry } from './data-types.ts'
+import type { FindOptions, Found, IndexPrefix } from './index-types.ts'
+import type { FollowOptions, User, Watched, WatchOptions } from './live-types.ts'
+import { TroupeError } from '../errors.ts'
+
+/** A behavior-based entity type with its sharding options. */
+export interface ShardedType<M> extends StartOptions {
+  /** The type to start on every node. */
+  readonly type: EntityType<M>
+}
+
+/** The entity types of an app, by the name that clients use. */
+export type Entities = Readonly<Record<string, Entity | EntityType<never> | ShardedType<never>>>
+
+/** The entities of one type: call it with an id. */
+export interface EntityClient<Methods, S extends Shape = Shape> {
+  /** The entity with this id. Every id exists, with the initial state. */
+  (id: string, options?: CallOptions<S['caller']>): Handle<Methods>
+  /** The ids of the entities that have stored state, optionally only those with a tag. */
+  list(query?: ListQuery): AsyncIterable<string>
+  /** The queries of the entity with this id. Each yields its current result, and then every different one. */
+  watch(id: string, options?: WatchOptions<S['caller']>): Watched<S['queries']>
+  /** The committed entries of a stream, oldest first. */
+  stream<Name extends keyof S['streams'] & string>(
+    id: string,
+    name: Name,
+    options?: FollowOptions<S['caller']>,
+  ): AsyncIterable<StreamEntry<S['streams'][Name]>>
+  /** The entities whose index entry starts with `prefix`, in its order. It reads the store and activates nothing. */
+  find<Name extends keyof S['indexes'] & string>(
+    index: Name,
+    prefix?: IndexPrefix<S['indexes'][Name]>,
+    options?: FindOptions,
+  ): AsyncIterable<Found<S['state']>>
+}
+
+/** Filters `list`. */
+export interface ListQuery {
+  /** One of the strings that the type's `tags` function returns. */
+  readonly tag?: string | undefined
+  /** Starts after this id. */
+  readonly after?: string | undefined
+}
+
+/** Calls the entities of an app. Behavior-based types offer `tell` and `ask`. */
+export type Client<E> = {
+  readonly [K in keyof E]: E[K] extends EntityType<infer M> | ShardedType<infer M>
+    ? (id: string) => Pick<EntityRef<M>, 'tell' | 'ask'>
+    : E[K] extends Entity<infer Methods, unknown, infer S>
+      ? EntityClient<Methods, S>
+      : never
+}
+
+/** The parts of a node that exist before its dependencies and entities. */
+export interface NodeContext {
+  /** Identifies the node in logs, and its copy of the durable keys in the store. */
+  readonly name: string
+  /** The actor system, for behaviors of your own. */
+  readonly system: ActorSystem
+  /** Cluster membership. */
+  readonly cluster: Cluster
+  /** Replicated data. */
+  readonly data: DistributedData
+}
+
+/** One running node of an app. */
+export interface AppNode<E = Entities, Deps = unknown> extends NodeContext, AsyncDisposable {
+  /** Calls entities anywhere in the cluster. */
+  readonly client: Client<E>
+  /** This node's dependencies. */
+  readonly deps: Deps
+  /** Hands this node's entities over, leaves the cluster and closes the store. */
+  stop(): Promise<void>
+}
+
+/** A Node.js request listener, as Express, Fastify and Hono provide. */
+export type HttpListener = (request: IncomingMessage, response: ServerResponse) => unknown
+
+/** An application: one definition for `troupe dev`, `troupe start` and `testApp`. */
+export interface App<E = Entities, Deps = unknown> {
+  /** Only nodes with the same name form a cluster. */
+  readonly name: string
+  /** Types from `entity`, and behavior-based `EntityType`s. */
+  readonly entities: E
+  /** Creates each dependency once on each node. Disposable ones are disposed when the node stops. */
+  readonly deps?: { readonly [K in keyof Deps]: (node: NodeContext) => Deps[K] | Promise<Deps[K]> }
+  /** Replicated keys that survive a restart of all nodes. A trailing `*` matches any suffix. */
+  readonly durableKeys?: readonly string[]
+  /** Opens replicated keys to `troupe/edge` clients. Default: closed. */
+  readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
+  /** How many reminders and sends a node runs at once. Default 256. */
+  readonly workConcurrency?: number
+  /** Turns a user's token into `self.caller`, or returns undefined to refuse it. Opens `/_troupe/live` to browsers. */
+  authenticate?(
+    credentials: { readonly token: string },
+    node: AppNode<NoInfer<E>, NoInfer<Deps>>,
+  ): CallerOf<NoInfer<E>> | undefined | Promise<CallerOf<NoInfer<E>> | undefined>
+  /** Runs on each node when it starts: spawn other actors here. */
+  setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
+  /**
+   * Returns the app's own routes, which `troupe dev` and `troupe start` serve. Both pass `server`, for a
+   * WebSocket library: it emits `upgrade` for every path outside `/_troupe/`.
+   */
+  http?(
+    node: AppNode<NoInfer<E>, NoInfer<Deps>>,
+    server?: Server,
+  ): HttpListener | Promise<HttpListener>
+}
+
+/** The dependencies that the entity types `E` declare, all together. */
+export type RequiredDeps<E> = {
+  [K in keyof E]: (deps: E[K] extends Entity<unknown, infer Deps> ? Deps : unknown) => void
+}[keyof E] extends (deps: infer All) => void
+  ? All
+  : unknown
+
+/** The callers that the entity types `E` declare, all together. */
+export type CallerOf<E> = {
+  [K in keyof E]: (
+    caller: E[K] extends Entity<unknown, unknown, infer S> ? S['caller'] : User,
+  ) => void
+}[keyof E] extends (caller: infer All) => void
+  ? All & User
+  : User
+
+/**
+ * Defines an application. Export it as the default of `app.ts`.
+ *
+ * @example
+ * ```ts
+ * export default defineApp({ name: 'shop', entities: { counter } })
+ * ```
+ */
+export function defineApp<E extends Entities, Deps extends RequiredDeps<E> = RequiredDeps<E>>(
+  app: App<E, Deps> & (unknown extends RequiredDeps<E> ? unknown : Record<'deps', unknown>),
+): App<E, Deps> {
+  checkApp(app)
+  return app
+}
+
+/** Throws INVALID_DEFINITION unless `value` is a usable app. */
+export function checkApp(value: unknown): asserts value is App {
+  const app = value as App | undefined
+  if (typeof app?.entities !== 'object' || app.entities === null || Array.isArray(app.entities)) {
+    throw invalid('expected an app: defineApp({ name, entities: { … } })')
+  }
+  checkNames(app, OPTIONS, TroupeError)
+  checkName(app.name, 'an app')
+  const taken = new Set<string>()
+  for (const [key, entry] of Object.entries(app.entities)) {
+    const type = (entry as ShardedType<never> | undefined)?.type ?? (entry as EntityType<never>)
+    if (!(entry instanceof Definition) && typeof type?.behavior !== 'function') {
+      throw invalid(`entities.${key} must come from entity() or EntityType.create() of this Troupe`)
+    }
+    for (const name of new Set([key, type.name])) {
+      if (taken.has(name)) throw invalid(`two entity types are named ${name}; rename one`)
+      taken.add(name)
+    }
+  }
+  const { deps = {}, durableKeys = [], workConcurrency = 1 } = app
+  if (!Number.isSafeInteger(workConcurrency) || workConcurrency < 1) {
+    throw invalid(`workConcurrency must be a whole number of at least 1, got ${workConcurrency}`)
+  }
+  if (typeof deps !== 'object' || Object.values(deps).some((each) => typeof each !== 'function')) {
+    throw invalid('deps must hold one factory for each dependency: { mailer: (node) => … }')
+  }
+  if (!Array.isArray(durableKeys) || durableKeys.some((key) => typeof key !== 'string')) {
+    throw invalid("durableKeys must be an array of key names, such as ['views', 'room-*']")
+  }
+  if (app.authenticate !== undefined && typeof app.authenticate !== 'function')
+    throw invalid('authenticate must be a function: ({ token }) => findUser(token)')
+  if (app.edge !== undefined) checkEdgeOptions(app.edge)
+}
+
+function invalid(message: string): TroupeError {
+  return new TroupeError('INVALID_DEFINITION', message)
+}
+
+const OPTIONS: Readonly<Record<keyof App, true>> = {
+  name: true,
+  entities: true,
+  deps: true,
+  durableKeys: true,
+  edge: true,
+  workConcurrency: true,
+  authenticate: true,
+  setup: true,
+  http: true,
+}

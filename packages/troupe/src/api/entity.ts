@@ -1,0 +1,608 @@
+import type { Logger } from '@troupe/actor'
+import { checkNames } from '@troupe/actor/spi'
+import type { StandardSchema } from '@troupe/cluster'
+import type { DistributedData } from '@troupe/replicator'
+import { type Duration, durationMs } from '../duration.ts'
+import type { Collection, StreamEntry, StreamOptions } from './data-types.ts'
+import type { IndexTable } from './index-types.ts'
+import type { QueryTable, User, View } from './live-types.ts'
+import { STATE_BYTES_MAX } from '../record/record.ts'
+import type {
+  CheckedSchemas,
+  SchemaArguments,
+  SchemaTable,
+  TypedBySchemas,
+  WithSchemaInputs,
+} from './schema-types.ts'
+import { type CheckedTask, checkTask } from './task-definition.ts'
+import { TroupeError, type TroupeErrorCode } from '../errors.ts'
+import { encode } from '../values.ts'
+
+/** What an entity type declares besides its state. */
+export interface Parts {
+  /** The type of the values of each collection. */
+  readonly collections: unknown
+  /** The type of the entries of each stream. */
+  readonly streams: unknown
+  /** The names of the tasks. */
+  readonly tasks: string
+  /** The type of `self.caller`. */
+  readonly caller: unknown
+}
+
+/** The default of `Parts`, with which a `Self<State>` parameter accepts the `self` of any such entity. */
+// oxlint-disable-next-line typescript/no-explicit-any
+export type AnyParts = any
+
+/** The first parameter of every method and reminder. Valid until that function has finished. */
+export interface Self<
+  State,
+  Reminder extends string = string,
+  Deps = unknown,
+  P extends Parts = AnyParts,
+> {
+  /** A private copy of the state. Change or replace it; a throw discards the changes. */
+  state: State
+  /** The id of this entity. */
+  readonly id: string
+  /** The same on every retry of this call. Use it as the idempotency key of outside effects. */
+  readonly callId: string
+  /** The user who is calling. Throws NO_CALLER for a service, in stored work and in nested calls. */
+  readonly caller: P['caller']
+  /** Whether a user is calling. */
+  readonly hasCaller: boolean
+  /** Logs with the entity's type and id. */
+  readonly log: Logger
+  /** This node's replicated data. Updates are not part of the transaction. */
+  readonly data: DistributedData
+  /** This node's dependencies, from `defineApp`. */
+  readonly deps: Deps
+  /** Aborts when the changes of this run can no longer be committed: after a timeout, a throw or a failover. */
+  readonly signal: AbortSignal
+  /** Milliseconds since 1970. */
+  now(): number
+  /** A random UUID. */
+  uuid(): string
+  /** Schedules a reminder after a delay or at a date. Replaces one with the same name and key. */
+  remind(name: Reminder, when: Duration | Date, options?: ReminderOptions): void
+  /** Cancels a reminder, if it is scheduled. */
+  cancelReminder(name: Reminder, options?: Pick<ReminderOptions, 'key'>): void
+  /** Calls another entity. That call is its own transaction: a later throw here does not undo it. */
+  call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
+  /** Stores a call with the state. It is applied once after the commit, in order for each target. */
+  send<Methods>(type: Entity<Methods>, id: string): Sender<Methods>
+  /** The keyed rows of one of the entity's `collections`. */
+  collection<Name extends keyof P['collections'] & string>(
+    name: Name,
+  ): Collection<P['collections'][Name]>
+  /** Appends a copy of the entry to one of the entity's `streams`, and returns its sequence number. */
+  append<Name extends keyof P['streams'] & string>(name: Name, entry: P['streams'][Name]): number
+  /** Reads a stream as it is now, with the entries that this transaction has appended. */
+  stream<Name extends keyof P['streams'] & string>(
+    name: Name,
+    options?: StreamOptions,
+  ): AsyncIterable<StreamEntry<P['streams'][Name]>>
+  /** Drops the entries of a stream up to and including the sequence number `upTo`. */
+  trim(name: keyof P['streams'] & string, upTo: number): void
+  /** Runs one of the entity's `tasks` after the commit. Replaces a run with the same name and key. */
+  start(name: P['tasks'], options?: TaskOptions): void
+  /** Cancels a run of a task, if there is one. None of its later commits is applied. */
+  cancelTask(name: P['tasks'], options?: TaskOptions): void
+  /** Removes the state, collections, streams, reminders and tasks. Pending sends are still delivered. */
+  delete(): void
+}
+
+/** Options of `self.remind`. */
+export interface ReminderOptions {
+  /** Repeats at this interval until cancelled. Missed runs are merged into one. */
+  readonly every?: Duration
+  /** Distinguishes reminders with the same name, and is passed to the handler. Default `''`. */
+  readonly key?: string
+}
+
+/** Slow work that runs beside the entity's calls. */
+export interface TaskDefinition<State, Reminder extends string, Deps, P extends Parts> {
+  /** How often `run` may fail before `failed` runs. Default: unlimited. */
+  readonly attempts?: number
+  /** How long one attempt may take. Default: unlimited. */
+  readonly timeout?: Duration
+  /** How many attempts of this task a node runs at once. Default 256. */
+  readonly concurrency?: number
+  /** Starts again, with the current state, after a throw or a failover. */
+  // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
+  readonly run: (task: Task<State, Reminder, Deps, P>) => any
+  /** A transaction that runs after the last attempt has failed. */
+  // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
+  readonly failed?: (self: Self<State, Reminder, Deps, P>, error: Error, key: string) => any
+}
+
+/** The parameter of `run`: one attempt of a task. */
+export interface Task<
+  State,
+  Reminder extends string = string,
+  Deps = unknown,
+  P extends Parts = AnyParts,
+> {
+  /** The id of the entity. */
+  readonly id: string
+  /** From `self.start`. Default `''`. */
+  readonly key: string
+  /** The same on every attempt. Use it as the idempotency key of outside effects. */
+  readonly taskId: string
+  /** Starts at 1, and rises with every start, also after a failover or deploy. */
+  readonly attempt: number
+  /** Aborts when this attempt can no longer commit: after a cancel, a new start, its timeout or a failover. */
+  readonly signal: AbortSignal
+  /** A copy of the state at the start of this attempt. Use `commit` to change the entity. */
+  readonly state: State
+  /** This node's dependencies, from `defineApp`. */
+  readonly deps: Deps
+  /** Logs with the entity's type and id, and the task's name. */
+  readonly log: Logger
+  /** Calls an entity. Another attempt repeats the call, unless it has an `idempotencyKey`. */
+  call<Methods>(type: Entity<Methods>, id: string, options?: CallOptions): Handle<Methods>
+  /** Reads the committed entries of one of the entity's streams. */
+  stream<Name extends keyof P['streams'] & string>(
+    name: Name,
+    options?: StreamOptions,
+  ): AsyncIterable<StreamEntry<P['streams'][Name]>>
+  /** Runs a transaction and resolves when it is durable. Rejects with CALL_ENDED once `signal` has aborted. */
+  commit<Result>(change: (self: Self<State, Reminder, Deps, P>) => Result): Promise<Awaited<Result>>
+}
+
+/** Options of `self.start` and `self.cancelTask`. */
+export interface TaskOptions {
+  /** Distinguishes runs of the same task, and is passed to them. Default `''`. */
+  readonly key?: string
+}
+
+/** Options of a call. */
+export interface CallOptions<Caller = User> {
+  /** Calls as this user, so the access rules apply. */
+  readonly as?: Caller | undefined
+  /** Calls to one entity with the same key change its state at most once within 24 hours. */
+  readonly idempotencyKey?: string | undefined
+  /** How long the call is retried. Default 60 s. */
+  readonly timeout?: Duration | undefined
+  /** Stops waiting and retrying. The call may still be applied. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The methods of one entity as a caller sees them. */
+export type Handle<Methods> = {
+  readonly [K in keyof Methods]: Methods[K] extends (self: never, ...args: infer A) => infer R
+    ? (...args: A) => Promise<Awaited<R>>
+    : never
+}
+
+/** The methods of one entity as `self.send` offers them. */
+export type Sender<Methods> = {
+  readonly [K in keyof Methods]: Methods[K] extends (self: never, ...args: infer A) => void
+    ? (...args: A) => void
+    : never
+}
+
+/** The definition of an entity type. */
+export interface EntityOptions<
+  State,
+  Methods,
+  Reminder extends string,
+  Deps,
+  Collections = unknown,
+  Streams = unknown,
+  Indexes = unknown,
+  Task extends string = never,
+  Queries = unknown,
+  Caller extends User = User,
+  Open extends string = never,
+  Schemas = unknown,
+> {
+  /** The initial state. Each entity gets its own copy. */
+  readonly state: State
+  /** Each call is a transaction. An entity runs one method at a time. */
+  readonly methods: Methods &
+    MethodTable<
+      NoInfer<State>,
+      NoInfer<Reminder>,
+      NoInfer<Deps>,
+      PartsOf<Collections, Streams, Task, Caller>
+    > &
+    TypedBySchemas<
+      NoInfer<Schemas>,
+      Self<
+        NoInfer<State>,
+        NoInfer<Reminder>,
+        NoInfer<Deps>,
+        PartsOf<Collections, Streams, Task, Caller>
+      >
+    >
+  /** Handlers for `self.remind`. One that throws is retried with backoff. */
+  readonly reminders?: {
+    readonly [K in Reminder]: (
+      self: Self<
+        NoInfer<State>,
+        NoInfer<Reminder>,
+        NoInfer<Deps>,
+        PartsOf<Collections, Streams, Task, Caller>
+      >,
+      key: string,
+      // oxlint-disable-next-line typescript/no-explicit-any -- see MethodTable
+    ) => any
+  }
+  /** Declares keyed rows and the type of their values: `{ items: {} as Item }`. The values are ignored. */
+  readonly collections?: Collections
+  /** Declares append-only logs and the type of their entries: `{ sales: {} as Sale }`. The values are ignored. */
+  readonly streams?: Streams
+  /** Functions from the state to the tuple under which `find` finds the entity. A changed function needs a new name. */
+  readonly indexes?: Indexes & IndexTable<NoInfer<State>>
+  /** Slow work for `self.start`. It runs while the entity takes calls. */
+  readonly tasks?: {
+    readonly [K in Task]: TaskDefinition<
+      NoInfer<State>,
+      NoInfer<Reminder>,
+      NoInfer<Deps>,
+      PartsOf<Collections, Streams, Task, Caller>
+    >
+  }
+  /** Synchronous reads of the last durable state. They never wait for a method, and can be watched. */
+  readonly queries?: Queries &
+    QueryTable<NoInfer<State>, NoInfer<Caller>> &
+    TypedBySchemas<NoInfer<Schemas>, View<NoInfer<State>, NoInfer<Caller>>>
+  /** Declares the type of `self.caller`: `caller: {} as { id: string }`. The value is ignored. */
+  readonly caller?: Caller
+  /** The methods, queries and streams that users may reach, each with a rule that allows by returning true. */
+  readonly access?: {
+    readonly [K in Open]: (
+      self: View<NoInfer<State>, NoInfer<Caller>>,
+      ...args: SchemaArguments<NoInfer<Schemas>, K>
+    ) => boolean
+  }
+  /** The tags under which `list({ tag })` finds an entity. */
+  readonly tags?: (state: NoInfer<State>) => readonly string[]
+  /** By method or query: a Standard Schema for the argument list, or an array with one for each argument. Types unannotated parameters. */
+  readonly schemas?: Schemas &
+    NoInfer<CheckedSchemas<Schemas, Methods & Queries>> &
+    SchemaTable<NoInfer<Schemas>, keyof NoInfer<Methods> | keyof NoInfer<Queries>>
+  /** The version of the state's shape. State of a later version is refused. Default 1. */
+  readonly version?: number
+  /** Converts stored state of an earlier version. Required when `version` is above 1. */
+  // oxlint-disable-next-line typescript/no-explicit-any -- only the application knows the old shape
+  readonly migrate?: (state: any, fromVersion: number) => NoInfer<State>
+  /** Declares the type of `self.deps`: `deps: {} as { mailer: Mailer }`. The value is ignored. */
+  readonly deps?: Deps
+  /** Calls that may wait for one entity. Further calls fail with MAILBOX_FULL. Default 10,000. */
+  readonly mailboxCapacity?: number
+  /** How long an async method or reminder may run. Default 30 s. */
+  readonly methodTimeout?: Duration
+}
+
+/** The `Parts` of a definition. */
+export interface PartsOf<Collections, Streams, Task extends string, Caller> {
+  /** See `Parts`. */
+  readonly collections: NoInfer<Collections>
+  /** See `Parts`. */
+  readonly streams: NoInfer<Streams>
+  /** See `Parts`. */
+  readonly tasks: NoInfer<Task>
+  /** See `Parts`. */
+  readonly caller: NoInfer<Caller>
+}
+
+/**
+ * Gives `self` its type. The compiler does not resolve a return type to compare it with `any`, which
+ * lets it infer entities that call each other.
+ */
+export interface MethodTable<State, Reminder extends string, Deps, P extends Parts = AnyParts> {
+  // oxlint-disable-next-line typescript/no-explicit-any
+  readonly [name: string]: (self: Self<State, Reminder, Deps, P>, ...args: any[]) => any
+}
+
+/** What a client can read of an entity type without calling a method. */
+export interface Shape<
+  State = unknown,
+  Streams = unknown,
+  Indexes = unknown,
+  Queries = unknown,
+  Caller = User,
+  Open = string,
+> {
+  /** The type of the state. */
+  readonly state: State
+  /** The type of the entries of each stream. */
+  readonly streams: Streams
+  /** The index functions. */
+  readonly indexes: Indexes
+  /** The query functions. */
+  readonly queries: Queries
+  /** The type of a caller. */
+  readonly caller: Caller
+  /** The names under `access`. */
+  readonly open: Open
+}
+
+/** An entity type, made by `entity`. */
+export interface Entity<Methods = unknown, Deps = unknown, S extends Shape = Shape> {
+  /** Identifies the type in the store and in URLs. */
+  readonly name: string
+  /** Carries the types. Undefined at run time. */
+  readonly '~types'?: readonly [Methods, Deps]
+  /** Carries the types. Undefined at run time. */
+  readonly '~shape'?: S
+}
+
+/**
+ * Defines a type of durable entities with typed methods. Pass it to `defineApp`.
+ *
+ * @example
+ * ```ts
+ * const counter = entity('counter', {
+ *   state: { count: 0 },
+ *   methods: { add: (self, amount: number) => (self.state.count += amount) },
+ * })
+ * ```
+ */
+export function entity<
+  State,
+  Methods,
+  Reminder extends string = never,
+  Deps = unknown,
+  Collections = unknown,
+  Streams = unknown,
+  Indexes = unknown,
+  Task extends string = never,
+  Queries = unknown,
+  Caller extends User = User,
+  Open extends string = never,
+  const Schemas = unknown,
+>(
+  name: string,
+  options: EntityOptions<
+    State,
+    Methods,
+    Reminder,
+    Deps,
+    Collections,
+    Streams,
+    Indexes,
+    Task,
+    Queries,
+    Caller,
+    Open,
+    Schemas
+  >,
+): Entity<
+  WithSchemaInputs<Methods & Queries, Schemas>,
+  Deps,
+  Shape<State, Streams, Indexes, WithSchemaInputs<Queries, Schemas>, Caller, Open>
+> {
+  return new Definition(name, options as unknown as AnyOptions)
+}
+
+type AnyOptions = EntityOptions<
+  unknown,
+  Record<string, unknown>,
+  string,
+  unknown,
+  object,
+  object,
+  unknown,
+  string,
+  unknown,
+  User,
+  string
+>
+export type Handler = (self: Self<unknown>, ...args: unknown[]) => unknown
+
+/** A checked definition. Lookups use maps, so inherited names such as `constructor` find nothing. */
+export class Definition implements Entity<never, never, never> {
+  readonly name: string
+  /** Encoded. */
+  readonly initialState: string
+  readonly methods: ReadonlyMap<string, Handler>
+  readonly queries: ReadonlyMap<string, Handler>
+  readonly access: ReadonlyMap<string, Handler>
+  readonly reminders: ReadonlyMap<string, Handler>
+  readonly schemas: ReadonlyMap<string, StandardSchema | readonly StandardSchema[] | undefined>
+  readonly collections: ReadonlySet<string>
+  readonly streams: ReadonlySet<string>
+  readonly tasks: ReadonlyMap<string, CheckedTask>
+  readonly indexes: ReadonlyMap<string, IndexTable<unknown>[string]>
+  readonly tags: AnyOptions['tags']
+  readonly version: number
+  readonly migrate: AnyOptions['migrate']
+  readonly mailboxCapacity: number | undefined
+  readonly methodTimeoutMs: number
+
+  constructor(name: string, options: AnyOptions) {
+    checkName(name, 'an entity type')
+    this.name = name
+    this.#require(typeof options?.methods === 'object', 'pass { state, methods }')
+    checkNames(options, OPTIONS, TroupeError)
+    this.initialState = encode(options.state, `${name}: state`, STATE_BYTES_MAX)
+    this.methods = this.#handlers(options.methods)
+    this.queries = this.#handlers(options.queries ?? {})
+    this.access = this.#handlers(options.access ?? {})
+    this.reminders = this.#handlers(options.reminders ?? {})
+    this.schemas = new Map(Object.entries(options.schemas ?? {}))
+    this.collections = new Set(this.#names(options, 'collections'))
+    this.streams = new Set(this.#names(options, 'streams'))
+    this.tasks = new Map(
+      this.#names(options, 'tasks').map((task) => [
+        task,
+        checkTask(name, task, options.tasks?.[task]),
+      ]),
+    )
+    const indexes = this.#names(options, 'indexes')
+    this.indexes = new Map(Object.entries(options.indexes ?? {}))
+    this.#require(
+      indexes.length <= INDEXES_MAX &&
+        indexes.every((each) => typeof this.indexes.get(each) === 'function'),
+      `indexes must be up to ${INDEXES_MAX} functions of the state`,
+    )
+    this.tags = options.tags
+    this.version = options.version ?? 1
+    this.migrate = options.migrate
+    this.mailboxCapacity = options.mailboxCapacity
+    this.methodTimeoutMs = durationMs(options.methodTimeout ?? '30s', 'methodTimeout', 1)
+    for (const key of ['version', 'mailboxCapacity'] as const) {
+      const value = this[key] ?? 1
+      const isValid = Number.isInteger(value) && value >= 1 && value < 2 ** 31
+      this.#require(isValid, `${key} must be a positive 32-bit integer, got ${value}`)
+    }
+    this.#require(
+      this.version === 1 || typeof this.migrate === 'function',
+      `version ${this.version} needs migrate(state, fromVersion)`,
+    )
+    for (const query of this.queries.keys())
+      this.#require(!this.methods.has(query), `${query} is both a method and a query; rename one`)
+    for (const open of this.access.keys()) {
+      const count = [this.methods, this.queries, this.streams].filter((names) =>
+        names.has(open),
+      ).length
+      this.#require(count > 0, `access.${open} does not name a method, query or stream`)
+      this.#require(
+        count < 2,
+        `access.${open} would open both a stream and a method or query; rename one`,
+      )
+    }
+    for (const [method, schemas] of this.schemas) {
+      this.#require(
+        this.methods.has(method) || this.queries.has(method),
+        `schemas.${method} does not name a method or query`,
+      )
+      const isValid = [schemas].flat().every((schema) => schema?.['~standard'] !== undefined)
+      this.#require(isValid, `schemas.${method} must be a Standard Schema or an array of them`)
+    }
+  }
+
+  /** Throws UNKNOWN_METHOD. */
+  method(name: string): Handler {
+    const method = this.methods.get(name)
+    if (method !== undefined) return method
+    throw new TroupeError(
+      'UNKNOWN_METHOD',
+      `${this.name} has no method ${JSON.stringify(name)}; it has: ${[...this.methods.keys()].join(', ')}`,
+    )
+  }
+
+  /** Throws UNKNOWN_METHOD. */
+  query(name: string): Handler {
+    const query = this.queries.get(name)
+    if (query === undefined)
+      throw this.#unknown('UNKNOWN_METHOD', 'query', name, this.queries.keys())
+    return query
+  }
+
+  /** Throws UNKNOWN_REMINDER. */
+  reminder(name: string): Handler {
+    const reminder = this.reminders.get(name)
+    if (reminder !== undefined) return reminder
+    throw new TroupeError(
+      'UNKNOWN_REMINDER',
+      `${this.name} has no reminder ${JSON.stringify(name)}; add a handler under reminders`,
+    )
+  }
+
+  /** The names of the features that need a store with rows. */
+  get rowFeatures(): readonly string[] {
+    return [
+      ...Array.from(this.collections, (name) => `collections.${name}`),
+      ...Array.from(this.streams, (name) => `streams.${name}`),
+      ...Array.from(this.tasks.keys(), (name) => `tasks.${name}`),
+      ...Array.from(this.indexes.keys(), (name) => `indexes.${name}`),
+    ]
+  }
+
+  /** Throws UNKNOWN_TASK. */
+  task(name: string): CheckedTask {
+    const task = this.tasks.get(name)
+    if (task === undefined) throw this.#unknown('UNKNOWN_TASK', 'task', name, this.tasks.keys())
+    return task
+  }
+
+  /** Throws UNKNOWN_COLLECTION. */
+  checkCollection(name: string): void {
+    if (!this.collections.has(name))
+      throw this.#unknown('UNKNOWN_COLLECTION', 'collection', name, this.collections)
+  }
+
+  /** Throws UNKNOWN_STREAM. */
+  checkStream(name: string): void {
+    if (!this.streams.has(name)) throw this.#unknown('UNKNOWN_STREAM', 'stream', name, this.streams)
+  }
+
+  /** Throws UNKNOWN_INDEX. */
+  checkIndex(name: string): void {
+    if (!this.indexes.has(name))
+      throw this.#unknown('UNKNOWN_INDEX', 'index', name, this.indexes.keys())
+  }
+
+  #unknown(
+    code: TroupeErrorCode,
+    kind: string,
+    name: string,
+    known: Iterable<string>,
+  ): TroupeError {
+    const given =
+      typeof name === 'string' ? JSON.stringify(name.slice(0, 100)) : `of type ${typeof name}`
+    return new TroupeError(
+      code,
+      `${this.name} has no ${kind} ${given}; it declares: ${[...known].join(', ') || 'none'}`,
+    )
+  }
+
+  /** The names become parts of keys in the store. */
+  #names(options: AnyOptions, part: 'collections' | 'streams' | 'indexes' | 'tasks'): string[] {
+    const table: unknown = options[part] ?? {}
+    this.#require(
+      typeof table === 'object' && !Array.isArray(table),
+      `${part} must be an object with one property for each name`,
+    )
+    const names = Object.keys(table as object)
+    for (const name of names) checkName(name, `each of the ${part} of ${this.name}`)
+    return names
+  }
+
+  #handlers(table: object): ReadonlyMap<string, Handler> {
+    const handlers = new Map<string, Handler>()
+    for (const [name, handler] of Object.entries(table)) {
+      this.#require(typeof handler === 'function', `${name} must be a function`)
+      this.#require(name !== 'then' && name !== 'toJSON', `the name ${name} is reserved; rename it`)
+      handlers.set(name, (handler as Handler).bind(table))
+    }
+    return handlers
+  }
+
+  #require(holds: boolean, problem: string): void {
+    if (!holds) throw new TroupeError('INVALID_DEFINITION', `entity ${this.name}: ${problem}`)
+  }
+}
+
+export function checkName(name: string, owner: string): void {
+  if (typeof name === 'string' && /^[a-z][\w-]{0,63}$/i.test(name)) return
+  throw new TroupeError(
+    'INVALID_DEFINITION',
+    `the name of ${owner} must start with a letter and have up to 64 letters, digits, - and _; got ${JSON.stringify(name)}`,
+  )
+}
+
+const INDEXES_MAX = 32
+const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
+  state: true,
+  methods: true,
+  reminders: true,
+  collections: true,
+  streams: true,
+  indexes: true,
+  tasks: true,
+  queries: true,
+  caller: true,
+  access: true,
+  tags: true,
+  schemas: true,
+  version: true,
+  migrate: true,
+  deps: true,
+  mailboxCapacity: true,
+  methodTimeout: true,
+}

@@ -1,0 +1,89 @@
+/** Reads the result of `find` page by page, over any transport. Runs in browsers too. */
+import { TroupeError } from '../errors.ts'
+import { encode } from '../values.ts'
+import { checkCount, checkOptionNames } from './stream-client.ts'
+import { encodeParts } from './tuple.ts'
+import type { FindOptions, Found } from '../api/index-types.ts'
+
+export interface FindRequest extends FindOptions {
+  readonly kind: 'Find'
+  readonly type: string
+  readonly index: string
+  readonly prefix: readonly unknown[]
+}
+
+export interface FindPage {
+  readonly found: readonly Found<unknown>[]
+  /** Whether a request after the last cursor may find more. */
+  readonly hasMore: boolean
+}
+
+/** The positions that a request selects, in hexadecimal: `from <= position < to`. */
+export interface Bounds {
+  readonly prefix: string
+  readonly from: string
+  readonly to: string
+}
+
+export async function* foundEntities(
+  read: (request: FindRequest) => Promise<unknown>,
+  { type, index }: Pick<FindRequest, 'type' | 'index'>,
+  prefix: readonly unknown[] = [],
+  options: FindOptions = {},
+): AsyncIterable<Found<unknown>> {
+  checkOptionNames(options, ['from', 'to', 'reverse', 'limit', 'after'])
+  let request: FindRequest = { ...options, kind: 'Find', type, index, prefix: copy(prefix) }
+  // Here too, so that a bad request fails alike on every transport.
+  boundsOf(request)
+  for (;;) {
+    const { found, hasMore } = (await read(request)) as FindPage
+    const after = found.at(-1)?.cursor
+    for (const each of found) yield each
+    const limit = request.limit === undefined ? undefined : request.limit - found.length
+    if (!hasMore || limit === 0) return
+    request = { ...request, limit, after }
+  }
+}
+
+/** Checks all of the request but the index and the content of the cursor. */
+export function boundsOf({ prefix: parts, from, to, reverse, limit, after }: FindRequest): Bounds {
+  if (limit !== undefined) checkCount(limit, 'limit')
+  if (reverse !== undefined && typeof reverse !== 'boolean')
+    throw new TroupeError('INVALID_SETTING', 'reverse must be true or false')
+  if (after !== undefined && !(typeof after === 'string' && /^(?:[\da-f]{2}){4,2000}$/.test(after)))
+    throw invalidCursor()
+  if (!Array.isArray(parts))
+    throw new TroupeError('INVALID_KEY', "the prefix of find must be an array, such as ['c7']")
+  const prefix = encodeParts(parts, 'the prefix of find')
+  const bound = (part: unknown, name: string): string =>
+    encodeParts([...(parts as unknown[]), part], `the prefix of find followed by ${name}`)
+  // An entry that ends with the prefix has no next part, and so lies in no range.
+  const lowest = to === undefined ? prefix : `${prefix}01`
+  return {
+    prefix,
+    from: from === undefined ? lowest : bound(from, 'from'),
+    to: to === undefined ? `${prefix}ff` : bound(to, 'to'),
+  }
+}
+
+export function invalidCursor(): TroupeError {
+  return new TroupeError(
+    'INVALID_CURSOR',
+    'after is damaged, or is the cursor of another type, index, prefix or direction; pass a cursor of the same query, or start again without one',
+  )
+}
+
+/** The path of a request under `/_troupe/`. */
+export function findPath(request: FindRequest): string {
+  const { type, index, prefix, from, to, reverse, limit, after } = request
+  const query = new URLSearchParams({ index })
+  for (const [name, value] of Object.entries({ prefix, from, to, reverse, limit }))
+    if (value !== undefined) query.set(name, encode(value, name))
+  if (after !== undefined) query.set('after', after)
+  return `find/${encodeURIComponent(type)}?${query.toString()}`
+}
+
+/** The caller may change its array between two pages. */
+function copy(prefix: readonly unknown[]): readonly unknown[] {
+  return Array.isArray(prefix) ? [...(prefix as unknown[])] : prefix
+}

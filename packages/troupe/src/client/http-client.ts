@@ -1,0 +1,274 @@
+import { durationMs } from '../duration.ts'
+import { findPath } from './find-client.ts'
+import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
+import { CALL_TIMEOUT_MS, type Transport } from './handles.ts'
+import { decode, encode } from '../values.ts'
+import { ACCEPT_WITH_PLACEHOLDER, pathWithId } from './http-ids.ts'
+
+/** Talks to a gateway with nothing but `fetch`. Runs in browsers too. */
+export class GatewayClient implements Omit<Transport, 'subscribe'> {
+  readonly #base: URL
+  readonly #headers: Record<string, string>
+  #wasReached = false
+  /** The gateway's clock minus this one, as of the latest reply. */
+  #clockOffsetMs = 0
+  /**
+   * A proxy that was configured for 0.2.0 may hide `Troupe-Time`, or refuse `Troupe-Deadline` in a CORS preflight. Calls
+   * go without a deadline once it has failed for either reason.
+   */
+  #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
+  #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
+
+  constructor(url: string | URL, token: string | undefined) {
+    this.#base = gatewayUrl(url)
+    if (token && !/^[ -~]+$/.test(token))
+      throw new TroupeError('INVALID_SETTING', 'the token must be printable ASCII')
+    this.#headers = token ? { authorization: `Bearer ${token}` } : {}
+  }
+
+  /** Repeats the call under one id until its timeout, while the gateway is unavailable. */
+  readonly call: Transport['call'] = async ({ type, id, method, args, options = {} }) => {
+    const { idempotencyKey, timeout = CALL_TIMEOUT_MS, signal, ...others } = options
+    const unknown = Object.keys(others).find((name) => name !== 'as' || options.as !== undefined)
+    if (unknown !== undefined)
+      throw new TroupeError(
+        'INVALID_SETTING',
+        `${unknown} is not an option; use idempotencyKey, timeout or signal`,
+      )
+    const deadline = performance.now() + durationMs(timeout, 'timeout', 1)
+    const path = entityPath(type, id, method)
+    const body = encode(args, 'arguments')
+    const headers: Record<string, string> = {
+      'content-type': 'application/json',
+      'troupe-call-id': Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
+        n.toString(36).padStart(7, '0'),
+      ).join(''),
+      ...(idempotencyKey !== undefined && {
+        'idempotency-key': encodeURIComponent(idempotencyKey),
+      }),
+    }
+    for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, 500)) {
+      const leftMs = Math.max(Math.ceil(deadline - performance.now()), 1)
+      headers['troupe-timeout'] = String(leftMs)
+      const offsetMs = this.#clockOffsetMs
+      const hasDeadline = this.#deadline !== 'refused' && this.#time !== 'hidden'
+      const added = hasDeadline
+        ? { 'troupe-deadline': String(Math.max(Date.now() + offsetMs + leftMs, 1)) }
+        : { accept: ACCEPT_WITH_PLACEHOLDER }
+      const init = { method: 'POST', headers: { ...headers, ...added }, body }
+      let waitMs: number
+      try {
+        // The gateway gets time to report the cause of a timeout.
+        return await this.request(path, init, leftMs + 500, signal)
+      } catch (error) {
+        // The browser has not sent this attempt, so the next one is not a retry.
+        if (
+          hasDeadline &&
+          isFetchFailure(error) &&
+          (await this.#isDeadlineRefused(deadline, signal))
+        )
+          continue
+        const reply =
+          error instanceof TroupeError && error.cause instanceof ForeignReply
+            ? error.cause
+            : undefined
+        if (hasDeadline && this.#time !== 'shown' && isExpired(error)) this.#time = 'hidden'
+        else if (!this.#mayRetry(error, offsetMs)) {
+          if (reply !== undefined && 'troupe-retry' in headers)
+            (error as Error).message += '. An earlier attempt may have been applied'
+          throw error
+        }
+        waitMs = Math.max(pauseMs, reply?.retryAfterMs ?? 0)
+        if (performance.now() + waitMs >= deadline) {
+          throw new TroupeError(
+            'CALL_TIMED_OUT',
+            `${type}.${method} timed out and may or may not be applied: ${error.message}`,
+            { cause: error },
+          )
+        }
+      }
+      headers['troupe-retry'] = '1'
+      await sleep(waitMs, signal)
+    }
+  }
+
+  readonly ids: Transport['ids'] = (type, { tag, after }, limit) => {
+    const query = new URLSearchParams({
+      limit: String(limit),
+      ...(tag !== undefined && { tag }),
+      ...(after !== undefined && { after }),
+    })
+    return this.request(`entities/${encodeURIComponent(type)}?${query.toString()}`)
+  }
+
+  readonly page: Transport['page'] = (request) => {
+    if (request.kind === 'Find') return this.request(findPath(request))
+    const { type, id, name, after, before, last, era } = request
+    const path = pathWithId(['streams', type], id, name)
+    const query = new URLSearchParams()
+    for (const [option, value] of Object.entries({ after, before, last, era }))
+      if (value !== undefined) query.set(option, String(value))
+    return this.request(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
+  }
+
+  /** One request. Resolves with `result`, or rejects with `error`. */
+  async request<T>(
+    path: string,
+    init: { method?: string; headers?: object; body?: string } = {},
+    timeoutMs: number = CALL_TIMEOUT_MS,
+    signal?: AbortSignal,
+  ): Promise<T> {
+    signal?.throwIfAborted()
+    const controller = new AbortController()
+    const abort = (): void => controller.abort(new Error('no reply in time'))
+    const timer = setTimeout(abort, timeoutMs)
+    signal?.addEventListener('abort', abort)
+    let response: Response
+    let text: string
+    try {
+      const headers = { ...this.#headers, ...init.headers }
+      response = await fetch(new URL(path, this.#base), {
+        ...init,
+        headers,
+        signal: controller.signal,
+      })
+      this.#wasReached = true
+      if ('troupe-deadline' in headers) this.#deadline = 'allowed'
+      const time = Number(response.headers.get('troupe-time'))
+      if (Number.isSafeInteger(time) && time > 0) {
+        this.#clockOffsetMs = time - Date.now()
+        this.#time = 'shown'
+      }
+      text = await response.text()
+    } catch (error) {
+      signal?.throwIfAborted()
+      const cause = ((error as Error).cause ?? error) as Error & { code?: string }
+      // Until then a refused connection is more likely a wrong URL than a restart.
+      if (!/^(ECONNREFUSED|ENOTFOUND|bad port)$|CERT|SSL/.test(cause.code ?? cause.message))
+        this.#wasReached = true
+      throw new TroupeError(
+        'UNREACHABLE',
+        `cannot reach ${this.#base.origin} (${cause.code ?? cause.message}); check the URL, and that the app is running`,
+        { cause },
+      )
+    } finally {
+      clearTimeout(timer)
+      signal?.removeEventListener('abort', abort)
+    }
+    return resultOf(response, text) as T
+  }
+
+  /** A browser reports a refused preflight as it does a network failure, so harmless requests tell them apart. */
+  async #isDeadlineRefused(until: number, signal: AbortSignal | undefined): Promise<boolean> {
+    const origin = (globalThis as { location?: { origin: string } }).location?.origin
+    if (origin === undefined || origin === this.#base.origin) return false
+    for (const name of ['troupe-timeout', 'troupe-deadline', 'troupe-timeout', 'troupe-deadline']) {
+      if (this.#deadline !== 'unknown') return this.#deadline === 'refused'
+      const leftMs = Math.max(until - performance.now(), 1)
+      const hasFailed = await this.request(
+        'alive',
+        { headers: { [name]: '1' } },
+        leftMs,
+        signal,
+      ).then(() => false, isFetchFailure)
+      if (hasFailed !== (name === 'troupe-deadline')) return false
+    }
+    if (this.#deadline === 'unknown') this.#deadline = 'refused'
+    return this.#deadline === 'refused'
+  }
+
+  /** `offsetMs`: the clock offset with which the failed attempt's deadline was computed. */
+  #mayRetry(error: unknown, offsetMs: number): error is TroupeError {
+    if (!this.#wasReached || !(error instanceof TroupeError)) return false
+    // A wrong deadline makes the gateway refuse the attempt, or end it early.
+    if (error.code === 'CALL_EXPIRED' || error.code === 'CALL_TIMED_OUT')
+      return Math.abs(this.#clockOffsetMs - offsetMs) > CLOCK_ERROR_MS_MAX
+    return error.code === 'UNREACHABLE' || error.code === 'NODE_STOPPED'
+  }
+}
+
+function isFetchFailure(error: unknown): boolean {
+  return error instanceof TroupeError && error.cause instanceof TypeError
+}
+
+function isExpired(error: unknown): error is TroupeError {
+  return error instanceof TroupeError && error.code === 'CALL_EXPIRED'
+}
+
+/** Half of the clock skew that a gateway tolerates. */
+const CLOCK_ERROR_MS_MAX = 15_000
+
+/** A 0.2.0 gateway sends no `Troupe-Time`. These are the codes that it sends with 429 or 5xx. */
+const GATEWAY_CODE =
+  /^(CALL_(CYCLE|ENDED|EXPIRED|TIMED_OUT)|INTERNAL|INVALID_DEFINITION|(MAIL|OUT)BOX_FULL|METHOD_TIMED_OUT|NODE_STOPPED|START_FAILED|STATE_(REFUSED|TOO_NEW|UNREADABLE)|TOO_MANY_CALL_IDS|UNKNOWN_REMINDER|UNREACHABLE)$/
+
+/** The URL of `/_troupe/` under the app's URL. */
+export function gatewayUrl(url: string | URL): URL {
+  if (!/^https?:\/\/[^/@]+(\/|$)/i.test(String(url)) || !URL.canParse(String(url)))
+    throw new TroupeError('INVALID_SETTING', 'the URL must look like http://127.0.0.1:7070')
+  const base = new URL(url)
+  base.pathname = base.pathname.replace(/(\/_troupe)?\/*$/, '/_troupe/')
+  return base
+}
+
+export function entityPath(type: string, id: string, method?: string): string {
+  return pathWithId(['entities', type], id, ...(method === undefined ? [] : [method]))
+}
+
+/** The cause of an error whose reply came from a proxy or another server. */
+class ForeignReply extends Error {
+  /** From `Retry-After`, which holds seconds or a date; 0 without it. */
+  readonly retryAfterMs: number
+
+  constructor({ status, headers }: Response) {
+    super(`status ${status}`)
+    const text = headers.get('retry-after') ?? ''
+    const now = Date.parse(headers.get('date') ?? '') || Date.now()
+    const ms = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - now
+    this.retryAfterMs = ms > 0 ? ms : 0
+  }
+}
+
+function resultOf(response: Response, text: string): unknown {
+  const { status, headers, url } = response
+  let body: { result?: unknown; error?: Partial<UserError> } = {}
+  try {
+    body = Object(decode(text)) as typeof body
+  } catch {
+    // A proxy or another server has replied.
+  }
+  if (status === 200 && 'result' in body)
+    return headers.has('troupe-result') ? undefined : body.result
+  const { code, message = '', details } = body.error ?? {}
+  const isTransient = status === 408 || status === 429 || status >= 500
+  // API gateways send errors of the same shape, with codes of their own.
+  if (
+    typeof code === 'string' &&
+    (!isTransient || headers.has('troupe-time') || GATEWAY_CODE.test(code))
+  ) {
+    throw status === 422
+      ? new UserError(code, message, details)
+      : new TroupeError(code as TroupeErrorCode, message)
+  }
+  const cause = new ForeignReply(response)
+  const wait =
+    cause.retryAfterMs > 0 ? ` (retry after ${Math.ceil(cause.retryAfterMs / 1_000)} s)` : ''
+  throw new TroupeError(
+    isTransient ? 'UNREACHABLE' : 'NOT_FOUND',
+    `${url} replied with status ${status}${wait}, and not as a Troupe gateway; check the ${isTransient ? 'proxy and the ' : ''}URL`,
+    { cause },
+  )
+}
+
+/** Ends early when `signal` aborts. */
+function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer)
+      signal?.removeEventListener('abort', end)
+      resolve()
+    }
+    const timer = setTimeout(end, signal?.aborted ? 0 : ms)
+    signal?.addEventListener('abort', end)
+  })
+}

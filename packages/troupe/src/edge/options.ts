@@ -1,0 +1,106 @@
+import { checkNames } from '@troupe/actor/spi'
+import type { AnyKey, Derived } from '@troupe/replicator'
+import type { IncomingMessage } from 'node:http'
+import { TroupeError } from '../errors.ts'
+import { isKey, isWritable } from './protocol.ts'
+
+/** Opens replicated keys to `troupe/edge` clients. In a key's name, a trailing `*` matches any suffix. */
+export interface EdgeOptions<Node = unknown> {
+  /** The keys that clients may subscribe to. Default: none. */
+  readonly read?: readonly (AnyKey | EdgeView)[]
+  /** The GCounter and PNCounter keys that clients may update. They become durable. Default: none. */
+  readonly write?: readonly AnyKey[]
+  /** Runs for each connection, and has 10 seconds to decide. */
+  authorize(client: EdgeCredentials, node: Node): EdgeAccess | Promise<EdgeAccess>
+  /** The origins of other sites whose pages may connect, or `'*'` for all. Default: none. */
+  readonly origins?: readonly string[]
+  /** The most connections on one node. Default 10,000. */
+  readonly clientsMax?: number
+}
+
+/** A derived value that nodes compute and clients read as a key. */
+export interface EdgeView {
+  /** An `ORSetKey`, or an `LWWRegisterKey` for a fold. */
+  readonly key: AnyKey
+  /** A result of `Derive`. */
+  readonly from: Derived<unknown>
+}
+
+/** What a client presents when it connects. */
+export interface EdgeCredentials {
+  /** The `token` option of `openEdge`. */
+  readonly token: string | undefined
+  /** The upgrade request, with its cookies. */
+  readonly request: IncomingMessage
+}
+
+/** `false` refuses the client, and `true` allows all listed keys. A function decides on each read and write of one. */
+export type EdgeAccess = boolean | ((key: string, access: 'read' | 'write') => boolean)
+
+/** A key as a client sees it, with its source if it is a view. */
+export interface Exposed {
+  readonly key: AnyKey
+  readonly from?: Derived<unknown>
+}
+
+/** Looks up a name in `read` or `write`: the exact name first, then the longest pattern. */
+export function exposedBy(
+  entries: EdgeOptions['read'] = [],
+): (name: string) => Exposed | undefined {
+  const all = entries.map((entry): Exposed => (isKey(entry) ? { key: entry } : entry))
+  const exact = new Map(all.map((entry) => [entry.key.name, entry]))
+  const patterns = all
+    .filter(({ key }) => key.name.endsWith('*'))
+    .sort((a, b) => b.key.name.length - a.key.name.length)
+  return (name) => {
+    const found =
+      exact.get(name) ?? patterns.find(({ key }) => name.startsWith(key.name.slice(0, -1)))
+    return found && { ...found, key: { name, type: found.key.type } }
+  }
+}
+
+export function checkEdgeOptions(options: EdgeOptions<never>): void {
+  if (typeof options?.authorize !== 'function')
+    throw invalid('authorize must be a function; to admit every client, use authorize: () => true')
+  checkNames(options, OPTIONS, TroupeError)
+  const { read = [], write = [], origins = [], clientsMax = 1 } = options
+  if (!isListOf(read, (entry) => isKey(entry) || isView(entry)))
+    throw invalid(
+      'read must be an array of keys, and of { key, from } with a derived set for an ORSetKey or a fold for an LWWRegisterKey',
+    )
+  if (!isListOf(write, isKey))
+    throw invalid("write must be an array of keys, such as [GCounterKey.create('views/*')]")
+  const other = write.find((key) => !isWritable(key))
+  if (other !== undefined)
+    throw invalid(
+      `write lists the ${other.type.typeName} ${other.name}, but clients can only write a GCounter or PNCounter; change other types in an entity method`,
+    )
+  if (!isListOf(origins, (origin) => /^(\*|[a-z][a-z\d+.-]*:\/\/[^/*\sA-Z]+)$/.test(origin)))
+    throw invalid(
+      "origins must be an array of origins without a path, such as ['https://example.com'], or ['*']",
+    )
+  if (!Number.isInteger(clientsMax) || clientsMax < 1)
+    throw invalid(`clientsMax must be a whole number >= 1, got ${clientsMax}`)
+}
+
+function isView(view: Partial<EdgeView> | undefined): boolean {
+  const rule = view?.from?.rule
+  if (rule === undefined || !isKey(view?.key)) return false
+  return view.key.type.typeName === (rule.type === 'Fold' ? 'LWWRegister' : 'ORSet')
+}
+
+function isListOf<T>(list: readonly T[], isValid: (item: T) => boolean): boolean {
+  return Array.isArray(list) && list.every(isValid)
+}
+
+function invalid(problem: string): TroupeError {
+  return new TroupeError('INVALID_DEFINITION', `edge.${problem}`)
+}
+
+const OPTIONS: Readonly<Record<keyof EdgeOptions, true>> = {
+  read: true,
+  write: true,
+  authorize: true,
+  origins: true,
+  clientsMax: true,
+}

@@ -1,0 +1,147 @@
+/**
+ * The owner's side of a repair. It changes what the store holds and not the entity in memory, so it needs neither a
+ * state that can be loaded nor a turn in the mailbox. The actor starts nothing meanwhile, and loads the entity again
+ * afterwards.
+ */
+import type { Peeked, Row, Write } from '@troupe/persistence'
+import { toFailure } from '../../record/failure.ts'
+import { busy, type Repair, type Reply } from '../../record/protocol.ts'
+import { decodeRecord, DUE_TAG, encodeRecord, qualified } from '../../record/record.ts'
+import {
+  claim,
+  groupOf,
+  type Owner,
+  readable,
+  readIndexPage,
+  rowPages,
+  type StoredEntity,
+} from '../stored-entity.ts'
+import { Tasks } from '../../record/work/tasks.ts'
+import { SEND_ROWS } from '../../record/work/outbox.ts'
+import { Reminders } from '../../record/work/reminders.ts'
+import { TroupeError } from '../../errors.ts'
+import { editWork } from '../../record/work/edit-work.ts'
+import { purgeRows } from './purge-rows.ts'
+import type { Repaired } from '../../client/repair-reports.ts'
+
+/** `loaded` is discarded. `onPurge` precedes the write that erases the entity. Rejects like a load or write. */
+export async function repairEntity(
+  owner: Owner,
+  loaded: StoredEntity | undefined,
+  repair: Repair,
+  onPurge: () => void,
+): Promise<Reply> {
+  const { persistence, mayUseRows } = owner.environment
+  if (repair.action === 'Purge' && !mayUseRows) return busy('a member may not read rows')
+  const refusal = loaded && (await setAside(loaded, repair))
+  if (refusal !== undefined) return refusal
+  const id = qualified(owner.definition.name, owner.id)
+  // The last write of the discarded entity may still be on its way, and wins once.
+  for (let attempt = 0; attempt < 2; attempt++) {
+    const { generation } = await claim(owner)
+    const stored = await persistence.peek(id)
+    const change =
+      repair.action === 'Purge' ? erasure(stored, repair) : await edit(owner, id, stored, repair)
+    if (change === undefined) return result({ isApplied: false })
+    const fence = generation === undefined ? undefined : { group: groupOf(owner), generation }
+    let after = stored.revision
+    if (change.removes) {
+      after = await purgeRows(owner, { after, fence }, onPurge)
+      onPurge()
+    }
+    const outcome = await persistence.write({
+      id,
+      epoch: owner.epoch,
+      after,
+      events: [],
+      forgetUpTo: 0,
+      fence,
+      ...change,
+    })
+    if (outcome.type === 'Fenced') owner.fenced(outcome.epoch)
+    if (outcome.type === 'Refused')
+      throw new TroupeError('STATE_REFUSED', `the store refused to change ${id}: ${outcome.reason}`)
+    if (outcome.type !== 'Written') continue
+    if (change.removes) logOf(owner).warn({}, 'entity purged by an operator')
+    return result({ isApplied: true })
+  }
+  throw new Error(`${id} has another writer`)
+}
+
+/** Lets a running method finish if it does so soon. Returns a reply if the repair must not interrupt it. */
+async function setAside(entity: StoredEntity, { action }: Repair): Promise<Reply | undefined> {
+  const { timers } = entity.owner.environment
+  for (let ms = 0; entity.running !== undefined && ms < GRACE_MS; ms += POLL_MS)
+    await timers.sleep(POLL_MS)
+  if (entity.running !== undefined && action === 'Retry') {
+    const { name, startedAt } = entity.running
+    const message = `${entity.storeId} has been running ${name} since ${new Date(startedAt).toISOString()}, so nothing was changed; retry when that has ended`
+    return toFailure(new TroupeError('REPAIR_REFUSED', message))
+  }
+  await entity.durable()
+  const reason = `an operator is repairing ${entity.storeId}`
+  entity.discard(busy(reason))
+  entity.running?.interrupt(reason)
+  return undefined
+}
+
+type Change = Pick<Write, 'state' | 'tags' | 'indexes' | 'dueAt' | 'expiresAt' | 'rows' | 'removes'>
+
+function erasure(stored: Peeked, repair: Repair & { action: 'Purge' }): Change | undefined {
+  const isSame = stored.revision > 0 && stored.generation === repair.generation
+  return isSame ? { state: null, tags: [], removes: true } : undefined
+}
+
+async function edit(
+  owner: Owner,
+  id: string,
+  { state, tags, indexes }: Peeked,
+  { action, workId }: Repair & { action: 'Retry' | 'Drop' },
+): Promise<Change | undefined> {
+  if (state === undefined) return undefined
+  const { persistence, timers, hasDueIndex } = owner.environment
+  const before = readable(id, () => decodeRecord(state, id))
+  const reminders = readable(id, () => new Reminders(before))
+  const tasks = readable(id, () => new Tasks(before.taskRows))
+  for (const each of [reminders, ...Array.from(tasks.lanes.values(), ({ runs }) => runs)]) {
+    for (let page; (page = each.nextPage());) {
+      const rows = await readIndexPage(persistence, id, page)
+      readable(id, each.read.bind(each, page, ...rows))
+    }
+  }
+  const sendRows: Row[] = []
+  if (before.sendRows !== undefined)
+    for await (const page of rowPages(persistence, id, SEND_ROWS)) sendRows.push(...page)
+  const now = timers.now()
+  const edited = readable(id, () =>
+    editWork({ record: before, reminders, tasks, sendRows }, action, workId, now),
+  )
+  if (edited === undefined) return undefined
+  const { record, rows, work } = edited
+  // Before the write, whose outcome may never be known.
+  if (action === 'Drop') logOf(owner).warn({ workId, work }, 'stored work dropped by an operator')
+  // An entity that can be loaded corrects these times when it is woken. One without state can, and removes itself.
+  const dueAt = record.state === undefined ? now : edited.dueAt
+  const isPending = dueAt < Infinity
+  const hasReceipts = (record.hasReceipts ?? record.receiptRows) !== undefined
+  const ownTags = tags.filter((tag) => tag !== DUE_TAG)
+  return {
+    state: encodeRecord(record, state.version),
+    tags: isPending && !hasDueIndex ? [...ownTags, DUE_TAG] : ownTags,
+    indexes,
+    dueAt: isPending && hasDueIndex ? dueAt : undefined,
+    expiresAt: (hasReceipts || record.data !== undefined) && persistence.hasRows ? now : undefined,
+    rows: rows.length > 0 ? rows : undefined,
+  }
+}
+
+function logOf({ environment, definition, id }: Owner): StoredEntity['log'] {
+  return environment.system.log.child({ entity: definition.name, id })
+}
+
+function result(repaired: Repaired): Reply {
+  return { type: 'Result', value: JSON.stringify(repaired) }
+}
+
+const GRACE_MS = 2_000
+const POLL_MS = 20

@@ -1,0 +1,200 @@
+import type { Failure } from '../../record/failure.ts'
+import { digest, type Outcome } from '../../record/protocol.ts'
+import {
+  type FeedRequest,
+  LEASE_MS,
+  type News,
+  type StreamEnd,
+  type Subscriber,
+  type Tail,
+} from '../../record/feed-protocol.ts'
+import { RecentEntries } from './recent-entries.ts'
+
+/** An entity's side of one feed: what the node has been told, and what it has yet to be told. Pure. */
+export class Feed<Member extends Pick<Subscriber, 'number' | 'kind' | 'name' | 'args'>> {
+  readonly id: number
+  readonly replyTo: FeedRequest['replyTo']
+  readonly members: Map<number, Member> = new Map()
+  expiresAt = 0
+  #seen = 0
+  #sent = 0
+  #acked = 0
+  /** The number of the last update with content. */
+  #awaited = 0
+  #owesReply = false
+  #ended: [number, Failure][] = []
+  #admitted: number[] = []
+  /** Watchers whose result may have changed, longest waiting first. */
+  readonly #stale = new Set<Member>()
+  /** What identifies the last result of each watcher. */
+  readonly #results = new Map<Member, string>()
+  readonly #streams = new Map<string, Followed>()
+
+  constructor({ feed, replyTo }: FeedRequest) {
+    this.id = feed
+    this.replyTo = replyTo
+  }
+
+  /** The streams that have followers. */
+  get streams(): Iterable<string> {
+    return this.#streams.keys()
+  }
+
+  /** False after a gap. */
+  receive({ number, ack, wantsReply }: FeedRequest, now: number): boolean {
+    if (number !== this.#seen + 1) return false
+    this.#seen = number
+    this.#acked = ack
+    this.#owesReply ||= wantsReply
+    this.expiresAt = now + LEASE_MS
+    return true
+  }
+
+  admit(member: Member): void {
+    this.#admitted.push(member.number)
+    if (member.kind === 'Watch') return this.invalidate(member)
+    const stream: Followed = this.#streams.get(member.name) ?? {
+      followers: new Set(),
+      recent: new RecentEntries(),
+    }
+    stream.followers.add(member)
+    this.#streams.set(member.name, stream)
+  }
+
+  /** With a failure, the node is told. */
+  remove(member: Member, failure?: Failure): void {
+    this.members.delete(member.number)
+    this.#stale.delete(member)
+    this.#results.delete(member)
+    const followers = this.#streams.get(member.name)?.followers
+    if (followers?.delete(member) && followers.size === 0) this.#streams.delete(member.name)
+    if (failure !== undefined) this.#ended.push([member.number, failure])
+  }
+
+  invalidate(member: Member): void {
+    this.#stale.add(member)
+  }
+
+  /** `entries` have become durable, and lead up to `end`. */
+  appended(name: string, entries: readonly string[], end: StreamEnd): void {
+    const stream = this.#streams.get(name) as Followed
+    if (stream.recentEnd?.era !== end.era) stream.recent.clear()
+    stream.recent.add(entries, end.last)
+    stream.recentEnd = end
+  }
+
+  /** The next update, if there is one. Without `source` the entity cannot be read, and only replies. */
+  update(
+    source: Source<Member> | undefined,
+  ): (Partial<News> & { number: number; seen: number }) | undefined {
+    const news = this.#acked >= this.#awaited ? this.#news(source) : undefined
+    if (news === undefined && !this.#owesReply) return undefined
+    this.#owesReply = false
+    const number = ++this.#sent
+    if (news !== undefined) this.#awaited = number
+    return { ...news, number, seen: this.#seen }
+  }
+
+  #news(source: Source<Member> | undefined): Partial<News> | undefined {
+    // Revocations go first, because the node shows a tail to all its followers.
+    if (source !== undefined && this.#ended.length === 0) {
+      const admitted = this.#admitted.splice(0, ADMITTED_MAX)
+      const room = { bytes: UPDATE_BYTES }
+      const results = this.#admitted.length > 0 ? [] : this.#takeResults(source, room)
+      // A follower's first tail must not be older than its admission.
+      if (admitted.length > 0) for (const stream of this.#streams.values()) stream.sent = undefined
+      const tails = this.#takeTails(source, room)
+      if (admitted.length + results.length + tails.length > 0) return { admitted, results, tails }
+    }
+    return this.#ended.length > 0 ? { ended: this.#takeEnded() } : undefined
+  }
+
+  #takeEnded(): News['ended'] {
+    let [count, bytes] = [0, 0]
+    for (const [, { message, details = '', stack = '' }] of this.#ended) {
+      bytes += 100 + Buffer.byteLength(message + details + stack)
+      if (count > 0 && bytes > UPDATE_BYTES) break
+      count++
+    }
+    return this.#ended.splice(0, count)
+  }
+
+  #takeResults(source: Source<Member>, room: Room): News['results'] {
+    const results = new Map<Outcome, [string, number[]]>()
+    const marks = new Map<Outcome, string>()
+    const queries = new Set<string>()
+    let [count, isFull] = [0, false]
+    for (const member of this.#stale) {
+      // A full update still takes the watchers that share its results. Otherwise each would need a copy.
+      if (isFull && !queries.has(member.name + member.args)) continue
+      const outcome = source.evaluate(member)
+      if (outcome === undefined) continue
+      const { value } = outcome
+      const mark = marks.get(outcome) ?? (value.length > 22 ? `#${digest(value)}` : value)
+      marks.set(outcome, mark)
+      if (mark !== this.#results.get(member)) {
+        const isShared = results.has(outcome)
+        const bytes = 8 + (isShared ? 0 : Buffer.byteLength(value))
+        // One result may take a whole message.
+        if (bytes > room.bytes && count > 0 && !(isShared && count < SHARING_MAX)) {
+          if (isFull) break
+          isFull = true
+          continue
+        }
+        room.bytes -= bytes
+        count++
+        if (!isShared) queries.add(member.name + member.args)
+        const result = results.get(outcome) ?? [value, []]
+        result[1].push(member.number)
+        results.set(outcome, result)
+        this.#results.set(member, mark)
+      }
+      this.#stale.delete(member)
+    }
+    return [...results.values()]
+  }
+
+  #takeTails(source: Source<Member>, room: Room): Tail[] {
+    const tails: Tail[] = []
+    for (const [name, stream] of this.#streams) {
+      const end = source.endOf(name)
+      if (isSame(stream.sent, end)) continue
+      stream.sent = end
+      const entries = stream.recent.clear()
+      for (const entry of entries) room.bytes -= 8 + Buffer.byteLength(entry)
+      tails.push({
+        ...end,
+        name,
+        entries: room.bytes >= 0 && isSame(stream.recentEnd, end) ? entries : [],
+      })
+    }
+    return tails
+  }
+}
+
+function isSame(one: StreamEnd | undefined, other: StreamEnd): boolean {
+  return one?.last === other.last && one.trimmed === other.trimmed && one.era === other.era
+}
+
+/** The durable state of the entity. */
+export interface Source<Member> {
+  /** Equal results may be one object. Undefined if the query has failed, which removes the member. */
+  evaluate(member: Member): (Outcome & { readonly type: 'Result' }) | undefined
+  endOf(stream: string): StreamEnd
+}
+
+interface Followed {
+  readonly followers: Set<object>
+  readonly recent: RecentEntries
+  recentEnd?: StreamEnd
+  sent?: StreamEnd | undefined
+}
+
+interface Room {
+  bytes: number
+}
+
+const UPDATE_BYTES = 512 * 1024
+/** The numbers of these subscribers together fit beside a result of 1 MiB. */
+const ADMITTED_MAX = 5_000
+const SHARING_MAX = 8_000

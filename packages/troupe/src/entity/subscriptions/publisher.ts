@@ -1,0 +1,339 @@
+import { detached } from '@troupe/actor/spi'
+import { TroupeError } from '../../errors.ts'
+import type { Changes } from '../../record/data/entity-data.ts'
+import { entryPath } from '../../record/data/layout.ts'
+import { type Failure, toFailure } from '../../record/failure.ts'
+import { digest, type Reply } from '../../record/protocol.ts'
+import { qualified } from '../../record/record.ts'
+import { type Committed, type Owner, type StoredEntity, storeFailure } from '../stored-entity.ts'
+import { backoffMs } from '../../record/work/attempts.ts'
+import { forbidden } from './access.ts'
+import { Feed, type Source } from './feed.ts'
+import { Frozen } from './frozen.ts'
+import { WRITES_QUERY } from '../../client/live-client.ts'
+import type { FeedRequest, Subscriber, Update } from '../../record/feed-protocol.ts'
+import { endOf, endsNode } from './queries.ts'
+import type { Evaluation, Use } from './reader.ts'
+import type { User } from '../../api/live-types.ts'
+
+/** The actor whose changes are published. */
+export interface Publishing extends Owner {
+  /** Undefined while the entity has to be loaded. */
+  readonly loaded: StoredEntity | undefined
+  load(): Promise<StoredEntity>
+}
+
+interface Member extends Omit<Subscriber, 'user'>, Use {
+  readonly feed: Feed<Member>
+  readonly size: number
+  values: readonly unknown[]
+  status: 'New' | 'Validating' | 'Valid' | 'Admitted' | 'Revoked' | 'Removed'
+  readsWatchers: boolean
+}
+
+/** Drives the feeds of one entity: admits subscribers, checks their access, and sends what has become durable. */
+export class Publisher {
+  readonly #host: Publishing
+  readonly #storeId: string
+  /** By the uid of the node. */
+  readonly #feeds = new Map<string, Feed<Member>>()
+  readonly #joining = new Set<Member>()
+  readonly #admitted = new Set<Member>()
+  #size = 0
+  /** By user id. */
+  readonly #userSizes = new Map<string, number>()
+  #published: Committed | undefined
+  #presence = 0
+  /** The state that the rules have seen since the last write. */
+  #checked: { readonly state: string | undefined } | undefined
+  #isFlushing = false
+  #loadAt = 0
+  #loadFailures = 0
+
+  constructor(host: Publishing) {
+    this.#host = host
+    this.#storeId = qualified(host.definition.name, host.id)
+  }
+
+  get hasFeeds(): boolean {
+    return this.#feeds.size > 0
+  }
+
+  receive(request: FeedRequest): void {
+    const { environment } = this.#host
+    const { node, number } = request
+    let feed = this.#feeds.get(node)
+    if (feed !== undefined && feed.id > request.feed) return
+    const isNew = number === 1 && feed?.id !== request.feed && !environment.isInSetup
+    if (feed !== undefined && (feed.id < request.feed || number === 0)) feed = this.#drop(node)
+    if (isNew) this.#feeds.set(node, (feed = new Feed(request)))
+    if (feed?.receive(request, environment.timers.elapsed())) {
+      for (const each of request.remove) this.#remove(feed.members.get(each))
+      for (const each of request.add) this.#add(feed, each)
+      environment.hub.watchOver(this)
+    } else if (number > 0) {
+      this.#drop(node)
+      this.#tell({ id: request.feed, replyTo: request.replyTo }, LOST)
+    }
+    this.flushSoon()
+  }
+
+  /** Returns whether it needs further ticks. */
+  tick(now: number, isMember: (uid: string) => boolean): boolean {
+    for (const [node, feed] of this.#feeds) {
+      if (feed.expiresAt > now && isMember(node)) continue
+      this.#drop(node)
+      this.#tell(feed, LOST)
+      this.flushSoon()
+    }
+    // A flush that found the entity failed or the node fenced is repeated.
+    if (
+      this.#joining.size > 0 ||
+      this.#published === undefined ||
+      this.#published !== this.#host.loaded?.committed
+    )
+      this.flushSoon()
+    return this.hasFeeds
+  }
+
+  /** A transaction has changed the state in memory. A later one in the same write must not hide a revocation. */
+  changed(entity: StoredEntity): void {
+    this.#checked = { state: entity.state }
+    for (const member of this.#admitted) this.#checkAhead(entity, member)
+  }
+
+  /** A write with these rows has succeeded. */
+  written(committed: Committed, rows: Changes | undefined): void {
+    const entries = new Map<string, string[]>()
+    for (const feed of this.#feeds.values()) {
+      for (const stream of feed.streams) {
+        const end = endOf(committed, stream)
+        if (!entries.has(stream)) entries.set(stream, lastEntries(rows, stream, end.last))
+        feed.appended(stream, entries.get(stream) as string[], end)
+      }
+    }
+    this.flushSoon()
+  }
+
+  flushSoon(): void {
+    if (this.#isFlushing || !this.hasFeeds) return
+    this.#isFlushing = true
+    void detached(() => Promise.resolve().then(() => this.#flush()))
+  }
+
+  /** The nodes subscribe again, at the next owner. */
+  stop(): void {
+    for (const [node, feed] of this.#feeds) {
+      this.#drop(node)
+      this.#tell(feed, LOST)
+    }
+  }
+
+  #flush(): void {
+    this.#isFlushing = false
+    const { environment, reader, loaded: entity } = this.#host
+    const committed = environment.cluster.isFenced ? undefined : entity?.committed
+    if (entity === undefined) this.#load()
+    let source: Source<Member> | undefined
+    if (entity === undefined || committed === undefined) this.#published = undefined
+    else {
+      if (committed !== this.#published) this.#advance(committed)
+      for (const member of this.#joining) this.#join(entity, committed, member)
+      if (this.#presence !== reader.presence.version) {
+        this.#presence = reader.presence.version
+        for (const member of this.#admitted)
+          if (member.readsWatchers) member.feed.invalidate(member)
+      }
+      source = this.#sourceOf(committed)
+    }
+    for (const feed of this.#feeds.values()) {
+      const update = feed.update(source)
+      if (update !== undefined) this.#tell(feed, update)
+    }
+  }
+
+  #advance(committed: Committed): void {
+    const { state } = committed
+    const isChecked = this.#checked !== undefined && this.#checked.state === state
+    const isSame = this.#published !== undefined && this.#published.state === state
+    this.#checked = undefined
+    this.#published = committed
+    for (const member of this.#admitted) {
+      if (!isChecked && !this.#host.reader.allows(member, state)) this.#refuse(member)
+      else if (member.kind === 'Watch' && (!isSame || member.name === WRITES_QUERY))
+        member.feed.invalidate(member)
+    }
+  }
+
+  #sourceOf(committed: Committed): Source<Member> {
+    // Bounded, because each watcher may have arguments of its own and a large result.
+    const shared = new Map<string, Evaluation>()
+    return {
+      endOf: (stream) => endOf(committed, stream),
+      evaluate: (member) => {
+        if (member.name === WRITES_QUERY) return { type: 'Result', value: `${committed.revision}` }
+        const key = `${member.attemptId}${member.name}`
+        const evaluation = shared.get(key) ?? this.#host.reader.evaluate(member, committed.state)
+        if (!evaluation.readsCaller && shared.size < SHARED_MAX) shared.set(key, evaluation)
+        member.readsWatchers = evaluation.readsWatchers
+        const { outcome } = evaluation
+        return outcome.type === 'Result' ? outcome : this.#remove(member, outcome)
+      },
+    }
+  }
+
+  #add(feed: Feed<Member>, { user, ...subscriber }: Subscriber): void {
+    const size = MEMBER_BYTES + subscriber.args.length + (user?.length ?? 0)
+    const member: Member = {
+      ...subscriber,
+      entity: this.#storeId,
+      attemptId: `watch/${subscriber.args === '[]' ? '' : digest(subscriber.args)}/`,
+      user: user === undefined ? undefined : new Frozen(user),
+      feed,
+      size,
+      values: [],
+      status: 'New',
+      readsWatchers: false,
+    }
+    feed.members.set(member.number, member)
+    this.#joining.add(member)
+    if (this.#count(member, size)) return
+    const message = `${this.#storeId} has too many subscriptions; close some, or spread them over more entities`
+    this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
+  }
+
+  /** False if the entity, or the share of one user, is now over its limit. */
+  #count({ user }: Member, size: number): boolean {
+    this.#size += size
+    let userSize = 0
+    if (user !== undefined) {
+      const { id } = user.value as User
+      userSize = (this.#userSizes.get(id) ?? 0) + size
+      if (userSize === 0) this.#userSizes.delete(id)
+      else this.#userSizes.set(id, userSize)
+    }
+    return this.#size <= MEMBERS_BYTES_MAX && userSize <= USER_BYTES_MAX
+  }
+
+  #join(entity: StoredEntity, committed: Committed, member: Member): void {
+    const { reader } = this.#host
+    if (member.status === 'New') this.#validate(member)
+    if (member.status !== 'Valid') return
+    if (!reader.allows(member, committed.state)) return this.#refuse(member)
+    member.status = 'Admitted'
+    this.#joining.delete(member)
+    this.#admitted.add(member)
+    member.feed.admit(member)
+    if (member.user !== undefined) reader.presence.add(member, member.user.value as User)
+    // The changes that wait for a write have been checked without this member.
+    this.#checked = undefined
+    if (entity.state !== committed.state) this.#checkAhead(entity, member)
+  }
+
+  #validate(member: Member): void {
+    const { definition, environment, reader } = this.#host
+    const accept = (values: readonly unknown[]): void => {
+      member.values = values
+      if (member.status === 'Validating') member.status = 'Valid'
+    }
+    const run = (): void | Promise<void> => {
+      const fail = (error: unknown): void => this.#remove(member, toFailure(error))
+      try {
+        const values = reader.validateInTime({ ...member, isRetry: false }, member.args)
+        if (member.kind === 'Follow') definition.checkStream(member.name)
+        else if (member.name !== WRITES_QUERY) definition.query(member.name)
+        return values instanceof Promise ? values.then(accept, fail) : accept(values)
+      } catch (error) {
+        fail(error)
+      }
+    }
+    member.status = 'Validating'
+    const blame = member.isRetry ? environment.guard.blame(member) : undefined
+    // From here on it names code that is synchronous, and need not be followed.
+    Object.assign(member, { isRetry: false })
+    const pending =
+      blame === undefined
+        ? run()
+        : blame.then((found) => (found ? this.#remove(member, endsNode(member, found)) : run()))
+    void pending?.then(
+      () => this.flushSoon(),
+      // The store is away. The next tick tries again.
+      () =>
+        member.status === 'Validating' && Object.assign(member, { status: 'New', isRetry: true }),
+    )
+  }
+
+  /** The member goes on until its revocation is durable, and stays if that write fails. */
+  #checkAhead(entity: StoredEntity, member: Member): void {
+    if (member.status !== 'Admitted' || this.#host.reader.allows(member, entity.state)) return
+    member.status = 'Revoked'
+    entity.whenDurable((failure) => {
+      if (failure === undefined) return this.#refuse(member)
+      this.#checked = undefined
+      if (member.status === 'Revoked') member.status = 'Admitted'
+    })
+  }
+
+  #refuse(member: Member): void {
+    this.#remove(member, toFailure(forbidden(member.name)))
+  }
+
+  #remove(member: Member | undefined, failure?: Failure): undefined {
+    if (member === undefined || member.status === 'Removed') return
+    member.status = 'Removed'
+    this.#count(member, -member.size)
+    this.#joining.delete(member)
+    member.feed.remove(member, failure)
+    if (this.#admitted.delete(member) && member.user !== undefined)
+      this.#host.reader.presence.remove(member, member.user.value as User)
+    this.flushSoon()
+  }
+
+  #drop(node: string): undefined {
+    for (const member of this.#feeds.get(node)?.members.values() ?? []) this.#remove(member)
+    this.#feeds.delete(node)
+  }
+
+  #load(): void {
+    const { timers, system } = this.#host.environment
+    if (this.#loadAt > timers.elapsed()) return
+    this.#loadAt = Infinity
+    const ended = (failure?: Reply): void => {
+      this.#loadFailures = failure === undefined ? 0 : Math.min(this.#loadFailures + 1, 4)
+      this.#loadAt =
+        timers.elapsed() +
+        (failure ? backoffMs(this.#loadFailures, system.platform.random.next()) : 0)
+      // A subscriber that resumes waits, because the cause may be a deploy that is under way.
+      if (failure?.type === 'Failure')
+        for (const member of this.#joining) if (!member.isRetry) this.#remove(member, failure)
+      this.flushSoon()
+    }
+    this.#host.load().then(
+      () => ended(),
+      (error: unknown) => ended(storeFailure(error)),
+    )
+  }
+
+  #tell(
+    { id, replyTo }: Pick<Feed<Member>, 'id' | 'replyTo'>,
+    content: Omit<Update, 'type' | 'entity' | 'owner' | 'feed'>,
+  ): void {
+    const owner = this.#host.environment.cluster.self.uid
+    replyTo.tell({ type: 'Update', entity: this.#storeId, owner, feed: id, ...content })
+  }
+}
+
+/** The entries up to `last` that these rows add. */
+function lastEntries(rows: Changes | undefined, stream: string, last: number): string[] {
+  const entries: string[] = []
+  for (let text; (text = rows?.get(entryPath(stream, last - entries.length)));) entries.push(text)
+  return entries.reverse()
+}
+
+const LOST = { number: 0, seen: 0 }
+const SHARED_MAX = 64
+const MEMBER_BYTES = 600
+/** About 100,000 subscribers with short arguments. */
+const MEMBERS_BYTES_MAX = 64 * 1024 * 1024
+/** Otherwise one user could keep all others out. */
+const USER_BYTES_MAX = 1024 * 1024

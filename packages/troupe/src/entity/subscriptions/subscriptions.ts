@@ -1,0 +1,181 @@
+/** The subscriptions of a node's own clients. Each holds at most one result, and no entries. */
+import { TroupeError } from '../../errors.ts'
+import { CALL_TIMEOUT_MS } from '../../client/handles.ts'
+import { windowOf } from '../../record/data/layout.ts'
+import { readEntries, streamReset } from '../data/stream-reader.ts'
+import type { StreamOptions } from '../../api/data-types.ts'
+import type { Environment } from '../environment.ts'
+import { type Failure, toError } from '../../record/failure.ts'
+import { qualified } from '../../record/record.ts'
+import type { FollowRequest, LiveEvent, Subscription } from '../../client/live-client.ts'
+import { type Subscriber, TICK_MS } from '../../record/feed-protocol.ts'
+import type { Listener, StreamTail, Upstream } from './upstream.ts'
+
+export abstract class LocalSubscription implements Subscription, Listener {
+  readonly subscriber: Subscriber
+  isAdmitted = false
+  startedAt = 0
+  protected value: string | undefined
+  #hasStarted = false
+  #hasNews = false
+  #wake: (() => void) | undefined
+  #onClose: (() => void) | undefined
+  /** What `next` gives once the subscription is over. */
+  #ending: (() => LiveEvent) | undefined
+
+  constructor(subscriber: Subscriber, onClose: () => void) {
+    this.subscriber = subscriber
+    this.#onClose = onClose
+  }
+
+  async next(): Promise<LiveEvent | undefined> {
+    while (this.#onClose !== undefined) {
+      if (!this.#hasNews) await new Promise<void>((resolve) => (this.#wake = resolve))
+      else {
+        this.#hasNews = false
+        try {
+          const taken = this.take()
+          const event = taken instanceof Promise ? await taken : taken
+          if (event !== undefined && this.#onClose !== undefined) return event
+        } catch (error) {
+          this.#endWith(() => {
+            throw error
+          })
+        }
+      }
+    }
+    return this.#ending?.()
+  }
+
+  notify(value?: string): void {
+    this.value = value ?? this.value
+    this.#hasStarted ||= this.isAdmitted
+    this.#hasNews = true
+    this.#wake?.()
+  }
+
+  end(failure: Failure): void {
+    this.#endWith(() => {
+      throw toError(failure)
+    })
+  }
+
+  /** Its node has stopped. */
+  lose(): void {
+    this.#endWith(() => ({ type: 'Lost' }))
+  }
+
+  close(): void {
+    const onClose = this.#onClose
+    this.#onClose = this.#ending = this.value = undefined
+    onClose?.()
+    this.#wake?.()
+  }
+
+  /** Ends it if the entity has not accepted it in time. */
+  isStarting(now: number): boolean {
+    if (this.#hasStarted) return false
+    if (now < this.startedAt + CALL_TIMEOUT_MS) return true
+    const message = `the entity did not accept the subscription to ${this.subscriber.name} within ${CALL_TIMEOUT_MS} ms; check the store and the cluster, and that no member runs Troupe 0.2.0`
+    this.end({ type: 'Failure', kind: 'Troupe', code: 'CALL_TIMED_OUT', message })
+    return false
+  }
+
+  /** Called after `notify`. Undefined if the reader has missed nothing. */
+  protected abstract take(): LiveEvent | undefined | Promise<LiveEvent | undefined>
+
+  #endWith(ending: () => LiveEvent): void {
+    if (this.#onClose === undefined) return
+    this.close()
+    this.#ending = ending
+  }
+}
+
+export class Watcher extends LocalSubscription {
+  protected take(): LiveEvent | undefined {
+    const { value } = this
+    this.value = undefined
+    return value === undefined ? undefined : { type: 'Value', value }
+  }
+}
+
+/** Takes new entries from the node's shared tail, and older ones from the store. */
+export class Follower extends LocalSubscription {
+  readonly #environment: Environment
+  readonly #upstream: Upstream
+  readonly #request: FollowRequest
+  /** Only `after`, once the first event has fixed the position. */
+  #options: StreamOptions
+  #era: string | undefined
+  #hasPosition = false
+
+  constructor(
+    subscriber: Subscriber,
+    onClose: () => void,
+    environment: Environment,
+    upstream: Upstream,
+    request: FollowRequest,
+  ) {
+    super(subscriber, onClose)
+    this.#environment = environment
+    this.#upstream = upstream
+    this.#request = request
+    this.#options = { after: request.after, last: request.last }
+    this.#era = request.era
+  }
+
+  protected take(): LiveEvent | undefined | Promise<LiveEvent | undefined> {
+    const tail = this.isAdmitted ? this.#upstream.tails.get(this.#request.name) : undefined
+    if (tail === undefined) return undefined
+    const { end, recent } = tail
+    if (this.#era !== undefined && this.#era !== end.era) throw streamReset(this.#label)
+    const { after, last } = this.#options
+    const entries = after === undefined || last !== undefined ? [] : recent.since(after)
+    if (entries.length > 0) return this.#eventOf(end.era, after as number, entries)
+    // A client that has read the store can be ahead of the entity's last update.
+    if ((after ?? 0) > end.last) return this.#catchUp(tail)
+    const window = windowOf(end, this.#options, this.#label)
+    return window.after + 1 < window.before
+      ? this.#catchUp(tail)
+      : this.#eventOf(end.era, window.after, [])
+  }
+
+  get #label(): string {
+    const { type, id, name } = this.#request
+    return `stream ${name} of ${qualified(type, id)}`
+  }
+
+  async #catchUp({ end }: StreamTail): Promise<LiveEvent | undefined> {
+    const { type, id, name, as } = this.#request
+    const page = { type, id, name, as, ...this.#options, before: end.last + 1, era: end.era }
+    try {
+      const { after, entries } = await readEntries(this.#environment, page)
+      // A trim has removed all that the options select. Its tail is on the way.
+      if (entries.length === 0 && this.#options.after === undefined) return undefined
+      if (entries.length > 0) this.notify()
+      return this.#eventOf(end.era, after, entries)
+    } catch (error) {
+      if (!(error instanceof TroupeError && TRANSIENT.has(error.code))) throw error
+      this.#environment.timers.after(TICK_MS, () => this.notify())
+      return undefined
+    }
+  }
+
+  #eventOf(
+    era: string | undefined,
+    after: number,
+    entries: readonly string[],
+  ): LiveEvent | undefined {
+    const isNews = entries.length > 0 || !this.#hasPosition || era !== this.#era
+    this.#options = { after: after + entries.length }
+    this.#era = era
+    this.#hasPosition = true
+    return isNews ? { type: 'Entries', era, after, entries } : undefined
+  }
+}
+
+const TRANSIENT: ReadonlySet<string> = new Set([
+  'STORE_UNAVAILABLE',
+  'CALL_TIMED_OUT',
+  'NODE_STOPPED',
+])

@@ -1,0 +1,150 @@
+import type { Failure } from '../../record/failure.ts'
+import {
+  type FeedRequest,
+  RENEW_MS,
+  REPLY_MS,
+  type StreamEnd,
+  type Subscriber,
+  TICK_MS,
+  type Update,
+} from '../../record/feed-protocol.ts'
+import { RecentEntries } from './recent-entries.ts'
+
+/** One subscription of a client of this node. */
+export interface Listener {
+  readonly subscriber: Subscriber
+  /** The current feed has accepted it, so it may see the tail of its stream. */
+  isAdmitted: boolean
+  /** It was admitted, or its stream has changed, or it has this new result. */
+  notify(value?: string): void
+  end(failure: Failure): void
+}
+
+export interface StreamTail {
+  end: StreamEnd
+  readonly recent: RecentEntries
+  changedAt: number
+}
+
+export type Outgoing = Omit<FeedRequest, 'type' | 'node' | 'replyTo'>
+
+/** A node's side of its feed from one entity. Pure. */
+export class Upstream {
+  readonly listeners: Map<number, Listener> = new Map()
+  readonly tails: Map<string, StreamTail> = new Map()
+  feed: number
+  readonly #newFeed: () => number
+  #owner: string | undefined
+  #sent = 0
+  #received = 0
+  #owesAck = false
+  /** Set while the last request has had no reply. Nothing else is sent meanwhile. */
+  #replyBy: number | undefined
+  #renewAt = 0
+  #startedAt = -Infinity
+  /** Those that an earlier request has named. */
+  readonly #resumed = new WeakSet<Listener>()
+  #adding = new Set<Listener>()
+  #removing: number[] = []
+
+  constructor(newFeed: () => number) {
+    this.#newFeed = newFeed
+    this.feed = newFeed()
+  }
+
+  add(listener: Listener): void {
+    this.listeners.set(listener.subscriber.number, listener)
+    this.#adding.add(listener)
+  }
+
+  remove(listener: Listener): void {
+    const { number } = listener.subscriber
+    if (this.listeners.delete(number) && !this.#adding.delete(listener)) this.#removing.push(number)
+  }
+
+  /** An update of the current feed. */
+  receive(update: Update, now: number): void {
+    if (update.number !== this.#received + 1) return this.#restart()
+    const { ended = [], admitted = [], results = [], tails = [] } = update
+    this.#received = update.number
+    this.#owner = update.owner
+    this.#owesAck ||= (update.ended ?? update.tails) !== undefined
+    if (update.seen === this.#sent) this.#replyBy = undefined
+    for (const [number, failure] of ended) {
+      const listener = this.listeners.get(number)
+      this.listeners.delete(number)
+      listener?.end(failure)
+    }
+    for (const { name, entries, ...end } of tails) {
+      let tail = this.tails.get(name)
+      if (tail === undefined || tail.end.era !== end.era)
+        tail = { end, recent: new RecentEntries(), changedAt: now }
+      tail.recent.add(entries, end.last)
+      this.tails.set(name, Object.assign(tail, { end, changedAt: now }))
+    }
+    for (const number of admitted) {
+      const listener = this.listeners.get(number)
+      if (listener !== undefined) listener.isAdmitted = true
+      listener?.notify()
+    }
+    for (const [value, numbers] of results)
+      for (const number of numbers) this.listeners.get(number)?.notify(value)
+    if (tails.length === 0) return
+    const names = new Set(tails.map(({ name }) => name))
+    for (const listener of this.listeners.values()) {
+      const { kind, name } = listener.subscriber
+      if (kind === 'Follow' && names.has(name)) listener.notify()
+    }
+  }
+
+  tick(now: number, isMember: (uid: string) => boolean): void {
+    const isSilent = this.#replyBy !== undefined && this.#replyBy <= now
+    if (isSilent || (this.#owner !== undefined && !isMember(this.#owner))) this.#restart()
+    for (const { recent, changedAt } of this.tails.values())
+      if (changedAt + RECENT_MS <= now) recent.clear()
+  }
+
+  /** What to send now, if anything. */
+  request(now: number): Outgoing | undefined {
+    const isFirst = this.#sent === 0
+    if (this.#replyBy !== undefined || (isFirst && now < this.#startedAt + TICK_MS))
+      return undefined
+    const wantsReply =
+      isFirst || this.#adding.size > 0 || this.#removing.length > 0 || now >= this.#renewAt
+    if (!wantsReply && !this.#owesAck) return undefined
+    if (isFirst) this.#startedAt = now
+    if (wantsReply) [this.#replyBy, this.#renewAt] = [now + REPLY_MS, now + RENEW_MS]
+    this.#owesAck = false
+    const [add, remove] = [this.#takeAdded(), this.#removing.splice(0, REMOVED_MAX)]
+    return { feed: this.feed, number: ++this.#sent, ack: this.#received, wantsReply, add, remove }
+  }
+
+  #takeAdded(): Subscriber[] {
+    const added: Subscriber[] = []
+    let characters = 0
+    for (const listener of this.#adding) {
+      const { subscriber } = listener
+      characters += 200 + subscriber.args.length + (subscriber.user?.length ?? 0)
+      if (characters > ADDED_CHARACTERS_MAX) break
+      this.#adding.delete(listener)
+      added.push(this.#resumed.has(listener) ? { ...subscriber, isRetry: true } : subscriber)
+      this.#resumed.add(listener)
+    }
+    return added
+  }
+
+  #restart(): void {
+    this.feed = this.#newFeed()
+    this.#sent = this.#received = 0
+    this.#owner = this.#replyBy = undefined
+    this.#adding = new Set(this.listeners.values())
+    this.#removing = []
+    this.tails.clear()
+    for (const listener of this.#adding) listener.isAdmitted = false
+  }
+}
+
+/** How long entries stay in memory for followers that are a little behind. */
+const RECENT_MS = 5_000
+const ADDED_CHARACTERS_MAX = 256 * 1024
+const REMOVED_MAX = 10_000

@@ -1,0 +1,23 @@
+import { resolve } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { type App, checkApp } from '../api/app.ts'
+import { TroupeError } from '../errors.ts'
+import type { Version } from './sources.ts'
+
+/** The default export of `source`. Without a compiled `version`, Node.js loads the files as they are. */
+export async function loadApp(version: Version | undefined, source: string): Promise<App> {
+  process.setSourceMapsEnabled(true)
+  const file =
+    version === undefined
+      ? resolve(source)
+      : await (await import('./install-loader.ts')).installLoader(version)
+  const { default: app } = (await import(pathToFileURL(file).href)) as { default?: unknown }
+  if (typeof app !== 'object' || app === null || !('entities' in app)) {
+    throw new TroupeError(
+      'START_FAILED',
+      `${source} has no default export that is an app; add: export default defineApp({ name, entities })`,
+    )
+  }
+  checkApp(app)
+  return app
+}

@@ -1,0 +1,54 @@
+/** The rules for a call that a client outside the cluster may repeat through any node. Pure. */
+import { CLIENT_KEY, KEY_RETENTION_MS, type Request, SKEW_MS } from '../record/protocol.ts'
+import { TroupeError } from '../errors.ts'
+import type { EntityCall } from '../client/handles.ts'
+
+/** One attempt of a client's call. */
+export interface Attempt {
+  /** The same in all attempts. */
+  readonly callId: string
+  readonly isRetry: boolean
+  /** When the client stops retrying, on the cluster's wall clock. Clients of release 0.2.0 send none. */
+  readonly deadline?: number | undefined
+}
+
+export interface NodeCall extends EntityCall {
+  readonly attempt?: Attempt | undefined
+}
+
+/** Throws CALL_EXPIRED for a request that was delayed, or whose client has a wrong clock. */
+export function checkDeadline(deadline: number, timeoutMs: number, now: number): void {
+  if (deadline < now - SKEW_MS) throw expired(`was ${now - deadline} ms ago`)
+  if (deadline > now + timeoutMs + SKEW_MS)
+    throw expired(`is ${deadline - now} ms away, which is more than its timeout`)
+}
+
+/**
+ * Adds the key by which the entity recognizes other attempts. Throws CALL_EXPIRED.
+ *
+ * An attempt ends by `deadline + SKEW_MS` on its node's clock, and an entity accepts it for another
+ * `SKEW_MS`. The key outlives that by a third `SKEW_MS`, for the differences between the nodes' clocks.
+ */
+export function withAttempt(request: Request, attempt: Attempt, now: number): Request {
+  const { callId, isRetry, deadline } = attempt
+  let { timeoutMs } = request
+  let until = now + timeoutMs + 2 * SKEW_MS
+  if (deadline !== undefined) {
+    timeoutMs = Math.min(timeoutMs, Math.floor(deadline + SKEW_MS - now))
+    if (timeoutMs < 1) throw expired(`was ${now - deadline} ms ago`)
+    until = Math.max(until, deadline + 3 * SKEW_MS)
+  }
+  // An earlier attempt may still be on its way, without a deadline or with one from a wrong clock.
+  if (isRetry) until = Math.max(until, now + KEY_RETENTION_MS)
+  const key = { id: CLIENT_KEY + (request.user?.scope ?? '') + callId, until }
+  return request.key === undefined
+    ? { ...request, timeoutMs, isRetry, key }
+    : { ...request, timeoutMs, isRetry, attemptKey: key }
+}
+
+function expired(fact: string): TroupeError {
+  return new TroupeError(
+    'CALL_EXPIRED',
+    `the deadline of the request ${fact}, so it was not run; another attempt may have been applied. Check for a slow proxy and for clock skew`,
+  )
+}

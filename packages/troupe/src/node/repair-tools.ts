@@ -1,0 +1,212 @@
+import { ActorError } from '@troupe/actor'
+import type { Peeked } from '@troupe/persistence'
+import { isUtf8 } from 'node:buffer'
+import type { Environment } from '../entity/environment.ts'
+import { toError } from '../record/failure.ts'
+import type { Repair, Reply } from '../record/protocol.ts'
+import { decodeRecord, qualified, type Target } from '../record/record.ts'
+import { TroupeError } from '../errors.ts'
+import { CALL_TIMEOUT_MS } from '../client/handles.ts'
+import type {
+  RawBytes,
+  RawPage,
+  RawRecord,
+  Repaired,
+  RepairRequest,
+  WorkItem,
+  WorkPage,
+  WorkQuery,
+} from '../client/repair-reports.ts'
+import { workIdOf } from '../record/work/work-items.ts'
+import { listWork, readWork } from './work-reader.ts'
+
+/** Serves the repair commands on any node. Reads go to the store, and changes to the entity's owner. */
+export class RepairTools {
+  readonly #environment: Environment
+
+  constructor(environment: Environment) {
+    this.#environment = environment
+  }
+
+  async serve(request: RepairRequest): Promise<unknown> {
+    const { persistence } = this.#environment
+    if (!persistence.canPeek)
+      throw refused('the store has no peek() method; implement it, or use a built-in store')
+    try {
+      return await this.#serve(request)
+    } catch (cause) {
+      if (cause instanceof TroupeError) throw cause
+      const { code, message } = cause as NodeJS.ErrnoException
+      if (code === 'INVALID_ID') throw new TroupeError('INVALID_ENTITY_ID', message, { cause })
+      throw new TroupeError('STATE_UNREADABLE', `cannot read the store: ${message}`, { cause })
+    }
+  }
+
+  #serve(request: RepairRequest): Promise<unknown> {
+    if (request.action === 'List') return this.#list(request.query)
+    const entity = { type: this.#nameOf(request.type), id: request.id }
+    switch (request.action) {
+      case 'Record':
+        return this.#record(entity)
+      case 'Rows':
+        return this.#rows(entity, request.after)
+      case 'Events':
+        return this.#events(entity, request.after)
+      case 'Purge':
+        return this.#purge(entity, request.generation)
+      case 'Retry':
+      case 'Drop':
+        return this.#edit(entity, request.action, request.workId)
+    }
+  }
+
+  /** The store may hold types that the app no longer has. */
+  #nameOf(type: string): string {
+    return this.#environment.caller.types.get(type)?.definition.name ?? type
+  }
+
+  async #list(query: WorkQuery): Promise<WorkPage> {
+    const { persistence, caller } = this.#environment
+    const type = query.type && this.#nameOf(query.type)
+    // A mistyped name must not look like a type without work.
+    if (type !== undefined && (await persistence.ids({ tag: type, limit: 1 })).length === 0)
+      caller.type(type)
+    return await listWork(this.#environment, { ...query, type })
+  }
+
+  async #peek({ type, id }: Target): Promise<Peeked> {
+    const stored = await this.#environment.persistence.peek(qualified(type, id))
+    if (stored.revision > 0) return stored
+    this.#environment.caller.ref(type, id)
+    throw new TroupeError('NOT_FOUND', `nothing is stored for ${type}/${id}; check the id`)
+  }
+
+  async #record(entity: Target): Promise<RawRecord> {
+    const { revision, generation, tags, state } = await this.#peek(entity)
+    const [version, record] = state ? [state.version, rawOf(state.bytes)] : [null, null]
+    return { type: entity.type, revision, generation, version, tags, record }
+  }
+
+  async #rows({ type, id }: Target, after: string | undefined): Promise<RawPage> {
+    const { persistence } = this.#environment
+    if (!persistence.hasRows) return []
+    const from = after === undefined ? '' : `${after}\0`
+    const range = { from, to: '\u{10FFFF}', limit: 1_000, bytesMax: 1024 * 1024 }
+    const rows = await persistence.rowRange(qualified(type, id), range)
+    return rows.map(({ key, bytes }) => [key, rawOf(bytes)])
+  }
+
+  async #events({ type, id }: Target, after: number): Promise<RawPage> {
+    const events = await this.#environment.persistence.events(qualified(type, id), after, 16)
+    return events.map(({ revision, bytes }) => [revision, rawOf(bytes)])
+  }
+
+  async #purge(entity: Target, generation: number): Promise<Repaired> {
+    const { persistence } = this.#environment
+    if (!persistence.hasRows)
+      throw refused(
+        'the store cannot remove an entity; implement PersistenceStore.rows, or use a built-in store',
+      )
+    const stored = await persistence.peek(qualified(entity.type, entity.id))
+    if (stored.revision === 0 || stored.generation !== generation) return { isApplied: false }
+    return await this.#askOwner(entity, { action: 'Purge', generation })
+  }
+
+  async #edit(entity: Target, action: 'Retry' | 'Drop', workId: string): Promise<Repaired> {
+    const first = await this.#firstSend(entity, workId)
+    if (action === 'Retry' && first !== undefined) {
+      // It is the target that postpones a send that has ended nodes.
+      const slash = first.key.indexOf('/')
+      const target = { type: first.key.slice(0, slash), id: first.key.slice(slash + 1) }
+      if (await this.#postpones(target, first.workId))
+        await this.#askOwner(target, { action, workId: first.workId })
+    }
+    return await this.#askOwner(entity, { action, workId })
+  }
+
+  /** The first send to the target of this work; undefined for a reminder or task. Rejects if there is no such work. */
+  async #firstSend(entity: Target, workId: string): Promise<WorkItem | undefined> {
+    const { type, id } = entity
+    await this.#peek(entity)
+    let damage: string | undefined
+    // Work can move between the record and its rows during a read.
+    for (let reads = 0; reads < 2; reads++) {
+      const found = await readWork(this.#environment, { id: qualified(type, id), dueAt: 0 })
+      const item = found.items.find((each) => each.workId === workId)
+      if (item !== undefined && item.kind !== 'send') return undefined
+      if (item !== undefined)
+        return found.items.find(({ kind, key }) => kind === 'send' && key === item.key)
+      ;({ damage } = found)
+    }
+    if (damage !== undefined) throw new TroupeError('STATE_UNREADABLE', damage)
+    throw new TroupeError(
+      'NOT_FOUND',
+      `${type}/${id} has no stored work ${workId}; it may have run or been dropped. List the current ids with troupe work`,
+    )
+  }
+
+  async #postpones({ type, id }: Target, workId: string): Promise<boolean> {
+    const { state } = await this.#environment.persistence.peek(qualified(type, id))
+    try {
+      const { suspects = [] } = state ? decodeRecord(state, id) : {}
+      return suspects.some(({ callId }) => workIdOf(callId) === workId)
+    } catch {
+      return false
+    }
+  }
+
+  /** Every repair is idempotent, so it is repeated until the owner has replied. */
+  async #askOwner({ type, id }: Target, repair: Repair): Promise<Repaired> {
+    const { caller, cluster, timers } = this.#environment
+    if (!caller.types.has(type)) {
+      const message = `the app has no entity() type ${type}, so no node owns its entities and nothing was changed. If it was removed, deploy it again as entity('${type}', { state: {}, methods: {} })`
+      throw new TroupeError('UNKNOWN_ENTITY', message)
+    }
+    const ref = caller.ref(type, id)
+    const startedAt = timers.elapsed()
+    // An owner on 0.2.0 would not reply. A member that has just joined is asked for its release first.
+    while (!cluster.allReadRows && !timers.isStopped) {
+      if (timers.elapsed() - startedAt >= RELEASES_MS)
+        throw refused(
+          'a member runs Troupe 0.2.0 or does not respond; finish the upgrade, and check troupe status',
+        )
+      await timers.sleep(PAUSE_MS)
+    }
+    let reason = 'the owner did not reply'
+    while (timers.elapsed() - startedAt < CALL_TIMEOUT_MS - ASK_MS && !timers.isStopped) {
+      const reply = await ref
+        .ask<Reply>((replyTo) => ({ type: 'Repair', repair, replyTo }), { timeoutMs: ASK_MS })
+        .catch((error: unknown) => {
+          if (!(error instanceof ActorError)) throw error
+        })
+      if (reply?.type === 'Result') return JSON.parse(reply.value) as Repaired
+      if (reply?.type === 'Failure') throw toError(reply)
+      if (reply?.type === 'Retry') ({ reason } = reply)
+      await timers.sleep(PAUSE_MS)
+    }
+    throw new TroupeError(
+      timers.isStopped ? 'NODE_STOPPED' : 'CALL_TIMED_OUT',
+      `the repair of ${type}/${id} may or may not be applied, and is safe to repeat: ${reason}`,
+    )
+  }
+}
+
+function rawOf(bytes: Uint8Array): RawBytes {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  if (!isUtf8(buffer)) return { base64: buffer.toString('base64') }
+  const text = buffer.toString()
+  try {
+    JSON.parse(text)
+    return { json: text }
+  } catch {
+    return { text }
+  }
+}
+
+function refused(reason: string): TroupeError {
+  return new TroupeError('REPAIR_REFUSED', `nothing was changed, because ${reason}`)
+}
+
+const ASK_MS = 8_000
+const PAUSE_MS = 200
+const RELEASES_MS = 3_000

@@ -1,0 +1,178 @@
+import { ActorSystem, type ActorSystemOptions, Behaviors } from '@troupe/actor'
+import { checkNames } from '@troupe/actor/spi'
+import { type Arbiter, Cluster, type ClusterSettings } from '@troupe/cluster'
+import { clusterSettings } from '@troupe/cluster/spi'
+import type { PersistenceStore } from '@troupe/persistence'
+import type { ShardingSettings } from '@troupe/sharding'
+import { type App, type AppNode, checkApp } from '../api/app.ts'
+import type { Records } from '../store/coordination/records.ts'
+import { StoreWatch } from '../store/store-watch.ts'
+import { lockFolder } from '../store/coordination/lock-file.ts'
+import { reportStore } from '../store/store-report.ts'
+import { startGuard } from '../crash-guard/node-guard.ts'
+import { Definition } from '../api/entity.ts'
+import { TroupeError } from '../errors.ts'
+import { isPostgres, keyStoreOf, openAppStore } from '../store/open-store.ts'
+import { durableKeysOf, LINK_SETTINGS, type NodeOptions, RunningNode } from './running-node.ts'
+
+/** Options of `start`. */
+export interface StartOptions<Deps = unknown> extends Pick<
+  ActorSystemOptions,
+  'logger' | 'observer' | 'platform'
+> {
+  /** A folder (LMDB), a PostgreSQL URL, or your own store. All nodes share it. Default `.troupe`. */
+  readonly store?: string | PersistenceStore | undefined
+  /** Default `node-1`, `node-2` and so on. With `seeds` it identifies the node's durable keys: keep it unique and stable. */
+  readonly name?: string | undefined
+  /** Address, secret and other cluster settings. Without `seeds`, nodes find each other through the folder or database. */
+  readonly cluster?: Partial<ClusterSettings> | undefined
+  /** Sharding settings for all entity types. */
+  readonly sharding?: Partial<ShardingSettings> | undefined
+  /** Dependencies to use in place of the app's factories. */
+  readonly deps?: Partial<Deps> | undefined
+  /** Cancels the start: the node leaves gracefully and `start` rejects. No effect once it has resolved. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Starts one node of `app` in this process. Resolves when the node serves calls. */
+export async function start<E, Deps>(
+  app: App<E, Deps>,
+  options: StartOptions<NoInfer<Deps>> = {},
+): Promise<AppNode<E, Deps>> {
+  return (await startNode(app, options)) as unknown as AppNode<E, Deps>
+}
+
+interface Internals extends Pick<NodeOptions, 'opensLater' | 'timeline'> {
+  readonly isDev?: boolean
+}
+
+/** `start` for the command and the gateway, which need the node's internals. */
+export async function startNode(
+  app: unknown,
+  options: StartOptions,
+  { opensLater = false, isDev = false, timeline }: Internals = {},
+): Promise<RunningNode> {
+  checkApp(app)
+  checkNames(options, OPTIONS, TroupeError)
+  const { store: setting = '.troupe', name, cluster, sharding, deps, signal, ...rest } = options
+  const hasKeys = durableKeysOf(app).length > 0
+  if (hasKeys && name === undefined && cluster?.seeds?.length) {
+    const message =
+      'a node with seeds and durable keys needs a name that is unique and survives restarts; set name, or leave out seeds'
+    throw new TroupeError('INVALID_SETTING', message)
+  }
+  let records: Records | undefined
+  let watch: StoreWatch | undefined
+  const isFolder = typeof setting === 'string' && !isPostgres(setting)
+  const arbiter: Arbiter = {
+    read: () => (watch as StoreWatch).read(),
+    swap: (version, value) => (watch as StoreWatch).swap(version, value),
+    newSlot: name,
+    cannotFailOver: isFolder,
+  }
+  const isArbitrated = typeof setting === 'string' && cluster?.seeds === undefined
+  const settings = {
+    ...LINK_SETTINGS,
+    ...cluster,
+    ...(isArbitrated && { arbiter: cluster?.arbiter ?? arbiter }),
+  }
+  // A wrong setting must fail before the store is changed.
+  clusterSettings(settings)
+  signal?.throwIfAborted()
+  const system = ActorSystem.create(Behaviors.empty, app.name, rest)
+  const opening = openAppStore(setting, app.name)
+  system.coordinatedShutdown.addTask(
+    'actor-system-terminate',
+    'close the coordination store',
+    () => {
+      watch?.stop()
+      return records?.close()
+    },
+  )
+  const step = <T>(work: Promise<T>): Promise<T> => unlessAborted(work, signal)
+  try {
+    const opened = await step(opening)
+    records = opened.records
+    await step(reportStore(system.log, setting, records, isDev))
+    if (records?.database !== undefined && !isDev) {
+      const { refuseLockedDatabase } = await import('../store/coordination/postgres-lock.ts')
+      await step(refuseLockedDatabase(records.database))
+    }
+    if (isArbitrated && isFolder) {
+      void system.whenTerminated.then(await lockFolder(setting, 'nodes'))
+    }
+    watch =
+      records &&
+      new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
+    // An imported copy has a new identity, and no other store will do for `entity()` types.
+    const isOneStore = Object.values(app.entities).some((each) => each instanceof Definition)
+    if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
+    const store = watch?.guardStore(opened.store) ?? opened.store
+    const member = await Cluster.start(system, settings)
+    const slot = (await step(member.slot({ timeoutMs: READY_MS }))) ?? name ?? 'node'
+    const keyStore = hasKeys ? await keyStoreOf(setting, slot) : undefined
+    const nodeName = name ?? slot
+    const guard = startGuard(app, member, { name: nodeName, store: setting, records })
+    const node = await step(
+      RunningNode.start(app, member, {
+        name: nodeName,
+        store,
+        keyStore: keyStore && watch?.guardKeys(keyStore),
+        deps,
+        sharding,
+        opensLater,
+        guard,
+        timeline,
+      }),
+    )
+    await step(whenReady(node))
+    return node
+  } catch (error) {
+    const { isFailure, reason } = system.coordinatedShutdown
+    await system.terminate(signal?.aborted ? 'start aborted' : 'start failed')
+    const closing = opening
+      .then((each) => Promise.all([each.store.close(), each.records?.close()]))
+      .catch(() => {})
+    if (!signal?.aborted) await closing
+    throw isFailure ? new TroupeError('START_FAILED', String(reason), { cause: error }) : error
+  }
+}
+
+export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return work
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason as Error)
+    if (signal.aborted) abort()
+    signal.addEventListener('abort', abort)
+    work.finally(() => signal.removeEventListener('abort', abort)).then(resolve, reject)
+  })
+}
+
+export async function whenReady(node: RunningNode): Promise<void> {
+  const { timers, cluster } = node
+  const deadline = timers.elapsed() + READY_MS
+  await cluster.whenUp({ timeoutMs: READY_MS })
+  while (!node.isReady) {
+    if (timers.isStopped || timers.elapsed() > deadline) {
+      const reason =
+        node.persistence.health.reason ??
+        node.data.health.reason ??
+        (node.data.isComplete ? 'no shard coordinator replied' : 'replicated data has not arrived')
+      throw new TroupeError('START_FAILED', `the node joined but cannot serve calls: ${reason}`)
+    }
+    await timers.sleep(10)
+  }
+}
+
+const READY_MS = 120_000
+const OPTIONS: Readonly<Record<keyof StartOptions, true>> = {
+  store: true,
+  name: true,
+  cluster: true,
+  sharding: true,
+  deps: true,
+  signal: true,
+  logger: true,
+  observer: true,
+  platform: true,
+}

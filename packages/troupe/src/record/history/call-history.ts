@@ -1,0 +1,326 @@
+import type { RowChange, Stored, Write } from '@troupe/persistence'
+import { TroupeError, type TroupeErrorCode } from '../../errors.ts'
+import { CALL_TIMEOUT_MS } from '../../client/handles.ts'
+import { toFailure } from '../failure.ts'
+import {
+  type Call,
+  type CallKey,
+  fromStored,
+  HOLDER_CHECK_MS,
+  kindOf,
+  NOTHING,
+  numberOf,
+  type Outcome,
+  type Reply,
+  seriesOf,
+  sizeOf,
+  SKEW_MS,
+  toStored,
+  UNTIL_RELEASED,
+} from '../protocol.ts'
+import type { EntityRecord } from '../record.ts'
+import { bytesOf, ReceiptLog } from './receipt-log.ts'
+import { ReceiptRows } from './receipt-rows.ts'
+import { isLive, type Receipt, receiptOf } from './receipt.ts'
+import { isOverdue, Sessions } from './sessions.ts'
+
+/** What a node allows its entities. */
+export interface Capacity {
+  /** The store has rows, and every member reads them. */
+  readonly mayUseRows: boolean
+  /** The memory for the remembered results of an entity that cannot use rows. */
+  readonly resultBytesMax: number
+}
+
+/** One run of a method. */
+export interface Run {
+  readonly reply: Reply
+  readonly hasChanged: boolean
+  /** It used `self.call`. */
+  readonly hasCalled?: boolean
+}
+
+export interface Verdict {
+  /** To be sent once the entity is durable. */
+  readonly reply: Reply
+  readonly needsWrite: boolean
+  /** A user's new call has repeated an idempotency key. It gets the reply only if its access rule allows it. */
+  readonly needsAccess?: true
+}
+
+export type HistoryWrite = Pick<Write, 'events' | 'forgetUpTo'> &
+  Pick<EntityRecord, 'sessions' | 'forgotten' | 'hasReceipts' | 'receiptRows'>
+
+/**
+ * Owns the rule that a call changes its entity at most once: decides whether a call runs, and what is
+ * remembered of it. Pure.
+ *
+ * For each call, in this order and one call at a time: look up its ids unless `knows`, `decide`, run the
+ * method if there is no verdict, `conclude`, `forget`. A conclusion must enter the same write as its change.
+ */
+export class CallHistory {
+  readonly #entity: string
+  readonly #capacity: Capacity
+  readonly #sessions: Sessions
+  #log: ReceiptLog | undefined
+  #rows: ReceiptRows | undefined
+  #droppedAt = 0
+
+  constructor(
+    entity: string,
+    capacity: Capacity,
+    record: EntityRecord,
+    events: readonly Stored[],
+    now: number,
+  ) {
+    this.#entity = entity
+    this.#capacity = capacity
+    this.#sessions = new Sessions(record)
+    if (events.length > 0) this.#log = new ReceiptLog(events, now)
+    if (record.receiptRows !== undefined) this.#rows = new ReceiptRows(record.receiptRows)
+  }
+
+  get rows(): ReceiptRows {
+    return (this.#rows ??= new ReceiptRows(undefined))
+  }
+
+  get hasRows(): boolean {
+    return this.#rows?.earliest !== undefined
+  }
+
+  /** No receipt expires before this time. */
+  get earliest(): number {
+    return Math.min(this.#log?.earliest ?? Infinity, this.#rows?.earliest ?? Infinity)
+  }
+
+  get sessionsEndAt(): number {
+    return this.#sessions.lastExpiry()
+  }
+
+  /** The ids of the receipts that the verdict on `call` depends on. */
+  idsOf(call: Call, now: number): string[] {
+    const { key, attemptKey } = call
+    const ids = key === undefined ? [] : [seriesOf(key.id) ?? key.id]
+    if (attemptKey !== undefined) ids.push(attemptKey.id)
+    const known = this.#sessions.find(call, now)
+    if (typeof known === 'object' && known.reply === undefined) ids.push(resultId(call))
+    return ids
+  }
+
+  /** Whether `decide` needs no lookup. */
+  knows(call: Call, now: number): boolean {
+    return !this.hasRows || this.idsOf(call, now).every((id) => this.rows.knows(id))
+  }
+
+  /** Frees what was looked up for `call`. */
+  forget(call: Call, now: number): void {
+    if (this.#rows !== undefined) for (const id of this.idsOf(call, now)) this.#rows.forget(id)
+  }
+
+  /** Undefined if the method has to run. */
+  decide(call: Call, now: number): Verdict | undefined {
+    const { key, attemptKey } = call
+    const isSend = kindOf(call) === 'Send'
+    const known = isSend ? undefined : this.#sessions.find(call, now)
+    if (known === 'Expired' || (isSend && isOverdue(call, now))) return this.#expired()
+    if (known?.isStored) {
+      const receipt = known.reply === undefined ? this.#find(resultId(call), now) : undefined
+      const reply = known.reply ?? (receipt && fromStored(receipt.value))
+      return reply === undefined ? this.#expired() : { reply, needsWrite: false }
+    }
+    const own = attemptKey && this.#replay(attemptKey, now)
+    const earlier = own ?? (key && this.#replay(key, now))
+    if (earlier !== undefined)
+      return own === undefined && isKeyedByUser(call) ? { ...earlier, needsAccess: true } : earlier
+    if (!this.#hasRoom(call, now)) {
+      const message = `${this.#entity} remembers too many call ids and results, so the call was not run; retry later, return smaller results, or use a store with rows`
+      // An earlier attempt may still arrive, so a retry cannot be told that the call is not applied.
+      if (call.isRetry) return { reply: { type: 'Retry', reason: message }, needsWrite: false }
+      // A retry that is under way may find room.
+      const failure = toFailure(new TroupeError('TOO_MANY_CALL_IDS', message))
+      return { reply: { ...failure, isVolatile: true }, needsWrite: false }
+    }
+    return known?.reply && this.conclude(call, { reply: known.reply, hasChanged: false }, now)
+  }
+
+  /** Remembers the outcome of a run. */
+  conclude(call: Call, { reply, hasChanged, hasCalled }: Run, now: number): Verdict {
+    if (reply.type === 'Retry') return { reply, needsWrite: false }
+    const kind = kindOf(call)
+    if (kind === 'Send') return this.#concludeSend(call.key as CallKey, reply, now)
+    const value = toStored(reply)
+    const isSmall = sizeOf(value) <= READ_LENGTH_MIN
+    // Nested calls may have changed other entities, and a second run could choose different ones.
+    const isApplied =
+      hasChanged || (kind === 'Idempotent' && hasCalled === true && reply.type === 'Result')
+    // Another attempt of a retried call may still arrive. It must not succeed after the caller was refused.
+    const isStored = isApplied || (call.isRetry && (reply.type === 'Failure' || isSmall))
+    const key = isApplied || kind === 'Client' ? call.key : call.attemptKey
+    const hasReceipt = isStored && key !== undefined
+    if (hasReceipt) this.#put(receiptOf(key, value), now)
+    // A user's retry must be told from a new call with the same idempotency key.
+    const needsOwn = isApplied && isKeyedByUser(call)
+    if (needsOwn && call.attemptKey) this.#put(receiptOf(call.attemptKey, value), now)
+    if (!isStored) this.#sessions.add(call, isSmall ? { reply, isStored } : undefined, now)
+    else if (needsOwn && !call.attemptKey) this.#addToSession(call, reply, now)
+    else if (hasReceipt && key.until >= call.deadline + SKEW_MS)
+      this.#sessions.add(call, undefined, now)
+    else this.#addToSession(call, reply, now)
+    const isFinal = isStored || call.isRetry
+    return { reply: isFinal ? reply : { isVolatile: true, ...reply }, needsWrite: isStored }
+  }
+
+  /** No further attempt will be made under this id, which has been looked up. False if nothing changes. */
+  release(id: string, now: number): boolean {
+    const receipt = this.#find(id, now)
+    if (receipt === undefined) return false
+    const { until, fingerprint, value, holder } = receipt
+    if (holder === undefined && until !== UNTIL_RELEASED) return false
+    // Attempts that are under way must still be recognized, and an idempotency key has its own lifetime.
+    const ownUntil = kindOf({ key: receipt }) === 'Idempotent' ? until : 0
+    this.#put({ id, until: Math.max(ownUntil, now + RELEASED_MS), fingerprint, value }, now)
+    return true
+  }
+
+  /**
+   * Erases the expired receipts of the log. Returns the receipts whose holders are to be asked now: those of the
+   * log, and `heldRows`, which `ReceiptRows.sweep` has named and which have been looked up.
+   */
+  sweep(heldRows: readonly string[], now: number): Receipt[] {
+    const held: Receipt[] = []
+    const renew = (receipt: Receipt): Receipt => {
+      held.push(receipt)
+      return { ...receipt, checkAt: now + HOLDER_CHECK_MS }
+    }
+    this.#log?.sweep(now, renew)
+    for (const id of heldRows) this.rows.put(renew(this.rows.get(id) as Receipt))
+    return held
+  }
+
+  /** The history's part of the write that follows `revision`. */
+  write(revision: number, now: number, rows: RowChange[]): HistoryWrite {
+    const log = this.#log?.write(revision, now)
+    if (this.#log?.isEmpty) this.#log = undefined
+    this.#rows?.write(rows)
+    return {
+      events: log?.events ?? [],
+      forgetUpTo: log?.forgetUpTo ?? 0,
+      sessions: this.#sessions.stored(now, this.hasRows),
+      forgotten: this.#sessions.forgotten,
+      hasReceipts: this.#log !== undefined || undefined,
+      receiptRows: this.#rows?.earliest,
+    }
+  }
+
+  written(): void {
+    this.#rows?.written()
+  }
+
+  #replay(key: CallKey, now: number): Verdict | undefined {
+    const series = seriesOf(key.id)
+    const receipt = this.#find(series ?? key.id, now)
+    if (receipt === undefined) return undefined
+    if (series !== undefined) {
+      const isApplied = numberOf(key.id) <= Number(receipt.value)
+      return isApplied ? { reply: NOTHING, needsWrite: false } : undefined
+    }
+    if (receipt.fingerprint !== key.fingerprint) {
+      const message = `this idempotency key was already used on ${this.#entity} with another method or other arguments; use a new key for a new call`
+      return refusal('IDEMPOTENCY_KEY_REUSED', message)
+    }
+    // This attempt may show that the call can be repeated for longer than the first one said.
+    const outlives =
+      receipt.holder === undefined &&
+      kindOf({ key }) !== 'Idempotent' &&
+      (key.holder !== undefined || key.until > receipt.until + SKEW_MS)
+    // The holder is not asked while a copy of this attempt can still be accepted.
+    const isCheckedEarly =
+      (key.checkAt ?? 0) - HOLDER_CHECK_MS + SKEW_MS > (receipt.checkAt ?? Infinity)
+    if (outlives) this.#put(receiptOf(key, receipt.value), now)
+    else if (isCheckedEarly) this.#put({ ...receipt, checkAt: key.checkAt }, now)
+    return { reply: fromStored(receipt.value), needsWrite: outlives || isCheckedEarly }
+  }
+
+  /** A send counts even without a change: repeated after later sends, it might change something. */
+  #concludeSend(key: CallKey, reply: Outcome, now: number): Verdict {
+    if (reply.type === 'Failure') return { reply, needsWrite: false }
+    const series = seriesOf(key.id)
+    const value = series === undefined ? reply.value : String(numberOf(key.id))
+    const { id, until, holder, checkAt } = key
+    this.#put({ id: series ?? id, until, holder, checkAt, value }, now)
+    return { reply, needsWrite: true }
+  }
+
+  #addToSession(call: Call, reply: Outcome, now: number): void {
+    const value = toStored(reply)
+    const size = sizeOf(value)
+    const overflows =
+      size > SESSION_RESULT_LENGTH &&
+      this.#sessions.bytes + size > INLINE_BYTES_MAX &&
+      this.#mayUseRows
+    if (overflows) this.rows.put({ id: resultId(call), until: call.deadline + SKEW_MS, value })
+    this.#sessions.add(call, { reply: overflows ? undefined : reply, isStored: true }, now)
+  }
+
+  #find(id: string, now: number): Receipt | undefined {
+    const receipt = this.#log?.find(id, now) ?? this.#rows?.get(id)
+    return isLive(receipt, now) ? receipt : undefined
+  }
+
+  /** A receipt stays where it is. A new one goes to the log while that has room. */
+  #put(receipt: Receipt, now: number): void {
+    const log = this.#log
+    const isRow =
+      log?.find(receipt.id, now) === undefined &&
+      (this.#rows?.get(receipt.id) !== undefined ||
+        ((log?.bytes ?? 0) + bytesOf(receipt) > INLINE_BYTES_MAX && this.#mayUseRows))
+    if (isRow) this.rows.put(receipt)
+    else (this.#log ??= new ReceiptLog([], now)).add(receipt)
+  }
+
+  #hasRoom({ key }: Call, now: number): boolean {
+    const log = key && this.#log
+    const fits = (): boolean =>
+      (log?.size ?? 0) < RECEIPTS_MAX &&
+      (log?.bytes ?? 0) + this.#sessions.bytes < this.#capacity.resultBytesMax
+    if (fits() || this.#mayUseRows) return true
+    if (now - this.#droppedAt < 1_000) return false
+    this.#droppedAt = now
+    log?.dropExpired(now)
+    this.#sessions.expire(now)
+    return fits()
+  }
+
+  get #mayUseRows(): boolean {
+    return this.hasRows || this.#capacity.mayUseRows
+  }
+
+  #expired(): Verdict {
+    const message = `the call reached ${this.#entity} after its deadline, and an earlier attempt may have been applied; check the nodes for clock skew`
+    return refusal('CALL_EXPIRED', message)
+  }
+}
+
+function isKeyedByUser(call: Call): boolean {
+  return call.user !== undefined && kindOf(call) === 'Idempotent'
+}
+
+function refusal(code: TroupeErrorCode, message: string): Verdict {
+  return { reply: toFailure(new TroupeError(code, message)), needsWrite: false }
+}
+
+/** The receipt of a result that is too large for its session. */
+function resultId({ caller, sequence }: Call): string {
+  return `result:${caller}.${sequence}`
+}
+
+/** Beyond this, the receipt log and the sessions each overflow into rows. */
+export const INLINE_BYTES_MAX: number = 256 * 1024
+/** A result of this length always stays in its session. */
+const SESSION_RESULT_LENGTH = 256
+/** A longer result without a change is taken for a read, which is not worth storing. */
+const READ_LENGTH_MIN = 4_096
+/** For a log that cannot overflow into rows. */
+const RECEIPTS_MAX = 1_000_000
+/** A released send can still be accepted until its deadline, on a clock that is behind. */
+const RELEASED_MS = CALL_TIMEOUT_MS + 2 * SKEW_MS

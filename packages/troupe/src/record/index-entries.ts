@@ -1,0 +1,72 @@
+/** Applies the index functions of a type to a state. */
+import { reasonOf } from '@troupe/actor'
+import type { IndexEntry } from '@troupe/persistence'
+import type { Definition } from '../api/entity.ts'
+import { TroupeError } from '../errors.ts'
+import { decode } from '../values.ts'
+import { keyOf } from '../client/tuple.ts'
+import type { InspectedIndex } from '../api/index-types.ts'
+
+/** One index of one entity. */
+export interface Entry extends IndexEntry {
+  readonly name: string
+  readonly parts?: InspectedIndex['parts']
+  /** The index function has failed, so the entity is missing from the index. */
+  readonly error?: TroupeError
+}
+
+/** The name in the store. `migrate` may change any entry, so each version of a type has its own indexes. */
+export function storedName({ name: type, version }: Definition, name: string): string {
+  return `${type}|${name}@${version}`
+}
+
+/** Undefined without indexes or state. The functions get a copy, so the entries follow from what is stored. */
+export function entriesOf(
+  definition: Definition,
+  encoded: string | undefined,
+): readonly Entry[] | undefined {
+  if (definition.indexes.size === 0 || encoded === undefined) return undefined
+  const state = decode(encoded)
+  return Array.from(definition.indexes, ([name, partsOf]): Entry => {
+    const index = storedName(definition, name)
+    const subject = `index ${name} of ${definition.name}`
+    let parts: InspectedIndex['parts']
+    try {
+      parts = partsOf(state)
+    } catch (cause) {
+      const message = `${subject} threw: ${reasonOf(cause)}; make it return undefined for a state without an entry`
+      return { name, index, error: new TroupeError('INVALID_KEY', message, { cause }) }
+    }
+    try {
+      if (parts === undefined) return { name, index }
+      return { name, index, parts, key: keyOf(parts, `the entry in ${subject}`) }
+    } catch (error) {
+      // An async function is refused, and its rejection must not end the process.
+      void Promise.resolve(parts).catch(() => {})
+      return { name, index, error: error as TroupeError }
+    }
+  })
+}
+
+/** The entries of a state that a transaction commits. Throws INVALID_KEY. */
+export function checkedEntries(
+  definition: Definition,
+  encoded: string | undefined,
+): readonly Entry[] | undefined {
+  const entries = entriesOf(definition, encoded)
+  const error = entries?.find((entry) => entry.error)?.error
+  if (error !== undefined) throw error
+  return entries
+}
+
+export function toWrite(entries: readonly Entry[] | undefined): IndexEntry[] | undefined {
+  return entries?.flatMap(({ index, key, error }) => (error ? [] : { index, key }))
+}
+
+export function toInspection(entries: readonly Entry[] | undefined): InspectedIndex[] | undefined {
+  return entries?.map(({ name, parts, error }) => ({
+    name,
+    ...(parts && { parts: [...parts] }),
+    ...(error && { error: error.message.slice(0, 1_000) }),
+  }))
+}

@@ -1,0 +1,144 @@
+/** One run of a task as it is stored, and its transitions. Pure. */
+import type { Blame } from '../../crash-guard/guard.ts'
+import type { Failure } from '../failure.ts'
+import type { Reminder } from '../record.ts'
+import { afterFailure, BLAMED_CRASHES, crashPauseMs } from './attempts.ts'
+
+/**
+ * `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts every kind of failure, and `since` is
+ * when it began to wait or to fail.
+ */
+export interface StoredTask extends Reminder {
+  /** The number of the latest attempt. It is stored before that attempt runs. */
+  readonly attempt?: number | undefined
+  /** The failures of `run`, which count toward `attempts`. */
+  readonly spent?: number | undefined
+  /** The latest of them, for `failed`. */
+  readonly error?: Failure | undefined
+  /** No attempts are left and there is no `failed`, so it waits for an operator. */
+  readonly isFailed?: true | undefined
+  /** Set while an attempt or `failed` runs. */
+  readonly startedAt?: number | undefined
+  /** The incarnation of the node that made the latest attempt. */
+  readonly node?: string | undefined
+  /** How often it was running when its node ended. */
+  readonly crashes?: number | undefined
+  /** The time of the last report of the crash guard that was counted. */
+  readonly blamedAt?: number | undefined
+}
+
+/** The time, and a random number from 0 to 1. */
+export interface Moment {
+  readonly now: number
+  readonly jitter: number
+}
+
+export function isExhausted({ spent = 0 }: StoredTask, attempts: number): boolean {
+  return spent >= attempts
+}
+
+export function begun(task: StoredTask, attempts: number, node: string, now: number): StoredTask {
+  const attempt = (task.attempt ?? 0) + Number(!isExhausted(task, attempts))
+  return { ...task, attempt, node, startedAt: now, dueAt: RUNNING, isFailed: undefined }
+}
+
+/** After `run` or `failed` has thrown. `failed` is due at once after the last attempt. */
+export function failed(
+  task: StoredTask,
+  attempts: number,
+  failure: Failure,
+  moment: Moment,
+): StoredTask {
+  const next = postponed(task, failure.message, moment)
+  if (isExhausted(task, attempts)) return next
+  const spent = (task.spent ?? 0) + 1
+  const dueAt = spent >= attempts ? moment.now : next.dueAt
+  return { ...next, spent, dueAt, error: bounded(failure) }
+}
+
+/** After a failure that uses no attempt. */
+export function postponed(task: StoredTask, reason: string, { now, jitter }: Moment): StoredTask {
+  return { ...stopped(task, now), ...afterFailure(task, reason, now, jitter) }
+}
+
+/** It is looked at again now and then, which keeps it listed, and lets a later release handle it. */
+export function givenUp(task: StoredTask, now: number): StoredTask {
+  return { ...task, isFailed: true, dueAt: now + REVISIT_MS }
+}
+
+/** Troupe has ended the attempt, and the node has not crashed. */
+export function interrupted(task: StoredTask, now: number): StoredTask {
+  const { startedAt = now } = task
+  const crashes = now - startedAt >= LONG_MS ? undefined : task.crashes
+  return { ...stopped(task, now), crashes, dueAt: Math.min(task.at, now) }
+}
+
+/**
+ * Its node has ended, and was last known to run at `aliveAt`. That uses no attempt. Repeated crashes postpone the run,
+ * but the longer an attempt has lasted, the less likely it is the cause. Jitter separates runs that crashed together.
+ */
+export function crashed(task: StoredTask, aliveAt: number, { now, jitter }: Moment): StoredTask {
+  const livedMs = aliveAt - (task.startedAt ?? aliveAt)
+  const most = livedMs >= LONG_MS ? 2 : livedMs >= BRIEF_MS ? 3 : Infinity
+  const crashes = Math.min((task.crashes ?? 0) + 1, most)
+  const pauseMs = Math.round(crashPauseMs(crashes - 1) * (1 - jitter / 2))
+  const dueAt = pauseMs > 0 ? now + pauseMs : Math.min(task.at, now)
+  return { ...stopped(task, now), crashes, dueAt }
+}
+
+/** The crash guard has named this run as the cause of a crash, which is a failure. */
+export function blamed(
+  task: StoredTask,
+  attempts: number,
+  { reason, at }: Blame,
+  moment: Moment,
+): StoredTask {
+  const message = `an earlier attempt of task ${task.name} ${reason}`
+  const failure = { type: 'Failure', kind: 'Troupe', code: 'CALL_ENDS_NODE', message } as const
+  const next = failed(task, attempts, failure, moment)
+  const crashes = Math.max(task.crashes ?? 0, BLAMED_CRASHES)
+  const wasLast = isExhausted(next, attempts) && !isExhausted(task, attempts)
+  const dueAt = wasLast ? next.dueAt : moment.now + crashPauseMs(crashes)
+  return { ...next, crashes, blamedAt: at, dueAt }
+}
+
+/** An operator wants it to run now. A run that was given up gets all its attempts again. */
+export function retried(task: StoredTask, now: number): StoredTask {
+  if (task.startedAt !== undefined) return task
+  const spent = task.isFailed ? undefined : task.spent
+  return { ...task, spent, isFailed: undefined, dueAt: Math.min(task.dueAt, now) }
+}
+
+/** Whether an earlier attempt may have ended its node, also from a callback after it had failed. */
+export function isSuspect(task: StoredTask, node: string): boolean {
+  return task.crashes !== undefined || (task.failures !== undefined && task.node !== node)
+}
+
+/** Whether the running attempt has lasted long enough for earlier failures to be of no concern. */
+export function hasRecovered({ startedAt }: Pick<StoredTask, 'startedAt'>, now: number): boolean {
+  return startedAt !== undefined && now - startedAt >= RECOVERED_MS
+}
+
+function stopped(task: StoredTask, now: number): StoredTask {
+  const keepsFailing = task.failures !== undefined && !hasRecovered(task, now)
+  return { ...task, startedAt: undefined, since: (keepsFailing && task.since) || now }
+}
+
+function bounded(failure: Failure): Failure {
+  const message = failure.message.slice(0, TEXT_MAX)
+  const { stack, details = '' } = failure
+  if (details.length <= DETAILS_MAX)
+    return { ...failure, message, ...(stack && { stack: stack.slice(0, TEXT_MAX) }) }
+  const { code } = JSON.parse(details) as { readonly code: unknown }
+  const brief = JSON.stringify({ code: String(code).slice(0, TEXT_MAX), message })
+  return { ...failure, message, details: brief }
+}
+
+/** The `dueAt` of a running task. */
+export const RUNNING: number = Number.MAX_SAFE_INTEGER
+const REVISIT_MS = 3_600_000
+const RECOVERED_MS = 60_000
+const BRIEF_MS = 10_000
+const LONG_MS = 600_000
+const TEXT_MAX = 2_000
+const DETAILS_MAX = 8_000

@@ -1,0 +1,107 @@
+/** Describes the work in a stored record, without its entity. Pure. */
+import type { Row } from '@troupe/persistence'
+import { createHash } from 'node:crypto'
+import {
+  type EntityRecord,
+  parseBytes,
+  qualified,
+  type Reminder,
+  type StoredParcel,
+  type StoredSend,
+  type Target,
+} from '../record.ts'
+import { hasRecovered, type StoredTask } from './stored-task.ts'
+import type { WorkItem } from '../../client/repair-reports.ts'
+
+/** A call id may start with `-`, which a command would take for an option. */
+export function workIdOf(callId: string): string {
+  return `w${createHash('sha256').update(callId).digest('hex').slice(0, 15)}`
+}
+
+/** A task whose retry has been running for a while is healthy again. */
+export function isFailing({ attempts, status, dueAt }: WorkItem, now: number): boolean {
+  return attempts > 0 && !(status === 'running' && hasRecovered({ startedAt: dueAt }, now))
+}
+
+/** Collects the items of one entity. Each `add` throws if its value is damaged. */
+export class WorkItems {
+  readonly all: WorkItem[] = []
+  /** The `workId` of each repeating reminder. */
+  readonly repeating: Set<string> = new Set()
+  readonly #entity: Target
+  readonly #record: EntityRecord
+  /** When the sends to each target are attempted next. */
+  readonly #turns = new Map<string, number>()
+  readonly #sendAt: number
+
+  /** `sendAt` is the time of sends that have not failed, which store none. */
+  constructor(entity: Target, record: EntityRecord, sendAt: number) {
+    this.#entity = entity
+    this.#record = record
+    this.#sendAt = sendAt
+  }
+
+  addReminder(reminder: Reminder): void {
+    const { name, key, callId, at, dueAt } = reminder
+    const suspect = this.#record.suspects?.find((each) => each.callId === callId)
+    const lastError = reminder.lastError ?? (suspect && CRASHED)
+    const failures = Math.max(reminder.failures ?? 0, suspect?.crashes ?? 0)
+    this.#add('reminder', name, key, {
+      callId,
+      dueAt,
+      since: Math.min(at, dueAt),
+      failures,
+      lastError,
+    })
+    if (reminder.everyMs !== undefined) this.repeating.add(workIdOf(callId))
+  }
+
+  /** In the order of the outbox. */
+  addSend(send: Omit<StoredSend, 'args'>): void {
+    const { type, id, method, since = this.#sendAt } = send
+    const dueAt = this.#turns.get(qualified(type, id)) ?? (send.dueAt || this.#sendAt)
+    this.#turns.set(qualified(type, id), dueAt)
+    this.#add('send', method, `${type}/${id}`, { ...send, dueAt, since })
+  }
+
+  addReminderRow({ bytes }: Row): void {
+    this.addReminder((parseBytes(bytes) as [number, Reminder])[1])
+  }
+
+  addSendRow({ bytes }: Row): void {
+    const { sends, type, id, ...retry } = parseBytes(bytes) as StoredParcel
+    for (const [i, [callId, method]] of sends.entries())
+      this.addSend({ type, id, callId, method, ...(i === 0 ? retry : { dueAt: 0 }) })
+  }
+
+  addTaskRow({ bytes }: Row): void {
+    const [, task] = parseBytes(bytes) as [number, StoredTask]
+    const { name, key, callId, at, startedAt, since = at, crashes = 0 } = task
+    // The first crashes do not postpone it, and most likely had another cause.
+    const isPostponed = crashes > 2 && startedAt === undefined
+    this.#add('task', name, key, {
+      callId,
+      dueAt: startedAt ?? task.dueAt,
+      since,
+      failures: Math.max(task.failures ?? 0, isPostponed ? 1 : 0),
+      lastError: task.lastError ?? (isPostponed ? CRASHED : undefined),
+      status: startedAt === undefined ? task.isFailed && 'failed' : 'running',
+    })
+  }
+
+  #add(kind: WorkItem['kind'], name: string, key: string, work: Attempted): void {
+    const { callId, dueAt, since, failures: attempts = 0, lastError = null, status } = work
+    const isWellFormed =
+      [callId, name, key, lastError ?? ''].every((text) => typeof text === 'string') &&
+      [dueAt, since, attempts].every(Number.isFinite)
+    if (!isWellFormed) throw new Error(`a stored ${kind} is damaged`)
+    const workId = workIdOf(callId)
+    const item = { ...this.#entity, workId, kind, name, key, attempts, dueAt, since, lastError }
+    this.all.push(status === undefined ? item : { ...item, status })
+  }
+}
+
+type Attempted = Pick<Reminder, 'callId' | 'dueAt' | 'failures' | 'lastError'> &
+  Pick<WorkItem, 'since' | 'status'>
+
+const CRASHED = 'it was running when its node ended'

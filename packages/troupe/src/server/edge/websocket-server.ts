@@ -1,0 +1,90 @@
+import { randomBytes } from 'node:crypto'
+import type { IncomingMessage, Server } from 'node:http'
+import type { WebSocket } from 'ws'
+import type { NodeContext } from '../../api/app.ts'
+import { TroupeError } from '../../errors.ts'
+import { isLoopbackHost } from '../access.ts'
+import { RunningNode } from '../../node/running-node.ts'
+import { addSocketRoute, checkServer } from '../websocket-upgrades.ts'
+import { Close, EDGE_PATH, FRAME_BYTES_MAX } from '../../edge/protocol.ts'
+import { Hub } from './hub.ts'
+import { Session } from './session.ts'
+
+/**
+ * Accepts `troupe/edge` clients at `/_troupe/edge` of your own HTTP or HTTPS server, until the node stops.
+ * `troupe dev` and `troupe start` do this by themselves.
+ */
+export function serveEdge(node: NodeContext, server: Server): void {
+  if (!(node instanceof RunningNode) || node.app.edge === undefined)
+    throw new TroupeError(
+      'INVALID_SETTING',
+      'serveEdge needs a node from start() whose app has the edge option',
+    )
+  checkServer(server, 'serveEdge')
+  acceptClients(node, server, false)
+}
+
+/** `isLocal`: accepts only loopback names as Host, against DNS rebinding. */
+export function acceptClients(node: RunningNode, server: Server, isLocal: boolean): void {
+  const { edge } = node.app
+  if (edge === undefined) return
+  const { origins = [], clientsMax = 10_000 } = edge
+  const hub = new Hub(node.system, node.data, edge, randomBytes(6).toString('base64url'))
+  const sessions = new Set<Session>()
+
+  const accept = (socket: WebSocket, request: IncomingMessage): void => {
+    const session = new Session(hub, {
+      authorize: (token) => edge.authorize({ token, request }, node),
+      // Yields to the event loop, so that one large download does not delay the other clients.
+      send: (frame, onSent) => socket.send(frame, () => setImmediate(onSent)),
+      close: (code, reason) => socket.close(code, reason),
+    })
+    sessions.add(session)
+    socket.on('message', (frame: Buffer, isBinary) => {
+      if (isBinary) session.receive(frame)
+      else session.close(Close.malformed, 'expected a binary frame')
+    })
+    socket.on('ping', (payload) => {
+      if (session.admit() && socket.bufferedAmount === 0) socket.pong(payload)
+    })
+    socket.on('pong', () => session.admit())
+    socket.on('error', (error) => session.close(Close.malformed, error.message))
+    socket.on('close', () => {
+      sessions.delete(session)
+      session.release()
+    })
+    // Refused after the upgrade, because a page cannot see the status of a failed one.
+    const { host = '', origin } = request.headers
+    if (isLocal && !isLoopbackHost(host))
+      session.close(
+        Close.unauthorized,
+        'a local cluster refuses a foreign Host; use localhost or 127.0.0.1',
+      )
+    else if (
+      origin !== undefined &&
+      ![`http://${host}`, `https://${host}`, ...origins].some(
+        (each) => each === origin || each === '*',
+      )
+    )
+      session.close(Close.unauthorized, "this page's origin is not listed in edge.origins")
+    else if (hub.metrics.clients > clientsMax)
+      session.close(Close.unavailable, `the node has reached edge.clientsMax (${clientsMax})`)
+  }
+
+  const close = (): void => {
+    for (const session of sessions) session.close(Close.goingAway, 'the node is stopping')
+  }
+  if (
+    addSocketRoute(node.system, server, {
+      path: EDGE_PATH,
+      frameBytesMax: FRAME_BYTES_MAX,
+      accept,
+      close,
+    })
+  )
+    return
+  throw new TroupeError(
+    'INVALID_SETTING',
+    'this server already accepts edge clients; call serveEdge once',
+  )
+}

@@ -1,0 +1,24 @@
+import { readFile } from 'node:fs/promises'
+
+/** A file of the prebuilt dashboard, or undefined for any other name. */
+export async function dashboardFile(
+  name: string,
+): Promise<{ readonly text: string; readonly type: string } | undefined> {
+  const type = TYPES.get(name)
+  if (type === undefined) return undefined
+  const text = await readFile(new URL(`../../../dist/dashboard/${name}`, import.meta.url), 'utf8')
+  return { text, type: `${type}; charset=utf-8` }
+}
+
+/** `troupe/client` as one module, for a page without a bundler. */
+export async function browserClient(): Promise<{ readonly text: string; readonly type: string }> {
+  client ??= await readFile(new URL('../../../dist/dashboard/client.js', import.meta.url), 'utf8')
+  return { text: client, type: 'text/javascript; charset=utf-8' }
+}
+
+let client: string | undefined
+const TYPES = new Map([
+  ['index.html', 'text/html'],
+  ['dashboard.js', 'text/javascript'],
+  ['dashboard.css', 'text/css'],
+])

@@ -1,0 +1,143 @@
+/** The gateway's route for entity calls. */
+import { randomUUID } from 'node:crypto'
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import { type Attempt, checkDeadline } from '../../node/attempt.ts'
+import { NOTHING } from '../../record/protocol.ts'
+import { TroupeError } from '../../errors.ts'
+import { CALL_TIMEOUT_MS } from '../../client/handles.ts'
+import { decodeArguments, VALUE_BYTES_MAX } from '../../values.ts'
+import { type Access, hasToken, isLocalRequest } from '../access.ts'
+import {
+  type Backend,
+  badRequest,
+  errorReply,
+  type HttpReply,
+  timedHeaders,
+  wholeNumber,
+} from './http-replies.ts'
+
+/**
+ * Serves an authorized call whose path needs no decoding, without the router, whose request and response objects
+ * take a third of a call's time. Undefined for any other request.
+ */
+export function serveCall(
+  backend: Backend,
+  access: Access,
+  request: IncomingMessage,
+  response: ServerResponse,
+): Promise<void> | undefined {
+  const { headers, url = '' } = request
+  const [, type, id = '', method = ''] = (request.method === 'POST' && PLAIN_CALL.exec(url)) || []
+  if (type === undefined || !(Number(headers['content-length']) <= VALUE_BYTES_MAX))
+    return undefined
+  const isAllowed =
+    access === 'local'
+      ? isLocalRequest(headers.host, headers.origin)
+      : hasToken(headers.authorization, access.token)
+  if (!isAllowed) return undefined
+  const send = (reply: HttpReply): void => {
+    reply.headers['content-length'] = String(Buffer.byteLength(reply.body))
+    response.writeHead(reply.status, reply.headers).end(reply.body)
+  }
+  return callReply(backend, request, { type, id: () => id, method }).then(send, (error: Error) =>
+    send(errorReply(error, url, backend, access)),
+  )
+}
+
+/** `id` is called once the rest of the request has been checked. */
+export async function callReply(
+  backend: Backend,
+  request: IncomingMessage,
+  {
+    type,
+    id,
+    method,
+  }: { readonly type: string; readonly id: () => string; readonly method: string },
+): Promise<HttpReply> {
+  const key = request.headers['idempotency-key'] as string | undefined
+  const timeout = numberHeader(request.headers['troupe-timeout'], 'Troupe-Timeout', 3_600_000)
+  const options = { idempotencyKey: key && percentDecoded(key), timeout }
+  const attempt = attemptOf(request.headers)
+  const args = argumentsOf(await bodyOf(request))
+  if (attempt?.deadline !== undefined)
+    checkDeadline(attempt.deadline, timeout ?? CALL_TIMEOUT_MS, backend.now())
+  const result = await backend.call({ type, id: id(), method, args, options, attempt })
+  const headers = timedHeaders(backend)
+  const isEmpty = result === NOTHING.value
+  if (isEmpty) headers['troupe-result'] = 'undefined'
+  return { status: 200, headers, body: `{"result":${isEmpty ? 'null' : result}}` }
+}
+
+function attemptOf(headers: IncomingHttpHeaders): Attempt | undefined {
+  const callId = headers['troupe-call-id'] as string | undefined
+  if (callId !== undefined && !/^[\w-]{16,64}$/.test(callId))
+    throw badRequest('Troupe-Call-Id must be 16 to 64 letters, digits, - and _')
+  const isRetry = headers['troupe-retry'] !== undefined
+  const deadline = numberHeader(
+    headers['troupe-deadline'],
+    'Troupe-Deadline',
+    Number.MAX_SAFE_INTEGER,
+  )
+  if (callId === undefined && !isRetry && deadline === undefined) return undefined
+  return { callId: callId ?? randomUUID(), isRetry, deadline }
+}
+
+function bodyOf(request: IncomingMessage): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = []
+    let length = 0
+    const refuse = (): void => {
+      request.off('data', add).pause()
+      reject(
+        new TroupeError(
+          'VALUE_TOO_LARGE',
+          `the request body exceeds the limit of ${VALUE_BYTES_MAX} bytes`,
+        ),
+      )
+    }
+    const add = (chunk: Buffer): void => {
+      if ((length += chunk.length) > VALUE_BYTES_MAX) refuse()
+      else chunks.push(chunk)
+    }
+    if (Number(request.headers['content-length']) > VALUE_BYTES_MAX) return refuse()
+    request.on('data', add)
+    request.on('end', () =>
+      resolve(chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)),
+    )
+    request.on('error', (error) =>
+      reject(badRequest(`the request body was cut off: ${error.message}`)),
+    )
+  })
+}
+
+function argumentsOf(body: Buffer): unknown[] {
+  const expected = 'the body must be a JSON array of arguments, such as [500]'
+  let args: unknown
+  try {
+    args = decodeArguments(UTF_8.decode(body) || '[]')
+  } catch (error) {
+    throw badRequest(`${expected}: ${(error as Error).message}`)
+  }
+  if (Array.isArray(args)) return args
+  throw badRequest(expected)
+}
+
+function numberHeader(
+  text: string | string[] | undefined,
+  name: string,
+  max: number,
+): number | undefined {
+  return text === undefined ? undefined : wholeNumber(String(text), name, max)
+}
+
+/** Headers hold only ASCII, so other characters of a key are percent-encoded. */
+function percentDecoded(text: string): string {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    return text
+  }
+}
+
+const PLAIN_CALL = /^\/_troupe\/entities\/([\w-]+)\/([\w:-][\w.:-]*)\/(\w+)$/
+const UTF_8 = new TextDecoder('utf-8', { fatal: true })

@@ -1,0 +1,125 @@
+import { type ActorRef, Behaviors, DeadLetterEvents, Receptionist, ServiceKey } from '@troupe/actor'
+import { typeOf } from '@troupe/actor/spi'
+import { inspect } from 'node:util'
+import type { RunningNode } from '../../node/running-node.ts'
+import type { NodeAnswer, NodeReport, Query } from '../../client/node-reports.ts'
+
+interface Ask {
+  readonly query: Query
+  readonly replyTo: ActorRef<NodeAnswer & { readonly address: string }>
+}
+
+/** Reports on one node, and collects the reports of all members. */
+export class Monitor {
+  readonly #node: RunningNode
+  readonly #latestDeadLetters = new Map<string, string>()
+
+  constructor(node: RunningNode) {
+    this.#node = node
+    const { system, name, cluster } = node
+    const behavior = Behaviors.receive<Ask>(({ query, replyTo }) => {
+      replyTo.tell({ name, address: cluster.self.address, state: 'up', answer: this.answer(query) })
+      return Behaviors.same
+    })
+    Receptionist.get(system).register(MONITORS, system.systemActorOf(behavior, 'troupe-monitor'))
+    // Recorded in the filter, so that a flood of dead letters fills no mailbox.
+    system.eventStream.subscribe(
+      DeadLetterEvents,
+      system.ignoreRef,
+      ({ reason, message, recipient }) => {
+        this.#latestDeadLetters.set(reason, `${typeOf(message)} to ${recipient.path}`)
+        return false
+      },
+    )
+  }
+
+  answer(query: Query): unknown {
+    switch (query.type) {
+      case 'Status':
+        return this.#status()
+      case 'Keys':
+        return [...this.#node.data.keys()]
+          .filter((name) => name.includes(query.search))
+          .sort()
+          .slice(0, 200)
+      case 'Key':
+        return this.#value(query.name)
+    }
+  }
+
+  async gather(query: Query): Promise<NodeAnswer[]> {
+    const { system, cluster } = this.#node
+    const options = { timeoutMs: 1_000 }
+    const { serviceInstances } = await Receptionist.get(system).find(MONITORS, options)
+    const answers = await Promise.all(
+      serviceInstances.map((ref) =>
+        ref.ask((replyTo: Ask['replyTo']) => ({ query, replyTo }), options).catch(() => undefined),
+      ),
+    )
+    return cluster.state.members.map(
+      ({ node: { address } }) =>
+        answers.find((each) => each?.address === address) ?? {
+          name: address,
+          state: 'unreachable',
+        },
+    )
+  }
+
+  #status(): NodeReport {
+    const { app, cluster, system, shards, metrics, persistence } = this.#node
+    const { members, unreachable, leader } = cluster.state
+    return {
+      app: app.name,
+      pid: process.pid,
+      ...cluster.self,
+      isLeader: leader?.uid === cluster.self.uid,
+      storeProblem: persistence.health.reason,
+      members: members.map(({ node, status }) => ({
+        address: node.address,
+        status,
+        isReachable: !unreachable.some((each) => each.node.uid === node.uid),
+      })),
+      types: Array.from(shards.values(), ({ typeName, state }) => {
+        const methods = metrics.methods.get(typeName)
+        return {
+          name: typeName,
+          shards: state.shards,
+          entities: state.entities,
+          methods:
+            methods &&
+            Array.from(methods, ([name, { calls, errors, buckets }]) => ({
+              name,
+              calls,
+              errors,
+              buckets,
+            })),
+        }
+      }),
+      indexes: Array.from(this.#node.filler.indexes.values(), ({ type, name, problem }) => ({
+        type,
+        name,
+        isComplete: problem === undefined,
+        problem,
+      })),
+      reminderFailures: metrics.reminderFailures,
+      sendFailures: metrics.sendFailures,
+      deadLetters: Array.from(system.deadLetters.counts, ([reason, count]) => ({
+        reason,
+        count,
+        latest: this.#latestDeadLetters.get(reason),
+      })),
+    }
+  }
+
+  #value(name: string): string {
+    let text = '(no value)'
+    // A subscription reports the current values at once, and needs no typed key.
+    const unsubscribe = this.#node.data.subscribePrefix(name, (change) => {
+      if (change.name === name) text = inspect(change.value, { depth: 5, sorted: true })
+    })
+    unsubscribe()
+    return text.length > 20_000 ? `${text.slice(0, 20_000)}\n(truncated)` : text
+  }
+}
+
+const MONITORS = ServiceKey.create<Ask>('troupe-monitor')

@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest'
+import { encode } from '../../values.ts'
+import { checkCost, countValues } from './argument-cost.ts'
+
+const numbers = (length: number) => Array.from({ length }, (_, i) => i)
+
+it('counts values, but not the content of strings', () => {
+  expect(countValues(JSON.stringify([1, { a: '[,{"\\', b: [2] }, '\\",,,']))).toBe(6)
+})
+
+it('accepts arguments at each limit', () => {
+  for (const args of [numbers(50_000), [10n ** 999n], [new Set(numbers(1_000))], [','.repeat(1e6)]])
+    expect(() => checkCost(encode(args, 'arguments'))).not.toThrow()
+})
+
+it.each([
+  ['wide', JSON.stringify(numbers(50_001))],
+  ['deep', '['.repeat(60_000)],
+  ['a long bigint', encode([10n ** 1_000n], 'arguments')],
+  ['a long bigint in an array', `[{"$type":"bigint","value":["0x${'f'.repeat(2_000)}"]}]`],
+  ['an escaped tag', `["$type",{"\\u0024type":"bigint","value":"${'9'.repeat(2_000)}"}]`],
+  ['many keys', encode([new Set(numbers(600)), new Map(numbers(600).entries())], 'arguments')],
+])('refuses what is slow to decode: %s', (_, text) => {
+  expect(() => checkCost(text)).toThrow(expect.objectContaining({ code: 'VALUE_TOO_LARGE' }))
+})

@@ -1,0 +1,272 @@
+import { encodeUser } from '../../entity/subscriptions/access.ts'
+import type { User } from '../../api/live-types.ts'
+import { Close } from '../../sockets/platform.ts'
+import { decode } from '../../values.ts'
+import { Allowance } from './allowance.ts'
+import { countValues } from './argument-cost.ts'
+import { parseRequest } from './parse-request.ts'
+import { frameOf, HEAD_LENGTH_MAX, LIVE_VERSION, type ToNode } from '../../client/live-protocol.ts'
+import { type Channel, Requests } from './requests.ts'
+import type { Entrance, Member, Sessions } from './sessions.ts'
+
+/** A WebSocket as a session needs it. */
+export interface SessionSocket {
+  /** Calls `onSent` when the frame has left the process, or never will. */
+  send(frame: string, onSent: () => void): void
+  ping(): void
+  /** Stops or resumes reading. */
+  pause(isPaused: boolean): void
+  close(code: number, reason: string): void
+  /** Drops what has not been sent. */
+  terminate(): void
+}
+
+/** One connection of a user or service: its authentication, its liveness, and the memory and time that it may take. */
+export class Session implements Channel, Member {
+  readonly #sessions: Sessions
+  readonly #socket: SessionSocket
+  readonly #entrance: Entrance
+  #requests: Requests | undefined
+  /** Encoded. */
+  #user: string | undefined
+  #userId: string | undefined
+  #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
+  /** The end of the wait for a token or for `identify`; while open, when to ask for a token again. */
+  #statusUntil: number
+  #heardAt: number
+  #pingedAt: number
+  /** Received since the last complete frame. */
+  #partialBytes = 0
+  #unsentBytes = 0
+  /** Of events that wait until the client has read. */
+  #heldBytes = 0
+  /** Since when unsent frames have not moved. */
+  #stalledSince = 0
+  #drained: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
+  /** What a user may still send. A frame costs one, and one more for each 4 KiB and for each 50 values. */
+  readonly #allowance: Allowance
+  #isPaused = false
+
+  constructor(sessions: Sessions, socket: SessionSocket, entrance: Entrance) {
+    const now = sessions.node.timers.elapsed()
+    this.#sessions = sessions
+    this.#socket = socket
+    this.#entrance = entrance
+    this.#statusUntil = now + TOKEN_MS
+    this.#heardAt = this.#pingedAt = now
+    this.#allowance = new Allowance(RATE, now)
+    sessions.add(this)
+  }
+
+  get bufferedBytes(): number {
+    return this.#partialBytes + this.#unsentBytes + this.#heldBytes
+  }
+
+  /** Bytes have arrived. They may complete frames, which follow. */
+  read(bytes: number): void {
+    if (this.#status === 'Closed') return
+    this.#heardAt = this.#now
+    this.#partialBytes += bytes
+    this.#sessions.buffered(bytes)
+    if (this.#requests === undefined && this.#partialBytes > HEAD_LENGTH_MAX)
+      this.abort(`the first frame is larger than ${HEAD_LENGTH_MAX} bytes`, Close.tooLarge)
+    this.#spend(bytes / 4_096)
+  }
+
+  /** A ping or pong with a payload of this size is complete. */
+  control(payloadBytes: number): void {
+    if (this.#status === 'Closed') return
+    // Its header has two bytes, and its mask four.
+    const bytes = Math.min(payloadBytes + 6, this.#partialBytes)
+    this.#partialBytes -= bytes
+    this.#sessions.buffered(-bytes)
+    this.#heardAt = this.#now
+    this.#spend(1)
+  }
+
+  receive(frame: string): void {
+    if (this.#status === 'Closed') return
+    this.#sessions.buffered(-this.#partialBytes)
+    this.#partialBytes = 0
+    this.#heardAt = this.#now
+    const isUser = this.#entrance.audience === 'User'
+    this.#spend(isUser ? 1 + Math.min(Math.floor(countValues(frame) / 50), 2 * RATE) : 1)
+    const parsed = parseRequest(frame)
+    if (typeof parsed === 'string') return this.close(Close.malformed, parsed)
+    const { head, value } = parsed
+    if (head.t === 'hello') void this.#hello(head)
+    else if (this.#requests === undefined) this.close(Close.malformed, 'wait for the welcome frame')
+    else if (head.t === 'ping')
+      this.send(frameOf({ t: 'pong', time: this.#sessions.node.timers.now() }))
+    else this.#requests.receive(head, value)
+  }
+
+  send(frame: string): void {
+    if (this.#status === 'Closed') return
+    const bytes = frame.length + FRAME_OVERHEAD
+    if (this.#unsentBytes === 0) this.#stalledSince = this.#now
+    this.#unsentBytes += bytes
+    this.#socket.send(frame, () => this.#sent(bytes))
+    this.#sessions.buffered(bytes)
+    const callsMax = this.#requests?.limits.calls ?? 0
+    // Only a client that goes on calling without reading gets here.
+    if (this.#unsentBytes > Math.min(callsMax + 4, 128) * UNSENT_BYTES) this.abort(NOT_READING)
+  }
+
+  drained(): Promise<void> | undefined {
+    if (this.#unsentBytes < UNSENT_BYTES) return undefined
+    if (this.#drained === undefined) {
+      let resolve = (): void => {}
+      this.#drained = { promise: new Promise((each) => (resolve = each)), resolve }
+    }
+    return this.#drained.promise
+  }
+
+  hold(bytes: number): void {
+    if (this.#status === 'Closed') return
+    this.#heldBytes += bytes
+    this.#sessions.buffered(bytes)
+  }
+
+  tick(now: number): void {
+    if (this.#isPaused) this.#spend(0)
+    if (this.#unsentBytes > 0 && now - this.#stalledSince > STALL_MS) return this.abort(NOT_READING)
+    if (now - this.#heardAt > SILENCE_MS)
+      return this.abort('the client did not reply to a ping', Close.goingAway)
+    if (now - Math.max(this.#heardAt, this.#pingedAt) > PING_MS) {
+      this.#pingedAt = now
+      this.#socket.ping()
+    }
+    if (now < this.#statusUntil) return
+    if (this.#status === 'WantsToken')
+      this.close(Close.unavailable, `no token came within ${TOKEN_MS} ms`)
+    else if (this.#status === 'Identifying') {
+      this.#sessions.log.warn({ timeoutMs: TOKEN_MS }, 'authenticate did not finish in time')
+      this.close(Close.unavailable, 'the token could not be checked in time')
+    } else {
+      this.#wait('WantsToken', TOKEN_MS)
+      this.send(frameOf({ t: 'renew' }))
+    }
+  }
+
+  close(code: number, reason: string): void {
+    if (this.#status === 'Closed') return
+    this.#sessions.metrics.dropped++
+    this.release()
+    this.#socket.close(code, reason)
+  }
+
+  /** Closes without waiting for the client, so that the memory is free. The reason arrives if the client reads. */
+  abort(reason: string, code: number = Close.overLimit): void {
+    this.close(code, reason)
+    this.#socket.terminate()
+  }
+
+  /** The socket is closed. */
+  release(): void {
+    if (this.#status === 'Closed') return
+    const sessions = this.#sessions
+    this.#status = 'Closed'
+    sessions.all.delete(this)
+    sessions.anonymous.delete(this)
+    sessions.buffered(-this.bufferedBytes)
+    this.#partialBytes = this.#unsentBytes = this.#heldBytes = 0
+    if (this.#userId !== undefined) sessions.use(this.#userId, { connections: -1 })
+    this.#requests?.stop()
+    this.#drained?.resolve()
+  }
+
+  get #now(): number {
+    return this.#sessions.node.timers.elapsed()
+  }
+
+  #wait(status: 'WantsToken' | 'Identifying' | 'Open', ms: number): void {
+    this.#status = status
+    this.#statusUntil = this.#now + ms
+  }
+
+  async #hello({ version, token }: ToNode & { readonly t: 'hello' }): Promise<void> {
+    if (this.#status !== 'WantsToken') return this.close(Close.malformed, 'no token was asked for')
+    if (version !== LIVE_VERSION)
+      return this.close(
+        Close.malformed,
+        `this node speaks live protocol ${LIVE_VERSION}; upgrade it or the client`,
+      )
+    this.#wait('Identifying', TOKEN_MS)
+    let user: string | undefined
+    try {
+      const identity = await this.#entrance.identify(token)
+      if (identity === undefined)
+        return this.close(Close.unauthorized, 'the token is missing, wrong or expired')
+      if (identity !== true) user = encodeUser(identity)
+    } catch (err) {
+      this.#sessions.log.error({ err }, 'authenticate failed, so the client was told to retry')
+      return this.close(Close.unavailable, 'the token could not be checked')
+    }
+    if ((this.#status as string) !== 'Identifying') return
+    this.#wait('Open', this.#entrance.audience === 'User' ? RENEW_MS : Infinity)
+    if (this.#requests === undefined) this.#welcome(user)
+    // The client connects again, and its subscriptions pass their rules with the new caller.
+    else if (user !== this.#user) this.close(Close.goingAway, 'the caller has changed')
+  }
+
+  #welcome(encoded: string | undefined): void {
+    const sessions = this.#sessions
+    const user = encoded === undefined ? undefined : (decode(encoded) as User)
+    sessions.anonymous.delete(this)
+    this.#user = encoded
+    this.#userId = user?.id
+    if (
+      user !== undefined &&
+      sessions.use(user.id, { connections: 1 }).connections > USER_CONNECTIONS_MAX
+    )
+      return this.close(
+        Close.overLimit,
+        `a user may have ${USER_CONNECTIONS_MAX} connections to a node`,
+      )
+    this.#requests = new Requests(sessions, this, this.#entrance.audience, user)
+    const { calls, characters } = this.#requests.limits
+    this.send(
+      frameOf({
+        t: 'welcome',
+        time: sessions.node.timers.now(),
+        user: user?.id,
+        calls,
+        characters,
+      }),
+    )
+  }
+
+  #sent(bytes: number): void {
+    if (this.#status === 'Closed') return
+    this.#unsentBytes -= bytes
+    this.#sessions.buffered(-bytes)
+    if (this.#unsentBytes > 0) this.#stalledSince = this.#now
+    if (this.#unsentBytes >= UNSENT_BYTES) return
+    this.#drained?.resolve()
+    this.#drained = undefined
+  }
+
+  /** A user who sends too fast is not read until the next tick. */
+  #spend(cost: number): void {
+    if (this.#entrance.audience !== 'User' && this.#requests !== undefined) return
+    const now = this.#now
+    const userMaySend = this.#userId === undefined || this.#sessions.spend(this.#userId, cost, now)
+    const isPaused = !this.#allowance.spend(cost, now) || !userMaySend
+    if (isPaused !== this.#isPaused) this.#socket.pause((this.#isPaused = isPaused))
+  }
+}
+
+const NOT_READING = 'the client does not read its frames'
+const TOKEN_MS = 15_000
+const RENEW_MS = 300_000
+const PING_MS = 20_000
+const SILENCE_MS = 45_000
+const STALL_MS = 60_000
+/** Beyond this, subscriptions wait. */
+const UNSENT_BYTES = 1024 * 1024
+/** What a frame that waits takes besides its text. */
+const FRAME_OVERHEAD = 200
+const USER_CONNECTIONS_MAX = 100
+/** For each second. */
+const RATE = 500

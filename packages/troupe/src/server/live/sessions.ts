@@ -1,0 +1,161 @@
+import { detached, MetricSources, SparingLog } from '@troupe/actor/spi'
+import type { User } from '../../api/live-types.ts'
+import type { RunningNode } from '../../node/running-node.ts'
+import { Close } from '../../sockets/platform.ts'
+import { Allowance } from './allowance.ts'
+import type { Audience } from './refusals.ts'
+
+/** The path at which a client has connected. */
+export interface Entrance {
+  readonly audience: Audience
+  /** A user, true for a service, or undefined to refuse the token. */
+  identify(token: string | undefined): Promise<User | true | undefined>
+}
+
+/** One session. */
+export interface Member {
+  readonly bufferedBytes: number
+  tick(now: number): void
+  close(code: number, reason: string): void
+  abort(reason: string): void
+}
+
+/** What one user has open on a node. Its calls outlast their connection. */
+export interface Usage {
+  connections: number
+  calls: number
+  characters: number
+}
+
+/** All live connections of a node: their one timer, and the limits that they share. */
+export class Sessions {
+  readonly node: RunningNode
+  readonly log: SparingLog
+  readonly all: Set<Member> = new Set()
+  /** Not authenticated yet, oldest first. */
+  readonly anonymous: Set<Member> = new Set()
+  readonly metrics: { refusals: number; dropped: number } = { refusals: 0, dropped: 0 }
+  readonly #users = new Map<string, Usage>()
+  /** They outlast a user's connections, so that a new one brings no new burst. */
+  readonly #allowances = new Map<string, Allowance>()
+  /** Incomplete frames, and frames that clients have not read. */
+  #bufferedBytes = 0
+  #callCharacters = 0
+  #isTicking = false
+
+  static of(node: RunningNode): Sessions {
+    let sessions = byNode.get(node)
+    if (sessions === undefined) byNode.set(node, (sessions = new Sessions(node)))
+    return sessions
+  }
+
+  private constructor(node: RunningNode) {
+    const { system } = node
+    this.node = node
+    this.log = new SparingLog(system.log, system.platform.clock)
+    MetricSources.get(system).add<Sessions>({
+      counts: () => this,
+      figures: [
+        ['live_connections', 'Open WebSockets of users and services.', (m) => m.all.size],
+        [
+          'live_subscriptions',
+          'Open watches and follows of the clients of this node.',
+          (m) => m.node.hub.subscriptions,
+        ],
+        [
+          'live_refusals_total',
+          'Calls and subscriptions on a WebSocket that ended with an error.',
+          (m) => m.metrics.refusals,
+        ],
+        [
+          'live_dropped_total',
+          'WebSockets that this node closed or refused.',
+          (m) => m.metrics.dropped,
+        ],
+      ],
+    })
+  }
+
+  add(session: Member): void {
+    this.all.add(session)
+    this.anonymous.add(session)
+    const [oldest] = this.anonymous
+    // Otherwise connections that never send a token could keep all others out.
+    if (this.anonymous.size > ANONYMOUS_MAX || this.all.size > CONNECTIONS_MAX)
+      oldest?.close(Close.unavailable, 'the node has too many connections')
+    if (this.#isTicking) return
+    this.#isTicking = true
+    void detached(() => this.#tickAll())
+  }
+
+  /** Changes what a user has open, and returns it. */
+  use(user: string, { connections = 0, calls = 0, characters = 0 }: Partial<Usage>): Usage {
+    const usage = this.#users.get(user) ?? { connections: 0, calls: 0, characters: 0 }
+    usage.connections += connections
+    usage.calls += calls
+    usage.characters += characters
+    this.#callCharacters += characters
+    if (usage.connections + usage.calls === 0) this.#users.delete(user)
+    else this.#users.set(user, usage)
+    return usage
+  }
+
+  get bufferedBytes(): number {
+    return this.#bufferedBytes
+  }
+
+  /** Takes `cost` from what all connections of a user may send. False if that is used up. */
+  spend(user: string, cost: number, now: number): boolean {
+    const allowance = this.#allowances.get(user) ?? new Allowance(USER_RATE, now)
+    this.#allowances.set(user, allowance)
+    return allowance.spend(cost, now)
+  }
+
+  /** Whether the open calls of all users leave room for large arguments. */
+  get hasRoom(): boolean {
+    return this.#callCharacters < NODE_BYTES_MAX
+  }
+
+  /** Beyond the node's limit, the connections that hold most are closed. */
+  buffered(bytes: number): void {
+    this.#bufferedBytes += bytes
+    if (bytes <= 0 || this.#bufferedBytes <= NODE_BYTES_MAX) return
+    for (const session of [...this.all].sort((a, b) => b.bufferedBytes - a.bufferedBytes)) {
+      if (this.#bufferedBytes <= 0.75 * NODE_BYTES_MAX) return
+      session.abort('the node is short of memory, and this connection holds the most')
+    }
+  }
+
+  async #tickAll(): Promise<void> {
+    const { timers } = this.node
+    while (this.all.size > 0 && !timers.isStopped) {
+      await timers.sleep(TICK_MS)
+      const now = timers.elapsed()
+      for (const session of this.all) session.tick(now)
+      for (const [user, allowance] of this.#allowances)
+        if (allowance.isFull(now)) this.#allowances.delete(user)
+    }
+    this.#isTicking = false
+  }
+}
+
+export function userEntrance(node: RunningNode): Entrance {
+  return {
+    audience: 'User',
+    async identify(token) {
+      const user: unknown = token ? await node.app.authenticate?.({ token }, node) : undefined
+      // Anything else is checked as a caller, so `true` cannot pass for a service.
+      return user === undefined || user === null || user === false
+        ? undefined
+        : (Object(user) as User)
+    },
+  }
+}
+
+const byNode = new WeakMap<RunningNode, Sessions>()
+const CONNECTIONS_MAX = 50_000
+const ANONYMOUS_MAX = 5_000
+const NODE_BYTES_MAX = 256 * 1024 * 1024
+/** Four times that of a connection. */
+const USER_RATE = 2_000
+const TICK_MS = 1_000

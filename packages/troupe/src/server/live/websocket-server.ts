@@ -1,0 +1,121 @@
+import type { IncomingMessage, Server } from 'node:http'
+import type { WebSocket } from 'ws'
+import type { NodeContext } from '../../api/app.ts'
+import { TroupeError } from '../../errors.ts'
+import { type Access, FOREIGN_REQUEST, isLocalRequest, isSameToken } from '../access.ts'
+import { RunningNode } from '../../node/running-node.ts'
+import { Close } from '../../sockets/platform.ts'
+import { addSocketRoute, checkServer } from '../websocket-upgrades.ts'
+import { FRAME_BYTES_MAX, LIVE_PATH, SERVICE_PATH } from '../../client/live-protocol.ts'
+import { Session } from './session.ts'
+import { type Entrance, Sessions, userEntrance } from './sessions.ts'
+
+/**
+ * Accepts users at `/_troupe/live` of your own HTTP or HTTPS server, until the node stops. `troupe dev` and
+ * `troupe start` do this by themselves.
+ */
+export function serveLive(node: NodeContext, server: Server): void {
+  if (!(node instanceof RunningNode) || node.app.authenticate === undefined)
+    throw new TroupeError(
+      'INVALID_SETTING',
+      'serveLive needs a node from start() whose app has authenticate',
+    )
+  checkServer(server, 'serveLive')
+  if (acceptUsers(node, server)) return
+  throw new TroupeError('INVALID_SETTING', 'this server already accepts users; call serveLive once')
+}
+
+/** Both paths of a node's own port. */
+export function acceptSockets(node: RunningNode, server: Server, access: Access): void {
+  acceptUsers(node, server)
+  const entrance: Entrance = {
+    audience: access === 'local' ? 'Local' : 'Service',
+    identify: async (token) =>
+      access === 'local' || isSameToken(token, access.token ?? '') || undefined,
+  }
+  addRoute(node, server, SERVICE_PATH, entrance, ({ headers }) => {
+    if (access === 'local')
+      return isLocalRequest(headers.host, headers.origin)
+        ? undefined
+        : [Close.forbidden, FOREIGN_REQUEST]
+    return access.token === undefined
+      ? [Close.notFound, 'the gateway is off; set TROUPE_TOKEN']
+      : undefined
+  })
+}
+
+/** Pages of any origin may connect, because a token comes only from the page's own code. */
+function acceptUsers(node: RunningNode, server: Server): boolean {
+  return addRoute(node, server, LIVE_PATH, userEntrance(node), () =>
+    node.app.authenticate === undefined
+      ? [Close.notFound, 'the app has no authenticate function, so it accepts no users']
+      : undefined,
+  )
+}
+
+function addRoute(
+  node: RunningNode,
+  server: Server,
+  path: string,
+  entrance: Entrance,
+  refusalOf: (request: IncomingMessage) => readonly [code: number, reason: string] | undefined,
+): boolean {
+  const sessions = Sessions.of(node)
+  return addSocketRoute(node.system, server, {
+    path,
+    frameBytesMax: FRAME_BYTES_MAX,
+    accept(socket, request) {
+      const session = sessionOn(socket, request, sessions, entrance)
+      // Refused after the upgrade, because a page cannot see the status of a failed one.
+      const refusal = refusalOf(request)
+      if (refusal !== undefined) session.close(...refusal)
+    },
+    close() {
+      for (const session of sessions.all) session.close(Close.goingAway, 'the node is stopping')
+    },
+  })
+}
+
+function sessionOn(
+  socket: WebSocket,
+  { socket: stream }: IncomingMessage,
+  sessions: Sessions,
+  entrance: Entrance,
+): Session {
+  const session = new Session(
+    sessions,
+    {
+      send: (frame, onSent) => socket.send(frame, onSent),
+      ping: () => socket.ping(),
+      pause: (isPaused) => (isPaused ? socket.pause() : socket.resume()),
+      close: (code, reason) => socket.close(code, reason),
+      terminate: () => socket.terminate(),
+    },
+    entrance,
+  )
+  // `ws` keeps each chunk of an incomplete frame, at some hundred bytes besides its content.
+  let spareChunks = SPARE_CHUNKS
+  const completed = (): void => void (spareChunks = SPARE_CHUNKS)
+  socket.on('message', completed).on('ping', completed).on('pong', completed)
+  stream.prependListener('data', ({ length }: Buffer) => {
+    session.read(length)
+    spareChunks += length / CHUNK_BYTES_MIN - 1
+    if (spareChunks < 0) session.abort('a frame arrives in too many small pieces')
+  })
+  socket.on('message', (frame: Buffer, isBinary) => {
+    if (isBinary) session.close(Close.malformed, 'expected a text frame')
+    else session.receive(frame.toString())
+  })
+  socket.on('ping', (payload) => {
+    session.control(payload.length)
+    if (socket.bufferedAmount === 0) socket.pong(payload)
+  })
+  socket.on('pong', (payload) => session.control(payload.length))
+  socket.on('error', (error) => session.close(Close.malformed, error.message))
+  socket.on('close', () => session.release())
+  return session
+}
+
+const SPARE_CHUNKS = 128
+/** On average. A TCP segment holds at least twice this. */
+const CHUNK_BYTES_MIN = 256

@@ -1,0 +1,135 @@
+/** Accepts WebSockets at Troupe's paths of an HTTP server, and leaves other requests to their owners. */
+import type { ActorSystem } from '@troupe/actor'
+import type { IncomingMessage, Server } from 'node:http'
+import type { Socket } from 'node:net'
+import { type ServerOptions, WebSocket, WebSocketServer } from 'ws'
+import { TroupeError } from '../errors.ts'
+import { Close } from '../sockets/platform.ts'
+
+export interface SocketRoute {
+  readonly path: string
+  readonly frameBytesMax: number
+  /** Pings are not answered by default. */
+  accept(socket: WebSocket, request: IncomingMessage): void
+  /** The node is stopping. Further upgrades get a 503. */
+  close(): void
+}
+
+/** Until the system terminates. False if the server has this path already. */
+export function addSocketRoute(system: ActorSystem, server: Server, route: SocketRoute): boolean {
+  const routes = routesOf.get(server) ?? listenOn(server)
+  if (routes.upgrades.has(route.path)) return false
+  const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
+  routes.upgrades.set(route.path, (request, socket, head) =>
+    sockets.handleUpgrade(request, socket, head, (accepted) => route.accept(accepted, request)),
+  )
+  system.coordinatedShutdown.addTask(
+    'service-unbind',
+    `close the connections of ${route.path}`,
+    () => {
+      sockets.close()
+      route.close()
+    },
+  )
+  void system.whenTerminated.then(() => {
+    routes.upgrades.delete(route.path)
+    if (routes.upgrades.size > 0) return
+    server.off('upgrade', routes.listener)
+    routesOf.delete(server)
+  })
+  return true
+}
+
+/** On a node's own port, `toApp` gets the upgrades for other paths. Those that it declines are served as plain requests. */
+export function markOwnServer(server: Server, toApp: Upgrade<boolean>): void {
+  ownServers.set(server, toApp)
+  if (!routesOf.has(server)) listenOn(server)
+}
+
+/** `name` is the public function that was given `server`. */
+export function checkServer(server: Server, name: string): void {
+  if (typeof server?.closeAllConnections === 'function') return
+  const message = `${name} needs a node:http server: the result of app.listen() in Express, or fastify.server`
+  throw new TroupeError('INVALID_SETTING', message)
+}
+
+type Upgrade<Result = void> = (request: IncomingMessage, socket: Socket, head: Buffer) => Result
+
+interface Routes {
+  readonly upgrades: Map<string, Upgrade>
+  readonly listener: Upgrade
+}
+
+function listenOn(server: Server): Routes {
+  const upgrades = new Map<string, Upgrade>()
+  const listener: Upgrade = (request, socket, head) => {
+    const upgrade = upgrades.get(request.url?.split('?')[0] ?? '')
+    if (upgrade !== undefined) return upgrade(request, socket, head)
+    const toOthers = ownServers.get(server) ?? toOtherListeners
+    if (request.headers.upgrade === 'h2c' || !toOthers(request, socket, head))
+      serveWithoutUpgrade(server, request, socket, head)
+  }
+  const toOtherListeners: Upgrade<boolean> = (_request, socket) => {
+    if (server.listenerCount('upgrade') === 1) return false
+    closeIfUnanswered(socket)
+    return true
+  }
+  server.on('upgrade', listener)
+  routesOf.set(server, { upgrades, listener })
+  return { upgrades, listener }
+}
+
+/**
+ * A server with an upgrade listener no longer answers requests that merely offer an upgrade, as Java's
+ * HttpClient and `curl --http2` do. This hands such a request back to it without the offer.
+ */
+export function serveWithoutUpgrade(
+  server: Server,
+  request: IncomingMessage,
+  socket: Socket,
+  head: Buffer,
+): void {
+  const lines = [
+    `${request.method} ${request.url} HTTP/${request.httpVersion}`,
+    'connection: close',
+  ]
+  for (const [name, values = []] of Object.entries(request.headersDistinct)) {
+    if (name !== 'upgrade' && name !== 'connection')
+      lines.push(...values.map((value) => `${name}: ${value}`))
+  }
+  socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
+  server.emit('encrypted' in socket ? 'secureConnection' : 'connection', socket)
+}
+
+function closeIfUnanswered(socket: Socket): void {
+  socket.on('error', () => socket.destroy())
+  setTimeout(() => socket.bytesWritten === 0 && socket.destroy(), 30_000).unref()
+}
+
+function optionsOf(
+  maxPayload: number,
+): ServerOptions & { closeTimeout: number; maxFragments: number } {
+  /** Adds a reason where `ws` closes with a bare code, and keeps each within the 123 bytes of a close frame. */
+  class ExplainingSocket extends WebSocket {
+    override close(code?: number, reason?: string | Buffer): void {
+      if (code === undefined || Buffer.isBuffer(reason)) return super.close(code, reason)
+      reason ??=
+        code === Close.tooLarge
+          ? `a frame is larger than ${maxPayload} bytes`
+          : 'invalid WebSocket frame'
+      super.close(code, reason.replaceAll(/[^ -~]/g, '?').slice(0, 123))
+    }
+  }
+  return {
+    noServer: true,
+    clientTracking: false,
+    autoPong: false,
+    maxPayload,
+    maxFragments: 64,
+    closeTimeout: 2_000,
+    WebSocket: ExplainingSocket as typeof WebSocket,
+  }
+}
+
+const ownServers = new WeakMap<Server, Upgrade<boolean>>()
+const routesOf = new WeakMap<Server, Routes>()

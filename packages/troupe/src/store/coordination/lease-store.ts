@@ -1,0 +1,43 @@
+import type { Lease, UniqueAddress } from '@troupe/cluster'
+import { TroupeError } from '../../errors.ts'
+import { notOpened, recordsOf } from '../open-store.ts'
+import { RecordLease, RENEW_MS } from './record-lease.ts'
+
+/** The leases of one store. */
+export interface StoreLeases {
+  /** The lease called `name`, as `owner` sees it. It is renewed in the background while it is held. */
+  lease(name: string, owner: UniqueAddress): Lease
+  /** Releases all held leases and closes the connections. Call it after the node has stopped. */
+  close(): Promise<void>
+}
+
+/**
+ * Leases in a PostgreSQL database or a local folder, for the `lease` option of downing, singletons and
+ * sharding. A holder that cannot renew loses its lease after 10 s, and another owner can take it after 15 s.
+ * Rejects with START_FAILED if the store cannot be used.
+ */
+export async function storeLeases(store: string): Promise<StoreLeases> {
+  const records = await recordsOf(store, false)
+  await records.open().catch(async (cause: unknown) => {
+    await records.close()
+    throw notOpened(records.place, cause)
+  })
+  const held = new Set<RecordLease>()
+  const host = { held, records, now: () => performance.now() }
+  const timer = setInterval(() => held.forEach((lease) => void lease.renew()), RENEW_MS).unref()
+  return {
+    lease(name, owner) {
+      if (typeof name !== 'string' || !/^[^\0\p{Cs}]{1,500}$/u.test(name) || !owner?.uid) {
+        const message =
+          'a lease needs a name of 1 to 500 characters, and an owner such as cluster.self'
+        throw new TroupeError('INVALID_SETTING', message)
+      }
+      return new RecordLease(name, `${owner.address}#${owner.uid}`, host)
+    },
+    async close() {
+      clearInterval(timer)
+      await Promise.allSettled([...held].map((lease) => lease.release()))
+      await records.close()
+    },
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Keeps two clusters off one folder. The locks are local sockets, so they end with their process and
+ * cannot go stale as a pid file does.
+ */
+import { createHash } from 'node:crypto'
+import { once } from 'node:events'
+import { mkdirSync, realpathSync, rmSync } from 'node:fs'
+import { connect, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { TroupeError } from '../../errors.ts'
+
+/** One launcher, or any number of nodes that find each other through the folder. */
+type User = 'launcher' | 'nodes'
+
+/** Returns the function that releases the folder. Rejects with START_FAILED. */
+export async function lockFolder(folder: string, user: User): Promise<() => void> {
+  const flag = user === 'launcher' ? '--data' : '--store'
+  try {
+    mkdirSync(folder, { recursive: true })
+  } catch (cause) {
+    const message = `cannot use ${folder} as data folder: ${(cause as Error).message}; choose another with ${flag}`
+    throw new TroupeError('START_FAILED', message, { cause })
+  }
+  const path = pathOf(folder, user)
+  const lock = createServer((socket) => socket.destroy()).unref()
+  const acquire = async (): Promise<void> => {
+    if (PREFIX === undefined && !(await isHeld(path))) rmSync(path, { force: true })
+    await once(lock.listen({ path, exclusive: true }), 'listening')
+  }
+  await acquire().catch(() => {})
+  // One node holds the lock for all. Another takes it over when that one stops.
+  const takeOver = setInterval(
+    () => void (lock.listening || acquire().catch(() => {})),
+    1_000,
+  ).unref()
+  const release = (): void => {
+    clearInterval(takeOver)
+    lock.close()
+  }
+  const rival = pathOf(folder, user === 'launcher' ? 'nodes' : 'launcher')
+  if ((user === 'nodes' || lock.listening) && !(await isHeld(rival))) return release
+  release()
+  throw new TroupeError(
+    'START_FAILED',
+    `the data folder ${folder} is in use by another local cluster; stop it, or choose another folder with ${flag}`,
+  )
+}
+
+function pathOf(folder: string, user: User): string {
+  const hash = createHash('sha256').update(realpathSync(folder)).digest('hex').slice(0, 16)
+  const name = `troupe-${user}-${hash}`
+  return PREFIX === undefined ? join(tmpdir(), name) : PREFIX + name
+}
+
+function isHeld(path: string): Promise<boolean> {
+  const socket = connect(path)
+  return once(socket, 'connect')
+    .then(
+      () => true,
+      () => false,
+    )
+    .finally(() => socket.destroy())
+}
+
+/** Starts a socket name that needs no file. */
+const PREFIX =
+  process.platform === 'linux' ? '\0' : process.platform === 'win32' ? '\\\\.\\pipe\\' : undefined

@@ -1,0 +1,93 @@
+/**
+ * Keeps a local cluster alone on its database. Its nodes join through the launcher and not through the
+ * store, so they would form a second cluster beside any other nodes.
+ */
+import { PostgresDatabase } from '@troupe/actor/spi'
+import { setTimeout as sleep } from 'node:timers/promises'
+import pg from 'pg'
+import { TroupeError } from '../../errors.ts'
+import { notOpened } from '../open-store.ts'
+
+/** Holds the lock until the returned function is called or the process ends. Rejects with START_FAILED. */
+export async function lockDatabase(url: string): Promise<() => void> {
+  const database = new PostgresDatabase(
+    { url, connectionsMax: 1 },
+    { Pool: pg.Pool, applicationName: 'troupe-dev', Invalid: TroupeError },
+  )
+  let holder: pg.Client | undefined
+  try {
+    // The first query has the errors that name a remedy.
+    await database.query('select 1')
+    // The nodes of a killed launcher take a moment to end.
+    for (let attempt = 0; holder === undefined; attempt++) {
+      if (attempt === 8) throw inUse(database.place, 'another troupe dev or troupe start')
+      if (attempt > 0) await sleep(250)
+      holder = await acquire(url, `${TRY_LOCK} and not exists (${OTHER_NODES})`)
+    }
+  } catch (cause) {
+    throw notOpened(database.place, cause)
+  } finally {
+    await database.close()
+  }
+  const released = new AbortController()
+  void keep(url, holder, released.signal)
+  return () => released.abort()
+}
+
+/** Rejects with START_FAILED while a local cluster uses the database. */
+export async function refuseLockedDatabase(database: PostgresDatabase): Promise<void> {
+  const [row] = await database
+    .query<{ is_free: boolean }>(`select pg_try_advisory_xact_lock_shared(${KEY}) as is_free`)
+    // The node's next use of the store reports a failure.
+    .catch(() => [])
+  if (row?.is_free === false) throw inUse(database.place, 'troupe dev')
+}
+
+/** The lock belongs to an open transaction, so it also ends with its client behind a pooler. */
+async function acquire(url: string, condition: string): Promise<pg.Client | undefined> {
+  const client = new pg.Client({
+    connectionString: url,
+    application_name: 'troupe-dev',
+    connectionTimeoutMillis: TIMEOUT_MS,
+    query_timeout: TIMEOUT_MS,
+  }).on('error', () => {})
+  let isHeld = false
+  try {
+    await client.connect()
+    await client.query(
+      'begin isolation level read committed; set local idle_in_transaction_session_timeout = 0',
+    )
+    const { rows } = await client.query<{ is_held: boolean }>(`select ${condition} as is_held`)
+    isHeld = rows[0]?.is_held === true
+    return isHeld ? client : undefined
+  } finally {
+    if (!isHeld) void client.end()
+  }
+}
+
+/** Takes the lock again after a restart of the database. */
+async function keep(url: string, first: pg.Client, signal: AbortSignal): Promise<void> {
+  let holder: pg.Client | undefined
+  const hold = (client: pg.Client | undefined): void => {
+    holder = client?.once('end', () => (holder = undefined))
+  }
+  for (hold(first); !signal.aborted; await sleep(1_000, undefined, { signal }).catch(() => {}))
+    if (holder === undefined) hold(await acquire(url, TRY_LOCK).catch(() => undefined))
+  await holder?.end()
+}
+
+function inUse(place: string, user: string): TroupeError {
+  return new TroupeError(
+    'START_FAILED',
+    `the store (${place}) is in use by ${user}; stop it, or choose another database with --store`,
+  )
+}
+
+/** "troupe" in ASCII. */
+const KEY = 0x74_72_6f_75_70_65
+const TRY_LOCK = `pg_try_advisory_xact_lock(${KEY})`
+/** A pooler keeps idle connections under their last name. Those of other roles show no time. */
+const OTHER_NODES = `select from pg_stat_activity where datname = current_database()
+  and application_name = 'troupe-coordination' and pid <> pg_backend_pid()
+  and coalesce(state_change > now() - interval '5 s', true)`
+const TIMEOUT_MS = 10_000

@@ -1,0 +1,113 @@
+import {
+  PostgresDatabase,
+  postgresFunction,
+  type PostgresLayout,
+  postgresMigrationSql,
+} from '@troupe/actor/spi'
+import { postgresLayout as entityLayout, postgresRowsLayout } from '@troupe/persistence/postgres'
+import { postgresLayout as keyLayout } from '@troupe/replicator/postgres'
+import pg from 'pg'
+import { TroupeError } from '../../errors.ts'
+import type { Records, StoredRecord } from './records.ts'
+
+/** Records in PostgreSQL, on connections of their own so that entity traffic does not delay a lease. */
+export class PostgresRecords implements Records {
+  readonly place: string
+  readonly #database: PostgresDatabase
+  readonly #layouts: readonly PostgresLayout[]
+
+  /** With `isApp`, `check` and `open` cover the tables of entities and durable keys too. */
+  constructor(url: string, isApp: boolean) {
+    this.#database = new PostgresDatabase(
+      { url, connectionsMax: 2 },
+      { Pool: pg.Pool, applicationName: 'troupe-coordination', Invalid: TroupeError },
+    )
+    this.place = this.#database.place
+    this.#layouts = isApp ? APP_LAYOUTS : [LAYOUT]
+  }
+
+  get database(): PostgresDatabase {
+    return this.#database
+  }
+
+  async check(): Promise<boolean> {
+    const versions = new Map<PostgresLayout, number>()
+    for (const layout of this.#layouts) versions.set(layout, await this.#database.check(layout))
+    return versions.get(LAYOUT) !== 0
+  }
+
+  async open(role?: string): Promise<void> {
+    for (const layout of this.#layouts) await this.#database.open(layout, role)
+    // A dead connection has to be replaced within one lease.
+    this.#database.timeoutMs = 2_500
+  }
+
+  async read(name: string): Promise<StoredRecord | undefined> {
+    const [row] = await this.#database.call<Row>('read_record', [name])
+    return row && { version: Number(row.version), value: row.value, ageMs: row.age_ms }
+  }
+
+  async swap(name: string, version: number, value: string): Promise<boolean> {
+    return (await this.#database.call('swap_record', [name, version, value])).length > 0
+  }
+
+  close(): Promise<void> {
+    return this.#database.close()
+  }
+}
+
+/** The script for all tables of an app. */
+export function appMigrationSql(role: string | undefined): string {
+  const options = role === undefined ? {} : { role }
+  return APP_LAYOUTS.map((layout) => postgresMigrationSql(layout, options, TroupeError)).join('\n')
+}
+
+interface Row {
+  readonly version: string
+  readonly value: string
+  readonly age_ms: number
+}
+
+/** A function, because those refuse to run on a standby, whose stale roster would renew a lease. */
+const READ = postgresFunction(
+  'read_record',
+  'wanted text',
+  'version bigint, value text, age_ms float8',
+  `return query select version, value, extract(epoch from clock_timestamp() - written_at)::float8 * 1000
+        from SCHEMA.coordination where name = wanted`,
+)
+
+const SWAP = postgresFunction(
+  'swap_record',
+  'wanted text, expected bigint, next_value text',
+  'is_written boolean',
+  `if current_setting('synchronous_commit') = 'off' then
+        perform set_config('synchronous_commit', 'on', true);
+      end if;
+      if expected = 0 then
+        insert into SCHEMA.coordination values (wanted, 1, next_value, clock_timestamp()) on conflict do nothing;
+      else
+        update SCHEMA.coordination set version = expected + 1, value = next_value, written_at = clock_timestamp()
+          where name = wanted and version = expected;
+      end if;
+      if found then
+        return query select true;
+      end if`,
+)
+
+const LAYOUT: PostgresLayout = {
+  versionTable: 'coordination_migrations',
+  tables: { coordination: ['select', 'insert', 'update'] },
+  migrations: [
+    `create table SCHEMA.coordination (
+      name text collate "C" primary key,
+      version bigint not null,
+      value text not null,
+      written_at timestamptz not null
+    );
+    ${READ};
+    ${SWAP}`,
+  ],
+}
+
+const APP_LAYOUTS = [entityLayout, postgresRowsLayout, keyLayout, LAYOUT]

@@ -1,0 +1,65 @@
+import type { PostgresDatabase } from '@troupe/actor/spi'
+import { TroupeError } from '../../errors.ts'
+
+/** Small named values with linearizable compare-and-swap: the app's name, the node roster and leases. */
+export interface Records {
+  /** For messages; without credentials. */
+  readonly place: string
+  /** Set if the records are in PostgreSQL. */
+  readonly database?: PostgresDatabase
+  /** Rejects if the store cannot be used, and changes nothing. False if `read` has to wait for `open`. */
+  check(): Promise<boolean>
+  /** Creates or migrates what is missing. A PostgreSQL `role` is granted what a node needs. */
+  open(role?: string): Promise<void>
+  read(name: string): Promise<StoredRecord | undefined>
+  /** Stores `version + 1` if the record is at `version` (0: absent). */
+  swap(name: string, version: number, value: string): Promise<boolean>
+  close(): Promise<void>
+}
+
+export interface StoredRecord {
+  readonly version: number
+  readonly value: string
+  /** The time since it was written, by the store's clock. */
+  readonly ageMs: number
+}
+
+/** Rejects if the store belongs to another app. False if it belongs to none yet. */
+export async function checkOwner(records: Records, app: string): Promise<boolean> {
+  const owner = (await records.read(APP))?.value
+  if (owner === undefined || owner === app) return owner === app
+  refuseUnfinishedImport(records, owner)
+  throw new TroupeError(
+    'START_FAILED',
+    `the store (${records.place}) belongs to the app ${JSON.stringify(owner)}, not to ${JSON.stringify(app)}; give each app its own database or folder, or after a rename stop all nodes and run troupe migrate --rename-app ${app}`,
+  )
+}
+
+export async function claim(records: Records, app: string): Promise<void> {
+  if (await checkOwner(records, app)) return
+  if (!(await records.swap(APP, 0, app))) await checkOwner(records, app)
+}
+
+export async function renameApp(records: Records, app: string): Promise<void> {
+  const { version = 0, value } = (await records.read(APP)) ?? {}
+  refuseUnfinishedImport(records, value)
+  if (!(await records.swap(APP, version, app)))
+    throw new Error('another process has just changed the name of the app; try again')
+}
+
+function refuseUnfinishedImport({ place }: Records, owner: string | undefined): void {
+  if (owner !== UNFINISHED_IMPORT) return
+  throw new TroupeError(
+    'START_FAILED',
+    `an import into the store (${place}) has not finished; wait for it, or run troupe import again`,
+  )
+}
+
+export const APP = 'app'
+/** The app's name during an import. Release 0.2.0 shows it when it refuses the store. */
+export const UNFINISHED_IMPORT =
+  '(none: an import has not finished; wait for it or run troupe import again, and do not rename the app)'
+
+export const ROSTER = 'roster'
+/** Stands in for the roster where the store is not the arbiter. */
+export const TIMELINE = 'timeline'

@@ -1,0 +1,106 @@
+import { reasonOf } from '@troupe/actor'
+import type { PersistenceStore } from '@troupe/persistence'
+import type { DurableStore } from '@troupe/replicator'
+import { join } from 'node:path'
+import { FolderRecords } from './coordination/folder-store.ts'
+import { checkOwner, claim, type Records } from './coordination/records.ts'
+import { TroupeError } from '../errors.ts'
+
+/** The store for state and reminders, opened now so that a wrong setting fails the start. Loads only the driver it needs. */
+export async function openStore(setting: string | PersistenceStore): Promise<PersistenceStore> {
+  const store =
+    typeof setting === 'object'
+      ? setting
+      : isPostgres(setting)
+        ? (await import('@troupe/persistence/postgres')).postgresStore({ url: setting })
+        : (await import('@troupe/persistence/lmdb')).lmdbStore({ path: join(setting, 'state.mdb') })
+  try {
+    await store.open()
+  } catch (cause) {
+    await store.close().catch(() => {})
+    throw notOpened(store.place ?? store.name, cause)
+  }
+  let closing: Promise<void> | undefined
+  return withMethods(store, { open: async () => {}, close: () => (closing ??= store.close()) })
+}
+
+/** Opens the stores of an app. Every check comes before the first change. */
+export async function openAppStore(
+  setting: string | PersistenceStore,
+  app: string,
+): Promise<{ readonly store: PersistenceStore; readonly records?: Records }> {
+  if (typeof setting === 'object') return { store: await openStore(setting) }
+  const records = await recordsOf(setting, true)
+  let store: PersistenceStore | undefined
+  try {
+    if (await records.check()) await checkOwner(records, app)
+    store = await openStore(setting)
+    await records.open()
+    await claim(records, app)
+    return { store, records }
+  } catch (cause) {
+    await Promise.allSettled([store?.close(), records.close()])
+    throw notOpened(records.place, cause)
+  }
+}
+
+export async function recordsOf(setting: string, isApp: boolean): Promise<Records> {
+  if (!isPostgres(setting)) return new FolderRecords(setting)
+  return new (await import('./coordination/postgres-records.ts')).PostgresRecords(setting, isApp)
+}
+
+export function notOpened(place: string, cause: unknown): TroupeError {
+  if (cause instanceof TroupeError) return cause
+  const isWrapped = (cause as { readonly code?: unknown } | undefined)?.code === 'STORE_NOT_OPENED'
+  const reason = reasonOf(cause).replace(
+    'the script of migrationSql({ role })',
+    'troupe migrate --role ROLE',
+  )
+  return new TroupeError(
+    'START_FAILED',
+    isWrapped ? reason : `cannot open the store (${place}): ${reason}`,
+    { cause },
+  )
+}
+
+/** The store for one node's copy of the durable keys. */
+export async function keyStoreOf(
+  setting: string | PersistenceStore,
+  node: string,
+): Promise<DurableStore> {
+  if (typeof setting === 'object') {
+    const message =
+      'durable keys and remembered entities need a folder or a PostgreSQL URL as store'
+    throw new TroupeError('INVALID_SETTING', message)
+  }
+  if (isPostgres(setting)) {
+    return (await import('@troupe/replicator/postgres')).postgresStore({ url: setting, node })
+  }
+  const path = join(setting, `keys-${encodeURIComponent(node)}.mdb`)
+  return (await import('@troupe/replicator/lmdb')).lmdbStore({ path })
+}
+
+/** A view of `store` with some methods replaced. */
+export function withMethods(
+  store: PersistenceStore,
+  methods: Partial<PersistenceStore>,
+): PersistenceStore {
+  return new Proxy(methods as PersistenceStore, {
+    get(own, key: keyof PersistenceStore) {
+      if (key in own) return own[key]
+      const value: unknown = store[key]
+      return typeof value === 'function' ? (value.bind(store) as unknown) : value
+    },
+  })
+}
+
+export function isPostgres(setting: string): boolean {
+  if (/^postgres(ql)?:\/\//i.test(setting)) return true
+  // A mistyped URL must not become a folder, and is not repeated because it may hold a password.
+  const mistyped = /^\s*$|:\/\/|^postgres(ql)?:|\b(host|dbname|password)=|^[^/\\:]{2,}:.*@/i
+  if (typeof setting === 'string' && !mistyped.test(setting)) return false
+  throw new TroupeError(
+    'INVALID_SETTING',
+    'store must be a folder or a URL like postgres://user:password@host:5432/database',
+  )
+}

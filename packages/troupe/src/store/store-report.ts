@@ -1,0 +1,83 @@
+/** What a starting node logs about its store. */
+import type { Logger } from '@troupe/actor'
+import type { PostgresDatabase } from '@troupe/actor/spi'
+import type { PersistenceStore } from '@troupe/persistence'
+import { resolve } from 'node:path'
+import { isPostgres } from './open-store.ts'
+import type { Records } from './coordination/records.ts'
+
+/** Names the store, without credentials, and warns about settings that put data or calls at risk. */
+export async function reportStore(
+  log: Logger,
+  setting: string | PersistenceStore,
+  records: Records | undefined,
+  isDev: boolean,
+): Promise<void> {
+  const store =
+    typeof setting === 'object' ? setting.name : isPostgres(setting) ? 'postgres' : 'folder'
+  const place =
+    typeof setting === 'object'
+      ? setting.place
+      : store === 'folder'
+        ? resolve(setting)
+        : records?.place
+  log.info({ store, place }, 'store opened')
+  if (store === 'folder' && !isDev && process.env['DATABASE_URL']) {
+    log.warn(
+      { place },
+      'DATABASE_URL is set, but the store is a local folder. To use the database, set TROUPE_STORE or the store option to its URL',
+    )
+  }
+  if (records?.database !== undefined) await reportServer(log, records.database)
+}
+
+async function reportServer(log: Logger, database: PostgresDatabase): Promise<void> {
+  // A failure here must not fail the start: the node's next use of the store reports it.
+  const [server] = await database.query<Server>(SERVER).catch(() => [])
+  if (server === undefined) return
+  const { encoding, connection_limit: limit } = server
+  if (server.fsync === 'off') {
+    log.warn(
+      {},
+      'PostgreSQL runs with fsync = off; a crash of its machine can lose confirmed calls and corrupt the database. Turn fsync on',
+    )
+  }
+  if (server.skips_standbys) {
+    log.warn(
+      {},
+      'PostgreSQL has synchronous standbys, but synchronous_commit = local; a failover can lose confirmed calls. Set it to on for this role',
+    )
+  }
+  // SQL_ASCII stores the bytes of UTF-8 as they are.
+  if (encoding !== 'UTF8' && encoding !== 'SQL_ASCII') {
+    log.warn(
+      { encoding },
+      'the database is not in UTF8; ids and tags outside its encoding are refused. Dump it, and restore it into a database with the encoding UTF8',
+    )
+  }
+  if (limit < CONNECTIONS_PER_NODE) {
+    log.warn(
+      { limit, neededPerNode: CONNECTIONS_PER_NODE },
+      'PostgreSQL allows fewer connections than one node opens under load. Raise max_connections or the CONNECTION LIMIT of the role or database, or use PgBouncer in transaction mode',
+    )
+  }
+}
+
+interface Server {
+  readonly fsync: string
+  readonly encoding: string
+  readonly skips_standbys: boolean
+  readonly connection_limit: number
+}
+
+const SERVER = `
+  select current_setting('fsync') as fsync, current_setting('server_encoding') as encoding,
+    current_setting('synchronous_commit') = 'local' and current_setting('synchronous_standby_names') <> ''
+      as skips_standbys,
+    case when rolsuper then current_setting('max_connections')::int else least(
+      current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int,
+      nullif(rolconnlimit, -1), nullif(datconnlimit, -1)) end as connection_limit
+  from pg_roles, pg_database where rolname = session_user and datname = current_database()`
+
+/** 10 for entities, 2 for coordination, and 1 for durable keys. */
+const CONNECTIONS_PER_NODE = 13

@@ -1,0 +1,212 @@
+import type { ActorSystem } from '@troupe/actor'
+import { SharedStore } from '@troupe/cluster/spi'
+import type { PersistenceStore, Write, WriteOutcome } from '@troupe/persistence'
+import type { DurableStore } from '@troupe/replicator'
+import { Timers } from '../timers.ts'
+import { notOpened, withMethods } from './open-store.ts'
+import { type Records, ROSTER, type StoredRecord, TIMELINE } from './coordination/records.ts'
+
+interface Options {
+  /** The node's arbiter reads the roster through this watch. Otherwise the watch polls a record of its own. */
+  readonly isArbiter: boolean
+  readonly isFolder: boolean
+}
+
+/**
+ * Stops the cluster when its store goes back in time.
+ *
+ * The version of one record rises while the cluster writes, so a lower one proves a restore. A restore also
+ * makes calls fail or wait: after a failure or a gap in the reads, loads and writes wait for another read.
+ */
+export class StoreWatch {
+  readonly #records: Records
+  readonly #options: Options
+  readonly #name: string
+  readonly #uid: string
+  readonly #shared: SharedStore
+  readonly #timers: Timers
+  #version = 0
+  #trustedUntil = -Infinity
+  /** Counts failed calls. A read restores trust only if none has failed meanwhile. */
+  #failures = 0
+  /** The check that loads and writes are waiting for. */
+  #checking: Promise<void> | undefined
+  /** Data has been written since the version last rose. */
+  #hasWritten = false
+  #advancedAt = -Infinity
+  #isStopped = false
+
+  constructor(system: ActorSystem, records: Records, options: Options) {
+    this.#records = records
+    this.#options = options
+    this.#name = options.isArbiter ? ROSTER : TIMELINE
+    this.#uid = system.uid
+    this.#shared = SharedStore.get(system)
+    this.#timers = new Timers(system)
+  }
+
+  /** Call it before the node joins. Nodes with an equal `identity` must share one store. */
+  async start(identity = ''): Promise<void> {
+    const { isArbiter, isFolder } = this.#options
+    if (!isArbiter) {
+      await this.#announce().catch((cause: unknown) => {
+        throw notOpened(this.#records.place, cause)
+      })
+      const hasSeen = async (uid: string): Promise<boolean> =>
+        uidsOf(await this.read()).includes(uid)
+      this.#shared.proof = { identity, hasSeen }
+    }
+    // In a database, the arbiter's lease renewals raise the version.
+    if (!isArbiter || isFolder) this.#pollLater()
+  }
+
+  /** The records are about to close. The last writes of the node need no check. */
+  stop(): void {
+    this.#isStopped = true
+  }
+
+  async read(): Promise<StoredRecord | undefined> {
+    this.#throwIfWentBack()
+    const [known, failures, startedAt] = [this.#version, this.#failures, this.#timers.elapsed()]
+    const record = await this.#records.read(this.#name).catch(this.#failed)
+    const version = record?.version ?? 0
+    if (version < known)
+      this.#shared.wentBack(`the ${this.#name} was at version ${known}, and is now at ${version}`)
+    this.#throwIfWentBack()
+    this.#version = Math.max(this.#version, version)
+    if (failures === this.#failures)
+      this.#trustedUntil = Math.max(this.#trustedUntil, startedAt + TRUST_MS)
+    return record
+  }
+
+  async swap(version: number, value: string): Promise<boolean> {
+    this.#throwIfWentBack()
+    const isStored = await this.#records.swap(this.#name, version, value).catch(this.#failed)
+    if (isStored) this.#version = Math.max(this.#version, version + 1)
+    return isStored
+  }
+
+  guardStore(store: PersistenceStore): PersistenceStore {
+    return withMethods(store, {
+      load: (...args) => this.#whenTrusted(() => store.load(...args).catch(this.#failed)),
+      write: (write) =>
+        this.#whenTrusted(() =>
+          store.write(write).then((outcome) => this.#written(store, write, outcome), this.#failed),
+        ),
+    })
+  }
+
+  guardKeys(store: DurableStore): DurableStore {
+    return {
+      load: () => store.load(),
+      write: (changes) =>
+        this.#whenTrusted(() =>
+          store.write(changes).then(() => void (this.#hasWritten = true), this.#failed),
+        ),
+      close: () => store.close(),
+    }
+  }
+
+  #whenTrusted<T>(call: () => Promise<T>): Promise<T> {
+    const isTrusted = this.#isStopped || this.#timers.elapsed() < this.#trustedUntil
+    // A call must not overtake those that wait.
+    if (isTrusted && this.#checking === undefined && this.#shared.stopReason === undefined)
+      return call()
+    return (this.#checking ?? this.#hold(this.#check())).then(call)
+  }
+
+  #hold(check: Promise<unknown>): Promise<void> {
+    const checking = (this.#checking = check.then(() => this.#throwIfWentBack()))
+    const reopen = (): void => {
+      if (this.#checking === checking) this.#checking = undefined
+    }
+    checking.then(reopen, reopen)
+    return checking
+  }
+
+  async #check(): Promise<void> {
+    const failures = this.#failures
+    await this.read()
+    if (failures !== this.#failures) await this.read()
+  }
+
+  #written(
+    store: PersistenceStore,
+    write: Write,
+    outcome: WriteOutcome,
+  ): WriteOutcome | Promise<WriteOutcome> {
+    if (outcome.type === 'Written') this.#hasWritten = true
+    if (outcome.type !== 'Conflict' || outcome.revision >= write.after) return outcome
+    this.#distrust()
+    const { id, after, fence } = write
+    // Only a writer with a fence builds on confirmed revisions alone. Revision 0 also follows a removal.
+    if (fence === undefined || outcome.revision === 0 || store.peek === undefined) return outcome
+    const examined = store.peek(id).then(({ revision, generation }) => {
+      // A delayed write can meet an entity that was removed and created again, in a later generation.
+      if (revision > 0 && generation <= fence.generation)
+        this.#shared.wentBack(`${id} was at revision ${after}, and is now at ${outcome.revision}`)
+    })
+    const settled = examined.catch(() => {})
+    void this.#hold(Promise.all([this.#checking, settled]).then(() => this.#check()))
+    return settled.then(() => outcome)
+  }
+
+  readonly #failed = (error: unknown): never => {
+    this.#distrust()
+    throw error
+  }
+
+  #distrust(): void {
+    this.#failures++
+    this.#trustedUntil = -Infinity
+  }
+
+  #throwIfWentBack(): void {
+    if (this.#shared.stopReason !== undefined) throw new Error(this.#shared.stopReason)
+  }
+
+  /** A member admits this node when it finds the uid in its own store. */
+  async #announce(): Promise<void> {
+    for (let attempt = 0; attempt < ANNOUNCED_MAX; attempt++) {
+      const record = await this.read()
+      const uids = [...uidsOf(record), this.#uid].slice(-ANNOUNCED_MAX)
+      if (await this.swap(record?.version ?? 0, uids.join(' '))) return
+    }
+    throw new Error('too many nodes are starting at once; try again')
+  }
+
+  #pollLater(): void {
+    const poll = (): void =>
+      // The node already reports a store that is unavailable.
+      void this.#poll()
+        .catch(() => {})
+        .then(() => this.#pollLater())
+    if (!this.#isStopped) this.#timers.after(POLL_MS, poll, undefined, 'Postpone')
+  }
+
+  async #poll(): Promise<void> {
+    const { isArbiter, isFolder } = this.#options
+    const now = this.#timers.elapsed()
+    const isDue = now - this.#advancedAt >= (isFolder ? ADVANCE_FOLDER_MS : ADVANCE_MS)
+    const advances = this.#hasWritten && isDue
+    if (isArbiter && !advances) return
+    const record = await this.read()
+    if (record === undefined || !advances) return
+    this.#hasWritten = false
+    this.#advancedAt = now
+    // If the swap loses a race, another node has raised the version.
+    await this.swap(record.version, record.value).catch(() => (this.#hasWritten = true))
+  }
+}
+
+function uidsOf(record: StoredRecord | undefined): readonly string[] {
+  return record?.value.split(' ') ?? []
+}
+
+const POLL_MS = 500
+const TRUST_MS = 2 * POLL_MS
+const ADVANCE_MS = 1_000
+/** Each write to a folder costs two flushes. */
+const ADVANCE_FOLDER_MS = 5_000
+/** The record keeps the uids of this many starts. */
+const ANNOUNCED_MAX = 500

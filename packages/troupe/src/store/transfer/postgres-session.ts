@@ -1,0 +1,296 @@
+import { PostgresDatabase, type PostgresLayout } from '@troupe/actor/spi'
+import { postgresLayout as entityLayout, postgresRowsLayout } from '@troupe/persistence/postgres'
+import { postgresLayout as keyLayout } from '@troupe/replicator/postgres'
+import type { Socket } from 'node:net'
+import pg from 'pg'
+import { TroupeError } from '../../errors.ts'
+
+/** One connection for a long transaction and for COPY. It keeps no state outside transactions. */
+export class PostgresSession {
+  readonly place: string
+  readonly #database: PostgresDatabase
+  #pool: pg.Pool | undefined
+  #client: pg.PoolClient | undefined
+
+  constructor(url: string) {
+    // The pool of a `PostgresDatabase` connects as a node does, and its errors name their remedy.
+    const keep = (pool: pg.Pool): void => void (this.#pool = pool)
+    class Pool extends pg.Pool {
+      constructor(config: object) {
+        super(config)
+        keep(this)
+      }
+    }
+    const driver = { Pool, applicationName: 'troupe-transfer', Invalid: TroupeError }
+    this.#database = new PostgresDatabase({ url, connectionsMax: 1 }, driver)
+    this.place = this.#database.place
+  }
+
+  /** Starts a transaction that the server's default timeouts do not end. */
+  async begin(mode: string): Promise<void> {
+    if (this.#client === undefined) {
+      await this.#database.query('select 1')
+      this.#client = await (this.#pool as pg.Pool).connect()
+      // The running or the next query is rejected too.
+      this.#client.on('error', () => {})
+      const socket = this.#socket
+      socket.setTimeout(SILENCE_MS, () =>
+        socket.destroy(new Error(`PostgreSQL was silent for ${SILENCE_MS} ms; check its load`)),
+      )
+    }
+    await this.query(`begin isolation level ${mode};
+      set local statement_timeout = 0; set local lock_timeout = '30s';
+      set local idle_in_transaction_session_timeout = '10min'; set local row_security = off;
+      select set_config(name, '0', true) from pg_settings where name = 'transaction_timeout'`)
+  }
+
+  /** Also drops the connection, which might not survive a long pause. */
+  async commit(): Promise<void> {
+    await this.query('commit')
+    this.#client?.release(true)
+    this.#client = undefined
+  }
+
+  async query<Row>(text: string, values?: unknown[]): Promise<Row[]> {
+    return (await (this.#client as pg.PoolClient).query(text, values)).rows as Row[]
+  }
+
+  /** The columns of each table of the store. Rejects if a newer release has migrated it. */
+  async tables(): Promise<ReadonlyMap<string, readonly string[]>> {
+    const rows = await this.query<{ name: string; columns: string[] }>(TABLES)
+    const tables = new Map(rows.map(({ name, columns }) => [name, columns]))
+    for (const { versionTable, migrations } of LAYOUTS) {
+      if (!tables.has(versionTable)) continue
+      const [row] = await this.query<{ max: number }>(
+        `select max(version) from troupe.${versionTable}`,
+      )
+      if ((row?.max ?? 0) <= migrations.length) continue
+      throw new Error(
+        `troupe.${versionTable} lists version ${row?.max}, newer than version ${migrations.length} of this release; run a newer release`,
+      )
+    }
+    return tables
+  }
+
+  /** Calls `take` with the fields of each row, which are valid during that call. */
+  copyOut(select: string, take: (fields: Fields) => void): Promise<void> {
+    let skip = HEADER.length
+    return this.#copy(`copy (${select}) to stdout (format binary)`, {
+      // The server sends one row in each message.
+      onData(chunk) {
+        const fields = new Fields(chunk, skip + 2)
+        const isRow = chunk.readInt16BE(skip) > 0
+        skip = 0
+        if (isRow) take(fields)
+      },
+    })
+  }
+
+  copyIn(table: string, rows: Buffer): Promise<void> {
+    return this.#copy(`copy troupe.${table} from stdin (format binary)`, {
+      onReady(connection) {
+        for (const chunk of [HEADER, rows, TRAILER]) connection.sendCopyFromChunk(chunk)
+        connection.endCopyFrom()
+      },
+    })
+  }
+
+  /** Rolls back what was not committed. */
+  async close(): Promise<void> {
+    this.#client?.release(true)
+    await this.#database.close()
+  }
+
+  get #socket(): Socket {
+    return (this.#client as unknown as pg.Client).connection.stream as Socket
+  }
+
+  /** Through the driver's interface for custom queries. */
+  #copy(
+    sql: string,
+    handlers: { onData?(chunk: Buffer): void; onReady?(connection: CopyConnection): void },
+  ): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let hasFailed = false
+      const query = {
+        submit: (connection: pg.Connection) => connection.query(sql),
+        handleCopyInResponse: (connection: CopyConnection) => handlers.onReady?.(connection),
+        handleCopyData({ chunk }: { chunk: Buffer }) {
+          try {
+            if (!hasFailed) handlers.onData?.(chunk)
+          } catch (error) {
+            hasFailed = true
+            reject(error)
+          }
+        },
+        handleCommandComplete() {},
+        handleReadyForQuery: () => resolve(),
+        handleError: reject,
+      }
+      this.#client?.query(query)
+    })
+  }
+}
+
+interface CopyConnection {
+  sendCopyFromChunk(chunk: Buffer): void
+  endCopyFrom(): void
+}
+
+/** Reads the fields of a row of binary COPY, in order. Null is undefined. */
+export class Fields {
+  readonly #row: Buffer
+  #at: number
+
+  constructor(row: Buffer, start: number) {
+    this.#row = row
+    this.#at = start
+  }
+
+  bytes(): Buffer | undefined {
+    const start = this.#next()
+    return start < 0 ? undefined : this.#row.subarray(start, this.#at)
+  }
+
+  text(): string {
+    return this.#row.toString('utf8', this.#next(), this.#at)
+  }
+
+  /** A boolean, an `int` or a `bigint`. */
+  number(): number | undefined {
+    const start = this.#next()
+    if (start < 0) return undefined
+    if (this.#at - start < 8) return this.#row.readIntBE(start, this.#at - start)
+    return this.#row.readInt32BE(start) * 2 ** 32 + this.#row.readUInt32BE(start + 4)
+  }
+
+  /** In epoch microseconds. */
+  time(): number | undefined {
+    const time = this.number()
+    return time === undefined ? undefined : time + YEAR_2000_US
+  }
+
+  texts(): (string | null)[] {
+    const start = this.#next()
+    const elements = new Fields(this.#row, start + 12 + 8 * this.#row.readInt32BE(start))
+    const texts: (string | null)[] = []
+    while (elements.#at < this.#at) {
+      const from = elements.#next()
+      texts.push(from < 0 ? null : this.#row.toString('utf8', from, elements.#at))
+    }
+    return texts
+  }
+
+  /** Moves past a field and returns its start, or -1 for null. */
+  #next(): number {
+    const length = this.#row.readInt32BE(this.#at)
+    this.#at += 4 + Math.max(length, 0)
+    return length < 0 ? -1 : this.#at - length
+  }
+}
+
+/** Builds the rows of a binary COPY into one table. Undefined is null. */
+export class CopyRows {
+  readonly table: string
+  readonly #columns: number
+  #buffer = Buffer.alloc(0)
+  #end = 0
+
+  constructor(table: string, columns: readonly string[]) {
+    this.table = `${table} (${columns.join()})`
+    this.#columns = columns.length
+  }
+
+  get size(): number {
+    return this.#end
+  }
+
+  /** Returns the rows so far, and empties the buffer. */
+  take(): Buffer {
+    const rows = this.#buffer.subarray(0, this.#end)
+    this.#buffer = Buffer.alloc(0)
+    this.#end = 0
+    return rows
+  }
+
+  row(): this {
+    this.#reserve(2)
+    this.#end = this.#buffer.writeInt16BE(this.#columns, this.#end)
+    return this
+  }
+
+  bytes(bytes: Buffer | undefined): this {
+    if (bytes === undefined) return this.#word(-1)
+    this.#word(bytes.length).#reserve(bytes.length)
+    this.#buffer.set(bytes, this.#end)
+    this.#end += bytes.length
+    return this
+  }
+
+  text(text: string): this {
+    this.#reserve(4 + text.length * 3)
+    const length = this.#buffer.write(text, this.#end + 4)
+    this.#word(length).#end += length
+    return this
+  }
+
+  boolean(value: boolean): this {
+    this.#word(1).#reserve(1)
+    this.#buffer[this.#end++] = Number(value)
+    return this
+  }
+
+  int(value: number | undefined): this {
+    return value === undefined ? this.#word(-1) : this.#word(4).#word(value)
+  }
+
+  bigint(value: number | undefined): this {
+    if (value === undefined) return this.#word(-1)
+    return this.#word(8)
+      .#word(Math.floor(value / 2 ** 32))
+      .#word(value | 0)
+  }
+
+  /** In epoch microseconds. */
+  time(value: number | undefined): this {
+    return this.bigint(value === undefined ? undefined : value - YEAR_2000_US)
+  }
+
+  /** Other values than null become text, as they do in the store. */
+  texts(values: readonly (string | number | boolean | null)[]): this {
+    const start = this.#word(0).#end
+    this.#word(1).#word(0).#word(TEXT_TYPE).#word(values.length).#word(1)
+    for (const value of values) {
+      if (value === null) this.#word(-1)
+      else this.text(String(value))
+    }
+    this.#buffer.writeInt32BE(this.#end - start, start - 4)
+    return this
+  }
+
+  #word(value: number): this {
+    this.#reserve(4)
+    // Faster than `writeInt32BE`, which checks its arguments.
+    for (let shift = 24; shift >= 0; shift -= 8) this.#buffer[this.#end++] = value >> shift
+    return this
+  }
+
+  #reserve(bytes: number): void {
+    if (this.#end + bytes <= this.#buffer.length) return
+    const larger = Buffer.allocUnsafe(this.#end + bytes + SPARE_BYTES)
+    this.#buffer.copy(larger, 0, 0, this.#end)
+    this.#buffer = larger
+  }
+}
+
+const LAYOUTS: readonly PostgresLayout[] = [entityLayout, postgresRowsLayout, keyLayout]
+const TABLES = `
+  select relname::text as name, array_agg(attname::text) as columns
+  from pg_class c join pg_namespace n on n.oid = relnamespace join pg_attribute on attrelid = c.oid
+  where nspname = 'troupe' and relkind in ('r', 'p') and attnum > 0 and not attisdropped group by relname`
+const HEADER = Buffer.from('PGCOPY\n\xFF\r\n\0\0\0\0\0\0\0\0\0', 'latin1')
+const TRAILER = Buffer.of(0xff, 0xff)
+const TEXT_TYPE = 25
+const YEAR_2000_US = 946_684_800_000_000
+const SPARE_BYTES = 600 * 1_024
+const SILENCE_MS = 1_800_000

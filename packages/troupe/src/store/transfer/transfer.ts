@@ -1,0 +1,130 @@
+/** Moves the content of a store to an export file, and back. */
+import { reasonOf } from '@troupe/actor'
+import { isPostgres } from '../open-store.ts'
+import { TroupeError } from '../../errors.ts'
+import { DraftFile, type InputFile, isStoreFile, openInput } from './export-file.ts'
+import { Decoder, Encoder, LineError } from './format.ts'
+import { type Counts, describe, type Item, type Source, type Target } from './items.ts'
+import { rosterOf } from './settings.ts'
+
+/** Called often. `share` is from 0 to 1, or undefined if the total is not known. */
+export type Progress = (
+  phase: 'Exporting' | 'Checking' | 'Importing' | 'Finishing',
+  counts: Counts,
+  share: number | undefined,
+) => void
+
+export interface Summary {
+  readonly place: string
+  readonly counts: Counts
+}
+
+/** Rejects with EXPORT_FAILED. `signal` removes the incomplete file at once, for a process that will exit. */
+export async function exportStore(
+  store: string,
+  out: string,
+  { createdAt, progress, signal }: { createdAt: string; progress: Progress; signal?: AbortSignal },
+): Promise<Summary> {
+  checkIsPath(out, 'EXPORT_FAILED')
+  const source: Source = isPostgres(store)
+    ? new (await import('./postgres-source.ts')).PostgresSource(store)
+    : new (await import('./lmdb-source.ts')).FolderSource(store)
+  let file: DraftFile | undefined
+  try {
+    if (!isPostgres(store) && isStoreFile(store, out))
+      throw new Error('that name is reserved for a file of the store; choose another')
+    const draft = (file = new DraftFile(out))
+    signal?.addEventListener('abort', () => draft.discard())
+    let [done, total] = [0, 0]
+    const encoder: Encoder = new Encoder((bytes) => {
+      draft.write(bytes)
+      progress('Exporting', encoder.counts, total > 0 ? Math.min(done / total, 1) : undefined)
+    }, createdAt)
+    const add = (item: Item): void => {
+      done++
+      encoder.add(item)
+    }
+    await source.read(add, (items) => (total = items))
+    encoder.finish()
+    draft.publish()
+    return { place: source.place, counts: encoder.counts }
+  } catch (cause) {
+    const message = `cannot export the store (${source.place}) to ${out}: ${reasonOf(cause)}`
+    throw new TroupeError('EXPORT_FAILED', message, { cause })
+  } finally {
+    file?.discard()
+    await source.close()
+  }
+}
+
+/** Checks the whole file before it changes the store. Rejects with IMPORT_FAILED. */
+export async function importStore(
+  store: string,
+  path: string,
+  progress: Progress,
+): Promise<Summary & { readonly slots: readonly string[] }> {
+  checkIsPath(path, 'IMPORT_FAILED')
+  const target: Target = isPostgres(store)
+    ? new (await import('./postgres-target.ts')).PostgresTarget(store)
+    : new (await import('./lmdb-target.ts')).FolderTarget(store)
+  let file: InputFile | undefined
+  let outcome = 'Nothing was imported'
+  try {
+    file = await openInput(path)
+    await target.check()
+    await read(file, target, (_, counts, share) => progress('Checking', counts, share))
+    await target.begin()
+    outcome = 'No node starts on the store until troupe import is run again and succeeds'
+    const records = new Map<string, string>()
+    const slots: string[] = []
+    const counts = await read(file, target, (items, soFar, share) => {
+      progress('Importing', soFar, share)
+      for (const item of items) {
+        if (item.kind === 'slot') slots.push(item.slot)
+        if (item.kind === 'setting') records.set(item.name, item.value)
+      }
+      return target.write(items.filter((item) => item.kind !== 'slot' && item.kind !== 'setting'))
+    })
+    if (slots.length > 0) records.set(...rosterOf(slots))
+    progress('Finishing', counts, undefined)
+    await target.finish(records)
+    return { place: target.place, counts, slots }
+  } catch (cause) {
+    const message = `cannot import ${path} into the store (${target.place}): ${reasonOf(cause)}. ${outcome}`
+    throw new TroupeError('IMPORT_FAILED', message, { cause })
+  } finally {
+    await Promise.allSettled([file?.close(), target.close()])
+  }
+}
+
+/** A URL in place of the file is not repeated, because it may hold a password. */
+function checkIsPath(path: string, code: 'EXPORT_FAILED' | 'IMPORT_FAILED'): void {
+  if (!path.includes('://')) return
+  const message = 'the export file must be a local path, not a URL; pass the database in --store'
+  throw new TroupeError(code, message)
+}
+
+/** Hands on the items of each chunk, if `target` can hold them. */
+async function read(
+  file: InputFile,
+  target: Target,
+  take: (items: readonly Item[], counts: Counts, share: number) => Promise<void> | void,
+): Promise<Counts> {
+  const items: Item[] = []
+  const decoder = new Decoder((item, line) => {
+    const refusal = target.refusalOf(item)
+    if (refusal !== undefined) {
+      const remedy = 'import into another store, or change it in its source and export again'
+      throw new LineError(line, `${describe(item)} does not fit: ${refusal}; ${remedy}`)
+    }
+    items.push(item)
+  })
+  let position = 0
+  for await (const chunk of file.chunks()) {
+    decoder.push(chunk)
+    position += chunk.length
+    await take(items.splice(0), decoder.counts, position / file.size)
+  }
+  decoder.finish()
+  return decoder.counts
+}
