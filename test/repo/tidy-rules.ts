@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { Visitor, parseSync } from 'rolldown/utils'
 import { isEdge } from './edge-files.ts'
 import { root } from './repository.ts'
+import { layerViolation, runsInBrowsers } from './troupe-layers.ts'
 
 /** A source file of the repository: its path from the root with `/`, and its text. */
 export interface SourceFile {
@@ -155,6 +156,8 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
   if (module.startsWith('.')) {
     if (!resolved(file.path, module).startsWith(`${workspace}/`))
       report(start, `${module} leaves ${workspace}`)
+    const upward = layerViolation(file.path, resolved(file.path, module))
+    if (isShipped(file) && upward !== undefined) report(start, `${module}: ${upward}`)
     const extra = extraImportsOf(resolved(file.path, module))
     if (isShipped(file) && extra !== undefined && extra !== extraImportsOf(file.path))
       report(start, `${module} is an entry of its own`)
@@ -164,7 +167,10 @@ function checkImport(file: SourceFile, request: ImportRequest, report: Report): 
     /^(node:|[a-z_]+$)/.test(module) &&
     (module.startsWith('node:') || EDGE_MODULES.test(module))
   ) {
-    if (!isShipped(file) || isEdge(file.path)) return
+    if (!isShipped(file)) return
+    if (runsInBrowsers(file.path))
+      return report(start, `${module}: this file runs in a browser too`)
+    if (isEdge(file.path)) return
     if (EDGE_MODULES.test(module))
       report(start, `${module} is the outside world; take it from the platform`)
     const drawn = request.names.find((name) => RANDOM_IMPORTS.has(name))

@@ -117,6 +117,21 @@ describe('the house rules', () => {
     expect(found).toHaveLength(count)
   })
 
+  it.each([
+    ['record/planted.ts', "import { a } from '../entity/caller.ts'", 'entity is not below record'],
+    ['api/planted.ts', "import type { A } from '../client/handles.ts'", 'client is not below api'],
+    ['node/planted.ts', "export { a } from '../server/access.ts'", 'server is not below node'],
+    ['cli/planted.ts', "await import('../test/index.ts')", 'test is not below cli'],
+    ['planted.ts', "import { a } from './sockets/platform.ts'", 'sockets is not below the root'],
+    ['entity/planted.ts', "import { a } from '../index.ts'", 'is not below entity'],
+    ['client.ts', "import { a } from './record/record.ts'", 'record is not below client'],
+    ['misc/planted.ts', "import { a } from '../errors.ts'", 'misc is not a layer'],
+    ['client/http-client.ts', "import { a } from 'node:crypto'", 'runs in a browser too'],
+    ['values.ts', "import { a } from 'node:util'", 'runs in a browser too'],
+  ])('find an import against the layers of troupe in %s', (file, text, sentence) => {
+    expect(at(`packages/troupe/src/${file}`, text)).toEqual([expect.stringContaining(sentence)])
+  })
+
   it('find an application that reaches behind the public entry', () => {
     const found = at(
       'apps/ad-server/src/planted.ts',

@@ -6,6 +6,7 @@ import { TroupeError } from './errors.ts'
 
 /** Limit for the arguments of a call, and for its result. */
 export const VALUE_BYTES_MAX: number = 1024 * 1024
+export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
 
 /** Throws INVALID_VALUE with the path from `name`, or VALUE_TOO_LARGE as soon as the limit is passed. */
 export function encode(

@@ -6,7 +6,6 @@ import { type Duration, durationMs } from '../duration.ts'
 import type { Collection, StreamEntry, StreamOptions } from './data-types.ts'
 import type { IndexTable } from './index-types.ts'
 import type { QueryTable, User, View } from './live-types.ts'
-import { STATE_BYTES_MAX } from '../record/record.ts'
 import type {
   CheckedSchemas,
   SchemaArguments,
@@ -16,7 +15,7 @@ import type {
 } from './schema-types.ts'
 import { type CheckedTask, checkTask } from './task-definition.ts'
 import { TroupeError, type TroupeErrorCode } from '../errors.ts'
-import { encode } from '../values.ts'
+import { encode, STATE_BYTES_MAX } from '../values.ts'
 
 /** What an entity type declares besides its state. */
 export interface Parts {

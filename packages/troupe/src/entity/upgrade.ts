@@ -3,9 +3,9 @@ import type { Stored } from '@troupe/persistence'
 import type { CrashGuard } from '../crash-guard/guard.ts'
 import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
-import { decode, encode } from '../values.ts'
+import { decode, encode, STATE_BYTES_MAX } from '../values.ts'
 import { digest } from '../record/protocol.ts'
-import { decodeRecord, type EntityRecord, STATE_BYTES_MAX } from '../record/record.ts'
+import { decodeRecord, type EntityRecord } from '../record/record.ts'
 
 export interface Unmigrated {
   readonly state: string

@@ -20,8 +20,6 @@ import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
 
-export const STATE_BYTES_MAX: number = 4 * 1024 * 1024
-
 export interface EntityRecord {
   /** Comes first in the stored text, where the SQL views look for it. */
   readonly data?: DataSummary | undefined

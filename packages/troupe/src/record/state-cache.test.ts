@@ -1,8 +1,7 @@
 import fc from 'fast-check'
 import { deepStrictEqual } from 'node:assert'
 import { afterEach, expect, it, vi } from 'vitest'
-import { decode, encode } from '../values.ts'
-import { STATE_BYTES_MAX } from './record.ts'
+import { decode, encode, STATE_BYTES_MAX } from '../values.ts'
 import { SplitJson } from './split-json.ts'
 import { StateCache } from './state-cache.ts'
 

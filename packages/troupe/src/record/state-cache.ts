@@ -1,5 +1,4 @@
-import { decode, encode, revived } from '../values.ts'
-import { STATE_BYTES_MAX } from './record.ts'
+import { decode, encode, revived, STATE_BYTES_MAX } from '../values.ts'
 import { SplitJson } from './split-json.ts'
 
 /**
