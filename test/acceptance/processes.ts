@@ -1,6 +1,6 @@
-import { crowd } from '../processes/crowd.ts'
-import { standstill } from '../processes/standstill.ts'
-import { rollingRestart } from '../processes/rolling-restart.ts'
+import { crowd } from '../processes/support/crowd.ts'
+import { standstill } from '../processes/support/standstill.ts'
+import { rollingRestart } from '../processes/support/rolling-restart.ts'
 import { type AcceptanceTest, grouped, played, quantile } from './acceptance-test.ts'
 
 /** Real processes, really stopped. */

@@ -37,7 +37,7 @@ export const suites: readonly AcceptanceTest[] = [
     proves:
       '200 process kills lose none of 120,000 acknowledged writes, and 100 full disks cause no crash or false acknowledgement.',
     minutes: 15,
-    files: ['test/processes/durable-keys'],
+    files: ['test/processes/stores/durable-keys'],
     env: (scale) => ({
       TROUPE_KILLS: `${Math.ceil(200 * scale)}`,
       TROUPE_DISK_FILLS: `${Math.ceil(100 * scale)}`,
@@ -48,7 +48,7 @@ export const suites: readonly AcceptanceTest[] = [
     proves:
       'Persistent actors lose none of 120,000 confirmed changes in 200 process kills, and survive 100 full disks without loss.',
     minutes: 15,
-    files: ['test/processes/persistent-state'],
+    files: ['test/processes/stores/persistent-state'],
     env: (scale) => ({
       TROUPE_KILLS: `${Math.ceil(200 * scale)}`,
       TROUPE_DISK_FILLS: `${Math.ceil(100 * scale)}`,
@@ -65,7 +65,7 @@ export const suites: readonly AcceptanceTest[] = [
     name: 'hostile-input',
     proves: 'The cluster port correctly rejects invalid input from unauthenticated peers.',
     minutes: 2,
-    files: ['test/processes/hostile.test', 'test/processes/links.test'],
+    files: ['test/processes/cluster/hostile.test', 'test/processes/cluster/links.test'],
   },
   {
     name: 'hostile-frames',
@@ -79,6 +79,6 @@ export const suites: readonly AcceptanceTest[] = [
     proves:
       'Missing, wrong, replayed, reflected or foreign credentials open no link, with or without TLS.',
     minutes: 1,
-    files: ['test/processes/hostile-secrets', 'test/processes/hostile-tls'],
+    files: ['test/processes/cluster/hostile-secrets', 'test/processes/cluster/hostile-tls'],
   },
 ]

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
+import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
 
 export type Kind = 'postgres' | 'lmdb'
 

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { Client } from 'pg'
 import { expect, onTestFinished } from 'vitest'
-import { startPostgres } from '../processes/postgres-server.ts'
+import { startPostgres } from '../processes/support/postgres-server.ts'
 import { root } from '../repo/repository.ts'
 import { contentAfter, type Format, NEXT_STEP } from './formats.ts'
 

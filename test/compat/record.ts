@@ -29,7 +29,7 @@ import {
   LIVE_VERSION,
   SERVICE_PATH,
 } from '../../packages/troupe/src/client/live-protocol.ts'
-import { postgresPrograms, startPostgres } from '../processes/postgres-server.ts'
+import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
 import { writeBooks } from './ad-books.ts'
 import { enterCampaigns, runAdServer } from './ad-server.ts'
 import { fillDepot } from './depot.ts'

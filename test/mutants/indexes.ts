@@ -3,8 +3,8 @@ import type { Mutant } from './mutant.ts'
 const STORE = 'packages/persistence/src'
 const ENTITY = 'packages/troupe/src/entity'
 const APP = 'test/troupe/app/indexes.test'
-const POSTGRES = 'test/processes/postgres-indexes.long.test'
-const FOLDER = 'test/processes/indexes.long.test'
+const POSTGRES = 'test/processes/stores/postgres-indexes.long.test'
+const FOLDER = 'test/processes/entities/indexes.long.test'
 
 function mutant(
   name: string,

@@ -5,9 +5,9 @@ const actor = at('persistent-actor')
 const states = ['test/persistence/durable-state.test']
 const events = ['test/persistence/event-sourced.test']
 const memory = ['test/persistence/memory-store.test']
-const postgres = ['test/processes/postgres-store.test']
-const postgresRows = ['test/processes/postgres-rows.test']
-const lmdb = ['test/processes/persistence-lmdb-store.long.test']
+const postgres = ['test/processes/stores/postgres-store.test']
+const postgresRows = ['test/processes/stores/postgres-rows.test']
+const lmdb = ['test/processes/stores/persistence-lmdb-store.long.test']
 
 /** What actors have in a store, and who may change it. */
 export const persistenceMutants: readonly Mutant[] = [
@@ -219,35 +219,35 @@ export const persistenceMutants: readonly Mutant[] = [
     file: 'packages/replicator/src/postgres-store.ts',
     search: ' and last_write < write_number',
     replacement: '',
-    tests: ['test/processes/postgres-operations.test'],
+    tests: ['test/processes/stores/postgres-operations.test'],
   },
   {
     name: 'store check: only the first pages of an LMDB file are read',
     file: at('lmdb-store'),
     search: 'steps.next().done !== true',
     replacement: 'steps.return().done !== true',
-    tests: ['test/processes/stored-files.long.test'],
+    tests: ['test/processes/stores/stored-files.long.test'],
   },
   {
     name: 'store check: other writers reuse the pages that it reads',
     file: at('lmdb-store'),
     search: 'snapshot: root.useReadTransaction()',
     replacement: 'snapshot: { done() {} }',
-    tests: ['test/processes/stored-files.long.test'],
+    tests: ['test/processes/stores/stored-files.long.test'],
   },
   {
     name: 'store check: a long one makes calls time out',
     file: at('lmdb-store'),
     search: 'scansOnOpen = true',
     replacement: 'scansOnOpen = false',
-    tests: ['test/processes/stored-files.long.test'],
+    tests: ['test/processes/stores/stored-files.long.test'],
   },
   {
     name: 'one failed batch opens the circuit',
     file: at('batcher'),
     search: 'return wasSeen === true',
     replacement: 'return false',
-    tests: ['test/processes/postgres-operations.test'],
+    tests: ['test/processes/stores/postgres-operations.test'],
   },
   {
     name: 'entities share a class instance in their empty state',

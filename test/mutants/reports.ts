@@ -14,7 +14,7 @@ export const reportMutants: readonly Mutant[] = [
     file: at('transport/websocket-network'),
     search: 'limitHandshake(link, webSocket, socket)',
     replacement: '',
-    tests: ['test/processes/hostile.test'],
+    tests: ['test/processes/cluster/hostile.test'],
   },
   {
     name: 'the end of an actor has a faster way than its messages',
@@ -100,7 +100,7 @@ export const reportMutants: readonly Mutant[] = [
     file: at('links/outbound-stream'),
     search: 'this.#congested = state.link.bufferedBytes > this.#env.settings.linkBufferBytesMax',
     replacement: 'this.#congested = false',
-    tests: ['test/processes/links-under-load'],
+    tests: ['test/processes/cluster/links-under-load'],
   },
   {
     name: 'lengths are not compared with what is there',

@@ -8,7 +8,7 @@ import { Behaviors } from '@troupe/actor'
 import { World } from '@troupe/testkit/cluster'
 import { checkSimulation } from '@troupe/testkit/simulator'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { certificateAuthority } from '../processes/test-certificates.ts'
+import { certificateAuthority } from '../processes/support/test-certificates.ts'
 
 const host = '127.0.0.1'
 const certificates = certificateAuthority().issue([host])

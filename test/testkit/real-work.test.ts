@@ -72,7 +72,7 @@ it.each<[string, () => Promise<unknown>]>([
   ['a large gzip stream', () => buffer(createGzip().end(noise))],
   ['readFile', () => Promise.all([readFile(file), promisify(readFileCallback)(file)])],
   ['a missing file', () => readFile('/no/such/file').catch(() => 'missing')],
-  ['import() of a source file', () => import('../processes/test-certificates.ts')],
+  ['import() of a source file', () => import('../processes/support/test-certificates.ts')],
   ['import() of a package', () => import('yaml')],
 ])('%s takes no virtual time', async (_, work) => {
   using warning = vi.spyOn(process, 'emitWarning')

@@ -7,7 +7,7 @@ import { firstPort } from './flags.mjs'
 import { atExit, inRun, Missing } from './workspace.mjs'
 
 // A static import would load before the TypeScript hook is registered.
-const { postgresPrograms } = await import('../../processes/postgres-server.ts')
+const { postgresPrograms } = await import('../../processes/support/postgres-server.ts')
 
 /** Uses PostgreSQL's defaults: fsync and synchronous_commit are on. */
 export function startPostgres() {

@@ -1,0 +1,17 @@
+import { BusyPoll } from '@troupe/cluster/spi'
+import { afterEach, expect, it, vi } from 'vitest'
+import { startCluster } from '../support/real-nodes.ts'
+
+afterEach(() => vi.restoreAllMocks())
+
+it.each([
+  { name: 'busy polling is on with busyPollMs', settings: { busyPollMs: 0.2 }, isAwake: true },
+  { name: 'busy polling is off by default', settings: {}, isAwake: false },
+])('$name', async ({ settings, isAwake }) => {
+  const arrived = vi.spyOn(BusyPoll.prototype, 'arrived')
+
+  const nodes = await startCluster(2, settings)
+
+  expect(arrived.mock.calls.length > 0).toBe(isAwake)
+  await Promise.all(nodes.map(({ system }) => system.terminate()))
+})

@@ -1,0 +1,361 @@
+import { createConnection, type Socket } from 'node:net'
+import type { Link } from '@troupe/actor'
+import { webSocketNetwork } from '@troupe/cluster/spi'
+import { ByteWriter } from '@troupe/crdt/wire'
+import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
+import { CLOSE, frame, PING, reversal, Stranger, TEXT, upgrade } from '../support/raw-stranger.ts'
+import { freePorts, type RealNode, startNode, until } from '../support/real-nodes.ts'
+
+/**
+ * What a stranger may send to the port of a cluster, byte by byte, and the good answer to it. The node
+ * is the same for all; in the end it has to be as well as before.
+ */
+let node: RealNode
+let port: number
+const strangers = new Set<Socket>()
+const SECRET = 'a secret of sixteen'
+// Whoever is not closed in time is not closed at all.
+vi.setConfig({ testTimeout: 25_000 })
+
+beforeAll(async () => {
+  port = (await freePorts(1))[0] ?? 0
+  node = await startNode({ port, secret: SECRET, helloTimeoutMs: 1_500 })
+  await node.cluster.whenUp({ timeoutMs: 5_000 })
+})
+afterEach(() => {
+  for (const stranger of strangers) stranger.destroy()
+  strangers.clear()
+})
+afterAll(() => node.system.terminate())
+
+function remember(stranger: Stranger): Stranger {
+  strangers.add(stranger.socket)
+  return stranger
+}
+
+function connected(): Stranger {
+  return remember(new Stranger(port))
+}
+
+describe('a request that opens no link', () => {
+  it.each<readonly [string, string, number]>([
+    ['without an upgrade', 'GET /troupe HTTP/1.1\r\nHost: x\r\n\r\n', 426],
+    ['to another path', upgrade({ path: '/' }), 404],
+    ['to a path with something behind it', upgrade({ path: '/troupe?x' }), 404],
+    ['to another path, with the roles reversed', reversal('/'), 404],
+    ['of a browser', upgrade({ more: 'Origin: https://evil.example\r\n' }), 403],
+    ['of a page without origin', upgrade({ more: 'Origin: null\r\n' }), 403],
+    ['without a subprotocol', upgrade({ protocol: '' }), 400],
+    ['with another subprotocol', upgrade({ protocol: 'chat' }), 400],
+    ['with 4 KB of spaces for a subprotocol', upgrade({ protocol: `a${' '.repeat(4_000)}b` }), 400],
+    ['with 15 KB of spaces in it', upgrade({ protocol: `a${' '.repeat(15_000)}b` }), 431],
+    ['without a key', upgrade({ key: '' }), 400],
+    ['with a short key', upgrade({ key: 'c2hvcnQ=' }), 400],
+    ['of another version of WebSocket', upgrade({ version: '8' }), 400],
+    ['by another method', upgrade({ method: 'POST' }), 405],
+    ['with 64 KiB of header', upgrade({ more: `X: ${'x'.repeat(65_536)}\r\n` }), 431],
+    ['with 5,000 headers', upgrade({ more: 'X: 1\r\n'.repeat(5_000) }), 431],
+    ['in no HTTP', 'hello\r\n\r\n', 400],
+  ])('%s is answered in a line, and its socket is closed', async (_, request, status) => {
+    const stranger = connected()
+    stranger.say(request)
+
+    expect(await stranger.status()).toBe(status)
+    await stranger.closed
+    expect(stranger.isClosed).toBe(true)
+  })
+
+  it('with an offer to compress gets a link without compression', async () => {
+    const stranger = connected()
+    stranger.say(upgrade({ more: 'Sec-WebSocket-Extensions: permessage-deflate\r\n' }))
+
+    expect(await stranger.status()).toBe(101)
+    stranger.say(frame('never mind'))
+    expect((await stranger.closed).toString('latin1')).not.toContain('permessage-deflate')
+  })
+})
+
+describe('who has the roles reversed and then', () => {
+  const switching = 'HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\n'
+
+  it.each([
+    ['speaks no HTTP', 'hello\r\n\r\n'],
+    ['refuses', 'HTTP/1.1 403 Forbidden\r\n\r\n'],
+    ['switches to something else', `${switching}Upgrade: x\r\n\r\n`],
+    [
+      'has not read the request',
+      `${switching}Upgrade: websocket\r\nSec-WebSocket-Accept: x\r\n\r\n`,
+    ],
+    ['sends 64 KiB of header', `${switching}X: ${'x'.repeat(65_536)}\r\n\r\n`],
+  ])('%s gets no link', async (_, answer) => {
+    const stranger = connected()
+    stranger.say(reversal())
+    expect(await stranger.status()).toBe(101)
+    stranger.say(answer)
+
+    await stranger.closed
+    expect(stranger.isClosed).toBe(true)
+  })
+})
+
+describe('a link is closed', () => {
+  const empty = Buffer.alloc(0)
+  const notFinal = { isFinal: false }
+
+  it.each<readonly [string, () => readonly Buffer[], number]>([
+    ['a frame without a mask', () => [frame('x', { isMasked: false })], 1002],
+    ['a reserved bit', () => [frame('x', { reserved: 4 })], 1002],
+    ['a reserved kind of frame', () => [frame('x', { opcode: 3 })], 1002],
+    ['a continuation of nothing', () => [frame('x', { opcode: 0 })], 1002],
+    ['a message inside another', () => [frame('x', notFinal), frame('y')], 1002],
+    ['a ping in pieces', () => [frame('x', { opcode: PING, isFinal: false })], 1002],
+    ['a ping of 126 bytes', () => [frame('x'.repeat(126), { opcode: PING })], 1002],
+    ['a close of one byte', () => [frame('x', { opcode: CLOSE })], 1002],
+    [
+      'a close with a code that is never sent',
+      () => [frame(Uint8Array.of(3, 237), { opcode: CLOSE })],
+      1002,
+    ],
+    ['text', () => [frame('hello', { opcode: TEXT })], 1003],
+    ['text that is none', () => [frame(Uint8Array.of(0xff, 0xfe), { opcode: TEXT })], 1003],
+    ['a length of 2 to the 63 less 1', () => [frame(empty, { length: 2n ** 63n - 1n })], 1009],
+    ['a length of 2 to the 64 less 1', () => [frame(empty, { length: 2n ** 64n - 1n })], 1009],
+    [
+      'a length of 2 to the 31 less 1 (akka #32791)',
+      () => [frame(empty, { length: 2n ** 31n - 1n })],
+      1009,
+    ],
+    ['99 MiB that are promised', () => [frame(empty, { length: 99n * 2n ** 20n })], 1009],
+    [
+      'the start of a large frame (akka #32791)',
+      () => [frame(Buffer.alloc(20_000), { length: 2n ** 21n })],
+      1009,
+    ],
+    ['more than a handshake holds', () => [frame(Buffer.alloc(1_025))], 1009],
+    [
+      'pieces that hold more together',
+      () => [frame(Buffer.alloc(600), notFinal), frame(Buffer.alloc(600), { opcode: 0 })],
+      1009,
+    ],
+    [
+      'a hundred empty pieces',
+      () => [
+        frame(empty, notFinal),
+        ...Array.from({ length: 100 }, () => frame(empty, { opcode: 0, isFinal: false })),
+      ],
+      1008,
+    ],
+    ['nothing', () => [frame(empty)], 4002],
+    ['noise', () => [frame(Buffer.alloc(300, 0xff))], 4002],
+    ['another protocol', () => [frame('GET / HTTP/1.1\r\n\r\n')], 4002],
+    ['a proof before a hello', () => [frame(Uint8Array.of(2, 0))], 4002],
+    ['a hello of another version (actor-ts #823)', () => [frame(hello({ version: 2 }))], 4002],
+    ['a hello of an endless version', () => [frame(hello({ version: 2 ** 53 - 1 }))], 4002],
+    ['a hello with a port that is none', () => [frame(hello({ from: '127.0.0.1:0' }))], 4002],
+    ['a hello on a stream that there is not', () => [frame(hello({ stream: 9 }))], 4002],
+    [
+      'a hello with something behind it',
+      () => [frame(Buffer.concat([hello(), Buffer.from('x')]))],
+      4002,
+    ],
+    ['a hello of another cluster', () => [frame(hello({ cluster: 'bank' }))], 4003],
+    [
+      'a hello of a cluster in another script',
+      () => [frame(hello({ cluster: '\u4e2d'.repeat(33) }))],
+      4003,
+    ],
+    ['a hello in place of a proof', () => [frame(hello()), frame(hello())], 4002],
+    ['a proof of nothing', () => [frame(hello()), frame(Uint8Array.of(2, 0))], 4004],
+    [
+      'a proof of noise',
+      () => [frame(hello()), frame(Uint8Array.of(2, 32, ...Buffer.alloc(32, 7)))],
+      4004,
+    ],
+    [
+      'a proof longer than all',
+      () => [frame(hello()), frame(Uint8Array.of(2, 100, ...Buffer.alloc(100)))],
+      4002,
+    ],
+    ['a hello to somebody else', () => [frame(hello({ to: 'bank.example:1' }))], 4005],
+    ['a hello in our name', () => [frame(hello({ from: 'own address' }))], 4005],
+    ['a hello without sealed frames', () => [frame(hello({ features: 0 }))], 4004],
+  ])('after %s', async (_, frames, code) => {
+    const stranger = remember(await Stranger.upgraded(port))
+    for (const each of frames()) stranger.say(each)
+
+    expect(await stranger.closeCode()).toBe(code)
+  })
+
+  it('with a reason of at most 123 bytes, whatever it repeats', async () => {
+    const stranger = remember(await Stranger.upgraded(port))
+    stranger.say(frame(hello({ cluster: '\u4e2d'.repeat(33) })))
+
+    const reason = await stranger.closeReason()
+
+    expect(reason).toMatch(/another cluster than \u4e2d+$/)
+    expect(Buffer.byteLength(reason)).toBeLessThanOrEqual(123)
+  })
+
+  it('when pings come faster than their answers are read', async () => {
+    const stranger = remember(await Stranger.upgraded(port))
+    stranger.socket.pause()
+    const pings = Buffer.concat(
+      Array.from({ length: 1_000 }, () => frame('x'.repeat(125), { opcode: PING })),
+    )
+    for (let i = 0; i < 50; i++) stranger.say(pings)
+    stranger.socket.resume()
+
+    await stranger.closed
+    expect(stranger.isClosed).toBe(true)
+  })
+
+  it('in time linear in what came, when 4 MiB come in 16,000 pieces (actor-ts #588)', async () => {
+    // Without a secret anybody gets so far as to be listened to.
+    await using open = await startNode()
+    const own = open.cluster.self.address
+    const stranger = remember(await Stranger.upgraded(Number(own.split(':')[1])))
+    stranger.socket.setNoDelay(true)
+    stranger.say(frame(hello({ to: own, features: 0 })))
+    stranger.say(frame(Uint8Array.of(2, 0)))
+    const bytes = frame(Buffer.alloc(4 * 1_024 * 1_024, 0xff))
+
+    const usage: number[] = []
+
+    for (let at = 0; at < bytes.length; at += 256) {
+      if (at % (1_024 * 1_024) === 0) usage.push(process.cpuUsage().user)
+      stranger.say(bytes.subarray(at, at + 256))
+      await new Promise((go) => setImmediate(go))
+    }
+
+    // If all that is there were copied with each piece, the last quarter would cost several times the first.
+    const [start = 0, first = 0, , last = 0, end = 0] = usage
+    expect(end - last).toBeLessThan(2.5 * (first - start))
+    expect(await stranger.closeCode()).toBe(4002)
+    expect(open.cluster.metrics.linksAccepted).toBe(1)
+  })
+})
+
+describe('who takes its time', () => {
+  it('is cut off: silent ones, half headers, bodies that never come, links without a hello', async () => {
+    const friend = await openedLink()
+    const slow: readonly (readonly [bytes: string, withinMs: number, later?: string])[] = [
+      ['', 9_000],
+      ['GET /troupe HTTP/1.1\r\nHost: x\r\nX-Lo', 9_000],
+      ['GET /troupe HTTP/1.1\r\nX: ', 9_000, 'x'],
+      ['POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n', 9_000],
+      [upgrade(), 4_000],
+      [reversal(), 7_000],
+      [reversal(), 7_000, 'HTTP/1.1 101 Switching Protocols\r\nX: x'],
+      [`${upgrade()}\x82\xfe`, 4_000],
+    ]
+    const ends = slow.map(async ([bytes, withinMs, later]) => {
+      const stranger = connected()
+      const startedAt = performance.now()
+      stranger.say(Buffer.from(bytes, 'latin1'))
+      // What comes later comes byte by byte in the end.
+      let next = later ?? ''
+      const drip = setInterval(() => {
+        stranger.say(next)
+        next = next.slice(-1)
+      }, 200)
+      await stranger.closed
+      clearInterval(drip)
+      return performance.now() - startedAt < withinMs + ON_A_BUSY_MACHINE_MS
+    })
+
+    expect(await Promise.all(ends)).toEqual(slow.map(() => true))
+    // The time to open a link is over now, and does nothing to one that is open.
+    expect(friend.closedBecause()).toBeUndefined()
+    friend.link.close(1000, 'over')
+    await friend.listener.close()
+  })
+
+  it('is not waited for after a refusal, though it keeps its end open', async () => {
+    const socket = createConnection({ port, host: '127.0.0.1', allowHalfOpen: true })
+    strangers.add(socket)
+    const failed = new Promise<Error>((resolve) => socket.on('error', resolve))
+    socket.resume()
+    socket.write(upgrade({ path: '/nowhere' }))
+    await new Promise((resolve) => socket.on('end', resolve))
+
+    const chatter = setInterval(() => socket.write('and another thing'), 20)
+
+    expect((await failed).message).toMatch(/ECONNRESET|EPIPE/)
+    clearInterval(chatter)
+  })
+})
+
+describe('many connections of one address', () => {
+  it('that ask for nothing push out each other, the oldest first, and nobody else', async () => {
+    const flood = Array.from({ length: 200 }, () => connected())
+    await until(() => flood.filter(({ isClosed }) => isClosed).length >= 72, 5_000)
+
+    await using friend = await startNode({ seeds: [`127.0.0.1:${port}`], secret: SECRET })
+    await friend.cluster.whenUp({ timeoutMs: 5_000 })
+
+    expect(flood.at(-1)?.isClosed).toBe(false)
+    expect(flood.at(0)?.isClosed).toBe(true)
+  })
+})
+
+describe('after all that', () => {
+  it('the node has taken in nothing, counted everybody, and repeated no secret in its log', async () => {
+    const stranger = remember(await Stranger.upgraded(port))
+    stranger.say(frame(hello({ cluster: 'x\u001b[31m\nfake line' })))
+    await stranger.closed
+    const { linksRefused, messagesReceived, dropped } = node.cluster.metrics
+
+    expect(messagesReceived).toBeLessThan(1_000)
+    expect(dropped.get('Undecodable') ?? 0).toBe(0)
+    expect(linksRefused).toBeGreaterThan(30)
+    const logged = node.logs.records.map((record) => JSON.stringify(record))
+    expect(logged.filter((line) => line.includes(SECRET))).toEqual([])
+    expect(Math.max(...logged.map(({ length }) => length))).toBeLessThan(2_000)
+  })
+})
+
+/** A link as nodes open it, to somebody who lets it be. */
+async function openedLink() {
+  const network = webSocketNetwork()
+  const handlers = { onOpen: () => {}, onFrame: () => {}, onDrain: () => {}, onClose: () => {} }
+  const listener = await network.listen('127.0.0.1', 0, (link) => link.attach(handlers))
+  let because: string | undefined
+  const link = await new Promise<Link>((resolve) => {
+    const onClose = (reason: string): void => void (because = reason)
+    const dialled = network.connect('127.0.0.1', listener.port, {
+      ...handlers,
+      onOpen: () => resolve(dialled),
+      onClose,
+    })
+  })
+  return { listener, link, closedBecause: () => because }
+}
+
+interface Hello {
+  readonly version?: number
+  readonly features?: number
+  readonly cluster?: string
+  readonly stream?: number
+  readonly from?: string
+  readonly to?: string
+}
+
+/** A Hello written by hand, without knowledge of the secret; all in order but for what is changed. */
+function hello(changes: Hello = {}): Buffer {
+  const own = `127.0.0.1:${port}`
+  const { version = 1, features = 3, cluster = 'test', stream = 1, from, to = own } = changes
+  const writer = new ByteWriter()
+  writer.uint(0)
+  writer.raw(new TextEncoder().encode('troupe'))
+  writer.uint(version)
+  writer.uint(features)
+  writer.string(cluster)
+  writer.uint(stream)
+  writer.string(from === 'own address' ? own : (from ?? '127.0.0.1:9'))
+  writer.string('uid-of-a-stranger')
+  writer.string(to)
+  writer.bytes(new Uint8Array(32))
+  return Buffer.from(writer.finish())
+}
+
+const ON_A_BUSY_MACHINE_MS = 5_000

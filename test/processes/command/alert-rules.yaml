@@ -1,0 +1,51 @@
+# Unit tests of the template's alert rules, for `promtool test rules`.
+rule_files:
+  - ../../../packages/troupe/template/deploy/alerts.yaml
+tests:
+  - name: a send that keeps failing raises one alert, however many nodes report it
+    interval: 1m
+    input_series:
+      - { series: 'troupe_app_stored_work_failing{system="shop",node_name="a"}', values: 1x120 }
+      - { series: 'troupe_app_stored_work_failing{system="shop",node_name="b"}', values: 1x120 }
+      - { series: 'troupe_app_stored_work_age_seconds{system="shop"}', values: 0+60x120 }
+    promql_expr_test:
+      - {
+          expr: ALERTS,
+          eval_time: 90m,
+          exp_samples:
+            [
+              {
+                labels: 'ALERTS{alertname="TroupeStoredWorkFailing",alertstate="firing",severity="warning",system="shop"}',
+                value: 1,
+              },
+            ],
+        }
+  - name: work that fails briefly, slow work, a backlog and far reminders raise none
+    interval: 1m
+    input_series:
+      - { series: 'troupe_app_stored_work_failing{system="brief"}', values: 0x79 1x10 0x29 }
+      - { series: 'troupe_app_stored_work_age_seconds{system="slow"}', values: 0+60x120 }
+      - { series: 'troupe_app_work_running{system="slow",node_name="a"}', values: 0x120 }
+      - { series: 'troupe_app_work_running{system="slow",node_name="b"}', values: 1x120 }
+      - { series: 'troupe_app_stored_work_age_seconds{system="backlog"}', values: 86400x120 }
+      - { series: 'troupe_app_reminders_total{system="backlog"}', values: 0+500x120 }
+      - { series: 'troupe_app_stored_work_age_seconds{system="queued"}', values: 0+60x120 }
+      - { series: 'troupe_app_tasks_waiting{system="queued",task="render"}', values: 3x120 }
+      - { series: 'troupe_app_stored_work_age_seconds{system="far"}', values: 0x120 }
+      - { series: 'troupe_app_stored_work_failing{system="far"}', values: 0x120 }
+      - { series: 'troupe_persistence_healthy{system="far"}', values: 1x120 }
+    promql_expr_test:
+      - { expr: 'count_over_time(ALERTS{alertstate="firing"}[2h])', eval_time: 2h, exp_samples: [] }
+  - name: due work that no node runs, and a store outage
+    interval: 1m
+    input_series:
+      - { series: 'troupe_app_stored_work_age_seconds{system="shop"}', values: 0+60x120 }
+      - { series: 'troupe_app_work_running{system="shop"}', values: 0x120 }
+      - { series: 'troupe_app_reminders_total{system="shop"}', values: 7x120 }
+      - { series: 'troupe_persistence_healthy{system="away"}', values: 0x120 }
+    promql_expr_test:
+      - expr: count by (alertname, system) (ALERTS{alertstate="firing"})
+        eval_time: 80m
+        exp_samples:
+          - { labels: '{alertname="TroupeStoredWorkStalled",system="shop"}', value: 1 }
+          - { labels: '{alertname="TroupeStoreUnavailable",system="away"}', value: 1 }

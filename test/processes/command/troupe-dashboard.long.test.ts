@@ -1,0 +1,94 @@
+import { rmSync } from 'node:fs'
+import type { Browser, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { chromiumPath, launchChromium } from '../support/chromium.ts'
+import { sampleFolder, troupeDev, troupeStart } from '../support/troupe-command.ts'
+
+describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
+  const problems: string[] = []
+  let folder: string
+  let dev: Awaited<ReturnType<typeof troupeDev>>
+  let browser: Browser
+  let page: Page
+  const shows = (text: string | RegExp) =>
+    expect.poll(() => page.locator('main').innerText(), { timeout: 60_000 }).toMatch(text)
+  const button = (name: string) => page.getByRole('button', { name, exact: true })
+
+  beforeAll(async () => {
+    folder = sampleFolder()
+    dev = await troupeDev(folder)
+    browser = await launchChromium()
+    page = await browser.newPage()
+    page.on('pageerror', ({ message }) => problems.push(message))
+    page.on('console', (line) => /Content Security/.test(line.text()) && problems.push(line.text()))
+    await page.goto(`${dev.url}/_troupe`)
+  })
+  afterEach(() => expect(problems).toEqual([]))
+  afterAll(async () => {
+    await browser.close()
+    await dev.stop()
+    rmSync(folder, { recursive: true })
+  })
+
+  it('shows an entity whose id and state are HTML as text, and calls it by keyboard', async () => {
+    const html = '<img src=x onerror=alert(1)>'
+    await dev.client.counter(html).note(`</pre>${html}`)
+    for (const name of ['Entities', html]) {
+      const target = page.getByText(name, { exact: true }).first()
+      await target.waitFor()
+      while ((await target.and(page.locator(':focus')).count()) === 0)
+        await page.keyboard.press('Tab')
+      await page.keyboard.press('Enter')
+    }
+    await shows(`</pre>${html}`)
+    await page.keyboard.press('Tab')
+    await page.keyboard.type('[42]\n')
+    await shows(/Result: 42[^]*"count": 42[^]*Reminders \(1\)[^]*forget/)
+    expect(await page.locator('img').count()).toBe(0)
+  })
+
+  it("shows each node's replica, and explains dead letters", async () => {
+    await dev.client.counter('a').view()
+    await fetch(`${dev.url}/drop`)
+    await page.getByRole('link', { name: 'Replicated data' }).click()
+    await button('views').click()
+    await shows(/(node-\d\s+.*7.*\s*){3}/)
+    await page.getByRole('link', { name: 'Dead letters' }).click()
+    await shows(/MailboxFull.*overloaded.*Lost to/)
+  })
+
+  it('pages through 100,000 entities without loading them all', async () => {
+    expect((await fetch(`${dev.url}/fill`)).status).toBe(200)
+    await page.getByRole('link', { name: 'Entities' }).click()
+    await shows('n10000')
+    await button('Next').click()
+    await shows(/Page 2[^]*n1001/)
+    expect(await page.locator('main *').count()).toBeLessThan(200)
+    await page.getByRole('link', { name: 'Cluster' }).click()
+    await shows(/counter\.add.*ms\s+100,001\s+0/)
+    expect(await page.locator('.shard').count()).toBeGreaterThan(80)
+  })
+
+  it('kills and adds nodes, and shows shards moving', async () => {
+    await button('kill node-1').click()
+    await shows('node-1 (down)')
+    expect(await page.locator('.link.broken').count()).toBe(2)
+    await button('Add node').click()
+    await shows(/node-4\tup.*?\t[1-9]/)
+  })
+
+  it('asks for the token in production, and has no fault buttons or timeline there', async () => {
+    await using node = await troupeStart(folder, {
+      TROUPE_STORE: 'production',
+      TROUPE_TOKEN: 'right',
+    })
+    await page.goto(`${node.url}/_troupe/`)
+    await page.getByLabel('Token').fill('right')
+    await page.keyboard.press('Enter')
+    await shows(/up, leader[^]*counter\.add/)
+    expect(await page.getByRole('button').count()).toBe(0)
+    expect(await page.getByRole('link', { name: 'Timeline' }).count()).toBe(0)
+    const headers = { authorization: 'Bearer right' }
+    expect((await fetch(`${node.url}/_troupe/timeline`, { headers })).status).toBe(404)
+  })
+})

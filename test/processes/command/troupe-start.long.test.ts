@@ -1,0 +1,117 @@
+import { readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it, onTestFinished } from 'vitest'
+import { recordsOf } from '../../../packages/troupe/src/store/open-store.ts'
+import { root } from '../../repo/repository.ts'
+import { chromiumPath, launchChromium } from '../support/chromium.ts'
+import { hasNginx, startNginx } from '../support/nginx.ts'
+import { PrivateNet } from '../support/private-net.ts'
+import { program, sampleFolder, succeed, troupeStart } from '../support/troupe-command.ts'
+
+function project() {
+  const folder = realpathSync(sampleFolder())
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  return folder
+}
+
+it('names its folder, warns about an unused DATABASE_URL, and takes the cluster flags', async () => {
+  const folder = project()
+  await using node = await troupeStart(folder, {
+    DATABASE_URL: 'postgres://shop:PASSWORD@127.0.0.1/shop',
+    TROUPE_SECRET: 'a secret that is long enough for a cluster',
+    TROUPE_CLUSTER_HOST: '127.0.0.2',
+    TROUPE_ACCEPTABLE_PAUSE_MS: '23456',
+  })
+  const records = await recordsOf(join(folder, '.troupe'), true)
+  await records.open()
+  const roster = (await records.read('roster'))?.value ?? ''
+  await records.close()
+  const port = /127\.0\.0\.2:(\d+)/.exec(roster)?.[1]
+
+  expect(roster).toContain('23456')
+  expect(await succeed(folder, ['ss', '-Hltn', `sport = :${port}`])).toContain(`127.0.0.2:${port}`)
+  const { output } = await node.stop()
+  expect(output).toContain(`"store":"folder","place":"${folder}/.troupe"`)
+  expect(output).toContain('DATABASE_URL is set')
+  expect(output).not.toContain('PASSWORD')
+})
+
+it('serves one valid OpenMetrics document when the app has switched to that format', async () => {
+  const folder = project()
+  const library = join(root, 'node_modules/prom-client/index.js')
+  writeFileSync(
+    join(folder, 'app.ts'),
+    `import { createRequire } from 'node:module'
+    const { Counter, register, Registry } = createRequire(import.meta.url)(${JSON.stringify(library)})
+    register.setContentType(Registry.OPENMETRICS_CONTENT_TYPE)
+    new Counter({ name: 'orders_total', help: 'Orders.', enableExemplars: true }).inc({ exemplarLabels: { trace: 'a' } })
+    ${readFileSync(join(folder, 'app.ts'), 'utf8')}`,
+  )
+  await using node = await troupeStart(folder)
+  const reply = await fetch(`${node.url}/_troupe/metrics`)
+  const text = await reply.text()
+
+  expect(reply.headers.get('content-type')).toContain('application/openmetrics-text')
+  expect(text).toMatch(/^troupe_\w+_total\{[^]*^orders_total 1 # \{trace="a"\}.*\n# EOF\n$/m)
+  expect(text.match(/\n\n|# EOF|_total_total/g)).toEqual(['# EOF'])
+  const families: string[] = text.match(/^# TYPE \w+/gm) ?? []
+  expect(families.filter((name, i) => families.indexOf(name) !== i)).toEqual([])
+})
+
+it.skipIf(!hasNginx || chromiumPath === undefined)(
+  'serves the dashboard under the prefix of a proxy',
+  async () => {
+    const folder = project()
+    const file = join(folder, 'app.ts')
+    writeFileSync(file, readFileSync(file, 'utf8').replace(/ {2}http: [^]*/, '})'))
+    await using node = await troupeStart(folder, { TROUPE_TOKEN: 'right' })
+    await using nginx = await startNginx(`location /shop/ { proxy_pass ${node.url}/; }`)
+    await node.client.counter('bob/../alice').add(4_711)
+    const browser = await launchChromium()
+    onTestFinished(() => browser.close())
+    const page = await browser.newPage()
+
+    await page.goto(`${nginx.url}/shop/`)
+    await page.getByLabel('Token').fill('right')
+    await page.keyboard.press('Enter')
+    for (const name of ['Entities', 'bob/../alice'])
+      await page.getByText(name, { exact: true }).first().click()
+
+    await expect.poll(() => page.locator('main').innerText(), { timeout: 60_000 }).toContain('4711')
+    expect(page.url()).toContain('/shop/_troupe/')
+  },
+)
+
+it.skipIf(PrivateNet.obstacle !== undefined)(
+  'forms a cluster on a network with only IPv6, with the variables of the templates',
+  async () => {
+    const folder = project()
+    const template = (name: string) =>
+      readFileSync(join(root, 'packages/troupe/template', name), 'utf8')
+    const host = /^ENV TROUPE_HOST=(.*)/m.exec(template('Dockerfile'))?.[1]
+    expect(template('deploy/kubernetes.yaml')).toContain(`name: TROUPE_HOST, value: '${host}'`)
+    const troupe = `${process.execPath} ${join(root, 'packages/troupe/bin/troupe.js')}`
+    // Compose lets a node find its address, and Kubernetes passes it.
+    const script = `set -e
+    ip link set lo up
+    ip link add eth0 type veth peer name eth1
+    ip link set eth0 up; ip link set eth1 up
+    ip address add fd00::7/64 dev eth0 nodad
+    ${troupe} start --port 7070 & first=$!
+    ${troupe} start --port 7071 --advertised-host fd00::7 & second=$!
+    trap 'kill $first $second; wait; exit' TERM
+    until ${troupe} status --json --url 'http://[fd00::7]:7070' 2>/dev/null | grep '"up".*"up"'; do sleep 0.3; done
+    ${troupe} call counter a add 4711 --url http://127.0.0.1:7071
+    wait`
+    await using net = program(folder, ['unshare', '-Urn', 'sh', '-c', script], {
+      TROUPE_HOST: host,
+      TROUPE_SECRET: 'a secret that is long enough for a cluster',
+      TROUPE_TOKEN: 'token',
+      TROUPE_DRAIN_MS: '0',
+      TROUPE_LOG_LEVEL: 'error',
+    })
+
+    expect((await net.line('"members"')).match(/\[fd00::7\]:\d+/g)).toHaveLength(2)
+    expect(await net.line('4711')).toBe('4711')
+  },
+)

@@ -1,0 +1,156 @@
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { beforeEach, expect, it, onTestFinished } from 'vitest'
+import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
+import { troupeDev, troupeStart } from '../support/troupe-command.ts'
+
+const APP = `
+import { appendFileSync } from 'node:fs'
+import { defineApp, entity } from 'troupe'
+const count = () => appendFileSync(new URL('runs', import.meta.url), '.')
+const report = entity('report', {
+  state: 0,
+  tags: (state) => (state < 0 ? (count(), process.exit(1)) : []),
+  methods: {
+    pid: () => process.pid,
+    add: (self) => ++self.state,
+    render() {
+      count()
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0)
+    },
+    parse() {
+      count()
+      return new Promise(() => setTimeout(() => { throw new Error('malformed attachment') }, 1))
+    },
+    quit() {
+      count()
+      process.exit(1)
+    },
+    reset: (self) => void (self.state = -1),
+    delegate: (self) => self.call(report, 'part').quit(),
+    watch: (self) => self.remind('poll', 0, { every: '1s' }),
+  },
+  reminders: {
+    poll() {
+      count()
+      setTimeout(() => { throw new Error('malformed feed') }, 500)
+    },
+  },
+})
+export default defineApp({ name: 'reports', entities: { report } })`
+
+interface Reports {
+  report(
+    id: string,
+    options?: { timeout: string },
+  ): Record<'pid' | 'render' | 'parse' | 'watch', () => Promise<number>>
+}
+
+const programs = postgresPrograms()
+const TOKEN = 'the-token-of-the-reports-test'
+const PATIENT = { timeout: '60s' }
+let folder: string
+const runs = () => statSync(join(folder, 'runs')).size
+
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'troupe-reports-'))
+  writeFileSync(join(folder, 'app.ts'), APP)
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+})
+
+/** A blocked node ignores SIGTERM. */
+async function startNode(variables: Record<string, string>) {
+  const node = await troupeStart(folder, variables)
+  onTestFinished(async () => void (await node.stop('SIGKILL')))
+  return node
+}
+
+it.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
+  'refuses a call that has blocked one node, on %s',
+  async (kind) => {
+    const server = kind === 'PostgreSQL' ? await startPostgres(programs!) : undefined
+    onTestFinished(() => server?.stop())
+    const variables = { TROUPE_STORE: server?.url ?? join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+    const owner = await startNode(variables)
+    const pid = await (owner.client as unknown as Reports).report('annual').pid()
+    const caller = await startNode(variables)
+    const client = caller.client as unknown as Reports
+    let id = 0
+    while ((await client.report(`${id}`).pid()) !== pid) id++
+    await expect(client.report(`${id}`, PATIENT).render()).rejects.toMatchObject({
+      code: 'CALL_ENDS_NODE',
+      message: expect.stringContaining('blocked the event loop'),
+    })
+    expect(runs()).toBe(1)
+    expect(await client.report(`${id}`).pid()).not.toBe(pid)
+  },
+)
+
+it('refuses a call whose callback has ended two nodes of troupe dev', async () => {
+  await using dev = await troupeDev(folder)
+  const client = dev.client as unknown as Reports
+  await expect(client.report('annual', PATIENT).parse()).rejects.toMatchObject({
+    code: 'CALL_ENDS_NODE',
+    message: expect.stringContaining('threw an uncaught exception'),
+  })
+  expect(runs()).toBeLessThanOrEqual(2)
+  expect(await client.report('annual').pid()).toBeGreaterThan(0)
+})
+
+it.each([
+  ['whose nested call has ended their common node', 'delegate', {}],
+  ['whose tags function has ended a node', 'reset', { 'troupe-retry': '1' }],
+])('refuses a call %s', async (_, method, firstHeaders) => {
+  const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+  const attempt = async (headers: Record<string, string>) => {
+    const { url } = await startNode(variables)
+    const response = await fetch(`${url}/_troupe/entities/report/annual/${method}`, {
+      method: 'POST',
+      headers: {
+        authorization: `Bearer ${TOKEN}`,
+        'troupe-call-id': 'one-id-for-both-attempts',
+        ...headers,
+      },
+    })
+    return await response.text()
+  }
+  await expect(attempt(firstHeaders)).rejects.toThrow('fetch failed')
+  expect(await attempt({ 'troupe-retry': '1' })).toContain('CALL_ENDS_NODE')
+  expect(runs()).toBe(1)
+})
+
+it('postpones a repeating reminder whose callback ends the node after the commit', async () => {
+  const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+  const first = await startNode(variables)
+  await (first.client as unknown as Reports).report('feed').watch()
+  await first.ended
+  const second = await startNode(variables)
+  await second.ended
+  const before = runs()
+  const third = await startNode(variables)
+  expect(await third.line('is postponed')).toContain('threw an uncaught exception')
+  expect(runs()).toBe(before)
+})
+
+it('refuses an entity whose migrate has ended a node, until that function changes', async () => {
+  const variables = { TROUPE_STORE: join(folder, 'store'), TROUPE_TOKEN: TOKEN }
+  const reportOn = async (settings: string) => {
+    writeFileSync(join(folder, 'app.ts'), APP.replace('state: 0,', `state: 0, ${settings}`))
+    const node = await startNode(variables)
+    const response = await fetch(`${node.url}/_troupe/entities/report/annual/add`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${TOKEN}` },
+    })
+    const text = await response.text()
+    await node.stop('SIGTERM')
+    return text
+  }
+  const harmful = 'version: 2, migrate: () => (count(), process.exit(1)),'
+  await reportOn('')
+  await expect(reportOn(harmful)).rejects.toThrow('fetch failed')
+
+  expect(await reportOn(harmful)).toMatch(/STATE_UNREADABLE.*migrate .*change that function/)
+  expect(runs()).toBe(1)
+  expect(await reportOn('version: 2, migrate: (state) => state + 10,')).toContain('12')
+})

@@ -1,0 +1,110 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { Execution } from '../../../packages/troupe/src/crash-guard/guard.ts'
+import { errorsIn, execution, guardedProcess, localNode } from '../support/guarded-nodes.ts'
+import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
+
+const programs = postgresPrograms()
+const BLOCKED = 'blocked the event loop of node guarded for at least 2 s'
+const THREW = 'threw an uncaught exception on node guarded: TypeError'
+const EXITED = 'called process.exit() on node guarded'
+const PATIENTLY = { timeout: 60_000, interval: 100 }
+
+describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
+  'the crash guard on %s',
+  (kind) => {
+    const folder = mkdtempSync(join(tmpdir(), 'troupe-guard-'))
+    let server: Awaited<ReturnType<typeof startPostgres>> | undefined
+    let store = folder
+    let next: Awaited<ReturnType<typeof localNode>>
+    const reasonFor = async (call: Execution) => (await next.guard.blame(call))?.reason
+
+    beforeAll(async () => {
+      if (kind === 'PostgreSQL') store = (server = await startPostgres(programs!)).url
+      next = await localNode(store)
+    })
+    afterAll(async () => {
+      await next.stop()
+      await server?.stop()
+      rmSync(folder, { recursive: true })
+    })
+
+    it.each([
+      ['timer', 'retry', 1, THREW],
+      ['afterReturn', 'retry', 1, THREW],
+      ['microtask', 'retry', 1, THREW],
+      ['stream', 'retry', 1, 'threw an uncaught exception on node guarded: Error ENOENT'],
+      ['rejection', 'retry', 1, 'left a promise rejection unhandled on node guarded: TypeError'],
+      ['exit', 'first', 3, EXITED],
+      ['exitAfterAwait', 'retry', 3, EXITED],
+      ['handlerExits', 'retry', 4, THREW],
+      ['handlerStops', 'retry', 4, THREW],
+      ['timer', 'first', 1, undefined],
+      ['otherMicrotaskThrows', 'retry', 1, undefined],
+      ['otherCodeExits', 'retry', 3, undefined],
+    ] as const)(
+      '%s, %s attempt: exit code %i, blame %s',
+      async (scenario, attempt, code, reason) => {
+        await using node = guardedProcess(store, scenario, attempt)
+        const ended = await node.ended
+        expect(ended.code).toBe(code)
+        expect(errorsIn(ended.output)).toMatchObject(reason ? [{ method: 'render', reason }] : [])
+        expect(await reasonFor(node.call)).toBe(reason)
+      },
+    )
+
+    it.each([
+      ['native', 'first'],
+      ['blockAfterAwait', 'retry'],
+      ['microtaskLoop', 'retry'],
+    ] as const)('records %s, %s attempt, while the node is blocked', async (scenario, attempt) => {
+      await using node = guardedProcess(store, scenario, attempt)
+      await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(BLOCKED)
+    })
+
+    if (kind === 'PostgreSQL') {
+      it('lets the process end, and rejects a look-up, while the store is away', async () => {
+        await using node = guardedProcess(store, 'onSignal', 'retry')
+        await node.line('waiting')
+        await server!.crash()
+        const { code, output } = await node.stop('SIGUSR2')
+        expect(code).toBe(1)
+        expect(errorsIn(output)).toMatchObject([{ reason: THREW }])
+        await expect(next.guard.blame(execution())).rejects.toThrow()
+        await server!.restart()
+      })
+      return
+    }
+
+    it('logs an endless loop from the watchdog thread', async () => {
+      await using node = guardedProcess(store, 'loop', 'first')
+      expect(JSON.parse(await node.line('blocked the event loop'))).toMatchObject({
+        entity: 'report|annual',
+        method: 'render',
+      })
+      expect(await reasonFor(node.call)).toBe(BLOCKED)
+    })
+
+    it('withdraws an exception that the application handles and survives', async () => {
+      await using node = guardedProcess(store, 'handlerGoesOn', 'retry')
+      await node.line('handled')
+      await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(THREW)
+      await expect.poll(() => reasonFor(node.call), PATIENTLY).toBeUndefined()
+    })
+
+    it.each(['otherCodeBlocks', 'debugged', 'paused'])('blames nothing: %s', async (scenario) => {
+      await using node = guardedProcess(store, scenario, 'retry')
+      if (scenario === 'paused') {
+        await node.line('pausing')
+        await sleep(4_000)
+        void node.stop('SIGCONT')
+      }
+      await node.line('finished')
+      expect(await reasonFor(node.call)).toBeUndefined()
+      expect(errorsIn((await node.stop('SIGKILL')).output)).toEqual([])
+    })
+  },
+)

@@ -1,0 +1,213 @@
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { delimiter, dirname, join } from 'node:path'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { root } from '../../repo/repository.ts'
+import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
+import { program, succeed } from '../support/troupe-command.ts'
+
+vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
+const scratch = mkdtempSync(join(tmpdir(), 'troupe-install-'))
+const shop = join(scratch, 'shop')
+const { exports, version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const tarball = join(scratch, `troupe-${version}.tgz`)
+const INSTALL = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund']
+/** TROUPE_TEST_NODES lists folders with other versions of Node.js. */
+const nodeFolders = [
+  dirname(process.execPath),
+  ...(process.env['TROUPE_TEST_NODES']?.split(delimiter) ?? []),
+]
+
+beforeAll(async () => {
+  await succeed(root, ['npm', 'pack', '--silent', '--pack-destination', scratch])
+  const tool = project('tool')
+  await succeed(tool, [...INSTALL, tarball, 'pnpm@10'])
+  await succeed(tool, ['node_modules/.bin/troupe', 'init', shop])
+  await succeed(shop, [...INSTALL, '--save-dev', 'jest@30', '@types/pg@8'])
+})
+afterAll(() => rmSync(scratch, { recursive: true, force: true }))
+
+it('creates a project whose test and type check pass, and overwrites nothing', async () => {
+  expect(await succeed(shop, ['npm', 'test'])).toContain('1 passed')
+  await succeed(shop, ['npm', 'run', 'types'])
+  writeFileSync(join(shop, '.gitignore'), 'mine')
+  expect(await succeed(shop, ['node_modules/.bin/troupe', 'init'])).not.toContain('created')
+  expect(readFileSync(join(shop, '.gitignore'), 'utf8')).toBe('mine')
+  await expectToWork(shop)
+})
+
+it('installs the changelog and the security page, also from the copy that init makes', () => {
+  for (const name of ['CHANGELOG.md', 'SECURITY.md']) {
+    expect(readFileSync(join(shop, 'node_modules/troupe', name), 'utf8')).toBe(
+      readFileSync(join(root, name), 'utf8'),
+    )
+  }
+})
+
+it('creates each example with its packages, and its type check and SQL test pass', async () => {
+  const programs = postgresPrograms()
+  const server = programs === undefined ? undefined : await startPostgres(programs)
+  onTestFinished(() => server?.stop())
+  const names = readdirSync(join(root, 'examples')).filter((name) => !name.includes('.'))
+  expect(names).toEqual(expect.arrayContaining(['back-office', 'checkout']))
+  for (const name of names) {
+    const folder = join(scratch, name)
+    // Packing and installing again would take most of the time.
+    cpSync(join(shop, 'vendor'), join(folder, 'vendor'), { recursive: true })
+    await succeed(scratch, ['tool/node_modules/.bin/troupe', 'init', name, '--example', name])
+    symlinkSync(join(shop, 'node_modules'), join(folder, 'node_modules'))
+    await succeed(folder, ['npm', 'run', 'types'])
+    // The long suite runs the other tests of the examples from their sources.
+    if (name === 'back-office' && server !== undefined) {
+      const variables = { TEST_DATABASE_URL: server.url }
+      expect(await succeed(folder, ['npm', 'test', '--', '-t', 'in SQL'], variables)).toContain(
+        '1 passed',
+      )
+    }
+  }
+  expect(JSON.parse(readFileSync(join(scratch, 'back-office/package.json'), 'utf8'))).toMatchObject(
+    {
+      dependencies: { pg: expect.any(String), troupe: expect.any(String) },
+      devDependencies: { '@types/pg': expect.any(String), vitest: expect.any(String) },
+    },
+  )
+})
+
+it('creates nothing for an unknown example, or beside another app', async () => {
+  const init = (folder: string, example: string) =>
+    program(scratch, ['tool/node_modules/.bin/troupe', 'init', folder, '--example', example]).ended
+
+  expect(await init('unknown', '../packages')).toMatchObject({
+    code: 1,
+    output: expect.stringMatching(/INVALID_SETTING.*back-office, .*checkout/),
+  })
+  expect(await init(shop, 'checkout')).toMatchObject({
+    code: 1,
+    output: expect.stringContaining('holds another app'),
+  })
+  expect([join(scratch, 'unknown'), join(shop, 'webhook.ts')].filter(existsSync)).toEqual([])
+})
+
+it('runs testApp under Jest', async () => {
+  // Jest copies the named exports of built-in modules, so only the default export can follow the seed.
+  writeFileSync(
+    join(shop, 'jest.spec.js'),
+    TEST.replace('{ randomUUID }', 'nodeCrypto').replace(
+      ' randomUUID()',
+      ' nodeCrypto.randomUUID()',
+    ),
+  )
+  expect(
+    await succeed(shop, [
+      'node',
+      '--experimental-vm-modules',
+      'node_modules/jest/bin/jest.js',
+      'jest.spec.js',
+    ]),
+  ).toContain('1 passed')
+})
+
+it('installs with pnpm', async () => {
+  const folder = project('pnpm')
+  await succeed(folder, [join(scratch, 'tool/node_modules/.bin/pnpm'), 'add', tarball])
+  await expectToWork(folder)
+})
+
+it('installs from git', async () => {
+  const source = join(scratch, 'source')
+  cpSync(root, source, {
+    recursive: true,
+    filter: (path) => !/[\\/](node_modules|dist|\.git|\.turbo|\.tsbuild|\.examples)$/.test(path),
+  })
+  for (const args of [
+    ['init', '-q'],
+    ['add', '.'],
+    ['commit', '-qm', 'Test'],
+  ]) {
+    await succeed(source, [
+      'git',
+      '-c',
+      'user.name=test',
+      '-c',
+      'user.email=test@localhost',
+      ...args,
+    ])
+  }
+  const folder = project('git')
+  await succeed(folder, [...INSTALL, `git+file://${source}`])
+  await expectToWork(folder)
+})
+
+function project(name: string) {
+  const folder = join(scratch, name)
+  mkdirSync(folder)
+  writeFileSync(join(folder, 'package.json'), '{"private":true,"type":"module"}')
+  cpSync(join(root, 'packages/troupe/template/app.ts'), join(folder, 'app.ts'))
+  return folder
+}
+
+/** On each version of Node.js: every entry loads, testApp runs under node:test, and troupe dev serves. */
+async function expectToWork(folder: string) {
+  const entries = Object.keys(exports).filter(
+    (entry) => !/json|vitest|simulation|opentelemetry/.test(entry),
+  )
+  const imports = entries.map((entry) => `import 'troupe${entry.slice(1)}'\n`).join('')
+  writeFileSync(join(folder, 'check.js'), `import { test } from 'node:test'\n${imports}${TEST}`)
+  for (const [i, bin] of nodeFolders.entries()) {
+    const env = { PATH: bin + delimiter + process.env['PATH'] }
+    expect(await succeed(folder, ['node', '--test', 'check.js'], env)).toContain('pass 1')
+    await using dev = program(
+      folder,
+      ['node_modules/.bin/troupe', 'dev', '--json', '--port', '0', '--nodes', '2'],
+      env,
+    )
+    const { url } = JSON.parse(await dev.line('"ready"'))
+    expect(
+      await succeed(
+        folder,
+        ['node_modules/.bin/troupe', 'call', 'order', `${i}`, 'place', '5', '--url', url],
+        env,
+      ),
+    ).toBe('null')
+    expect((await fetch(`${url}/_troupe/dashboard.js`)).status).toBe(200)
+  }
+}
+
+const TEST = `
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { defineApp, entity } from 'troupe'
+import { Cluster } from 'troupe/cluster'
+import { testApp } from 'troupe/test'
+
+const clock = entity('clock', {
+  state: [],
+  methods: { set: (self) => self.remind('ring', '1d'), get: (self) => self.state },
+  reminders: { ring: (self) => self.state.push(new Date(), Math.random(), crypto.randomUUID(), randomUUID()) },
+})
+
+test('the same seed gives the same run', async () => {
+  const runs = []
+  for (const _ of [1, 2]) {
+    const app = await testApp(defineApp({ name: 'clocks', entities: { clock } }))
+    assert.ok(app.nodes[0].cluster instanceof Cluster)
+    await app.client.clock('1').set()
+    await app.restart()
+    await app.clock.advance('2d')
+    runs.push(await app.client.clock('1').get())
+    await app.stop()
+  }
+  assert.equal(runs[0].length, 4)
+  assert.deepEqual(runs[0], runs[1])
+}, 60_000)
+`

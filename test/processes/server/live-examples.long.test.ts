@@ -1,0 +1,262 @@
+import { once } from 'node:events'
+import {
+  appendFileSync,
+  cpSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Browser, Page } from 'playwright-core'
+import { connect } from 'troupe/client'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import type agent from '../../../examples/agent/app.ts'
+import { scriptedAnswer } from '../../../examples/agent/model.ts'
+import type chat from '../../../examples/chat/app.ts'
+import { root } from '../../repo/repository.ts'
+import { chromiumPath, launchChromium } from '../support/chromium.ts'
+import { troupe, troupeDev } from '../support/troupe-command.ts'
+
+vi.setConfig({ testTimeout: 300_000 })
+const HTML = '<img src=x onerror=alert(1)>'
+const problems: string[] = []
+let browser: Browser
+
+describe.skipIf(chromiumPath === undefined)('in Chromium, under troupe dev', () => {
+  beforeAll(async () => void (browser = await launchChromium()))
+  afterEach(() => expect(problems.splice(0)).toEqual([]))
+  afterAll(() => browser.close())
+
+  it('chat pages get each message once and in order through a kill and a reload', async () => {
+    const dev = await startExample('chat')
+    const { room } = connect<typeof chat>(dev.url)
+    const ann = await signIn(dev.url, 'ann')
+    await submit(ann, 'User to invite', 'bob')
+    await eventually(() => texts(ann, '#members .name')).toEqual(['ann', 'bob'])
+    const sent = Array.from({ length: 55 }, (_, i) => `old ${i}`)
+    for (const text of sent) await room('general', { as: { id: 'ann' } }).post(text)
+    const bob = await signIn(await otherOrigin('chat', dev.url), 'bob')
+    const messages = (page: Page) => texts(page, '.message p')
+    const online = (page: Page) => texts(page, '.online + .name')
+    await eventually(() => messages(bob)).toEqual(sent.slice(5))
+    await bob.getByRole('button', { name: 'Load earlier' }).click()
+
+    const cat = await signIn(dev.url, 'cat')
+    await eventually(() => cat.getByRole('alert').textContent()).toContain('FORBIDDEN')
+    await submit(bob, 'User to invite', 'cat')
+    await eventually(() => texts(bob, '#members .name')).toContain('cat')
+    await cat.getByRole('button', { name: 'Try again' }).click()
+    await cat.getByRole('button', { name: 'Load earlier' }).click()
+    await using watch = troupe(dev.folder, ['watch', 'room', 'general', 'people', '--url', dev.url])
+    await watch.line('"cat"')
+
+    const pages = [ann, bob, cat]
+    async function everyonePosts(text: string) {
+      for (const [i, page] of pages.entries()) {
+        sent.push(`${text} ${i}`)
+        await submit(page, 'Message', `${text} ${i}`)
+      }
+    }
+    async function expectAgreement() {
+      await eventually(async () => (await messages(ann)).toSorted()).toEqual(sent.toSorted())
+      const stored: string[] = []
+      for await (const { entry } of room.stream('general', 'messages')) stored.push(entry.text)
+      for (const page of pages) {
+        await eventually(() => messages(page)).toEqual(stored)
+        await eventually(() => online(page)).toEqual(['ann', 'bob', 'cat'])
+      }
+    }
+    await everyonePosts(HTML)
+    await dev.killOwner('room', 'general')
+    await everyonePosts('after the kill')
+    await expectAgreement()
+    appendFileSync(join(dev.folder, 'app.ts'), '\n// saved\n')
+    await everyonePosts('during the reload')
+    await dev.ready()
+    await everyonePosts('after the reload')
+    await expectAgreement()
+
+    await ann.getByRole('button', { name: 'Remove bob' }).click()
+    await eventually(() => bob.getByRole('alert').textContent()).toContain('FORBIDDEN')
+    const callAs = (id: string, method: string, text: string) =>
+      dev.run('call', 'room', 'general', method, `"${text}"`, '--as', JSON.stringify({ id }))
+    expect(await callAs('bob', 'post', 'let me in')).toMatchObject({
+      code: 1,
+      output: expect.stringContaining('FORBIDDEN'),
+    })
+    expect(await callAs('cat', 'post', 'secret')).toEqual({ code: 0, output: `${sent.length + 1}` })
+    await eventually(async () => (await messages(ann)).slice(sent.length)).toEqual(['secret'])
+    expect(await messages(bob)).toHaveLength(sent.length)
+    await cat.close()
+    await eventually(() => online(ann)).toEqual(['ann'])
+    await submit(ann, 'User to invite', 'dan')
+    await watch.line('"dan"')
+    expect(await ann.locator('img').count()).toBe(0)
+  })
+
+  it("the agent's answer is whole after a page reload and a kill, and cancel stops it", async () => {
+    const dev = await startExample('agent', GATED_AGENT)
+    const gate = join(dev.folder, 'gate')
+    const page = await open(await otherOrigin('agent', dev.url))
+    const answers = () => texts(page, '.answer')
+    const start = (question: string) =>
+      scriptedAnswer(question)
+        .split(/(?<= )/, 10)
+        .join('')
+    await page.locator('#ask:enabled').waitFor()
+    await submit(page, 'Question', HTML)
+    await eventually(answers).toEqual([start(HTML)])
+    await page.reload()
+    await eventually(answers).toEqual([start(HTML)])
+
+    const { hash } = new URL(page.url())
+    await dev.killOwner('conversation', hash.slice(1))
+    writeFileSync(gate, '')
+    await eventually(() => texts(page, '.note')).toEqual([''])
+    expect(await answers()).toEqual([scriptedAnswer(HTML)])
+    let attempts = 0
+    const { conversation } = connect<typeof agent>(dev.url)
+    for await (const { entry } of conversation.stream(hash.slice(1), 'events'))
+      if (entry.type === 'attempt') attempts++
+    expect(attempts).toBeGreaterThan(1)
+
+    rmSync(gate)
+    await submit(page, 'Question', 'Again')
+    await eventually(answers).toEqual([scriptedAnswer(HTML), start('Again')])
+    // The model is held at the gate, so a cancel that waited for it would never return.
+    await page.getByRole('button', { name: 'Stop' }).click()
+    await eventually(() => texts(page, '.note')).toEqual(['', 'Stopped'])
+    writeFileSync(gate, '')
+    const stranger = await open(`${dev.url}/${hash}`)
+    await eventually(() => stranger.getByRole('alert').textContent()).toContain('FORBIDDEN')
+    expect(await texts(stranger, '#turns p')).toEqual([])
+    await page.reload()
+    await eventually(() => texts(page, '.note')).toEqual(['', 'Stopped'])
+    expect(await answers()).toEqual([scriptedAnswer(HTML), start('Again')])
+    expect(await page.locator('img').count()).toBe(0)
+  })
+
+  it("the dashboard's entity page shows new rows as text without its poll", async () => {
+    const dev = await startExample('chat', SHELF, '--nodes', '1')
+    const put = (text: string) => dev.run('call', 'shelf', 's1', 'put', JSON.stringify(text))
+    await put('first')
+    const page = await open(`${dev.url}/_troupe/`, WITHOUT_POLL)
+    await page.getByRole('link', { name: 'Entities' }).click()
+    await page.getByText('s1', { exact: true }).click()
+    // The timeline below shows the same text again.
+    const shown = async () => (await page.locator('main').innerText()).replace(/\nTimeline[^]*/, '')
+    await eventually(shown).toMatch(/Collection items[^]*first[^]*Stream log[^]*first/)
+
+    for (const text of ['second', HTML]) {
+      await put(text)
+      await eventually(async () => (await shown()).split(text).length - 1).toBe(3)
+    }
+    expect(await page.locator('img').count()).toBe(0)
+  })
+})
+
+/** Runs a copy of the example. `entry` is the source of an app to run in its place. */
+async function startExample(name: string, entry?: string, ...flags: string[]) {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-example-'))
+  cpSync(join(root, 'examples', name), folder, { recursive: true })
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+  if (entry !== undefined) writeFileSync(join(folder, 'entry.ts'), entry)
+  const dev = await troupeDev(folder, entry === undefined ? 'app.ts' : 'entry.ts', ...flags)
+  onTestFinished(async () => {
+    await dev.stop()
+    rmSync(folder, { recursive: true })
+  })
+  async function killOwner(type: string, id: string) {
+    const { node } = JSON.parse((await dev.run('inspect', type, id, '--json')).output)
+    expect(await dev.run('node', 'kill', node)).toMatchObject({ code: 0 })
+  }
+  return { ...dev, folder, killOwner }
+}
+
+/** Serves the example's page on another port, as its README describes. */
+async function otherOrigin(name: string, appUrl: string) {
+  const types: Record<string, string> = { '/page.js': 'text/javascript', '/page.css': 'text/css' }
+  const server = createServer(({ url = '' }, response) => {
+    const file = join(root, 'examples', name, 'public', url in types ? url : 'index.html')
+    response.setHeader('content-type', types[url] ?? 'text/html')
+    response.end(readFileSync(file, 'utf8').replace('data-server=""', `data-server="${appUrl}"`))
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+async function open(url: string, script?: string) {
+  const page = await browser.newPage()
+  onTestFinished(() => page.close())
+  page.setDefaultTimeout(60_000)
+  page.on('pageerror', ({ message }) => problems.push(message))
+  page.on('console', (line) => /Content Security/.test(line.text()) && problems.push(line.text()))
+  if (script !== undefined) await page.addInitScript(script)
+  await page.goto(url)
+  return page
+}
+
+async function signIn(url: string, name: string) {
+  const page = await open(url)
+  await submit(page, 'Your name', name)
+  return page
+}
+
+async function submit(page: Page, label: string, text: string) {
+  const input = page.getByLabel(label, { exact: true })
+  await input.fill(text)
+  await input.press('Enter')
+}
+
+function texts(page: Page, selector: string) {
+  return page.locator(selector).allTextContents()
+}
+
+function eventually<T>(read: () => Promise<T>) {
+  return expect.poll(read, { timeout: 60_000, interval: 100 })
+}
+
+/** The agent, with a model that waits after ten words until the file `gate` exists. */
+const GATED_AGENT = `
+import { existsSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+import app from './app.ts'
+import { scriptedAnswer } from './model.ts'
+
+async function* model(messages) {
+  for (const [i, word] of scriptedAnswer(messages.at(-1).content).split(/(?<= )/).entries()) {
+    while (i === 10 && !existsSync('gate')) await sleep(20)
+    yield word
+  }
+}
+export default { ...app, deps: { model: () => model } }
+`
+
+const SHELF = `
+import { defineApp, entity } from 'troupe'
+
+const shelf = entity('shelf', {
+  state: {},
+  collections: { items: '' },
+  streams: { log: '' },
+  methods: {
+    put(self, text) {
+      self.collection('items').set(text, text)
+      self.append('log', text)
+    },
+  },
+})
+export default defineApp({ name: 'shelves', entities: { shelf } })
+`
+
+/** Drops the timers of the entity page's poll, which is repeated after a second. */
+const WITHOUT_POLL = `{
+  const { setTimeout } = window
+  window.setTimeout = (run, ms, ...args) => (ms === 1000 ? 0 : setTimeout(run, ms, ...args))
+}`

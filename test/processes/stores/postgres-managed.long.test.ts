@@ -1,0 +1,299 @@
+/** PostgreSQL as managed services run it: tuned for speed, pooled, limited, and with TLS. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { postgresStore } from '@troupe/persistence/postgres'
+import { postgresStore as keyStore } from '@troupe/replicator/postgres'
+import { CapturedLogs } from '@troupe/testkit'
+import pg from 'pg'
+import { defineApp, entity, start } from 'troupe'
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
+import { pgBouncer, postgresPrograms, startPostgres } from '../support/postgres-server.ts'
+import { freePorts } from '../support/real-nodes.ts'
+import { certificateAuthority } from '../support/test-certificates.ts'
+
+const programs = postgresPrograms()
+const server = (programs && (await startPostgres(programs, 'on'))) as Awaited<
+  ReturnType<typeof startPostgres>
+>
+const url = server?.url ?? ''
+afterAll(() => server?.stop())
+
+const bytes = Uint8Array.of(1)
+const write = {
+  epoch: 0,
+  after: 0,
+  events: [],
+  state: { bytes, version: 1 },
+  forgetUpTo: 0,
+  tags: [],
+}
+const urlOf = (database: string, role = 'postgres') =>
+  url.replace('postgres@', `${role}@`).replace('/postgres?', `/${database}?`)
+
+/** Runs each statement in a new session, and returns the rows of the last one. */
+async function sql(...statements: string[]) {
+  const client = new pg.Client(url)
+  await client.connect()
+  let rows: unknown[] = []
+  try {
+    for (const each of statements) ({ rows } = await client.query(each))
+  } finally {
+    await client.end()
+  }
+  return rows
+}
+
+async function opened(options: Parameters<typeof postgresStore>[0], callTimeoutMs = 60_000) {
+  const store = postgresStore(options)
+  onTestFinished(() => store.close())
+  await store.open({ callTimeoutMs })
+  return store
+}
+
+async function loaded(options: { url: string; schema: string }) {
+  const store = keyStore({ ...options, node: 'web-0' })
+  onTestFinished(() => store.close())
+  await store.load()
+  return store
+}
+
+const note = entity('note', {
+  state: { text: '', tag: 'new' },
+  tags: ({ tag }) => [tag],
+  methods: {
+    put: (self, text: string) => (self.remind('mark', 0), (self.state.text = text)),
+    tag: (self, tag: string) => (self.state.tag = tag),
+    get: (self) => self.state,
+  },
+  reminders: { mark: (self) => void (self.state.tag = 'déjà') },
+})
+
+async function started(store: string) {
+  const logs = new CapturedLogs()
+  const cluster = { acceptablePauseMs: 20_000 }
+  const node = await start(defineApp({ name: 'notes', entities: { note } }), {
+    store,
+    cluster,
+    logger: logs.logger,
+  })
+  onTestFinished(() => node.stop())
+  const warnings = logs.records.filter(
+    ({ level, phrase }) => level === 'warn' && /PostgreSQL|database/.test(phrase),
+  )
+  return { client: node.client, logs, warnings: warnings.map(({ phrase }) => phrase) }
+}
+
+describe.skipIf(programs === undefined)('synchronous_commit', () => {
+  it('off on the server loses no confirmed write in a crash', async () => {
+    await sql(
+      'alter system set synchronous_commit = off',
+      "alter system set wal_writer_delay = '10s'",
+    )
+    onTestFinished(
+      async () => void (await sql('alter system reset all', 'select pg_reload_conf()')),
+    )
+    const options = { url, schema: 'crash' }
+    const rows = [{ type: 'Put', key: 'k', bytes }] as const
+    // A flush covers all earlier commits, so each kind of write gets a crash of its own.
+    const writes: Record<string, () => Promise<unknown>> = {
+      'select from crash.row_migrations having count(*) = 3': () => opened(options),
+      "select from crash.entities where id = 'a'": async () =>
+        (await opened(options)).write({ ...write, id: 'a' }),
+      'select from crash.entity_rows': async () =>
+        (await opened(options)).write({ ...write, id: 'b', rows }),
+      'select from crash.entities where epoch = 7': async () =>
+        (await opened(options)).load('a', 7),
+      'select from crash.replicas': () => loaded(options),
+      'select from crash.replica_records': async () =>
+        (await loaded(options)).write(new Map([[1, bytes]])),
+    }
+    await sql('select pg_reload_conf()')
+    await expect.poll(() => sql('show synchronous_commit')).toEqual([{ synchronous_commit: 'off' }])
+    for (const [query, act] of Object.entries(writes)) {
+      await act()
+      await server.crash()
+      await server.restart()
+      expect.soft(await sql(query), query).toHaveLength(1)
+    }
+  })
+
+  it.skipIf(pgBouncer() === undefined).each([
+    ['off', 'on'],
+    ['local', 'local'],
+    ['remote_write', 'remote_write'],
+    ['remote_apply', 'remote_apply'],
+  ])(
+    '%s on the role commits as %s through PgBouncer, and stays for other clients',
+    async (setting, used) => {
+      const schema = `commit_${setting}`
+      await sql(`alter role postgres set synchronous_commit = ${setting}`)
+      onTestFinished(async () => void (await sql('alter role postgres reset all')))
+      const options = { url: await server.pooled('transaction', 1), schema }
+      const store = await opened(options)
+      await loaded(options)
+      const tables = ['entities', 'entity_groups', 'entity_rows', 'replica_records', 'replicas']
+      await sql(
+        `create table ${schema}.seen (name name, setting text)`,
+        `create function ${schema}.see() returns trigger language plpgsql as $$ begin
+        insert into ${schema}.seen values (tg_table_name, current_setting('synchronous_commit')); return null; end $$`,
+        // A deferred trigger runs in the commit.
+        ...tables.map(
+          (table) => `create constraint trigger see after insert or update on ${schema}.${table}
+          initially deferred for each row execute function ${schema}.see()`,
+        ),
+      )
+
+      await store.load('a', 1, { group: 'g', claimsId: true })
+      await store.write({ ...write, id: 'b', rows: [{ type: 'Put', key: 'k', bytes }] })
+      await (await loaded(options)).write(new Map([[1, bytes]]))
+
+      expect(await sql(`select distinct name, setting from ${schema}.seen order by 1`)).toEqual(
+        tables.map((name) => ({ name, setting: used })),
+      )
+      const other = new pg.Pool({ connectionString: options.url })
+      expect((await other.query('show synchronous_commit')).rows).toEqual([
+        { synchronous_commit: setting },
+      ])
+      await other.end()
+    },
+  )
+})
+
+describe.skipIf(programs === undefined)('a starting node', () => {
+  it('names its database without the password, and has no warning for a sound one', async () => {
+    await sql(
+      "create role with_password login password 'SECRET'",
+      'create database sound owner with_password',
+    )
+    const { logs, warnings } = await started(urlOf('sound', 'with_password:SECRET'))
+    expect(logs.withPhrase('store opened')).toMatchObject([
+      { fields: { store: 'postgres', place: expect.stringContaining('/sound, schema troupe') } },
+    ])
+    expect(JSON.stringify(logs.records)).not.toContain('SECRET')
+    expect(warnings).toEqual([])
+  })
+
+  it('warns about fsync, standbys that are skipped, and a low connection limit', async () => {
+    const risky = await startPostgres(programs as string, 'off')
+    onTestFinished(() => risky.stop())
+    const admin = new pg.Pool({ connectionString: risky.url })
+    await admin.query(
+      'create role shop login connection limit 12; grant create on database postgres to shop',
+    )
+    await admin.query('alter system set synchronous_commit = local')
+    await admin.query("alter system set synchronous_standby_names = 'standby'")
+    await admin.query('select pg_reload_conf()')
+    await expect
+      .poll(async () => (await admin.query('show synchronous_commit')).rows)
+      .toEqual([{ synchronous_commit: 'local' }])
+    await admin.end()
+    expect((await started(risky.url.replace('postgres@', 'shop@'))).warnings).toEqual(
+      ['fsync = off', 'synchronous_commit = local', 'CONNECTION LIMIT'].map((text) =>
+        expect.stringContaining(text),
+      ),
+    )
+  })
+
+  it.each(['LATIN1', 'SQL_ASCII'])('serves what a database in %s can store', async (encoding) => {
+    await sql(`create database "${encoding}" encoding '${encoding}' template template0`)
+    const { client, warnings } = await started(urlOf(encoding))
+
+    await client.note('José').put('Łódź 🎭')
+    await expect
+      .poll(() => client.note('José').get(), { timeout: 60_000 })
+      .toEqual({ text: 'Łódź 🎭', tag: 'déjà' })
+    const ids: string[] = []
+    for await (const id of client.note.list({ tag: 'déjà' })) ids.push(id)
+    expect(ids).toEqual(['José'])
+
+    const outcomes = await Promise.allSettled([
+      client.note('Łukasz').tag('a'),
+      client.note('José').tag('Ł'),
+      client.note('ada').tag('a'),
+    ])
+    const refused = (code: string) => ({
+      reason: { code, message: expect.stringContaining('a database with the encoding UTF8') },
+    })
+    expect({ warnings, outcomes }).toMatchObject(
+      encoding === 'LATIN1'
+        ? {
+            warnings: [expect.stringContaining('not in UTF8')],
+            outcomes: [refused('INVALID_ENTITY_ID'), refused('STATE_REFUSED'), { value: 'a' }],
+          }
+        : { warnings: [], outcomes: [{ value: 'a' }, { value: 'Ł' }, { value: 'a' }] },
+    )
+  })
+})
+
+describe.skipIf(programs === undefined)('too few connections', () => {
+  async function holding(address: string) {
+    const pool = new pg.Pool({ connectionString: address, max: 1 }).on('error', () => {})
+    const client = (await pool.connect()).on('error', () => {})
+    await client.query('select 1')
+    onTestFinished(() => (client.release(), pool.end()))
+    return pool
+  }
+
+  it('are named for a role', async () => {
+    await sql('create role limited login connection limit 0')
+    await expect(opened({ url: urlOf('postgres', 'limited') })).rejects.toThrow(
+      /too many connections.*CONNECTION LIMIT/,
+    )
+  })
+
+  it("are named for the application's pool", async () => {
+    await expect(opened({ pool: await holding(url) }, 200)).rejects.toThrow("raise the pool's max")
+  })
+
+  it.skipIf(pgBouncer() === undefined).each([
+    ['', 500, /did not respond.*use transaction mode/],
+    ['max_client_conn = 1', 60_000, /no more connections.*raise the pooler's/],
+    ['query_wait_timeout = 0.1', 60_000, /query_wait_timeout.*raise the pooler's/],
+  ])('are named for PgBouncer in session mode with %j', async (setting, timeoutMs, error) => {
+    const pooled = await server.pooled('session', 1, setting)
+    await holding(pooled)
+    await expect(opened({ url: pooled }, timeoutMs)).rejects.toThrow(error)
+  })
+})
+
+it.skipIf(programs === undefined)('TLS problems are named, with a remedy that works', async () => {
+  const [port] = await freePorts(1)
+  const secure = await startPostgres(programs as string, 'off', '127.0.0.1', port)
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-ca-'))
+  onTestFinished(() => secure.stop().then(() => rmSync(folder, { recursive: true })))
+  const authority = certificateAuthority()
+  const file = join(folder, 'ca.crt')
+  writeFileSync(file, authority.certificate)
+  const admin = new pg.Pool({ connectionString: secure.url })
+  await admin.query('create role with_tls login superuser')
+  await admin.end()
+  const open = async (query: string) => {
+    const store = await opened({
+      url: `${secure.url.replace('postgres@', 'with_tls@')}?${query.replace('FILE', file)}`,
+    })
+    await store.close()
+  }
+  const fails = (query: string, remedy: string) =>
+    expect.soft(open(query), query).rejects.toThrow(remedy)
+  const VERIFIED = 'sslmode=verify-full&sslrootcert=FILE'
+
+  await fails('sslmode=verify-full', 'sslmode=disable')
+  await open('sslmode=disable')
+
+  await secure.useTls(authority.issue(['127.0.0.1']))
+  await fails('', 'if the server requires TLS')
+  await fails('sslmode=require', VERIFIED)
+  await fails(`${VERIFIED}.missing`, 'files that the node can read')
+  await fails(`${VERIFIED}&sslcert=${file}&sslkey=${file}`, 'client certificate')
+  await open(VERIFIED)
+  await open('sslmode=no-verify')
+
+  await secure.useTls(authority.issue(['db.internal']))
+  const onlyAuthority = 'uselibpqcompat=true&sslmode=verify-ca&sslrootcert=FILE'
+  await fails(VERIFIED, onlyAuthority)
+  await open(onlyAuthority)
+
+  await secure.useTls(authority.issue(['127.0.0.1'], { from: 2_000, to: 2_001 }))
+  await fails(VERIFIED, "renew the server's TLS certificate")
+})

@@ -1,0 +1,144 @@
+import { type AddressInfo, createServer } from 'node:net'
+import { postgresStore } from '@troupe/persistence/postgres'
+import pg from 'pg'
+import { afterAll, describe, expect, it } from 'vitest'
+import { aPersistenceStore } from '../../persistence/store-conformance.ts'
+import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
+
+const programs = postgresPrograms()
+if (programs === undefined) console.log('PostgreSQL is not installed: its store is not tested')
+const server = programs === undefined ? undefined : await startPostgres(programs)
+const url = server?.url ?? ''
+afterAll(() => server?.stop())
+
+async function query(text: string): Promise<unknown[]> {
+  const client = new pg.Client(url)
+  await client.connect()
+  const { rows } = await client.query<Record<string, unknown>>(text)
+  await client.end()
+  return rows
+}
+
+function json(value: unknown): Uint8Array {
+  return Buffer.from(JSON.stringify(value))
+}
+
+/** As the first release has made them, with an entity and an event. */
+const TABLES_OF_VERSION_1 = `
+  create schema old;
+  create table old.migrations (version int primary key);
+  insert into old.migrations values (1);
+  create table old.entities (
+    id text collate "C" primary key, revision bigint not null, epoch bigint not null,
+    is_kept boolean not null, tags text[] not null, state bytea, version int, state_revision bigint
+  );
+  create index entities_by_tag on old.entities using gin (tags);
+  create table old.events (
+    id text collate "C" not null, revision bigint not null, version int not null, bytes bytea not null,
+    primary key (id, revision)
+  );
+  insert into old.entities values ('show', 1, 0, true, '{sold,sold}', '1', 1, 1);
+  insert into old.events values ('show', 1, 1, '1')`
+
+it.skipIf(server === undefined)('a process pause does not time a statement out', async () => {
+  const store = postgresStore({ url, schema: 'paused' })
+  await store.open()
+  await store.open({ callTimeoutMs: 1_000 })
+  const loading = store.peek?.('a')
+  await new Promise((resolve) => setImmediate(resolve))
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300)
+
+  await expect(loading).resolves.toMatchObject({ revision: 0 })
+  await store.close()
+})
+
+it('a database that hangs up while its tables are made ends no process', async () => {
+  // Lets everybody in and is ready, and hangs up at the first question.
+  const welcome = Buffer.from('R\0\0\0\x08\0\0\0\0Z\0\0\0\x05I', 'latin1')
+  const database = createServer((socket) => {
+    socket.once('data', () => {
+      socket.write(welcome)
+      socket.once('data', () => socket.destroy())
+    })
+  })
+  await new Promise<void>((resolve) => database.listen(0, '127.0.0.1', resolve))
+  const { port } = database.address() as AddressInfo
+  const store = postgresStore({ url: `postgresql://somebody@127.0.0.1:${port}/states` })
+
+  await expect(store.open()).rejects.toThrow('terminated')
+  await store.close()
+  await new Promise((resolve) => database.close(resolve))
+})
+
+describe.skipIf(server === undefined)('PostgreSQL', () => {
+  aPersistenceStore('as a store', () => postgresStore({ url }))
+
+  it('makes its tables once, though many nodes start at the same time', async () => {
+    const stores = Array.from({ length: 5 }, () => postgresStore({ url, schema: 'crowded' }))
+    await Promise.all(stores.map((store) => store.open()))
+
+    expect(await stores[4]?.load('nobody', 0)).toMatchObject({ type: 'Loaded', revision: 0 })
+    await Promise.all(stores.map((store) => store.close()))
+  })
+
+  it('refuses for good what it can never store, and is as it was', async () => {
+    const store = postgresStore({ url })
+    await store.open()
+    const state = { bytes: new Uint8Array(1), version: 1 }
+    const write = { id: 'odd', epoch: 0, after: 0, events: [], state, forgetUpTo: 0 }
+
+    expect(await store.write({ ...write, tags: ['a\0b'] })).toMatchObject({ type: 'Refused' })
+    expect(await store.write({ ...write, tags: ['ab'] })).toEqual({ type: 'Written' })
+    await store.close()
+  })
+
+  it('can be read by people: JSON, with the time at which it was written', async () => {
+    const store = postgresStore({ url, schema: 'read' })
+    await store.open()
+    const events = ['A1', 'A2'].map((seat) => ({ bytes: json({ type: 'Sold', seat }), version: 1 }))
+    const state = { bytes: json({ sold: 2 }), version: 1 }
+    await store.load('show', 4)
+    const write = { id: 'show', epoch: 4, after: 0, events, state, forgetUpTo: 0, tags: [] }
+    expect(await store.write(write)).toEqual({ type: 'Written' })
+    await store.close()
+
+    const isNew = `written_at between now() - interval '10 minutes' and now() as "isNew"`
+    const eventsOf = `select convert_from(bytes, 'UTF8')::json as event, ${isNew} from read.events`
+    expect(await query(`${eventsOf} order by revision`)).toEqual([
+      { event: { type: 'Sold', seat: 'A1' }, isNew: true },
+      { event: { type: 'Sold', seat: 'A2' }, isNew: true },
+    ])
+    const states = `select convert_from(state, 'UTF8')::json as state, ${isNew} from read.entities`
+    expect(await query(states)).toEqual([{ state: { sold: 2 }, isNew: true }])
+  })
+
+  it('brings tables of an older release up to date, and that release may go on writing', async () => {
+    await query(TABLES_OF_VERSION_1)
+    const store = postgresStore({ url, schema: 'old' })
+    await store.open()
+    await query(`insert into old.events (id, revision, version, bytes) values ('show', 2, 1, '2')`)
+
+    expect(await store.load('show', 0)).toMatchObject({ revision: 1, state: { version: 1 } })
+    expect((await store.events('show', 0, 9)).map(({ revision }) => revision)).toEqual([1, 2])
+    expect(await store.ids({ tag: 'sold', limit: 9 })).toEqual(['show'])
+    await query(`update old.entities set tags = '{free}'`)
+    expect(await store.ids({ tag: 'sold', limit: 9 })).toEqual([])
+    expect(await store.ids({ tag: 'free', limit: 9 })).toEqual(['show'])
+    await store.close()
+    const times = `select written_at is not null as "hasTime" from old.events order by revision`
+    expect(await query(times)).toEqual([{ hasTime: false }, { hasTime: true }])
+  })
+
+  it('needs a url, and tells where it is without the password', () => {
+    const noUrl = process.env['NOT_SET'] as string
+
+    expect(() => postgresStore({ url: noUrl })).toThrow('url must be like postgresql://')
+    expect(
+      postgresStore({ url: 'postgresql://ann:s@ecret@db:5432/shop?sslmode=require' }).place,
+    ).toBe('db:5432/shop, schema troupe')
+  })
+
+  it('refuses a schema name that PostgreSQL would truncate', () => {
+    expect(() => postgresStore({ url, schema: 'a'.repeat(64) })).toThrow('schema must be')
+  })
+})

@@ -1,0 +1,27 @@
+import { describe, expect, it } from 'vitest'
+import { runAdServer } from '../../compat/ad-server.ts'
+import { expectCompatible, RELEASES, restore, unpack } from '../../compat/fixture.ts'
+import { root } from '../../repo/repository.ts'
+import { postgresPrograms } from '../support/postgres-server.ts'
+
+const programs = postgresPrograms()
+
+describe.each(RELEASES)('release %s', (release) => {
+  describe.each(['persistence', 'durable-keys'] as const)('a %s store', (format) => {
+    it('opens whole and accepts writes in LMDB', () =>
+      expectCompatible(format, unpack(release, format)))
+
+    it.skipIf(programs === undefined)('opens whole and accepts writes in PostgreSQL', async () =>
+      expectCompatible(format, await restore(release, format, programs as string)),
+    )
+  })
+
+  it('the ad server continues from a --data folder', async () => {
+    const { folder, expected } = unpack(release, 'ad-server')
+    const { spent, scenarioMs } = await runAdServer(root, folder, '--for 3s --rate 2 --speed 1')
+    expect(scenarioMs).toBeGreaterThan(expected.scenarioMs)
+    for (const [campaign, micros] of Object.entries<number>(expected.spent)) {
+      expect(spent[campaign], campaign).toBeGreaterThanOrEqual(micros)
+    }
+  })
+})

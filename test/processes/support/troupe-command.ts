@@ -1,0 +1,93 @@
+import { spawn } from 'node:child_process'
+import { copyFileSync, mkdtempSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { connect } from 'troupe/client'
+import { root } from '../../repo/repository.ts'
+import type sample from './troupe-sample.ts'
+
+const TROUPE = join(root, 'packages/troupe/bin/troupe.js')
+
+/** A new folder with the sample as app.ts. */
+export function sampleFolder() {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-sample-'))
+  copyFileSync(join(root, 'test/processes/support/troupe-sample.ts'), join(folder, 'app.ts'))
+  return folder
+}
+
+/** Runs a program without the variables that npm and the test runner have set. */
+export function program(cwd: string, [command = '', ...args]: string[], variables = {}) {
+  const own = Object.entries(process.env).filter(
+    ([name]) => !/^(npm_(?!config_(registry|cache)$)|VITEST|NODE_(ENV|OPTIONS)$)/.test(name),
+  )
+  const child = spawn(command, args, { cwd, env: { ...Object.fromEntries(own), ...variables } })
+  const lines: string[] = []
+  let read = 0
+  for (const output of [child.stdout, child.stderr])
+    createInterface(output).on('line', (line) => lines.push(line))
+  child.on('error', (error) => lines.push(error.message))
+  let hasEnded = false
+  const ended = new Promise<{ code: number | null; output: string }>((resolve) =>
+    child.on('close', (code) => {
+      hasEnded = true
+      resolve({ code, output: lines.join('\n') })
+    }),
+  )
+  return {
+    ended,
+    /** The next line that contains `text`. */
+    async line(text: string) {
+      for (const deadline = Date.now() + 90_000; ; await sleep(5)) {
+        while (read < lines.length) if (lines[read++]!.includes(text)) return lines[read - 1]!
+        if (hasEnded || Date.now() > deadline)
+          throw new Error(`no line with ${text} in:\n${lines.slice(-40).join('\n')}`)
+      }
+    },
+    stop(signal: NodeJS.Signals = 'SIGTERM') {
+      child.kill(signal)
+      return ended
+    },
+    async [Symbol.asyncDispose]() {
+      await this.stop()
+    },
+  }
+}
+
+/** The output of a program that has to succeed. */
+export async function succeed(cwd: string, command: string[], variables = {}) {
+  const { code, output } = await program(cwd, command, variables).ended
+  if (code !== 0) throw new Error(`${command.join(' ')} exited with ${code}:\n${output}`)
+  return output
+}
+
+export function troupe(cwd: string, args: string[], variables = {}) {
+  return program(cwd, [process.execPath, TROUPE, ...args], variables)
+}
+
+export async function troupeDev(folder: string, ...flags: string[]) {
+  const command = troupe(folder, ['dev', '--json', '--port', '0', ...flags])
+  const ready = async () =>
+    JSON.parse(await command.line('"event":"ready"')) as {
+      url: string
+      nodes: { name: string; pid: number }[]
+    }
+  const { url, nodes } = await ready()
+  const run = (...args: string[]) => troupe(folder, [...args, '--url', url]).ended
+  return { ...command, ready, url, nodes, run, client: connect<typeof sample>(url) }
+}
+
+export async function troupeStart(folder: string, variables: Record<string, string> = {}) {
+  const command = troupe(
+    folder,
+    ['start', '--port', '0', '--host', '127.0.0.1', '--drain-ms', '0'],
+    variables,
+  )
+  const url = `http://127.0.0.1:${JSON.parse(await command.line('node is ready')).port}`
+  return {
+    ...command,
+    url,
+    client: connect<typeof sample>(url, { token: variables['TROUPE_TOKEN'] }),
+  }
+}

@@ -1,0 +1,39 @@
+import { spawnSync } from 'node:child_process'
+import { describe, expect, it } from 'vitest'
+import { root } from '../../repo/repository.ts'
+import { acceptanceTests } from '../../acceptance/index.ts'
+import { processTests } from '../../acceptance/processes.ts'
+
+describe('an acceptance test with real processes', () => {
+  const parts = processTests.flatMap((test) => ('play' in test ? [test] : []))
+
+  it.each(parts)('plays its first part: $name', async (test) => {
+    expect(test.figure(await test.play(1))).toMatch(/\d/)
+  })
+})
+
+describe('npm run acceptance', () => {
+  it('lists them, also in a clone in which nothing was built', () => {
+    const { stdout, stderr } = spawnSync('npm', ['run', '--silent', 'acceptance'], {
+      cwd: root,
+      encoding: 'utf8',
+    })
+
+    expect(stderr).toBe('')
+    for (const { proves } of acceptanceTests) expect(stdout).toContain(`  ${proves}\n`)
+  })
+
+  it.each([
+    ['hostile-input', '1', 'hostile-input has no parts'],
+    ['convergence', '9000-20000', 'convergence has 10000 parts'],
+  ])(
+    'does not run %s as a whole when part %s of it is wanted, which is not there',
+    (name, part, why) => {
+      const args = ['run', '--silent', 'acceptance', '--', name, '--part', part]
+      const { stderr, status } = spawnSync('npm', args, { cwd: root, encoding: 'utf8' })
+
+      expect(stderr.split('\n')[0]).toBe(why)
+      expect(status).toBe(2)
+    },
+  )
+})

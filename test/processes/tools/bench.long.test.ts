@@ -1,0 +1,224 @@
+import { execFile } from 'node:child_process'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+
+const root = fileURLToPath(new URL('../../..', import.meta.url))
+
+interface Ended {
+  readonly code: unknown
+  readonly out: string
+  readonly err: string
+}
+
+function run(args: readonly string[]): Promise<Ended> {
+  const options = { cwd: root, timeout: 300_000 }
+  return new Promise((resolve) => {
+    execFile(process.execPath, args, options, (error, out, err) =>
+      resolve({ code: error === null ? 0 : (error.code ?? error.signal), out, err }),
+    )
+  })
+}
+
+const bench = (...args: string[]) => run([join(root, 'scripts/bench.mjs'), ...args])
+
+// What is checked is that the work was done, not how fast: so they may run beside each other.
+describe.concurrent('npm run bench', () => {
+  it('names its suites', async () => {
+    const { code, out } = await bench('--list')
+
+    expect(code).toBe(0)
+    expect(out.trim().split('\n')).toEqual(expect.arrayContaining(['ask', 'local', 'persistence']))
+  })
+
+  it.each([
+    [['no-such-suite'], /^bench: there is no suite no-such-suite; there are .*local.*\n$/],
+    [['--fast'], /^bench: unknown option --fast; there are --json, .*\n$/],
+    [['--case', 'tell-1to1'], /^bench: --case needs one suite, as in: .*\n$/],
+    [['local', '--case'], /^bench: .*'--case <value>' argument missing\n$/],
+  ])('refuses %j with one sentence and exit code 2', async (args, sentence) => {
+    const { code, out, err } = await bench(...args)
+
+    expect(err).toMatch(sentence)
+    expect(out).toBe('')
+    expect(code).toBe(2)
+  })
+
+  it('refuses a case that its suite does not have, and names those that it has', async () => {
+    const { code, out, err } = await bench('local', '--case', 'nope', '--quick')
+
+    expect(err).toMatch(/^bench: there is no case nope in local; there are tell-1to1, .*\n$/)
+    expect(out).toBe('')
+    expect(code).toBe(2)
+  })
+
+  it('prints one object a line with --json, the goal and whether it was met included', async () => {
+    const { code, out, err } = await bench(
+      'local',
+      '--case',
+      'idle-actor-bytes',
+      '--json',
+      '--quick',
+    )
+
+    expect(err).toBe('')
+    const value = expect.any(Number)
+    expect(JSON.parse(out)).toEqual({
+      suite: 'local',
+      case: 'idle-actor-bytes',
+      value,
+      unit: 'bytes/actor',
+      raw: 'a closure in a Map under its name',
+      ratioToRaw: value,
+      goals: [{ goal: 'at most 300', actual: value, met: expect.any(Boolean) }],
+    })
+    // Bytes hardly depend on the machine; ten thousand actors weigh a little more each than a million.
+    expect((JSON.parse(out) as { readonly value: number }).value).toBeLessThan(350)
+    expect(code).toBe(0)
+  })
+
+  it('has every case that the suite local promises, and each does its work', async () => {
+    const { code, out, err } = await bench('local', '--json', '--quick')
+
+    expect(err).toBe('')
+    const cases = out
+      .trim()
+      .split('\n')
+      .map((line) => (JSON.parse(line) as { readonly case: string }).case)
+    expect(cases.toSorted()).toEqual(LOCAL_CASES.toSorted())
+    expect(code).toBe(0)
+  }, 300_000)
+
+  it('prints a table of Markdown with --markdown', async () => {
+    const { out } = await bench('local', '--case', 'fan-in', '--markdown', '--quick')
+
+    expect(out).toMatch(
+      /^\| Suite \| Case \|.*\n\|---.*\n\| local \| fan-in \| .* \| at most 3 x raw: [\d.]+, (yes|no) \|\n/,
+    )
+  })
+})
+
+describe('a suite', () => {
+  let folder: string
+  beforeAll(() => {
+    folder = mkdtempSync(join(tmpdir(), 'troupe-bench-'))
+  })
+  afterAll(() => rmSync(folder, { recursive: true, force: true }))
+
+  function runSuite(cases: string, ...flags: string[]) {
+    const file = join(folder, 'planted.bench.mjs')
+    writeFileSync(file, `const cases = [${cases}]\nexport const suite = () => cases`)
+    const hook = pathToFileURL(join(root, 'scripts/ts-hook.mjs')).href
+    const main = join(root, 'test/bench/harness/main.ts')
+    const sources = '--conditions=@troupe/source'
+    return run(['--import', hook, sources, main, file, 'planted', '--quick', ...flags])
+  }
+
+  it('whose work did not happen fails, and the other cases are still measured', async () => {
+    const { code, out, err } = await runSuite(
+      `{ name: 'lazy', unit: 'ns/op', ours: () => { throw new Error('nothing was sent') } },
+       { name: 'fine', unit: 'ns/op', ours: () => 4, raw: () => 2 }`,
+      '--json',
+    )
+
+    expect(code).toBe(1)
+    expect(err).toContain('planted, lazy: Error: nothing was sent')
+    expect(out).toBe(
+      '{"suite":"planted","case":"fine","value":4,"unit":"ns/op","raw":"trampoline","ratioToRaw":2}\n',
+    )
+  })
+
+  it('fails when a round measures nothing', async () => {
+    const { code, err } = await runSuite(`{ name: 'empty', unit: 'ns/op', ours: () => 0 / 0 }`)
+
+    expect(code).toBe(1)
+    expect(err).toContain('a round measured NaN')
+  })
+
+  it('takes medians, and pairs ours with raw round by round', async () => {
+    const { code, out } = await runSuite(
+      `(() => {
+        let round = 0
+        return {
+          name: 'paired',
+          unit: 'ns/op',
+          raw: () => { round++; return round * 10 },
+          ours: () => round * 30,
+        }
+      })()`,
+    )
+
+    expect(code).toBe(0)
+    // One round to warm up and three that count: numbers 2, 3 and 4.
+    expect(out).toMatch(/paired +90 +60 to 120 +30 +3 x +ns\/op/)
+  })
+
+  it('says of each goal what was reached, and fails nothing that misses one', async () => {
+    const goals = JSON.stringify(join(root, 'test/bench/harness/goals.ts'))
+    const { code, out } = await runSuite(
+      `await (async () => {
+        const { alsoAtMost, ratioAtMost, valueAtMost } = await import(${goals})
+        return {
+          name: 'aiming',
+          unit: 'ns/op',
+          raw: () => 2,
+          ours: () => ({ value: 5, also: { p99: 7 } }),
+          goals: [ratioAtMost(2), valueAtMost(5), alsoAtMost('p99', 6), alsoAtMost('absent', 3)],
+        }
+      })()`,
+      '--json',
+    )
+
+    expect(code).toBe(0)
+    expect(JSON.parse(out)).toMatchObject({
+      also: { p99: 7 },
+      goals: [
+        { goal: 'at most 2 x raw', actual: 2.5, met: false },
+        { goal: 'at most 5', actual: 5, met: true },
+        { goal: 'p99 at most 6', actual: 7, met: false },
+        { goal: 'absent at most 3' },
+      ],
+    })
+  })
+
+  it('opens before the first round and closes after the last, also after a failure', async () => {
+    const { out } = await runSuite(
+      `{
+        name: 'careful',
+        unit: 'ns/op',
+        open: () => console.log('open'),
+        ours: () => { console.log('round'); throw new Error('broken') },
+        close: () => console.log('close'),
+      }`,
+    )
+
+    expect(out).toMatch(/^open\nround\nclose\n/)
+  })
+})
+
+const LOCAL_CASES = [
+  'tell-1to1',
+  'ping-pong',
+  'ring-1000',
+  'ring-1000-1000',
+  'fan-in',
+  'fan-out',
+  'megamorphic',
+  'random-200k',
+  'ask-sequential',
+  'ask-concurrent',
+  'spawn',
+  'spawn-semi-space-64',
+  'spawn-stop',
+  'idle-actor-bytes',
+  'timers',
+  'timer-bytes',
+  'timer-fires',
+  'async-handler',
+  'supervised-restart',
+  'features',
+  'fairness',
+  'host-timer-lag',
+]
