@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Codec, decode, encode } from '@troupe/crdt/wire'
 import { readReplay, runSimulation } from '@troupe/testkit/simulation'
@@ -35,15 +35,17 @@ import {
 import { publicApi } from './public-api.ts'
 import { withFaults } from './replayed.ts'
 
-describe.each(RELEASES)('release %s', (release) => {
-  it('has no public API that the current build lacks', () => {
-    const current = new Set(publicApi(root))
-    const released = readFileSync(join(FIXTURES, release, 'api.txt'), 'utf8')
-      .trim()
-      .split('\n')
-    expect(released.filter((line) => !current.has(line))).toEqual([])
-  })
+// Each release contains the API of those before it, so only the latest list is kept.
+it('has all public API that was released', () => {
+  const current = new Set(publicApi(root))
+  const released = RELEASES.map((release) => join(FIXTURES, release, 'api.txt'))
+    .filter((file) => existsSync(file))
+    .flatMap((file) => readFileSync(file, 'utf8').trim().split('\n'))
+  expect(released.length).toBeGreaterThan(10_000)
+  expect(released.filter((line) => !current.has(line))).toEqual([])
+})
 
+describe.each(RELEASES)('release %s', (release) => {
   it.each(['queue', 'crdts'] as const)(
     'wrote %s files that open whole and accept writes',
     (format) => expectCompatible(format, unpack(release, format)),
