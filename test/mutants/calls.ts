@@ -235,4 +235,58 @@ export const callMutants: readonly Mutant[] = [
     'split?.text === text ? split : undefined',
     'split',
   ),
+  mutant(
+    'record: a deleted entity is removed while a retry can come',
+    'record/loaded-record',
+    'endAt < now && !record.hasReceipts',
+    '!record.hasReceipts',
+  ),
+  mutant(
+    'record: a deleted entity is removed with its rows',
+    'record/loaded-record',
+    ' && !hasRows(record))',
+    ')',
+  ),
+  mutant(
+    'record: a record is removed beside a member without rows',
+    'record/loaded-record',
+    'this.#environment.mayUseRows && fence !== undefined',
+    'fence !== undefined',
+  ),
+  mutant(
+    'record: a removed record keeps its revision',
+    'record/loaded-record',
+    'removes ? 0 : after + 1',
+    'after + 1',
+  ),
+  mutant(
+    'record: the tasks of an entity are not listed as due',
+    'record/loaded-record',
+    'Math.min(this.wakeAt(now), this.#tasks?.wakeAt(now) ?? Infinity)',
+    'this.wakeAt(now)',
+  ),
+  mutant(
+    'record: a migration is stored without a change',
+    'record/loaded-record',
+    'this.#unmigrated?.state ?? this.#state',
+    'this.#state',
+  ),
+  mutant(
+    'record: a write commits later changes',
+    'record/loaded-record',
+    'this.#committed = this.#committing\n    this.history',
+    'this.#committed = { ...this.#committing, state: this.#state }\n    this.history',
+  ),
+  mutant(
+    'record: results outlive the deletion of their entity',
+    'record/loaded-record',
+    '    this.#planScrub()\n    this.#data',
+    '    this.#data',
+  ),
+  mutant(
+    'record: a stale listing is never corrected',
+    'record/loaded-record',
+    'this.#listedAt = Math.min(dueAt, expiresAt)',
+    'this.#listedAt = dueAt',
+  ),
 ]

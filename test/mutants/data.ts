@@ -39,8 +39,8 @@ export const dataMutants: readonly Mutant[] = [
   ),
   mutant(
     'a reload does not fence a write of unknown outcome',
-    'entity/entity-actor',
-    '      entity.committed = undefined\n      entity.changed()\n',
+    'entity/stored-entity',
+    '    this.#isFencing = true\n    this.changed()\n',
   ),
   mutant(
     'passivation forgets a write of unknown outcome',
@@ -91,8 +91,8 @@ export const dataMutants: readonly Mutant[] = [
   mutant(
     'a change of rows alone is not written',
     'entity/transaction',
-    '      state !== entity.state ||\n      hasRows ||',
-    '      state !== entity.state ||',
+    '      state !== record.state ||\n      hasRows ||',
+    '      state !== record.state ||',
   ),
   mutant(
     'erasure takes the rows of an era that began during its read',
@@ -120,7 +120,7 @@ export const dataMutants: readonly Mutant[] = [
   },
   mutant(
     'erasure does not go on after a failover',
-    'entity/stored-entity',
+    'record/loaded-record',
     'Math.min(this.sweepAt, scrubAt, eraseAt)',
     'Math.min(this.sweepAt, scrubAt)',
   ),
@@ -156,9 +156,9 @@ export const dataMutants: readonly Mutant[] = [
   ),
   mutant(
     'a commit keeps the index entries of the old state',
-    'entity/transaction',
-    'entity.indexEntries = entries',
-    'if (entries === undefined) entity.indexEntries = entries',
+    'record/loaded-record',
+    'this.#indexEntries = entries\n',
+    'if (entries === undefined) this.#indexEntries = entries\n',
   ),
   mutant(
     'a write by a release without the index leaves it complete',
@@ -214,8 +214,8 @@ export const dataMutants: readonly Mutant[] = [
   ),
   mutant(
     'the task of a deleted entity goes on committing',
-    'entity/transaction',
-    'if (this.#isDeleted) entity.tasks?.clear()',
+    'record/loaded-record',
+    'this.#tasks?.clear()',
   ),
   mutant(
     'an attempt goes on committing after its timeout',

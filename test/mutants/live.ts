@@ -50,8 +50,8 @@ export const liveMutants: readonly Mutant[] = [
   ),
   mutant(
     'a query does not wait after a write of unknown outcome',
-    'entity/entity-actor',
-    '      entity.committed = undefined\n',
+    'entity/stored-entity',
+    '    this.#isFencing = true\n',
     '',
     SESSIONS,
   ),
@@ -63,7 +63,7 @@ export const liveMutants: readonly Mutant[] = [
   mutant(
     'a later call in the same write hides a revocation',
     'entity/transaction',
-    'if (isNewState) entity.owner.publisher?.changed(entity)',
+    'if (state !== before) owner.publisher?.changed(entity)',
   ),
   mutant(
     'a durable revocation ends no subscription',

@@ -16,15 +16,14 @@ export const taskMutants: readonly Mutant[] = [
   {
     name: 'a task commits until its cancel is durable',
     file: at('entity/transaction'),
-    search:
-      '    if (this.#isDeleted || this.#tasks !== undefined) entity.owner.planTasks(entity)\n',
+    search: '    if (this.#isDeleted || this.#tasks !== undefined) owner.planTasks(entity)\n',
     replacement: '',
     tests,
   },
   {
     name: 'a task outlives the deletion of its entity',
-    file: at('entity/transaction'),
-    search: '    if (this.#isDeleted) entity.tasks?.clear()\n',
+    file: at('record/loaded-record'),
+    search: '    this.#tasks?.clear()\n',
     replacement: '',
     tests,
   },

@@ -35,7 +35,9 @@ import { qualified } from '../record/record.ts'
 import { MethodRun } from './run-method.ts'
 import { StoredEntity, storeFailure } from './stored-entity.ts'
 import { TaskDriver, type TaskHost } from './tasks/task-driver.ts'
+import { OutboxDriver } from './work/outbox-driver.ts'
 import { WorkDriver } from './work/work-driver.ts'
+import type { LoadedRecord } from '../record/loaded-record.ts'
 
 /** The sharded actor type that runs a definition. `capacity` bounds the waiting calls of an entity; 0 does not. */
 export function entityType(
@@ -90,6 +92,7 @@ class EntityActor implements TaskHost, Publishing {
   /** Until this time, a retried call may have been applied before a purge erased its receipt. */
   #purgedUntil = 0
   #driver: WorkDriver | undefined
+  #sends: OutboxDriver | undefined
   #tasks: TaskDriver | undefined
   /** The requests that are being served beside the mailbox. */
   #beside: Promise<unknown> | undefined
@@ -155,7 +158,7 @@ class EntityActor implements TaskHost, Publishing {
         )
         return false
       case 'Holds':
-        this.#report(command.replyTo, (entity) => heldWork(entity, command.work))
+        this.#report(command.replyTo, (entity) => heldWork(entity.record, command.work))
         return false
       case 'Index':
         if (this.environment.isInSetup) command.replyTo.tell(STARTING)
@@ -187,9 +190,9 @@ class EntityActor implements TaskHost, Publishing {
       entity.failure === undefined &&
       this.#repairing === undefined &&
       !entity.isSaturated &&
-      entity.freshAt > arrival.arrivedAt &&
+      entity.record.freshAt > arrival.arrivedAt &&
       kindOf(arrival.call) !== 'Send' &&
-      entity.history.knows(arrival.call, arrival.arrivedAt)
+      entity.record.history.knows(arrival.call, arrival.arrivedAt)
     const pending = isReady ? this.#call(entity, arrival) : this.#prepareAndCall(arrival)
     return pending?.then(() => Behaviors.same) ?? Behaviors.same
   }
@@ -202,15 +205,20 @@ class EntityActor implements TaskHost, Publishing {
   plan(): void {
     const entity = this.#entity
     if (this.#isOver || entity === undefined) return
-    entity.deliver()
+    this.planSends(entity)
     this.planTasks(entity)
     const isIdle =
-      Math.min(entity.remindAt, entity.sendAt) === Infinity && entity.sweepAt > entity.now()
+      Math.min(entity.record.remindAt, entity.record.sendAt) === Infinity &&
+      entity.record.sweepAt > entity.now()
     if (this.#driver !== undefined || !isIdle) this.#work.plan(entity)
     if (!this.#isTemporary || this.#besideCount > 0 || this.#driver?.isIdle === false) return
     // Otherwise all entities whose work or receipts fell due during an outage would be in memory at once.
     const now = entity.now()
-    if (entity.failure !== undefined || entity.isErasing || entity.wakeAt(now) < now + STAYS_MS)
+    if (
+      entity.failure !== undefined ||
+      entity.isErasing ||
+      entity.record.wakeAt(now) < now + STAYS_MS
+    )
       return
     if (this.hasWork) return
     this.#isTemporary = false
@@ -218,8 +226,13 @@ class EntityActor implements TaskHost, Publishing {
     this.#context.passivate()
   }
 
+  planSends(entity: StoredEntity): void {
+    if (entity.record.sendAt < Infinity) this.#sends ??= new OutboxDriver()
+    this.#sends?.plan(entity)
+  }
+
   planTasks(entity: StoredEntity): void {
-    if (entity.tasks !== undefined) this.#taskDriver.plan(entity)
+    if (entity.record.tasks !== undefined) this.#taskDriver.plan(entity)
   }
 
   runReminders(entity: StoredEntity, arrivedAt: number): Promise<boolean> {
@@ -392,11 +405,7 @@ class EntityActor implements TaskHost, Publishing {
       throw new Error('the entity is moving to another node')
     const { unconfirmedWrites, timers } = this.environment
     const isInDoubt = unconfirmedWrites.take(entity.storeId, timers.elapsed())
-    // The unconfirmed write may still arrive. Taking its revision first makes the store refuse it.
-    if (isInDoubt || before?.failure?.type === 'Retry') {
-      entity.committed = undefined
-      entity.changed()
-    }
+    if (isInDoubt || before?.failure?.type === 'Retry') entity.fenceEarlierWrite()
     this.publisher?.flushSoon()
     this.#entity = entity
     this.plan()
@@ -420,9 +429,12 @@ class EntityActor implements TaskHost, Publishing {
     }
     if (kindOf(arrival.call) === 'Send') return this.#work.receive(entity, arrival)
     // A call after a deadline sees its effect, even if the scheduler is late.
-    if (entity.freshAt <= arrival.arrivedAt && !(await this.#work.runBefore(entity, arrival)))
+    if (
+      entity.record.freshAt <= arrival.arrivedAt &&
+      !(await this.#work.runBefore(entity, arrival))
+    )
       return this.#refuse(arrival, busy('the node is leaving'))
-    const { history } = entity
+    const { history } = entity.record
     const now = entity.now()
     if (!history.knows(arrival.call, now)) {
       const calls = [arrival.call, ...inbox.first(LOOKAHEAD)]
@@ -436,7 +448,7 @@ class EntityActor implements TaskHost, Publishing {
     const { call, isRerun } = arrival
     const now = entity.now()
     this.inbox.start(arrival)
-    const verdict = entity.history.decide(call, now)
+    const verdict = entity.record.history.decide(call, now)
     if (verdict !== undefined && !verdict.needsAccess) {
       this.environment.recorder?.call(this, call).repeated(verdict.reply)
       return this.#reply(entity, arrival, verdict, now)
@@ -471,14 +483,19 @@ class EntityActor implements TaskHost, Publishing {
   }
 
   #conclude(entity: StoredEntity, arrival: Arrival, outcome: Run, now: number): undefined {
-    return this.#reply(entity, arrival, entity.history.conclude(arrival.call, outcome, now), now)
+    return this.#reply(
+      entity,
+      arrival,
+      entity.record.history.conclude(arrival.call, outcome, now),
+      now,
+    )
   }
 
   #reply(entity: StoredEntity, arrival: Arrival, verdict: Verdict, now: number): undefined {
     const { reply, needsWrite } = verdict
     const { replyTo } = arrival.call
     if (needsWrite) entity.changed()
-    entity.history.forget(arrival.call, now)
+    entity.record.history.forget(arrival.call, now)
     this.inbox.finish(arrival)
     const bytes = reply.type === 'Result' ? reply.value.length : 0
     entity.whenDurable((failure) => replyTo.tell(failure ?? reply), bytes)
@@ -486,7 +503,7 @@ class EntityActor implements TaskHost, Publishing {
 
   #refuse(arrival: Arrival, reply: Reply): void {
     this.environment.recorder?.call(this, arrival.call).ended(reply)
-    this.#entity?.history.forget(arrival.call, arrival.arrivedAt)
+    this.#entity?.record.history.forget(arrival.call, arrival.arrivedAt)
     this.inbox.finish(arrival)
     arrival.call.replyTo.tell(reply)
   }
@@ -498,7 +515,7 @@ function purged(id: string): Reply {
 }
 
 /** Those of `work` that are the call id of a reminder, send or task of the entity, encoded. */
-function heldWork({ reminders, outbox, tasks }: StoredEntity, work: readonly string[]): string {
+function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly string[]): string {
   const scheduled = [...reminders.all(), ...(tasks?.all() ?? [])]
   const held = new Set([...scheduled.map(({ callId }) => callId), ...outbox.ids()])
   return JSON.stringify(work.filter((id) => held.has(id)))

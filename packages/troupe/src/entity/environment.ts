@@ -3,9 +3,7 @@ import type { NodeContext } from '../api/app.ts'
 import type { CrashGuard } from '../crash-guard/guard.ts'
 import type { Transport } from '../client/handles.ts'
 import type { Caller } from './caller.ts'
-import type { RowCache } from '../record/data/row-cache.ts'
 import type { Ticked } from '../record/feed-protocol.ts'
-import type { Capacity } from '../record/history/call-history.ts'
 import type { StateCache } from '../record/state-cache.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
@@ -13,11 +11,11 @@ import type { Recorder } from './timeline/recorder.ts'
 import type { WorkLimit } from './work/work-limit.ts'
 import type { AppMetrics } from './metrics.ts'
 import type { Timers } from '../timers.ts'
+import type { RecordEnvironment } from '../record/loaded-record.ts'
 
 /** What the entities of one node share. */
-export interface Environment extends NodeContext, Capacity, Pick<Transport, 'page'> {
+export interface Environment extends NodeContext, RecordEnvironment, Pick<Transport, 'page'> {
   readonly persistence: Persistence
-  readonly hasDueIndex: boolean
   readonly deps: unknown
   readonly caller: Caller
   readonly guard: CrashGuard
@@ -33,7 +31,6 @@ export interface Environment extends NodeContext, Capacity, Pick<Transport, 'pag
   /** Bounds the pages of hidden rows that are being erased. */
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }
-  readonly rowCache: RowCache
   readonly stateCache: StateCache
   readonly unconfirmedWrites: UnconfirmedWrites
   /** By entity type, then by task. */

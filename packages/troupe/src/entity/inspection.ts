@@ -62,22 +62,22 @@ export interface PendingTask extends PendingWork {
 /** An encoded `Inspection` that fits into one reply. */
 export function inspect(entity: StoredEntity, waitingCalls: number, samples: DataSamples): string {
   const { environment, definition } = entity.owner
-  const state = entity.state ?? definition.initialState
+  const state = entity.record.state ?? definition.initialState
   const stateBytes = Buffer.byteLength(state)
-  const sends = entity.outbox.all()
-  const tasks = entity.tasks?.all() ?? []
+  const sends = entity.record.outbox.all()
+  const tasks = entity.record.tasks?.all() ?? []
   const { running } = entity
-  const entries = toInspection(entity.indexEntries)
+  const entries = toInspection(entity.record.indexEntries)
   const indexes = entries && encode(entries, 'indexes')
   const shownBytes = stateBytes + Buffer.byteLength(indexes ?? '')
   return JSON.stringify({
     node: environment.name,
-    isStored: entity.state !== undefined,
+    isStored: entity.record.state !== undefined,
     state: shownBytes <= 0.75 * VALUE_BYTES_MAX ? JSON.parse(state) : undefined,
     stateBytes,
     ...samples,
     indexes: indexes === undefined ? undefined : (JSON.parse(indexes) as InspectedIndex[]),
-    reminders: entity.reminders
+    reminders: entity.record.reminders
       .all()
       .sort((a, b) => a.dueAt - b.dueAt)
       .slice(0, SHOWN)
@@ -89,7 +89,7 @@ export function inspect(entity: StoredEntity, waitingCalls: number, samples: Dat
         failures,
         lastError,
       })),
-    reminderCount: entity.reminders.count,
+    reminderCount: entity.record.reminders.count,
     outbox: sends
       .sort((a, b) => (b.failures ?? 0) - (a.failures ?? 0))
       .slice(0, SHOWN)

@@ -145,7 +145,7 @@ export class MethodRun implements Execution {
       user: new Frozen(user as string),
     }
     const run = (values: readonly unknown[]): unknown => {
-      if (!reader.allows({ ...use, values }, entity.state)) throw forbidden(name)
+      if (!reader.allows({ ...use, values }, entity.record.state)) throw forbidden(name)
       const { earlier } = this
       if (earlier !== undefined) this.#recording?.repeated(earlier)
       if (earlier?.type === 'Failure') throw toError(earlier)

@@ -15,10 +15,7 @@ import { TroupeError } from '../errors.ts'
 import { byName } from '../client/handles.ts'
 import { decode } from '../values.ts'
 import { DataDraft } from './data/data-draft.ts'
-import { EntityData } from '../record/data/entity-data.ts'
-import { ERA_LENGTH } from '../record/data/layout.ts'
 import type { Collection, StreamEntry, StreamOptions } from '../api/data-types.ts'
-import { checkedEntries } from '../record/index-entries.ts'
 import { noCaller } from './subscriptions/access.ts'
 import {
   type Call,
@@ -32,13 +29,13 @@ import {
 } from '../record/protocol.ts'
 import { qualified, type Reminder } from '../record/record.ts'
 import type { StateCache } from '../record/state-cache.ts'
-import { isTag, type StoredEntity } from './stored-entity.ts'
+import type { StoredEntity } from './stored-entity.ts'
 import { TaskDraft } from './tasks/task-draft.ts'
-import { Tasks } from '../record/work/tasks.ts'
 import type { Recording } from './timeline/recorder.ts'
 import { refuseInvalid } from './validation.ts'
 import { checkOutboxSize, type NewSend } from '../record/work/outbox.ts'
-import { reminderId, REMINDERS_MAX } from '../record/work/reminders.ts'
+import { checkReminderCount, reminderId } from '../record/work/reminders.ts'
+import { isTag } from '../record/tags.ts'
 
 export type Cause = Call | Reminder
 
@@ -131,7 +128,7 @@ export class Transaction implements Self<unknown> {
   /** Whether the entity's reminders have to be read before `commit`. */
   get needsReminders(): boolean {
     const changes = this.#isDeleted ? undefined : this.#reminders
-    return changes !== undefined && this.#entity.reminders.mustRead(changes)
+    return changes !== undefined && this.#entity.record.reminders.mustRead(changes)
   }
 
   /** The tasks whose runs have to be read before `commit`. */
@@ -141,7 +138,7 @@ export class Transaction implements Self<unknown> {
 
   /** Whether the rows of earlier transactions have to be written before `commit`. */
   get needsWrite(): boolean {
-    return this.#rows?.hasChanges === true && this.#entity.data?.isSaturated === true
+    return this.#rows?.hasChanges === true && this.#entity.record.data?.isSaturated === true
   }
 
   get signal(): AbortSignal {
@@ -196,7 +193,7 @@ export class Transaction implements Self<unknown> {
       { name, key },
       { name, key, callId: this.#newId(), at, dueAt: at, everyMs, trace },
     )
-    this.#checkLimit(() => this.#checkReminderCount(this.#scheduledCount))
+    this.#checkLimit(() => checkReminderCount(this.#scheduledCount, this.#entity.storeId))
   }
 
   cancelReminder(name: string, options: Pick<ReminderOptions, 'key'> = {}): void {
@@ -287,6 +284,7 @@ export class Transaction implements Self<unknown> {
   commit(): boolean {
     if (this.#excess !== undefined) throw this.#excess
     const entity = this.#entity
+    const { record } = entity
     const base = this.#base
     const text = this.#draft === UNREAD ? base : this.#stateCache.encode(entity, this.#draft, base)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
@@ -298,74 +296,49 @@ export class Transaction implements Self<unknown> {
       schedules ||
       hasRows ||
       this.#tasks?.hasStarts === true ||
-      (!this.#isDeleted && (entity.state !== undefined || this.#sends !== undefined))
+      (!this.#isDeleted && (record.state !== undefined || this.#sends !== undefined))
     const state = exists ? text : undefined
-    const clears = this.#isDeleted && entity.remindAt < Infinity
+    const clears =
+      this.#isDeleted &&
+      (record.remindAt < Infinity || record.data?.era !== undefined || !!record.tasks?.count)
     const hasChanged =
-      state !== entity.state ||
+      state !== record.state ||
       hasRows ||
-      (this.#isDeleted && entity.data?.era !== undefined) ||
       this.#tasks?.hasChanges === true ||
-      (this.#isDeleted && !!entity.tasks?.count) ||
       clears ||
       !!this.#reminders?.size ||
       this.#sends !== undefined
-    if (hasChanged) this.#apply(state, clears, schedules)
+    if (hasChanged) this.#apply(state)
     this.#isOpen = false
     return hasChanged
   }
 
-  #apply(state: string | undefined, clears: boolean, schedules: boolean): void {
+  #apply(state: string | undefined): void {
     const entity = this.#entity
-    const { definition, environment } = entity.owner
-    const keepsTags = state === entity.state || (entity.state !== undefined && !definition.tags)
-    const tags = state === undefined ? [] : keepsTags ? entity.tags : entity.tagsOf(this.state)
-    const entries = state === entity.state ? entity.indexEntries : checkedEntries(definition, state)
-    if (schedules && !clears && entity.reminders.isRead) {
-      let { count } = entity.reminders
-      for (const [id, reminder] of this.#reminders ?? [])
-        count += Number(reminder !== undefined) - Number(entity.reminders.mayHave(id))
-      this.#checkReminderCount(count)
-    }
-    this.#tasks?.check(this.#isDeleted)
-    const sendIds =
-      this.#sends &&
-      entity.outbox.add(this.#sends, {
-        entity: entity.storeId,
-        mayUseRows: environment.mayUseRows,
-        isSetup: this.#isSetup,
-        newId: () => this.#newId(),
-      })
-    this.#recording?.applied({
-      before: entity.state ?? definition.initialState,
-      after: state ?? definition.initialState,
+    const { record, owner } = entity
+    const before = record.state
+    const change = {
+      state,
+      decoded: () => this.state,
       isDeleted: this.#isDeleted,
-      rows: this.#rows,
+      rows: this.#rows?.hasChanges ? this.#rows : undefined,
       reminders: this.#reminders,
-      ownReminder: isReminder(this.#cause) ? reminderId(this.#cause) : undefined,
-      tasks: this.#tasks?.changes,
+      tasks: this.#tasks?.hasChanges ? this.#tasks.changes : undefined,
       sends: this.#sends,
+      isSetup: this.#isSetup,
+    }
+    const sendIds = record.apply(change, () => this.#newId())
+    this.#recording?.applied({
+      ...change,
+      before: before ?? owner.definition.initialState,
+      after: state ?? owner.definition.initialState,
+      ownReminder: isReminder(this.#cause) ? reminderId(this.#cause) : undefined,
       sendIds,
     })
-    // An equal string keeps its identity, by which queries recognize the state.
-    const isNewState = state !== entity.state
-    if (isNewState) entity.state = state
-    entity.unmigrated = undefined
-    entity.tags = tags
-    entity.indexEntries = entries
-    if (this.#isDeleted) entity.deleted()
-    if (this.#isDeleted) entity.data?.clear()
-    if (this.#rows?.hasChanges)
-      (entity.data ??= new EntityData({}, environment.rowCache)).apply(this.#rows, () =>
-        this.#newId().slice(0, ERA_LENGTH),
-      )
-    if (clears) entity.reminders.clear()
-    for (const [id, reminder] of this.#reminders ?? []) entity.reminders.set(id, reminder)
-    if (this.#isDeleted) entity.tasks?.clear()
-    if (this.#tasks?.hasChanges) (entity.tasks ??= new Tasks(undefined)).apply(this.#tasks.changes)
+    if (this.#isDeleted) this.#stateCache.forget(entity)
     entity.changed()
-    if (isNewState) entity.owner.publisher?.changed(entity)
-    if (this.#isDeleted || this.#tasks !== undefined) entity.owner.planTasks(entity)
+    if (state !== before) owner.publisher?.changed(entity)
+    if (this.#isDeleted || this.#tasks !== undefined) owner.planTasks(entity)
   }
 
   /** Undefined cancels the reminder. */
@@ -374,7 +347,7 @@ export class Transaction implements Self<unknown> {
     const changes = (this.#reminders ??= new Map<string, Reminder | undefined>())
     this.#scheduledCount += Number(reminder !== undefined) - Number(changes.get(id) !== undefined)
     const isNeeded =
-      reminder !== undefined || (!this.#isDeleted && this.#entity.reminders.mayHave(id))
+      reminder !== undefined || (!this.#isDeleted && this.#entity.record.reminders.mayHave(id))
     if (isNeeded) changes.set(id, reminder)
     else changes.delete(id)
   }
@@ -421,7 +394,7 @@ export class Transaction implements Self<unknown> {
   }
 
   get #base(): string {
-    const stored = this.#isDeleted ? undefined : this.#entity.state
+    const stored = this.#isDeleted ? undefined : this.#entity.record.state
     return stored ?? this.#entity.owner.definition.initialState
   }
 
@@ -492,12 +465,6 @@ export class Transaction implements Self<unknown> {
     if (everyMs === undefined) return undefined
     const at = last + everyMs * (Math.floor(Math.max(this.now() - last, 0) / everyMs) + 1)
     return { name, key, callId: this.#newId(), at, dueAt: at, everyMs, isRepeat: true }
-  }
-
-  #checkReminderCount(count: number): void {
-    if (count <= REMINDERS_MAX) return
-    const message = `${this.#entity.storeId} would have more than ${REMINDERS_MAX} reminders; spread them over more entities`
-    throw new TroupeError('VALUE_TOO_LARGE', message)
   }
 
   #newId(): string {

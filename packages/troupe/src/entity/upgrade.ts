@@ -5,14 +5,8 @@ import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode, encode, STATE_BYTES_MAX } from '../values.ts'
 import { digest } from '../record/protocol.ts'
-import { decodeRecord, type EntityRecord } from '../record/record.ts'
-
-export interface Unmigrated {
-  readonly state: string
-  readonly version: number
-}
-
-export type Upgraded = EntityRecord & { readonly unmigrated?: Unmigrated }
+import { decodeRecord } from '../record/record.ts'
+import type { Upgraded } from '../record/loaded-record.ts'
 
 /**
  * Returns the function that decodes `stored` and migrates its state. That function throws if the same `migrate` has

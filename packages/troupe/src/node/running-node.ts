@@ -37,7 +37,6 @@ import type { Command, Reply } from '../record/protocol.ts'
 import { toError } from '../record/failure.ts'
 import { qualified } from '../record/record.ts'
 import { StateCache } from '../record/state-cache.ts'
-import { isTag } from '../entity/stored-entity.ts'
 import { slotsOf, type TaskSlots } from '../entity/tasks/task-slots.ts'
 import { Recorder } from '../entity/timeline/recorder.ts'
 import type { TimelineSink } from '../entity/timeline/types.ts'
@@ -53,6 +52,7 @@ import { RepairTools } from './repair-tools.ts'
 import type { RepairRequest } from '../client/repair-reports.ts'
 import { WorkGauges } from './work-gauges.ts'
 import { Timers } from '../timers.ts'
+import { isTag } from '../record/tags.ts'
 
 /** Link limits under which the largest call fits into one message. */
 export const LINK_SETTINGS: Partial<ClusterSettings> = {

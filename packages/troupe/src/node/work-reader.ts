@@ -2,8 +2,8 @@
 import { reasonOf } from '@troupe/actor'
 import type { Due, Persistence, Stored } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
-import { decodeRecord, DUE_TAG, type EntityRecord, unqualified } from '../record/record.ts'
-import { readable, rowPages } from '../entity/stored-entity.ts'
+import { decodeRecord, type EntityRecord, readable, unqualified } from '../record/record.ts'
+import { rowPages } from '../entity/stored-entity.ts'
 import { TASK_ROWS } from '../record/work/tasks.ts'
 import { upgraderOf } from '../entity/upgrade.ts'
 import { PAUSE_MS_MAX } from '../record/work/attempts.ts'
@@ -13,6 +13,7 @@ import { decode } from '../values.ts'
 import type { Listed } from '../client/listed.ts'
 import type { Unreadable, WorkItem, WorkPage, WorkQuery } from '../client/repair-reports.ts'
 import { isFailing, WorkItems } from '../record/work/work-items.ts'
+import { DUE_TAG } from '../record/tags.ts'
 
 export interface EntityWork {
   readonly items: readonly WorkItem[]

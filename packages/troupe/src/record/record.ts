@@ -16,6 +16,7 @@
  * | `c/ID` | a `Receipt` |
  * | `x/TIME/ID` | expiry of that receipt: its id if it has a holder, else empty |
  */
+import { reasonOf } from '@troupe/actor'
 import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
@@ -141,9 +142,6 @@ export function unqualified(storeId: string): Target {
   return { type: storeId.slice(0, bar), id: storeId.slice(bar + 1) }
 }
 
-/** Marks entities with pending work in a store that has no due-time index. */
-export const DUE_TAG = '|due'
-
 export interface KeyRange {
   readonly from: string
   readonly to: string
@@ -203,6 +201,17 @@ export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {
     throw new TroupeError('STATE_TOO_NEW', message)
   }
   return { ...json, state: JSON.stringify(json.state) }
+}
+
+/** Runs `read` on stored data, and turns its errors into STATE_UNREADABLE. */
+export function readable<T>(id: string, read: () => T): T {
+  try {
+    return read()
+  } catch (cause) {
+    if (cause instanceof TroupeError && cause.code === 'STATE_TOO_NEW') throw cause
+    const message = `the stored state of ${id} cannot be read or migrated, and is untouched: ${reasonOf(cause)}`
+    throw new TroupeError('STATE_UNREADABLE', message, { cause })
+  }
 }
 
 /** The state of a record, parsed only once. Undefined if it needs `decodeRecord` and `decode`. */

@@ -58,7 +58,7 @@ export class DataDraft implements DataChange {
   constructor(entity: StoredEntity, owner: DraftOwner) {
     this.#entity = entity
     this.#owner = owner
-    this.#base = entity.data?.era === undefined ? undefined : entity.data
+    this.#base = entity.record.data?.era === undefined ? undefined : entity.record.data
   }
 
   get hasChanges(): boolean {
@@ -147,7 +147,7 @@ export class DataDraft implements DataChange {
     const { rows } = this
     if (rows.has(path)) this.bytes -= sizeOf(path, rows.get(path))
     if (text === undefined && this.#base === undefined) return void rows.delete(path)
-    if (this.#entity.data === undefined) this.#owner.requireRows()
+    if (this.#entity.record.data === undefined) this.#owner.requireRows()
     rows.set(path, text)
     this.bytes += sizeOf(path, text)
     if (rows.size <= TRANSACTION_ROWS_MAX && this.bytes <= TRANSACTION_BYTES_MAX) return

@@ -44,9 +44,9 @@ export interface DataSamples {
 /** Reads the store beside the calls, so the samples may be slightly older than the state. */
 export async function readSamples(entity: StoredEntity): Promise<DataSamples> {
   const { definition } = entity.owner
-  const era = entity.data?.era
+  const era = entity.record.data?.era
   const names = [...definition.streams]
-  const bounds = names.map((name) => entity.data?.bounds(name) ?? { trimmed: 0, last: 0 })
+  const bounds = names.map((name) => entity.record.data?.bounds(name) ?? { trimmed: 0, last: 0 })
   const limit = Math.min(Math.floor(ROWS_MAX / (definition.collections.size + names.length)), SHOWN)
   const hasRows = era !== undefined && limit > 0
   if (hasRows) await entity.durable()

@@ -4,8 +4,7 @@ import { TroupeError } from '../../errors.ts'
 import type { Environment } from '../environment.ts'
 import { endQueryOf, type StreamEnd } from '../../record/feed-protocol.ts'
 import { readFailed } from '../read-failed.ts'
-import { decodeRecord, qualified } from '../../record/record.ts'
-import { readable } from '../stored-entity.ts'
+import { decodeRecord, qualified, readable } from '../../record/record.ts'
 import {
   boundsOf,
   decodeEntry,

@@ -19,10 +19,10 @@ export async function writeEntries(
   const blame = await environment.guard.blame(execution)
   if (blame !== undefined)
     return toFailure(new TroupeError('CALL_ENDS_NODE', `an index function ${blame.reason}`))
-  const entries = environment.guard.run(execution, () => entity.indexEntries)
+  const entries = environment.guard.run(execution, () => entity.record.indexEntries)
   const error = entries?.find((entry) => entry.index === index)?.error
   if (error !== undefined) return toFailure(error)
-  if (storesMigration) entity.unmigrated = undefined
+  if (storesMigration) entity.record.storeMigratedState()
   entity.changed()
   return (await entity.durable()) ?? NOTHING
 }

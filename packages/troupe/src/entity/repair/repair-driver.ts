@@ -6,12 +6,11 @@
 import type { Peeked, Row, Write } from '@troupe/persistence'
 import { toFailure } from '../../record/failure.ts'
 import { busy, type Repair, type Reply } from '../../record/protocol.ts'
-import { decodeRecord, DUE_TAG, encodeRecord, qualified } from '../../record/record.ts'
+import { decodeRecord, encodeRecord, qualified, readable } from '../../record/record.ts'
 import {
   claim,
   groupOf,
   type Owner,
-  readable,
   readIndexPage,
   rowPages,
   type StoredEntity,
@@ -23,6 +22,7 @@ import { TroupeError } from '../../errors.ts'
 import { editWork } from '../../record/work/edit-work.ts'
 import { purgeRows } from './purge-rows.ts'
 import type { Repaired } from '../../client/repair-reports.ts'
+import { DUE_TAG, dueListing } from '../../record/tags.ts'
 
 /** `loaded` is discarded. `onPurge` precedes the write that erases the entity. Rejects like a load or write. */
 export async function repairEntity(
@@ -122,14 +122,12 @@ async function edit(
   if (action === 'Drop') logOf(owner).warn({ workId, work }, 'stored work dropped by an operator')
   // An entity that can be loaded corrects these times when it is woken. One without state can, and removes itself.
   const dueAt = record.state === undefined ? now : edited.dueAt
-  const isPending = dueAt < Infinity
   const hasReceipts = (record.hasReceipts ?? record.receiptRows) !== undefined
   const ownTags = tags.filter((tag) => tag !== DUE_TAG)
   return {
     state: encodeRecord(record, state.version),
-    tags: isPending && !hasDueIndex ? [...ownTags, DUE_TAG] : ownTags,
+    ...dueListing(dueAt, ownTags, hasDueIndex),
     indexes,
-    dueAt: isPending && hasDueIndex ? dueAt : undefined,
     expiresAt: (hasReceipts || record.data !== undefined) && persistence.hasRows ? now : undefined,
     rows: rows.length > 0 ? rows : undefined,
   }

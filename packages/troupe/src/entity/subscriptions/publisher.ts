@@ -5,7 +5,7 @@ import { entryPath } from '../../record/data/layout.ts'
 import { type Failure, toFailure } from '../../record/failure.ts'
 import { digest, type Reply } from '../../record/protocol.ts'
 import { qualified } from '../../record/record.ts'
-import { type Committed, type Owner, type StoredEntity, storeFailure } from '../stored-entity.ts'
+import { type Owner, type StoredEntity, storeFailure } from '../stored-entity.ts'
 import { backoffMs } from '../../record/work/attempts.ts'
 import { forbidden } from './access.ts'
 import { Feed, type Source } from './feed.ts'
@@ -15,6 +15,7 @@ import type { FeedRequest, Subscriber, Update } from '../../record/feed-protocol
 import { endOf, endsNode } from './queries.ts'
 import type { Evaluation, Use } from './reader.ts'
 import type { User } from '../../api/live-types.ts'
+import type { Committed } from '../../record/loaded-record.ts'
 
 /** The actor whose changes are published. */
 export interface Publishing extends Owner {
@@ -98,7 +99,7 @@ export class Publisher {
 
   /** A transaction has changed the state in memory. A later one in the same write must not hide a revocation. */
   changed(entity: StoredEntity): void {
-    this.#checked = { state: entity.state }
+    this.#checked = { state: entity.record.state }
     for (const member of this.#admitted) this.#checkAhead(entity, member)
   }
 
@@ -227,7 +228,7 @@ export class Publisher {
     if (member.user !== undefined) reader.presence.add(member, member.user.value as User)
     // The changes that wait for a write have been checked without this member.
     this.#checked = undefined
-    if (entity.state !== committed.state) this.#checkAhead(entity, member)
+    if (entity.record.state !== committed.state) this.#checkAhead(entity, member)
   }
 
   #validate(member: Member): void {
@@ -265,7 +266,8 @@ export class Publisher {
 
   /** The member goes on until its revocation is durable, and stays if that write fails. */
   #checkAhead(entity: StoredEntity, member: Member): void {
-    if (member.status !== 'Admitted' || this.#host.reader.allows(member, entity.state)) return
+    if (member.status !== 'Admitted' || this.#host.reader.allows(member, entity.record.state))
+      return
     member.status = 'Revoked'
     entity.whenDurable((failure) => {
       if (failure === undefined) return this.#refuse(member)

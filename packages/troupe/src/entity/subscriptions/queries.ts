@@ -5,11 +5,12 @@ import { TroupeError } from '../../errors.ts'
 import { boundsOf } from '../../record/data/layout.ts'
 import { type Failure, toFailure } from '../../record/failure.ts'
 import { busy, type Call, kindOf, type Reply } from '../../record/protocol.ts'
-import type { Committed, StoredEntity } from '../stored-entity.ts'
+import type { StoredEntity } from '../stored-entity.ts'
 import { forbidden } from './access.ts'
 import { Frozen } from './frozen.ts'
 import { type StreamEnd, streamOf } from '../../record/feed-protocol.ts'
 import type { Use } from './reader.ts'
+import type { Committed } from '../../record/loaded-record.ts'
 
 /** The owner decides, so a name can change from a method to a query in a rolling deploy. */
 export function isQuery({ queries }: Definition, call: Call): boolean {

@@ -1,9 +1,11 @@
 import { checkNames } from '@troupe/actor/spi'
 import type { TaskOptions } from '../../api/entity.ts'
 import { TroupeError } from '../../errors.ts'
-import { isTag, type StoredEntity } from '../stored-entity.ts'
-import { reminderId, REMINDERS_MAX } from '../../record/work/reminders.ts'
+import type { StoredEntity } from '../stored-entity.ts'
+import { reminderId } from '../../record/work/reminders.ts'
 import type { StoredTask } from '../../record/work/stored-task.ts'
+import { isTag } from '../../record/tags.ts'
+import { TASKS_MAX, tooManyRuns } from '../../record/work/tasks.ts'
 
 /** The tasks that one transaction starts and cancels. */
 export class TaskDraft {
@@ -22,9 +24,9 @@ export class TaskDraft {
     return [...this.changes.values()].some((runs) => [...runs.values()].some(Boolean))
   }
 
-  /** The tasks whose runs have to be read before `check`, if there are any. */
+  /** The tasks whose runs have to be read before the commit, if there are any. */
   get unread(): readonly string[] | undefined {
-    const lanes = this.#entity.tasks?.lanes
+    const lanes = this.#entity.record.tasks?.lanes
     const unread = [...this.changes].filter(([name, runs]) => lanes?.get(name)?.runs.mustRead(runs))
     return unread.length > 0 ? unread.map(([name]) => name) : undefined
   }
@@ -36,26 +38,15 @@ export class TaskDraft {
     const callId = this.#entity.owner.environment.system.platform.random.id()
     const runs = this.#runsOf(name)
     runs.set(reminderId({ name, key }), { name, key, callId, at, dueAt: at, trace })
-    // Cancelled runs are among them. `check` is exact.
-    return runs.size > 2 * TASKS_MAX ? this.#tooMany(name) : undefined
+    // Cancelled runs are among them. `checkRunCounts` is exact.
+    return runs.size > 2 * TASKS_MAX ? tooManyRuns(name, this.#entity.storeId) : undefined
   }
 
   cancel(name: string, options: TaskOptions): void {
     const id = reminderId({ name, key: this.#keyOf(name, options) })
-    if (this.#entity.tasks?.lanes.get(name)?.runs.mayHave(id)) this.#runsOf(name).set(id, undefined)
+    if (this.#entity.record.tasks?.lanes.get(name)?.runs.mayHave(id))
+      this.#runsOf(name).set(id, undefined)
     else this.changes.get(name)?.delete(id)
-  }
-
-  /** Throws if the changes would exceed the limit. `clears`: the stored runs are removed first. */
-  check(clears: boolean): void {
-    for (const [name, changes] of this.changes) {
-      const runs = clears ? undefined : this.#entity.tasks?.lanes.get(name)?.runs
-      if (runs?.isRead === false) continue
-      let count = runs?.count ?? 0
-      for (const [id, task] of changes)
-        count += Number(task !== undefined) - Number(runs?.mayHave(id) === true)
-      if (count > TASKS_MAX) throw this.#tooMany(name)
-    }
   }
 
   #runsOf(name: string): Map<string, StoredTask | undefined> {
@@ -74,12 +65,4 @@ export class TaskDraft {
     const message = `the key of task ${name} must be a string of up to 200 characters without control characters`
     throw new TroupeError('INVALID_SETTING', message)
   }
-
-  #tooMany(name: string): Error {
-    const message = `${this.#entity.storeId} would have more than ${TASKS_MAX} runs of task ${name}; spread them over more entities`
-    return new TroupeError('VALUE_TOO_LARGE', message)
-  }
 }
-
-/** `Reminders.mustRead` applies the same limit. */
-const TASKS_MAX = REMINDERS_MAX

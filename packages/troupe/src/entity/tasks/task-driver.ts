@@ -69,7 +69,7 @@ export class TaskDriver implements Supervisor {
 
   /** Ends the attempts that can no longer commit, begins those that are due, and sets a timer for what comes next. */
   plan(entity: StoredEntity): void {
-    const { tasks } = entity
+    const { tasks } = entity.record
     if (tasks === undefined || this.#isStopped) return
     if (entity.failure !== undefined) return this.#lost(entity, entity.failure)
     this.#entity = entity
@@ -215,7 +215,7 @@ export class TaskDriver implements Supervisor {
 
   /** Makes the attempts of an earlier owner, or of an earlier load, due again. */
   #recover(entity: StoredEntity, lane: Lane): void {
-    const { aliveAt } = entity.tasks as Tasks
+    const { aliveAt } = entity.record.tasks as Tasks
     for (const task of lane.takeInherited()) {
       const refusal = this.#refused.get(task.callId)
       const isOwn = task.node === this.#actor.environment.system.uid
@@ -294,7 +294,7 @@ export class TaskDriver implements Supervisor {
   #beginRun(entity: StoredEntity, lane: Lane, task: StoredTask, slots: TaskSlots): void {
     const { definition, environment } = this.#actor
     const { timers } = environment
-    const state = entity.state ?? definition.initialState
+    const state = entity.record.state ?? definition.initialState
     const free = slots.take(state.length, entity.now())
     if (free === undefined) {
       slots.giveBack()
@@ -361,7 +361,7 @@ export class TaskDriver implements Supervisor {
   #finish({ entity, task, isFinal, recording }: TaskAttempt): void {
     recording?.ended(NOTHING)
     this.#end(task, 'its run has finished')
-    entity.tasks?.remove(task)
+    entity.record.tasks?.remove(task)
     entity.changed()
     if (!isFinal) this.#actor.environment.metrics.tasks++
     this.#actor.plan()
@@ -398,7 +398,7 @@ export class TaskDriver implements Supervisor {
   }
 
   #put(entity: StoredEntity, task: StoredTask): StoredTask {
-    entity.tasks?.put(task)
+    entity.record.tasks?.put(task)
     entity.changed()
     return task
   }
@@ -427,7 +427,7 @@ export class TaskDriver implements Supervisor {
     const { timers } = this.#actor.environment
     const { entity } = attempt
     if (entity.isSaturated) await entity.durable()
-    if (entity.freshAt <= arrivedAt && !(await this.#actor.runReminders(entity, arrivedAt)))
+    if (entity.record.freshAt <= arrivedAt && !(await this.#actor.runReminders(entity, arrivedAt)))
       this.#interrupt(attempt, 'the node is leaving')
     while (timers.mustYield() && !timers.isStopped) await timers.yield()
   }
@@ -446,7 +446,7 @@ export class TaskDriver implements Supervisor {
       commit.reject(attempt.refusal)
       return this.#actor.plan()
     }
-    const tasks = entity.tasks as Tasks
+    const tasks = entity.record.tasks as Tasks
     const { writes } = tasks
     entity.whenDurable((failure) => {
       if (failure === undefined)

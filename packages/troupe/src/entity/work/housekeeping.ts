@@ -7,16 +7,17 @@ import type { StoredEntity } from '../stored-entity.ts'
 
 /** No further attempt will be made under these ids. */
 export async function releaseReceipts(entity: StoredEntity, ids: readonly string[]): Promise<void> {
-  const { history } = entity
+  const { history } = entity.record
   for (let i = 0; i < ids.length && entity.failure === undefined; i += LOOKUP_MAX) {
     const some = ids.slice(i, i + LOOKUP_MAX)
     if (history.hasRows) await entity.lookUp(some)
     for (const id of some) {
-      if (history.release(id, entity.now())) entity.isUntidy = true
+      if (history.release(id, entity.now())) entity.record.isUntidy = true
       history.rows.forget(id)
     }
     // A lost release is made up for when the holder is asked, so it need not cost a write of its own.
-    if (entity.isUntidy && (history.hasRows || entity.state === undefined)) entity.changed()
+    if (entity.record.isUntidy && (history.hasRows || entity.record.state === undefined))
+      entity.changed()
   }
 }
 
@@ -25,7 +26,7 @@ export async function sweepReceipts(
   entity: StoredEntity,
   release: (ids: readonly string[]) => void,
 ): Promise<{ readonly asking?: Promise<void> }> {
-  const { history } = entity
+  const { history } = entity.record
   let heldRows: string[] = []
   if (history.hasRows) {
     await entity.durable()

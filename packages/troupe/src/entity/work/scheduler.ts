@@ -3,8 +3,9 @@ import { SparingLog } from '@troupe/actor/spi'
 import type { Due, DueQuery } from '@troupe/persistence'
 import type { Environment } from '../environment.ts'
 import type { Reply } from '../../record/protocol.ts'
-import { DUE_TAG, unqualified } from '../../record/record.ts'
+import { unqualified } from '../../record/record.ts'
 import { backoffMs } from '../../record/work/attempts.ts'
+import { DUE_TAG } from '../../record/tags.ts'
 
 /**
  * Wakes entities whose reminders or sends are due, or whose receipts have expired, from the store's indexes. Work

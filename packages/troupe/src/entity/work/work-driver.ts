@@ -73,8 +73,8 @@ export class WorkDriver {
     if (this.#releases.length > 0 || (this.#parked.length > 0 && needsPermit)) this.#askForTurn()
     if (entity === undefined || entity.failure !== undefined || this.#isStopped) return
     const now = entity.now()
-    const { remindAt, sendAt } = entity
-    if (this.#mayStart && (entity.sweepAt <= now || (remindAt <= now && needsPermit)))
+    const { remindAt, sendAt } = entity.record
+    if (this.#mayStart && (entity.record.sweepAt <= now || (remindAt <= now && needsPermit)))
       this.#askForTurn()
     const at = Math.min(remindAt > now ? remindAt : Infinity, sendAt > now ? sendAt : Infinity)
     if (at >= this.#timerAt || at > now + SOON_MS) return
@@ -99,7 +99,7 @@ export class WorkDriver {
     try {
       entity = await this.#actor.ready()
       if (releases.length > 0) await releaseReceipts(entity, releases)
-      if (this.#mayStart && entity.sweepAt <= entity.now()) await this.#sweep(entity)
+      if (this.#mayStart && entity.record.sweepAt <= entity.now()) await this.#sweep(entity)
       if (this.#isLeaving) this.#refuseParked(busy(LEAVING))
       await this.#runNext(entity)
     } catch (error) {
@@ -118,17 +118,20 @@ export class WorkDriver {
    * only briefly, and not for a call that has waited for a reminder already. False if the call has to go elsewhere.
    */
   async runBefore(entity: StoredEntity, { arrivedAt, call }: Waiting): Promise<boolean> {
-    if (entity.freshAt > arrivedAt) return true
+    if (entity.record.freshAt > arrivedAt) return true
     const startedAt = entity.now()
     const withRepeats = arrivedAt > this.#lastReminderEndedAt
     while (entity.failure === undefined) {
       const isBrief = entity.now() - startedAt < BRIEF_MS
-      const page = entity.reminders.pageFor(arrivedAt, withRepeats && isBrief ? 'Fresh' : 'Firsts')
+      const page = entity.record.reminders.pageFor(
+        arrivedAt,
+        withRepeats && isBrief ? 'Fresh' : 'Firsts',
+      )
       if (page !== undefined) {
         await entity.readReminderPage(page)
         continue
       }
-      const reminder = entity.reminders.before(arrivedAt, withRepeats && isBrief)
+      const reminder = entity.record.reminders.before(arrivedAt, withRepeats && isBrief)
       if (reminder === undefined) break
       if (!isBrief && this.#isLeaving) return false
       await this.#runReminder(entity, reminder, call.chain)
@@ -182,14 +185,14 @@ export class WorkDriver {
 
   async #runNext(entity: StoredEntity): Promise<void> {
     const now = entity.now()
-    const mayRemind = this.#mayStart && entity.remindAt <= now
+    const mayRemind = this.#mayStart && entity.record.remindAt <= now
     while (mayRemind && entity.failure === undefined) {
-      const page = entity.reminders.pageFor(now, 'All')
+      const page = entity.record.reminders.pageFor(now, 'All')
       if (page === undefined) break
       await entity.readReminderPage(page)
     }
     if (entity.failure !== undefined) return this.#refuseParked(entity.failure)
-    const reminder = mayRemind ? entity.reminders.next(now) : undefined
+    const reminder = mayRemind ? entity.record.reminders.next(now) : undefined
     const batch = reminder === undefined || this.#prefersBatch ? this.#parked[0] : undefined
     const callId = batch?.call.key?.id ?? reminder?.callId
     // The rows may have shown that the index is out of date.
@@ -222,13 +225,16 @@ export class WorkDriver {
     const { metrics, system, timers } = this.#actor.environment
     const { callId, name } = reminder
     this.#actor.keepAlive()
-    if (!entity.reminders.isDurable(reminder)) await entity.durable()
-    const isOverdue = reminder.dueAt < entity.loadedAt - OVERDUE_MS
-    const isRisky = entity.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
+    if (!entity.record.reminders.isDurable(reminder)) await entity.durable()
+    const isOverdue = reminder.dueAt < entity.record.loadedAt - OVERDUE_MS
+    // Stored first, so that the next owner can count a crash.
+    const storesAttempt = entity.record.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
     this.#hasRunOverdue ||= isOverdue
-    const run = new MethodRun(entity, reminder, isOverdue || isRisky)
+    const run = new MethodRun(entity, reminder, isOverdue || storesAttempt)
     const since = reminder.at - SKEW_MS
-    const postponed = isRisky ? await this.#storeAttempt(entity, run, callId, since) : undefined
+    const postponed = storesAttempt
+      ? await this.#storeAttempt(entity, run, callId, since)
+      : undefined
     while (timers.mustYield()) await timers.yield()
     if (entity.failure !== undefined) return
     let reason = postponed ? whyPostponed(postponed) : this.#refused.get(callId)
@@ -237,7 +243,7 @@ export class WorkDriver {
       const { reply } = (await run.start(chain))()
       this.#lastReminderEndedAt = entity.now()
       if (reply.type === 'Result') {
-        if (isRisky) entity.attempts.end(callId, true)
+        if (storesAttempt) entity.record.attempts.end(callId, true)
         metrics.reminders++
         return entity.whenDurable((failure) => {
           if (failure?.type === 'Failure') this.#refused.set(callId, failure.message)
@@ -246,10 +252,10 @@ export class WorkDriver {
       if (entity.failure !== undefined) return
       reason = reply.type === 'Retry' ? reply.reason : reply.message
     }
-    if (isRisky && postponed === undefined) entity.attempts.end(callId, false)
+    if (storesAttempt && postponed === undefined) entity.record.attempts.end(callId, false)
     const retry = afterFailure(reminder, reason, entity.now(), system.platform.random.next())
     const dueAt = postponed?.notBefore ?? retry.dueAt
-    entity.reminders.set(reminderId(reminder), { ...reminder, ...retry, dueAt })
+    entity.record.reminders.set(reminderId(reminder), { ...reminder, ...retry, dueAt })
     entity.changed()
     metrics.reminderFailures++
     const fields = { reminder: name, failures: retry.failures, reason: retry.lastError }
@@ -259,7 +265,7 @@ export class WorkDriver {
   /** Applies the sends in order, up to the first that fails. It ends early to let waiting calls have their turn. */
   async #runBatch(entity: StoredEntity, arrival: Arrival): Promise<void> {
     const { inbox, environment } = this.#actor
-    const { history, attempts } = entity
+    const { history, attempts } = entity.record
     const { timers } = environment
     const more = arrival.call.more ?? []
     const callOf = (i: number): Call => (i === 0 ? arrival.call : asCall(arrival.call, more[i - 1]))
@@ -283,9 +289,11 @@ export class WorkDriver {
       if (verdict !== undefined)
         environment.recorder?.call(this.#actor, call).repeated(verdict.reply)
       else {
-        const isRisky = attempts.mustStore(callId, arrival.isRerun, !hasRun)
-        const run = new MethodRun(entity, call, arrival.isRerun || isRisky)
-        const postponed = isRisky ? await this.#storeAttempt(entity, run, callId, 0) : undefined
+        const storesAttempt = attempts.mustStore(callId, arrival.isRerun, !hasRun)
+        const run = new MethodRun(entity, call, arrival.isRerun || storesAttempt)
+        const postponed = storesAttempt
+          ? await this.#storeAttempt(entity, run, callId, 0)
+          : undefined
         while (timers.mustYield()) await timers.yield()
         if (entity.failure !== undefined) break
         hasRun = true
@@ -296,8 +304,8 @@ export class WorkDriver {
           const outcome = run.start(undefined)
           const settle = outcome instanceof Promise ? await outcome : outcome
           verdict = history.conclude(call, settle(), entity.now())
-          if (isRisky) attempts.end(callId, verdict.reply.type === 'Result')
-          if (isRisky) entity.changed()
+          if (storesAttempt) attempts.end(callId, verdict.reply.type === 'Result')
+          if (storesAttempt) entity.changed()
         }
       }
       if (verdict.needsWrite) entity.changed()
@@ -320,7 +328,7 @@ export class WorkDriver {
     callId: string,
     since: number,
   ): Promise<Postponed | undefined> {
-    const { attempts } = entity
+    const { attempts } = entity.record
     let reason: string | undefined
     try {
       const blame = await this.#actor.environment.guard.blame(run)
@@ -340,9 +348,9 @@ export class WorkDriver {
   }
 
   /** Undefined if the work has to wait. It then gets a turn when a permit is free. */
-  #acquire({ attempts }: StoredEntity, callId: string): WorkLimit | undefined {
+  #acquire({ record }: StoredEntity, callId: string): WorkLimit | undefined {
     const { workLimit, suspectLimit } = this.#actor.environment
-    const limit = attempts.mustRunAlone(callId) ? suspectLimit : workLimit
+    const limit = record.attempts.mustRunAlone(callId) ? suspectLimit : workLimit
     if (this.#granted === limit) {
       this.#granted = undefined
       this.#cancelGrantTimer?.()

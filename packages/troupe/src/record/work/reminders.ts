@@ -1,5 +1,6 @@
 import { Heap } from '@troupe/actor/spi'
 import type { Row, RowChange } from '@troupe/persistence'
+import { TroupeError } from '../../errors.ts'
 import {
   type EntityRecord,
   type KeyRange,
@@ -10,6 +11,9 @@ import {
   sortable,
   toBytes,
 } from '../record.ts'
+
+/** The changes of one transaction, by `reminderId`. Undefined cancels the reminder. */
+export type ReminderChanges = ReadonlyMap<string, Reminder | undefined>
 
 /**
  * The reminders of one entity, and the order in which they run. Pure.
@@ -42,7 +46,7 @@ export class Reminders {
 
   constructor({ reminders = [], reminderRows }: EntityRecord, layout: Layout = LAYOUT) {
     const { index } = (this.#layout = layout)
-    this.#queues = [new Queue(0, index), new Queue(1, index), new Queue(2, index)]
+    this.#queues = [new Queue(FIRSTS, index), new Queue(REPEATS, index), new Queue(RETRIES, index)]
     for (const reminder of reminders) this.#insert(reminder, this.#nextOrder++, 0)
     if (reminderRows === undefined) return
     for (const queue of this.#queues) queue.unreadAt = reminderRows.dueAts[queue.number] ?? Infinity
@@ -62,12 +66,12 @@ export class Reminders {
 
   /** No reminder is due before this time. */
   get dueAt(): number {
-    return Math.min(this.freshAt, this.#queues[2].dueAt)
+    return Math.min(this.freshAt, this.#queues[RETRIES].dueAt)
   }
 
   /** The same for reminders that have not failed. */
   get freshAt(): number {
-    return Math.min(this.#queues[0].dueAt, this.#queues[1].dueAt)
+    return Math.min(this.#queues[FIRSTS].dueAt, this.#queues[REPEATS].dueAt)
   }
 
   /** Those that are in memory, in the order of scheduling. */
@@ -86,11 +90,20 @@ export class Reminders {
   }
 
   /** Whether all rows have to be read before `changes` are applied, to keep within the limit. */
-  mustRead(changes: ReadonlyMap<string, Reminder | undefined>): boolean {
+  mustRead(changes: ReminderChanges): boolean {
     if (this.isRead) return false
     let { count } = this
     for (const [id, reminder] of changes) if (reminder && !this.#entries.has(id)) count++
     return Math.max(count, this.#changed.size) > REMINDERS_MAX
+  }
+
+  /** Undefined while rows are unread. `mustRead` says whether the limit can be reached then. */
+  countAfter(changes: ReminderChanges): number | undefined {
+    if (!this.isRead) return undefined
+    let { count } = this
+    for (const [id, reminder] of changes)
+      count += Number(reminder !== undefined) - Number(this.#entries.has(id))
+    return count
   }
 
   /** The reminder whose turn is next, if it is due. Read `pageFor(now, 'All')` first. */
@@ -306,15 +319,23 @@ export function reminderId({ name, key }: Pick<Reminder, 'name' | 'key'>): strin
   return JSON.stringify([name, key])
 }
 
+export function checkReminderCount(count: number, entity: string): void {
+  if (count <= REMINDERS_MAX) return
+  const message = `${entity} would have more than ${REMINDERS_MAX} reminders; spread them over more entities`
+  throw new TroupeError('VALUE_TOO_LARGE', message)
+}
+
 export const REMINDER_ROWS: KeyRange = rowsOf('r')
 const DUE_PAGE = 32
 const FULL_PAGE = 1_000
 export const REMINDERS_MAX = 10_000
 /** More reminders than this become rows. */
 export const INLINE_REMINDERS_MAX = 64
+// The numbers of the queues are part of the stored keys.
+const [FIRSTS, REPEATS, RETRIES] = [0, 1, 2] as const
 const LAYOUT: Layout = {
   rows: REMINDER_ROWS,
   index: rowsOf('q'),
   inlineMax: INLINE_REMINDERS_MAX,
-  queueOf: ({ failures, isRepeat }) => (failures ? 2 : isRepeat ? 1 : 0),
+  queueOf: ({ failures, isRepeat }) => (failures ? RETRIES : isRepeat ? REPEATS : FIRSTS),
 }

@@ -1,6 +1,7 @@
 import type { RowChange } from '@troupe/persistence'
+import { TroupeError } from '../../errors.ts'
 import { type KeyRange, type ReminderSummary, rowsOf, type TaskSummary } from '../record.ts'
-import { type Page, reminderId, Reminders } from './reminders.ts'
+import { type Page, reminderId, Reminders, REMINDERS_MAX } from './reminders.ts'
 import type { StoredTask } from './stored-task.ts'
 
 /** The changes of one transaction, by task and then by `reminderId`. Undefined cancels a run. */
@@ -170,11 +171,31 @@ export class Lane {
   }
 }
 
+/** Throws if `changes` would exceed the limit on the runs of a task. `tasks` is undefined without stored runs. */
+export function checkRunCounts(
+  tasks: Tasks | undefined,
+  changes: TaskChanges,
+  entity: string,
+): void {
+  for (const [name, runs] of changes) {
+    const stored = tasks?.lanes.get(name)?.runs
+    const count = stored ? stored.countAfter(runs) : [...runs.values()].filter(Boolean).length
+    if ((count ?? 0) > TASKS_MAX) throw tooManyRuns(name, entity)
+  }
+}
+
+export function tooManyRuns(name: string, entity: string): Error {
+  const message = `${entity} would have more than ${TASKS_MAX} runs of task ${name}; spread them over more entities`
+  return new TroupeError('VALUE_TOO_LARGE', message)
+}
+
 function queueOf({ startedAt }: StoredTask): 0 | 1 {
   return startedAt === undefined ? 0 : RUNNING_QUEUE
 }
 
 export const TASK_ROWS: KeyRange = rowsOf('t')
+/** `Reminders.mustRead` applies the same limit. */
+export const TASKS_MAX: number = REMINDERS_MAX
 const RUNNING_QUEUE = 1
 const LEASE_MS = 15_000
 /** The time that the write of a renewal may take before the scheduler wakes the entity. */

@@ -1,0 +1,56 @@
+import { detached } from '@troupe/actor/spi'
+import { qualified } from '../../record/record.ts'
+import type { Batch } from '../../record/work/outbox.ts'
+import type { StoredEntity } from '../stored-entity.ts'
+
+/** Delivers the sends of one entity beside its mailbox. `Outbox` decides which batches start, and when. */
+export class OutboxDriver {
+  /** The batches in flight, each with the load of the entity that it belongs to. */
+  readonly #deliveries = new Map<AbortController, StoredEntity>()
+
+  /** Starts the sends that are due. For a discarded entity, aborts those in flight. */
+  plan(entity: StoredEntity): void {
+    if (entity.failure !== undefined) return this.#abort(entity)
+    if (entity.record.sendAt > entity.now()) return
+    const { outbox } = entity.record
+    // A batch belongs to the traces of its sends, not to that of the caller.
+    detached(() => {
+      if (outbox.unreadRows !== undefined) void entity.readOutbox()
+      for (const batch of outbox.start(entity.now())) void this.#deliver(entity, batch)
+    })
+  }
+
+  /** The next owner may finish these sends and have their receipts erased. No repeat must follow that. */
+  #abort(entity: StoredEntity): void {
+    for (const [delivery, sender] of this.#deliveries) if (sender === entity) delivery.abort()
+  }
+
+  async #deliver(entity: StoredEntity, batch: Batch): Promise<void> {
+    const { caller, metrics, system, timers } = entity.owner.environment
+    const { outbox } = entity.record
+    const cancel = timers.after(SLOW_BATCH_MS, () => {
+      outbox.markSlow(batch)
+      this.plan(entity)
+    })
+    const delivery = new AbortController()
+    this.#deliveries.set(delivery, entity)
+    const { delivered, reason } = await caller.deliver(batch, entity.storeId, delivery.signal)
+    cancel()
+    this.#deliveries.delete(delivery)
+    if (entity.failure !== undefined) return
+    const failed = reason === undefined ? reason : { reason, jitter: system.platform.random.next() }
+    const { failures, lastError } = outbox.finished(batch, delivered, failed, entity.now())
+    if (failed !== undefined) {
+      const [target, method] = [qualified(batch.type, batch.id), batch.sends[delivered]?.method]
+      metrics.sendFailures++
+      entity.log.warn(
+        { target, method, failures, reason: lastError },
+        'send failed; it will be retried, and later sends to this target wait',
+      )
+    }
+    entity.proceed()
+    if (failed !== undefined || outbox.needsWrite) entity.changed()
+  }
+}
+
+const SLOW_BATCH_MS = 2_000
