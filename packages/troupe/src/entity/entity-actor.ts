@@ -38,6 +38,7 @@ import { TaskDriver, type TaskHost } from './tasks/task-driver.ts'
 import { OutboxDriver } from './work/outbox-driver.ts'
 import { WorkDriver } from './work/work-driver.ts'
 import type { LoadedRecord } from '../record/loaded-record.ts'
+import { CallCause } from './causes/call-cause.ts'
 
 /** The sharded actor type that runs a definition. `capacity` bounds the waiting calls of an entity; 0 does not. */
 export function entityType(
@@ -455,8 +456,7 @@ class EntityActor implements TaskHost, Publishing {
     }
     if (isRerun && now <= this.#purgedUntil)
       return this.#reply(entity, arrival, { reply: purged(entity.storeId), needsWrite: false }, now)
-    const run = new MethodRun(entity, call, isRerun)
-    run.earlier = verdict?.reply
+    const run = new MethodRun(entity, new CallCause(entity, call, verdict?.reply), isRerun)
     // Stored work repeats its nested calls as new calls.
     const mayHaveRun = isRerun || call.key?.holder !== undefined
     const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined

@@ -17,16 +17,7 @@ import { decode } from '../values.ts'
 import { DataDraft } from './data/data-draft.ts'
 import type { Collection, StreamEntry, StreamOptions } from '../api/data-types.ts'
 import { noCaller } from './subscriptions/access.ts'
-import {
-  type Call,
-  type CallKey,
-  digest,
-  HOLDER_CHECK_MS,
-  KEY_RETENTION_MS,
-  kindOf,
-  SKEW_MS,
-  type Trace,
-} from '../record/protocol.ts'
+import { HOLDER_CHECK_MS, SKEW_MS, type Trace } from '../record/protocol.ts'
 import { qualified, type Reminder } from '../record/record.ts'
 import type { StateCache } from '../record/state-cache.ts'
 import type { StoredEntity } from './stored-entity.ts'
@@ -36,14 +27,9 @@ import { refuseInvalid } from './validation.ts'
 import { checkOutboxSize, type NewSend } from '../record/work/outbox.ts'
 import { checkReminderCount, reminderId } from '../record/work/reminders.ts'
 import { isTag } from '../record/tags.ts'
+import type { Cause } from './causes/cause.ts'
 
-export type Cause = Call | Reminder
-
-export function isReminder(cause: Cause): cause is Reminder {
-  return 'at' in cause
-}
-
-/** The `self` of one method or reminder run. It collects changes; only `commit` applies them. */
+/** The `self` of one run of a method, reminder or commit. It collects changes; only `commit` applies them. */
 export class Transaction implements Self<unknown> {
   readonly #entity: StoredEntity
   readonly #cause: Cause
@@ -85,7 +71,8 @@ export class Transaction implements Self<unknown> {
     this.#entity = entity
     this.#cause = cause
     this.#chain = chain
-    if (isReminder(cause)) this.#reminders = new Map([[reminderId(cause), this.#nextRun(cause)]])
+    const { reminder } = cause
+    if (reminder) this.#reminders = new Map([[reminderId(reminder), this.#nextRun(reminder)]])
   }
 
   get state(): unknown {
@@ -105,20 +92,17 @@ export class Transaction implements Self<unknown> {
   }
 
   get callId(): string {
-    const cause = this.#cause
-    if (isReminder(cause)) return cause.callId
-    if (cause.key === undefined) return `${cause.caller}.${cause.sequence}`
-    // Keys are unique only for one entity.
-    return digest(`${this.#entity.storeId}\0${cause.key.id}`)
+    return this.#cause.callId
   }
 
   get hasCaller(): boolean {
-    return !isReminder(this.#cause) && this.#cause.user !== undefined
+    return this.#cause.user !== undefined
   }
 
   get caller(): unknown {
-    if (!this.hasCaller) throw noCaller()
-    return decode((this.#cause as Call).user as string)
+    const { user } = this.#cause
+    if (user === undefined) throw noCaller()
+    return decode(user)
   }
 
   get hasCalled(): boolean {
@@ -325,14 +309,14 @@ export class Transaction implements Self<unknown> {
       reminders: this.#reminders,
       tasks: this.#tasks?.hasChanges ? this.#tasks.changes : undefined,
       sends: this.#sends,
-      isSetup: this.#isSetup,
+      isSetup: this.#cause.isSetup,
     }
     const sendIds = record.apply(change, () => this.#newId())
     this.#recording?.applied({
       ...change,
       before: before ?? owner.definition.initialState,
       after: state ?? owner.definition.initialState,
-      ownReminder: isReminder(this.#cause) ? reminderId(this.#cause) : undefined,
+      ownReminder: this.#cause.reminder && reminderId(this.#cause.reminder),
       sendIds,
     })
     if (this.#isDeleted) this.#stateCache.forget(entity)
@@ -380,13 +364,7 @@ export class Transaction implements Self<unknown> {
   }
 
   get #trace(): Trace | undefined {
-    return traceOf(this.#entity.owner.self, this.#cause)
-  }
-
-  get #isSetup(): boolean {
-    // During a setup, a reminder runs only in front of one of its calls.
-    if (isReminder(this.#cause)) return this.#entity.owner.environment.isInSetup
-    return this.#cause.isSetup === true
+    return traceOf(this.#entity.owner.self, this.#cause.message)
   }
 
   get #stateCache(): StateCache {
@@ -419,12 +397,13 @@ export class Transaction implements Self<unknown> {
     this.#callCounts ??= new Map()
     const count = (this.#callCounts.get(`${target}\0${method}`) ?? 0) + 1
     this.#callCounts.set(`${target}\0${method}`, count)
-    const holder = this.#holder(request.timeoutMs)
+    const { holder } = this.#cause
+    const held = holder && { ...holder, checkAt: this.now() + request.timeoutMs + HOLDER_CHECK_MS }
     const key = request.key ?? {
       id: `${this.callId}/${method}/${count}`,
-      until: this.#retriedUntil + request.timeoutMs + SKEW_MS,
+      until: this.#cause.retriedUntil + request.timeoutMs + SKEW_MS,
       // A reused idempotency key must not get the result of a nested call with other arguments.
-      fingerprint: isReminder(this.#cause) ? undefined : this.#cause.key?.fingerprint,
+      fingerprint: this.#cause.fingerprint,
     }
     this.openCalls++
     try {
@@ -433,32 +412,15 @@ export class Transaction implements Self<unknown> {
       }
       return await caller.send({
         ...request,
-        key: { ...key, ...holder },
+        key: { ...key, ...held },
         chain,
-        isSetup: this.#isSetup,
+        isSetup: this.#cause.isSetup,
         isRetry: this.#isRerun,
         onSend: this.#recording?.calls,
       })
     } finally {
       this.openCalls--
     }
-  }
-
-  /** Until when a run of this method can make a nested call, unless stored work is the cause. */
-  get #retriedUntil(): number {
-    const cause = this.#cause
-    if (isReminder(cause) || kindOf(cause) === 'Send') return this.now() + KEY_RETENTION_MS
-    const startsBy = Math.max(cause.key?.until ?? 0, cause.deadline + SKEW_MS)
-    return startsBy + Math.ceil(1.1 * this.#entity.owner.definition.methodTimeoutMs)
-  }
-
-  /** Stored work is retried without a time limit, so the ids of its nested calls are held until it has finished. */
-  #holder(timeoutMs: number): Pick<CallKey, 'holder' | 'work' | 'checkAt'> | undefined {
-    const cause = this.#cause
-    const holder = isReminder(cause) ? this.#entity.storeId : cause.key?.holder
-    if (holder === undefined) return undefined
-    const work = isReminder(cause) ? cause.callId : (cause.key?.work ?? cause.key?.id)
-    return { holder, work, checkAt: this.now() + timeoutMs + HOLDER_CHECK_MS }
   }
 
   #nextRun({ name, key, at: last, everyMs }: Reminder): Reminder | undefined {

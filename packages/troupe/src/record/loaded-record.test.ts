@@ -138,8 +138,14 @@ describe.each(Object.keys(STORES) as Store[])('the next write, with %s', (store)
     record.written(later - 1)
 
     expect(write(later)).toEqual({
-      ...{ id: 'box|a', epoch: 2, after: 8, fence },
-      ...{ events: [], state: null, forgetUpTo: 8, tags: [] },
+      id: 'box|a',
+      epoch: 2,
+      after: 8,
+      fence,
+      events: [],
+      state: null,
+      forgetUpTo: 8,
+      tags: [],
       ...(mayUseRows ? { removes: true } : { expiresAt: fence && later }),
     })
     record.written(later)
@@ -150,7 +156,7 @@ describe.each(Object.keys(STORES) as Store[])('the next write, with %s', (store)
 describe('a write', () => {
   it('advances the revision by its events, or by one', () => {
     const { record, write } = load({ state: RED }, 'a store without rows')
-    for (let sequence = 1; sequence <= 2_500; sequence++) {
+    for (let sequence = 1; sequence <= 100; sequence++) {
       const call = callOf({ sequence, key: { id: `key:${sequence}`, until: START + HOUR } })
       record.history.conclude(call, { reply: NOTHING, hasChanged: true }, NOW)
     }

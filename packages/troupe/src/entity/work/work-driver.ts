@@ -19,6 +19,8 @@ import { afterFailure } from '../../record/work/attempts.ts'
 import { releaseReceipts, sweepReceipts } from './housekeeping.ts'
 import { reminderId } from '../../record/work/reminders.ts'
 import type { WorkLimit } from './work-limit.ts'
+import { CallCause } from '../causes/call-cause.ts'
+import { ReminderCause } from '../causes/reminder-cause.ts'
 
 /** The actor whose work is driven. */
 export interface Worker extends Owner {
@@ -230,7 +232,11 @@ export class WorkDriver {
     // Stored first, so that the next owner can count a crash.
     const storesAttempt = entity.record.attempts.mustStore(callId, isOverdue, !this.#hasRunOverdue)
     this.#hasRunOverdue ||= isOverdue
-    const run = new MethodRun(entity, reminder, isOverdue || storesAttempt)
+    const run = new MethodRun(
+      entity,
+      new ReminderCause(entity, reminder),
+      isOverdue || storesAttempt,
+    )
     const since = reminder.at - SKEW_MS
     const postponed = storesAttempt
       ? await this.#storeAttempt(entity, run, callId, since)
@@ -290,7 +296,11 @@ export class WorkDriver {
         environment.recorder?.call(this.#actor, call).repeated(verdict.reply)
       else {
         const storesAttempt = attempts.mustStore(callId, arrival.isRerun, !hasRun)
-        const run = new MethodRun(entity, call, arrival.isRerun || storesAttempt)
+        const run = new MethodRun(
+          entity,
+          new CallCause(entity, call),
+          arrival.isRerun || storesAttempt,
+        )
         const postponed = storesAttempt
           ? await this.#storeAttempt(entity, run, callId, 0)
           : undefined

@@ -1,0 +1,117 @@
+import type { Self } from '../../api/entity.ts'
+import type { Execution } from '../../crash-guard/guard.ts'
+import { TroupeError } from '../../errors.ts'
+import { toError } from '../../record/failure.ts'
+import { type Call, KEY_RETENTION_MS, kindOf, type Reply } from '../../record/protocol.ts'
+import { decode } from '../../values.ts'
+import type { StoredEntity } from '../stored-entity.ts'
+import { forbidden } from '../subscriptions/access.ts'
+import { Frozen } from '../subscriptions/frozen.ts'
+import type { Recording } from '../timeline/recorder.ts'
+import { validate } from '../validation.ts'
+import { type Cause, keyedCallId, lastRunEndsAt } from './cause.ts'
+
+/** A call of a method, or a send. */
+export class CallCause implements Cause {
+  readonly name: string
+  readonly isStoredWork: boolean
+  readonly isSetup: boolean
+  readonly user: string | undefined
+  readonly fingerprint: string | undefined
+  readonly message: Call
+  readonly #entity: StoredEntity
+  readonly #earlier: Reply | undefined
+
+  /** `earlier` is a stored reply, which takes the place of the method once the access rule has allowed the call. */
+  constructor(entity: StoredEntity, call: Call, earlier?: Reply) {
+    this.#entity = entity
+    this.message = call
+    this.#earlier = earlier
+    this.name = call.method
+    this.isStoredWork = kindOf(call) === 'Send'
+    this.isSetup = call.isSetup === true
+    this.user = call.user
+    this.fingerprint = call.key?.fingerprint
+  }
+
+  get callId(): string {
+    const { key, caller, sequence } = this.message
+    return key === undefined ? `${caller}.${sequence}` : keyedCallId(this.#entity, key.id)
+  }
+
+  get attemptId(): string {
+    const { attemptKey, key, caller, sequence } = this.message
+    return (attemptKey ?? key)?.id ?? `${caller}.${sequence}`
+  }
+
+  get holder(): Cause['holder'] {
+    const { key } = this.message
+    return key?.holder === undefined ? undefined : { holder: key.holder, work: key.work ?? key.id }
+  }
+
+  get retriedUntil(): number {
+    if (this.isStoredWork) return this.#entity.now() + KEY_RETENTION_MS
+    return lastRunEndsAt(this.#entity, this.message.deadline, this.message.key?.until)
+  }
+
+  record(): Recording | undefined {
+    const { owner } = this.#entity
+    return owner.environment.recorder?.call(owner, this.message)
+  }
+
+  invoke(self: Self<unknown>, execution: Execution, recording: Recording | undefined): unknown {
+    const { name, user } = this
+    if (user !== undefined) return this.#invokeForUser(self, execution, recording, new Frozen(user))
+    const { definition, environment } = this.#entity.owner
+    const { guard } = environment
+    const method = definition.method(name)
+    const schemas = definition.schemas.get(name)
+    const run = (args: readonly unknown[]): unknown =>
+      guard.run(execution, () => method(self, ...args))
+    const args = decode(this.message.args) as unknown[]
+    if (schemas === undefined) return run(args)
+    const checked = guard.run(execution, () =>
+      validate(schemas, args, `${definition.name}.${name}`),
+    )
+    return checked instanceof Promise ? checked.then(run) : run(checked)
+  }
+
+  /** The access rule sees the state that the method would see. */
+  #invokeForUser(
+    self: Self<unknown>,
+    execution: Execution,
+    recording: Recording | undefined,
+    user: Frozen,
+  ): unknown {
+    const { owner, storeId, record } = this.#entity
+    const { definition, environment, reader } = owner
+    const { name, attemptId } = this
+    const use = { entity: storeId, name, attemptId, isRetry: execution.isRetry, user }
+    const run = (values: readonly unknown[]): unknown => {
+      if (!reader.allows({ ...use, values }, record.state)) throw forbidden(name)
+      const earlier = this.#earlier
+      if (earlier !== undefined) recording?.repeated(earlier)
+      if (earlier?.type === 'Failure') throw toError(earlier)
+      if (earlier?.type === 'Result') return decode(earlier.value)
+      try {
+        const result = environment.guard.run(execution, () =>
+          definition.method(name)(self, ...values),
+        )
+        return result instanceof Promise ? result.catch(rethrowNested) : result
+      } catch (error) {
+        return rethrowNested(error)
+      }
+    }
+    const checked = reader.validate(use, this.message.args)
+    return checked instanceof Promise ? checked.then(run) : run(checked)
+  }
+}
+
+/** These codes would blame the user for a call that the method has made, and show it that call's schema. */
+function rethrowNested(error: unknown): never {
+  const code = error instanceof TroupeError ? error.code : undefined
+  if (code !== 'INVALID_ARGUMENTS' && code !== 'IDEMPOTENCY_KEY_REUSED') throw error
+  throw new Error(`a call or send of the method failed with ${code}: ${(error as Error).message}`, {
+    cause: error,
+  })
+}
