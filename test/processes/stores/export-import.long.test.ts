@@ -3,6 +3,8 @@ import * as fs from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
 import type { PersistenceStore, Write } from '@troupe/persistence'
+import { lmdbLayout } from '@troupe/persistence/lmdb'
+import { open } from 'lmdb'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import {
   keyStoreOf,
@@ -480,6 +482,29 @@ it('moves the data of a running app to a new cluster, with the command', async (
   expect((await copy.stop()).output).not.toContain('"level":50')
 })
 const TOKEN = 'a-token-that-is-long-enough'
+
+it('a folder has no LMDB table that export and import do not know', async () => {
+  const folder = await sampleStore('folder')
+  const file = open({ path: join(folder, 'state.mdb'), ...lmdbLayout.MODE, readOnly: true })
+  onTestFinished(() => file.close())
+  expect([...file.getKeys()]).toEqual([
+    'due',
+    'due-times',
+    'events',
+    'expiring',
+    'extras',
+    'groups',
+    'heads',
+    'index-entries',
+    'index-marks',
+    'index-rounds',
+    'indexed',
+    'meta',
+    'rows',
+    'states',
+    'tags',
+  ])
+})
 
 describe.skipIf(programs === undefined)('PostgreSQL', () => {
   it.each<[Kind, Kind, string, Partial<Write>, string]>([
