@@ -109,11 +109,6 @@ export class Remembering {
     context.timers.startTimerWithFixedDelay('start remembered', wrap({ type: 'StartDue' }), TICK_MS)
   }
 
-  /** Entities that have to start, and have not yet. */
-  get dueCount(): number {
-    return this.#starts.size
-  }
-
   // ---- shards ----
 
   /** The shard lives here from now on. */
