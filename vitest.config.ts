@@ -1,20 +1,31 @@
-import { readdirSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { defineConfig } from 'vitest/config'
-import { isLong } from './test/repo/long-suite.ts'
+import { useBuilds } from './scripts/lib/use-builds.ts'
+import { type Suite, suitesOf } from './test/repo/suites.ts'
 
-// Everything is tested from its sources: the scoped condition points each package at src/.
+// Runs inside of a test, such as those of an acceptance run, select their own files.
+const suite = process.env['TROUPE_SUITE'] as Suite | undefined
+delete process.env['TROUPE_SUITE']
+
+// A whole suite tests the builds. Other runs need no build: the scoped condition points each package at src/.
 const fromSources = {
   resolve: { conditions: ['@troupe/source'] },
   ssr: { resolve: { conditions: ['@troupe/source'] } },
 }
+const loading = suite === undefined ? fromSources : { plugins: [useBuilds()] }
+const build = 'scripts/lib/build-before-tests.mjs'
 
 // Left to itself vitest keeps one core free, which is half of a machine with two.
 const maxWorkers = availableParallelism()
 
-// Runs inside of a test, such as those of an acceptance run, select their own files.
-const suite = process.env['TROUPE_SUITE']
-delete process.env['TROUPE_SUITE']
+const tags = [{ name: 'long', description: 'Too slow for npm test; runs in the long suite.' }]
+
+const textOf = (file: string): string => readFileSync(new URL(file, import.meta.url), 'utf8')
+
+/** Vitest can mock or reload only the modules that it has loaded itself, so such a file cannot test the builds. */
+const needsSources = (file: string): boolean =>
+  suite !== undefined && /\bvi\.(mock|doMock|resetModules)\(/.test(textOf(file))
 
 /** The test files in `folders` that belong to the chosen suite. */
 function testsIn(folders: readonly string[]): string[] {
@@ -24,7 +35,8 @@ function testsIn(folders: readonly string[]): string[] {
         (file) => `${folder}/${file.replaceAll('\\', '/')}`,
       ),
     )
-    .filter((file) => file.endsWith('.test.ts') && suite !== (isLong(file) ? 'quick' : 'long'))
+    .filter((file) => file.endsWith('.test.ts'))
+    .filter((file) => suite === undefined || suitesOf(file, textOf(file)).includes(suite))
 }
 
 const sources = ['packages', 'apps'].flatMap((parent) =>
@@ -32,20 +44,23 @@ const sources = ['packages', 'apps'].flatMap((parent) =>
 )
 
 export default defineConfig({
-  ...fromSources,
+  ...loading,
   test: {
     reporters: [
       ...(process.env['CI'] ? ['dot', './scripts/lib/slowest-reporter.ts'] : ['default']),
       './scripts/lib/tally-reporter.ts',
     ],
+    globalSetup: suite === undefined ? [] : [build],
+    tags,
     // Many tests make reminders, sends and tasks fail on purpose.
     onConsoleLog: (text) => !text.startsWith('Unexpected error in the test app'),
     projects: [
       {
-        ...fromSources,
+        ...loading,
         test: {
           name: 'fast',
-          include: testsIn([...sources, 'test']),
+          tags,
+          include: testsIn([...sources, 'test']).filter((file) => !needsSources(file)),
           exclude: ['test/processes/**', 'test/simulation/**', '**/node_modules/**'],
           pool: 'threads',
           maxWorkers,
@@ -61,7 +76,20 @@ export default defineConfig({
       {
         ...fromSources,
         test: {
+          name: 'mocks',
+          tags,
+          include: testsIn([...sources, 'test']).filter(needsSources),
+          pool: 'threads',
+          maxWorkers,
+          testTimeout: 60_000,
+          sequence: { groupOrder: 0 },
+        },
+      },
+      {
+        ...loading,
+        test: {
           name: 'simulation',
+          tags,
           include: testsIn(['test/simulation']),
           pool: 'threads',
           maxWorkers,
@@ -74,11 +102,12 @@ export default defineConfig({
       {
         // Real sockets and real processes. They wait more than they work, so two files at a time, however many
         // cores there are.
-        ...fromSources,
+        ...loading,
         test: {
           name: 'processes',
+          tags,
           include: testsIn(['test/processes', 'examples']),
-          globalSetup: ['scripts/lib/build-before-tests.mjs'],
+          globalSetup: suite === undefined ? [build] : [],
           pool: 'forks',
           maxWorkers: 2,
           testTimeout: 120_000,

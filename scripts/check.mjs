@@ -5,7 +5,7 @@ import './lib/node-version.mjs'
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { root, runNode, tools } from './lib/run.mjs'
-import { closingLine, runTests } from './lib/run-tests.mjs'
+import { closingLine, runSuite } from './lib/run-tests.mjs'
 import { runTurbo } from './lib/run-turbo.mjs'
 import { setUp } from './setup.mjs'
 
@@ -22,7 +22,7 @@ const reading = {
 }
 const afterwards = {
   tests: async () => {
-    const tally = await runTests([], { env: { TROUPE_SUITE: 'quick' } })
+    const tally = await runSuite('quick')
     console.log(closingLine(tally))
     return { code: tally.failed, output: '' }
   },

@@ -1,9 +1,10 @@
 // npm test                         the quick suite
 // npm run test:long                the long suite
-// npm test -- VITEST ARGUMENTS     the tests of either suite that the arguments select
+// npm run test:tools               the tests of the benchmarks and acceptance runs
+// npm test -- VITEST ARGUMENTS     the tests of any suite that the arguments select
 // The last line says `N passed, N failed`; the exit code is 1 when anything failed or nothing ran.
 import './lib/node-version.mjs'
-import { closingLine, runTests } from './lib/run-tests.mjs'
+import { closingLine, runSuite, runTests } from './lib/run-tests.mjs'
 import { setUp } from './setup.mjs'
 
 process.on('exit', (code) => {
@@ -12,8 +13,13 @@ process.on('exit', (code) => {
 })
 let tally
 await setUp()
-const args = process.argv.slice(2).filter((arg) => arg !== '--long')
-const suite = process.argv.includes('--long') ? 'long' : args.length === 0 ? 'quick' : 'all'
-tally = await runTests(args, { env: { TROUPE_SUITE: suite } })
+const flag = process.argv.find((arg) => arg === '--long' || arg === '--tools')
+const args = process.argv.slice(2).filter((arg) => arg !== flag)
+const SUITES = { '--long': ['tagged', 'long'], '--tools': ['tools'] }
+const runs = []
+if (args.length > 0) runs.push(await runTests(args))
+else for (const suite of SUITES[flag] ?? ['quick']) runs.push(await runSuite(suite))
+const sum = (name) => runs.reduce((total, run) => total + run[name], 0)
+tally = { passed: sum('passed'), failed: sum('failed'), skipped: sum('skipped') }
 console.log(closingLine(tally))
 process.exitCode = tally.failed > 0 ? 1 : 0

@@ -1,4 +1,4 @@
-// Global set-up of the tests that run the command as users get it.
+// Global set-up of the test suites, and of the tests that run the command as users get it.
 import { build } from './build.mjs'
 
 export async function setup() {

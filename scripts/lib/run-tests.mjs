@@ -25,6 +25,12 @@ export async function runTests(args, options = {}) {
   }
 }
 
+/** One of the suites of `test/repo/suites.ts`. Vitest takes a filter of tags only as a flag. */
+export function runSuite(suite) {
+  const filter = { quick: '!long', tagged: 'long' }[suite]
+  return runTests(filter ? ['--tags-filter', filter] : [], { env: { TROUPE_SUITE: suite } })
+}
+
 export function closingLine({ passed, failed, skipped }) {
   return `${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ''}`
 }

@@ -1,12 +1,18 @@
 import { writeFileSync } from 'node:fs'
-import type { Reporter, SerializedError, TestModule } from 'vitest/node'
+import type { Reporter, SerializedError, TestModule, Vitest } from 'vitest/node'
 
 /**
  * Writes how many tests passed and failed to the file named in TROUPE_TALLY_FILE, for the closing
  * line of `npm test`. A file that cannot be loaded and an error outside any test count as failures:
- * vitest's own figures leave them out.
+ * vitest's own figures leave them out. A test that another suite runs does not count as skipped.
  */
 export default class TallyReporter implements Reporter {
+  #filter: string | undefined
+
+  onInit({ config }: Vitest): void {
+    this.#filter = config.tagsFilter?.[0]
+  }
+
   onTestRunEnd(modules: readonly TestModule[], errors: readonly SerializedError[]): void {
     const file = process.env['TROUPE_TALLY_FILE']
     if (file === undefined) return
@@ -19,7 +25,7 @@ export default class TallyReporter implements Reporter {
         const { state } = test.result()
         if (state === 'passed') passed++
         else if (state === 'failed') failedHere++
-        else {
+        else if (this.#filter !== (test.tags.includes('long') ? '!long' : 'long')) {
           skipped++
           if (process.env['CI'])
             console.log(`skipped: ${module.relativeModuleId} > ${test.fullName}`)

@@ -157,45 +157,49 @@ describe('an ask', () => {
     await expect(ref.ask(question(1), { timeoutMs })).rejects.toThrow('timeoutMs must be > 0')
   })
 
-  it('settles exactly once when reply and timeout race', async () => {
-    await using kit = ActorTestKit.create()
-    const random = kit.system.platform.random.fork('race')
-    const { timers } = kit.clock
-    const ref = kit.spawn(
-      Behaviors.receive<Question>(({ value, replyTo }, context) => {
-        context.scheduleOnce(random.below(20), replyTo, value)
-        return Behaviors.same
-      }),
-    )
-    let replies = 0
-    let timeouts = 0
-    let settled = 0
-    const wrong: number[] = []
-    const atOnce = 10_000
-    for (let from = 0; from < RACES; from += atOnce) {
-      for (let value = from; value < from + atOnce; value++) {
-        ref
-          .ask(question(value), { timeoutMs: 10 })
-          .then(
-            (reply) => void (reply === value ? replies++ : wrong.push(value)),
-            () => void timeouts++,
-          )
-          .finally(() => void settled++)
+  it(
+    'settles exactly once when reply and timeout race',
+    { tags: 'long', timeout: 120_000 },
+    async () => {
+      await using kit = ActorTestKit.create()
+      const random = kit.system.platform.random.fork('race')
+      const { timers } = kit.clock
+      const ref = kit.spawn(
+        Behaviors.receive<Question>(({ value, replyTo }, context) => {
+          context.scheduleOnce(random.below(20), replyTo, value)
+          return Behaviors.same
+        }),
+      )
+      let replies = 0
+      let timeouts = 0
+      let settled = 0
+      const wrong: number[] = []
+      const atOnce = 10_000
+      for (let from = 0; from < RACES; from += atOnce) {
+        for (let value = from; value < from + atOnce; value++) {
+          ref
+            .ask(question(value), { timeoutMs: 10 })
+            .then(
+              (reply) => void (reply === value ? replies++ : wrong.push(value)),
+              () => void timeouts++,
+            )
+            .finally(() => void settled++)
+        }
+        await kit.settle()
+        // By their deadlines, and those of the same one by when they were started.
+        while (timers.fireNext());
+        await kit.settle()
       }
-      await kit.settle()
-      // By their deadlines, and those of the same one by when they were started.
-      while (timers.fireNext());
-      await kit.settle()
-    }
 
-    expect(wrong).toEqual([])
-    expect([settled, replies + timeouts]).toEqual([RACES, RACES])
-    expect(replies).toBeGreaterThan(RACES / 3)
-    expect(timeouts).toBeGreaterThan(RACES / 3)
-    expect(kit.system.metrics.asksTimedOut).toBe(timeouts)
-    // Each question is answered once: what did not settle its ask came late.
-    expect(kit.system.deadLetters.counts.get('LateReply')).toBe(timeouts)
-  }, 120_000)
+      expect(wrong).toEqual([])
+      expect([settled, replies + timeouts]).toEqual([RACES, RACES])
+      expect(replies).toBeGreaterThan(RACES / 3)
+      expect(timeouts).toBeGreaterThan(RACES / 3)
+      expect(kit.system.metrics.asksTimedOut).toBe(timeouts)
+      // Each question is answered once: what did not settle its ask came late.
+      expect(kit.system.deadLetters.counts.get('LateReply')).toBe(timeouts)
+    },
+  )
 
   it('rejects when its message cannot be made, and leaves nothing behind', async () => {
     await using kit = ActorTestKit.create()

@@ -12,9 +12,10 @@ import { internal, stopAfterMailbox, SystemMessage, Xoshiro128 } from '@troupe/a
 import { manualPlatform } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 import { Ledger, type Numbered } from './ledger.ts'
+import { sized } from '../repo/sized.ts'
 
 /** How many messages all runs together send; the full run of acceptance 14 is `TROUPE_CONSERVATION_TELLS=10000000`. */
-const TELLS = Number(process.env['TROUPE_CONSERVATION_TELLS'] ?? 1_000_000)
+const TELLS = Number(process.env['TROUPE_CONSERVATION_TELLS'] ?? sized(1_000_000, 160_000))
 const SEEDS = [1, 2, 3, 4]
 const SENDERS = 10
 const ACTORS = 40

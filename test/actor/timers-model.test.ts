@@ -121,32 +121,36 @@ function wheelPlatform(): ManualPlatform {
 }
 
 describe('the timers of an actor', () => {
-  it('agree with a model over 1,000,000 random starts, replacements, cancels and restarts', async () => {
-    await using kit = ActorTestKit.create()
-    const random = kit.system.platform.random.fork('timers')
-    const model = new Model(kit, 12)
-    const ref = kit.spawn(told(model))
-    const restarts = 100
+  it(
+    'agree with a model over 1,000,000 random starts, replacements, cancels and restarts',
+    { tags: 'long' },
+    async () => {
+      await using kit = ActorTestKit.create()
+      const random = kit.system.platform.random.fork('timers')
+      const model = new Model(kit, 12)
+      const ref = kit.spawn(told(model))
+      const restarts = 100
 
-    for (let round = 0; model.operations < 1_000_000; round++) {
-      const times = 1_000 + random.below(2_000)
-      if (round % 3 === 0) {
-        let go: () => void = () => {}
-        const pause = new Promise<void>((resolve) => (go = resolve))
-        ref.tell({ type: 'ActAfterPause', pause, times })
-        await kit.clock.advance(random.below(15))
-        go()
-      } else ref.tell({ type: 'Act', times })
-      if (round < restarts * 4 && round % 4 === 1) ref.tell({ type: 'Fail' })
-      await kit.clock.advance(random.below(8))
-      model.wrong.push(...model.missing(0))
-    }
+      for (let round = 0; model.operations < 1_000_000; round++) {
+        const times = 1_000 + random.below(2_000)
+        if (round % 3 === 0) {
+          let go: () => void = () => {}
+          const pause = new Promise<void>((resolve) => (go = resolve))
+          ref.tell({ type: 'ActAfterPause', pause, times })
+          await kit.clock.advance(random.below(15))
+          go()
+        } else ref.tell({ type: 'Act', times })
+        if (round < restarts * 4 && round % 4 === 1) ref.tell({ type: 'Fail' })
+        await kit.clock.advance(random.below(8))
+        model.wrong.push(...model.missing(0))
+      }
 
-    expect(model.wrong).toEqual([])
-    expect(model.heard).toBeGreaterThan(5_000)
-    expect(kit.system.metrics.restarts).toBeGreaterThan(50)
-    expect(kit.deadLetters).toEqual([])
-  }, 60_000)
+      expect(model.wrong).toEqual([])
+      expect(model.heard).toBeGreaterThan(5_000)
+      expect(kit.system.metrics.restarts).toBeGreaterThan(50)
+      expect(kit.deadLetters).toEqual([])
+    },
+  )
 
   it('agree with it as well while most of them are seconds away, on the wheel of a real platform', async () => {
     await using kit = ActorTestKit.create({ platform: wheelPlatform() })

@@ -5,35 +5,39 @@ import { campaignOf, creativeOf, scenarioOf } from './ad-server-cluster.ts'
 const SHOES = scenarioOf(campaignOf('shoes'))
 const [EVERYWHERE, NOWHERE] = ['shoes-1,shoes-1,shoes-1', '-,-,-']
 
-it('serves what was entered through any node, also after a crash of all nodes', async () => {
-  const { admin, cluster, shown, wait } = await startAds(SHOES)
-  const steps = [
-    ['POST /sites', { siteId: 'blog' }],
-    ['POST /sites/blog/pages', { url: '/tea/', categoryScores: { sport: 1 } }],
-    ['PATCH /sites/blog/pages/%2Ftea%2F', { categoryScores: { tea: 1 } }],
-    ['POST /sites/blog/slots', { slotId: 'box', width: 300, height: 250, pageUrl: '/tea/' }],
-    [
-      'POST /campaigns',
-      { campaignId: 'tea', maxCpmMicros: 2e6, dailyBudgetMicros: 1e8, categories: ['tea'] },
-    ],
-    ['POST /campaigns/tea/creatives', creativeOf('t')],
-    ['POST /campaigns/adv|shoes/pause', undefined],
-  ] as const
-  for (const [i, [route, body]] of steps.entries())
-    expect((await admin(route, body, i % 3)).status, route).toBeLessThan(300)
-  const before = await admin('GET /catalog')
+it(
+  'serves what was entered through any node, also after a crash of all nodes',
+  { tags: 'long' },
+  async () => {
+    const { admin, cluster, shown, wait } = await startAds(SHOES)
+    const steps = [
+      ['POST /sites', { siteId: 'blog' }],
+      ['POST /sites/blog/pages', { url: '/tea/', categoryScores: { sport: 1 } }],
+      ['PATCH /sites/blog/pages/%2Ftea%2F', { categoryScores: { tea: 1 } }],
+      ['POST /sites/blog/slots', { slotId: 'box', width: 300, height: 250, pageUrl: '/tea/' }],
+      [
+        'POST /campaigns',
+        { campaignId: 'tea', maxCpmMicros: 2e6, dailyBudgetMicros: 1e8, categories: ['tea'] },
+      ],
+      ['POST /campaigns/tea/creatives', creativeOf('t')],
+      ['POST /campaigns/adv|shoes/pause', undefined],
+    ] as const
+    for (const [i, [route, body]] of steps.entries())
+      expect((await admin(route, body, i % 3)).status, route).toBeLessThan(300)
+    const before = await admin('GET /catalog')
 
-  await cluster.restart()
-  await wait(10)
+    await cluster.restart()
+    await wait(10)
 
-  expect(await admin('GET /catalog')).toEqual(before)
-  expect([shown('site=blog&slot=box'), shown()]).toEqual(['t,t,t', NOWHERE])
-  expect((await admin('GET /sites')).body[1]).toMatchObject({
-    siteId: 'blog',
-    slots: [{ slotId: 'box' }],
-  })
-  expect((await admin('POST /sites/blog/auction')).body).toEqual({ bidders: 1 })
-})
+    expect(await admin('GET /catalog')).toEqual(before)
+    expect([shown('site=blog&slot=box'), shown()]).toEqual(['t,t,t', NOWHERE])
+    expect((await admin('GET /sites')).body[1]).toMatchObject({
+      siteId: 'blog',
+      slots: [{ slotId: 'box' }],
+    })
+    expect((await admin('POST /sites/blog/auction')).body).toEqual({ bidders: 1 })
+  },
+)
 
 it('reaches Put, Append, UpdateCpm and Remove, and fills ctrStats', async () => {
   const { admin, node, shown, wait } = await startAds(SHOES)
@@ -108,6 +112,7 @@ describe('a takedown', () => {
 
     it.each([0, 60])(
       'is unconfirmed on the minority, and completes after a heal %i s later',
+      { tags: 'long' },
       async (seconds) => {
         const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
           stableAfterMs: 20_000,
@@ -279,14 +284,18 @@ it.each([
   [[1], 0.06],
   [[2], 0.06],
   [[0, 1, 2], 1.3],
-] as const)('charges all ads when the nodes %j crash %d s later', async (victims, seconds) => {
-  const { admin, cluster, shown, wait } = await startAds(SHOES)
-  for (let i = 0; i < 5; i++) expect(shown()).toBe(EVERYWHERE)
-  await wait(seconds)
-  await (victims.length > 1 ? cluster.restart() : cluster.nodes[victims[0]].restart())
-  await wait(20)
-  expect((await admin('GET /campaigns/shoes/spend')).body.spentMicros).toBe(15_000)
-})
+] as const)(
+  'charges all ads when the nodes %j crash %d s later',
+  { tags: 'long' },
+  async (victims, seconds) => {
+    const { admin, cluster, shown, wait } = await startAds(SHOES)
+    for (let i = 0; i < 5; i++) expect(shown()).toBe(EVERYWHERE)
+    await wait(seconds)
+    await (victims.length > 1 ? cluster.restart() : cluster.nodes[victims[0]].restart())
+    await wait(20)
+    expect((await admin('GET /campaigns/shoes/spend')).body.spentMicros).toBe(15_000)
+  },
+)
 
 it('escapes ids and URLs that are not ASCII', async () => {
   const { get, serve } = await startAds(

@@ -53,21 +53,25 @@ describe('a node that restarts with a catalog file', () => {
   })
 })
 
-it('keeps a catalog that is larger than one call, and rewrites only the part that changes', async () => {
-  const pages = Array.from({ length: 2_200 }, () => ({
-    url: `/${randomBytes(500).toString('hex')}`,
-  }))
-  const large = validated({ ...fileOf('tea'), sites: [{ siteId: 'big', pages }] })
-  expect(gzipSync(JSON.stringify(large)).length).toBeGreaterThan(1_000_000)
-  const { admin, cluster, node } = await startAds(fileOf('tea'))
-  await cluster.run(node().sync.import(large))
-  const written = () => cluster.timeline('catalog').filter(({ name }) => name === 'add').length
-  const before = written()
+it(
+  'keeps a catalog that is larger than one call, and rewrites only the part that changes',
+  { tags: 'long' },
+  async () => {
+    const pages = Array.from({ length: 2_200 }, () => ({
+      url: `/${randomBytes(500).toString('hex')}`,
+    }))
+    const large = validated({ ...fileOf('tea'), sites: [{ siteId: 'big', pages }] })
+    expect(gzipSync(JSON.stringify(large)).length).toBeGreaterThan(1_000_000)
+    const { admin, cluster, node } = await startAds(fileOf('tea'))
+    await cluster.run(node().sync.import(large))
+    const written = () => cluster.timeline('catalog').filter(({ name }) => name === 'add').length
+    const before = written()
 
-  expect((await admin('PATCH /campaigns/tea', { maxCpmMicros: 7e6 }, 1)).status).toBe(200)
-  expect(written() - before).toBe(1)
-  expect((await admin('GET /catalog', undefined, 2)).body.sites).toEqual(large.sites)
-})
+    expect((await admin('PATCH /campaigns/tea', { maxCpmMicros: 7e6 }, 1)).status).toBe(200)
+    expect(written() - before).toBe(1)
+    expect((await admin('GET /catalog', undefined, 2)).body.sites).toEqual(large.sites)
+  },
+)
 
 it('cuts a catalog into parts and joins them again', () => {
   const pages = Array.from({ length: 300 }, (_, i) => ({ url: `/${i}` }))
@@ -81,7 +85,7 @@ it('cuts a catalog into parts and joins them again', () => {
   expect(fromParts([])).toEqual(validated({}))
 })
 
-it('loses none of many concurrent changes through all nodes', async () => {
+it('loses none of many concurrent changes through all nodes', { tags: 'long' }, async () => {
   const { admin } = await startAds(fileOf('tea'))
   const ids = Array.from({ length: 30 }, (_, i) => `c${i}`)
   const replies = await Promise.all(
@@ -197,17 +201,21 @@ it('opens the gzipped catalog of release 0.2.0, and keeps the values that it acc
   ])
 })
 
-it('fills a slot from an outbid campaign after a takedown while the store is away', async () => {
-  const poor = Array.from({ length: 50 }, (_, i) =>
-    campaignOf(`poor${i}`, { dailyBudgetMicros: 5_000 }),
-  )
-  const { admin, cluster, serve } = await startAds(
-    scenarioOf(...poor, campaignOf('rich', { maxCpmMicros: 1e6 })),
-  )
-  cluster.store.fail()
-  await admin('POST /campaigns/poor0/pause')
-  const shown = Array.from({ length: 300 }, () => serve()?.creativeId)
-  expect(shown).not.toContain(undefined)
-  expect(shown).not.toContain('poor0-1')
-  expect(shown.at(-1)).toBe('rich-1')
-})
+it(
+  'fills a slot from an outbid campaign after a takedown while the store is away',
+  { tags: 'long' },
+  async () => {
+    const poor = Array.from({ length: 50 }, (_, i) =>
+      campaignOf(`poor${i}`, { dailyBudgetMicros: 5_000 }),
+    )
+    const { admin, cluster, serve } = await startAds(
+      scenarioOf(...poor, campaignOf('rich', { maxCpmMicros: 1e6 })),
+    )
+    cluster.store.fail()
+    await admin('POST /campaigns/poor0/pause')
+    const shown = Array.from({ length: 300 }, () => serve()?.creativeId)
+    expect(shown).not.toContain(undefined)
+    expect(shown).not.toContain('poor0-1')
+    expect(shown.at(-1)).toBe('rich-1')
+  },
+)

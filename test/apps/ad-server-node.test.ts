@@ -79,36 +79,44 @@ describe('three nodes', () => {
     )
   })
 
-  it('ask nobody to take back the rights of one that is cut off for good', async () => {
-    for (const lost of ALL) {
-      const logs = new CapturedLogs()
-      const scenario = scenarioOf(campaignOf('shoes'))
-      await using ads = await AdCluster.start(scenario, { logger: () => logs.logger })
-      await ads.isServed()
-      const { nodes, network, clock } = ads.cluster
-      const node = nodes[lost] as (typeof nodes)[number]
-      network.partition(
-        [node],
-        [...nodes].filter((each) => each !== node),
-      )
-      await clock.until(() => !node.isRunning, '60s')
+  it(
+    'ask nobody to take back the rights of one that is cut off for good',
+    { tags: 'long' },
+    async () => {
+      for (const lost of ALL) {
+        const logs = new CapturedLogs()
+        const scenario = scenarioOf(campaignOf('shoes'))
+        await using ads = await AdCluster.start(scenario, { logger: () => logs.logger })
+        await ads.isServed()
+        const { nodes, network, clock } = ads.cluster
+        const node = nodes[lost] as (typeof nodes)[number]
+        network.partition(
+          [node],
+          [...nodes].filter((each) => each !== node),
+        )
+        await clock.until(() => !node.isRunning, '60s')
 
-      expect(logs.withPhrase('shutdown task failed')).toEqual([])
-    }
-  })
+        expect(logs.withPhrase('shutdown task failed')).toEqual([])
+      }
+    },
+  )
 
-  it('go on serving on two when the third is lost, whoever lived there', async () => {
-    for (const lost of ALL) {
-      await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
-      await ads.isServed()
-      ads.cluster.nodes[lost]?.crash()
+  it(
+    'go on serving on two when the third is lost, whoever lived there',
+    { tags: 'long' },
+    async () => {
+      for (const lost of ALL) {
+        await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
+        await ads.isServed()
+        ads.cluster.nodes[lost]?.crash()
 
-      await ads.cluster.clock.advance('3m')
+        await ads.cluster.clock.advance('3m')
 
-      await ads.isServed()
-      expect(ALL.filter((i) => ads.cluster.nodes[i]?.isRunning)).toHaveLength(2)
-    }
-  })
+        await ads.isServed()
+        expect(ALL.filter((i) => ads.cluster.nodes[i]?.isRunning)).toHaveLength(2)
+      }
+    },
+  )
 })
 
 describe('a removed creative', () => {
@@ -267,7 +275,7 @@ describe('a paused campaign', () => {
 })
 
 describe('expired candidates', () => {
-  it('are swept from the replica of every node', async () => {
+  it('are swept from the replica of every node', { tags: 'long' }, async () => {
     // Two hours of the scenario, the life of a candidate, take twelve seconds.
     const origin = { ...realTime, speed: 600 }
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')), { origin })
@@ -291,18 +299,22 @@ describe('expired candidates', () => {
   })
 })
 
-it('keeps a click that arrives just before all nodes stop gracefully', async () => {
-  const { admin, cluster, get, serve, wait } = await startAds(scenarioOf(campaignOf('shoes')))
-  // Without leases to return, nothing else makes the campaign write.
-  const { clickUrl } = serve()
-  await admin('POST /campaigns/shoes/pause')
-  await wait(10)
-  for (const node of cluster.nodes.slice(1)) await node.leave()
-  await wait(10)
-  get(clickUrl)
-  await cluster.nodes[0].leave()
-  await cluster.restart()
-  await wait(15)
+it(
+  'keeps a click that arrives just before all nodes stop gracefully',
+  { tags: 'long' },
+  async () => {
+    const { admin, cluster, get, serve, wait } = await startAds(scenarioOf(campaignOf('shoes')))
+    // Without leases to return, nothing else makes the campaign write.
+    const { clickUrl } = serve()
+    await admin('POST /campaigns/shoes/pause')
+    await wait(10)
+    for (const node of cluster.nodes.slice(1)) await node.leave()
+    await wait(10)
+    get(clickUrl)
+    await cluster.nodes[0].leave()
+    await cluster.restart()
+    await wait(15)
 
-  expect((await admin('GET /reports')).body.totals).toMatchObject({ impressions: 1, clicks: 1 })
-})
+    expect((await admin('GET /reports')).body.totals).toMatchObject({ impressions: 1, clicks: 1 })
+  },
+)

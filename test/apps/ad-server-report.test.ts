@@ -11,46 +11,50 @@ import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 
 const SHOES = scenarioOf(campaignOf('shoes', { name: 'Shoes' }))
 
-it('reports impressions, clicks and spend after a restart and the removal of the campaign', async () => {
-  const { admin, cluster, get, serve, wait } = await startAds(SHOES)
-  const ads = [0, 1, 2, 0].map((i) => serve(i))
-  for (const i of [1, 2]) get(ads[0].clickUrl, i)
-  await wait()
-  await cluster.restart()
-  await wait(10)
-  await admin('DELETE /campaigns/shoes')
-  await wait(10)
+it(
+  'reports impressions, clicks and spend after a restart and the removal of the campaign',
+  { tags: 'long' },
+  async () => {
+    const { admin, cluster, get, serve, wait } = await startAds(SHOES)
+    const ads = [0, 1, 2, 0].map((i) => serve(i))
+    for (const i of [1, 2]) get(ads[0].clickUrl, i)
+    await wait()
+    await cluster.restart()
+    await wait(10)
+    await admin('DELETE /campaigns/shoes')
+    await wait(10)
 
-  const counts = { impressions: 4, clicks: 1, spentMicros: 4_000 }
-  const names = { advertiserId: 'adv', campaignId: 'shoes', campaignName: 'Shoes' }
-  const row = { date: '2026-01-01', ...names, creativeId: 'shoes-1', siteId: 'site-1', ...counts }
-  expect((await admin('GET /reports')).body).toEqual({
-    from: row.date,
-    to: row.date,
-    rows: [row],
-    totals: counts,
-  })
-  expect((await admin('GET /campaigns/shoes/spend')).body).toMatchObject({ spentMicros: 4_000 })
-  expect((await admin('GET /campaigns/never/spend')).status).toBe(404)
-  for (const [query, rows] of [
-    ['from=2025-12-01&to=2026-02-01', [row]],
-    ['from=2025-12-01&to=2025-12-31', []],
-    ['from=2026-01-02&to=2026-01-02', []],
-    ['campaignId=shoes', [row]],
-    ['campaignId=shoe', []],
-  ] as const)
-    expect((await admin(`GET /reports?${query}`)).body.rows, query).toEqual(rows)
-  for (const query of [
-    'from=2026-02-30',
-    'from=2026-01-02&to=2026-01-01',
-    'format=xml',
-    'form=2026-01-01',
-  ])
-    expect(await admin(`GET /reports?${query}`), query).toMatchObject({
-      status: 400,
-      body: { code: 'INVALID' },
+    const counts = { impressions: 4, clicks: 1, spentMicros: 4_000 }
+    const names = { advertiserId: 'adv', campaignId: 'shoes', campaignName: 'Shoes' }
+    const row = { date: '2026-01-01', ...names, creativeId: 'shoes-1', siteId: 'site-1', ...counts }
+    expect((await admin('GET /reports')).body).toEqual({
+      from: row.date,
+      to: row.date,
+      rows: [row],
+      totals: counts,
     })
-})
+    expect((await admin('GET /campaigns/shoes/spend')).body).toMatchObject({ spentMicros: 4_000 })
+    expect((await admin('GET /campaigns/never/spend')).status).toBe(404)
+    for (const [query, rows] of [
+      ['from=2025-12-01&to=2026-02-01', [row]],
+      ['from=2025-12-01&to=2025-12-31', []],
+      ['from=2026-01-02&to=2026-01-02', []],
+      ['campaignId=shoes', [row]],
+      ['campaignId=shoe', []],
+    ] as const)
+      expect((await admin(`GET /reports?${query}`)).body.rows, query).toEqual(rows)
+    for (const query of [
+      'from=2026-02-30',
+      'from=2026-01-02&to=2026-01-01',
+      'format=xml',
+      'form=2026-01-01',
+    ])
+      expect(await admin(`GET /reports?${query}`), query).toMatchObject({
+        status: 400,
+        body: { code: 'INVALID' },
+      })
+  },
+)
 
 it('applies a batch once, and reads more lines than one page holds', async () => {
   const { admin, cluster } = await startAds(SHOES)

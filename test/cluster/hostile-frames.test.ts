@@ -122,6 +122,7 @@ async function attack(seed: number) {
 describe('frames that are nearly good', () => {
   it(
     `harm nobody: ${FRAMES} of them, and the links of others go on as if there were none`,
+    { tags: 'long', timeout: 60_000 + FRAMES },
     async () => {
       await using cluster = await attack(SEED)
       const { victim, friend, ask, answers } = cluster
@@ -163,7 +164,6 @@ describe('frames that are nearly good', () => {
       expect([...friend.cluster.metrics.dropped]).toEqual(droppedBefore)
       expect(longestMs).toBeLessThan(STALL_MS_MAX)
     },
-    60_000 + FRAMES,
   )
 
   it('do the same on every run with the same seed', async () => {

@@ -101,6 +101,7 @@ describe('between nodes', () => {
 
   it.each([0, 2_000, 8_000])(
     'a node that leaves under load is not told that it was removed, however long its links stay open (%i ms; akka #31095)',
+    { tags: 'long' },
     async (lingerMs) => {
       for (let seed = 1; seed <= 4; seed++) {
         await using cluster = await TestCluster.start({ nodes: 3, seed })
@@ -178,43 +179,51 @@ describe('between nodes', () => {
     expect(events.filter(({ type }) => type === 'LinkClosed')).toEqual([])
   })
 
-  it('a node that is dialled for hours and never answers costs no memory (akka #28390)', async () => {
-    await using cluster = await TestCluster.start({
-      nodes: 2,
-      settings: { reconnectMs: 250, stableAfterMs: 86_400_000 },
-    })
-    const [a, b] = cluster.nodes
-    const { ref } = counterOn(b, a)
-    b.crash()
-    const dialled = dialledFrom(a)
-    ref.tell({ number: 1 })
+  it(
+    'a node that is dialled for hours and never answers costs no memory (akka #28390)',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await TestCluster.start({
+        nodes: 2,
+        settings: { reconnectMs: 250, stableAfterMs: 86_400_000 },
+      })
+      const [a, b] = cluster.nodes
+      const { ref } = counterOn(b, a)
+      b.crash()
+      const dialled = dialledFrom(a)
+      ref.tell({ number: 1 })
 
-    await cluster.clock.advance('30m')
+      await cluster.clock.advance('30m')
 
-    // Some 14,000 attempts later the one message waits, and nothing else does.
-    expect(dialled.length).toBeGreaterThan(10_000)
-    collectGarbage()
-    expect(dialled.filter((link) => link.deref() !== undefined).length).toBeLessThan(20)
-    expect(streamOf(a, b, 'ordinary')).toMatchObject({ queued: 1, failure: 'connection refused' })
-    expect(streamOf(a, b, 'control').queued).toBeLessThan(10)
-  }, 60_000)
+      // Some 14,000 attempts later the one message waits, and nothing else does.
+      expect(dialled.length).toBeGreaterThan(10_000)
+      collectGarbage()
+      expect(dialled.filter((link) => link.deref() !== undefined).length).toBeLessThan(20)
+      expect(streamOf(a, b, 'ordinary')).toMatchObject({ queued: 1, failure: 'connection refused' })
+      expect(streamOf(a, b, 'control').queued).toBeLessThan(10)
+    },
+  )
 
-  it('nodes that come, go, and are never members leave nothing behind', async () => {
-    await using cluster = await TestCluster.start({ nodes: 2 })
-    const [a, b] = cluster.nodes
-    const visitors = Array.from(
-      { length: 50 },
-      (_, i) => new RawLink(b, a, { address: `visitor-${i}:1`, uid: `${i}`, stream: 0 }),
-    )
-    await cluster.clock.advance('1s')
-    expect(visitors.every(({ isOpen }) => isOpen)).toBe(true)
-    expect(a.cluster.associations()).toHaveLength(51)
+  it(
+    'nodes that come, go, and are never members leave nothing behind',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await TestCluster.start({ nodes: 2 })
+      const [a, b] = cluster.nodes
+      const visitors = Array.from(
+        { length: 50 },
+        (_, i) => new RawLink(b, a, { address: `visitor-${i}:1`, uid: `${i}`, stream: 0 }),
+      )
+      await cluster.clock.advance('1s')
+      expect(visitors.every(({ isOpen }) => isOpen)).toBe(true)
+      expect(a.cluster.associations()).toHaveLength(51)
 
-    cluster.network.breakLinks()
-    await cluster.clock.advance('11m')
+      cluster.network.breakLinks()
+      await cluster.clock.advance('11m')
 
-    expect(a.cluster.associations().map(({ address }) => address)).toEqual([b.address])
-  })
+      expect(a.cluster.associations().map(({ address }) => address)).toEqual([b.address])
+    },
+  )
 
   it('watches that are not acknowledged end in quarantine, and none is forgotten silently', async () => {
     await using cluster = await TestCluster.start({
@@ -260,25 +269,29 @@ describe('between nodes', () => {
     expect(a.cluster.associations()).toEqual([])
   })
 
-  it('a node that owes more than 20,000 acknowledgements is given up, and every watch ends', async () => {
-    await using cluster = await TestCluster.start({
-      nodes: 3,
-      settings: { stableAfterMs: 86_400_000 },
-    })
-    const [a, b, c] = cluster.nodes
-    const watcher = watcherOn(a)
-    cluster.network.isolate(c, [a, b])
+  it(
+    'a node that owes more than 20,000 acknowledgements is given up, and every watch ends',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await TestCluster.start({
+        nodes: 3,
+        settings: { stableAfterMs: 86_400_000 },
+      })
+      const [a, b, c] = cluster.nodes
+      const watcher = watcherOn(a)
+      cluster.network.isolate(c, [a, b])
 
-    const { path } = c.refFor(a, speakerOn(c))
-    for (let uid = 1; uid <= 20_001; uid++) {
-      watcher.watch(a.cluster.remoting.remoteRef(c.cluster.self, '/system/speaker', uid))
-    }
-    await cluster.clock.advance('1s')
+      const { path } = c.refFor(a, speakerOn(c))
+      for (let uid = 1; uid <= 20_001; uid++) {
+        watcher.watch(a.cluster.remoting.remoteRef(c.cluster.self, '/system/speaker', uid))
+      }
+      await cluster.clock.advance('1s')
 
-    expect(watcher.heard).toEqual(Array.from({ length: 20_001 }, () => `end of ${path}`))
-    expect(a.cluster.metrics.dropped.get('WatchQueueFull')).toBe(1)
-    await cluster.clock.until(() => a.cluster.state.members.length === 2)
-  })
+      expect(watcher.heard).toEqual(Array.from({ length: 20_001 }, () => `end of ${path}`))
+      expect(a.cluster.metrics.dropped.get('WatchQueueFull')).toBe(1)
+      await cluster.clock.until(() => a.cluster.state.members.length === 2)
+    },
+  )
 
   it('quarantine is of one incarnation: the next one at its address is welcome', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })

@@ -29,6 +29,7 @@ import fc from 'fast-check'
 import { defineApp, entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
+import { sized } from '../repo/sized.ts'
 
 class Point {
   readonly x = 1
@@ -108,9 +109,11 @@ const { value: values } = fc.letrec<{ value: unknown }>((tie) => {
     ),
   }
 })
-const SAMPLES = [...ODD, ...fc.sample(values, { seed: 1, numRuns: 200 })].map((value) => ({
-  value,
-}))
+const SAMPLES = [...ODD, ...fc.sample(values, { seed: 1, numRuns: sized(200, 30) })].map(
+  (value) => ({
+    value,
+  }),
+)
 
 /** Equal for equal classes, keys, order and content, in any realm. JSON has no undefined properties and no -0. */
 function content(value: any, isJson: boolean): string {
@@ -322,7 +325,7 @@ it.each<[string, string, Path]>([
       if (isWarned) expect(copies).not.toEqual(sent)
       else expect(copies).toEqual(sent)
     }
-    expect(accepted.filter(({ isWarned }) => !isWarned).length).toBeGreaterThan(70)
+    expect(accepted.filter(({ isWarned }) => !isWarned).length).toBeGreaterThan(sized(70, 10))
     expect(accepted.filter(({ isWarned }) => isWarned).length).toBeGreaterThan(2)
   },
   60_000,
@@ -350,7 +353,7 @@ it('as the argument, state and result of entity(), a value arrives as it was sen
   await app.restart()
 
   expect(content(await app.client.box('one').all(), false)).toBe(content(accepted, false))
-  expect(accepted.length).toBeGreaterThan(100)
+  expect(accepted.length).toBeGreaterThan(sized(100, 15))
 }, 60_000)
 
 it('names what is lost in a limited warning, also under load', async () => {

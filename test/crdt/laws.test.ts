@@ -1,4 +1,5 @@
 import { describe, it } from 'vitest'
+import { sized } from '../repo/sized.ts'
 import { laws } from './laws.ts'
 import {
   boundedCounter,
@@ -43,6 +44,6 @@ describe.each([
   ['LWWMap, one replica id used twice', laws({ ...lwwMap, replicaIds: reused })],
 ])('%s', (_name, allLaws) => {
   it.each([...allLaws.keys()])('%s', { timeout: 300_000 }, (name) => {
-    allLaws.get(name)?.()
+    allLaws.get(name)?.(sized(100, 15))
   })
 })

@@ -150,17 +150,19 @@ function stepsOf<T extends Crdt>(subject: Subject<T>): fc.Arbitrary<Step<T>[]> {
   return fc.array(step, { maxLength: 30, size: 'max' })
 }
 
-/** Each law as a function that throws when it does not hold. */
-export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, () => void> {
+/** Throws if it does not hold in one of `runs` random histories. */
+type Law = (runs?: number) => void
+
+export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, Law> {
   const skew = fc.integer({ min: -2, max: 2 })
   const history = fc.record({ steps: stepsOf(subject), skews: fc.tuple(skew, skew, skew) })
   const law =
-    <V>(extra: fc.Arbitrary<V>, holds: (world: World<T>, extra: V) => void): (() => void) =>
-    () => {
+    <V>(extra: fc.Arbitrary<V>, holds: (world: World<T>, extra: V) => void): Law =>
+    (runs) => {
       const property = fc.property(history, extra, ({ steps, skews }, value) =>
         holds(new World(subject, skews).run(steps), value),
       )
-      fc.assert(property, lawParameters())
+      fc.assert(property, lawParameters(runs))
     }
   const nothing = fc.constant(undefined)
   // Those at the ends of ranges do the most harm.
@@ -304,9 +306,9 @@ export function laws<T extends Crdt>(subject: Subject<T>): ReadonlyMap<string, (
 }
 
 /** How often each law is tried; more with TROUPE_LAW_RUNS, other histories with TROUPE_LAW_SEED. */
-export function lawParameters(): { readonly numRuns: number; readonly seed: number } {
+export function lawParameters(runs = 100): { readonly numRuns: number; readonly seed: number } {
   return {
-    numRuns: Number(process.env['TROUPE_LAW_RUNS'] ?? 100),
+    numRuns: Number(process.env['TROUPE_LAW_RUNS'] ?? runs),
     seed: Number(process.env['TROUPE_LAW_SEED'] ?? 20_140),
   }
 }

@@ -6,7 +6,7 @@ const states = ['test/persistence/durable-state.test']
 const events = ['test/persistence/event-sourced.test']
 const memory = ['test/persistence/memory-store.test']
 const postgres = ['test/processes/stores/postgres-store.test']
-const postgresRows = ['test/processes/stores/postgres-rows.test']
+const postgresRows = ['test/processes/stores/postgres-rows.long.test']
 const lmdb = ['test/processes/stores/persistence-lmdb-store.long.test']
 
 /** What actors have in a store, and who may change it. */
@@ -219,7 +219,7 @@ export const persistenceMutants: readonly Mutant[] = [
     file: 'packages/replicator/src/postgres-store.ts',
     search: ' and last_write < write_number',
     replacement: '',
-    tests: ['test/processes/stores/postgres-operations.test'],
+    tests: ['test/processes/stores/postgres-operations.long.test'],
   },
   {
     name: 'store check: only the first pages of an LMDB file are read',
@@ -247,7 +247,7 @@ export const persistenceMutants: readonly Mutant[] = [
     file: at('batcher'),
     search: 'return wasSeen === true',
     replacement: 'return false',
-    tests: ['test/processes/stores/postgres-operations.test'],
+    tests: ['test/processes/stores/postgres-operations.long.test'],
   },
   {
     name: 'entities share a class instance in their empty state',

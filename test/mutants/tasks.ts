@@ -1,7 +1,7 @@
 import type { Mutant } from './mutant.ts'
 
 const at = (file: string): string => `packages/troupe/src/${file}.ts`
-const tests = ['test/troupe/app/tasks.long.test']
+const tests = ['test/troupe/app/tasks.test']
 const driver = at('entity/tasks/task-driver')
 
 /** Which attempt of a task may run and commit. */

@@ -215,6 +215,7 @@ it('replicas that agree exchange one number', () => {
 
 it.each([1, 1_024])(
   'a hundred of 100,000 entries in %i maps are found and repaired with less than 64 KB',
+  { tags: 'long' },
   (maps) => {
     const nodes = new Nodes('ab')
     const [a, b] = nodes.all as [Node, Node]

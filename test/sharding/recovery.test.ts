@@ -107,15 +107,19 @@ describe('after a crash', { timeout: 30_000 }, () => {
     [20_000, 50_000],
     [10_000, 30_000],
     [7_000, 24_000],
-  ])('with stableAfterMs %i they answer after %i ms at most', async (stableAfterMs, withinMs) => {
-    const clusterSettings = { ...defaultClusterSettings, stableAfterMs }
-    await using sharded = await ShardedCluster.start({ clusterSettings })
-    for (const id of ids) await sharded.where('a', id)
-    sharded.node('b').crash()
+  ])(
+    'with stableAfterMs %i they answer after %i ms at most',
+    { tags: 'long' },
+    async (stableAfterMs, withinMs) => {
+      const clusterSettings = { ...defaultClusterSettings, stableAfterMs }
+      await using sharded = await ShardedCluster.start({ clusterSettings })
+      for (const id of ids) await sharded.where('a', id)
+      sharded.node('b').crash()
 
-    // Half a second is the time between two attempts of whoever asks.
-    expect(await slowestAnswer(sharded, 'a')).toBeLessThanOrEqual(withinMs + 500)
-  })
+      // Half a second is the time between two attempts of whoever asks.
+      expect(await slowestAnswer(sharded, 'a')).toBeLessThanOrEqual(withinMs + 500)
+    },
+  )
 
   it('they are back within two seconds when the node starts again', async () => {
     await using sharded = await ShardedCluster.start()
@@ -219,20 +223,24 @@ describe('after a crash', { timeout: 30_000 }, () => {
     }
   })
 
-  it('every few seconds, of any node, answers still come within a few seconds', async () => {
-    await using sharded = await ShardedCluster.start()
-    const names = ['a', 'b', 'c']
-    for (const id of ids) await sharded.where('a', id)
-    const slowest: number[] = []
-    for (let round = 0; round < 9; round++) {
-      await sharded.node(names[round % 3] ?? 'a').restart()
-      slowest.push(await slowestAnswer(sharded, names[(round + 1) % 3] ?? 'a'))
-      await sharded.cluster.clock.advance('3s')
-    }
+  it(
+    'every few seconds, of any node, answers still come within a few seconds',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await ShardedCluster.start()
+      const names = ['a', 'b', 'c']
+      for (const id of ids) await sharded.where('a', id)
+      const slowest: number[] = []
+      for (let round = 0; round < 9; round++) {
+        await sharded.node(names[round % 3] ?? 'a').restart()
+        slowest.push(await slowestAnswer(sharded, names[(round + 1) % 3] ?? 'a'))
+        await sharded.cluster.clock.advance('3s')
+      }
 
-    expect(Math.max(...slowest)).toBeLessThan(4_000)
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(Math.max(...slowest)).toBeLessThan(4_000)
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 
   it('of all nodes, the next cluster starts clean', async () => {
     await using sharded = await ShardedCluster.start()

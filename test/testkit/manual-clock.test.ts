@@ -154,7 +154,7 @@ describe('a manual clock', () => {
     expect(ticks).toBe(1_440)
   })
 
-  it('gives up on actors that answer each other for ever', { timeout: 60_000 }, async () => {
+  it('gives up on actors that answer each other for ever', { tags: 'long' }, async () => {
     const kit = ActorTestKit.create()
     const player: Behavior<{ readonly other: ActorRef<never> }> = Behaviors.receive(
       ({ other }, context) => {
@@ -168,7 +168,7 @@ describe('a manual clock', () => {
     await expect(kit.settle()).rejects.toMatchObject({ code: 'NEVER_SETTLES' })
   })
 
-  it('gives up on a timer that restarts itself without a delay', { timeout: 60_000 }, async () => {
+  it('gives up on a timer that restarts itself without a delay', { tags: 'long' }, async () => {
     const kit = ActorTestKit.create()
     kit.spawn(
       Behaviors.setup<'again'>((context) => {

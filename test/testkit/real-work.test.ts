@@ -91,16 +91,20 @@ it('waits for the reply of a worker thread', async () => {
   expect(await onNode(ask)).toEqual({ outcome: [2], tookMs: 0 })
 })
 
-it('waits only once for a worker thread that never replies', async () => {
-  const worker = new Worker(`require('node:worker_threads').parentPort.on('message', () => {})`, {
-    eval: true,
-    execArgv: [],
-  }).on('message', () => {})
-  onTestFinished(async () => void (await worker.terminate()))
-  using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  for (const n of [1, 2]) await onNode(async () => worker.postMessage(n))
-  expect(warning).toHaveBeenCalledOnce()
-}, 30_000)
+it(
+  'waits only once for a worker thread that never replies',
+  { tags: 'long', timeout: 30_000 },
+  async () => {
+    const worker = new Worker(`require('node:worker_threads').parentPort.on('message', () => {})`, {
+      eval: true,
+      execArgv: [],
+    }).on('message', () => {})
+    onTestFinished(async () => void (await worker.terminate()))
+    using warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    for (const n of [1, 2]) await onNode(async () => worker.postMessage(n))
+    expect(warning).toHaveBeenCalledOnce()
+  },
+)
 
 it('runs the timers of node:timers on the virtual clock', async () => {
   const cancelled = vi.fn()

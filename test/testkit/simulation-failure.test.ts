@@ -150,7 +150,7 @@ describe('a simulation that fails', () => {
     expect(stuck.error).toMatchObject({ code: 'NEVER_SETTLES' })
   })
 
-  it('is one whose actor keeps itself busy for ever', async () => {
+  it('is one whose actor keeps itself busy for ever', { tags: 'long' }, async () => {
     const busy = await runSimulation(1, { nodes: 1 }, async ({ nodes: [a] }) => {
       const again = {
         deadlineMs: 0,
@@ -177,7 +177,7 @@ describe('a simulation that fails', () => {
     expect(error).toBeUndefined()
   })
 
-  it('is one whose test waits for ever without letting time pass', async () => {
+  it('is one whose test waits for ever without letting time pass', { tags: 'long' }, async () => {
     const { error } = await runSimulation(1, { nodes: 1 }, async ({ clock }) => {
       for (;;) await clock.settle()
     })

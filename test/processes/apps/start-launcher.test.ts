@@ -74,7 +74,7 @@ describe('what the launcher refuses, in one sentence', () => {
       /^--replay .*nothing: weblog\/requests\.tsv is missing; the folder must hold .*\n$/,
     ],
   ]
-  it.each(refusals)('%s', async (_, args, expectedCode, message) => {
+  it.each(refusals)('%s', { tags: 'long' }, async (_, args, expectedCode, message) => {
     const { code, stdout, stderr } = await startBuilt(['--for', '1s', ...args()]).ended
 
     expect(stderr).toMatch(message)

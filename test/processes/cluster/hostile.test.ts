@@ -209,66 +209,74 @@ describe('a link is closed', () => {
     expect(stranger.isClosed).toBe(true)
   })
 
-  it('in time linear in what came, when 4 MiB come in 16,000 pieces (actor-ts #588)', async () => {
-    // Without a secret anybody gets so far as to be listened to.
-    await using open = await startNode()
-    const own = open.cluster.self.address
-    const stranger = remember(await Stranger.upgraded(Number(own.split(':')[1])))
-    stranger.socket.setNoDelay(true)
-    stranger.say(frame(hello({ to: own, features: 0 })))
-    stranger.say(frame(Uint8Array.of(2, 0)))
-    const bytes = frame(Buffer.alloc(4 * 1_024 * 1_024, 0xff))
+  it(
+    'in time linear in what came, when 4 MiB come in 16,000 pieces (actor-ts #588)',
+    { tags: 'long' },
+    async () => {
+      // Without a secret anybody gets so far as to be listened to.
+      await using open = await startNode()
+      const own = open.cluster.self.address
+      const stranger = remember(await Stranger.upgraded(Number(own.split(':')[1])))
+      stranger.socket.setNoDelay(true)
+      stranger.say(frame(hello({ to: own, features: 0 })))
+      stranger.say(frame(Uint8Array.of(2, 0)))
+      const bytes = frame(Buffer.alloc(4 * 1_024 * 1_024, 0xff))
 
-    const usage: number[] = []
+      const usage: number[] = []
 
-    for (let at = 0; at < bytes.length; at += 256) {
-      if (at % (1_024 * 1_024) === 0) usage.push(process.cpuUsage().user)
-      stranger.say(bytes.subarray(at, at + 256))
-      await new Promise((go) => setImmediate(go))
-    }
+      for (let at = 0; at < bytes.length; at += 256) {
+        if (at % (1_024 * 1_024) === 0) usage.push(process.cpuUsage().user)
+        stranger.say(bytes.subarray(at, at + 256))
+        await new Promise((go) => setImmediate(go))
+      }
 
-    // If all that is there were copied with each piece, the last quarter would cost several times the first.
-    const [start = 0, first = 0, , last = 0, end = 0] = usage
-    expect(end - last).toBeLessThan(2.5 * (first - start))
-    expect(await stranger.closeCode()).toBe(4002)
-    expect(open.cluster.metrics.linksAccepted).toBe(1)
-  })
+      // If all that is there were copied with each piece, the last quarter would cost several times the first.
+      const [start = 0, first = 0, , last = 0, end = 0] = usage
+      expect(end - last).toBeLessThan(2.5 * (first - start))
+      expect(await stranger.closeCode()).toBe(4002)
+      expect(open.cluster.metrics.linksAccepted).toBe(1)
+    },
+  )
 })
 
 describe('who takes its time', () => {
-  it('is cut off: silent ones, half headers, bodies that never come, links without a hello', async () => {
-    const friend = await openedLink()
-    const slow: readonly (readonly [bytes: string, withinMs: number, later?: string])[] = [
-      ['', 9_000],
-      ['GET /troupe HTTP/1.1\r\nHost: x\r\nX-Lo', 9_000],
-      ['GET /troupe HTTP/1.1\r\nX: ', 9_000, 'x'],
-      ['POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n', 9_000],
-      [upgrade(), 4_000],
-      [reversal(), 7_000],
-      [reversal(), 7_000, 'HTTP/1.1 101 Switching Protocols\r\nX: x'],
-      [`${upgrade()}\x82\xfe`, 4_000],
-    ]
-    const ends = slow.map(async ([bytes, withinMs, later]) => {
-      const stranger = connected()
-      const startedAt = performance.now()
-      stranger.say(Buffer.from(bytes, 'latin1'))
-      // What comes later comes byte by byte in the end.
-      let next = later ?? ''
-      const drip = setInterval(() => {
-        stranger.say(next)
-        next = next.slice(-1)
-      }, 200)
-      await stranger.closed
-      clearInterval(drip)
-      return performance.now() - startedAt < withinMs + ON_A_BUSY_MACHINE_MS
-    })
+  it(
+    'is cut off: silent ones, half headers, bodies that never come, links without a hello',
+    { tags: 'long' },
+    async () => {
+      const friend = await openedLink()
+      const slow: readonly (readonly [bytes: string, withinMs: number, later?: string])[] = [
+        ['', 9_000],
+        ['GET /troupe HTTP/1.1\r\nHost: x\r\nX-Lo', 9_000],
+        ['GET /troupe HTTP/1.1\r\nX: ', 9_000, 'x'],
+        ['POST / HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n', 9_000],
+        [upgrade(), 4_000],
+        [reversal(), 7_000],
+        [reversal(), 7_000, 'HTTP/1.1 101 Switching Protocols\r\nX: x'],
+        [`${upgrade()}\x82\xfe`, 4_000],
+      ]
+      const ends = slow.map(async ([bytes, withinMs, later]) => {
+        const stranger = connected()
+        const startedAt = performance.now()
+        stranger.say(Buffer.from(bytes, 'latin1'))
+        // What comes later comes byte by byte in the end.
+        let next = later ?? ''
+        const drip = setInterval(() => {
+          stranger.say(next)
+          next = next.slice(-1)
+        }, 200)
+        await stranger.closed
+        clearInterval(drip)
+        return performance.now() - startedAt < withinMs + ON_A_BUSY_MACHINE_MS
+      })
 
-    expect(await Promise.all(ends)).toEqual(slow.map(() => true))
-    // The time to open a link is over now, and does nothing to one that is open.
-    expect(friend.closedBecause()).toBeUndefined()
-    friend.link.close(1000, 'over')
-    await friend.listener.close()
-  })
+      expect(await Promise.all(ends)).toEqual(slow.map(() => true))
+      // The time to open a link is over now, and does nothing to one that is open.
+      expect(friend.closedBecause()).toBeUndefined()
+      friend.link.close(1000, 'over')
+      await friend.listener.close()
+    },
+  )
 
   it('is not waited for after a refusal, though it keeps its end open', async () => {
     const socket = createConnection({ port, host: '127.0.0.1', allowHalfOpen: true })
@@ -286,16 +294,20 @@ describe('who takes its time', () => {
 })
 
 describe('many connections of one address', () => {
-  it('that ask for nothing push out each other, the oldest first, and nobody else', async () => {
-    const flood = Array.from({ length: 200 }, () => connected())
-    await until(() => flood.filter(({ isClosed }) => isClosed).length >= 72, 5_000)
+  it(
+    'that ask for nothing push out each other, the oldest first, and nobody else',
+    { tags: 'long' },
+    async () => {
+      const flood = Array.from({ length: 200 }, () => connected())
+      await until(() => flood.filter(({ isClosed }) => isClosed).length >= 72, 5_000)
 
-    await using friend = await startNode({ seeds: [`127.0.0.1:${port}`], secret: SECRET })
-    await friend.cluster.whenUp({ timeoutMs: 5_000 })
+      await using friend = await startNode({ seeds: [`127.0.0.1:${port}`], secret: SECRET })
+      await friend.cluster.whenUp({ timeoutMs: 5_000 })
 
-    expect(flood.at(-1)?.isClosed).toBe(false)
-    expect(flood.at(0)?.isClosed).toBe(true)
-  })
+      expect(flood.at(-1)?.isClosed).toBe(false)
+      expect(flood.at(0)?.isClosed).toBe(true)
+    },
+  )
 })
 
 describe('after all that', () => {

@@ -67,20 +67,24 @@ describe('three nodes over real WebSockets', () => {
     expect(reply).toEqual({ type: 'Echoed', text: 'hi', by: 'b' })
   })
 
-  it('pass refs on inside messages: a third node answers the first one directly', async () => {
-    const [a, b, c] = three()
-    const inB = a.refTo(b, b.spawn(parrot('b'), 'parrot'))
-    const inC = a.refTo(c, c.spawn(parrot('c'), 'parrot'))
+  it(
+    'pass refs on inside messages: a third node answers the first one directly',
+    { tags: 'long' },
+    async () => {
+      const [a, b, c] = three()
+      const inB = a.refTo(b, b.spawn(parrot('b'), 'parrot'))
+      const inC = a.refTo(c, c.spawn(parrot('c'), 'parrot'))
 
-    const reply = await inB.ask<Echoed>(
-      (replyTo) => ({ type: 'Introduce', to: inC, replyTo }),
-      WITHIN,
-    )
+      const reply = await inB.ask<Echoed>(
+        (replyTo) => ({ type: 'Introduce', to: inC, replyTo }),
+        WITHIN,
+      )
 
-    expect(reply).toEqual({ type: 'Echoed', text: 'from b', by: 'c' })
-  })
+      expect(reply).toEqual({ type: 'Echoed', text: 'from b', by: 'c' })
+    },
+  )
 
-  it('keep the order of what one actor says to another', async () => {
+  it('keep the order of what one actor says to another', { tags: 'long' }, async () => {
     const [a, b] = three()
     const numbers: number[] = []
     const counter = b.spawn(
@@ -98,7 +102,7 @@ describe('three nodes over real WebSockets', () => {
     expect(numbers).toEqual(Array.from({ length: 5_000 }, (_, number) => number))
   })
 
-  it('hear of the end of a watched actor, after everything it said', async () => {
+  it('hear of the end of a watched actor, after everything it said', { tags: 'long' }, async () => {
     const [a, b] = three()
     const heard: string[] = []
     const watcher = a.spawn(
@@ -128,7 +132,7 @@ describe('three nodes over real WebSockets', () => {
     expect(heard).toEqual(['one', 'two', 'Terminated'])
   })
 
-  it('lose a message that cannot be encoded, and no other', async () => {
+  it('lose a message that cannot be encoded, and no other', { tags: 'long' }, async () => {
     const [a, b] = three()
     const ref = a.refTo(b, b.spawn(parrot('b'), 'parrot'))
     const questions = [0, 1, 2].map((number) => {
@@ -214,7 +218,7 @@ describe('a node that strangers knock at', () => {
     await expect(other.cluster.whenUp({ timeoutMs: 100 })).rejects.toThrow(/another cluster/)
   })
 
-  it('is not convinced by a proof that was overheard', async () => {
+  it('is not convinced by a proof that was overheard', { tags: 'long' }, async () => {
     const network = webSocketNetwork()
     const overheard: Uint8Array[] = []
     const tapped: Network = {
@@ -251,7 +255,7 @@ describe('a node that strangers knock at', () => {
     expect(await firstLine(silent)).toContain('400')
   })
 
-  it('lets friends in while strangers hold hundreds of links open', async () => {
+  it('lets friends in while strangers hold hundreds of links open', { tags: 'long' }, async () => {
     const flood = await Promise.all(Array.from({ length: 300 }, () => knock()))
     const seeds = [`127.0.0.1:${port}`]
 
@@ -284,7 +288,7 @@ describe('a node that strangers knock at', () => {
 })
 
 describe('a friend that breaks the protocol', () => {
-  it('is cut off, and everybody else goes on', async () => {
+  it('is cut off, and everybody else goes on', { tags: 'long' }, async () => {
     const [a, b] = (await startCluster(2)) as [RealNode, RealNode]
     await using _a = a
     await using _b = b
@@ -356,7 +360,7 @@ describe('starting a node', () => {
     })
   })
 
-  it('with a seed that calls itself otherwise says how to write it', async () => {
+  it('with a seed that calls itself otherwise says how to write it', { tags: 'long' }, async () => {
     await using seed = await startNode()
     const { address } = seed.cluster.self
     const written = address.replace('127.0.0.1', 'localhost')

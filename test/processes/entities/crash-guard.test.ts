@@ -33,30 +33,38 @@ describe('the crash guard', () => {
     expect(stored?.value).not.toMatch(new RegExp(`annual|private|${node.call.attemptId}`))
   })
 
-  it('does not blame a retry that is running when other code throws', async () => {
-    await using node = guardedProcess(store, 'otherCodeThrows', 'retry')
-    const { code, output } = await node.ended
-    expect([code, errorsIn(output)]).toEqual([1, []])
-    expect(await next.guard.blame(node.call)).toBeUndefined()
-  })
+  it(
+    'does not blame a retry that is running when other code throws',
+    { tags: 'long' },
+    async () => {
+      await using node = guardedProcess(store, 'otherCodeThrows', 'retry')
+      const { code, output } = await node.ended
+      expect([code, errorsIn(output)]).toEqual([1, []])
+      expect(await next.guard.blame(node.call)).toBeUndefined()
+    },
+  )
 
-  it('records a blocking first attempt from the sources, and withdraws it when the node survives', async () => {
-    await using node = await localNode(store)
-    const call = { ...execution(), isRetry: false }
-    const before = await new FolderRecords(store).read('culprits')
-    const folder = join(store, 'coordination/culprits')
-    const isRecorded = () =>
-      existsSync(folder) &&
-      readdirSync(folder).some(
-        (file) => file.endsWith('.head') && parseInt(file) !== before?.version,
-      )
-    node.guard.run(call, () => {
-      for (const end = Date.now() + 60_000; !isRecorded() && Date.now() < end;)
-        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
-    })
-    const [other, own] = await Promise.all([next.guard.blame(call), node.guard.blame(call)])
-    expect(other?.reason).toBe('blocked the event loop of node local for at least 2 s')
-    expect(own).toBeUndefined()
-    await expect.poll(() => next.guard.blame(call), { timeout: 60_000 }).toBeUndefined()
-  })
+  it(
+    'records a blocking first attempt from the sources, and withdraws it when the node survives',
+    { tags: 'long' },
+    async () => {
+      await using node = await localNode(store)
+      const call = { ...execution(), isRetry: false }
+      const before = await new FolderRecords(store).read('culprits')
+      const folder = join(store, 'coordination/culprits')
+      const isRecorded = () =>
+        existsSync(folder) &&
+        readdirSync(folder).some(
+          (file) => file.endsWith('.head') && parseInt(file) !== before?.version,
+        )
+      node.guard.run(call, () => {
+        for (const end = Date.now() + 60_000; !isRecorded() && Date.now() < end;)
+          Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20)
+      })
+      const [other, own] = await Promise.all([next.guard.blame(call), node.guard.blame(call)])
+      expect(other?.reason).toBe('blocked the event loop of node local for at least 2 s')
+      expect(own).toBeUndefined()
+      await expect.poll(() => next.guard.blame(call), { timeout: 60_000 }).toBeUndefined()
+    },
+  )
 })

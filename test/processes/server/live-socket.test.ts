@@ -80,7 +80,7 @@ describe('a user', () => {
     expect(room.stream('r', 'audit')).toBeDefined()
   })
 
-  it('learns nothing from a refusal or an unexpected error', async () => {
+  it('learns nothing from a refusal or an unexpected error', { tags: 'long' }, async () => {
     await service.room('errors').members(['ann'])
     const ann = user('ann') as unknown as typeof service
     const room = ann.room('errors')
@@ -140,7 +140,7 @@ describe('a service', () => {
     ])
   })
 
-  it('keeps its process alive only while it waits', async () => {
+  it('keeps its process alive only while it waits', { tags: 'long' }, async () => {
     const script = `import { connect } from 'troupe/client'
       const client = connect('${node.url}', { token: '${TOKEN}', transport: 'websocket' })
       await client.room('p').wait()
@@ -204,21 +204,25 @@ describe('a connection', () => {
     socket.close()
   })
 
-  it('gets no more than a window of entries while it does not confirm them', async () => {
-    await service.room('slow').members(['ann'])
-    const { frames, send, socket } = await raw('ann')
-    send({ t: 'follow', ref: 1, type: 'room', id: 'slow', name: 'messages' })
-    const fast = user('ann')
-      .room.stream('slow', 'messages', { follow: true })
-      [Symbol.asyncIterator]()
-    for (let seq = 1; seq <= 40; seq++) {
-      await service.room('slow').fill(1, 10)
-      expect((await fast.next()).value.seq).toBe(seq)
-    }
-    expect(frames.filter(({ t }) => t === 'entries')).toHaveLength(16)
-    socket.close()
-    await fast.return?.()
-  })
+  it(
+    'gets no more than a window of entries while it does not confirm them',
+    { tags: 'long' },
+    async () => {
+      await service.room('slow').members(['ann'])
+      const { frames, send, socket } = await raw('ann')
+      send({ t: 'follow', ref: 1, type: 'room', id: 'slow', name: 'messages' })
+      const fast = user('ann')
+        .room.stream('slow', 'messages', { follow: true })
+        [Symbol.asyncIterator]()
+      for (let seq = 1; seq <= 40; seq++) {
+        await service.room('slow').fill(1, 10)
+        expect((await fast.next()).value.seq).toBe(seq)
+      }
+      expect(frames.filter(({ t }) => t === 'entries')).toHaveLength(16)
+      socket.close()
+      await fast.return?.()
+    },
+  )
 })
 
 it('serves the client to pages of any origin, in under 15 kB', async () => {

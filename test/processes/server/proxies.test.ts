@@ -129,7 +129,7 @@ describe('a reply of the proxy itself', () => {
     )
   })
 
-  it('is not retried before its Retry-After', async () => {
+  it('is not retried before its Retry-After', { tags: 'long' }, async () => {
     const { url, seen } = await proxy([[429, '', { 'retry-after': '1' }]])
     expect(await who(url, 'ada')).toBe('ada')
     expect(seen[1]!.at - seen[0]!.at).toBeGreaterThan(990)

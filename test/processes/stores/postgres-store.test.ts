@@ -40,17 +40,21 @@ const TABLES_OF_VERSION_1 = `
   insert into old.entities values ('show', 1, 0, true, '{sold,sold}', '1', 1, 1);
   insert into old.events values ('show', 1, 1, '1')`
 
-it.skipIf(server === undefined)('a process pause does not time a statement out', async () => {
-  const store = postgresStore({ url, schema: 'paused' })
-  await store.open()
-  await store.open({ callTimeoutMs: 1_000 })
-  const loading = store.peek?.('a')
-  await new Promise((resolve) => setImmediate(resolve))
-  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300)
+it.skipIf(server === undefined)(
+  'a process pause does not time a statement out',
+  { tags: 'long' },
+  async () => {
+    const store = postgresStore({ url, schema: 'paused' })
+    await store.open()
+    await store.open({ callTimeoutMs: 1_000 })
+    const loading = store.peek?.('a')
+    await new Promise((resolve) => setImmediate(resolve))
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300)
 
-  await expect(loading).resolves.toMatchObject({ revision: 0 })
-  await store.close()
-})
+    await expect(loading).resolves.toMatchObject({ revision: 0 })
+    await store.close()
+  },
+)
 
 it('a database that hangs up while its tables are made ends no process', async () => {
   // Lets everybody in and is ready, and hangs up at the first question.

@@ -152,7 +152,7 @@ describe('a purge', () => {
   })
 })
 
-it('holds back transactions while 8 MiB of rows wait for the store', async () => {
+it('holds back transactions while 8 MiB of rows wait for the store', { tags: 'long' }, async () => {
   const sizes: number[] = []
   await using t = await filled(0, ({ rows = [] }) => (sizes.push(rows.length), sleep(50)))
   await Promise.all(range(40).map((i) => t.client.shop('s').fill(i, 1, 1_000_000)))
@@ -210,18 +210,22 @@ it('shows the start of each collection and the end of each stream', async () => 
   })
 })
 
-it('sends a bounded number of the reads of one method to the store at once', async () => {
-  const { store } = watchedStore()
-  const get = store.rows!.get.bind(store.rows)
-  let [open, most] = [0, 0]
-  store.rows!.get = async (...args) => {
-    most = Math.max(most, ++open)
-    await sleep(1)
-    open--
-    return await get(...args)
-  }
-  await using t = await testApp(app, { store, nodes: 1 })
-  await t.client.shop('a').fill(0, 300)
-  await t.restart()
-  expect([await t.client.shop('a').gather(1_000), most]).toEqual(['x'.repeat(300), 64])
-})
+it(
+  'sends a bounded number of the reads of one method to the store at once',
+  { tags: 'long' },
+  async () => {
+    const { store } = watchedStore()
+    const get = store.rows!.get.bind(store.rows)
+    let [open, most] = [0, 0]
+    store.rows!.get = async (...args) => {
+      most = Math.max(most, ++open)
+      await sleep(1)
+      open--
+      return await get(...args)
+    }
+    await using t = await testApp(app, { store, nodes: 1 })
+    await t.client.shop('a').fill(0, 300)
+    await t.restart()
+    expect([await t.client.shop('a').gather(1_000), most]).toEqual(['x'.repeat(300), 64])
+  },
+)

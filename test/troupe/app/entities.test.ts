@@ -155,16 +155,22 @@ describe('a call', () => {
     for (const { client } of t.nodes) expect((await client.box('a').get()).items).toEqual([make()])
   })
 
-  it('writes nothing when it changes nothing, and concurrent calls share writes', async () => {
-    const { store, writes } = ownStore()
-    await using t = await testApp(app, { store })
-    await t.client.box('a').add(0)
-    await t.client.box('a').cancel('none')
-    expect(writes).toEqual([])
-    const counts = await Promise.all(Array.from({ length: 3_000 }, () => t.client.box('a').add(1)))
-    expect(counts).toEqual(counts.map((_, i) => i + 1))
-    expect(writes.length).toBeLessThan(30)
-  })
+  it(
+    'writes nothing when it changes nothing, and concurrent calls share writes',
+    { tags: 'long' },
+    async () => {
+      const { store, writes } = ownStore()
+      await using t = await testApp(app, { store })
+      await t.client.box('a').add(0)
+      await t.client.box('a').cancel('none')
+      expect(writes).toEqual([])
+      const counts = await Promise.all(
+        Array.from({ length: 3_000 }, () => t.client.box('a').add(1)),
+      )
+      expect(counts).toEqual(counts.map((_, i) => i + 1))
+      expect(writes.length).toBeLessThan(30)
+    },
+  )
 
   it('does not reveal state before it is durable', async () => {
     const { store } = ownStore(async ({ id }) => {
@@ -309,24 +315,28 @@ describe('an idempotency key', () => {
     await expect(keyed.addTo('b', 7)).rejects.toMatchObject(code('IDEMPOTENCY_KEY_REUSED'))
   })
 
-  it('does not make later writes larger, nor keep expired call ids in the store', async () => {
-    const { store, writes } = ownStore()
-    await using t = await testApp(app, { store, nodes: 1 })
-    const keyed = (i: number) => t.client.box('a', { idempotencyKey: `${i}` }).add(1)
-    for (let i = 0; i < 100; i++) await keyed(i)
-    for (let round = 0; round < 15; round++) {
-      for (let i = 0; i < 100; i++) await t.client.box('a').add(1)
-      await t.clock.advance('3m')
-    }
-    const sizes = writes.map(({ state, events }) =>
-      events.reduce((sum, { bytes }) => sum + bytes.length, state!.bytes.length),
-    )
-    // A sweep, at most every ten minutes, copies the receipts that are still needed.
-    expect(sizes.filter((size) => size >= 4_500).length).toBeLessThan(5)
-    expect((await store.events('box|a', 0, 9_999)).length).toBeLessThan(700)
-    await t.restart()
-    for (let i = 0; i < 100; i++) expect(await keyed(i)).toBe(i + 1)
-  })
+  it(
+    'does not make later writes larger, nor keep expired call ids in the store',
+    { tags: 'long' },
+    async () => {
+      const { store, writes } = ownStore()
+      await using t = await testApp(app, { store, nodes: 1 })
+      const keyed = (i: number) => t.client.box('a', { idempotencyKey: `${i}` }).add(1)
+      for (let i = 0; i < 100; i++) await keyed(i)
+      for (let round = 0; round < 15; round++) {
+        for (let i = 0; i < 100; i++) await t.client.box('a').add(1)
+        await t.clock.advance('3m')
+      }
+      const sizes = writes.map(({ state, events }) =>
+        events.reduce((sum, { bytes }) => sum + bytes.length, state!.bytes.length),
+      )
+      // A sweep, at most every ten minutes, copies the receipts that are still needed.
+      expect(sizes.filter((size) => size >= 4_500).length).toBeLessThan(5)
+      expect((await store.events('box|a', 0, 9_999)).length).toBeLessThan(700)
+      await t.restart()
+      for (let i = 0; i < 100; i++) expect(await keyed(i)).toBe(i + 1)
+    },
+  )
 })
 
 describe('calls between entities', () => {
@@ -439,7 +449,7 @@ describe('a reminder', () => {
 })
 
 describe('an app', () => {
-  it('lists more ids than one page', async () => {
+  it('lists more ids than one page', { tags: 'long' }, async () => {
     await using t = await testApp(app)
     await Promise.all(Array.from({ length: 1_200 }, (_, i) => t.client.box(`${i}`).add(i + 1)))
     expect(new Set(await all(t.client.box.list())).size).toBe(1_200)
@@ -496,14 +506,18 @@ describe('an app', () => {
     expect(await fake.client.user('1').db()).toBe('fake')
   })
 
-  it('is ready on a restarted node only when the replicated data has arrived', async () => {
-    await using t = await testApp(app, { sharding: { retryMs: 10 } })
-    const key = LWWMapKey.create<string, string>('large')
-    for (let i = 0; i < 100; i++)
-      await t.run(t.nodes[0].data.update(key, (map) => map.put(`${i}`, 'x'.repeat(100_000))))
-    await t.nodes[2].restart()
-    expect([t.nodes[2].data.isComplete, t.nodes[2].data.read(key)?.size]).toEqual([true, 100])
-  })
+  it(
+    'is ready on a restarted node only when the replicated data has arrived',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app, { sharding: { retryMs: 10 } })
+      const key = LWWMapKey.create<string, string>('large')
+      for (let i = 0; i < 100; i++)
+        await t.run(t.nodes[0].data.update(key, (map) => map.put(`${i}`, 'x'.repeat(100_000))))
+      await t.nodes[2].restart()
+      expect([t.nodes[2].data.isComplete, t.nodes[2].data.read(key)?.size]).toEqual([true, 100])
+    },
+  )
 
   it('hosts behavior-based entity types', async () => {
     const echo = EntityType.create('echo', ({ id }) =>

@@ -47,35 +47,39 @@ async function storeWith(count: number, app: typeof plain = plain, store = memor
 }
 
 describe('a new index', () => {
-  it('is filled through a failover and concurrent changes, with few entities in memory', async () => {
-    const store = await storeWith(1_200)
-    const write = store.write.bind(store)
-    let [writes, activeMax] = [0, 0]
-    let open: (() => void) | undefined
-    const gate = new Promise<void>((resolve) => (open = resolve))
-    store.write = async (change) => {
-      if (writes % 25 === 0) activeMax = Math.max(activeMax, activeEntities())
-      if (++writes > 300) await gate
-      return await write(change)
-    }
-    await using t = await testApp(indexed, { store })
-    await until(t, () => writes > 300)
-    const leader = t.nodes.find(({ cluster }) => cluster.state.leader?.uid === cluster.self.uid)
-    nodes = nodes.filter(({ name }) => name !== leader?.name)
-    leader?.crash()
-    open?.()
-    await Promise.all(['0', '999', 'new'].map((id) => t.client.item(id).set(-1)))
-    await until(t, isComplete)
+  it(
+    'is filled through a failover and concurrent changes, with few entities in memory',
+    { tags: 'long' },
+    async () => {
+      const store = await storeWith(1_200)
+      const write = store.write.bind(store)
+      let [writes, activeMax] = [0, 0]
+      let open: (() => void) | undefined
+      const gate = new Promise<void>((resolve) => (open = resolve))
+      store.write = async (change) => {
+        if (writes % 25 === 0) activeMax = Math.max(activeMax, activeEntities())
+        if (++writes > 300) await gate
+        return await write(change)
+      }
+      await using t = await testApp(indexed, { store })
+      await until(t, () => writes > 300)
+      const leader = t.nodes.find(({ cluster }) => cluster.state.leader?.uid === cluster.self.uid)
+      nodes = nodes.filter(({ name }) => name !== leader?.name)
+      leader?.crash()
+      open?.()
+      await Promise.all(['0', '999', 'new'].map((id) => t.client.item(id).set(-1)))
+      await until(t, isComplete)
 
-    const found = await all(t.client.item.find('byPrice'))
-    expect(found.slice(0, 4).map(({ id }) => id)).toEqual(['0', '999', 'new', '1'])
-    expect(found).toHaveLength(1_201)
-    expect(activeMax).toBeLessThan(200)
-    await t.clock.advance('1s')
-    expect(activeEntities()).toBe(3)
-    await ids(t.client.item.find('byPrice'))
-    expect(activeEntities()).toBe(3)
-  })
+      const found = await all(t.client.item.find('byPrice'))
+      expect(found.slice(0, 4).map(({ id }) => id)).toEqual(['0', '999', 'new', '1'])
+      expect(found).toHaveLength(1_201)
+      expect(activeMax).toBeLessThan(200)
+      await t.clock.advance('1s')
+      expect(activeEntities()).toBe(3)
+      await ids(t.client.item.find('byPrice'))
+      expect(activeEntities()).toBe(3)
+    },
+  )
 
   it('waits for every member, and is incomplete again when one without it writes', async () => {
     const app = { ...plain }

@@ -25,21 +25,25 @@ it('an entity has up to 100,000 tags, and a call that exceeds them changes nothi
   expect([await tagged('99999'), await tagged('100000')]).toEqual([['a'], []])
 })
 
-it('calls beyond 64 MiB of waiting arguments stay with their caller, and are applied once', async () => {
-  let open = () => {}
-  const gate = new Promise<void>((resolve) => (open = resolve))
-  const file = entity('file', {
-    state: 0,
-    methods: { hold: () => gate, upload: (self, _text: string) => ++self.state },
-  })
-  await using t = await testApp(defineApp({ name: 'files', entities: { file } }), { nodes: 1 })
-  const a = t.nodes[0].client.file('a')
-  const text = 'x'.repeat(1024 * 1024 - 100)
-  const calls = Promise.all([a.hold(), ...range(70).map(() => a.upload(text))])
-  await t.clock.advance('1s')
+it(
+  'calls beyond 64 MiB of waiting arguments stay with their caller, and are applied once',
+  { tags: 'long' },
+  async () => {
+    let open = () => {}
+    const gate = new Promise<void>((resolve) => (open = resolve))
+    const file = entity('file', {
+      state: 0,
+      methods: { hold: () => gate, upload: (self, _text: string) => ++self.state },
+    })
+    await using t = await testApp(defineApp({ name: 'files', entities: { file } }), { nodes: 1 })
+    const a = t.nodes[0].client.file('a')
+    const text = 'x'.repeat(1024 * 1024 - 100)
+    const calls = Promise.all([a.hold(), ...range(70).map(() => a.upload(text))])
+    await t.clock.advance('1s')
 
-  expect(await t.inspect('file', 'a')).toMatchObject({ waitingCalls: 65 })
-  open()
-  await t.clock.advance('10s')
-  expect(new Set((await calls).slice(1))).toEqual(new Set(range(70).map((i) => i + 1)))
-})
+    expect(await t.inspect('file', 'a')).toMatchObject({ waitingCalls: 65 })
+    open()
+    await t.clock.advance('10s')
+    expect(new Set((await calls).slice(1))).toEqual(new Set(range(70).map((i) => i + 1)))
+  },
+)

@@ -112,39 +112,43 @@ async function start(options: TestAppOptions = {}) {
 }
 
 describe('a session', () => {
-  it('survives any frame, reveals nothing that is not listed, and holds nothing afterwards', async () => {
-    await using s = await start()
-    for (const id of ['r', 's']) await s.t.client.room(id).record()
-    const dice = new Dice(1)
-    const seen = new Set<string>()
-    for (const _ of range(400)) {
-      const peer = s.connect(dice.pick(['ann', 'ann', 'bob', 'bob', 'wrong', undefined]))
-      await s.advance(1)
-      for (let i = 0; i < 30 && peer.closed === undefined; i++) {
-        peer.send(fuzzedFrame(dice, s.t.clock.now()))
-        if (dice.oneIn(2)) await s.advance(3)
+  it(
+    'survives any frame, reveals nothing that is not listed, and holds nothing afterwards',
+    { tags: 'long' },
+    async () => {
+      await using s = await start()
+      for (const id of ['r', 's']) await s.t.client.room(id).record()
+      const dice = new Dice(1)
+      const seen = new Set<string>()
+      for (const _ of range(400)) {
+        const peer = s.connect(dice.pick(['ann', 'ann', 'bob', 'bob', 'wrong', undefined]))
+        await s.advance(1)
+        for (let i = 0; i < 30 && peer.closed === undefined; i++) {
+          peer.send(fuzzedFrame(dice, s.t.clock.now()))
+          if (dice.oneIn(2)) await s.advance(3)
+        }
+        for (const frame of peer.frames) {
+          const head = JSON.parse(frame.split('\n')[0]!)
+          seen.add(head.code ?? head.t)
+          if (/confidential|"trimmed"|\.ts\b/.test(frame)) throw new Error(`revealed: ${frame}`)
+        }
+        if (dice.oneIn(2) || s.sessions.all.size > 50) peer.session.release()
       }
-      for (const frame of peer.frames) {
-        const head = JSON.parse(frame.split('\n')[0]!)
-        seen.add(head.code ?? head.t)
-        if (/confidential|"trimmed"|\.ts\b/.test(frame)) throw new Error(`revealed: ${frame}`)
-      }
-      if (dice.oneIn(2) || s.sessions.all.size > 50) peer.session.release()
-    }
-    expect(s.unlisted).toEqual([])
-    expect([...seen]).toEqual(
-      expect.arrayContaining([
-        'result',
-        'value',
-        'entries',
-        'FORBIDDEN',
-        'BAD_REQUEST',
-        'INVALID_ARGUMENTS',
-      ]),
-    )
-    expect([...seen]).not.toContain('INTERNAL')
-    await s.expectNothingHeld()
-  })
+      expect(s.unlisted).toEqual([])
+      expect([...seen]).toEqual(
+        expect.arrayContaining([
+          'result',
+          'value',
+          'entries',
+          'FORBIDDEN',
+          'BAD_REQUEST',
+          'INVALID_ARGUMENTS',
+        ]),
+      )
+      expect([...seen]).not.toContain('INTERNAL')
+      await s.expectNothingHeld()
+    },
+  )
 
   it('refuses an internal name, or a listed one of another kind, as if it were not listed', async () => {
     await using s = await start()
@@ -219,25 +223,29 @@ describe('a session', () => {
     await s.expectNothingHeld()
   })
 
-  it('ends when the client goes on calling without reading, or holds most of a full node', async () => {
-    await using s = await start()
-    const [greedy, modest] = [
-      s.connect('ann', { reads: false }),
-      s.connect('bob', { reads: false }),
-    ]
-    await s.advance(1)
-    for (const _ of range(70)) {
-      greedy.request('call', 'large')
+  it(
+    'ends when the client goes on calling without reading, or holds most of a full node',
+    { tags: 'long' },
+    async () => {
+      await using s = await start()
+      const [greedy, modest] = [
+        s.connect('ann', { reads: false }),
+        s.connect('bob', { reads: false }),
+      ]
       await s.advance(1)
-    }
-    expect(greedy.closed).toBe('1008 the client does not read its frames')
-    const partial = range(90).map(() => s.connect('ann'))
-    await s.advance(1)
-    for (const { session } of partial) session.read(3 * MIB)
-    expect(partial.filter(({ closed }) => closed?.includes('short of memory')).length).toBe(23)
-    expect(modest.closed).toBeUndefined()
-    await s.expectNothingHeld()
-  })
+      for (const _ of range(70)) {
+        greedy.request('call', 'large')
+        await s.advance(1)
+      }
+      expect(greedy.closed).toBe('1008 the client does not read its frames')
+      const partial = range(90).map(() => s.connect('ann'))
+      await s.advance(1)
+      for (const { session } of partial) session.read(3 * MIB)
+      expect(partial.filter(({ closed }) => closed?.includes('short of memory')).length).toBe(23)
+      expect(modest.closed).toBeUndefined()
+      await s.expectNothingHeld()
+    },
+  )
 
   it('is read more slowly beyond its rate', async () => {
     await using s = await start()
@@ -288,7 +296,7 @@ describe('a session', () => {
     await s.expectNothingHeld()
   })
 
-  it('does not keep the frame that opened a subscription', async () => {
+  it('does not keep the frame that opened a subscription', { tags: 'long' }, async () => {
     setFlagsFromString('--expose-gc')
     const gc = runInNewContext('gc') as () => void
     const used = () => (gc(), process.memoryUsage().heapUsed)

@@ -106,7 +106,7 @@ describe.each([
   ['in the record', 3],
   ['in rows', 66],
 ])('work %s', (_, count) => {
-  it('drops sends, and delivers the others in order', async () => {
+  it('drops sends, and delivers the others in order', { tags: 'long' }, async () => {
     await using app = await testApp(appOf())
     const { work, change } = toolsOf(app)
     await app.client.user('u').send([-1, ...range(count)])
@@ -149,6 +149,7 @@ describe.each([
     ['a newer version', 2, 1, /stored in version 2/],
   ])(
     'lists and drops work after %s, and leaves the state and its tags',
+    { tags: 'long' },
     async (_why, from, to, reason) => {
       const store = keptStore()
       {
@@ -302,22 +303,26 @@ it('names the method that a store lacks', async () => {
   await expect(toolsOf(app).work()).rejects.toThrow(/has no peek\(\)/)
 })
 
-it('measures depth and age, and takes neither slow work nor far reminders for failing', async () => {
-  await using app = await testApp(appOf())
-  const { gauges } = toolsOf(app)
-  await app.client.user('far').plan('fail', 7_200_000, 100)
-  expect(await gauges()).toEqual([0, 0, 0])
+it(
+  'measures depth and age, and takes neither slow work nor far reminders for failing',
+  { tags: 'long' },
+  async () => {
+    await using app = await testApp(appOf())
+    const { gauges } = toolsOf(app)
+    await app.client.user('far').plan('fail', 7_200_000, 100)
+    expect(await gauges()).toEqual([0, 0, 0])
 
-  await app.client.user('slow').plan('hang', 0)
-  await app.client.user('slow sender').send([1e6])
-  await app.clock.advance('5m')
-  expect(await gauges()).toEqual([2, 0, expect.closeTo(300, -1)])
+    await app.client.user('slow').plan('hang', 0)
+    await app.client.user('slow sender').send([1e6])
+    await app.clock.advance('5m')
+    expect(await gauges()).toEqual([2, 0, expect.closeTo(300, -1)])
 
-  await app.clock.advance('30m')
-  await app.client.user('stuck').send([-1, 1, 2])
-  await app.clock.advance('20m')
-  expect(await gauges()).toEqual([3, 1, expect.closeTo(1_200, -1)])
-})
+    await app.clock.advance('30m')
+    await app.client.user('stuck').send([-1, 1, 2])
+    await app.clock.advance('20m')
+    expect(await gauges()).toEqual([3, 1, expect.closeTo(1_200, -1)])
+  },
+)
 
 it('shows failing work before a slow count ends, and counts work once that is attempted meanwhile', async () => {
   const inner = keptStore()

@@ -52,7 +52,7 @@ const keys = (count: number) => range(count).map(String)
 const NOTHING_LEFT = { revision: 0, format: undefined, others: 0, text: '' }
 
 describe('the cost of a call', () => {
-  it('does not grow with the waiting sends', async () => {
+  it('does not grow with the waiting sends', { tags: 'long' }, async () => {
     const bytesFor = async (calls: number) => {
       const { store, counts } = watchedStore()
       await using t = await testApp(app, { store, nodes: 1 })
@@ -62,22 +62,29 @@ describe('the cost of a call', () => {
     expect(await bytesFor(1_000)).toBeLessThan(10 * (await bytesFor(100)))
   })
 
-  it('does not grow with reminders, sends and receipts, also on a new owner', async () => {
-    const { store, counts } = watchedStore()
-    await using t = await testApp(app, { store, nodes: 1 })
-    await t.client.shop('a').plan(keys(9_000), 864e5)
-    await t.client.shop('a').post(9_000)
-    await Promise.all(
-      keys(100).map((key) => t.client.shop('a', { idempotencyKey: key }).report(50_000)),
-    )
-    await t.clock.advance('20m')
-    await t.restart()
-    const before = { ...counts }
-    await t.client.shop('a', { idempotencyKey: 'new' }).plan(['one more'], 864e5)
-    expect(counts.bytesRead - before.bytesRead).toBeLessThan(300_000)
-    expect(counts.bytesWritten - before.bytesWritten).toBeLessThan(2_000)
-    expect(await t.inspect('shop', 'a')).toMatchObject({ reminderCount: 9_001, outboxCount: 9_000 })
-  })
+  it(
+    'does not grow with reminders, sends and receipts, also on a new owner',
+    { tags: 'long' },
+    async () => {
+      const { store, counts } = watchedStore()
+      await using t = await testApp(app, { store, nodes: 1 })
+      await t.client.shop('a').plan(keys(9_000), 864e5)
+      await t.client.shop('a').post(9_000)
+      await Promise.all(
+        keys(100).map((key) => t.client.shop('a', { idempotencyKey: key }).report(50_000)),
+      )
+      await t.clock.advance('20m')
+      await t.restart()
+      const before = { ...counts }
+      await t.client.shop('a', { idempotencyKey: 'new' }).plan(['one more'], 864e5)
+      expect(counts.bytesRead - before.bytesRead).toBeLessThan(300_000)
+      expect(counts.bytesWritten - before.bytesWritten).toBeLessThan(2_000)
+      expect(await t.inspect('shop', 'a')).toMatchObject({
+        reminderCount: 9_001,
+        outboxCount: 9_000,
+      })
+    },
+  )
 })
 
 describe('a new owner', () => {
@@ -98,18 +105,22 @@ describe('a new owner', () => {
 })
 
 describe('an entity with rows', () => {
-  it('returns large results again from the store, and loads few of them', async () => {
-    const { store, counts } = watchedStore()
-    await using t = await testApp(app, { store, nodes: 1 })
-    const report = (key: string) => t.client.shop('a', { idempotencyKey: key }).report(50_000)
-    const first = []
-    for (const key of keys(300)) first.push(await report(key))
-    await t.restart()
-    const before = counts.bytesRead
-    expect(await t.client.shop('a').add()).toBe(301)
-    expect(counts.bytesRead - before).toBeLessThan(300_000)
-    expect(await Promise.all(keys(300).map(report))).toEqual(first)
-  })
+  it(
+    'returns large results again from the store, and loads few of them',
+    { tags: 'long' },
+    async () => {
+      const { store, counts } = watchedStore()
+      await using t = await testApp(app, { store, nodes: 1 })
+      const report = (key: string) => t.client.shop('a', { idempotencyKey: key }).report(50_000)
+      const first = []
+      for (const key of keys(300)) first.push(await report(key))
+      await t.restart()
+      const before = counts.bytesRead
+      expect(await t.client.shop('a').add()).toBe(301)
+      expect(counts.bytesRead - before).toBeLessThan(300_000)
+      expect(await Promise.all(keys(300).map(report))).toEqual(first)
+    },
+  )
 
   it('keeps the large results of concurrent calls out of its record', async () => {
     let largest = 0
@@ -155,14 +166,18 @@ describe('an entity with rows', () => {
     expect(await contentOf('shop|a')).toMatchObject({ format: 1 })
   })
 
-  it('counts reminders that it has not read toward the limit, and a replaced one once', async () => {
-    await using t = await testApp(app, { nodes: 1 })
-    await t.client.shop('a').plan(keys(10_000), 864e5)
-    await t.restart()
-    await t.client.shop('a').plan(['7'], 864e5)
-    await t.restart()
-    await expect(t.client.shop('a').plan(['new'], 864e5)).rejects.toThrow('10000 reminders')
-  })
+  it(
+    'counts reminders that it has not read toward the limit, and a replaced one once',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app, { nodes: 1 })
+      await t.client.shop('a').plan(keys(10_000), 864e5)
+      await t.restart()
+      await t.client.shop('a').plan(['7'], 864e5)
+      await t.restart()
+      await expect(t.client.shop('a').plan(['new'], 864e5)).rejects.toThrow('10000 reminders')
+    },
+  )
 })
 
 describe('the store keeps nothing of', () => {

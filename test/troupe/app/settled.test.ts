@@ -124,13 +124,13 @@ it('names the work that is stuck after an hour', async () => {
   expect(Math.round((t.clock.now() - startedAt) / 60_000)).toBe(60)
 })
 
-it('names a task that hangs', async () => {
+it('names a task that hangs', { tags: 'long' }, async () => {
   await using t = await testApp(app, { logger })
   await t.client.job('a').run('hang')
   await expect(t.settled()).rejects.toThrow('job/a: task hang (key k), still running')
 })
 
-it('names an entity that cannot be loaded', async () => {
+it('names an entity that cannot be loaded', { tags: 'long' }, async () => {
   const store = memoryStore()
   const first = await testApp(app, { nodes: 1, store })
   await first.client.job('a').repeat('note', 1_000)

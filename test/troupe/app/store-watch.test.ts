@@ -171,21 +171,25 @@ describe('with seeds', () => {
     return [join(folder, 'live'), join(folder, 'copy')] as const
   }
 
-  it('a seed refuses a node on a copied or another folder, and admits one on its own', async () => {
-    const [live, copy] = folders()
-    await using first = await start(app, { store: live, logger, cluster: { seeds: [] } })
-    await first.client.counter('a').add()
-    cpSync(live, copy, { recursive: true })
-    const cluster = { seeds: [first.cluster.self.address] }
-    for (const store of [copy, `${copy}-empty`])
-      await expect(start(app, { store, logger, cluster })).rejects.toMatchObject({
-        code: 'START_FAILED',
-        message: expect.stringContaining('a copy or another store, which needs seeds of its own'),
-      })
-    expect(first.cluster.state.members).toHaveLength(1)
-    await using second = await start(app, { store: live, logger, cluster })
-    expect(await second.client.counter('a').add()).toBe(2)
-  })
+  it(
+    'a seed refuses a node on a copied or another folder, and admits one on its own',
+    { tags: 'long' },
+    async () => {
+      const [live, copy] = folders()
+      await using first = await start(app, { store: live, logger, cluster: { seeds: [] } })
+      await first.client.counter('a').add()
+      cpSync(live, copy, { recursive: true })
+      const cluster = { seeds: [first.cluster.self.address] }
+      for (const store of [copy, `${copy}-empty`])
+        await expect(start(app, { store, logger, cluster })).rejects.toMatchObject({
+          code: 'START_FAILED',
+          message: expect.stringContaining('a copy or another store, which needs seeds of its own'),
+        })
+      expect(first.cluster.state.members).toHaveLength(1)
+      await using second = await start(app, { store: live, logger, cluster })
+      expect(await second.client.counter('a').add()).toBe(2)
+    },
+  )
 
   it('a node stops when its folder is replaced by a backup', async () => {
     const [live, copy] = folders()

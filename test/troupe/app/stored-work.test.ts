@@ -281,7 +281,7 @@ describe('a send', () => {
     expect(await t.client.wallet('a').get()).toBe(2)
   })
 
-  it('shares writes with the other sends to its target', async () => {
+  it('shares writes with the other sends to its target', { tags: 'long' }, async () => {
     const { store, counts } = watchedStore(() => sleep(10))
     await using t = await testApp(app, { store })
     await Promise.all(range(3_000).map(() => t.nodes[0].client.job('a').pay('a', 1)))
@@ -303,17 +303,21 @@ describe('a send', () => {
     expect(state).toBeGreaterThan(1_000)
   })
 
-  it('waits for a full mailbox without a failure, and leaves room for calls', async () => {
-    const { logger, phrases } = complaints()
-    await using t = await testApp(app, { nodes: 1, logger })
-    await Promise.all(keys(200).map((id) => t.client.job(id).paySlowly('a', 50)))
-    expect(await t.client.wallet('a').get()).toBeLessThan(200)
-    await t.clock.advance('20s')
-    expect([await t.client.wallet('a').get(), phrases]).toEqual([200, []])
-  })
+  it(
+    'waits for a full mailbox without a failure, and leaves room for calls',
+    { tags: 'long' },
+    async () => {
+      const { logger, phrases } = complaints()
+      await using t = await testApp(app, { nodes: 1, logger })
+      await Promise.all(keys(200).map((id) => t.client.job(id).paySlowly('a', 50)))
+      expect(await t.client.wallet('a').get()).toBeLessThan(200)
+      await t.clock.advance('20s')
+      expect([await t.client.wallet('a').get(), phrases]).toEqual([200, []])
+    },
+  )
 })
 
-it('slow work that succeeds raises no warning', async () => {
+it('slow work that succeeds raises no warning', { tags: 'long' }, async () => {
   const { logger, phrases } = complaints()
   await using t = await testApp(app, { logger })
   for (const id of 'abc') await t.client.job(id).paySlowly('a', 120_000)
@@ -326,22 +330,26 @@ it('slow work that succeeds raises no warning', async () => {
   expect(phrases).toEqual([])
 })
 
-it('the nested calls of work that fails for over a day are applied once, and then forgotten', async () => {
-  const { store, contentOf } = watchedStore()
-  await using t = await testApp(app, { store, nodes: 1 })
-  seen.isDown = true
-  await t.client.job('a').plan('renew', 0)
-  await t.client.job('b').payThrough('other agent', 'sent')
-  await t.clock.advance('26h')
-  await t.restart()
-  await t.clock.advance('10m')
-  seen.isDown = false
-  for (const step of ['90m', '1m', '30m', '1m'] as const) await t.clock.advance(step)
-  const ids = ['direct', 'keyed', 'indirect', 'sent']
-  for (const id of ids) expect(await contentOf(`wallet|${id}`)).toMatchObject({ others: 0 })
-  expect(await Promise.all(ids.map((id) => t.client.wallet(id).get()))).toEqual([1, 1, 1, 1])
-  expect(await t.client.job('a').get()).toMatchObject({ runs: 1 })
-})
+it(
+  'the nested calls of work that fails for over a day are applied once, and then forgotten',
+  { tags: 'long' },
+  async () => {
+    const { store, contentOf } = watchedStore()
+    await using t = await testApp(app, { store, nodes: 1 })
+    seen.isDown = true
+    await t.client.job('a').plan('renew', 0)
+    await t.client.job('b').payThrough('other agent', 'sent')
+    await t.clock.advance('26h')
+    await t.restart()
+    await t.clock.advance('10m')
+    seen.isDown = false
+    for (const step of ['90m', '1m', '30m', '1m'] as const) await t.clock.advance(step)
+    const ids = ['direct', 'keyed', 'indirect', 'sent']
+    for (const id of ids) expect(await contentOf(`wallet|${id}`)).toMatchObject({ others: 0 })
+    expect(await Promise.all(ids.map((id) => t.client.wallet(id).get()))).toEqual([1, 1, 1, 1])
+    expect(await t.client.job('a').get()).toMatchObject({ runs: 1 })
+  },
+)
 
 it('repeats of waiting calls take no places in the mailbox', async () => {
   await using t = await testApp(app, { nodes: 1 })

@@ -75,7 +75,7 @@ describe('updates of an edge replica', () => {
     await expectCounted(field, 22, ...tabs)
   })
 
-  it('count once when a retired client returns', async () => {
+  it('count once when a retired client returns', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client()
     edge.subscribe(Views)
@@ -154,7 +154,7 @@ describe('updates of an edge replica', () => {
     await expect(view(edge)).rejects.toMatchObject({ code: 'EDGE_CLOSED' })
   })
 
-  it('of 1,300 keys sync over one connection', async () => {
+  it('of 1,300 keys sync over one connection', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client({ nodes: ['a'] })
     const keys = Array.from({ length: 1_300 }, (_, i) => viewsOf(i))
@@ -164,7 +164,7 @@ describe('updates of an edge replica', () => {
     expect(field.net.dials).toHaveLength(1)
   })
 
-  it('of a quiet key sync while 300 others keep changing', async () => {
+  it('of a quiet key sync while 300 others keep changing', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client()
     for (let round = 0; round < 50; round++) {
@@ -185,40 +185,45 @@ describe('updates of an edge replica', () => {
     await expectCounted(field, 2)
   })
 
-  it.each([1, 2, 3, 4, 5, 6])('count exactly once under random faults, seed %i', async (seed) => {
-    await using field = await startField(app, seed)
-    const pick = <T>(all: readonly T[]) => all[Math.floor(field.random() * all.length)]!
-    const open = async (records: Map<string, Uint8Array>) => {
-      const storage = openStorage(records)
-      const edge = await field.client({ storage })
-      edge.subscribe(Views)
-      return { storage, edge }
-    }
-    const disks = [new Map(), new Map(), new Map()]
-    const tabs = await Promise.all([...disks, ...disks].map(open))
-    let shown = 0
-    for (let step = 1; step <= 400; step++) {
-      const [tab, roll] = [pick(tabs), field.random()]
-      if (step % 130 === 0) await pick(field.cluster.nodes).restart()
-      else if (roll < 0.6) await view(tab.edge).then(() => shown++)
-      else if (roll < 0.7) tab.edge.disconnect()
-      else if (roll < 0.85) tab.edge.connect()
-      else if (roll < 0.87) field.cluster.network.partition([pick(field.cluster.nodes)])
-      else if (roll < 0.94) field.cluster.network.heal()
-      else {
-        // Killed: it stores nothing more.
-        tab.storage.isFull = true
-        await tab.edge.close()
-        Object.assign(tab, await open(tab.storage.records))
+  it.each([1, 2, 3, 4, 5, 6])(
+    'count exactly once under random faults, seed %i',
+    { tags: 'long' },
+    async (seed) => {
+      await using field = await startField(app, seed)
+      const pick = <T>(all: readonly T[]) => all[Math.floor(field.random() * all.length)]!
+      const open = async (records: Map<string, Uint8Array>) => {
+        const storage = openStorage(records)
+        const edge = await field.client({ storage })
+        edge.subscribe(Views)
+        return { storage, edge }
       }
-      if (step % 130 === 129) field.cluster.network.heal()
-      await field.advance(pick([0, 10, 30]))
-      expect(tab.edge.read(Views)?.value ?? 0).toBeLessThanOrEqual(shown)
-    }
-    field.cluster.network.heal()
-    await expectCounted(field, shown, ...tabs.map(({ edge }) => edge))
-    for (const { edge } of tabs) expect([edge.read(Views)?.value, edge.errors]).toEqual([shown, []])
-  })
+      const disks = [new Map(), new Map(), new Map()]
+      const tabs = await Promise.all([...disks, ...disks].map(open))
+      let shown = 0
+      for (let step = 1; step <= 400; step++) {
+        const [tab, roll] = [pick(tabs), field.random()]
+        if (step % 130 === 0) await pick(field.cluster.nodes).restart()
+        else if (roll < 0.6) await view(tab.edge).then(() => shown++)
+        else if (roll < 0.7) tab.edge.disconnect()
+        else if (roll < 0.85) tab.edge.connect()
+        else if (roll < 0.87) field.cluster.network.partition([pick(field.cluster.nodes)])
+        else if (roll < 0.94) field.cluster.network.heal()
+        else {
+          // Killed: it stores nothing more.
+          tab.storage.isFull = true
+          await tab.edge.close()
+          Object.assign(tab, await open(tab.storage.records))
+        }
+        if (step % 130 === 129) field.cluster.network.heal()
+        await field.advance(pick([0, 10, 30]))
+        expect(tab.edge.read(Views)?.value ?? 0).toBeLessThanOrEqual(shown)
+      }
+      field.cluster.network.heal()
+      await expectCounted(field, shown, ...tabs.map(({ edge }) => edge))
+      for (const { edge } of tabs)
+        expect([edge.read(Views)?.value, edge.errors]).toEqual([shown, []])
+    },
+  )
 })
 
 describe('subscriptions of an edge replica', () => {
@@ -308,26 +313,30 @@ describe('subscriptions of an edge replica', () => {
 })
 
 describe('the connection of an edge replica', () => {
-  it('tells a status listener of each new error once, and of its end', async () => {
-    await using field = await startField(app)
-    let token = 'wrong'
-    const edge = await field.client({ nodes: ['a'], token: () => token })
-    const heard: string[] = []
-    edge.onStatus((status) => heard.push(`${status} ${edge.error?.code ?? 'ok'}`))
-    await field.advance(60_000)
-    expect(heard.splice(0)).toEqual(['offline ok', 'offline UNAUTHORIZED'])
+  it(
+    'tells a status listener of each new error once, and of its end',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      let token = 'wrong'
+      const edge = await field.client({ nodes: ['a'], token: () => token })
+      const heard: string[] = []
+      edge.onStatus((status) => heard.push(`${status} ${edge.error?.code ?? 'ok'}`))
+      await field.advance(60_000)
+      expect(heard.splice(0)).toEqual(['offline ok', 'offline UNAUTHORIZED'])
 
-    token = 'reader'
-    edge.connect()
-    expect(heard.splice(0)).toEqual(['offline ok'])
-    await field.run(edge.whenSynced())
-    await view(edge)
-    await field.advance(500)
-    await edge.discard(Views)
-    expect(heard).toEqual(['synced ok', 'syncing ok', 'syncing FORBIDDEN', 'synced ok'])
-  })
+      token = 'reader'
+      edge.connect()
+      expect(heard.splice(0)).toEqual(['offline ok'])
+      await field.run(edge.whenSynced())
+      await view(edge)
+      await field.advance(500)
+      await edge.discard(Views)
+      expect(heard).toEqual(['synced ok', 'syncing ok', 'syncing FORBIDDEN', 'synced ok'])
+    },
+  )
 
-  it('keeps its backoff when a status listener calls connect()', async () => {
+  it('keeps its backoff when a status listener calls connect()', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const ways = [
       (edge: Edge) => edge.connect(),
@@ -387,27 +396,31 @@ describe('the connection of an edge replica', () => {
     expect(field.cluster.nodes[0].data.read(key)).toBeUndefined()
   })
 
-  it('applies a revoked permission at once, and a restored one at the next heartbeat', async () => {
-    let isAllowed = true
-    await using field = await startField({
-      ...app,
-      edge: { ...app.edge, authorize: () => () => isAllowed },
-    })
-    const edge = await field.client()
-    edge.subscribe(Ads)
-    await view(edge)
-    await field.run(edge.whenSynced())
-    isAllowed = false
-    void field.cluster.nodes[0].data.update(Ads, (ads) => ads.add('x'))
-    await view(edge)
-    await expectCounted(field, 1)
-    expect(edge.read(Ads)).toBeUndefined()
-    isAllowed = true
-    await field.advance(11_000)
-    expect([edge.status, edge.read(Ads)?.size]).toEqual(['synced', 1])
-  })
+  it(
+    'applies a revoked permission at once, and a restored one at the next heartbeat',
+    { tags: 'long' },
+    async () => {
+      let isAllowed = true
+      await using field = await startField({
+        ...app,
+        edge: { ...app.edge, authorize: () => () => isAllowed },
+      })
+      const edge = await field.client()
+      edge.subscribe(Ads)
+      await view(edge)
+      await field.run(edge.whenSynced())
+      isAllowed = false
+      void field.cluster.nodes[0].data.update(Ads, (ads) => ads.add('x'))
+      await view(edge)
+      await expectCounted(field, 1)
+      expect(edge.read(Ads)).toBeUndefined()
+      isAllowed = true
+      await field.advance(11_000)
+      expect([edge.status, edge.read(Ads)?.size]).toEqual(['synced', 1])
+    },
+  )
 
-  it('notices a silent network', async () => {
+  it('notices a silent network', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client()
     await field.run(edge.whenSynced())
@@ -419,7 +432,7 @@ describe('the connection of an edge replica', () => {
     await expectCounted(field, 1, edge)
   })
 
-  it('backs off while the hook fails, and does not see its error', async () => {
+  it('backs off while the hook fails, and does not see its error', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client({ token: 'throw' })
     await field.advance(20_000)

@@ -115,44 +115,48 @@ describe('an edge session', () => {
     ])
   })
 
-  it("survives fuzzed frames, and none changes another client's count", async () => {
-    await using field = await startField(app)
-    const honest = await field.client({ nodes: ['a'] })
-    await honest.update(Views, (views) => views.increment(7))
-    await field.run(honest.whenSynced())
-    const samples: ToNode[] = [
-      hello,
-      openRead,
-      openWrite(honest.replicaId, 2),
-      write(1_000),
-      { type: 'Close', channel: 0 },
-    ]
-    const edit = fc.tuple(fc.nat(), fc.nat(2), fc.array(fc.nat(255), { maxLength: 2 }))
-    const mutated = fc
-      .tuple(fc.constantFrom(...samples), fc.array(edit, { maxLength: 2 }))
-      .map(([sample, edits]) => {
-        const bytes = [...encode(toNode, sample)]
-        for (const [at, removed, added] of edits)
-          bytes.splice(at % (bytes.length + 1), removed, ...added)
-        return Uint8Array.from(bytes)
-      })
-    const frames = fc.array(fc.oneof(mutated, mutated, fc.uint8Array()), { maxLength: 4 })
-    await fc.assert(
-      fc.asyncProperty(frames, async (sent) => {
-        const { seen, send, session } = await rawSession(field)
-        await send([openWrite(honest.replicaId), ...sent])
-        expect(seen.closes.join()).toMatch(/^$|^1002 \w/)
-        session.release()
-      }),
-      { seed: 24, numRuns: 3_000 },
-    )
-    const hub = field.hubOf(field.cluster.nodes[0])
-    const counter = hub.data.read(Views) as ReturnType<typeof Views.type.create>
-    expect(counter.countsOf(honest.replicaId).up).toBe(7)
-    expect(counter.value).toBeGreaterThan(1_000)
-    expect(hub.metrics.dropped).toBeGreaterThan(1_000)
-    expect([hub.metrics.clients, honest.status, field.net.dials.length]).toEqual([1, 'synced', 1])
-  })
+  it(
+    "survives fuzzed frames, and none changes another client's count",
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const honest = await field.client({ nodes: ['a'] })
+      await honest.update(Views, (views) => views.increment(7))
+      await field.run(honest.whenSynced())
+      const samples: ToNode[] = [
+        hello,
+        openRead,
+        openWrite(honest.replicaId, 2),
+        write(1_000),
+        { type: 'Close', channel: 0 },
+      ]
+      const edit = fc.tuple(fc.nat(), fc.nat(2), fc.array(fc.nat(255), { maxLength: 2 }))
+      const mutated = fc
+        .tuple(fc.constantFrom(...samples), fc.array(edit, { maxLength: 2 }))
+        .map(([sample, edits]) => {
+          const bytes = [...encode(toNode, sample)]
+          for (const [at, removed, added] of edits)
+            bytes.splice(at % (bytes.length + 1), removed, ...added)
+          return Uint8Array.from(bytes)
+        })
+      const frames = fc.array(fc.oneof(mutated, mutated, fc.uint8Array()), { maxLength: 4 })
+      await fc.assert(
+        fc.asyncProperty(frames, async (sent) => {
+          const { seen, send, session } = await rawSession(field)
+          await send([openWrite(honest.replicaId), ...sent])
+          expect(seen.closes.join()).toMatch(/^$|^1002 \w/)
+          session.release()
+        }),
+        { seed: 24, numRuns: 3_000 },
+      )
+      const hub = field.hubOf(field.cluster.nodes[0])
+      const counter = hub.data.read(Views) as ReturnType<typeof Views.type.create>
+      expect(counter.countsOf(honest.replicaId).up).toBe(7)
+      expect(counter.value).toBeGreaterThan(1_000)
+      expect(hub.metrics.dropped).toBeGreaterThan(1_000)
+      expect([hub.metrics.clients, honest.status, field.net.dials.length]).toEqual([1, 'synced', 1])
+    },
+  )
 
   it('buffers one window for a client that does not read, then sends the latest state', async () => {
     await using field = await startField(app)

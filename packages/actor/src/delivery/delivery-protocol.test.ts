@@ -1,8 +1,8 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, TestRunner } from 'vitest'
 import { LossyTown, type TownOptions } from './lossy-town.test-support.ts'
 
 /** Small worlds, a millisecond or two each. */
-const SEEDS = 1_000
+const SEEDS = TestRunner.matchesTags(['long']) ? 1_000 : 100
 /** A day: long enough for any run of bad luck. */
 const LATEST_MS = 86_400_000
 const PATIENT = { timeout: 60_000 }

@@ -1,7 +1,7 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, TestRunner } from 'vitest'
 import { LossyEntities, type WorldOptions } from './lossy-entities.test-support.ts'
 
-const SEEDS = 1_000
+const SEEDS = TestRunner.matchesTags(['long']) ? 1_000 : 100
 /** A day: long enough for any run of bad luck. */
 const LATEST_MS = 86_400_000
 const ENTITIES = ['a', 'b', 'c']

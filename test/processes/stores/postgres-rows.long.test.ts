@@ -333,6 +333,7 @@ describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
 describe.skipIf(programs === undefined)('the migration to schema 4', () => {
   it.each(RELEASES)(
     'adds rows to a store of %s without rewriting its entities',
+
     async (release) => {
       const old = await restore(release, 'persistence', programs as string)
       const client = await connected(old.url)

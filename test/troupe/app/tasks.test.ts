@@ -109,7 +109,7 @@ describe('a run', () => {
     expect([started.length, counts.writes]).toEqual([1, 1])
   })
 
-  it('lasts for hours without passivation, wakes or alerts', async () => {
+  it('lasts for hours without passivation, wakes or alerts', { tags: 'long' }, async () => {
     const { store, inner, counts } = watchedStore()
     const { logger, phrases } = complaints()
     await using t = await running({ store, logger, sharding: { passivateAfterMs: 5_000 } })
@@ -129,18 +129,22 @@ describe('a run', () => {
     expect(phrases).toEqual([])
   })
 
-  it('restarts after each crash without a call, and keeps its id and its attempts', async () => {
-    await using t = await running({ nodes: 3 }, { attempts: 1 })
-    for (let crashes = 1; crashes <= 5; crashes++) {
-      await t.clock.advance('15s')
-      await t.run(started.at(-1)!.commit(push(crashes)))
-      await (await ownerOf(t)).restart()
-      await t.clock.advance('30s')
-      expect(started).toHaveLength(crashes + 1)
-    }
-    expect(started.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6])
-    expect(started.at(-1)).toMatchObject({ taskId: t.task.taskId, state: [1, 2, 3, 4, 5] })
-  })
+  it(
+    'restarts after each crash without a call, and keeps its id and its attempts',
+    { tags: 'long' },
+    async () => {
+      await using t = await running({ nodes: 3 }, { attempts: 1 })
+      for (let crashes = 1; crashes <= 5; crashes++) {
+        await t.clock.advance('15s')
+        await t.run(started.at(-1)!.commit(push(crashes)))
+        await (await ownerOf(t)).restart()
+        await t.clock.advance('30s')
+        expect(started).toHaveLength(crashes + 1)
+      }
+      expect(started.map(({ attempt }) => attempt)).toEqual([1, 2, 3, 4, 5, 6])
+      expect(started.at(-1)).toMatchObject({ taskId: t.task.taskId, state: [1, 2, 3, 4, 5] })
+    },
+  )
 
   it('is aborted by a leave, which does not wait for it or use an attempt', async () => {
     await using t = await running({ nodes: 2 }, { attempts: 1 })
@@ -236,7 +240,7 @@ describe('a commit', () => {
     expect(t.clock.now() - before).toBeLessThan(1_000)
   })
 
-  it('is discarded if its attempt ends while it waits for rows', async () => {
+  it('is discarded if its attempt ends while it waits for rows', { tags: 'long' }, async () => {
     const { store, inner } = watchedStore()
     await using t = await running({ store }, { timeout: 2_000, concurrency: 1 })
     await t.a.start(9_999, 'main', 1)
@@ -276,16 +280,23 @@ describe('a commit', () => {
     expect(await t.a.get()).toEqual(state)
   })
 
-  it('of an owner that has been fenced is refused, and so is its lease', async () => {
-    for (const act of [(task: Task<number[]>) => task.commit(push(1)), () => sleep(13_000)]) {
-      started = []
-      const { store, inner } = watchedStore()
-      await using t = await running({ store })
-      await inner.load('job|a', 2 ** 52)
-      const code = await t.run(codeOf(act(t.task)))
-      expect([code, t.task.signal.aborted]).toEqual([act.length ? 'CALL_ENDED' : 'resolved', true])
-    }
-  })
+  it(
+    'of an owner that has been fenced is refused, and so is its lease',
+    { tags: 'long' },
+    async () => {
+      for (const act of [(task: Task<number[]>) => task.commit(push(1)), () => sleep(13_000)]) {
+        started = []
+        const { store, inner } = watchedStore()
+        await using t = await running({ store })
+        await inner.load('job|a', 2 ** 52)
+        const code = await t.run(codeOf(act(t.task)))
+        expect([code, t.task.signal.aborted]).toEqual([
+          act.length ? 'CALL_ENDED' : 'resolved',
+          true,
+        ])
+      }
+    },
+  )
 
   it('that the store refuses counts as a failure', async () => {
     const { store, inner } = watchedStore()
@@ -360,53 +371,61 @@ describe('concurrency', () => {
     expect(started).toHaveLength(3)
   })
 
-  it('leaves a backlog in the store after an outage, and works it off', async () => {
-    let [isDown, active, mostActive, mostLoaded] = [true, 0, 0, 0]
-    const job = jobOf(
-      async (task) => {
-        if (isDown) await forEver()
-        mostActive = Math.max(mostActive, ++active)
-        await sleep(1_000)
-        await task.commit(push(1))
-        active--
-      },
-      { concurrency: 100 },
-    )
-    await using t = await start(job)
-    await Promise.all(range(1_000).map((id) => t.client.job(`${id}`).start()))
-    isDown = false
-    await t.restart()
-    const { shards, metrics } = nodes.at(-1)!
-    for (let seconds = 0; metrics.tasks < 1_000 && seconds < 340; seconds++) {
-      await t.clock.advance('1s')
-      const loaded = shards.get('job')!.state.entities
-      mostLoaded = Math.max(mostLoaded, loaded)
-    }
-    expect([metrics.tasks, mostActive]).toEqual([1_000, 100])
-    expect(mostLoaded).toBeLessThan(800)
-  })
+  it(
+    'leaves a backlog in the store after an outage, and works it off',
+    { tags: 'long' },
+    async () => {
+      let [isDown, active, mostActive, mostLoaded] = [true, 0, 0, 0]
+      const job = jobOf(
+        async (task) => {
+          if (isDown) await forEver()
+          mostActive = Math.max(mostActive, ++active)
+          await sleep(1_000)
+          await task.commit(push(1))
+          active--
+        },
+        { concurrency: 100 },
+      )
+      await using t = await start(job)
+      await Promise.all(range(1_000).map((id) => t.client.job(`${id}`).start()))
+      isDown = false
+      await t.restart()
+      const { shards, metrics } = nodes.at(-1)!
+      for (let seconds = 0; metrics.tasks < 1_000 && seconds < 340; seconds++) {
+        await t.clock.advance('1s')
+        const loaded = shards.get('job')!.state.entities
+        mostLoaded = Math.max(mostLoaded, loaded)
+      }
+      expect([metrics.tasks, mostActive]).toEqual([1_000, 100])
+      expect(mostLoaded).toBeLessThan(800)
+    },
+  )
 })
 
-it('writes and reads the same for 10,000 runs as for 100, and refuses more', async () => {
-  const costs = []
-  for (const count of [100, 10_000]) {
-    const { store, counts } = watchedStore()
-    await using t = await start(jobOf(forEver, { concurrency: 1 }), { store })
-    const a = t.client.job('a')
-    await a.start(count)
-    await t.restart()
-    Object.assign(counts, { bytesRead: 0, bytesWritten: 0 })
-    await a.cancel()
-    await t.clock.advance(100)
-    costs.push(counts.bytesRead + counts.bytesWritten)
-    const refusal = count === 100 ? 'resolved' : 'VALUE_TOO_LARGE'
-    expect([await codeOf(a.start(2, 'main', count)), await codeOf(a.start())]).toEqual([
-      refusal,
-      'resolved',
-    ])
-  }
-  expect(costs[1]).toBeLessThan(1.1 * costs[0]!)
-})
+it(
+  'writes and reads the same for 10,000 runs as for 100, and refuses more',
+  { tags: 'long' },
+  async () => {
+    const costs = []
+    for (const count of [100, 10_000]) {
+      const { store, counts } = watchedStore()
+      await using t = await start(jobOf(forEver, { concurrency: 1 }), { store })
+      const a = t.client.job('a')
+      await a.start(count)
+      await t.restart()
+      Object.assign(counts, { bytesRead: 0, bytesWritten: 0 })
+      await a.cancel()
+      await t.clock.advance(100)
+      costs.push(counts.bytesRead + counts.bytesWritten)
+      const refusal = count === 100 ? 'resolved' : 'VALUE_TOO_LARGE'
+      expect([await codeOf(a.start(2, 'main', count)), await codeOf(a.start())]).toEqual([
+        refusal,
+        'resolved',
+      ])
+    }
+    expect(costs[1]).toBeLessThan(1.1 * costs[0]!)
+  },
+)
 
 describe('an operator', () => {
   it('finds a run without attempts after hours, and retries it', async () => {

@@ -1,0 +1,28 @@
+import { expect, it } from 'vitest'
+import { sourcesIn } from './repository.ts'
+import { SIZED, suitesOf, TAGGED } from './suites.ts'
+
+it.each([
+  ['test/actor/a.test.ts', '', ['quick']],
+  ['test/actor/a.test.ts', "it('a', { tags: 'long' }, run)", ['quick', 'tagged']],
+  ['test/actor/a.test.ts', "it('a', { tags: ['long'] }, run)", ['quick', 'tagged']],
+  [
+    'test/actor/a.test.ts',
+    "import '../repo/sized.ts'; it('a', { tags: 'long' })",
+    ['quick', 'long'],
+  ],
+  ['test/actor/a.long.test.ts', "it('a', { tags: 'long' }, run)", ['long']],
+  ['test/simulation/a.test.ts', '', ['long']],
+  ['test/processes/tools/a.long.test.ts', '', ['tools']],
+])('runs %s with the text %j in the suites %j', (file, text, suites) => {
+  expect(suitesOf(file, text)).toEqual(suites)
+})
+
+it('finds tags and sizes only in test files, because the long suite does not look into helpers', () => {
+  const helpers = sourcesIn(['packages', 'apps', 'test']).filter(
+    ({ path }) => !/\.test\.ts$|^test\/repo\/(sized|suites)\.ts$/.test(path),
+  )
+  expect(helpers.length).toBeGreaterThan(100)
+  const found = helpers.filter(({ text }) => SIZED.test(text) || TAGGED.test(text))
+  expect(found.map(({ path }) => path)).toEqual([])
+})

@@ -1,0 +1,16 @@
+/**
+ * `npm test` runs `quick`, and `npm run test:tools` runs `tools`. `npm run test:long` runs `long`, and `tagged`:
+ * the tests with the tag `long` in the files of the quick suite.
+ */
+export type Suite = 'quick' | 'long' | 'tagged' | 'tools'
+
+/** The suites that run the test file with this path and text. */
+export function suitesOf(file: string, text: string): readonly Suite[] {
+  if (/^test\/(processes\/tools|acceptance)\/.*\.long\.test\.ts$/.test(file)) return ['tools']
+  if (file.endsWith('.long.test.ts') || /^(test\/simulation|examples)\//.test(file)) return ['long']
+  if (SIZED.test(text)) return ['quick', 'long']
+  return TAGGED.test(text) ? ['quick', 'tagged'] : ['quick']
+}
+
+export const SIZED = /\/sized\.ts'|\bmatchesTags\(/
+export const TAGGED = /\btags:\s*\[?\s*'long'|@module-tag\b/
