@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
 import { type ClusterReport, type MethodReport } from '../src/client/node-reports.ts'
-import { LATENCY_BUCKETS_MS } from '../src/latency-buckets.ts'
+import { LATENCY_BUCKETS_MS } from '../src/client/latency-buckets.ts'
 import { Card, Table } from './parts.tsx'
 
 /** The calls between two reports. */

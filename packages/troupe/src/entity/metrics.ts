@@ -1,6 +1,6 @@
 import type { ActorSystem } from '@troupe/actor'
 import { type Figure, MetricSources } from '@troupe/actor/spi'
-import { LATENCY_BUCKETS_MS } from '../latency-buckets.ts'
+import { LATENCY_BUCKETS_MS } from '../client/latency-buckets.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { WorkLimit } from './work/work-limit.ts'
 

@@ -13,7 +13,7 @@ import { startNode, type StartOptions } from '../node/start.ts'
 import type { Access } from './access.ts'
 import { type Backend, gateway, isGatewayPath } from './gateway/http-gateway.ts'
 import { listen, refuse } from './http-listen.ts'
-import { Monitor } from './gateway/monitor.ts'
+import { Monitor } from '../node/monitor.ts'
 
 export interface HttpOptions {
   readonly host: string

@@ -1,8 +1,8 @@
 import { type ActorRef, Behaviors, DeadLetterEvents, Receptionist, ServiceKey } from '@troupe/actor'
 import { typeOf } from '@troupe/actor/spi'
 import { inspect } from 'node:util'
-import type { RunningNode } from '../../node/running-node.ts'
-import type { NodeAnswer, NodeReport, Query } from '../../client/node-reports.ts'
+import type { RunningNode } from './running-node.ts'
+import type { NodeAnswer, NodeReport, Query } from '../client/node-reports.ts'
 
 interface Ask {
   readonly query: Query
