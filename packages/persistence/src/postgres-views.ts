@@ -1,6 +1,6 @@
 /**
  * The read-only views for reports. They read what `entity()` stores, whose layout the package `troupe`
- * describes in `entity/record.ts`. All text here is part of a migration.
+ * describes in `record/record.ts`. All text here is part of a migration.
  *
  * No expression may fail on any bytes, because the planner is free to evaluate it before a filter. A
  * subquery with `offset 0` is evaluated once for each row of the tables to its left, after their filters, and

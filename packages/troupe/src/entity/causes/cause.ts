@@ -21,7 +21,7 @@ export interface Cause {
   readonly isStoredWork: boolean
   /** The app's `setup` may be waiting for the run. */
   readonly isSetup: boolean
-  /** The call, reminder or task itself, as an observer sees it. */
+  /** What an observer sees as the message of the run. */
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, for the call of a user. */
   readonly user?: string | undefined

@@ -1,6 +1,6 @@
 import type { Self } from '../../api/entity.ts'
 import type { Execution } from '../../crash-guard/guard.ts'
-import { KEY_RETENTION_MS } from '../../record/protocol.ts'
+import { type Call, KEY_RETENTION_MS } from '../../record/protocol.ts'
 import type { Commit } from '../tasks/task-attempt.ts'
 import type { Recording } from '../timeline/recorder.ts'
 import { type Cause, keyedCallId, lastRunEndsAt } from './cause.ts'
@@ -14,7 +14,8 @@ export class CommitCause implements Cause {
   readonly attemptId: string
   readonly holder: Cause['holder']
   readonly retriedUntil: number
-  readonly message: Cause['message']
+  /** An observer sees a commit as a call of a method with the task's name. */
+  readonly message: Pick<Call, 'type' | 'method' | 'trace'>
   /** What the commit's function has returned or thrown. It goes back to the task as it is, without encoding. */
   result: unknown
   thrown: { readonly error: unknown } | undefined
@@ -35,7 +36,7 @@ export class CommitCause implements Cause {
       entity.now(),
       isFinal ? arrivedAt + KEY_RETENTION_MS : 0,
     )
-    this.message = { ...task, trace }
+    this.message = { type: 'Call', method: task.name, trace }
   }
 
   record(): Recording | undefined {
