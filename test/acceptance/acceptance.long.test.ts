@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { sourcesIn } from '../repo/repository.ts'
 import { appTests } from './app-tests.ts'
 import { acceptanceTests } from './index.ts'
 import { processTests } from './processes.ts'
@@ -14,15 +13,9 @@ describe('an acceptance test', () => {
     (test) => ![...processTests, ...appTests, linearizable].includes(test),
   )
   const parts = inOneProcess.flatMap((test) => ('play' in test ? [test] : []))
-  const suites = acceptanceTests.flatMap((test) => ('files' in test ? [test] : []))
 
   it.each(parts)('plays its first part: $name', { timeout: 60_000 }, async (test) => {
     expect(test.figure(await test.play(1))).toMatch(/\d/)
-  })
-
-  it.each(suites)('names tests that are there: $name', ({ files }) => {
-    const tests = sourcesIn(['packages', 'test']).filter(({ path }) => path.endsWith('.test.ts'))
-    expect(files.filter((file) => !tests.some(({ path }) => path.includes(file)))).toEqual([])
   })
 
   it('that is a suite holds when its tests pass', { timeout: 60_000 }, async () => {

@@ -39,7 +39,7 @@ it(
   },
 )
 
-it('reaches Put, Append, UpdateCpm and Remove, and fills ctrStats', async () => {
+it('reaches Put, Append, UpdateCpm and Remove, and fills ctrStats', { tags: 'long' }, async () => {
   const { admin, node, shown, wait } = await startAds(SHOES)
   const spies = [0, 1, 2].map((i) => vi.spyOn(node(i).index, 'tell'))
   shown()
@@ -136,18 +136,22 @@ describe('a takedown', () => {
     )
   })
 
-  it('is unconfirmed while the store is down, and completes when it is back', async () => {
-    const { admin, cluster, serve, shown, wait } = await startAds(SHOES)
-    cluster.store.fail()
-    expect(await admin('POST /campaigns/shoes/pause')).toMatchObject({
-      status: 503,
-      body: { code: 'UNCONFIRMED', error: expect.stringContaining('the store is unavailable') },
-    })
-    expect([0, 1, 2].map((i) => serve(i))).toEqual([undefined, undefined, undefined])
-    cluster.store.heal()
-    await wait(30)
-    expect(shown()).toBe(NOWHERE)
-  })
+  it(
+    'is unconfirmed while the store is down, and completes when it is back',
+    { tags: 'long' },
+    async () => {
+      const { admin, cluster, serve, shown, wait } = await startAds(SHOES)
+      cluster.store.fail()
+      expect(await admin('POST /campaigns/shoes/pause')).toMatchObject({
+        status: 503,
+        body: { code: 'UNCONFIRMED', error: expect.stringContaining('the store is unavailable') },
+      })
+      expect([0, 1, 2].map((i) => serve(i))).toEqual([undefined, undefined, undefined])
+      cluster.store.heal()
+      await wait(30)
+      expect(shown()).toBe(NOWHERE)
+    },
+  )
 
   it('is not undone by new bids in the catalog file', async () => {
     const file = (maxCpmMicros: number) =>
@@ -268,16 +272,20 @@ it('counts a click once on all nodes, and always redirects it', async () => {
   expect(serve(1)).toBeDefined()
 })
 
-it('gives the slot to a low bidder when the high bidder has less than a cent left', async () => {
-  const { shown, wait } = await startAds(
-    scenarioOf(
-      campaignOf('dear', { maxCpmMicros: 10e6, dailyBudgetMicros: 100_500 }),
-      campaignOf('low', { maxCpmMicros: 1.5e6 }),
-    ),
-  )
-  for (let i = 0; i < 100; i++, await wait(0.1)) shown()
-  expect(shown()).toBe('low-1,low-1,low-1')
-})
+it(
+  'gives the slot to a low bidder when the high bidder has less than a cent left',
+  { tags: 'long' },
+  async () => {
+    const { shown, wait } = await startAds(
+      scenarioOf(
+        campaignOf('dear', { maxCpmMicros: 10e6, dailyBudgetMicros: 100_500 }),
+        campaignOf('low', { maxCpmMicros: 1.5e6 }),
+      ),
+    )
+    for (let i = 0; i < 100; i++, await wait(0.1)) shown()
+    expect(shown()).toBe('low-1,low-1,low-1')
+  },
+)
 
 it.each([
   [[0], 0.06],

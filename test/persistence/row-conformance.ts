@@ -46,7 +46,7 @@ function noise(seed: string, length: number): string {
 }
 
 /** What a store with `rows` has to do. Skipped for a store without them. */
-export function aStoreWithRows(current: () => PersistenceStore): void {
+export function aStoreWithRows(current: () => PersistenceStore, modelSeeds: number[]): void {
   describe('with rows', () => {
     let store: PersistenceStore
     let rows: RowStore
@@ -170,7 +170,7 @@ export function aStoreWithRows(current: () => PersistenceStore): void {
         expect(await store.write(delayed)).toStrictEqual({ type: 'Conflict', revision: 1 })
     })
 
-    it.each([1, 2, 3, 4])('behaves like the model with seed %i', async (seed) => {
+    it.each(modelSeeds)('behaves like the model with seed %i', async (seed) => {
       const model = new StoreModel()
       const calls = new Calls(seed, model)
       const outcomes = new Set<string>()

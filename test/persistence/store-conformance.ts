@@ -26,7 +26,11 @@ const write = (id: string, after: number, state: string, more: Partial<Write> = 
  * What every store of `@troupe/persistence` has to do. `open` opens the same records again and again, as
  * nodes do that start anew. Each test has entities of its own, so that one database does for all.
  */
-export function aPersistenceStore(name: string, open: () => PersistenceStore): void {
+export function aPersistenceStore(
+  name: string,
+  open: () => PersistenceStore,
+  modelSeeds = [1, 2, 3, 4],
+): void {
   describe(name, () => {
     let store: PersistenceStore
     beforeAll(async () => {
@@ -298,7 +302,7 @@ export function aPersistenceStore(name: string, open: () => PersistenceStore): v
       expect(found).toEqual([[], [], ['labelled'], ['labelled']])
     })
 
-    aStoreWithRows(() => store)
+    aStoreWithRows(() => store, modelSeeds)
     aStoreWithIndexes(() => store)
   })
 }

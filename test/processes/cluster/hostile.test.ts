@@ -26,7 +26,16 @@ afterEach(() => {
   for (const stranger of strangers) stranger.destroy()
   strangers.clear()
 })
-afterAll(() => node.system.terminate())
+// Whichever tests have run, the node has taken in nothing, and its log has no secret and no long line.
+afterAll(async () => {
+  const { messagesReceived, dropped } = node.cluster.metrics
+  await node.system.terminate()
+  expect(messagesReceived).toBeLessThan(1_000)
+  expect(dropped.get('Undecodable') ?? 0).toBe(0)
+  const logged = node.logs.records.map((record) => JSON.stringify(record))
+  expect(logged.filter((line) => line.includes(SECRET))).toEqual([])
+  expect(Math.max(...logged.map(({ length }) => length))).toBeLessThan(2_000)
+})
 
 function remember(stranger: Stranger): Stranger {
   strangers.add(stranger.socket)
@@ -311,18 +320,12 @@ describe('many connections of one address', () => {
 })
 
 describe('after all that', () => {
-  it('the node has taken in nothing, counted everybody, and repeated no secret in its log', async () => {
+  it('the node has counted every refused link', async () => {
     const stranger = remember(await Stranger.upgraded(port))
     stranger.say(frame(hello({ cluster: 'x\u001b[31m\nfake line' })))
     await stranger.closed
-    const { linksRefused, messagesReceived, dropped } = node.cluster.metrics
 
-    expect(messagesReceived).toBeLessThan(1_000)
-    expect(dropped.get('Undecodable') ?? 0).toBe(0)
-    expect(linksRefused).toBeGreaterThan(30)
-    const logged = node.logs.records.map((record) => JSON.stringify(record))
-    expect(logged.filter((line) => line.includes(SECRET))).toEqual([])
-    expect(Math.max(...logged.map(({ length }) => length))).toBeLessThan(2_000)
+    expect(node.cluster.metrics.linksRefused).toBeGreaterThan(30)
   })
 })
 

@@ -3,6 +3,7 @@ import { postgresStore } from '@troupe/persistence/postgres'
 import pg from 'pg'
 import { afterAll, describe, expect, it } from 'vitest'
 import { aPersistenceStore } from '../../persistence/store-conformance.ts'
+import { sized } from '../../repo/sized.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 
 const programs = postgresPrograms()
@@ -75,7 +76,7 @@ it('a database that hangs up while its tables are made ends no process', async (
 })
 
 describe.skipIf(server === undefined)('PostgreSQL', () => {
-  aPersistenceStore('as a store', () => postgresStore({ url }))
+  aPersistenceStore('as a store', () => postgresStore({ url }), sized([1, 2, 3, 4], [1]))
 
   it('makes its tables once, though many nodes start at the same time', async () => {
     const stores = Array.from({ length: 5 }, () => postgresStore({ url, schema: 'crowded' }))
