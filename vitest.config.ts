@@ -16,8 +16,12 @@ const fromSources = {
 const loading = suite === undefined ? fromSources : { plugins: [useBuilds()] }
 const build = 'scripts/lib/build-before-tests.mjs'
 
+// Many tests of the long suite wait for real time. An additional worker uses the cores meanwhile, and no project
+// waits for the last file of another.
+const isLong = suite === 'long' || suite === 'tagged'
 // Left to itself vitest keeps one core free, which is half of a machine with two.
-const maxWorkers = availableParallelism()
+const maxWorkers = availableParallelism() + (isLong ? 1 : 0)
+const group = (order: number) => ({ groupOrder: isLong ? 0 : order })
 
 const tags = [{ name: 'long', description: 'Too slow for npm test; runs in the long suite.' }]
 
@@ -70,7 +74,7 @@ export default defineConfig({
           setupFiles: ['test/repo/same-world.ts'],
           // Ends what hangs. Time that counts is virtual, and a busy machine must not fail a test.
           testTimeout: 60_000,
-          sequence: { groupOrder: 0 },
+          sequence: group(0),
         },
       },
       {
@@ -82,7 +86,7 @@ export default defineConfig({
           pool: 'threads',
           maxWorkers,
           testTimeout: 60_000,
-          sequence: { groupOrder: 0 },
+          sequence: group(0),
         },
       },
       {
@@ -96,12 +100,11 @@ export default defineConfig({
           isolate: false,
           setupFiles: ['test/repo/same-world.ts'],
           testTimeout: 120_000,
-          sequence: { groupOrder: 1 },
+          sequence: group(1),
         },
       },
       {
-        // Real sockets and real processes. They wait more than they work, so two files at a time, however many
-        // cores there are.
+        // Real sockets and real processes.
         ...loading,
         test: {
           name: 'processes',
@@ -109,10 +112,10 @@ export default defineConfig({
           include: testsIn(['test/processes', 'examples']),
           globalSetup: suite === undefined ? [build] : [],
           pool: 'forks',
-          maxWorkers: 2,
+          maxWorkers: isLong ? maxWorkers : 2,
           testTimeout: 120_000,
           hookTimeout: 60_000,
-          sequence: { groupOrder: 2 },
+          sequence: group(2),
         },
       },
     ],

@@ -3,6 +3,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { root, runNode, tools } from './run.mjs'
 
+/** Simulations allocate many short-lived objects, and take less CPU time with fewer collections. */
+const YOUNG_GENERATION = ['--min-semi-space-size=64', '--max-semi-space-size=128']
+
 /**
  * One run of vitest with `args`, counted by our own reporter. A run that executed no test, or that
  * ended badly although every test passed, counts as one failure.
@@ -12,7 +15,7 @@ export async function runTests(args, options = {}) {
   const file = join(folder, 'tally.json')
   try {
     const env = { ...process.env, ...options.env, TROUPE_TALLY_FILE: file }
-    const { code, output } = await runNode([tools.vitest, 'run', ...args], {
+    const { code, output } = await runNode([...YOUNG_GENERATION, tools.vitest, 'run', ...args], {
       cwd: root,
       ...options,
       env,
@@ -27,6 +30,8 @@ export async function runTests(args, options = {}) {
 
 /** One of the suites of `test/repo/suites.ts`. Vitest takes a filter of tags only as a flag. */
 export function runSuite(suite) {
+  if (suite === 'quick')
+    console.log('Tests with the tag `long` are skipped: `npm run test:long` runs them.')
   const filter = { quick: '!long', tagged: 'long' }[suite]
   return runTests(filter ? ['--tags-filter', filter] : [], { env: { TROUPE_SUITE: suite } })
 }

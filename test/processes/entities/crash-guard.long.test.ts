@@ -32,35 +32,49 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
       rmSync(folder, { recursive: true })
     })
 
-    it.each([
-      ['timer', 'retry', 1, THREW],
-      ['afterReturn', 'retry', 1, THREW],
-      ['microtask', 'retry', 1, THREW],
-      ['stream', 'retry', 1, 'threw an uncaught exception on node guarded: Error ENOENT'],
-      ['rejection', 'retry', 1, 'left a promise rejection unhandled on node guarded: TypeError'],
-      ['exit', 'first', 3, EXITED],
-      ['exitAfterAwait', 'retry', 3, EXITED],
-      ['handlerExits', 'retry', 4, THREW],
-      ['handlerStops', 'retry', 4, THREW],
-      ['timer', 'first', 1, undefined],
-      ['otherMicrotaskThrows', 'retry', 1, undefined],
-      ['otherCodeExits', 'retry', 3, undefined],
-    ] as const)(
-      '%s, %s attempt: exit code %i, blame %s',
-      async (scenario, attempt, code, reason) => {
-        await using node = guardedProcess(store, scenario, attempt)
-        const ended = await node.ended
-        expect(ended.code).toBe(code)
-        expect(errorsIn(ended.output)).toMatchObject(reason ? [{ method: 'render', reason }] : [])
-        expect(await reasonFor(node.call)).toBe(reason)
-      },
-    )
+    // The store only records the result, so PostgreSQL gets one exception, one exit and one blocked event loop.
+    const onEachStore = ([scenario]: readonly unknown[]) =>
+      kind !== 'PostgreSQL' || ['timer', 'exit', 'native'].includes(scenario as string)
 
-    it.each([
-      ['native', 'first'],
-      ['blockAfterAwait', 'retry'],
-      ['microtaskLoop', 'retry'],
-    ] as const)('records %s, %s attempt, while the node is blocked', async (scenario, attempt) => {
+    it.each(
+      (
+        [
+          ['timer', 'retry', 1, THREW],
+          ['afterReturn', 'retry', 1, THREW],
+          ['microtask', 'retry', 1, THREW],
+          ['stream', 'retry', 1, 'threw an uncaught exception on node guarded: Error ENOENT'],
+          [
+            'rejection',
+            'retry',
+            1,
+            'left a promise rejection unhandled on node guarded: TypeError',
+          ],
+          ['exit', 'first', 3, EXITED],
+          ['exitAfterAwait', 'retry', 3, EXITED],
+          ['handlerExits', 'retry', 4, THREW],
+          ['handlerStops', 'retry', 4, THREW],
+          ['timer', 'first', 1, undefined],
+          ['otherMicrotaskThrows', 'retry', 1, undefined],
+          ['otherCodeExits', 'retry', 3, undefined],
+        ] as const
+      ).filter(onEachStore),
+    )('%s, %s attempt: exit code %i, blame %s', async (scenario, attempt, code, reason) => {
+      await using node = guardedProcess(store, scenario, attempt)
+      const ended = await node.ended
+      expect(ended.code).toBe(code)
+      expect(errorsIn(ended.output)).toMatchObject(reason ? [{ method: 'render', reason }] : [])
+      expect(await reasonFor(node.call)).toBe(reason)
+    })
+
+    it.each(
+      (
+        [
+          ['native', 'first'],
+          ['blockAfterAwait', 'retry'],
+          ['microtaskLoop', 'retry'],
+        ] as const
+      ).filter(onEachStore),
+    )('records %s, %s attempt, while the node is blocked', async (scenario, attempt) => {
       await using node = guardedProcess(store, scenario, attempt)
       await expect.poll(() => reasonFor(node.call), PATIENTLY).toBe(BLOCKED)
     })

@@ -23,10 +23,7 @@ const { exports, version } = JSON.parse(readFileSync(join(root, 'package.json'),
 const tarball = join(scratch, `troupe-${version}.tgz`)
 const INSTALL = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund']
 /** TROUPE_TEST_NODES lists folders with other versions of Node.js. */
-const nodeFolders = [
-  dirname(process.execPath),
-  ...(process.env['TROUPE_TEST_NODES']?.split(delimiter) ?? []),
-]
+const otherNodes = process.env['TROUPE_TEST_NODES']?.split(delimiter) ?? []
 
 beforeAll(async () => {
   await succeed(root, ['npm', 'pack', '--silent', '--pack-destination', scratch])
@@ -43,7 +40,7 @@ it('creates a project whose test and type check pass, and overwrites nothing', a
   writeFileSync(join(shop, '.gitignore'), 'mine')
   expect(await succeed(shop, ['node_modules/.bin/troupe', 'init'])).not.toContain('created')
   expect(readFileSync(join(shop, '.gitignore'), 'utf8')).toBe('mine')
-  await expectToWork(shop)
+  await expectToWork(shop, otherNodes)
 })
 
 it('installs the changelog and the security page, also from the copy that init makes', () => {
@@ -156,14 +153,14 @@ function project(name: string) {
   return folder
 }
 
-/** On each version of Node.js: every entry loads, testApp runs under node:test, and troupe dev serves. */
-async function expectToWork(folder: string) {
+/** Every entry loads, testApp runs under node:test, and troupe dev serves. */
+async function expectToWork(folder: string, alsoOn: readonly string[] = []) {
   const entries = Object.keys(exports).filter(
     (entry) => !/json|vitest|simulation|opentelemetry/.test(entry),
   )
   const imports = entries.map((entry) => `import 'troupe${entry.slice(1)}'\n`).join('')
   writeFileSync(join(folder, 'check.js'), `import { test } from 'node:test'\n${imports}${TEST}`)
-  for (const [i, bin] of nodeFolders.entries()) {
+  for (const [i, bin] of [dirname(process.execPath), ...alsoOn].entries()) {
     const env = { PATH: bin + delimiter + process.env['PATH'] }
     expect(await succeed(folder, ['node', '--test', 'check.js'], env)).toContain('pass 1')
     await using dev = program(
