@@ -2,12 +2,13 @@ import { localClusterSettings } from '@troupe/cluster'
 import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
 import { noFalseDenials } from './asks.ts'
+import { seeds } from './seeds.ts'
 
 const WORLD = { nodes: 4, settings: localClusterSettings() }
 
 simulation(
   'no ask says that nobody has handled its question when somebody has',
-  { ...WORLD, seeds: 20 },
+  { ...WORLD, seeds: seeds(20) },
   noFalseDenials(),
 )
 

@@ -10,19 +10,20 @@ import {
   everyParcelArrives,
   type Parcel,
 } from './delivery.ts'
+import { seeds } from './seeds.ts'
 
 // Nobody is downed here: only links fail.
 const WORLD = { nodes: 2, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(
   'over links that break, every message is consumed once and confirmed once, in order',
-  { ...WORLD, seeds: 100 },
+  { ...WORLD, seeds: seeds(100) },
   (world) => everyParcelArrives(world),
 )
 
 simulation(
   'the same holds for large messages, which travel in parts',
-  { ...WORLD, seeds: 30 },
+  { ...WORLD, seeds: seeds(30) },
   (world) => everyParcelArrives(world, { inTwoParts: true }),
 )
 
@@ -35,7 +36,7 @@ it.each<[string, DeliveryOptions]>([
 
 simulation(
   'what is on the disk of a producer is consumed, however often both processes die',
-  { ...WORLD, seeds: 100 },
+  { ...WORLD, seeds: seeds(100) },
   (world) => noReceiptIsBroken(world),
 )
 
@@ -55,7 +56,7 @@ it('finds a queue that forgets what was not confirmed', async () => {
 
 simulation(
   'all work is done, and each confirmed once, however often workers die',
-  { ...WORLD, nodes: 3, seeds: 100 },
+  { ...WORLD, nodes: 3, seeds: seeds(100) },
   (world) => allWorkIsDone(world),
 )
 

@@ -3,18 +3,19 @@ import { localClusterSettings } from '@troupe/cluster'
 import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
 import { everyOrderIsDone, everyOrderIsDoneOnce } from './reliable-entities.ts'
+import { seeds } from './seeds.ts'
 
 const WORLD = { nodes: 4, settings: localClusterSettings() }
 
 simulation(
   'what is on the disk of a sender reaches its entity, in order, whatever goes wrong',
-  { ...WORLD, seeds: 50 },
+  { ...WORLD, seeds: seeds(50) },
   (world) => everyOrderIsDone(world),
 )
 
 simulation(
   'while links hold, every message for an entity is delivered once, in order, however entities move',
-  { ...WORLD, seeds: 50 },
+  { ...WORLD, seeds: seeds(50) },
   (world) => everyOrderIsDoneOnce(world),
 )
 

@@ -3,19 +3,20 @@ import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
 import { ArrivalRegister } from './planted-types.ts'
 import { replicasAgree, replicasConverge } from './replicator-convergence.ts'
+import { seeds } from './seeds.ts'
 
 // Nobody is downed here: what a partition costs is delay, not members.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(
   'after a partition of five nodes with writes on all sides, replicas are byte for byte equal',
-  { ...WORLD, seeds: 100 },
+  { ...WORLD, seeds: seeds(100) },
   (world) => replicasConverge(world),
 )
 
 simulation(
   'after crashes, restarts and downings all who are left have equal replicas',
-  { nodes: 5, seeds: 30, settings: localClusterSettings() },
+  { nodes: 5, seeds: seeds(30), settings: localClusterSettings() },
   replicasAgree,
 )
 

@@ -3,13 +3,14 @@ import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
 import { AddingCounter } from './planted-types.ts'
 import { impressionsLast, type ImpressionOptions } from './replicator-impressions.ts'
+import { seeds } from './seeds.ts'
 
 // Nobody is downed here: members change by crashes and restarts only.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(
   'no impression that a majority acknowledged is lost through crashes with restart, none is counted twice',
-  { ...WORLD, seeds: 100 },
+  { ...WORLD, seeds: seeds(100) },
   (world) => impressionsLast(world),
 )
 

@@ -7,25 +7,26 @@ import {
   type RemovalOptions,
   removalsLast,
 } from './replicator-removals.ts'
+import { seeds } from './seeds.ts'
 
 // Nobody is downed here: members change by crashes and restarts only.
 const WORLD = { nodes: 5, settings: { stableAfterMs: 3_600_000 } }
 
 simulation(
   'a removal that a majority acknowledged is never undone by older puts',
-  { ...WORLD, seeds: 100 },
+  { ...WORLD, seeds: seeds(100) },
   (world) => removalsLast(world),
 )
 
 simulation(
   'nor when clocks are seconds off, after a look at what a majority has',
-  { ...WORLD, seeds: 50 },
+  { ...WORLD, seeds: seeds(50) },
   (world) => removalsLast(world, { areClocksOff: true }),
 )
 
 simulation(
   'while nodes restart, no majority read misses a removal that a majority acknowledged',
-  { ...WORLD, seeds: 50, startWithin: '1s' },
+  { ...WORLD, seeds: seeds(50), startWithin: '1s' },
   (world) => removalsLast(world),
 )
 

@@ -3,13 +3,14 @@ import { writeLocal } from '@troupe/replicator'
 import { runSimulation, simulation } from '@troupe/testkit/simulation'
 import { expect, it } from 'vitest'
 import { ordersOutliveTheirWriter } from './replicator-writers.ts'
+import { seeds } from './seeds.ts'
 
 // Links are open again before what was lost with them is sent again.
 const WORLD = { nodes: 3, settings: localClusterSettings() }
 
 simulation(
   'what a majority has acknowledged outlives its writer, also when all its links broke just before',
-  { ...WORLD, seeds: 20 },
+  { ...WORLD, seeds: seeds(20) },
   (world) => ordersOutliveTheirWriter(world),
 )
 

@@ -11,12 +11,13 @@ import { minorityWithoutDecider } from './minority-faults.ts'
 import { nothingIsLost } from './nothing-lost.ts'
 import { oneInstanceEach } from './one-instance.ts'
 import { saysDrainedTooEarly, saysStoppedTooEarly, trustsRemoval } from './planted-sharding.ts'
+import { seeds } from './seeds.ts'
 
 const WORLD = { nodes: 5, settings: localClusterSettings() }
 
 simulation(
   'an entity never has two live instances, whatever goes wrong, and answers when all is well again',
-  { ...WORLD, seeds: 100 },
+  { ...WORLD, seeds: seeds(100) },
   async (world) => {
     await oneInstanceEach(world)
   },
@@ -27,7 +28,7 @@ const TROUBLE = faults.kinds.filter((kind) => kind !== 'Pause')
 
 simulation(
   'nor when clocks jump and stand, disks fail, links stall, and nodes are slow',
-  { ...WORLD, seeds: 60, drawsTurns: true },
+  { ...WORLD, seeds: seeds(60), drawsTurns: true },
   async (world) => {
     await oneInstanceEach(world, { kinds: TROUBLE })
   },
@@ -49,14 +50,18 @@ const strategies: readonly (readonly [string, AllocationStrategy])[] = [
   ],
 ]
 for (const [where, allocation] of strategies) {
-  simulation(`the same holds for shards that ${where}`, { ...WORLD, seeds: 20 }, async (world) => {
-    await oneInstanceEach(world, { allocation })
-  })
+  simulation(
+    `the same holds for shards that ${where}`,
+    { ...WORLD, seeds: seeds(20) },
+    async (world) => {
+      await oneInstanceEach(world, { allocation })
+    },
+  )
 }
 
 simulation(
   'entities of a minority end in time, also when the node that decides for it dies before it does',
-  { ...WORLD, seeds: 20 },
+  { ...WORLD, seeds: seeds(20) },
   async (world) => {
     await oneInstanceEach(world, { plan: minorityWithoutDecider(world) })
   },
@@ -82,7 +87,7 @@ it.each([
 
 simulation(
   'leases keep it at one instance where nodes do not agree on who is gone',
-  { ...WORLD, seeds: 20, drawsTurns: true },
+  { ...WORLD, seeds: seeds(20), drawsTurns: true },
   async (world) => {
     await oneInstanceEach(world, { plant: trustsRemoval, kinds: SPLITS, needsLeases: true })
   },
@@ -92,13 +97,13 @@ const CALM_WORLD = { nodes: 4, settings: localClusterSettings() }
 
 simulation(
   'while links hold, every message is handled or counted as dropped, once, and in order, however shards move',
-  { ...CALM_WORLD, seeds: 100 },
+  { ...CALM_WORLD, seeds: seeds(100) },
   (world) => nothingIsLost(world),
 )
 
 simulation(
   'the same holds for entities that are remembered, though messages wait until their ids are stored',
-  { ...CALM_WORLD, seeds: 50 },
+  { ...CALM_WORLD, seeds: seeds(50) },
   (world) => nothingIsLost(world, { rememberEntities: true }),
 )
 

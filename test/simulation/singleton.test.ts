@@ -4,6 +4,7 @@ import { afterEach, expect, it } from 'vitest'
 import { SingletonManager } from '../../packages/cluster/src/singleton/singleton-manager.ts'
 import { minorityWithoutDecider } from './minority-faults.ts'
 import { oneSingleton } from './one-singleton.ts'
+import { seeds } from './seeds.ts'
 
 const WORLD = { nodes: 4, settings: localClusterSettings(), startWithin: 1_000 }
 
@@ -24,7 +25,7 @@ simulation(
 
 simulation(
   'a singleton of a minority ends in time, also when the node beside it dies before they are sure that they go',
-  { ...WORLD, nodes: 5, startWithin: 0, seeds: 20 },
+  { ...WORLD, nodes: 5, startWithin: 0, seeds: seeds(20) },
   (world) => oneSingleton(world, { plan: minorityWithoutDecider(world, world.nodes[0]) }),
 )
 

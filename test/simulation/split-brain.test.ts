@@ -16,6 +16,7 @@ import {
   threeParts,
   unstable,
 } from './split-brain-stories.ts'
+import { seeds } from './seeds.ts'
 
 // Named after the scenarios of Akka's and Pekko's multi-node tests.
 
@@ -76,7 +77,7 @@ simulation(
 
 simulation(
   'when the cut moves in the moment of the decision there are never two clusters',
-  { nodes: 6, seeds: 20 },
+  { nodes: 6, seeds: seeds(20) },
   cutMovingAtDecision,
 )
 
