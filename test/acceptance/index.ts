@@ -3,6 +3,7 @@ import { appTests } from './app-tests.ts'
 import { arbiterAtScale } from './arbiter-at-scale.ts'
 import { linkTests } from './links.ts'
 import { memoryTests } from './memory.ts'
+import { overloadTests } from './overload.ts'
 import { replicatedTests } from './replicated.ts'
 import { processTests } from './processes.ts'
 import { linearizable } from './production.ts'
@@ -18,6 +19,7 @@ export const acceptanceTests: readonly AcceptanceTest[] = [
   ...replicatedTests,
   ...processTests,
   ...appTests,
+  ...overloadTests,
   linearizable,
   ...suites,
 ]

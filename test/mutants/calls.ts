@@ -232,8 +232,8 @@ export const callMutants: readonly Mutant[] = [
   mutant(
     'the split of an uncommitted state is used',
     'record/state-cache',
-    'split?.text === text ? split : undefined',
-    'split',
+    'this.#split?.text === text ? this.#split : undefined',
+    'this.#split',
   ),
   mutant(
     'record: a deleted entity is removed while a retry can come',

@@ -56,7 +56,7 @@ export const dataMutants: readonly Mutant[] = [
   mutant(
     'a deletion keeps the cached rows',
     'record/data/entity-data',
-    '    this.#deletions++\n    this.#scope = this.#cache.newScope()',
+    '    this.#deletions++\n    this.cache.release()',
     '    this.#deletions++',
   ),
   mutant(

@@ -14,6 +14,7 @@ import { liveMutants } from './live.ts'
 import { mailboxMutants } from './mailbox.ts'
 import { membershipMutants } from './membership.ts'
 import type { Mutant } from './mutant.ts'
+import { overloadMutants } from './overload.ts'
 import { persistenceMutants } from './persistence.ts'
 import { repairMutants } from './repairs.ts'
 import { replicationMutants } from './replication.ts'
@@ -44,6 +45,7 @@ export const mutants: readonly Mutant[] = [
   ...liveMutants,
   ...mailboxMutants,
   ...membershipMutants,
+  ...overloadMutants,
   ...persistenceMutants,
   ...repairMutants,
   ...replicationMutants,

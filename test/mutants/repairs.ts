@@ -45,7 +45,7 @@ export const repairMutants: readonly Mutant[] = [
   mutant(
     'a retried call recreates a purged entity',
     'entity/entity-actor',
-    'now <= this.#purgedUntil',
+    'isRerun && now <= this.#purgedUntil',
     'false',
   ),
 ]

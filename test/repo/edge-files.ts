@@ -48,6 +48,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/server/gateway/dashboard-file.ts',
   'packages/troupe/src/server/gateway/http-call.ts',
   'packages/troupe/src/server/gateway/http-replies.ts',
+  'packages/troupe/src/server/gateway/node-backend.ts',
   'packages/troupe/src/server/http-node.ts',
   'packages/troupe/src/server/websocket-app-routes.ts',
   'packages/troupe/src/server/websocket-upgrades.ts',

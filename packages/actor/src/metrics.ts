@@ -3,6 +3,7 @@ import type { ActorSystem, Extension } from './actor-system.ts'
 /**
  * A figure: its name without the prefix (counters end in `_total`), a sentence about it, and how it is
  * read. Several values of one figure are told apart by the label `by`. Undefined: there is none now.
+ * With the label `le` it is a histogram: the cumulative buckets up to `+Inf`, and a value with the label `sum`.
  */
 export type Figure<T> = readonly [
   name: string,

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Counter, Gauge, type Registry } from 'prom-client'
+import { Counter, Gauge, type Metric, type Registry } from 'prom-client'
 import type { ActorSystem } from './actor-system.ts'
 import type { CircuitBreaker } from './patterns/circuit-breaker.ts'
 import { type Figure, type MetricSource, MetricSources } from './metrics.ts'
@@ -81,7 +81,8 @@ class Exposed {
 
   #expose(name: string, help: string, labelNames: string[], reads: Read[]): void {
     const about = { name: `${this.#prefix}${name}`, help, labelNames, registers: [this.#registry] }
-    if (name.endsWith('_total')) {
+    if (labelNames.includes('le')) this.#registry.registerMetric(histogram(about.name, help, reads))
+    else if (name.endsWith('_total')) {
       const counter = new Counter({
         ...about,
         collect() {
@@ -107,6 +108,25 @@ class Exposed {
     }
     this.#reads.clear()
   }
+}
+
+/** A `Histogram` of prom-client can only observe single values, and these are counted already. */
+function histogram(name: string, help: string, reads: readonly Read[]): Metric {
+  const about = { name, help, type: 'histogram', aggregator: 'sum' }
+  const samples = (read: Read): object[] =>
+    Array.from(read()).flatMap(([labels, value]) => {
+      const { le, ...others } = labels
+      const total = (suffix: string): object => ({
+        metricName: name + suffix,
+        labels: others,
+        value,
+      })
+      if (le === 'sum') return [total('_sum')]
+      const bucket = { metricName: `${name}_bucket`, labels, value }
+      return le === '+Inf' ? [bucket, total('_count')] : [bucket]
+    })
+  const get = async (): Promise<object> => ({ ...about, values: reads.flatMap(samples) })
+  return { ...about, get, reset() {} } as unknown as Metric
 }
 
 type Labels = Readonly<Record<string, string>>

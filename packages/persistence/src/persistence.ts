@@ -241,9 +241,10 @@ export class Persistence {
   }
 
   /** The latest revision and state of an entity, without fencing its owner. INVALID_SETTING if the store has no `peek`. */
-  async peek(id: string): Promise<Peeked> {
+  async peek(id: string, headBytes?: number): Promise<Peeked> {
     const peek = this.#store.peek?.bind(this.#store)
-    if (peek !== undefined) return await this.#call(() => peek(id))
+    if (peek !== undefined)
+      return await this.#call(() => (headBytes === undefined ? peek(id) : peek(id, headBytes)))
     throw new PersistenceError(
       'INVALID_SETTING',
       `${this.#where} has no peek() method, so only the owner of an entity can read it; implement it, or use a built-in store`,

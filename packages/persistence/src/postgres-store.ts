@@ -140,9 +140,10 @@ class PostgresStore implements PersistenceStore {
     return this.#loads.add({ id, epoch, fence }, 0)
   }
 
-  async peek(id: string): Promise<Peeked> {
+  async peek(id: string, headBytes?: number): Promise<Peeked> {
+    const [sql, values] = headBytes === undefined ? [PEEK, [id]] : [PEEK_HEAD, [id, headBytes]]
     const [row] = await this.#database
-      .query<Reply & Pick<Peeked, 'tags'>>(PEEK, [id])
+      .query<Reply & Pick<Peeked, 'tags'>>(sql, values)
       .catch(rethrowRead)
     if (row === undefined) return { revision: 0, state: undefined, tags: [], generation: 0 }
     const { revision, tags, generation } = row
@@ -300,6 +301,8 @@ const OPTIONS = { url: true, pool: true, connectionsMax: true, schema: true } as
 const LAYOUTS = [LAYOUT, ROWS_LAYOUT]
 const PEEK = `select revision, state, version, state_revision, generation,
   case when is_kept then tags else '{}' end as tags from SCHEMA.entities where id = $1`
+const PEEK_HEAD = `select revision, substr(state, 1, $2) as state, version, state_revision, generation,
+  '{}'::text[] as tags from SCHEMA.entities where id = $1`
 const LOCK_TIMEOUT = '55P03'
 const BRIEF_MS = 250
 const LINGER_MS = 4

@@ -151,11 +151,28 @@ const DUE = postgresFunction(
 )
 
 /**
+ * Two changes that alter no result, and so have no version: released nodes refuse one that they do not know.
+ *
+ * Only release 0.1.0 reads `entities_by_tag`, and every change of a tag or due time writes it. The released `read_due`
+ * scans a whole page beyond its upper bound, including the dead entries that a long transaction keeps there.
+ */
+const TUNING = `
+    drop index SCHEMA.entities_by_tag;
+    ${postgresFunction(
+      'read_due',
+      'until_ms bigint, after_ms bigint, after_id text, page bigint',
+      'id text, due_at bigint',
+      `return query select id, due_at from SCHEMA.entities
+          where (due_at, id) > (after_ms, after_id) and due_at <= until_ms order by due_at, id limit page`,
+    ).replace('create function', 'create or replace function')}`
+
+/**
  * Versions 1 to 3 of the schema. All text above is part of version 3. Only nodes of release 0.2.0 call
  * `load_entities` and `write_entities`.
  */
 export const LAYOUT: PostgresLayout = {
   versionTable: 'migrations',
+  tuning: { index: 'entities_by_tag', statements: TUNING },
   tables: {
     entities: ['select', 'insert', 'update'],
     events: ['select', 'insert', 'delete'],

@@ -197,8 +197,11 @@ export interface PersistenceStore {
    * With `fence` it raises the epoch of the group, and creates no record unless `claimsId` is set.
    */
   load(id: string, epoch: number, fence?: LoadFence): Promise<Loaded>
-  /** The newest state of an entity, whatever its epoch. Fences and creates nothing. Only the repair tools need it. */
-  peek?(id: string): Promise<Peeked>
+  /**
+   * The newest state of an entity, whatever its epoch. Fences and creates nothing. Streams and the repair tools need it.
+   * With `headBytes`, it may return only that many bytes of the state, and no tags.
+   */
+  peek?(id: string, headBytes?: number): Promise<Peeked>
   /** Events of an entity after that revision, oldest first, at most `limit`. */
   events(id: string, after: number, limit: number): Promise<readonly Stored[]>
   /** Stores a change. Rejects when it is not known whether that has worked. */

@@ -6,6 +6,7 @@ import { Calls, useCallHistory } from './calls.tsx'
 import { DeadLetters } from './dead-letters.tsx'
 import { Entities } from './entities.tsx'
 import { Keys } from './keys.tsx'
+import { Load } from './load.tsx'
 import { Nodes } from './nodes.tsx'
 import { Card, Problem, withFields } from './parts.tsx'
 import { Timeline } from './timeline.tsx'
@@ -76,6 +77,7 @@ function Dashboard(): JSX.Element {
             <>
               <Nodes cluster={cluster} />
               <Calls cluster={cluster} history={history} />
+              <Load cluster={cluster} />
             </>
           )}
           {report && page === '#entities' && (

@@ -26,6 +26,7 @@ export type TroupeErrorCode =
   | 'NOT_FOUND'
   | 'NO_CALLER'
   | 'OUTBOX_FULL'
+  | 'OVERLOADED'
   | 'REPAIR_REFUSED'
   | 'START_FAILED'
   | 'STATE_REFUSED'

@@ -60,5 +60,7 @@ export type {
   WithSchemaInputs,
 } from './api/schema-types.ts'
 export { TroupeError, type TroupeErrorCode, UserError } from './errors.ts'
+export type { AppSettings } from './api/settings.ts'
+export { type GatewayOptions, serveGateway } from './server/gateway/own-server.ts'
 export { serveLive } from './server/live/websocket-server.ts'
 export { start, type StartOptions } from './node/start.ts'

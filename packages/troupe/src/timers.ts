@@ -9,6 +9,7 @@ export class Timers {
   #isStopped = false
   /** When stored work began in this turn of the event loop, and the end of that turn. */
   #slice: { readonly startedAt: number; readonly end: Promise<void> } | undefined
+  #paced: Promise<void> = Promise.resolve()
 
   constructor(system: ActorSystem) {
     this.#platform = system.platform
@@ -61,18 +62,36 @@ export class Timers {
   mustYield(): boolean {
     const startedAt = this.elapsed()
     if (this.#slice !== undefined) return startedAt - this.#slice.startedAt > SLICE_MS
-    const end = detached(() => this.sleep(0).then(() => void (this.#slice = undefined)))
+    const end = detached(() => this.#endSlice(startedAt))
     this.#slice = { startedAt, end }
     return false
+  }
+
+  /** After a full slice I/O gets further turns of the event loop, because Node.js accepts one connection in each. */
+  async #endSlice(startedAt: number): Promise<void> {
+    await this.sleep(0)
+    const now = this.elapsed()
+    const until = now - startedAt > SLICE_MS ? now + SLICE_MS : now
+    for (let polls = 0; polls < POLLS_MAX && this.elapsed() < until; polls++)
+      await new Promise<void>((resolve) => this.#platform.executor.afterIo(resolve))
+    this.#slice = undefined
   }
 
   async yield(): Promise<void> {
     await this.#slice?.end
   }
 
-  /** Await it before a read that a loop may repeat: a folder answers at once, so the loop would block the event loop. */
-  async pace(): Promise<void> {
-    while (this.mustYield() && !this.#isStopped) await this.yield()
+  /**
+   * Await it before work that may follow other such work without any I/O, such as reads of a folder in a loop. Callers
+   * go on one at a time, and only while this turn of the event loop has time left.
+   */
+  pace(): Promise<void> {
+    const turn = this.#paced.then(async () => {
+      while (this.mustYield() && !this.#isStopped) await this.yield()
+    })
+    // The next caller's turn comes after this caller's continuation.
+    this.#paced = turn.then(() => {})
+    return turn
   }
 
   /** The pause of a polling loop, which a test that skips idle time may lengthen. */
@@ -96,3 +115,4 @@ export class Timers {
 }
 
 const SLICE_MS = 10
+const POLLS_MAX = 40

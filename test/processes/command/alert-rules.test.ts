@@ -18,7 +18,9 @@ it.skipIf(promtool('--version').error).each([
 
 it('the alert rules use only metrics that exist', () => {
   const text = (path: string) => readFileSync(join(root, path), 'utf8')
-  const used = text(RULES).match(/\btroupe_\w+/g)!
+  const used = text(RULES)
+    .replaceAll('_bucket', '')
+    .match(/\btroupe_\w+/g)!
 
   expect(used.filter((name) => !text('docs/reference/metrics.md').includes(`\`${name}\``))).toEqual(
     [],

@@ -49,3 +49,45 @@ tests:
         exp_samples:
           - { labels: '{alertname="TroupeStoredWorkStalled",system="shop"}', value: 1 }
           - { labels: '{alertname="TroupeStoreUnavailable",system="away"}', value: 1 }
+  - name: slow calls, failing calls and shedding raise one alert each, and refusals by the app raise none
+    interval: 1m
+    input_series:
+      - {
+          series: 'troupe_app_call_duration_seconds_bucket{system="slow",type="a",le="1"}',
+          values: 0+90x30,
+        }
+      - {
+          series: 'troupe_app_call_duration_seconds_bucket{system="slow",type="a",le="2.5"}',
+          values: 0+100x30,
+        }
+      - {
+          series: 'troupe_app_call_duration_seconds_bucket{system="slow",type="a",le="+Inf"}',
+          values: 0+100x30,
+        }
+      - {
+          series: 'troupe_app_call_duration_seconds_bucket{system="fine",type="a",le="0.5"}',
+          values: 0+100x30,
+        }
+      - {
+          series: 'troupe_app_call_duration_seconds_bucket{system="fine",type="a",le="+Inf"}',
+          values: 0+100x30,
+        }
+      - { series: 'troupe_app_calls_total{system="failing",type="a"}', values: 0+100x30 }
+      - {
+          series: 'troupe_app_call_failures_total{system="failing",type="a",code="INTERNAL"}',
+          values: 0+2x30,
+        }
+      - { series: 'troupe_app_calls_total{system="fine",type="a"}', values: 0+100x30 }
+      - {
+          series: 'troupe_app_call_failures_total{system="fine",type="a",code="USER_ERROR"}',
+          values: 0+50x30,
+        }
+      - { series: 'troupe_app_shed_total{system="full",reason="deadline"}', values: 0+9x30 }
+      - { series: 'troupe_app_shed_total{system="fine",reason="deadline"}', values: 0x17 9x12 }
+    promql_expr_test:
+      - expr: count by (alertname, system) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="TroupeCallsSlow",system="slow"}', value: 1 }
+          - { labels: '{alertname="TroupeCallsFailing",system="failing"}', value: 1 }
+          - { labels: '{alertname="TroupeShedding",system="full"}', value: 1 }

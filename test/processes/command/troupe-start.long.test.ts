@@ -115,3 +115,33 @@ it.skipIf(PrivateNet.obstacle !== undefined)(
     expect(await net.line('4711')).toBe('4711')
   },
 )
+
+it("applies the app's settings, unless a flag was given", async () => {
+  const folder = project()
+  writeFileSync(
+    join(folder, 'app.ts'),
+    `import { defineApp } from 'troupe'
+    const write = (fields, msg) => console.log(JSON.stringify({ ...fields, msg, isOwn: true }))
+    const logger = { trace() {}, debug() {}, info: write, warn: write, error: write, child: () => logger }
+    export default defineApp({
+      name: 'shop',
+      entities: {},
+      settings: { logger, memoryBytesMax: 1234567, cluster: { host: '127.0.0.3', acceptablePauseMs: 23456 } },
+      http: ({ cluster }) => (_, response) => response.end(cluster.self.address + ' ' + cluster.settings.acceptablePauseMs),
+    })`,
+  )
+  const textOf = async (url: string) => await (await fetch(url)).text()
+  const plain = await troupeStart(folder)
+  expect(await textOf(plain.url)).toMatch(/^127\.0\.0\.3:\d+ 23456$/)
+  expect(await textOf(`${plain.url}/_troupe/metrics`)).toMatch(
+    /budget_limit_bytes\{.*"memory".*\} 1234567/,
+  )
+  expect((await plain.stop()).output).toContain('"msg":"node is ready","isOwn":true')
+
+  // 4000 is also the default of the flag.
+  await using flagged = await troupeStart(folder, {
+    TROUPE_CLUSTER_HOST: '127.0.0.2',
+    TROUPE_ACCEPTABLE_PAUSE_MS: '4000',
+  })
+  expect(await textOf(flagged.url)).toMatch(/^127\.0\.0\.2:\d+ 4000$/)
+})

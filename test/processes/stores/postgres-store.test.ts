@@ -147,3 +147,28 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
     expect(() => postgresStore({ url, schema: 'a'.repeat(64) })).toThrow('schema must be')
   })
 })
+
+it.skipIf(server === undefined)(
+  'drops the unused index of a released schema once no transaction is in the way, and adds no version',
+  { tags: 'long' },
+  async () => {
+    const reopen = async () => {
+      const store = postgresStore({ url, schema: 'tuned' })
+      await store.open()
+      await store.close()
+      return await query(
+        `select from pg_indexes where schemaname = 'tuned' and indexname = 'entities_by_tag'`,
+      )
+    }
+    expect(await reopen()).toHaveLength(0)
+    await query('create index entities_by_tag on tuned.entities using gin (tags)')
+    const report = new pg.Client(url)
+    await report.connect()
+    await report.query('begin; select from tuned.entities')
+    expect(await reopen()).toHaveLength(1)
+    await report.end()
+
+    expect(await reopen()).toHaveLength(0)
+    expect(await query('select max(version) from tuned.migrations')).toEqual([{ max: 3 }])
+  },
+)

@@ -2,7 +2,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { defineApp, entity } from 'troupe'
 import { testApp, type TestAppOptions } from 'troupe/test'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { z } from 'zod'
 import { Dice } from '../../../packages/troupe/src/record/machines.test-support.ts'
 import { fuzzedFrame } from '../../../packages/troupe/src/server/live/parse-request.test-support.ts'
@@ -112,6 +112,19 @@ async function start(options: TestAppOptions = {}) {
 }
 
 describe('a session', () => {
+  it('waits for the check of its token that an earlier connection has started', async () => {
+    await using node = await start()
+    const get = vi.spyOn(node.users, 'get').mockReturnValue(Promise.resolve({ id: 'ann' }))
+    const peers = [node.connect('ann'), node.connect('ann')]
+    await node.advance('1s')
+    expect([get.mock.calls.length, ...peers.map((peer) => peer.count('welcome'))]).toEqual([
+      1, 1, 1,
+    ])
+    node.connect('ann')
+
+    expect(get).toHaveBeenCalledTimes(2)
+  })
+
   it(
     'survives any frame, reveals nothing that is not listed, and holds nothing afterwards',
     { tags: 'long' },

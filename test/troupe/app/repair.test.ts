@@ -324,13 +324,8 @@ it(
   },
 )
 
-it('shows failing work before a slow count ends, and counts work once that is attempted meanwhile', async () => {
-  const inner = keptStore()
-  const due: PersistenceStore['due'] = async (query) => {
-    if (query.after !== undefined) await sleep(2_000)
-    return await inner.due!(query)
-  }
-  await using app = await testApp(appOf(), { store: withMethods(inner, { due }), nodes: 1 })
+it('counts each send that waits behind a failing one', async () => {
+  await using app = await testApp(appOf(), { store: keptStore(), nodes: 1 })
   const { gauges } = toolsOf(app)
   await app.client.user('u').send([-1, ...range(599)])
   await app.clock.advance(100)

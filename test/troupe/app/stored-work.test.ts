@@ -162,7 +162,10 @@ describe('a reminder', () => {
 describe('a node', () => {
   it.each(['reminders', 'sends'])('runs no more %s at once than workConcurrency', async (kind) => {
     const { logger, phrases } = complaints()
-    await using t = await testApp({ ...app, workConcurrency: 5 }, { nodes: 1, logger })
+    await using t = await testApp(
+      { ...app, workConcurrency: 5, settings: { slowCallMs: 5_000 } },
+      { nodes: 1, logger },
+    )
     const ids = keys(100)
     for (const id of ids) {
       if (kind === 'sends') await t.client.job(id).paySlowly(id, 2_000)

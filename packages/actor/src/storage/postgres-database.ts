@@ -7,6 +7,7 @@ import {
   postgresMigrationSql,
   quotedName,
   type SettingError,
+  tuningBlock,
 } from './postgres-schema.ts'
 
 /** The part of `pg.Pool` that a store uses. */
@@ -85,11 +86,16 @@ export class PostgresDatabase {
     this.#schema = schema
   }
 
-  /** Migrates if needed and checks privileges. With current tables it takes no lock and changes nothing. */
+  /** Migrates if needed and checks privileges. With current, tuned tables it takes no lock and changes nothing. */
   async open(layout: PostgresLayout, role?: string): Promise<void> {
     const version = await this.check(layout)
     const latest = layout.migrations.length
-    if (version === latest && role === undefined) return
+    if (version === latest && role === undefined) {
+      const block = layout.tuning && tuningBlock(layout.tuning, this.#schema, this.#quoted)
+      // The store works without it, and the next start tries again.
+      if (block) await this.#send(`do $tuning$${block} $tuning$`, [], this.timeoutMs).catch(ignore)
+      return
+    }
     const options = { schema: this.#schema, ...(role !== undefined && { role }) }
     const script = postgresMigrationSql(layout, options, this.#driver.Invalid)
     await this.#send(script, [], MIGRATION_TIMEOUT_MS).catch((error: unknown) => {

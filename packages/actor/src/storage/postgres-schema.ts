@@ -4,6 +4,8 @@ export interface PostgresLayout {
   readonly versionTable: string
   /** PL/pgSQL statements; the first leads to version 1. A released migration never changes. */
   readonly migrations: readonly string[]
+  /** Statements that only save time. They drop `index`, and run while it exists, if the role and the locks allow it. */
+  readonly tuning?: { readonly index: string; readonly statements: string }
   /** The privileges that the store needs on each table. The oldest table comes first. */
   readonly tables: Readonly<Record<string, readonly string[]>>
 }
@@ -32,7 +34,7 @@ export function quotedName(setting: string, name: string, Invalid: SettingError)
  * Sent as one message, it holds no lock while the server waits for the client: a lost node blocks no other.
  */
 export function postgresMigrationSql(
-  { versionTable, migrations, tables }: PostgresLayout,
+  { versionTable, migrations, tables, tuning }: PostgresLayout,
   { schema = 'troupe', role }: { readonly schema?: string; readonly role?: string },
   Invalid: SettingError,
 ): string {
@@ -83,11 +85,28 @@ begin
       and t.tablename in (${needs.map(([table]) => `'${table}'`).join(', ')})
   loop
     execute format('alter table %I.%I owner to %I', ${text}, added.tablename, added.tableowner);
-  end loop;
+  end loop;${tuning === undefined ? '' : tuningBlock(tuning, schema, name)}
 end
 $migration$;
 ${grants}commit;
 `
+}
+
+/** A PL/pgSQL block. Running nodes queue behind it while it waits for a lock, so it gives up soon. */
+export function tuningBlock(
+  { index, statements }: NonNullable<PostgresLayout['tuning']>,
+  schema: string,
+  quoted: string,
+): string {
+  return `
+  begin
+    if exists (select from pg_indexes where schemaname = E'${escaped(schema, '\\u')}' and indexname = '${index}') then
+      set local lock_timeout = '200ms';${statements.replaceAll('SCHEMA', () => quoted)};
+      set local lock_timeout = '5s';
+    end if;
+  exception when insufficient_privilege or lock_not_available or deadlock_detected or undefined_object then
+    null;
+  end;`
 }
 
 /**

@@ -3,7 +3,27 @@ import type { Executor } from '../platform.ts'
 import { Dispatcher, type Question, type Runnable } from './dispatcher.ts'
 import type { SystemCore } from './system-core.ts'
 
+const GUARDIAN = {}
+
 describe('the dispatcher', () => {
+  it('gives an actor of the runtime full turns ahead of slow handlers, which still get theirs', () => {
+    const { dispatcher, turns, log } = world({ messageMs: 1 })
+    for (let i = 0; i < 20; i++) new Busy(dispatcher, log, `a${i}`, 50)
+    turns.runAll(10)
+    log.length = 0
+    new Busy(dispatcher, log, 'heartbeat', 64, GUARDIAN)
+
+    turns.runAll()
+
+    expect(log.slice(0, 4).map((turn) => turn.replace(/a\d+ \d+/, 'slow'))).toEqual([
+      'heartbeat 32',
+      'slow',
+      'heartbeat 32',
+      'slow',
+    ])
+    expect(dispatcher.processed).toBe(1_064)
+  })
+
   it('gives each actor its share and sends it to the back', () => {
     const { dispatcher, turns, log } = world()
     new Busy(dispatcher, log, 'a', 70)
@@ -179,7 +199,13 @@ function world({ messageMs = 0 } = {}) {
     },
     wallMs: () => 0,
   }
-  const dispatcher = new Dispatcher({} as SystemCore, clock, turns, 32, 0.2)
+  const dispatcher = new Dispatcher(
+    { systemGuardian: GUARDIAN } as SystemCore,
+    clock,
+    turns,
+    32,
+    0.2,
+  )
   times.set(dispatcher, at)
   return { dispatcher, turns, log, world: at }
 }
@@ -237,12 +263,14 @@ class Asked implements Question {
 
 /** An actor with `left` messages. */
 class Busy implements Runnable {
+  readonly parent: unknown
   readonly #dispatcher: Dispatcher
   readonly #log: string[]
   readonly #name: string
   #left: number
 
-  constructor(dispatcher: Dispatcher, log: string[], name: string, left: number) {
+  constructor(dispatcher: Dispatcher, log: string[], name: string, left: number, parent?: unknown) {
+    this.parent = parent
     this.#dispatcher = dispatcher
     this.#log = log
     this.#name = name

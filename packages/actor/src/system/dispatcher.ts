@@ -5,6 +5,7 @@ import type { Tap } from './tap.ts'
 
 /** What a dispatcher runs. */
 export interface Runnable {
+  readonly parent?: unknown
   run(throughput: number): void
 }
 
@@ -31,6 +32,13 @@ export interface Question {
  * The clock is read only every few messages, because one reading costs as much as five of them. When
  * that turns out too rare (handlers that compute for a while) it is read after fewer, and in the end
  * each actor runs for fewer.
+ *
+ * After a slow run, I/O gets several turns of the event loop, for at most as long. Node.js accepts one connection in
+ * each, so requests would otherwise wait in the kernel, where nothing can refuse them. The next run may then take as
+ * long as the I/O did, so that new requests do not starve those that were admitted.
+ *
+ * While handlers are slow or the queue is long, the actors of the runtime wait in a queue of their own, and each gets a
+ * full turn before every other actor. Otherwise an overloaded node would miss its heartbeats and lose its lease.
  */
 export class Dispatcher {
   readonly system: SystemCore
@@ -50,6 +58,7 @@ export class Dispatcher {
   readonly #throughput: number
   readonly #budgetMs: number
   readonly #queue = new Ring()
+  readonly #urgent = new Ring()
   #isArmed = false
   /** How many starts there are between two readings of the clock, and how many are left. */
   #startsLeft = 1
@@ -57,6 +66,9 @@ export class Dispatcher {
   #startsReadAt = -Infinity
   /** When I/O certainly had its chance. */
   #ioAt = -Infinity
+  /** How long the run at `#ioAt` took, if it was slow, and the turns of the event loop since. */
+  #slowRunMs = 0
+  #polls = 0
   /** How many messages are handled between two readings of the clock, and how many of them by one actor. */
   #stride = 1
   #turn: number
@@ -67,11 +79,21 @@ export class Dispatcher {
    * others had to wait: that costs more than it saves. Tried again after I/O.
    */
   #areQuestionsAlone = true
-  readonly #drain = (): void => this.#run()
+  readonly #drain = (): void => this.#run(this.#budgetMs)
   readonly #drainAfterIo = (): void => {
-    this.#ioAt = this.#clock.monotonicMs()
+    const now = this.#clock.monotonicMs()
+    const ioMs = this.#slowRunMs > 0 ? now - this.#ioAt - this.#slowRunMs : 0
+    if (
+      ioMs < this.#slowRunMs &&
+      this.#polls++ < POLLS_PER_MS * Math.min(this.#slowRunMs, SHARE_MS_MAX)
+    )
+      return this.#executor.afterIo(this.#drainAfterIo)
+    this.#ioAt = now
     this.#areQuestionsAlone = true
-    this.#run()
+    this.#run(Math.max(this.#budgetMs, Math.min(ioMs, SHARE_MS_MAX)))
+    const tookMs = this.#clock.monotonicMs() - now
+    this.#slowRunMs = tookMs >= SLOW_MS ? tookMs : 0
+    this.#polls = 0
   }
   /** One message only, because who gets the first answer goes on first. */
   readonly #answer = (): unknown => {
@@ -91,7 +113,7 @@ export class Dispatcher {
       }
       this.current = null
     }
-    if (this.#queue.isEmpty) this.#isArmed = false
+    if (this.#queue.isEmpty && this.#urgent.isEmpty) this.#isArmed = false
     else this.#executor.soon(this.#drain)
     this.#areQuestionsAlone = !question.isOpen && !this.#isArmed
     return question.takeOutcome()
@@ -114,7 +136,8 @@ export class Dispatcher {
 
   /** Queues an actor that has work. The actor sees to it that it is queued at most once. */
   ready(actor: Runnable): void {
-    this.#queue.push(actor)
+    if (this.#isArmed && this.#isUrgent(actor)) this.#urgent.push(actor)
+    else this.#queue.push(actor)
     if (!this.#isArmed) {
       this.#isArmed = true
       if (this.#mayStartSoon()) this.#executor.soon(this.#drain)
@@ -140,6 +163,22 @@ export class Dispatcher {
     return undefined
   }
 
+  #isUrgent(actor: Runnable): boolean {
+    return (
+      actor.parent === this.system.systemGuardian &&
+      this.#queue.size > (this.#turn < this.#throughput ? 0 : QUEUE_LONG) &&
+      this.#executor.choose === undefined
+    )
+  }
+
+  #runUrgent(): void {
+    for (let count = this.#urgent.size; count > 0; count--) {
+      const actor = this.#urgent.take() as Runnable
+      this.current = actor
+      actor.run(this.#throughput)
+    }
+  }
+
   #mayStartSoon(): boolean {
     if (--this.#startsLeft > 0) return true
     const now = this.#clock.monotonicMs()
@@ -154,7 +193,7 @@ export class Dispatcher {
     return now - this.#ioAt < this.#budgetMs
   }
 
-  #run(): void {
+  #run(budgetMs: number): void {
     this.rounds++
     // Short turns never read the clock: the first reading is where the budget begins.
     let readAt = -1
@@ -163,10 +202,11 @@ export class Dispatcher {
     try {
       for (;;) {
         if (this.#executor.choose !== undefined) this.#putChosenFirst()
+        const before = this.processed
+        if (!this.#urgent.isEmpty) this.#runUrgent()
         const actor = this.#queue.take() as Runnable | undefined
         if (actor === undefined) break
         this.current = actor
-        const before = this.processed
         actor.run(this.#turn)
         // At least one, because signals and timers count as none.
         left -= this.processed - before || 1
@@ -174,7 +214,7 @@ export class Dispatcher {
         if (left > 0 || this.#queue.isEmpty) continue
         left = this.#stride
         const now = this.#clock.monotonicMs()
-        if (readAt < 0) endsAt = now + this.#budgetMs
+        if (readAt < 0) endsAt = now + budgetMs
         else this.#adapt(now - readAt)
         readAt = now
         if (now >= endsAt && !this.#queue.isEmpty) {
@@ -214,3 +254,7 @@ export class Dispatcher {
 }
 
 const STRIDE_MAX = 128
+const POLLS_PER_MS = 4
+const SLOW_MS = 1
+const SHARE_MS_MAX = 20
+const QUEUE_LONG = 256

@@ -64,7 +64,7 @@ export class SystemCore implements ActorSystem<unknown> {
   isTerminated = false
   readonly #root: ActorCell
   readonly #guardian: ActorCell
-  readonly #systemGuardian: ActorCell
+  readonly systemGuardian: ActorCell
   readonly #extensions = new Map<string, unknown>()
   readonly #published = new Map<string, LocalRef>()
   #hasLoggerFailed = false
@@ -107,10 +107,10 @@ export class SystemCore implements ActorSystem<unknown> {
     }
     this.#root = this.newCell(null, '')
     this.#root.install(kindOf(this.#rootBehavior()))
-    this.#systemGuardian = this.#root.spawnChild(kindOf(Behaviors.empty), 'system')
+    this.systemGuardian = this.#root.spawnChild(kindOf(Behaviors.empty), 'system')
     this.#guardian = this.#root.spawnChild(guardian, 'user')
     watch(this.#root, this.#guardian, undefined, false)
-    watch(this.#root, this.#systemGuardian, undefined, false)
+    watch(this.#root, this.systemGuardian, undefined, false)
     this.coordinatedShutdown.addTask('actor-system-terminate', 'stop all actors', () =>
       this.#stopAll(),
     )
@@ -136,7 +136,7 @@ export class SystemCore implements ActorSystem<unknown> {
 
   async #stopAll(): Promise<void> {
     await this.#stopped(this.#guardian)
-    await this.#stopped(this.#systemGuardian)
+    await this.#stopped(this.systemGuardian)
     this.#root.tellSystem(new SystemMessage('Stop'))
     this.isTerminated = true
     endSystemTimers(this)
@@ -185,7 +185,7 @@ export class SystemCore implements ActorSystem<unknown> {
   // ---- what packages need ----
 
   systemActorOf<T>(behavior: Behavior<T>, name: string, options?: SpawnOptions<T>): ActorRef<T> {
-    return this.#systemGuardian.spawnChild(kindOf(behavior), name, options)
+    return this.systemGuardian.spawnChild(kindOf(behavior), name, options)
   }
 
   /** Starts an actor under the guardian from outside: for the test kit. Applications tell their guardian. */

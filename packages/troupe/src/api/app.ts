@@ -16,6 +16,7 @@ import {
 import type { StreamEntry } from './data-types.ts'
 import type { FindOptions, Found, IndexPrefix } from './index-types.ts'
 import type { FollowOptions, User, Watched, WatchOptions } from './live-types.ts'
+import { type AppSettings, checkSettings } from './settings.ts'
 import { TroupeError } from '../errors.ts'
 
 /** A behavior-based entity type with its sharding options. */
@@ -105,6 +106,8 @@ export interface App<E = Entities, Deps = unknown> {
   readonly edge?: EdgeOptions<AppNode<NoInfer<E>, NoInfer<Deps>>>
   /** How many reminders and sends a node runs at once. Default 256. */
   readonly workConcurrency?: number
+  /** The logger, tracing, limits and other settings of every node. */
+  readonly settings?: AppSettings
   /** Turns a user's token into `self.caller`, or returns undefined to refuse it. Opens `/_troupe/live` to browsers. */
   authenticate?(
     credentials: { readonly token: string },
@@ -184,6 +187,7 @@ export function checkApp(value: unknown): asserts value is App {
   }
   if (app.authenticate !== undefined && typeof app.authenticate !== 'function')
     throw invalid('authenticate must be a function: ({ token }) => findUser(token)')
+  if (app.settings !== undefined) checkSettings(app.settings)
   if (app.edge !== undefined) checkEdgeOptions(app.edge)
 }
 
@@ -198,6 +202,7 @@ const OPTIONS: Readonly<Record<keyof App, true>> = {
   durableKeys: true,
   edge: true,
   workConcurrency: true,
+  settings: true,
   authenticate: true,
   setup: true,
   http: true,

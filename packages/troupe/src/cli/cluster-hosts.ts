@@ -6,7 +6,10 @@ type Address = Pick<NetworkInterfaceInfo, 'address' | 'internal'>
 
 /** The address that the cluster port of `troupe start` binds, and the one that other nodes dial. */
 export function clusterHosts(
-  flags: { readonly clusterHost?: string; readonly advertisedHost?: string },
+  flags: {
+    readonly clusterHost?: string | undefined
+    readonly advertisedHost?: string | undefined
+  },
   isProtected: boolean,
   addresses: readonly Address[],
 ): { readonly host: string; readonly advertisedHost: string | undefined } {

@@ -113,11 +113,12 @@ program
       .choices(['trace', 'debug', 'info', 'warn', 'error'])
       .default('info'),
   )
-  .action(async (file: string, options) => {
+  .action(async (file: string, options, command: Command) => {
     // Before the runtime loads: process 1 of a container ignores signals that have no handler.
     const stop = new AbortController()
     process.on('SIGTERM', () => stop.abort()).once('SIGINT', () => stop.abort())
-    await (await import('./start.ts')).start(file, options, stop.signal)
+    const isGiven = (flag: string): boolean => command.getOptionValueSource(flag) !== 'default'
+    await (await import('./start.ts')).start(file, { ...options, isGiven }, stop.signal)
   })
 
 program

@@ -6,7 +6,7 @@ import { watchedValues } from '../client/live-client.ts'
 import type { User } from '../api/live-types.ts'
 import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../client/http-client.ts'
-import type { ClusterReport, Fault } from '../client/node-reports.ts'
+import { type ClusterReport, type Fault, hotEntities } from '../client/node-reports.ts'
 import { listIds, type Transport } from '../client/handles.ts'
 import { serviceTransport } from '../client/websocket-client.ts'
 import { decode, encode } from '../values.ts'
@@ -108,8 +108,13 @@ export async function status(options: Options): Promise<void> {
     .toSorted((a, b) => Number(a.answer?.isLeader === true) - Number(b.answer?.isLeader === true))
     .flatMap(({ answer }) => answer?.indexes ?? [])
   const indexes = [...new Map(reports.map((each) => [`${each.type}.${each.name}`, each])).values()]
-  if (options.json)
-    return console.log(JSON.stringify({ members, ...(indexes.length > 0 && { indexes }) }))
+  const { busiest, longestQueues } = hotEntities(nodes)
+  if (options.json) {
+    const lists = Object.entries({ indexes, busiest, longestQueues }).filter(
+      ([, list]) => list.length > 0,
+    )
+    return console.log(JSON.stringify({ members, ...Object.fromEntries(lists) }))
+  }
   printTable([
     ['NODE', 'STATE', 'ADDRESS', 'PID', 'ACTIVE ENTITIES', 'SHARDS'],
     ...members.map(
@@ -125,6 +130,22 @@ export async function status(options: Options): Promise<void> {
       ],
     ),
   ])
+  for (const [title, entities] of [
+    ['BUSIEST ENTITY', busiest],
+    ['LONGEST QUEUE', longestQueues],
+  ] as const) {
+    if (entities.length === 0) continue
+    console.log()
+    printTable([
+      [title, 'NODE', 'CALLS/S', 'WAITING'],
+      ...entities.map(({ type, id, node, callsPerSecond, waitingCalls }) => [
+        `${type}/${id}`,
+        node,
+        String(callsPerSecond),
+        String(waitingCalls),
+      ]),
+    ])
+  }
   if (indexes.length === 0) return
   console.log()
   printTable([

@@ -1,8 +1,9 @@
-import { terminateOnSignals } from '@troupe/actor'
+import { type Logger, terminateOnSignals } from '@troupe/actor'
+import type { ClusterSettings } from '@troupe/cluster'
 import { existsSync } from 'node:fs'
 import { hostname, networkInterfaces } from 'node:os'
 import { pino } from 'pino'
-import type { App } from '../api/app.ts'
+import { type App, checkApp } from '../api/app.ts'
 import { type ServedNode, serveNode } from '../server/http-node.ts'
 import { loadApp } from '../loader/load-app.ts'
 import { unlessAborted } from '../node/start.ts'
@@ -23,30 +24,25 @@ interface StartFlags extends TlsFlags {
   readonly acceptablePauseMs: number
   readonly drainMs: number
   readonly logLevel: string
+  /** Whether a flag that has a default was set, on the command line or in the environment. */
+  isGiven(flag: 'clusterPort' | 'acceptablePauseMs' | 'logLevel'): boolean
 }
 
 /** `signal` aborts when the process is told to stop. */
 export async function start(file: string, flags: StartFlags, signal: AbortSignal): Promise<void> {
-  const { store, port, host, secret, drainMs } = flags
+  const { store, port, host, drainMs } = flags
   const name = flags.name || `${hostname()}-${port || process.pid}`
   const token = flags.token?.trim() || undefined
-  const logger = pino({ level: flags.logLevel, base: { name } }, process.stdout)
+  let logger: Logger = pino({ level: flags.logLevel, base: { name } }, process.stdout)
   const tls = await readTls(flags)
-  const isProtected = secret !== undefined || tls !== undefined
-  const cluster = {
-    port: flags.clusterPort,
-    ...(flags.seeds && { seeds: flags.seeds.split(',').map((seed) => seed.trim()) }),
-    ...(isProtected && { secret, tls }),
-    ...clusterHosts(
-      flags,
-      isProtected,
-      Object.values(networkInterfaces()).flatMap((each) => each ?? []),
-    ),
-    acceptablePauseMs: flags.acceptablePauseMs,
-  }
   let served: ServedNode
   try {
     const app = await unlessAborted(load(file), signal)
+    checkApp(app)
+    const own = app.settings?.logger
+    if (own !== undefined && 'level' in own && flags.isGiven('logLevel')) own.level = flags.logLevel
+    logger = own ?? logger
+    const cluster = clusterOf(flags, tls, app.settings?.cluster ?? {})
     served = await serveNode(
       app,
       { store, name, cluster, logger, signal },
@@ -67,6 +63,33 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
   )
   await node.system.whenTerminated
   exitSoon()
+}
+
+/** A flag that was given beats the app's setting, which beats the default of the flag. */
+function clusterOf(
+  flags: StartFlags,
+  tls: ClusterSettings['tls'],
+  own: Partial<ClusterSettings>,
+): Partial<ClusterSettings> {
+  const security = { secret: flags.secret ?? own.secret, tls: tls ?? own.tls }
+  const isProtected = security.secret !== undefined || security.tls !== undefined
+  const hosts = {
+    clusterHost: flags.clusterHost || own.host,
+    advertisedHost: flags.advertisedHost ?? own.advertisedHost,
+  }
+  const value = (flag: 'clusterPort' | 'acceptablePauseMs', setting: number | undefined): number =>
+    flags.isGiven(flag) ? flags[flag] : (setting ?? flags[flag])
+  return {
+    port: value('clusterPort', own.port),
+    acceptablePauseMs: value('acceptablePauseMs', own.acceptablePauseMs),
+    ...(flags.seeds && { seeds: flags.seeds.split(',').map((seed) => seed.trim()) }),
+    ...(isProtected && security),
+    ...clusterHosts(
+      hosts,
+      isProtected,
+      Object.values(networkInterfaces()).flatMap((each) => each ?? []),
+    ),
+  }
 }
 
 /** The store closes meanwhile. Handles that the app left open must not keep a stopped node alive. */

@@ -1,7 +1,7 @@
 import { durationMs } from '../duration.ts'
 import { findPath } from './find-client.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
-import { CALL_TIMEOUT_MS, type Transport } from './handles.ts'
+import { CALL_TIMEOUT_MS, REFUSED_PAUSE_MS, type Transport } from './handles.ts'
 import { decode, encode } from '../values.ts'
 import { ACCEPT_WITH_PLACEHOLDER, pathWithId } from './http-ids.ts'
 
@@ -40,9 +40,10 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
+      // The hyphen tells the gateway that this client repeats a call after OVERLOADED.
       'troupe-call-id': Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
         n.toString(36).padStart(7, '0'),
-      ).join(''),
+      ).join('-'),
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
       }),
@@ -61,6 +62,12 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
         // The gateway gets time to report the cause of a timeout.
         return await this.request(path, init, leftMs + 500, signal)
       } catch (error) {
+        // This attempt was not started, so the next one is not a retry.
+        if (isRefusal(error)) {
+          if (await pauseAfterRefusal(deadline, signal)) continue
+          if (!('troupe-retry' in headers)) throw error
+          throw timedOut(`${type}.${method}`, error)
+        }
         // The browser has not sent this attempt, so the next one is not a retry.
         if (
           hasDeadline &&
@@ -79,13 +86,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
           throw error
         }
         waitMs = Math.max(pauseMs, reply?.retryAfterMs ?? 0)
-        if (performance.now() + waitMs >= deadline) {
-          throw new TroupeError(
-            'CALL_TIMED_OUT',
-            `${type}.${method} timed out and may or may not be applied: ${error.message}`,
-            { cause: error },
-          )
-        }
+        if (performance.now() + waitMs >= deadline) throw timedOut(`${type}.${method}`, error)
       }
       headers['troupe-retry'] = '1'
       await sleep(waitMs, signal)
@@ -98,17 +99,27 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       ...(tag !== undefined && { tag }),
       ...(after !== undefined && { after }),
     })
-    return this.request(`entities/${encodeURIComponent(type)}?${query.toString()}`)
+    return this.#read(`entities/${encodeURIComponent(type)}?${query.toString()}`)
   }
 
   readonly page: Transport['page'] = (request) => {
-    if (request.kind === 'Find') return this.request(findPath(request))
+    if (request.kind === 'Find') return this.#read(findPath(request))
     const { type, id, name, after, before, last, era } = request
     const path = pathWithId(['streams', type], id, name)
     const query = new URLSearchParams()
     for (const [option, value] of Object.entries({ after, before, last, era }))
       if (value !== undefined) query.set(option, String(value))
-    return this.request(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
+    return this.#read(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
+  }
+
+  async #read<T>(path: string): Promise<T> {
+    for (const deadline = performance.now() + CALL_TIMEOUT_MS; ;) {
+      try {
+        return await this.request<T>(path)
+      } catch (error) {
+        if (!isRefusal(error) || !(await pauseAfterRefusal(deadline))) throw error
+      }
+    }
   }
 
   /** One request. Resolves with `result`, or rejects with `error`. */
@@ -185,6 +196,23 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       return Math.abs(this.#clockOffsetMs - offsetMs) > CLOCK_ERROR_MS_MAX
     return error.code === 'UNREACHABLE' || error.code === 'NODE_STOPPED'
   }
+}
+
+function timedOut(label: string, cause: TroupeError): TroupeError {
+  const message = `${label} timed out and may or may not be applied: ${cause.message}`
+  return new TroupeError('CALL_TIMED_OUT', message, { cause })
+}
+
+function isRefusal(error: unknown): error is TroupeError & { readonly code: 'OVERLOADED' } {
+  return error instanceof TroupeError && error.code === 'OVERLOADED'
+}
+
+/** False, at once, if the pause would outlast `deadline`. */
+async function pauseAfterRefusal(deadline: number, signal?: AbortSignal): Promise<boolean> {
+  const ms = REFUSED_PAUSE_MS * (0.5 + Math.random())
+  if (performance.now() + ms >= deadline) return false
+  await sleep(ms, signal)
+  return true
 }
 
 function isFetchFailure(error: unknown): boolean {

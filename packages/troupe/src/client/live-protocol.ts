@@ -34,7 +34,13 @@ interface Position {
 
 export type ToNode =
   /** The first frame, and the reply to `renew`. */
-  | { readonly t: 'hello'; readonly version: number; readonly token?: string | undefined }
+  | {
+      readonly t: 'hello'
+      readonly version: number
+      readonly token?: string | undefined
+      /** The client repeats a call after OVERLOADED. Those up to 0.3.0 do not. */
+      readonly isRefusable?: boolean | undefined
+    }
   | { readonly t: 'ping' }
   /** Its value is the arguments. The fields are those of the gateway's headers. */
   | (Addressed & {

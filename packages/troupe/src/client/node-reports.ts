@@ -33,9 +33,46 @@ export interface NodeReport {
   readonly types: readonly TypeReport[]
   /** Missing on release 0.2.0. */
   readonly indexes?: readonly IndexReport[]
+  /** Missing on releases up to 0.3.0. */
+  readonly load?: LoadReport
   readonly reminderFailures: number
   readonly sendFailures: number
   readonly deadLetters: readonly DeadLetterReport[]
+}
+
+export interface LoadReport {
+  /** The shares of `memoryBytesMax` and `waitingBytesMax` that are in use. */
+  readonly memoryUse: number
+  readonly waitingUse: number
+  /** Requests that were refused or dropped since the node started. */
+  readonly shed: number
+  readonly busiest: readonly EntityLoad[]
+  readonly longestQueues: readonly EntityLoad[]
+}
+
+export interface EntityLoad {
+  readonly type: string
+  readonly id: string
+  /** Over about the last ten seconds. */
+  readonly callsPerSecond: number
+  readonly waitingCalls: number
+}
+
+/** The five busiest entities of the cluster and its five longest queues, each with its node. */
+export function hotEntities(
+  nodes: ClusterReport['nodes'],
+): Record<'busiest' | 'longestQueues', (EntityLoad & { readonly node: string })[]> {
+  const top = (list: 'busiest' | 'longestQueues', figure: 'callsPerSecond' | 'waitingCalls') =>
+    nodes
+      .flatMap(
+        ({ name, answer }) => answer?.load?.[list].map((each) => ({ ...each, node: name })) ?? [],
+      )
+      .sort((a, b) => b[figure] - a[figure])
+      .slice(0, 5)
+  return {
+    busiest: top('busiest', 'callsPerSecond'),
+    longestQueues: top('longestQueues', 'waitingCalls'),
+  }
 }
 
 export interface IndexReport {

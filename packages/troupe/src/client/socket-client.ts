@@ -3,7 +3,7 @@ import { checkOptionNames, type StreamRequest } from './stream-client.ts'
 import type { SubscribeRequest, Subscription } from './live-client.ts'
 import type { User } from '../api/live-types.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
-import { CALL_TIMEOUT_MS, type EntityCall } from './handles.ts'
+import { CALL_TIMEOUT_MS, type EntityCall, REFUSED_PAUSE_MS } from './handles.ts'
 import { Connection, type Problem } from '../sockets/connection.ts'
 import { Close, type SocketPlatform } from '../sockets/platform.ts'
 import { decode, encode } from '../values.ts'
@@ -69,7 +69,12 @@ export class SocketClient {
       ping: frameOf({ t: 'ping' }),
       backoffMsMax: 5_000,
       hello: async () =>
-        frameOf({ t: 'hello', version: LIVE_VERSION, token: await credentials.token() }),
+        frameOf({
+          t: 'hello',
+          version: LIVE_VERSION,
+          token: await credentials.token(),
+          isRefusable: true,
+        }),
       receive: (frame) => this.#receive(frame as string),
       failure: (problem, cause, url) => this.#failureOf(problem, cause, url),
       lost: (failure) => this.#lost(failure),
@@ -274,16 +279,26 @@ export class SocketClient {
     this.#sent.delete(ref)
     this.#sentCharacters -= call.args.length
     if (error === undefined) this.#connection.resetBackoff()
+    const code = error instanceof TroupeError ? error.code : undefined
+    if (code === 'OVERLOADED') this.#refused(call, error as TroupeError)
     // This refusal promises that the call was not applied, and the node knows only its own attempt.
-    if (call.isInDoubt && error instanceof TroupeError && error.code === 'TOO_MANY_REQUESTS')
-      this.#sendLater(call)
+    else if (call.isInDoubt && code === 'TOO_MANY_REQUESTS')
+      this.#sendLater(call, RESEND_MS * (1 + this.#platform.random()))
     else call.end(error, result)
     this.#sendCalls()
   }
 
-  #sendLater(call: OpenCall): void {
+  /** The attempt was not started, so the next one is a retry only if an earlier one is in doubt. */
+  #refused(call: OpenCall, error: TroupeError): void {
+    const pauseMs = REFUSED_PAUSE_MS * (0.5 + this.#platform.random())
+    call.wasSent = call.isInDoubt
+    if (this.#platform.now() + pauseMs < call.deadline) this.#sendLater(call, pauseMs)
+    else if (!call.isInDoubt) call.end(error)
+  }
+
+  #sendLater(call: OpenCall, delayMs: number): void {
     const welcome = this.#welcome
-    this.#platform.after(RESEND_MS * (1 + this.#platform.random()), () => {
+    this.#platform.after(delayMs, () => {
       // A new connection has sent it already.
       if (this.#welcome !== welcome || !this.#calls.has(call)) return
       this.#unsent.add(call)

@@ -11,6 +11,7 @@ import {
   HOLDER_CHECK_MS,
   IDEMPOTENCY_KEY,
   KEY_RETENTION_MS,
+  type Origin,
   type Outcome,
   type Reply,
   type Request,
@@ -19,11 +20,12 @@ import {
 } from '../record/protocol.ts'
 import { checkListed, encodeUser } from './subscriptions/access.ts'
 import { streamOf } from '../record/feed-protocol.ts'
-import { toError } from '../record/failure.ts'
+import { type Failure, toError } from '../record/failure.ts'
 import { qualified, type Target } from '../record/record.ts'
-import { TroupeError } from '../errors.ts'
+import { TroupeError, UserError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../client/handles.ts'
 import { decode, encode } from '../values.ts'
+import { type Budget, overloaded } from './budget.ts'
 import type { AppMetrics } from './metrics.ts'
 import type { Batch, Release } from '../record/work/outbox.ts'
 import type { Timers } from '../timers.ts'
@@ -40,6 +42,13 @@ interface OpenCall {
   /** Undefined during a pause between attempts. */
   message: Call | undefined
   resendAt: number
+  /** The entity has been asked whether it has the call, since `resendAt` was set. */
+  isProbed: boolean
+  /** When its client stops waiting. Undefined for a call that is never shed. */
+  readonly expiresAt: number | undefined
+  /** Undefined once the entity has been told. */
+  hasHungUp: (() => boolean) | undefined
+  readonly bytes: number
 }
 
 /** The calling side of a node: gives each call an id and retries it until its deadline. */
@@ -54,10 +63,14 @@ export class Caller {
   readonly #metrics: AppMetrics
   /** The open calls to each entity, oldest first. */
   readonly #open = new Map<string, OpenCall[]>()
+  readonly #budget: Budget
+  /** Of all open calls. */
+  #bytes = 0
   #isResending = false
   #sequence = 0
 
-  constructor(system: ActorSystem, timers: Timers, metrics: AppMetrics) {
+  constructor(system: ActorSystem, timers: Timers, metrics: AppMetrics, budget: Budget) {
+    this.#budget = budget
     this.#system = system
     this.#uid = system.uid
     this.#timers = timers
@@ -66,6 +79,13 @@ export class Caller {
 
   get isIdle(): boolean {
     return this.#open.size === 0
+  }
+
+  /** The memory of the open calls to this entity, as a multiple of that of the average entity with any. */
+  shareOf(type: string, id: string): number {
+    const open = this.#open.get(qualified(this.types.get(type)?.definition.name ?? type, id))
+    if (open === undefined) return 0
+    return (open.length * (open[0] as OpenCall).bytes * this.#open.size) / this.#bytes
   }
 
   /** Throws UNKNOWN_ENTITY. */
@@ -95,6 +115,7 @@ export class Caller {
     method: string,
     values: readonly unknown[],
     options?: CallOptions,
+    origin?: Origin,
   ): Request {
     const args = encode(values, 'arguments')
     const as = options?.as
@@ -121,8 +142,10 @@ export class Caller {
       signal: options?.signal,
       key,
       user,
+      origin,
       // V8 copies an object much faster if the copy gains no property.
       attemptKey: undefined,
+      lostMs: 0,
       isRetry: false,
     }
   }
@@ -132,7 +155,8 @@ export class Caller {
    * call that is forwarded for a client stays encoded, and its call site is in another process.
    */
   async send(request: Request, isForwarded: boolean = false): Promise<unknown> {
-    const { type, id, method, args, timeoutMs, signal, key, chain, attemptKey, more } = request
+    const { type, id, method, args, timeoutMs, signal, key, chain, attemptKey, more, origin } =
+      request
     const timers = this.#timers
     const isBatch = more !== undefined
     const metrics = isBatch ? undefined : this.#metrics.methods.get(type)?.get(method)
@@ -146,13 +170,20 @@ export class Caller {
     request.onSend?.(`${this.#uid}.${sequence}`)
     const startedAt = timers.elapsed()
     const deadline = timers.now() + timeoutMs
+    const earlierAttempts = request.isRetry ? 1 : 0
     const call: OpenCall = {
       sequence,
       ref,
-      attempts: request.isRetry ? 1 : 0,
+      attempts: earlierAttempts,
       message: undefined,
       resendAt: startedAt + RESEND_MS,
+      isProbed: false,
+      expiresAt: origin && startedAt + timeoutMs - (request.lostMs ?? 0),
+      hasHungUp: origin?.hasHungUp,
+      // The caller also keeps the decoded arguments.
+      bytes: 2 * args.length + (isForwarded ? REQUEST_BYTES : CALL_BYTES),
     }
+    this.#count(call.bytes)
     if (open.push(call) === 1) this.#open.set(target, open)
     if (!this.#isResending) void detached(() => this.#resend())
     const create = (replyTo: ActorRef<Reply>): Call => {
@@ -165,6 +196,7 @@ export class Caller {
         floor: (open[0] as OpenCall).sequence,
         isRetry: call.attempts++ > 0,
         deadline,
+        leftMs: this.#leftMsOf(call),
         key,
         chain,
         replyTo,
@@ -191,11 +223,19 @@ export class Caller {
         if (call.attempts > 1 && reply?.type !== 'Retry' && reply?.isVolatile) reply = undefined
         if (isBatch && reply !== undefined && reply.type !== 'Retry') return reply
         if (reply?.type === 'Result') return isForwarded ? reply.value : decode(reply.value)
-        if (reply?.type === 'Failure') throw toError(reply)
+        if (reply?.type === 'Failure') throw thrownBy(reply)
         reason = reply?.reason ?? reason
         call.message = undefined
         leftMs = startedAt + timeoutMs - timers.elapsed()
         let pauseMs = Math.min(10 * 2 ** call.attempts, PAUSE_MS_MAX)
+        const isShed = reply?.isShed === true
+        // With only one attempt, which was shed, nothing can still be applied.
+        if (isShed && call.attempts === earlierAttempts + 1) {
+          call.attempts = earlierAttempts
+          if (origin?.isRefusable) throw overloaded(reason as string)
+        }
+        if ((isShed || this.#budget.isFull) && origin?.hasHungUp?.()) break
+        if (isShed) pauseMs = PAUSE_MS_MAX * (1 + this.#system.platform.random.next())
         if (isBatch) {
           // A batch waits for a busy target for as long as it takes, but reports a fault that lasts.
           troubleSince = reply?.isBusy ? undefined : (troubleSince ?? timers.elapsed())
@@ -206,15 +246,19 @@ export class Caller {
         await timers.sleep(Math.max(Math.min(pauseMs, leftMs), 0), signal)
         leftMs = Math.floor(startedAt + timeoutMs - timers.elapsed())
         call.resendAt = timers.elapsed() + RESEND_MS
+        call.isProbed = false
       }
       throw new TroupeError(
         'CALL_TIMED_OUT',
         `${label(request)} did not finish within ${timeoutMs} ms and may or may not be applied: ${reason ?? 'the entity did not reply'}`,
       )
     } catch (error) {
-      if (metrics) metrics.errors++
+      metrics?.failed(signal?.aborted ? 'ABORTED' : codeOf(error))
+      if (signal?.aborted && origin !== undefined && call.message !== undefined)
+        this.#probe(ref, [], [call])
       throw error
     } finally {
+      this.#count(-call.bytes)
       metrics?.finished(timers.elapsed() - startedAt)
       if (metrics && call.attempts > 1) metrics.retries += call.attempts - 1
       if (open.length === 1) this.#open.delete(target)
@@ -224,23 +268,73 @@ export class Caller {
   }
 
   /**
-   * Repeats calls that have had no reply, since not every loss is reported. A repeat has the same reply
-   * address, so a call that is only waiting in a long queue keeps its place.
+   * Repeats calls that have had no reply, since not every loss is reported. A repeat has the same reply address, so a
+   * call that is only waiting keeps its place. But its outcome has to be stored, so the entity is asked first.
    */
   async #resend(): Promise<void> {
     this.#isResending = true
     while (this.#open.size > 0 && !this.#timers.isStopped) {
       await this.#timers.sleep(500)
       const now = this.#timers.elapsed()
-      for (const call of [...this.#open.values()].flat()) {
-        if (call.message === undefined || call.resendAt > now) continue
-        call.resendAt = now + RESEND_MS * Math.min(call.attempts++, 3)
-        const repeat = { ...call.message, isRetry: true }
-        if (repeat.more === undefined) call.ref.tell(repeat)
-        else call.ref.tell({ ...repeat, more: [], deadline: this.#timers.now() + CALL_TIMEOUT_MS })
+      for (const open of Array.from(this.#open.values())) {
+        const [silent, abandoned]: [OpenCall[], OpenCall[]] = [[], []]
+        for (const call of open) {
+          const { message, resendAt } = call
+          if (message === undefined) continue
+          if (call.hasHungUp?.()) abandoned.push(call)
+          if (resendAt <= now) this.#repeat(call, message, now)
+          else if (resendAt <= now + PROBE_MS && !call.isProbed && !message.more) silent.push(call)
+        }
+        const first = silent[0] ?? abandoned[0]
+        if (first !== undefined)
+          this.#probe(first.ref, silent.slice(0, PROBED_MAX), abandoned.slice(0, PROBED_MAX))
       }
     }
     this.#isResending = false
+  }
+
+  #repeat(call: OpenCall, message: Call, now: number): void {
+    call.resendAt = now + RESEND_MS * Math.min(call.attempts++, 3)
+    call.isProbed = false
+    const repeat = { ...message, isRetry: true, leftMs: this.#leftMsOf(call) }
+    if (repeat.more === undefined) call.ref.tell(repeat)
+    else call.ref.tell({ ...repeat, more: [], deadline: this.#timers.now() + CALL_TIMEOUT_MS })
+  }
+
+  /** Postpones the repeats of the `silent` calls that their entity has, and tells it of the `abandoned` ones. */
+  #probe(
+    ref: EntityRef<Command>,
+    silent: readonly OpenCall[],
+    abandoned: readonly OpenCall[],
+  ): void {
+    for (const call of silent) call.isProbed = true
+    for (const call of abandoned) call.hasHungUp = undefined
+    const create = (replyTo: ActorRef<Reply>): Command => ({
+      type: 'Awaits',
+      caller: this.#uid,
+      sequences: silent.map(({ sequence }) => sequence),
+      abandoned: abandoned.map(({ sequence }) => sequence),
+      replyTo,
+    })
+    const postpone = (reply: Reply): void => {
+      const held = new Set(reply.type === 'Result' ? (JSON.parse(reply.value) as number[]) : [])
+      for (const call of silent.filter(({ sequence }) => held.has(sequence))) {
+        call.resendAt = this.#timers.elapsed() + RESEND_MS
+        call.isProbed = false
+      }
+    }
+    const options: OwnAskOptions = { timeoutMs: HOLDS_TIMEOUT_MS, omitsCallSite: true }
+    // Without a reply the calls are repeated.
+    ref.ask(create, options).then(postpone, () => {})
+  }
+
+  #leftMsOf({ expiresAt }: OpenCall): number | undefined {
+    return expiresAt === undefined ? undefined : Math.round(expiresAt - this.#timers.elapsed())
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes
+    this.#budget.waiting.bytes += bytes
   }
 
   /** Attempts a batch of the entity `holder`. With a `reason`, the send after the delivered ones has failed. */
@@ -285,7 +379,7 @@ export class Caller {
     for (const [i, send] of sends.slice(0, delivered + Number(reason !== undefined)).entries()) {
       const metrics = methods?.get(send.method)
       metrics?.finished(ms)
-      if (metrics && i === delivered) metrics.errors++
+      if (i === delivered) metrics?.failed('SEND_FAILED')
     }
     return { delivered, reason }
   }
@@ -354,6 +448,20 @@ export class Caller {
   }
 }
 
+/** A method may pass on the OVERLOADED of another cluster, which would tell a client that it was not started. */
+function thrownBy(failure: Failure): Error {
+  const error = toError(failure)
+  if (!(error instanceof TroupeError) || error.code !== 'OVERLOADED') return error
+  return new Error(`a call of the method failed with OVERLOADED: ${error.message}`, {
+    cause: error,
+  })
+}
+
+function codeOf(error: unknown): string {
+  if (error instanceof UserError) return 'USER_ERROR'
+  return error instanceof TroupeError ? error.code : 'INTERNAL'
+}
+
 function label({ type, id, method }: Request): string {
   return `${type}(${JSON.stringify(id)}).${method}()`
 }
@@ -368,3 +476,9 @@ const BATCH_WAIT_MS = 3_600_000
 const HOLDS_TIMEOUT_MS = 5_000
 const RESEND_MS = 3_000
 const PAUSE_MS_MAX = 500
+/** How long before its repeat the entity is asked for a call. */
+const PROBE_MS = 1_500
+const PROBED_MAX = 10_000
+/** The memory of an open call besides its arguments, and of one with its client's request and connection. */
+const CALL_BYTES = 3 * 1_024
+const REQUEST_BYTES = 10 * 1_024

@@ -6,7 +6,7 @@ import {
   type Next,
   reasonOf,
 } from '@troupe/actor'
-import { detached, limitHandlers, renewHandlerLimit } from '@troupe/actor/spi'
+import { detached, limitHandlers, renewHandlerLimit, tellLast } from '@troupe/actor/spi'
 import { type EntityContext, EntityType } from '@troupe/sharding'
 import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
@@ -30,6 +30,7 @@ import {
   NOTHING,
   type Repair,
   type Reply,
+  shed,
 } from '../record/protocol.ts'
 import { qualified } from '../record/record.ts'
 import { MethodRun } from './run-method.ts'
@@ -38,7 +39,12 @@ import { TaskDriver, type TaskHost } from './tasks/task-driver.ts'
 import { OutboxDriver } from './work/outbox-driver.ts'
 import { WorkDriver } from './work/work-driver.ts'
 import type { LoadedRecord } from '../record/loaded-record.ts'
-import { CallCause } from './causes/call-cause.ts'
+import { CallCause, type Checked } from './causes/call-cause.ts'
+import type { EntityLoad } from '../client/node-reports.ts'
+import { Holding } from '../record/memory.ts'
+import { Backlog, marginOf } from './backlog.ts'
+import { NODE_FULL, type Resident } from './budget.ts'
+import { SchemaLanes } from './schema-lanes.ts'
 
 /** The sharded actor type that runs a definition. `capacity` bounds the waiting calls of an entity; 0 does not. */
 export function entityType(
@@ -74,14 +80,20 @@ export function entityType(
 }
 
 /** Runs the calls and stored work of one entity, one at a time. A synchronous method needs no promise. */
-class EntityActor implements TaskHost, Publishing {
+class EntityActor implements TaskHost, Publishing, Resident {
   readonly environment: Environment
   readonly definition: Definition
   readonly id: string
   readonly shard: number
   readonly epoch: number
   readonly self: ActorRef<Command>
-  readonly inbox: Inbox = new Inbox()
+  readonly inbox: Inbox
+  readonly holding: Holding = new Holding(this)
+  usedAt: number
+  /** The calls up to `usedAt`, each weighted by how recent it was. */
+  #recentCalls = 0
+  readonly #backlog = new Backlog()
+  #lanes: SchemaLanes | undefined
   publisher: Publisher | undefined
   #reader: Reader | undefined
   readonly #capacity: number
@@ -119,11 +131,17 @@ class EntityActor implements TaskHost, Publishing {
     this.self = self as ActorRef<Command>
     this.#capacity = capacity || Infinity
     this.#context = context
+    this.inbox = new Inbox(environment.budget.waiting)
+    this.usedAt = environment.timers.elapsed()
   }
 
   /** Keeps it from being passivated as idle. */
   get hasWork(): boolean {
-    return this.#tasks?.hasWork === true || this.publisher?.hasFeeds === true
+    return (
+      this.#tasks?.hasWork === true ||
+      this.publisher?.hasFeeds === true ||
+      this.#lanes?.isEmpty === false
+    )
   }
 
   get reader(): Reader {
@@ -139,12 +157,46 @@ class EntityActor implements TaskHost, Publishing {
 
   /** Sees each message before the mailbox does. Only the first attempt of a call goes there. */
   admits(message: unknown): boolean {
-    const command = message as Command
+    const isAdmitted = this.#admits(message as Command)
+    this.#weigh()
+    return isAdmitted
+  }
+
+  /** Passivates the entity to free its memory, unless it has anything to do. */
+  release(): boolean {
+    const entity = this.loaded
+    const now = this.environment.timers.now()
+    const isBusy =
+      !this.inbox.isEmpty ||
+      this.#besideCount + this.#queryCharacters > 0 ||
+      this.#loading !== undefined ||
+      this.#driver?.isIdle === false ||
+      this.hasWork ||
+      now <= this.#purgedUntil ||
+      (entity !== undefined && (!entity.isAtRest || entity.record.wakeAt(now) <= now + DUE_SOON_MS))
+    if (!isBusy) this.#passivate()
+    return !isBusy
+  }
+
+  report(now: number): EntityLoad {
+    const callsPerSecond = Math.round((10_000 * this.#callsAt(now)) / RECENT_MS) / 10
+    return {
+      type: this.definition.name,
+      id: this.id,
+      callsPerSecond,
+      waitingCalls: this.inbox.count,
+    }
+  }
+
+  #admits(command: Command): boolean {
     switch (command.type) {
       case 'Call':
       case 'CallAs':
       case 'Deliver':
         return this.#admitsCall(command)
+      case 'Awaits':
+        command.replyTo.tell(this.#awaited(command))
+        return false
       case 'Feed':
         this.#isTemporary = false
         ;(this.publisher ??= new Publisher(this)).receive(command)
@@ -186,6 +238,7 @@ class EntityActor implements TaskHost, Publishing {
     if (command.type === 'Commit') return this.#taskDriver.turn().then(() => Behaviors.same)
     const entity = this.#entity
     const arrival = this.inbox.get(command as Call)
+    if (this.#lanes?.holds(arrival)) return Behaviors.same
     const isReady =
       entity !== undefined &&
       entity.failure === undefined &&
@@ -206,6 +259,11 @@ class EntityActor implements TaskHost, Publishing {
   plan(): void {
     const entity = this.#entity
     if (this.#isOver || entity === undefined) return
+    this.#plan(entity)
+    this.#weigh()
+  }
+
+  #plan(entity: StoredEntity): void {
     this.planSends(entity)
     this.planTasks(entity)
     const isIdle =
@@ -221,10 +279,28 @@ class EntityActor implements TaskHost, Publishing {
       entity.record.wakeAt(now) < now + STAYS_MS
     )
       return
-    if (this.hasWork) return
+    if (!this.hasWork) this.#passivate()
+  }
+
+  #passivate(): void {
     this.#isTemporary = false
     this.#stopTasks()
     this.#context.passivate()
+  }
+
+  /** Tells the node's budget that the entity is in use, and how much memory it takes. */
+  #weigh(): void {
+    if (this.#isOver) return
+    const record = this.#entity?.record
+    this.environment.budget.use(
+      this,
+      record?.state !== undefined,
+      ACTOR_BYTES + (record?.bytes ?? 0),
+    )
+  }
+
+  #callsAt(now: number): number {
+    return this.#recentCalls * Math.exp((this.usedAt - now) / RECENT_MS)
   }
 
   planSends(entity: StoredEntity): void {
@@ -254,6 +330,9 @@ class EntityActor implements TaskHost, Publishing {
 
   stopped(): void {
     this.#isOver = true
+    this.environment.memory.free(this.holding)
+    this.#reader?.release()
+    this.inbox.close()
     this.publisher?.stop()
     this.#driver?.stop()
     this.#entity?.discard({ type: 'Retry', reason: 'the entity has stopped' })
@@ -282,21 +361,85 @@ class EntityActor implements TaskHost, Publishing {
 
   #admitsCall(call: Call): boolean {
     const { inbox, environment } = this
-    if (inbox.merge(call)) return false
-    if (isQuery(this.definition, call)) return this.#query(call)
+    const { budget, system, timers } = environment
+    const now = timers.elapsed()
+    if (inbox.merge(call, now)) return false
+    this.#recentCalls = this.#callsAt(now) + 1 + (call.more?.length ?? 0)
+    this.usedAt = now
+    const isRead = isQuery(this.definition, call)
+    const refusal = this.#refusalOf(call, isRead, now)
+    if (refusal !== undefined) {
+      call.replyTo.tell(refusal)
+      return false
+    }
+    if (isRead) return this.#query(call)
     const isSend = kindOf(call) === 'Send'
     const isFull = inbox.count >= this.#capacity
     // Sends can wait in their outbox. They take at most half of the places, and always get one.
     const mustWait = isSend && inbox.batches > 0 && (isFull || inbox.batches >= this.#capacity / 2)
     if (environment.isInSetup && call.isSetup !== true) call.replyTo.tell(STARTING)
     else if (mustWait || inbox.characters >= MAILBOX_CHARACTERS) call.replyTo.tell(FULL)
-    else if (isFull && !isSend) environment.system.deadLetters.drop(call, this.self, 'MailboxFull')
+    else if (isFull && !isSend) system.deadLetters.drop(call, this.self, 'MailboxFull')
     else {
       this.#isTemporary = false
-      inbox.add(call, environment.timers.now())
+      inbox.add(call, timers.now(), now)
+      this.#backlog.arrived(now)
+      budget.backlog.arrived(now)
       return true
     }
     return false
+  }
+
+  /** Undefined if the call may wait. A refusal at once costs less than one at the front of the queue. */
+  #refusalOf({ leftMs, caller }: Call, isRead: boolean, now: number): Reply | undefined {
+    if (leftMs === undefined) return undefined
+    const { budget, system } = this.environment
+    const { count } = this.inbox
+    // This node has admitted its own calls at its port. Other nodes do not know how much waits here.
+    if (caller !== system.uid && budget.refuses(count > 0)) {
+      budget.shed.budget++
+      return shed(NODE_FULL)
+    }
+    const isTooLate =
+      !isRead &&
+      (this.#backlog.refuses(count, leftMs, now) ||
+        budget.backlog.refuses(budget.waiting.firsts, leftMs, now))
+    if (!isTooLate) return undefined
+    budget.shed.deadline++
+    return TOO_LATE
+  }
+
+  #awaited({ caller, sequences, abandoned }: Command & { readonly type: 'Awaits' }): Reply {
+    for (const sequence of abandoned) {
+      const arrival = this.inbox.find({ caller, sequence })
+      if (arrival?.call.leftMs !== undefined) arrival.expiresAt = -Infinity
+    }
+    const held = sequences.filter((sequence) => this.inbox.find({ caller, sequence }))
+    return { type: 'Result', value: JSON.stringify(held) }
+  }
+
+  /**
+   * Under a standing backlog or beyond the node's budget, drops a call whose reply would come too late. `starts`: the
+   * call runs at once otherwise.
+   */
+  #drops(arrival: Arrival, starts: boolean): boolean {
+    const { budget, metrics, timers } = this.environment
+    const { call, queuedAt, expiresAt } = arrival
+    const now = timers.elapsed()
+    let drops = false
+    const hasBacklog = this.#backlog.delays(queuedAt, now) || budget.backlog.delays(queuedAt, now)
+    if (expiresAt < Infinity && (hasBacklog || budget.isFull)) {
+      const runMs = metrics.methods.get(this.definition.name)?.get(call.method)?.recentRunMs ?? 0
+      drops = now + runMs + marginOf(call.leftMs ?? 0) >= expiresAt
+    }
+    if (starts || drops) {
+      this.#backlog.started(queuedAt, now, !drops)
+      budget.backlog.started(queuedAt, now, !drops)
+    }
+    if (!drops) return false
+    budget.shed[expiresAt === -Infinity ? 'hangup' : 'deadline']++
+    this.#refuse(arrival, TOO_LATE)
+    return true
   }
 
   #query(call: Call): false {
@@ -317,9 +460,14 @@ class EntityActor implements TaskHost, Publishing {
       if (!(reply instanceof Promise)) tell(reply)
       else {
         const size = QUERY_CHARACTERS + call.args.length
+        const { waiting } = this.environment.budget
         this.#queryCharacters += size
+        waiting.calls++
+        waiting.bytes += size
         void reply.catch(storeFailure).then((value) => {
           this.#queryCharacters -= size
+          waiting.calls--
+          waiting.bytes -= size
           tell(value)
         })
       }
@@ -416,15 +564,22 @@ class EntityActor implements TaskHost, Publishing {
   async #close(): Promise<void> {
     this.#driver?.stop()
     this.#stopTasks()
+    for (const arrival of this.#lanes?.takeAll() ?? [])
+      this.#refuse(arrival, busy('the entity has stopped'))
     await this.#beside
     await this.#entity?.close()
   }
 
   async #prepareAndCall(arrival: Arrival): Promise<void> {
     const { inbox } = this
+    if (this.#drops(arrival, false)) return
+    const { timers } = this.environment
     let entity: StoredEntity
     try {
+      const waits = this.loaded === undefined
       entity = await this.ready()
+      // The store answers hundreds of loads at once, whose methods would otherwise block the event loop together.
+      if (waits) await timers.pace()
     } catch (error) {
       return this.#refuse(arrival, storeFailure(error))
     }
@@ -446,6 +601,7 @@ class EntityActor implements TaskHost, Publishing {
   }
 
   #call(entity: StoredEntity, arrival: Arrival): Promise<void> | undefined {
+    if (this.#drops(arrival, true)) return
     const { call, isRerun } = arrival
     const now = entity.now()
     this.inbox.start(arrival)
@@ -456,17 +612,19 @@ class EntityActor implements TaskHost, Publishing {
     }
     if (isRerun && now <= this.#purgedUntil)
       return this.#reply(entity, arrival, { reply: purged(entity.storeId), needsWrite: false }, now)
-    const run = new MethodRun(entity, new CallCause(entity, call, verdict?.reply), isRerun)
+    const cause = new CallCause(entity, call, verdict?.reply)
+    const run = new MethodRun(entity, cause, isRerun)
     // Stored work repeats its nested calls as new calls.
     const mayHaveRun = isRerun || call.key?.holder !== undefined
     const blame = mayHaveRun ? this.environment.guard.blame(run) : undefined
-    if (blame === undefined) return this.#run(entity, arrival, run, now)
+    if (blame === undefined) return this.#run(entity, arrival, run, cause, now)
     const refuse = (reply: Reply): undefined => {
       this.environment.recorder?.call(this, call).ended(reply)
       return this.#conclude(entity, arrival, { reply, hasChanged: false }, now)
     }
     return blame.then(
-      (found) => (found ? refuse(endsNode(run, found)) : this.#run(entity, arrival, run, now)),
+      (found) =>
+        found ? refuse(endsNode(run, found)) : this.#run(entity, arrival, run, cause, now),
       (error: unknown) => refuse({ type: 'Retry', reason: reasonOf(error) }),
     )
   }
@@ -475,11 +633,34 @@ class EntityActor implements TaskHost, Publishing {
     entity: StoredEntity,
     arrival: Arrival,
     run: MethodRun,
+    cause: CallCause,
     now: number,
   ): Promise<void> | undefined {
+    if (cause.user !== undefined) {
+      const checked = arrival.checked ?? cause.check(run)
+      if (checked instanceof Promise) return this.#awaitSchema(entity, arrival, checked)
+      cause.checked = checked
+    }
     const settle = run.start(arrival.call.chain)
     if (typeof settle === 'function') return this.#conclude(entity, arrival, settle(), now)
     return settle.then((end) => this.#conclude(entity, arrival, end(), now))
+  }
+
+  /** Ends the turn. The call takes another one when its schema has finished. */
+  #awaitSchema(entity: StoredEntity, arrival: Arrival, checking: Promise<Checked>): undefined {
+    const lanes = (this.#lanes ??= new SchemaLanes())
+    lanes.open(arrival)
+    entity.record.history.forget(arrival.call, entity.now())
+    void checking.then((checked) => {
+      arrival.checked = checked
+      if (!this.#isOver && !lanes.isEmpty) tellLast(this.self, arrival.call)
+    })
+  }
+
+  #finish(arrival: Arrival): void {
+    this.inbox.finish(arrival)
+    const next = this.#lanes?.finished(arrival)
+    if (next !== undefined) tellLast(this.self, next.call)
   }
 
   #conclude(entity: StoredEntity, arrival: Arrival, outcome: Run, now: number): undefined {
@@ -496,7 +677,7 @@ class EntityActor implements TaskHost, Publishing {
     const { replyTo } = arrival.call
     if (needsWrite) entity.changed()
     entity.record.history.forget(arrival.call, now)
-    this.inbox.finish(arrival)
+    this.#finish(arrival)
     const bytes = reply.type === 'Result' ? reply.value.length : 0
     entity.whenDurable((failure) => replyTo.tell(failure ?? reply), bytes)
   }
@@ -504,7 +685,7 @@ class EntityActor implements TaskHost, Publishing {
   #refuse(arrival: Arrival, reply: Reply): void {
     this.environment.recorder?.call(this, arrival.call).ended(reply)
     this.#entity?.record.history.forget(arrival.call, arrival.arrivedAt)
-    this.inbox.finish(arrival)
+    this.#finish(arrival)
     arrival.call.replyTo.tell(reply)
   }
 }
@@ -523,6 +704,7 @@ function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly str
 
 const STARTING = busy('the node is still in the setup of the app')
 const FULL = busy('too many calls are waiting for the entity')
+const TOO_LATE = shed('the entity has a backlog, and would not have replied in time')
 const BACKLOG = busy('too much stored work is waiting on the node')
 /** Beyond this, callers hold their calls and try again. */
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
@@ -534,3 +716,9 @@ const WAITING_ENTITIES_MAX = 2_000
 const STAYS_MS = 60_000
 /** Waiting calls whose receipts are read together. Each may have a result of 1 MiB. */
 const LOOKAHEAD = 48
+/** An entity with work within this time is not passivated for its memory. */
+const DUE_SOON_MS = 1_000
+/** The memory of an entity besides its record. */
+const ACTOR_BYTES = 4_096
+/** The weight of a call in the rate of its entity falls to 1/e within this time. */
+const RECENT_MS = 10_000

@@ -4,7 +4,7 @@ import type { CrashGuard } from '../crash-guard/guard.ts'
 import type { Transport } from '../client/handles.ts'
 import type { Caller } from './caller.ts'
 import type { Ticked } from '../record/feed-protocol.ts'
-import type { StateCache } from '../record/state-cache.ts'
+import type { Budget } from './budget.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
 import type { Recorder } from './timeline/recorder.ts'
@@ -31,7 +31,7 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   /** Bounds the pages of hidden rows that are being erased. */
   readonly eraseLimit: WorkLimit
   readonly hub: { watchOver(publisher: Ticked): void }
-  readonly stateCache: StateCache
+  readonly budget: Budget
   readonly unconfirmedWrites: UnconfirmedWrites
   /** By entity type, then by task. */
   readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>

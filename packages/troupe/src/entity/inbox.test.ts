@@ -5,16 +5,16 @@ import type { Call } from '../record/protocol.ts'
 
 it('counts each waiting call once, also when callers use the same sequence numbers', () => {
   forSeeds(4, (dice) => {
-    const inbox = new Inbox()
+    const inbox = new Inbox({ calls: 0, firsts: 0, bytes: 0 })
     const model = new Map<string, { arrival: Arrival; call: Call; size: number }>()
     for (let i = 0; i < 100; i++) {
       const more = dice.pick([undefined, [{ callId: 's', method: 'm', args: '[1]' }]])
       const call = callOf({ caller: dice.pick(['a', 'b', 'c']), sequence: dice.below(3), more })
       const id = `${call.caller}${call.sequence}`
       const known = model.get(id)
-      expect(inbox.merge({ ...call, isRetry: true })).toBe(known !== undefined)
+      expect(inbox.merge({ ...call, isRetry: true }, 0)).toBe(known !== undefined)
       if (known === undefined)
-        model.set(id, { arrival: inbox.add(call, START), call, size: more ? 5 : 2 })
+        model.set(id, { arrival: inbox.add(call, START, 0), call, size: more ? 5 : 2 })
       else if (dice.oneIn(2)) {
         inbox.start(inbox.get(known.call))
         known.size = 0
@@ -36,21 +36,21 @@ it('counts each waiting call once, also when callers use the same sequence numbe
 })
 
 it('gives a call the reply address and deadline of its repeat, and keeps its sends', () => {
-  const inbox = new Inbox()
+  const inbox = new Inbox({ calls: 0, firsts: 0, bytes: 0 })
   const more = [{ callId: 's', method: 'm', args: '[]' }]
-  const arrival = inbox.add(callOf({ more }), START)
+  const arrival = inbox.add(callOf({ more }), START, 0)
   const repeat = callOf({ isRetry: true, deadline: START + 1e6, more: [] })
-  inbox.merge(repeat)
+  inbox.merge(repeat, 0)
 
   expect(arrival).toMatchObject({ call: { ...repeat, more }, arrivedAt: START, isRerun: false })
   expect(arrival.call.replyTo).toBe(repeat.replyTo)
 })
 
 it('keeps the reply address and deadline of a retry when the first attempt arrives after it', () => {
-  const inbox = new Inbox()
+  const inbox = new Inbox({ calls: 0, firsts: 0, bytes: 0 })
   const retry = callOf({ isRetry: true, deadline: START + 9 })
-  const arrival = inbox.add(retry, START)
+  const arrival = inbox.add(retry, START, 0)
 
-  expect(inbox.merge(callOf({ deadline: START }))).toBe(true)
+  expect(inbox.merge(callOf({ deadline: START }), 0)).toBe(true)
   expect([arrival.call, inbox.count]).toEqual([retry, 1])
 })

@@ -5,6 +5,16 @@ export interface Arrival {
   /** With the reply address and deadline of its latest repeat. */
   call: Call
   readonly arrivedAt: number
+  /** `arrivedAt` on the monotonic clock. */
+  readonly queuedAt: number
+  /** When its client stops waiting, on that clock. -Infinity once it has hung up. */
+  expiresAt: number
+  /** The outcome of an asynchronous schema. */
+  checked: (() => readonly unknown[]) | undefined
+  /** It found no other call here, so it waits only for the node or a load. False once it has started. */
+  isFirst: boolean
+  /** What it adds to the node's waiting bytes. */
+  readonly bytes: number
   /** It was a retry when it arrived, so another owner may have run it. */
   readonly isRerun: boolean
   /** Zero once it has left the mailbox. */
@@ -27,22 +37,48 @@ export class Inbox {
   /** Arrivals that are retries, or have been repeated. */
   #retries = 0
 
+  /** What all inboxes of the node hold. */
+  #total: Total
+
+  constructor(total: Total) {
+    this.#total = total
+  }
+
+  /** No call waits or runs. */
+  get isEmpty(): boolean {
+    return this.#oldest === undefined
+  }
+
   /** False if no other attempt of `repeat` is here. */
-  merge(repeat: Call): boolean {
-    const arrival = repeat.isRetry || this.#retries > 0 ? this.#find(repeat) : undefined
+  merge(repeat: Call, queuedAt: number): boolean {
+    const arrival = repeat.isRetry || this.#retries > 0 ? this.find(repeat) : undefined
     if (arrival === undefined) return false
     // The first attempt can arrive after its retry.
     const { replyTo, deadline } = repeat.isRetry ? repeat : arrival.call
+    if (repeat.isRetry && arrival.expiresAt > -Infinity)
+      arrival.expiresAt = expiryOf(repeat, queuedAt)
     if (!arrival.call.isRetry) this.#retries++
     arrival.call = { ...arrival.call, replyTo, deadline, isRetry: true }
     return true
   }
 
-  add(call: Call, arrivedAt: number): Arrival {
+  add(call: Call, arrivedAt: number, queuedAt: number): Arrival {
     let size = call.args.length
     if (call.more !== undefined) for (const { args } of call.more) size += args.length
     const previous = this.#newest
-    const arrival = { call, arrivedAt, isRerun: call.isRetry, size, previous, next: undefined }
+    const arrival = {
+      call,
+      arrivedAt,
+      queuedAt,
+      expiresAt: expiryOf(call, queuedAt),
+      checked: undefined,
+      isFirst: previous === undefined,
+      bytes: size + ARRIVAL_BYTES,
+      isRerun: call.isRetry,
+      size,
+      previous,
+      next: undefined,
+    }
     if (previous === undefined) this.#oldest = arrival
     else previous.next = arrival
     this.#newest = arrival
@@ -51,16 +87,21 @@ export class Inbox {
     this.count++
     if (kindOf(call) === 'Send') this.batches++
     this.characters += size
+    this.#total.calls++
+    if (arrival.isFirst) this.#total.firsts++
+    this.#total.bytes += arrival.bytes
     return arrival
   }
 
   get(call: Call): Arrival {
-    return (this.#oldest?.call === call ? this.#oldest : this.#find(call)) as Arrival
+    return (this.#oldest?.call === call ? this.#oldest : this.find(call)) as Arrival
   }
 
   /** Frees the place of a call. Its repeats are still merged. */
   start(arrival: Arrival): void {
     if (arrival.size === 0) return
+    if (arrival.isFirst) this.#total.firsts--
+    arrival.isFirst = false
     this.count--
     if (kindOf(arrival.call) === 'Send') this.batches--
     this.characters -= arrival.size
@@ -70,6 +111,8 @@ export class Inbox {
   finish(arrival: Arrival): void {
     const { call, previous, next } = arrival
     this.start(arrival)
+    this.#total.calls--
+    this.#total.bytes -= arrival.bytes
     if (previous === undefined) this.#oldest = next
     else previous.next = next
     if (next === undefined) this.#newest = previous
@@ -80,6 +123,16 @@ export class Inbox {
     else this.#index?.delete(idOf(call))
   }
 
+  /** The entity has stopped. Its remaining calls no longer count on the node. */
+  close(): void {
+    for (let each = this.#oldest; each; each = each.next) {
+      this.#total.calls--
+      this.#total.bytes -= each.bytes
+      if (each.isFirst) this.#total.firsts--
+    }
+    this.#total = { calls: 0, firsts: 0, bytes: 0 }
+  }
+
   /** The oldest calls. */
   first(count: number): Call[] {
     const calls: Call[] = []
@@ -88,7 +141,7 @@ export class Inbox {
     return calls
   }
 
-  #find(call: Call): Arrival | undefined {
+  find(call: CallId): Arrival | undefined {
     if (this.#oldest === undefined) return undefined
     if (this.#index === undefined) {
       this.#index = new Map()
@@ -99,6 +152,25 @@ export class Inbox {
   }
 }
 
-function idOf({ caller, sequence }: Call): string {
+type CallId = Pick<Call, 'caller' | 'sequence'>
+
+/** What waits in one node. */
+export interface Total {
+  /** Calls at its entities that have not finished. */
+  calls: number
+  /** Those of them that are `isFirst`. */
+  firsts: number
+  /** The memory of these calls, of those that the node has made, and of reads. */
+  bytes: number
+}
+
+function expiryOf({ leftMs = Infinity }: Call, now: number): number {
+  return now + leftMs
+}
+
+function idOf({ caller, sequence }: CallId): string {
   return `${caller}.${sequence}`
 }
+
+/** What a waiting call takes besides its arguments. */
+const ARRIVAL_BYTES = 1_024

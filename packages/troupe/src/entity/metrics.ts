@@ -1,6 +1,7 @@
 import type { ActorSystem } from '@troupe/actor'
-import { type Figure, MetricSources } from '@troupe/actor/spi'
+import { type Figure, MetricSources, SparingLog } from '@troupe/actor/spi'
 import { LATENCY_BUCKETS_MS } from '../client/latency-buckets.ts'
+import type { Budget } from './budget.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { WorkLimit } from './work/work-limit.ts'
 
@@ -12,6 +13,17 @@ export class MethodMetrics {
   totalMs = 0
   /** Calls in each of `LATENCY_BUCKETS_MS`; not cumulative. */
   readonly buckets: number[] = LATENCY_BUCKETS_MS.map(() => 0)
+  /** By error code. */
+  readonly failures: Map<string, number> = new Map()
+  /** A moving average of how long the method runs on this node. */
+  recentRunMs = 0
+
+  failed(code: string): void {
+    this.errors++
+    // An application can throw a TroupeError with any code.
+    const label = this.failures.has(code) || this.failures.size < CODES_MAX ? code : 'OTHER'
+    this.failures.set(label, (this.failures.get(label) ?? 0) + 1)
+  }
 
   finished(ms: number): void {
     this.calls++
@@ -33,11 +45,33 @@ export class AppMetrics {
   tasks = 0
   taskFailures = 0
   wakeFailures = 0
+  readonly #log: SparingLog
+  readonly #slowCallMs: number
 
-  constructor(system: ActorSystem, workLimit: WorkLimit) {
+  constructor(
+    system: ActorSystem,
+    workLimit: WorkLimit,
+    budget: Budget,
+    slowCallMs: number = 1_000,
+  ) {
+    this.#log = new SparingLog(system.log, system.platform.clock)
+    this.#slowCallMs = slowCallMs
     this.#sources = MetricSources.get(system)
     this.#sources.add<AppMetrics>({ counts: () => this, figures: NODE_FIGURES })
     this.#sources.add({ counts: () => workLimit, figures: WORK_FIGURES })
+    this.#sources.add({ counts: () => budget, figures: BUDGET_FIGURES })
+  }
+
+  /** A method or reminder has run on this node. */
+  ran(entity: string, id: string, method: string, ms: number): void {
+    const metrics = this.methods.get(entity)?.get(method)
+    if (metrics !== undefined) metrics.recentRunMs += (ms - metrics.recentRunMs) / 4
+    if (ms < this.#slowCallMs) return
+    const fields = { entity, id, method, durationMs: Math.round(ms) }
+    this.#log.warn(
+      fields,
+      'slow call; other calls to its entity wait meanwhile. Move long work to a task',
+    )
   }
 
   addType(type: string, names: Iterable<string>): void {
@@ -54,6 +88,59 @@ export class AppMetrics {
   }
 }
 
+function histogramOf({ buckets, totalMs }: MethodMetrics): [string, number][] {
+  let count = 0
+  const cumulative = LATENCY_BUCKETS_MS.map((ms, i): [string, number] => [
+    ms === Infinity ? '+Inf' : String(ms / 1e3),
+    (count += buckets[i] as number),
+  ])
+  return [...cumulative, ['sum', totalMs / 1e3]]
+}
+
+const CODES_MAX = 32
+
+const BUDGET_FIGURES: readonly Figure<Budget>[] = [
+  [
+    'app_calls_waiting',
+    'Calls that wait or run at the entities of this node.',
+    (b) => b.waiting.calls,
+  ],
+  [
+    'app_reads_waiting',
+    'Stream pages, finds and lists that wait for a connection.',
+    (b) => b.reads.waiting,
+  ],
+  [
+    'app_budget_used_bytes',
+    'The estimated memory of entities and their caches, and of waiting calls.',
+    (b) => [
+      ['memory', b.memory.bytes],
+      ['waiting', b.waiting.bytes],
+    ],
+    'part',
+  ],
+  [
+    'app_budget_limit_bytes',
+    'The settings memoryBytesMax and waitingBytesMax.',
+    (b) => [
+      ['memory', b.memory.bytesMax],
+      ['waiting', b.waitingBytesMax],
+    ],
+    'part',
+  ],
+  [
+    'app_evictions_total',
+    'Entities that were passivated to free memory.',
+    (b) => b.memory.evictions,
+  ],
+  [
+    'app_shed_total',
+    'Requests that were refused or dropped before they started, by reason.',
+    (b) => Object.entries(b.shed),
+    'reason',
+  ],
+]
+
 const METHOD_FIGURES: readonly Figure<MethodMetrics>[] = [
   ['app_calls_total', 'Finished calls that this node made.', (m) => m.calls],
   [
@@ -61,6 +148,8 @@ const METHOD_FIGURES: readonly Figure<MethodMetrics>[] = [
     'Calls that failed, including those with a UserError.',
     (m) => m.errors,
   ],
+  ['app_call_failures_total', 'Calls that failed, by error code.', (m) => m.failures, 'code'],
+  ['app_call_duration_seconds', 'Time from request to reply.', histogramOf, 'le'],
   ['app_call_retries_total', 'Attempts after the first attempt of a call.', (m) => m.retries],
   [
     'app_call_seconds_total',

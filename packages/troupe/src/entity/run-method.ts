@@ -2,7 +2,7 @@ import { handleObserved } from '@troupe/actor/spi'
 import type { Execution } from '../crash-guard/guard.ts'
 import { TroupeError } from '../errors.ts'
 import { encode } from '../values.ts'
-import { toFailure } from '../record/failure.ts'
+import { toFailure, withCause } from '../record/failure.ts'
 import type { Run } from '../record/history/call-history.ts'
 import { busy, NOTHING, type Reply } from '../record/protocol.ts'
 import type { Running, StoredEntity } from './stored-entity.ts'
@@ -20,6 +20,7 @@ export class MethodRun implements Execution {
   recording: Recording | undefined
   readonly #entity: StoredEntity
   readonly #cause: Cause
+  #startedAt = 0
 
   constructor(entity: StoredEntity, cause: Cause, isRetry: boolean) {
     this.#entity = entity
@@ -42,6 +43,7 @@ export class MethodRun implements Execution {
   /** Runs the application's code under its timeout. Synchronous code needs no promise. */
   start(chain: readonly string[] | undefined): Settle | Promise<Settle> {
     this.recording = this.#cause.record()
+    this.#startedAt = this.#entity.owner.environment.timers.elapsed()
     const self = new Transaction(this.#entity, this.#cause, chain, this.isRetry, this.recording)
     let result: unknown
     try {
@@ -115,7 +117,7 @@ export class MethodRun implements Execution {
       const isEmpty = result === undefined || this.#cause.isStoredWork
       const reply: Reply = isEmpty ? NOTHING : { type: 'Result', value: encode(result, 'result') }
       const hasChanged = self.commit()
-      this.recording?.ended(reply, this.#entity)
+      this.#ended(reply)
       return { reply, hasChanged, hasCalled: self.hasCalled }
     } catch (error) {
       return this.#fail(self, error)
@@ -144,8 +146,20 @@ export class MethodRun implements Execution {
   }
 
   #unchanged(reply: Reply, thrown?: unknown): Run {
+    this.#ended(reply, thrown)
+    const needsCause = reply.type === 'Failure' && this.#cause.isStoredWork
+    return { reply: needsCause ? withCause(reply, thrown) : reply, hasChanged: false }
+  }
+
+  #ended(reply: Reply, thrown?: unknown): void {
+    const { environment, definition, id } = this.#entity.owner
     this.recording?.ended(reply, this.#entity, thrown)
-    return { reply, hasChanged: false }
+    environment.metrics.ran(
+      definition.name,
+      id,
+      this.name,
+      environment.timers.elapsed() - this.#startedAt,
+    )
   }
 
   #timedOut(self: Transaction): Run {

@@ -17,6 +17,7 @@ import { toFailure } from '../record/failure.ts'
 import type { Reader } from './subscriptions/reader.ts'
 import type { Command, Reply } from '../record/protocol.ts'
 import { hasRows, type KeyRange, qualified, readable } from '../record/record.ts'
+import { StateCache } from '../record/state-cache.ts'
 import type { Lane } from '../record/work/tasks.ts'
 import { upgraderOf } from './upgrade.ts'
 import { type Page, reminderKeys } from '../record/work/reminders.ts'
@@ -73,6 +74,7 @@ export class StoredEntity {
   readonly owner: Owner
   readonly storeId: string
   readonly record: LoadedRecord
+  readonly stateCache: StateCache
   /** Hidden rows are being erased. */
   isErasing = false
   /** Set while an async method or reminder runs. */
@@ -121,6 +123,7 @@ export class StoredEntity {
     this.owner = owner
     this.storeId = record.storeId
     this.record = record
+    this.stateCache = new StateCache(owner.environment.memory)
     this.#generation = generation
   }
 
@@ -140,6 +143,13 @@ export class StoredEntity {
     return (
       waiters !== undefined &&
       (waiters.length >= WAITERS_MAX || this.#waitingBytes >= WAITING_BYTES_MAX)
+    )
+  }
+
+  /** Nothing is being written, erased or delivered. */
+  get isAtRest(): boolean {
+    return (
+      (this.#next ?? this.#writing) === undefined && !this.isErasing && !this.record.isDelivering
     )
   }
 
@@ -268,7 +278,8 @@ export class StoredEntity {
 
   discard(failure: Reply): void {
     this.failure ??= failure
-    this.owner.environment.stateCache.forget(this)
+    this.stateCache.release()
+    this.record.data?.cache.release()
     if (this.record.tasks !== undefined) this.owner.planTasks(this)
     const waiters = [...(this.#writing ?? []), ...(this.#next ?? [])]
     this.#writing = this.#next = undefined

@@ -19,7 +19,6 @@ import type { Collection, StreamEntry, StreamOptions } from '../api/data-types.t
 import { noCaller } from './subscriptions/access.ts'
 import { HOLDER_CHECK_MS, SKEW_MS, type Trace } from '../record/protocol.ts'
 import { qualified, type Reminder } from '../record/record.ts'
-import type { StateCache } from '../record/state-cache.ts'
 import type { StoredEntity } from './stored-entity.ts'
 import { TaskDraft } from './tasks/task-draft.ts'
 import type { Recording } from './timeline/recorder.ts'
@@ -77,7 +76,7 @@ export class Transaction implements Self<unknown> {
 
   get state(): unknown {
     this.#checkOpen()
-    if (this.#draft === UNREAD) this.#draft = this.#stateCache.decode(this.#entity, this.#base)
+    if (this.#draft === UNREAD) this.#draft = this.#entity.stateCache.decode(this.#base)
     return this.#draft
   }
 
@@ -270,7 +269,7 @@ export class Transaction implements Self<unknown> {
     const entity = this.#entity
     const { record } = entity
     const base = this.#base
-    const text = this.#draft === UNREAD ? base : this.#stateCache.encode(entity, this.#draft, base)
+    const text = this.#draft === UNREAD ? base : entity.stateCache.encode(this.#draft, base)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
     const hasRows = this.#rows?.hasChanges === true
     // An assigned state is stored even if it equals the initial one, which a later release may change.
@@ -319,7 +318,7 @@ export class Transaction implements Self<unknown> {
       ownReminder: this.#cause.reminder && reminderId(this.#cause.reminder),
       sendIds,
     })
-    if (this.#isDeleted) this.#stateCache.forget(entity)
+    if (this.#isDeleted) entity.stateCache.release()
     entity.changed()
     if (state !== before) owner.publisher?.changed(entity)
     if (this.#isDeleted || this.#tasks !== undefined) owner.planTasks(entity)
@@ -365,10 +364,6 @@ export class Transaction implements Self<unknown> {
 
   get #trace(): Trace | undefined {
     return traceOf(this.#entity.owner.self, this.#cause.message)
-  }
-
-  get #stateCache(): StateCache {
-    return this.#entity.owner.environment.stateCache
   }
 
   get #base(): string {

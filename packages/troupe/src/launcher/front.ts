@@ -62,6 +62,10 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
         (child, timeout, isRetry) =>
           child.request(timeout + 250, 'call', {
             ...call,
+            // A function cannot go to another process.
+            hasHungUp: undefined,
+            // A refusal would deny the attempt on the node that was lost.
+            isRefusable: !isRetry,
             options: { ...options, timeout },
             attempt: { ...attempt, isRetry: attempt.isRetry || isRetry },
           }),

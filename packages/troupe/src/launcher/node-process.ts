@@ -5,6 +5,7 @@ import { readSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import { pino } from 'pino'
 import type { App } from '../api/app.ts'
+import { portableCluster } from '../api/settings.ts'
 import { toFailure } from '../record/failure.ts'
 import { TroupeError } from '../errors.ts'
 import { type ServedNode, serveNode } from '../server/http-node.ts'
@@ -32,6 +33,7 @@ const api: NodeApi = {
       gossipIntervalMs: 100,
       leaderIntervalMs: 50,
       joinRetryMs: 100,
+      ...portableCluster(app.settings),
       seeds,
       secret,
       port: clusterPort,
@@ -40,12 +42,11 @@ const api: NodeApi = {
       name,
       store,
       cluster,
-      sharding: { retryMs: 100, rebalanceMs: 1_000 },
+      sharding: { retryMs: 100, rebalanceMs: 1_000, ...app.settings?.sharding },
       platform: { ...platform(), network },
-      logger: pino(
-        { base: null, level: process.env['TROUPE_LOG_LEVEL'] || 'info' },
-        process.stdout,
-      ),
+      logger:
+        app.settings?.logger ??
+        pino({ base: null, level: process.env['TROUPE_LOG_LEVEL'] || 'info' }, process.stdout),
     }
     served = await serveNode(app, options, {
       host: '127.0.0.1',

@@ -1,5 +1,11 @@
 /** The rules for a call that a client outside the cluster may repeat through any node. Pure. */
-import { CLIENT_KEY, KEY_RETENTION_MS, type Request, SKEW_MS } from '../record/protocol.ts'
+import {
+  CLIENT_KEY,
+  KEY_RETENTION_MS,
+  type Origin,
+  type Request,
+  SKEW_MS,
+} from '../record/protocol.ts'
 import { TroupeError } from '../errors.ts'
 import type { EntityCall } from '../client/handles.ts'
 
@@ -12,7 +18,7 @@ export interface Attempt {
   readonly deadline?: number | undefined
 }
 
-export interface NodeCall extends EntityCall {
+export interface NodeCall extends EntityCall, Origin {
   readonly attempt?: Attempt | undefined
 }
 
@@ -41,9 +47,10 @@ export function withAttempt(request: Request, attempt: Attempt, now: number): Re
   // An earlier attempt may still be on its way, without a deadline or with one from a wrong clock.
   if (isRetry) until = Math.max(until, now + KEY_RETENTION_MS)
   const key = { id: CLIENT_KEY + (request.user?.scope ?? '') + callId, until }
+  const lostMs = deadline === undefined ? 0 : Math.max(now + timeoutMs - deadline, 0)
   return request.key === undefined
-    ? { ...request, timeoutMs, isRetry, key }
-    : { ...request, timeoutMs, isRetry, attemptKey: key }
+    ? { ...request, timeoutMs, lostMs, isRetry, key }
+    : { ...request, timeoutMs, lostMs, isRetry, attemptKey: key }
 }
 
 function expired(fact: string): TroupeError {

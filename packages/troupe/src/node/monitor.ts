@@ -66,7 +66,7 @@ export class Monitor {
   }
 
   #status(): NodeReport {
-    const { app, cluster, system, shards, metrics, persistence } = this.#node
+    const { app, cluster, system, shards, metrics, persistence, budget } = this.#node
     const { members, unreachable, leader } = cluster.state
     return {
       app: app.name,
@@ -101,6 +101,12 @@ export class Monitor {
         isComplete: problem === undefined,
         problem,
       })),
+      load: {
+        memoryUse: budget.memory.bytes / budget.memory.bytesMax,
+        waitingUse: budget.waiting.bytes / budget.waitingBytesMax,
+        shed: Object.values(budget.shed).reduce((sum, count) => sum + count),
+        ...budget.loads(),
+      },
       reminderFailures: metrics.reminderFailures,
       sendFailures: metrics.sendFailures,
       deadLetters: Array.from(system.deadLetters.counts, ([reason, count]) => ({

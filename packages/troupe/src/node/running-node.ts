@@ -23,7 +23,7 @@ import { type NodeCall, withAttempt } from './attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
 import { depsBySystem } from '../api/deps.ts'
 import { Definition } from '../api/entity.ts'
-import { RowCache } from '../record/data/row-cache.ts'
+import { Budget, NODE_FULL, overloaded, type Resources } from '../entity/budget.ts'
 import { readStreamPage } from '../entity/data/stream-reader.ts'
 import { entityType } from '../entity/entity-actor.ts'
 import type { Environment } from '../entity/environment.ts'
@@ -36,12 +36,18 @@ import { listFailed, readFailed } from '../entity/read-failed.ts'
 import type { Command, Reply } from '../record/protocol.ts'
 import { toError } from '../record/failure.ts'
 import { qualified } from '../record/record.ts'
-import { StateCache } from '../record/state-cache.ts'
+import type { Memory } from '../record/memory.ts'
 import { slotsOf, type TaskSlots } from '../entity/tasks/task-slots.ts'
 import { Recorder } from '../entity/timeline/recorder.ts'
 import type { TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
-import { entityClient, type PageRequest, type Transport } from '../client/handles.ts'
+import {
+  CALL_TIMEOUT_MS,
+  type EntityCall,
+  entityClient,
+  type PageRequest,
+  type Transport,
+} from '../client/handles.ts'
 import { decode, VALUE_BYTES_MAX } from '../values.ts'
 import { Caller } from '../entity/caller.ts'
 import { AppMetrics } from '../entity/metrics.ts'
@@ -69,7 +75,8 @@ const FINISHING = {
   },
 }
 
-const ROW_CACHE_BYTES = 32 * 1024 * 1024
+/** V8 counts its young generation in the heap limit, and nothing stays there. */
+const YOUNG_BYTES = 48 * 1024 * 1024
 
 export interface NodeOptions {
   readonly name: string
@@ -80,6 +87,8 @@ export interface NodeOptions {
   /** Used in place of the app's factories. */
   readonly deps?: object | undefined
   readonly sharding?: Partial<ShardingSettings> | undefined
+  /** Default: the heap of this process, and 10 connections. */
+  readonly resources?: Partial<Resources> | undefined
   /** The caller has more to set up after the app's `setup`, and calls `open` itself. */
   readonly opensLater?: boolean
   /** Default `NO_GUARD`. */
@@ -113,8 +122,8 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly eraseLimit: WorkLimit = new WorkLimit(16)
   readonly unconfirmedWrites: UnconfirmedWrites = new UnconfirmedWrites()
   readonly taskSlots: Map<string, ReadonlyMap<string, TaskSlots>> = new Map()
-  readonly rowCache: RowCache = new RowCache(ROW_CACHE_BYTES)
-  readonly stateCache: StateCache = new StateCache(getHeapStatistics().heap_size_limit / 256)
+  readonly budget: Budget
+  readonly memory: Memory
   readonly hub: Hub = new Hub(this)
   readonly resultBytesMax: number = getHeapStatistics().heap_size_limit / 8
 
@@ -123,7 +132,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     checkStore(app, options.store)
     const node = new RunningNode(app, cluster, options)
     await node.#createDeps(options.deps ?? {})
-    node.#startEntities(options.sharding)
+    node.#startEntities({ ...app.settings?.sharding, ...options.sharding })
     // The first read starts asking the other members, so that the answer is there for the first entity.
     if (node.caller.types.size > 0) void node.mayUseRows
     await app.setup?.(node)
@@ -148,8 +157,16 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.hasDueIndex = store.due !== undefined
     this.timers = new Timers(system)
     this.workLimit = new WorkLimit(app.workConcurrency ?? 256)
-    this.metrics = new AppMetrics(system, this.workLimit)
-    this.caller = new Caller(system, this.timers, this.metrics)
+    const heapLimit = getHeapStatistics().heap_size_limit
+    const heapBytes = Math.max(heapLimit - YOUNG_BYTES, heapLimit / 4)
+    this.budget = new Budget(
+      this.timers,
+      { heapBytes, connections: 10, ...options.resources },
+      app.settings,
+    )
+    this.memory = this.budget.memory
+    this.metrics = new AppMetrics(system, this.workLimit, this.budget, app.settings?.slowCallMs)
+    this.caller = new Caller(system, this.timers, this.metrics, this.budget)
     this.guard = guard ?? NO_GUARD
     this.recorder = timeline && new Recorder(timeline, name, system.uid, this.timers)
     this.workGauges = new WorkGauges(this)
@@ -194,10 +211,34 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.#call(call, true) as Promise<string>
   }
 
+  /** Why a client's call is refused at the port, if it is. Cheap, because most requests end here under overload. */
+  refusalOf(
+    { type, id, method }: Pick<EntityCall, 'type' | 'id' | 'method'>,
+    timeoutMs: number = CALL_TIMEOUT_MS,
+  ): string | undefined {
+    const { budget, caller } = this
+    const now = this.timers.elapsed()
+    if (!budget.isFull && !budget.backlog.isStanding(now)) return undefined
+    const share = caller.shareOf(type, id)
+    if (budget.refuses(share >= 1)) return (budget.shed.budget++, NODE_FULL)
+    // A call to an entity with few others waits only for its turn on the node, and a query not even for that.
+    const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
+    if (
+      caller.types.get(type)?.definition.queries.has(method) ||
+      !budget.backlog.refuses(ahead, timeoutMs, now)
+    )
+      return undefined
+    return (budget.shed.deadline++, 'the node has a backlog, and would not have replied in time')
+  }
+
   #call(call: NodeCall, isForwarded: boolean): Promise<unknown> {
     const { type, id, method, args, options, attempt } = call
     try {
-      const first = this.caller.prepare(type, id, method, args, options)
+      const refusal = call.isRefusable
+        ? this.refusalOf(call, options?.timeout as number)
+        : undefined
+      if (refusal !== undefined) throw overloaded(refusal)
+      const first = this.caller.prepare(type, id, method, args, options, call)
       const request = attempt ? withAttempt(first, attempt, this.timers.now()) : first
       return this.caller.send(request, isForwarded)
     } catch (error) {
@@ -217,12 +258,13 @@ export class RunningNode implements AppNode, Environment, Transport {
     }
     if (after !== '') this.caller.ref(type, after)
     await this.timers.pace()
-    const ids = await this.persistence
-      .ids({
-        tag: tag === undefined ? name : qualified(name, tag),
-        ...(after !== '' && { after: qualified(name, after) }),
-        limit,
-      })
+    const page = {
+      tag: tag === undefined ? name : qualified(name, tag),
+      ...(after !== '' && { after: qualified(name, after) }),
+      limit,
+    }
+    const ids = await this.budget
+      .read(undefined, () => this.persistence.ids(page))
       .catch(listFailed)
     return ids.map((id) => id.slice(name.length + 1))
   }

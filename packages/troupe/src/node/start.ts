@@ -54,9 +54,14 @@ export async function startNode(
 ): Promise<RunningNode> {
   checkApp(app)
   checkNames(options, OPTIONS, TroupeError)
-  const { store: setting = '.troupe', name, cluster, sharding, deps, signal, ...rest } = options
+  const { store: setting = '.troupe', name, sharding, deps, signal, platform } = options
+  const { logger = app.settings?.logger, observer = app.settings?.observer } = options
+  const cluster = { ...app.settings?.cluster, ...options.cluster }
   const hasKeys = durableKeysOf(app).length > 0
-  if (hasKeys && name === undefined && cluster?.seeds?.length) {
+  const total = app.settings?.databaseConnections
+  // Coordination has two connections, and durable keys have one.
+  const connections = total === undefined ? 10 : total - 2 - Number(hasKeys)
+  if (hasKeys && name === undefined && cluster.seeds?.length) {
     const message =
       'a node with seeds and durable keys needs a name that is unique and survives restarts; set name, or leave out seeds'
     throw new TroupeError('INVALID_SETTING', message)
@@ -70,17 +75,21 @@ export async function startNode(
     newSlot: name,
     cannotFailOver: isFolder,
   }
-  const isArbitrated = typeof setting === 'string' && cluster?.seeds === undefined
+  const isArbitrated = typeof setting === 'string' && cluster.seeds === undefined
   const settings = {
     ...LINK_SETTINGS,
     ...cluster,
-    ...(isArbitrated && { arbiter: cluster?.arbiter ?? arbiter }),
+    ...(isArbitrated && { arbiter: cluster.arbiter ?? arbiter }),
   }
   // A wrong setting must fail before the store is changed.
   clusterSettings(settings)
   signal?.throwIfAborted()
-  const system = ActorSystem.create(Behaviors.empty, app.name, rest)
-  const opening = openAppStore(setting, app.name)
+  const system = ActorSystem.create(Behaviors.empty, app.name, {
+    ...(logger && { logger }),
+    ...(observer && { observer }),
+    ...(platform && { platform }),
+  })
+  const opening = openAppStore(setting, app.name, connections)
   system.coordinatedShutdown.addTask(
     'actor-system-terminate',
     'close the coordination store',
@@ -93,7 +102,7 @@ export async function startNode(
   try {
     const opened = await step(opening)
     records = opened.records
-    await step(reportStore(system.log, setting, records, isDev))
+    await step(reportStore(system.log, setting, records, isDev, total))
     if (records?.database !== undefined && !isDev) {
       const { refuseLockedDatabase } = await import('../store/coordination/postgres-lock.ts')
       await step(refuseLockedDatabase(records.database))
@@ -120,6 +129,7 @@ export async function startNode(
         keyStore: keyStore && watch?.guardKeys(keyStore),
         deps,
         sharding,
+        resources: { connections },
         opensLater,
         guard,
         timeline,

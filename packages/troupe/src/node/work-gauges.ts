@@ -1,11 +1,9 @@
 import { detached, type Figure, MetricSources } from '@troupe/actor/spi'
 import type { Environment } from '../entity/environment.ts'
-import { qualified, unqualified } from '../record/record.ts'
-import { BACKOFF_MS_MAX, PAUSE_MS_MAX } from '../record/work/attempts.ts'
-import { Listed } from '../client/listed.ts'
-import type { WorkCursor, WorkItem } from '../client/repair-reports.ts'
+import { PAUSE_MS_MAX } from '../record/work/attempts.ts'
+import { FAILING_TAG } from '../record/tags.ts'
 import { isFailing } from '../record/work/work-items.ts'
-import { listWork, readWork } from './work-reader.ts'
+import { dueEntities, readWork } from './work-reader.ts'
 
 interface Census {
   due: number
@@ -17,14 +15,15 @@ interface Census {
 /**
  * The depth and age of the stored work of the whole cluster. The store is read only while the metrics are scraped,
  * and for at most a twentieth of the time.
+ *
+ * A count lists the entities that are due or marked as failing, and reads only the first few. Each of the others counts
+ * as one piece of work, so large values are lower bounds.
  */
 export class WorkGauges {
   readonly #environment: Environment
   #latest: Counted
   #counting: Promise<void> | undefined
   #notBefore = 0
-  /** Some entities with failing work, as of the last count. */
-  #failingIds: ReadonlySet<string> = new Set()
 
   constructor(environment: Environment) {
     this.#environment = environment
@@ -54,43 +53,36 @@ export class WorkGauges {
   }
 
   async #count(): Promise<void> {
-    const { timers } = this.#environment
-    const at = timers.now()
+    const environment = this.#environment
+    const at = environment.timers.now()
+    const marked = await environment.persistence.ids({ tag: FAILING_TAG, limit: LISTED_MAX })
+    const due = await dueEntities(environment, { until: at, limit: LISTED_MAX })
+    // Sends that are under way are listed for later, and so is failing work that 0.3.0 has stored without the mark.
+    const after = { dueAt: at, id: '' }
+    const later = environment.hasDueIndex
+      ? await dueEntities(environment, { until: at + PAUSE_MS_MAX, after, limit: READS_MAX })
+      : []
+    const sample = new Map([
+      ...marked.slice(0, READS_MAX).map((id) => [id, 0] as const),
+      ...[...due.slice(0, READS_MAX), ...later].map(({ id, dueAt }) => [id, dueAt] as const),
+    ])
     const census: Census = { due: 0, failing: 0, since: Infinity }
-    const failingIds = new Set<string>()
-    const add = (work: readonly WorkItem[]): void => {
-      for (const item of work) {
-        const { type, id, kind, attempts, dueAt, since, status } = item
-        if (status === 'running' && !isFailing(item, at)) continue
-        if (attempts === 0 && kind === 'reminder' && dueAt > at) continue
+    for (const [id, dueAt] of sample) {
+      const { items, damage } = await readWork(environment, { id, dueAt })
+      if (damage !== undefined) census.failing++
+      for (const item of items) {
+        if (item.status === 'running' && !isFailing(item, at)) continue
+        if (item.attempts === 0 && item.kind === 'reminder' && item.dueAt > at) continue
         census.due++
-        census.since = Math.min(census.since, since)
-        if (attempts === 0) continue
-        census.failing++
-        if (failingIds.size < FAILING_IDS_MAX) failingIds.add(qualified(type, id))
+        census.since = Math.min(census.since, item.since)
+        if (item.attempts > 0) census.failing++
       }
     }
-    const listed = new Listed()
-    let after: WorkCursor | undefined
-    // Only work that has ended nodes waits for longer than the backoff, among reminders that are far off.
-    for (let farPages = 0; farPages <= FAR_PAGES_MAX && !timers.isStopped;) {
-      const query = { isFailing: false, after }
-      const page = await listWork(this.#environment, query, at + PAUSE_MS_MAX, listed)
-      listed.add(page)
-      census.failing += page.unreadable.length
-      add(page.work)
-      if (page.next === null) break
-      // A large backlog takes long to count, and the alerts must not wait for that.
-      if (census.failing > (this.#latest?.failing ?? 0)) this.#latest = { ...census, at }
-      after = page.next
-      if (after.dueAt > at + BACKOFF_MS_MAX) farPages++
-    }
-    // New work moves an entity to a place in the index that the count has passed. One miss would reset an alert.
-    for (const id of this.#failingIds) {
-      if (listed.has(unqualified(id)) || failingIds.size === FAILING_IDS_MAX) continue
-      add((await readWork(this.#environment, { id, dueAt: 0 })).items)
-    }
-    this.#failingIds = failingIds
+    // A mark can be out of date, so the sample has to confirm it. Without a due index, the list has no times.
+    const failing = census.failing > 0 ? marked.filter((id) => !sample.has(id)) : []
+    const overdue = due.filter(({ id, dueAt }) => dueAt > 0 && !sample.has(id)).map(({ id }) => id)
+    census.failing += failing.length
+    census.due += new Set([...failing, ...overdue]).size
     this.#latest = { ...census, at }
   }
 }
@@ -117,5 +109,6 @@ const FIGURES: readonly Figure<Counted>[] = [
 
 const EVERY_MS = 5_000
 const WAIT_MS = 1_000
-const FAR_PAGES_MAX = 10
-const FAILING_IDS_MAX = 100
+const LISTED_MAX = 10_000
+/** Of each of the three lists. */
+const READS_MAX = 8

@@ -1,6 +1,6 @@
 /** Reads stored work from the store. It activates no entity and moves no fence. */
 import { reasonOf } from '@troupe/actor'
-import type { Due, Persistence, Stored } from '@troupe/persistence'
+import type { Due, DueQuery, Persistence, Stored } from '@troupe/persistence'
 import type { Environment } from '../entity/environment.ts'
 import { decodeRecord, type EntityRecord, readable, unqualified } from '../record/record.ts'
 import { rowPages } from '../entity/stored-entity.ts'
@@ -10,7 +10,6 @@ import { PAUSE_MS_MAX } from '../record/work/attempts.ts'
 import { SEND_ROWS } from '../record/work/outbox.ts'
 import { REMINDER_ROWS } from '../record/work/reminders.ts'
 import { decode } from '../values.ts'
-import type { Listed } from '../client/listed.ts'
 import type { Unreadable, WorkItem, WorkPage, WorkQuery } from '../client/repair-reports.ts'
 import { isFailing, WorkItems } from '../record/work/work-items.ts'
 import { DUE_TAG } from '../record/tags.ts'
@@ -31,16 +30,15 @@ export async function listWork(
   until: number = query.isFailing
     ? environment.timers.now() + PAUSE_MS_MAX + 60_000
     : Number.MAX_SAFE_INTEGER,
-  skipped?: Listed,
 ): Promise<WorkPage> {
   const { timers } = environment
   const startedAt = timers.elapsed()
   const work: WorkItem[] = []
   const unreadable: Unreadable[] = []
-  const index = await dueEntities(environment, until, query.after)
+  const index = await dueEntities(environment, { until, after: query.after, limit: INDEX_PAGE })
   const wanted = index.filter(({ id }) => {
     const entity = unqualified(id)
-    return (query.type ?? entity.type) === entity.type && skipped?.has(entity) !== true
+    return (query.type ?? entity.type) === entity.type
   })
   for (let i = 0; i < wanted.length; i += READS_MAX) {
     const entries = wanted.slice(i, i + READS_MAX)
@@ -114,13 +112,13 @@ export async function storedWork(
   return { items: items.all, repeating: items.repeating, damage }
 }
 
-async function dueEntities(
+export async function dueEntities(
   { persistence, hasDueIndex }: Environment,
-  until: number,
-  after: Due | undefined,
+  range: DueQuery,
 ): Promise<readonly Due[]> {
-  if (hasDueIndex) return await persistence.due({ until, after, limit: INDEX_PAGE })
-  const query = { tag: DUE_TAG, limit: INDEX_PAGE, ...(after && { after: after.id }) }
+  if (hasDueIndex) return await persistence.due(range)
+  const { after, limit } = range
+  const query = { tag: DUE_TAG, limit, ...(after && { after: after.id }) }
   return (await persistence.ids(query)).map((id) => ({ id, dueAt: 0 }))
 }
 

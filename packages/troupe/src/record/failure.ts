@@ -45,6 +45,26 @@ export function toFailure(error: unknown): Failure {
   }
 }
 
+/** For `lastError`, which keeps 300 characters: adds the innermost cause of `error`, such as that of "fetch failed". */
+export function withCause(failure: Failure, error: unknown): Failure {
+  let cause = error
+  for (let depth = 0; depth < 8; depth++) {
+    const inner =
+      cause instanceof AggregateError
+        ? (cause.errors as unknown[])[0]
+        : (cause as Error | null)?.cause
+    if (inner === undefined || inner === null) break
+    cause = inner
+  }
+  const { message } = failure
+  const reason = text((cause as Error | null)?.message ?? cause)
+  if (cause === error || message.slice(0, 300).includes(reason)) return failure
+  return {
+    ...failure,
+    message: `${text(message.length > 150 ? `${message.slice(0, 150)}…` : message)}: ${reason}`,
+  }
+}
+
 /** The error gets the stack of the code that calls this. The method's stack becomes its cause. */
 export function toError({ kind, message, code, details, name, stack }: Failure): Error {
   if (kind === 'Troupe') return new TroupeError(code as TroupeErrorCode, message)

@@ -2,12 +2,12 @@ import type { Write } from '@troupe/persistence'
 import { describe, expect, it } from 'vitest'
 import { type Definition, entity } from '../api/entity.ts'
 import { collectionPath } from './data/layout.ts'
-import { RowCache } from './data/row-cache.ts'
+import { Memory } from './memory.ts'
 import { type Change, LoadedRecord, type Upgraded } from './loaded-record.ts'
 import { callOf, HOUR, MINUTE, START } from './machines.test-support.ts'
 import { NOTHING } from './protocol.ts'
 import { decodeRecord } from './record.ts'
-import { DUE_TAG } from './tags.ts'
+import { DUE_TAG, FAILING_TAG } from './tags.ts'
 import { reminderId } from './work/reminders.ts'
 
 const box = entity('box', {
@@ -35,7 +35,7 @@ type Store = keyof typeof STORES
 /** A record at revision 7, with shorthands for its driver. */
 function load(stored: Upgraded, store: Store = 'a store with rows', revision = 7) {
   const { fence, ...abilities } = STORES[store]
-  const environment = { ...abilities, resultBytesMax: 1e6, rowCache: new RowCache(1e6) }
+  const environment = { ...abilities, resultBytesMax: 1e6, memory: new Memory(1e6) }
   const found = { record: stored, events: [], revision, isReload: false }
   const record = new LoadedRecord(environment, box, 'box|a', found, NOW)
   let ids = 0
@@ -113,9 +113,10 @@ describe.each(Object.keys(STORES) as Store[])('the next write, with %s', (store)
       START + 24 * HOUR + 5_000,
     ],
     ['no state, and hidden rows', { data: { erasing: 'd/' } }, undefined, NOW],
-  ])('lists an entity that has %s', (_, stored, dueAt, expiresAt) => {
+  ])('lists an entity that has %s', (what, stored, dueAt, expiresAt) => {
     const write = load(stored, store).write()
-    const tags = stored.state === undefined ? [] : TAGS
+    const own = stored.state === undefined ? [] : TAGS
+    const tags = /has failed|has ended a node/.test(what) ? [...own, FAILING_TAG] : own
 
     expect(write).toMatchObject({
       id: 'box|a',

@@ -3,12 +3,12 @@ import type { Definition } from '../api/entity.ts'
 import { decode } from '../values.ts'
 import { type Changes, type DataChange, EntityData } from './data/entity-data.ts'
 import { ERA_LENGTH } from './data/layout.ts'
-import type { RowCache } from './data/row-cache.ts'
 import { CallHistory, type Capacity } from './history/call-history.ts'
 import { checkedEntries, entriesOf, type Entry, toWrite } from './index-entries.ts'
+import { heapBytesOf, type Memory } from './memory.ts'
 import { UNTIL_RELEASED } from './protocol.ts'
 import { type DataSummary, encodeRecord, type EntityRecord, hasRows } from './record.ts'
-import { dueListing, tagsOf } from './tags.ts'
+import { dueListing, FAILING_TAG, tagsOf } from './tags.ts'
 import { Attempts } from './work/attempts.ts'
 import { type NewSend, Outbox, type Release } from './work/outbox.ts'
 import { checkReminderCount, type ReminderChanges, Reminders } from './work/reminders.ts'
@@ -17,7 +17,7 @@ import { checkRunCounts, type TaskChanges, Tasks } from './work/tasks.ts'
 /** What the records of one node share. */
 export interface RecordEnvironment extends Capacity {
   readonly hasDueIndex: boolean
-  readonly rowCache: RowCache
+  readonly memory: Memory
 }
 
 /** A record at the version of its entity type. */
@@ -119,7 +119,7 @@ export class LoadedRecord {
     this.#committed = this.#committing = { state: record.state, data: record.data, revision }
     if (record.state === undefined) this.#planScrub()
     else this.#tags = tagsOf(definition, decode(record.state))
-    if (record.data) this.#data = new EntityData(record.data, environment.rowCache)
+    if (record.data) this.#data = new EntityData(record.data, environment.memory)
     if (record.taskRows) this.#tasks = new Tasks(record.taskRows)
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
     if (record.outbox ?? record.sendRows) this.#outbox = new Outbox(record, now)
@@ -129,6 +129,21 @@ export class LoadedRecord {
   /** Encoded. Undefined when the entity has no stored state. */
   get state(): string | undefined {
     return this.#state
+  }
+
+  /** About the memory that the record takes, without its caches. */
+  get bytes(): number {
+    const state = this.#state
+    const older = this.#unmigrated?.state
+    const entries =
+      this.#tags.length + (this.#reminders?.loadedCount ?? 0) + (this.#tasks?.loadedCount ?? 0)
+    return (
+      (state === undefined ? 0 : heapBytesOf(state)) +
+      (older === undefined ? 0 : heapBytesOf(older)) +
+      ENTRY_BYTES * entries +
+      this.history.bytes +
+      (this.#outbox?.bytes ?? 0)
+    )
   }
 
   get committed(): Committed {
@@ -162,6 +177,10 @@ export class LoadedRecord {
     return (this.#attempts ??= new Attempts({}, false, this.loadedAt))
   }
 
+  get isDelivering(): boolean {
+    return this.#outbox?.isDelivering === true
+  }
+
   /** No reminder is due before this time. */
   get remindAt(): number {
     return this.#reminders?.dueAt ?? Infinity
@@ -192,7 +211,7 @@ export class LoadedRecord {
   /** Whether the store may list the entity as due, although it has no work that would correct this with a write. */
   hasStaleListing(now: number): boolean {
     const workAt = Math.min(this.remindAt, this.sweepAt, this.#tasks?.dueAt ?? Infinity)
-    const hasWork = workAt <= now || this.#outbox?.isDelivering === true
+    const hasWork = workAt <= now || this.isDelivering
     return !hasWork && this.#listedAt <= now && this.#revision > 0
   }
 
@@ -200,7 +219,7 @@ export class LoadedRecord {
   apply(change: Change, newId: () => string): string[] | undefined {
     const { state, isDeleted = false, rows, reminders, tasks, sends, isSetup = false } = change
     const { storeId: entity } = this
-    const { mayUseRows, rowCache } = this.#environment
+    const { mayUseRows, memory } = this.#environment
     const isNewState = state !== this.#state
     const tags = isNewState ? this.#tagsAfter(change) : this.#tags
     const entries = isNewState ? checkedEntries(this.#definition, state) : this.indexEntries
@@ -216,7 +235,7 @@ export class LoadedRecord {
     this.storeMigratedState()
     if (isDeleted) this.#clear()
     if (rows)
-      (this.#data ??= new EntityData({}, rowCache)).apply(rows, () => newId().slice(0, ERA_LENGTH))
+      (this.#data ??= new EntityData({}, memory)).apply(rows, () => newId().slice(0, ERA_LENGTH))
     for (const [id, reminder] of reminders ?? []) this.reminders.set(id, reminder)
     if (tasks) (this.#tasks ??= new Tasks(undefined)).apply(tasks)
     return sendIds
@@ -264,7 +283,16 @@ export class LoadedRecord {
     this.#writingRevision = after + Math.max(history.events.length, 1)
     // Any release can read an entity without state.
     const version = state === undefined ? 1 : (this.#unmigrated ?? this.#definition).version
-    const listing = dueListing(dueAt, this.#tags, hasDueIndex)
+    const mayFail =
+      record.suspects !== undefined ||
+      this.#reminders?.mayHaveFailed ||
+      this.#outbox?.mayHaveFailed ||
+      this.#tasks?.mayHaveFailed
+    const listing = dueListing(
+      dueAt,
+      mayFail ? [...this.#tags, FAILING_TAG] : this.#tags,
+      hasDueIndex,
+    )
     return {
       id,
       epoch,
@@ -334,5 +362,7 @@ function roundUp(time: number, step: number): number {
   return Math.ceil(time / step) * step
 }
 
+/** A reminder, task or tag, besides its texts. */
+const ENTRY_BYTES = 400
 /** Removals are due in bursts, because each makes the pending creations of its shard repeat their write. */
 const REMOVAL_BATCH_MS = 5_000

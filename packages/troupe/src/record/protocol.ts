@@ -13,6 +13,17 @@ export type Command =
   | { readonly type: 'Inspect'; readonly replyTo: ActorRef<Reply> }
   /** Asks which of these reminders, sends and tasks can still be retried. 0.2.0 does not reply. */
   | { readonly type: 'Holds'; readonly work: readonly string[]; readonly replyTo: ActorRef<Reply> }
+  /**
+   * Asks which of these calls of one node are waiting or running, so that they need no repeat. The clients of the
+   * `abandoned` ones have hung up. 0.3.0 does not reply.
+   */
+  | {
+      readonly type: 'Awaits'
+      readonly caller: string
+      readonly sequences: readonly number[]
+      readonly abandoned: readonly number[]
+      readonly replyTo: ActorRef<Reply>
+    }
   /** The sender has stored that these sends were delivered, and will not repeat them. */
   | { readonly type: 'Release'; readonly keys: readonly string[] }
   /** From an operator. 0.2.0 does not reply. */
@@ -54,6 +65,8 @@ export interface Call {
   readonly isRetry: boolean
   /** When the caller stops retrying, on its wall clock. */
   readonly deadline: number
+  /** How long the client still waits. Without it the call is never shed: a send, a nested call, or one from 0.3.0. */
+  readonly leftMs?: number | undefined
   readonly key: CallKey | undefined
   /** The entities that are waiting for this call, outermost first. */
   readonly chain: readonly string[] | undefined
@@ -130,8 +143,15 @@ export type Reply =
       /** How many sends were applied. Without it: one for a result, none for a failure. */
       readonly delivered?: number
     })
-  /** The caller repeats the call with the same id. `isBusy`: this is backpressure and not a fault. */
-  | { readonly type: 'Retry'; readonly reason: string; readonly isBusy?: true }
+  /** The caller repeats the call with the same id. */
+  | {
+      readonly type: 'Retry'
+      readonly reason: string
+      /** This is backpressure and not a fault. */
+      readonly isBusy?: true
+      /** The entity or its node is overloaded, and has not started the call. */
+      readonly isShed?: true
+    }
 
 /** The result of a method that returns nothing. */
 export const NOTHING: Outcome & { readonly type: 'Result' } = {
@@ -143,6 +163,17 @@ export function busy(reason: string): Reply {
   return { type: 'Retry', reason, isBusy: true }
 }
 
+export function shed(reason: string): Reply {
+  return { type: 'Retry', reason, isBusy: true, isShed: true }
+}
+
+/** The client for which a node makes a call. */
+export interface Origin {
+  /** It can be told OVERLOADED. Otherwise a call that was shed is repeated until its timeout. */
+  readonly isRefusable?: boolean | undefined
+  readonly hasHungUp?: (() => boolean) | undefined
+}
+
 /** A call to make. */
 export interface Request {
   readonly type: string
@@ -150,6 +181,10 @@ export interface Request {
   readonly method: string
   readonly args: string
   readonly timeoutMs: number
+  /** Undefined for the calls of entities, which are never shed. */
+  readonly origin?: Origin | undefined
+  /** The part of `timeoutMs` that had passed before the request reached this node. */
+  readonly lostMs?: number | undefined
   /** The encoded caller, and a hash of its id. */
   readonly user?: { readonly text: string; readonly scope: string } | undefined
   readonly signal?: AbortSignal | undefined

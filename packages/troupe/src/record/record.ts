@@ -203,6 +203,15 @@ export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {
   return { ...json, state: JSON.stringify(json.state) }
 }
 
+/** The summary of collections and streams, from the first bytes of a record. Undefined if those do not say. */
+export function dataIn({ bytes }: Encoded): Pick<EntityRecord, 'data'> | undefined {
+  const head = Buffer.from(bytes.subarray(0, 4_096)).toString()
+  const [found, data] =
+    /^\{"troupe":(?:[12](?=,"[^d]|\})|2,"data":(\{(?:"(?:[^"\\]|\\.)*"|[^"}])*\}))/.exec(head) ?? []
+  if (found === undefined) return undefined
+  return data === undefined ? {} : { data: JSON.parse(data) as DataSummary }
+}
+
 /** Runs `read` on stored data, and turns its errors into STATE_UNREADABLE. */
 export function readable<T>(id: string, read: () => T): T {
   try {

@@ -2,6 +2,7 @@ import fc from 'fast-check'
 import { deepStrictEqual } from 'node:assert'
 import { afterEach, expect, it, vi } from 'vitest'
 import { decode, encode, STATE_BYTES_MAX } from '../values.ts'
+import { Memory } from './memory.ts'
 import { SplitJson } from './split-json.ts'
 import { StateCache } from './state-cache.ts'
 
@@ -9,15 +10,17 @@ type State = Record<string, unknown> & { items: ReturnType<typeof itemsOf> }
 type Container = Record<string, unknown> | unknown[] | Map<unknown, unknown>
 
 /** One entity whose calls use the cache. Each call is compared with plain decoding and encoding. */
-function entityWith(initial: unknown, cache = new StateCache(Infinity)) {
+function entityWith(initial: unknown, memory = new Memory(Infinity)) {
+  const cache = new StateCache(memory)
   const entity = {
+    cache,
     text: encode(initial, 'state', STATE_BYTES_MAX),
     call(method: (state: State) => unknown, commits = true) {
-      const state = cache.decode(entity, entity.text) as State
+      const state = cache.decode(entity.text) as State
       deepStrictEqual(state, decode(entity.text))
       expect(encode(state, 'state', STATE_BYTES_MAX) === entity.text).toBe(true)
       method(state)
-      const text = cache.encode(entity, state, entity.text)
+      const text = cache.encode(state, entity.text)
       expect(text === encode(state, 'state', STATE_BYTES_MAX)).toBe(true)
       if (commits) entity.text = text
       return state
@@ -138,12 +141,12 @@ it('checks the unchanged parts of a large state too', () => {
 })
 
 it('parses and serializes only the part of a large state that changes', () => {
-  const [cache, entity] = [new StateCache(Infinity), {}]
+  const cache = new StateCache(new Memory(Infinity))
   let text = encode({ shop: { items: itemsOf(2_000) } }, 'state')
   const change = (i: number) => {
-    const state = cache.decode(entity, text) as { shop: State }
+    const state = cache.decode(text) as { shop: State }
     state.shop.items[i]!.tags.push(i)
-    text = cache.encode(entity, state, text)
+    text = cache.encode(state, text)
   }
   for (let i = 0; i < 5; i++) change(i)
   const [parse, stringify] = [vi.spyOn(JSON, 'parse'), vi.spyOn(JSON, 'stringify')]
@@ -172,11 +175,11 @@ it.each<[string, unknown, (state: State, i: number) => unknown]>([
     (state, i) => (state['count'] = i),
   ],
 ])('keeps no split of %s for most calls, and tries again later', (_, initial, change) => {
-  const cache = new StateCache(Infinity)
-  const entity = entityWith(initial, cache)
+  const memory = new Memory(Infinity)
+  const entity = entityWith(initial, memory)
   const isKept = Array.from({ length: 270 }, (__, i) => {
     entity.call((state) => change(state, i))
-    return cache.length > 0
+    return memory.bytes > 0
   })
 
   expect(isKept.filter(Boolean).length).toBeLessThan(20)
@@ -184,15 +187,15 @@ it.each<[string, unknown, (state: State, i: number) => unknown]>([
 })
 
 it('keeps the split of a list that changes in place and grows', () => {
-  const cache = new StateCache(Infinity)
-  const entity = entityWith({ name: 'shop', shop: { open: true, items: itemsOf(200) } }, cache)
+  const memory = new Memory(Infinity)
+  const entity = entityWith({ name: 'shop', shop: { open: true, items: itemsOf(200) } }, memory)
   for (let i = 0; i < 40; i++) {
     entity.call((state) => {
       const { items } = state['shop'] as State
       items[i]!.tags.push(i)
       items.push(...itemsOf(1))
     })
-    expect(cache.length).toBe(entity.text.length)
+    expect(memory.bytes).toBe(8 * entity.text.length)
   }
 })
 
@@ -211,7 +214,7 @@ it('does not keep a part for each small item that a large one has passed', () =>
 })
 
 it('writes valid JSON if a getter returns undefined after it has been checked', () => {
-  const [cache, entity] = [new StateCache(Infinity), {}]
+  const cache = new StateCache(new Memory(Infinity))
   const items = itemsOf(200)
   const values = [2]
   const state = {
@@ -220,21 +223,20 @@ it('writes valid JSON if a getter returns undefined after it has been checked', 
     },
     items,
   }
-  const first = cache.encode(entity, { once: 0, items }, '{}')
-  const base = cache.encode(entity, { once: 1, items }, first)
+  const first = cache.encode({ once: 0, items }, '{}')
+  const base = cache.encode({ once: 1, items }, first)
 
-  expect(decode(cache.encode(entity, state, base))).toEqual({ items })
+  expect(decode(cache.encode(state, base))).toEqual({ items })
 })
 
-it('keeps the most recently used states up to its limit', () => {
-  const cache = new StateCache(50_000)
-  const entities = [1, 2, 3].map(() => entityWith({ text: 'x'.repeat(20_000) }, cache))
+it('keeps the most recently used states within its share of the memory', () => {
+  const memory = new Memory(4 * 8 * 50_000)
+  const entities = [1, 2, 3].map(() => entityWith({ text: 'x'.repeat(20_000) }, memory))
   for (const i of [0, 1, 0, 2]) entities[i]!.call(() => {})
-  const { length } = entities[0]!.text
-  cache.forget(entities[1]!)
-  expect(cache.length).toBe(2 * length)
+  entities[1]!.cache.release()
+  expect(memory.bytes).toBe(2 * 8 * entities[0]!.text.length)
 
-  cache.forget(entities[0]!)
+  entities[0]!.cache.release()
   entities[2]!.call((state) => (state['text'] = ''))
-  expect(cache.length).toBe(0)
+  expect(memory.bytes).toBe(0)
 })

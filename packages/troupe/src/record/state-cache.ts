@@ -1,69 +1,54 @@
 import { decode, encode, revived, STATE_BYTES_MAX } from '../values.ts'
+import { type Holder, Holding, type Memory } from './memory.ts'
 import { SplitJson } from './split-json.ts'
 
 /**
- * Decodes and encodes the states of a node's entities. It keeps a `SplitJson` of the large ones that were used most
- * recently, up to a total length. A split takes about four times its length in bytes, and about 30 times if it
- * consists of empty containers. Pure.
+ * Decodes and encodes the state of one entity. It keeps a `SplitJson` of a large state until its node needs the
+ * memory. Pure.
  *
  * A split slows down calls that move most of the state, such as a queue's `shift`, and calls on a large dictionary.
  * An entity with many such calls goes without one for a while.
  */
-export class StateCache {
-  readonly #lengthMax: number
-  /** By entity, least recently used first. */
-  readonly #splits = new Map<object, SplitJson>()
-  /** By entity: its recent costly calls, or, if negative, the calls that it has yet to make without a split. */
-  readonly #scores = new WeakMap<object, number>()
-  #length = 0
+export class StateCache implements Holder {
+  readonly #memory: Memory
+  #holding: Holding | undefined
+  #split: SplitJson | undefined
+  /** The recent costly calls, or, if negative, the calls that the entity has yet to make without a split. */
+  #score = 0
 
-  constructor(lengthMax: number) {
-    this.#lengthMax = lengthMax
+  constructor(memory: Memory) {
+    this.#memory = memory
   }
 
-  /** The total length of the cached states. */
-  get length(): number {
-    return this.#length
-  }
-
-  decode(entity: object, text: string): unknown {
-    const split = this.#find(entity, text)
+  decode(text: string): unknown {
+    const split = this.#find(text)
     return split === undefined ? decode(text) : revived(split.copy(), text)
   }
 
   /** `base` is the encoded state that `state` replaces. */
-  encode(entity: object, state: unknown, base: string): string {
-    const before = this.#find(entity, base)
+  encode(state: unknown, base: string): string {
+    const before = this.#find(base)
     let next: SplitJson | undefined
     const stringify = before && ((json: unknown): string => (next = before.next(json)).text)
     const text = encode(state, 'state', STATE_BYTES_MAX, stringify)
-    if (base.length >= LENGTH_MIN) this.forget(entity)
+    this.release()
     if (text.length < LENGTH_MIN) return text
     const split = next ?? new SplitJson(text)
-    const score = nextScore(this.#scores.get(entity) ?? 0, split.isCostly)
-    this.#scores.set(entity, score)
-    if (score >= 0) this.#keep(entity, split)
+    this.#score = nextScore(this.#score, split.isCostly)
+    if (this.#score < 0) return text
+    this.#split = split
+    this.#memory.use((this.#holding ??= new Holding(this)), 'Cache', SPLIT_FACTOR * text.length)
     return text
   }
 
-  forget(entity: object): void {
-    this.#length -= this.#splits.get(entity)?.text.length ?? 0
-    this.#splits.delete(entity)
+  release(): true {
+    if (this.#holding !== undefined) this.#memory.free(this.#holding)
+    this.#split = undefined
+    return true
   }
 
-  #find(entity: object, text: string): SplitJson | undefined {
-    const split = text.length < LENGTH_MIN ? undefined : this.#splits.get(entity)
-    return split?.text === text ? split : undefined
-  }
-
-  #keep(entity: object, split: SplitJson): void {
-    this.forget(entity)
-    this.#splits.set(entity, split)
-    this.#length += split.text.length
-    for (const oldest of this.#splits.keys()) {
-      if (this.#length <= this.#lengthMax) return
-      this.forget(oldest)
-    }
+  #find(text: string): SplitJson | undefined {
+    return this.#split?.text === text ? this.#split : undefined
   }
 }
 
@@ -73,6 +58,8 @@ function nextScore(score: number, isCostly: boolean): number {
   return score < COSTLY_CALLS_MAX ? score + 1 : -PAUSE_CALLS
 }
 
+/** A usual split takes four times its length in bytes, and one of empty containers 30 times. */
+const SPLIT_FACTOR = 8
 const LENGTH_MIN = 16_384
 /** A new split needs about one costly call for each level of nesting that it divides. */
 const COSTLY_CALLS_MAX = 8

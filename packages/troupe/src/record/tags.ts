@@ -8,6 +8,9 @@ import { qualified } from './record.ts'
 /** Marks entities with pending work in a store that has no due-time index. */
 export const DUE_TAG = '|due'
 
+/** Marks entities whose stored work may have failed, so that the metrics need not read all others. */
+export const FAILING_TAG = '|failing'
+
 /** The tags of a decoded state: one for the type, and the application's own. */
 export function tagsOf({ name, tags }: Definition, state: unknown): readonly string[] {
   if (tags === undefined) return [name]

@@ -11,9 +11,16 @@ import { AppSockets } from './websocket-app-routes.ts'
 import { markOwnServer } from './websocket-upgrades.ts'
 import { startNode, type StartOptions } from '../node/start.ts'
 import type { Access } from './access.ts'
-import { type Backend, gateway, isGatewayPath } from './gateway/http-gateway.ts'
+import { gateway, isGatewayPath } from './gateway/http-gateway.ts'
 import { listen, refuse } from './http-listen.ts'
-import { Monitor } from '../node/monitor.ts'
+import {
+  backendOf,
+  metricsOf,
+  type Served,
+  servedOf,
+  shedsRequest,
+  STARTING,
+} from './gateway/node-backend.ts'
 
 export interface HttpOptions {
   readonly host: string
@@ -24,11 +31,8 @@ export interface HttpOptions {
   readonly timeline?: TimelineSink
 }
 
-export interface ServedNode {
-  readonly node: RunningNode
-  readonly monitor: Monitor
+export interface ServedNode extends Required<Served> {
   readonly port: number
-  metrics(): Promise<string>
 }
 
 /** Starts a node with its HTTP port. The port opens first, so liveness probes pass while the node joins. */
@@ -67,7 +71,7 @@ export async function serveNode(
     acceptSockets(node, server, http.access)
     closeWithSystem(node.system, server, { drainMs: http.drainMs })
     node.open()
-    return (served = { node, port, monitor: new Monitor(node), metrics: metricsOf(node) })
+    return (served = { ...servedOf(node), port })
   } catch (error) {
     server.close().closeAllConnections()
     await node?.stop()
@@ -90,8 +94,6 @@ export async function unboundServer(
   )
 }
 
-type Served = Pick<ServedNode, 'node' | 'metrics'> & Partial<Pick<ServedNode, 'monitor'>>
-
 /** `current` returns undefined while the node starts. */
 function serverOf(
   current: () => Served | undefined,
@@ -99,23 +101,7 @@ function serverOf(
   access: Access,
   onError?: (error: unknown) => void,
 ): Server {
-  const started = (): Served => {
-    const served = current()
-    if (served === undefined) throw new TroupeError('NODE_STOPPED', STARTING)
-    return served
-  }
-  const backend: Backend = {
-    isReady: () => current()?.node.isReady ?? false,
-    now: () => current()?.node.timers.now() ?? Date.now(),
-    call: (call) => started().node.callEncoded(call),
-    ids: (...args) => started().node.ids(...args),
-    inspect: (...args) => started().node.inspect(...args),
-    page: (request) => started().node.page(request),
-    repair: (request) => started().node.repair(request),
-    gather: async (query) => (await started().monitor?.gather(query)) ?? [],
-    metrics: () => started().metrics(),
-    logError: (fields, phrase) => current()?.node.system.log.error(fields, phrase),
-  }
+  const backend = backendOf(current)
   const ownRoutes = gateway(backend, access)
   return createServer(TIMEOUTS, (request, response) => {
     const fail = (err: unknown): void => {
@@ -124,8 +110,11 @@ function serverOf(
       backend.logError({ logId, err }, 'HTTP listener of the app failed')
       refuse(response, 500, 'INTERNAL', `internal error; search the log for ${logId}`)
     }
+    const isOwn = isGatewayPath(request)
+    const node = current()?.node
+    if (!isOwn && node !== undefined && shedsRequest(node, response)) return
     try {
-      const handled = (isGatewayPath(request) ? ownRoutes : appRoutes())(request, response)
+      const handled = (isOwn ? ownRoutes : appRoutes())(request, response)
       if (handled instanceof Promise) handled.catch(fail)
     } catch (error) {
       fail(error)
@@ -144,31 +133,6 @@ async function routesOf(node: RunningNode, upgrades: Server): Promise<HttpListen
   return routes
 }
 
-/** Loads prom-client at the first scrape. Includes its default registry, where apps add their own series. */
-function metricsOf({ system, name, workGauges }: RunningNode): () => Promise<string> {
-  const create = async (): Promise<{ metrics(): Promise<string> }> => {
-    const { Registry, collectDefaultMetrics, register: shared } = await import('prom-client')
-    const { registerActorMetrics } = await import('@troupe/actor/prometheus')
-    const register = new Registry()
-    register.setDefaultLabels({ node_name: name })
-    if (!shared.getSingleMetric('process_cpu_seconds_total')) collectDefaultMetrics({ register })
-    registerActorMetrics(register, system)
-    return {
-      async metrics() {
-        // An app that uses exemplars has switched to OpenMetrics, which allows one `# EOF` and no empty line.
-        register.setContentType(shared.contentType)
-        const [own, ofApp] = await Promise.all([register.metrics(), shared.metrics()])
-        return own.replace(/# EOF\n$/, '') + ofApp.trimStart()
-      },
-    }
-  }
-  let registry: ReturnType<typeof create> | undefined
-  return async () => {
-    await workGauges.refresh()
-    return (await (registry ??= create())).metrics()
-  }
-}
-
 const noRoutes: HttpListener = ({ url }, response) => {
   if (url === '/') response.writeHead(302, { location: '_troupe/' }).end()
   else refuse(response, 404, 'NOT_FOUND', 'this app has no routes; add http(node) to defineApp')
@@ -176,4 +140,3 @@ const noRoutes: HttpListener = ({ url }, response) => {
 
 /** Load balancers commonly reuse an idle connection for 60 s, and return 502 if it closes meanwhile. */
 const TIMEOUTS = { requestTimeout: 60_000, keepAliveTimeout: 75_000 }
-const STARTING = 'the node is starting; retry in a moment'

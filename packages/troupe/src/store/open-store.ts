@@ -7,12 +7,18 @@ import { checkOwner, claim, type Records } from './coordination/records.ts'
 import { TroupeError } from '../errors.ts'
 
 /** The store for state and reminders, opened now so that a wrong setting fails the start. Loads only the driver it needs. */
-export async function openStore(setting: string | PersistenceStore): Promise<PersistenceStore> {
+export async function openStore(
+  setting: string | PersistenceStore,
+  connectionsMax: number = 10,
+): Promise<PersistenceStore> {
   const store =
     typeof setting === 'object'
       ? setting
       : isPostgres(setting)
-        ? (await import('@troupe/persistence/postgres')).postgresStore({ url: setting })
+        ? (await import('@troupe/persistence/postgres')).postgresStore({
+            url: setting,
+            connectionsMax,
+          })
         : (await import('@troupe/persistence/lmdb')).lmdbStore({ path: join(setting, 'state.mdb') })
   try {
     await store.open()
@@ -28,13 +34,14 @@ export async function openStore(setting: string | PersistenceStore): Promise<Per
 export async function openAppStore(
   setting: string | PersistenceStore,
   app: string,
+  connectionsMax?: number,
 ): Promise<{ readonly store: PersistenceStore; readonly records?: Records }> {
   if (typeof setting === 'object') return { store: await openStore(setting) }
   const records = await recordsOf(setting, true)
   let store: PersistenceStore | undefined
   try {
     if (await records.check()) await checkOwner(records, app)
-    store = await openStore(setting)
+    store = await openStore(setting, connectionsMax)
     await records.open()
     await claim(records, app)
     return { store, records }

@@ -12,6 +12,7 @@ export async function reportStore(
   setting: string | PersistenceStore,
   records: Records | undefined,
   isDev: boolean,
+  connections: number = CONNECTIONS_PER_NODE,
 ): Promise<void> {
   const store =
     typeof setting === 'object' ? setting.name : isPostgres(setting) ? 'postgres' : 'folder'
@@ -28,10 +29,14 @@ export async function reportStore(
       'DATABASE_URL is set, but the store is a local folder. To use the database, set TROUPE_STORE or the store option to its URL',
     )
   }
-  if (records?.database !== undefined) await reportServer(log, records.database)
+  if (records?.database !== undefined) await reportServer(log, records.database, connections)
 }
 
-async function reportServer(log: Logger, database: PostgresDatabase): Promise<void> {
+async function reportServer(
+  log: Logger,
+  database: PostgresDatabase,
+  connections: number,
+): Promise<void> {
   // A failure here must not fail the start: the node's next use of the store reports it.
   const [server] = await database.query<Server>(SERVER).catch(() => [])
   if (server === undefined) return
@@ -55,9 +60,9 @@ async function reportServer(log: Logger, database: PostgresDatabase): Promise<vo
       'the database is not in UTF8; ids and tags outside its encoding are refused. Dump it, and restore it into a database with the encoding UTF8',
     )
   }
-  if (limit < CONNECTIONS_PER_NODE) {
+  if (limit < connections) {
     log.warn(
-      { limit, neededPerNode: CONNECTIONS_PER_NODE },
+      { limit, neededPerNode: connections },
       'PostgreSQL allows fewer connections than one node opens under load. Raise max_connections or the CONNECTION LIMIT of the role or database, or use PgBouncer in transaction mode',
     )
   }

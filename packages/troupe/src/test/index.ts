@@ -8,6 +8,7 @@ import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation, type PlayOptions, type SimulationBody } from '@troupe/testkit/simulator'
 import { type App, checkApp, type RequiredDeps } from '../api/app.ts'
+import { portableCluster } from '../api/settings.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../store/open-store.ts'
@@ -49,9 +50,10 @@ export type TestDeps<E, Deps> = {
  */
 export async function testApp<E, Deps>(
   app: App<E, Deps>,
-  options: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
+  given: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
 ): Promise<TestHarness<E, Deps>> {
-  const definition = checked(app, options, { seed: true, real: true, store: true })
+  const definition = checked(app, given, { seed: true, real: true, store: true })
+  const options = withSettings(definition, given)
   const { real = false, store = memoryStore() } = options
   if (typeof store === 'string' && !real) {
     throw new TroupeError('INVALID_SETTING', 'a folder or database as store needs { real: true }')
@@ -101,16 +103,17 @@ export interface SimulateAppOptions<Deps = unknown>
  */
 export async function simulateApp<E, Deps>(
   app: App<E, Deps>,
-  options: SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>,
+  given: SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>,
   scenario: (app: TestHarness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
 ): Promise<void> {
-  const definition = checked(app, options, {
+  const definition = checked(app, given, {
     name: true,
     seeds: true,
     replays: true,
     shrinkRunsMax: true,
     virtualTimeMax: true,
   })
+  const options = withSettings(definition, given)
   const { name = app.name, seeds = 20, replays = [], shrinkRunsMax = 60 } = options
   const virtualTimeMax = durationMs(options.virtualTimeMax ?? '1h', 'virtualTimeMax')
   const printed = new Set<string>()
@@ -155,6 +158,16 @@ function addTimeline(report: Error, lines: readonly string[]): void {
   if (at === undefined || lines.length === 0) return
   report.message = `${message.slice(0, at)}${lines.join('\n')}\n${message.slice(at)}`
   if (stack !== undefined) report.stack = stack.replace(message, () => report.message)
+}
+
+/** Adds the app's logger and cluster settings. A node applies the others itself. */
+function withSettings<Options extends TestAppOptions>(
+  { settings }: App,
+  options: Options,
+): Options {
+  const logger = options.logger ?? settings?.logger
+  const cluster = { ...portableCluster(settings), ...options.cluster }
+  return { ...options, cluster, ...(logger && { logger }) }
 }
 
 function checked(app: unknown, options: TestAppOptions, names: object): App {

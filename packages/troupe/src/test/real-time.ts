@@ -148,6 +148,7 @@ class RealMachine implements Machine {
     const backend = this.#backend
     const { name } = this
     const { logger = SILENT, cluster: settings, deps, sharding } = backend.options
+    const observer = backend.app.settings?.observer
     await this.ended
     if (backend.isStopped) return
     const incarnation = (this.#incarnation = { network: new CuttableNetwork(), hasCrashed: false })
@@ -156,6 +157,7 @@ class RealMachine implements Machine {
     const system = ActorSystem.create(Behaviors.empty, backend.app.name, {
       platform: { ...nodePlatform(), clock, network: incarnation.network },
       logger: logger.child({ node: name }),
+      ...(observer && { observer }),
     })
     this.ended = system.whenTerminated.then(() => {
       const wasDowned = this.node !== undefined && system.coordinatedShutdown.isFailure

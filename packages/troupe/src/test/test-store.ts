@@ -79,7 +79,7 @@ export class TestStore {
       events: (id, after, limit) => read(() => store.events(id, after, limit)),
       ids: (query) => read(() => store.ids(query)),
       ...(due && { due: (query) => read(() => due(query)) }),
-      ...(peek && { peek: (id) => remote(() => read(() => peek(id))) }),
+      ...(peek && { peek: (...args) => remote(() => read(() => peek(...args))) }),
       ...(indexes && {
         stateIndexes: {
           find: (range) => remote(() => read(() => indexes.find(range))),

@@ -57,6 +57,8 @@ export async function virtualBackend(
       store: store.viewOf(travel),
       keyStore,
       timeline: record,
+      // Fixed, so that a seed gives the same run on every machine.
+      resources: { heapBytes: 2 ** 31 },
     }
     for (const [id, dueAt] of resting) hold(id, dueAt)
     resting.clear()

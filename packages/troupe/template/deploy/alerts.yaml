@@ -34,3 +34,32 @@ groups:
         annotations:
           summary: A node cannot use the store.
           description: Search its log for "store unavailable".
+      # Set the threshold to what your users accept. The bounds of the buckets near it are 0.5, 1 and 2.5 s.
+      - alert: TroupeCallsSlow
+        expr: |
+          histogram_quantile(0.99, sum by (job, system, type, le) (rate(troupe_app_call_duration_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: One call in a hundred takes more than a second.
+          description: Look for long queues with troupe status, and search the logs for "slow call".
+      # These three are the caller's own doing.
+      - alert: TroupeCallsFailing
+        expr: |
+          sum by (job, system, type) (rate(troupe_app_call_failures_total{code!~"USER_ERROR|FORBIDDEN|INVALID_ARGUMENTS"}[5m]))
+          / sum by (job, system, type) (rate(troupe_app_calls_total[5m])) > 0.01
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: More than 1 % of the calls fail.
+          description: The label code of troupe_app_call_failures_total says why.
+      - alert: TroupeShedding
+        expr: sum by (job, system) (rate(troupe_app_shed_total[2m])) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Nodes have been refusing or dropping calls for five minutes.
+          description: If troupe status shows one long queue, split that entity. Otherwise check the store, and add nodes.

@@ -11,6 +11,9 @@ import type { Recording } from '../timeline/recorder.ts'
 import { validate } from '../validation.ts'
 import { type Cause, keyedCallId, lastRunEndsAt } from './cause.ts'
 
+/** Returns the arguments as a schema has returned them, or throws its refusal. */
+export type Checked = () => readonly unknown[]
+
 /** A call of a method, or a send. */
 export class CallCause implements Cause {
   readonly name: string
@@ -21,6 +24,8 @@ export class CallCause implements Cause {
   readonly message: Call
   readonly #entity: StoredEntity
   readonly #earlier: Reply | undefined
+  /** Must be set before a user's call is invoked. */
+  checked: Checked | undefined
 
   /** `earlier` is a stored reply, which takes the place of the method once the access rule has allowed the call. */
   constructor(entity: StoredEntity, call: Call, earlier?: Reply) {
@@ -76,6 +81,18 @@ export class CallCause implements Cause {
     return checked instanceof Promise ? checked.then(run) : run(checked)
   }
 
+  /** Runs the schema of a user's call. The result is the value for `checked`; a promise for an asynchronous schema. */
+  check(execution: Execution): Checked | Promise<Checked> {
+    const { entity, name, attemptId, isRetry } = execution
+    const use = { entity, name, attemptId, isRetry, user: new Frozen(this.user as string) }
+    try {
+      const values = this.#entity.owner.reader.validateInTime(use, this.message.args)
+      return values instanceof Promise ? values.then(accepted, refused) : accepted(values)
+    } catch (error) {
+      return refused(error)
+    }
+  }
+
   /** The access rule sees the state that the method would see. */
   #invokeForUser(
     self: Self<unknown>,
@@ -102,8 +119,17 @@ export class CallCause implements Cause {
         return rethrowNested(error)
       }
     }
-    const checked = reader.validate(use, this.message.args)
-    return checked instanceof Promise ? checked.then(run) : run(checked)
+    return run((this.checked as Checked)())
+  }
+}
+
+function accepted(values: readonly unknown[]): Checked {
+  return () => values
+}
+
+function refused(error: unknown): Checked {
+  return () => {
+    throw error
   }
 }
 

@@ -2,11 +2,11 @@ import { expect, it } from 'vitest'
 import { WorkLimit } from '../work/work-limit.ts'
 import { EntityData } from '../../record/data/entity-data.ts'
 import { eraseGarbage } from './eraser.ts'
-import { RowCache } from '../../record/data/row-cache.ts'
+import { Memory } from '../../record/memory.ts'
 
 it('keeps its permit until the store has erased the page', async () => {
   const limit = new WorkLimit(1)
-  const data = new EntityData({ erasing: 'd/' }, new RowCache(1_000))
+  const data = new EntityData({ erasing: 'd/' }, new Memory(4_000))
   const permitsDuringWrite: number[] = []
   let writing = Promise.resolve()
   const entity = {

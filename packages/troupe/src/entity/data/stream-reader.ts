@@ -4,7 +4,7 @@ import { TroupeError } from '../../errors.ts'
 import type { Environment } from '../environment.ts'
 import { endQueryOf, type StreamEnd } from '../../record/feed-protocol.ts'
 import { readFailed } from '../read-failed.ts'
-import { decodeRecord, qualified, readable } from '../../record/record.ts'
+import { dataIn, type DataSummary, decodeRecord, qualified, readable } from '../../record/record.ts'
 import {
   boundsOf,
   decodeEntry,
@@ -45,7 +45,7 @@ export async function readStreamPage(
 
 /** A user gets only entries from before the state on which the entity has run the access rule for this page. */
 export async function readEntries(
-  { caller, persistence, timers }: Environment,
+  { budget, caller, persistence, timers }: Environment,
   request: Request,
 ): Promise<Entries> {
   const { id, name, as, after, last } = request
@@ -63,7 +63,8 @@ export async function readEntries(
   caller.ref(definition.name, id)
   definition.checkStream(name)
   const storeId = qualified(definition.name, id)
-  return await readStored(persistence, storeId, { ...request, before, era }).catch(readFailed)
+  const read = (): Promise<Entries> => readStored(persistence, storeId, { ...request, before, era })
+  return await budget.read(as?.id, read).catch(readFailed)
 }
 
 export function streamReset(label: string): TroupeError {
@@ -80,8 +81,7 @@ async function readStored(
   const { name } = request
   const label = `stream ${name} of ${storeId}`
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    const { state } = await persistence.peek(storeId)
-    const data = state && readable(storeId, () => decodeRecord(state, storeId).data)
+    const data = await readSummary(persistence, storeId)
     const era = data?.era
     if (request.era !== undefined && request.era !== era) throw streamReset(label)
     const window = windowOf(boundsOf(data, name), request, label)
@@ -102,4 +102,14 @@ async function readStored(
   throw new TroupeError('STREAM_TRIMMED', message)
 }
 
+/** Reads only the start of the record, unless its summary is longer. */
+async function readSummary(persistence: Persistence, id: string): Promise<DataSummary | undefined> {
+  const head = (await persistence.peek(id, HEAD_BYTES)).state
+  const known = head ? readable(id, () => dataIn(head)) : {}
+  if (known !== undefined) return known.data
+  const { state } = await persistence.peek(id)
+  return state && readable(id, () => decodeRecord(state, id).data)
+}
+
+const HEAD_BYTES = 2_048
 const ATTEMPTS = 5

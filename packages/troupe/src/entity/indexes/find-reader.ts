@@ -35,7 +35,7 @@ export async function readFindPage(
   const range = { index, from, to, reverse, limit, bytesMax: PAGE_BYTES }
   for (let attempt = 1; ; attempt++) {
     await environment.timers.pace()
-    const hits = await store.find(range)
+    const hits = await environment.budget.read(undefined, () => store.find(range))
     const found: Found<unknown>[] = []
     const stale: string[] = []
     let bytes = 0

@@ -3,6 +3,8 @@ import { decode } from '../../values.ts'
 /** An encoded value that many readers share. It is decoded once, and a change to it throws. */
 export class Frozen {
   readonly text: string
+  /** About the memory of the decoded value; 0 while none is kept. */
+  bytes = 0
   #value: unknown
   #isShared = false
 
@@ -14,15 +16,18 @@ export class Frozen {
     if (this.#isShared) return this.#value
     const value = decode(this.text)
     // Bytes cannot be frozen, so each reader of such a value gets a copy.
-    this.#isShared = freeze(value)
-    if (this.#isShared) this.#value = value
+    const size = { bytes: this.text.length }
+    this.#isShared = freeze(value, size)
+    if (this.#isShared) [this.#value, this.bytes] = [value, size.bytes]
     return value
   }
 }
 
-/** False if the value holds bytes. */
-function freeze(value: unknown): boolean {
+/** False if the value holds bytes. Adds the memory of its objects and fields to `size`. */
+function freeze(value: unknown, size: { bytes: number }): boolean {
+  size.bytes += 16
   if (typeof value !== 'object' || value === null) return true
+  size.bytes += 48
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return false
   let parts: Iterable<unknown>
   if (Array.isArray(value)) parts = value
@@ -35,7 +40,7 @@ function freeze(value: unknown): boolean {
   }
   Object.freeze(value)
   let isFrozen = true
-  for (const part of parts) isFrozen = freeze(part) && isFrozen
+  for (const part of parts) isFrozen = freeze(part, size) && isFrozen
   return isFrozen
 }
 

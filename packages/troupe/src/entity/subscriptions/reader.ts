@@ -5,6 +5,7 @@ import { TroupeError } from '../../errors.ts'
 import { decode, encode } from '../../values.ts'
 import type { Environment } from '../environment.ts'
 import { toFailure } from '../../record/failure.ts'
+import { type Holder, Holding } from '../../record/memory.ts'
 import type { Outcome } from '../../record/protocol.ts'
 import { validate } from '../validation.ts'
 import { checkListed, noCaller } from './access.ts'
@@ -32,21 +33,25 @@ export interface Evaluation {
 }
 
 /** Runs the queries and access rules of one entity. `state` is encoded, and undefined if none is stored. */
-export class Reader {
+export class Reader implements Holder {
   readonly presence: Presence = new Presence()
   readonly #owner: Owner
   /** The durable state and the one in memory. */
   #views: readonly Frozen[] = []
+  readonly #holding = new Holding(this)
 
   constructor(owner: Owner) {
     this.#owner = owner
   }
 
-  /** The arguments as the schema returns them; a promise if it is asynchronous. */
-  validate(
-    use: Omit<Use, 'values'>,
-    args: string,
-  ): readonly unknown[] | Promise<readonly unknown[]> {
+  /** Drops the decoded states. */
+  release(): true {
+    this.#owner.environment.memory.free(this.#holding)
+    this.#views = []
+    return true
+  }
+
+  #check(use: Omit<Use, 'values'>, args: string): readonly unknown[] | Promise<readonly unknown[]> {
     const { definition, environment } = this.#owner
     if (use.user !== undefined) checkListed(definition, use.name, args)
     const schemas = definition.schemas.get(use.name)
@@ -56,12 +61,12 @@ export class Reader {
     return environment.guard.run(use, () => validate(schemas, values, label))
   }
 
-  /** For a query or subscription, which has no method whose timeout would end a schema that hangs. */
+  /** The arguments as the schema returns them. For an asynchronous one a promise, which fails after `methodTimeout`. */
   validateInTime(
     use: Omit<Use, 'values'>,
     args: string,
   ): readonly unknown[] | Promise<readonly unknown[]> {
-    const values = this.validate(use, args)
+    const values = this.#check(use, args)
     if (!(values instanceof Promise)) return values
     const { definition, environment } = this.#owner
     const { methodTimeoutMs } = definition
@@ -100,7 +105,16 @@ export class Reader {
   }
 
   #run(code: Handler, use: Use, self: SharedSelf): unknown {
-    const result = this.#owner.environment.guard.run(use, () => code(self as never, ...use.values))
+    const { guard, memory } = this.#owner.environment
+    let result: unknown
+    try {
+      result = guard.run(use, () => code(self as never, ...use.values))
+    } finally {
+      // The older view alone keeps its text in memory.
+      const [newer, older] = this.#views
+      const bytes = (newer?.bytes ?? 0) + (older ? older.bytes + older.text.length : 0)
+      memory.use(this.#holding, 'Cache', bytes)
+    }
     if (!(result instanceof Promise)) return result
     result.catch(() => {})
     const message = `a query or access rule must be synchronous, and that of ${use.name} returned a promise; use a method`

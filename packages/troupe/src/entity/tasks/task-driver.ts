@@ -1,7 +1,7 @@
 import { reasonOf } from '@troupe/actor'
 import { detached, tellLast } from '@troupe/actor/spi'
 import { TroupeError } from '../../errors.ts'
-import { type Failure, toError, toFailure } from '../../record/failure.ts'
+import { type Failure, toError, toFailure, withCause } from '../../record/failure.ts'
 import { NOTHING, type Reply, SKEW_MS } from '../../record/protocol.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import type { Page } from '../../record/work/reminders.ts'
@@ -377,7 +377,10 @@ export class TaskDriver implements Supervisor {
 
   #countFailure(entity: StoredEntity, task: StoredTask, failure: Failure, err: unknown): void {
     const declared = this.#actor.definition.task(task.name)
-    const next = this.#put(entity, failed(task, declared.attempts, failure, this.#moment))
+    const next = this.#put(
+      entity,
+      failed(task, declared.attempts, failure, this.#moment, withCause(failure, err).message),
+    )
     this.#report(entity, next, err)
     // `failed` needs no slot, so it does not wait behind other runs.
     if (isExhausted(next, declared.attempts) && !isExhausted(task, declared.attempts))

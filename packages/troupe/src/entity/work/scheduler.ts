@@ -13,6 +13,10 @@ import { DUE_TAG } from '../../record/tags.ts'
  *
  * The cluster's leader polls. The other nodes look for long overdue entries now and then, because the
  * leader may not reach the store, or may not know a new entity type during a rolling deploy.
+ *
+ * Beside a long transaction, PostgreSQL keeps the entries of finished work in the index, and a scan from its start reads
+ * them all. So most scans resume where the last one ended. An entry can be written with an earlier time, but then its
+ * owner is active and runs it. In case that owner ends, a change of the members and every half minute bring a full scan.
  */
 export class Scheduler {
   readonly #environment: Environment
@@ -43,35 +47,45 @@ export class Scheduler {
   }
 
   async #poll(index: Index, pollMs: number, purpose: Purpose): Promise<void> {
-    const { cluster, system, timers } = this.#environment
-    let entries = new Map<string, Entry>()
+    const { cluster, hasDueIndex, system, timers } = this.#environment
+    let scan: Scan = { entries: new Map(), resumeAt: -Infinity }
     let members = ''
+    let fullScanAt = 0
     for (let round = 1; !timers.isStopped && !system.coordinatedShutdown.reason; round++) {
       const isLeader = cluster.state.leader?.uid === cluster.self.uid
-      // A new member may run a release that can load what failed.
       const before = members
-      if (entries.size > 0) members = cluster.state.members.map(({ node }) => node.uid).join()
-      if (members !== before) for (const entry of entries.values()) entry.notBefore = 0
+      members = cluster.state.members.map(({ node }) => node.uid).join()
+      if (members !== before) {
+        fullScanAt = 0
+        // A new member may run a release that can load what failed.
+        for (const entry of scan.entries.values()) entry.notBefore = 0
+      }
       if (isLeader || (round % 10 === 0 && cluster.selfMember)) {
         const until = timers.now() - (isLeader ? 0 : OVERDUE_MS + 2 * pollMs)
+        const isFull = timers.elapsed() >= fullScanAt || !hasDueIndex
+        if (isFull) fullScanAt = timers.elapsed() + FULL_SCAN_MS
+        const from = isFull ? -Infinity : startOf(scan, until, timers.elapsed())
         // Persistence logs and counts the failures of its store. The next round tries again.
-        entries = await this.#scan(index, until, entries, purpose).catch(() => entries)
+        const failed = { entries: scan.entries, resumeAt: -Infinity }
+        scan = await this.#scan(index, { from, until }, scan.entries, purpose).catch(() => failed)
       }
-      await timers.idle(isLeader && entries.size < ENTRIES_MAX ? pollMs : Math.max(pollMs, 1_000))
+      const isBrief = isLeader && scan.entries.size < ENTRIES_MAX
+      await timers.idle(isBrief ? pollMs : Math.max(pollMs, 1_000))
     }
   }
 
-  /** Returns the entries that are still listed. */
   async #scan(
     index: Index,
-    until: number,
+    { from, until }: { readonly from: number; readonly until: number },
     known: ReadonlyMap<string, Entry>,
     purpose: Purpose,
-  ): Promise<Map<string, Entry>> {
+  ): Promise<Scan> {
     const { timers, caller } = this.#environment
     const wakingMax = purpose === 'Work' ? WAKING_MAX : EXPIRING_MAX
     const listed = new Map<string, Entry>()
-    for (let after: Due | undefined; ;) {
+    for (const [id, entry] of known) if (entry.dueAt < from) listed.set(id, entry)
+    let resumeAt = until - OVERLAP_MS
+    for (let after: Due | undefined = from === -Infinity ? undefined : { dueAt: from, id: '' }; ;) {
       const page = await index({ until, after, limit: PAGE })
       for (const { id, dueAt } of page) {
         const { type } = unqualified(id)
@@ -80,13 +94,14 @@ export class Scheduler {
         const entry =
           earlier?.dueAt === dueAt ? earlier : { dueAt, notBefore: 0, wakes: 0, failures: 0 }
         while (this.#waking >= wakingMax && !timers.isStopped) await timers.sleep(5)
-        if (timers.isStopped) return listed
+        if (timers.isStopped) return { entries: listed, resumeAt }
         const now = timers.elapsed()
         const isPaused = (this.#pausedTypes.get(type) ?? 0) > now
         if (!isPaused && entry.notBefore <= now) void this.#wake(id, entry, purpose)
         if (entry.wakes > 0 && listed.size < ENTRIES_MAX) listed.set(id, entry)
+        else resumeAt = Math.min(resumeAt, dueAt)
       }
-      if (page.length < PAGE) return listed
+      if (page.length < PAGE) return { entries: listed, resumeAt }
       after = page.at(-1)
     }
   }
@@ -128,6 +143,22 @@ export class Scheduler {
   }
 }
 
+/** What a scan leaves for the next one. */
+interface Scan {
+  /** Those that were woken and may still be listed. */
+  readonly entries: ReadonlyMap<string, Entry>
+  /** No other entry is due before this time. */
+  readonly resumeAt: number
+}
+
+/** The earliest due time of any entry that may have to be woken now. */
+function startOf({ entries, resumeAt }: Scan, until: number, now: number): number {
+  let from = Math.min(resumeAt, until - OVERLAP_MS)
+  for (const { dueAt, notBefore } of entries.values())
+    if (notBefore <= now) from = Math.min(from, dueAt)
+  return from
+}
+
 /** A late expiry delays nothing that the application waits for, so it is not reported. */
 type Purpose = 'Work' | 'Expiry'
 
@@ -145,6 +176,9 @@ interface Entry {
 
 export const POLL_MS = 250
 const EXPIRY_POLL_MS = 10_000
+const FULL_SCAN_MS = 30_000
+/** Scans overlap by this much, for writes that were under way. */
+const OVERLAP_MS = 2_000
 const REPEAT_MS = 1_000
 const REPEAT_MS_MAX = 4_000
 const OVERDUE_MS = 10_000

@@ -4,9 +4,9 @@ import { expect, it } from 'vitest'
 import type { DataSummary } from '../record.ts'
 import { EntityData, type Garbage } from './entity-data.ts'
 import { collectionPath, entryPath, eraPrefix, startingWith } from './layout.ts'
-import { RowCache } from './row-cache.ts'
+import { Memory } from '../memory.ts'
 
-const cache = new RowCache(1_000)
+const memory = new Memory(4_000)
 const STEPS = [
   'set',
   'unset',
@@ -25,7 +25,7 @@ it('keeps the visible rows and erases all others, in any order of changes, write
     fc.property(steps, (script) => {
       const store = new Set<string>()
       let [summary, durable]: [DataSummary | undefined, Set<string>] = [undefined, new Set()]
-      let [data, visible, eras] = [new EntityData({}, cache), new Set<string>(), 0]
+      let [data, visible, eras] = [new EntityData({}, memory), new Set<string>(), 0]
       let page: Parameters<EntityData['erase']> | undefined
       const write = () => {
         const changes: RowChange[] = []
@@ -70,7 +70,7 @@ it('keeps the visible rows and erases all others, in any order of changes, write
         }
         if (step === 'crash')
           [data, visible, page] = [
-            new EntityData(summary ?? {}, cache),
+            new EntityData(summary ?? {}, memory),
             new Set(durable),
             undefined,
           ]
@@ -87,7 +87,7 @@ it('keeps the visible rows and erases all others, in any order of changes, write
 })
 
 it('spares an era that begins within the range that is being read', () => {
-  const data = new EntityData({ erasing: 'd/' }, cache)
+  const data = new EntityData({ erasing: 'd/' }, memory)
   const garbage = data.garbage!
   data.apply({ rows: new Map(), bytes: 0, streams: new Map() }, () => 'new')
   data.erase(garbage, ['d/new/c/c/k', 'd/old/c/c/k'], true)

@@ -11,7 +11,8 @@ import {
   seqOf,
   startingWith,
 } from './layout.ts'
-import type { RowCache } from './row-cache.ts'
+import type { Memory } from '../memory.ts'
+import { RowCache } from './row-cache.ts'
 
 /** Encoded values by path. Undefined deletes the row. */
 export type Changes = ReadonlyMap<string, string | undefined>
@@ -33,7 +34,7 @@ export interface Garbage extends KeyRange {
 /**
  * The collections and streams of one entity. Pure.
  *
- * It holds only the changes that are not durable yet. All other rows are in the node's cache or read from the store.
+ * It holds only the changes that are not durable yet. All other rows are in its cache or read from the store.
  */
 export class EntityData {
   /** Undefined until the first row, and after a deletion. */
@@ -41,18 +42,16 @@ export class EntityData {
   readonly #streams = new Map<string, Stream>()
   #erasing: string | undefined
   #deletions = 0
-  readonly #cache: RowCache
-  #scope: string
+  readonly cache: RowCache
   #next = new Map<string, string | undefined>()
   #nextBytes = 0
   #writing: Changes = NO_CHANGES
   /** The keys of hidden rows that the next write deletes. */
   #erased: string[] = []
 
-  constructor({ era, streams = [], erasing }: DataSummary, cache: RowCache) {
+  constructor({ era, streams = [], erasing }: DataSummary, memory: Memory) {
     this.era = era
-    this.#cache = cache
-    this.#scope = cache.newScope()
+    this.cache = new RowCache(memory)
     this.#erasing = erasing
     for (const [name, erased, trimmed, last] of streams)
       this.#streams.set(name, { erased, trimmed, last })
@@ -89,12 +88,12 @@ export class EntityData {
   /** The value of a collection's row; null if there is none, and undefined if the store has to be read. */
   value(path: string): string | null | undefined {
     const changes = this.#next.has(path) ? this.#next : this.#writing
-    return changes.has(path) ? (changes.get(path) ?? null) : this.#cache.get(this.#scope + path)
+    return changes.has(path) ? (changes.get(path) ?? null) : this.cache.get(path)
   }
 
   /** The store has returned this value, and no transaction has committed since the read began. */
   found(path: string, text: string | null): void {
-    this.#cache.set(this.#scope + path, text)
+    this.cache.set(path, text)
   }
 
   bounds(name: string): Bounds {
@@ -128,7 +127,7 @@ export class EntityData {
     this.#writing = NO_CHANGES
     this.#erasing = ALL.from
     this.#deletions++
-    this.#scope = this.#cache.newScope()
+    this.cache.release()
   }
 
   /** `keys` are the first rows of `garbage`, read after the change that hid them was durable. */

@@ -1,12 +1,13 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { Memory } from '../memory.ts'
 import { RowCache } from './row-cache.ts'
 
 it('returns the latest value of a key or nothing', () => {
   const step = fc.tuple(fc.nat(12), fc.option(fc.option(fc.string()), { nil: undefined, freq: 2 }))
   fc.assert(
     fc.property(fc.array(step, { size: 'medium' }), (steps) => {
-      const [cache, model] = [new RowCache(1_000), new Map<number, string | null>()]
+      const [cache, model] = [new RowCache(new Memory(4_000)), new Map<number, string | null>()]
       for (const [key, text] of steps) {
         if (text === undefined) expect([undefined, model.get(key)]).toContain(cache.get(`${key}`))
         else {
@@ -19,12 +20,14 @@ it('returns the latest value of a key or nothing', () => {
   )
 })
 
-it('keeps a value that is in use, and drops the others beyond its size', () => {
-  const cache = new RowCache(10_000)
-  cache.set('used', null)
-  for (let i = 0; i < 100; i++) {
-    cache.set(`${i}`, 'x'.repeat(450))
-    expect(cache.get('used')).toBeNull()
+it('keeps the values of an entity that is in use, and drops those of others beyond its share', () => {
+  const memory = new Memory(40_000)
+  const used = new RowCache(memory)
+  used.set('key', null)
+  const others = Array.from({ length: 100 }, () => new RowCache(memory))
+  for (const cache of others) {
+    cache.set('key', 'x'.repeat(900))
+    expect(used.get('key')).toBeNull()
   }
-  expect([cache.get('89'), cache.get('99')?.length]).toEqual([undefined, 450])
+  expect([others[89]!.get('key'), others[99]!.get('key')?.length]).toEqual([undefined, 900])
 })

@@ -1,45 +1,39 @@
-/**
- * The recently used values of all collections of a node, bounded in bytes. Pure.
- *
- * It has two generations. When the young one is full the old one is dropped, and a hit in the old one moves the value.
- */
-export class RowCache {
-  readonly #generationBytes: number
-  #young = new Map<string, string | null>()
-  #old = new Map<string, string | null>()
+import { heapBytesOf, type Holder, Holding, type Memory } from '../memory.ts'
+
+/** The values of one entity's collections that were used since its node last needed the memory. Pure. */
+export class RowCache implements Holder {
+  readonly #memory: Memory
+  readonly #holding = new Holding(this)
+  readonly #values = new Map<string, string | null>()
   #bytes = 0
-  #scopes = 0
 
-  constructor(bytesMax: number) {
-    this.#generationBytes = bytesMax / 2
-  }
-
-  /** A prefix for keys that was never used before. An owner forgets its values by taking a new one. */
-  newScope(): string {
-    return `${++this.#scopes}/`
+  constructor(memory: Memory) {
+    this.#memory = memory
   }
 
   /** Null if the row is known to be absent. */
-  get(key: string): string | null | undefined {
-    const young = this.#young.get(key)
-    if (young !== undefined) return young
-    const old = this.#old.get(key)
-    if (old !== undefined) this.set(key, old)
-    return old
+  get(path: string): string | null | undefined {
+    const text = this.#values.get(path)
+    if (text !== undefined) this.#memory.use(this.#holding, 'Cache', this.#bytes)
+    return text
   }
 
-  set(key: string, text: string | null): void {
-    const before = this.#young.get(key)
-    this.#bytes += sizeOf(key, text) - (before === undefined ? 0 : sizeOf(key, before))
-    this.#young.set(key, text)
-    if (this.#bytes < this.#generationBytes) return
-    this.#old = this.#young
-    this.#young = new Map()
+  set(path: string, text: string | null): void {
+    const before = this.#values.get(path)
+    this.#bytes += sizeOf(path, text) - (before === undefined ? 0 : sizeOf(path, before))
+    this.#values.set(path, text)
+    this.#memory.use(this.#holding, 'Cache', this.#bytes)
+  }
+
+  release(): true {
+    this.#memory.free(this.#holding)
+    this.#values.clear()
     this.#bytes = 0
+    return true
   }
 }
 
-/** A character can take two bytes, and an entry of a map about 100. */
-function sizeOf(key: string, text: string | null): number {
-  return 2 * (key.length + (text?.length ?? 0)) + 100
+/** An entry of a map takes about 100 bytes besides its texts. */
+function sizeOf(path: string, text: string | null): number {
+  return 2 * path.length + heapBytesOf(text ?? '') + 100
 }

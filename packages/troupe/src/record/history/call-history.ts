@@ -93,6 +93,12 @@ export class CallHistory {
     return Math.min(this.#log?.earliest ?? Infinity, this.#rows?.earliest ?? Infinity)
   }
 
+  /** About the memory of the receipts and results. A receipt takes some 250 bytes besides its texts. */
+  get bytes(): number {
+    const log = this.#log
+    return this.#sessions.bytes + (log === undefined ? 0 : log.bytes + 300 * log.size)
+  }
+
   get sessionsEndAt(): number {
     return this.#sessions.lastExpiry()
   }

@@ -88,6 +88,19 @@ export class Outbox {
     return this.#unread && { from: SEND_ROWS.from, to: parcelKey(this.#unread.nextParcel) }
   }
 
+  /** About the memory of the sends that have been read. */
+  get bytes(): number {
+    const { count = 0, characters = 0 } = this.#unread ?? {}
+    return this.#characters - characters + 300 * (this.count - count)
+  }
+
+  /** True also while the rows have not been read. */
+  get mayHaveFailed(): boolean {
+    if (this.#unread !== undefined) return true
+    for (const { parcels } of this.#queues.values()) if (parcels[0]?.retry.failures) return true
+    return false
+  }
+
   get isDelivering(): boolean {
     return this.#inFlight > 0
   }

@@ -64,6 +64,15 @@ export class Reminders {
     return this.#entries.size + this.#unreadCount
   }
 
+  get loadedCount(): number {
+    return this.#entries.size
+  }
+
+  /** Can be true because of a stale index entry that has not been read. */
+  get mayHaveFailed(): boolean {
+    return this.#queues[RETRIES].dueAt < Infinity
+  }
+
   /** No reminder is due before this time. */
   get dueAt(): number {
     return Math.min(this.freshAt, this.#queues[RETRIES].dueAt)

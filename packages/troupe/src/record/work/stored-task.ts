@@ -48,8 +48,9 @@ export function failed(
   attempts: number,
   failure: Failure,
   moment: Moment,
+  reason: string = failure.message,
 ): StoredTask {
-  const next = postponed(task, failure.message, moment)
+  const next = postponed(task, reason, moment)
   if (isExhausted(task, attempts)) return next
   const spent = (task.spent ?? 0) + 1
   const dueAt = spent >= attempts ? moment.now : next.dueAt

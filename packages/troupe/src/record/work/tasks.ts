@@ -33,6 +33,14 @@ export class Tasks {
     return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.count, 0)
   }
 
+  get loadedCount(): number {
+    return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.loadedCount, 0)
+  }
+
+  get mayHaveFailed(): boolean {
+    return [...this.lanes.values()].some(({ runs }) => runs.mayHaveFailed)
+  }
+
   get needsLease(): boolean {
     return [...this.lanes.values()].some((lane) => lane.active.size > 0 || lane.isWaiting)
   }

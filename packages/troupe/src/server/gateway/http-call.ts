@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import { type Attempt, checkDeadline } from '../../node/attempt.ts'
+import { refusalText } from '../../entity/budget.ts'
 import { NOTHING } from '../../record/protocol.ts'
 import { TroupeError } from '../../errors.ts'
 import { CALL_TIMEOUT_MS } from '../../client/handles.ts'
@@ -12,6 +13,8 @@ import {
   badRequest,
   errorReply,
   type HttpReply,
+  isOverloaded,
+  RETRY_AFTER,
   timedHeaders,
   wholeNumber,
 } from './http-replies.ts'
@@ -44,7 +47,7 @@ export function serveCall(
   )
 }
 
-/** `id` is called once the rest of the request has been checked. */
+/** `id` is called once the headers have been checked. */
 export async function callReply(
   backend: Backend,
   request: IncomingMessage,
@@ -58,14 +61,48 @@ export async function callReply(
   const timeout = numberHeader(request.headers['troupe-timeout'], 'Troupe-Timeout', 3_600_000)
   const options = { idempotencyKey: key && percentDecoded(key), timeout }
   const attempt = attemptOf(request.headers)
-  const args = argumentsOf(await bodyOf(request))
+  const target = { type, id: id(), method }
+  const refusal = backend.refusalOf?.(target, timeout)
+  if (refusal !== undefined) return refused(backend, attempt, refusalText(refusal))
+  const bodyBytes = Math.min(Number(request.headers['content-length'] ?? Infinity), VALUE_BYTES_MAX)
+  let result: string
+  let args: unknown[]
+  backend.count?.(bodyBytes)
+  try {
+    args = argumentsOf(await bodyOf(request))
+  } finally {
+    backend.count?.(-bodyBytes)
+  }
   if (attempt?.deadline !== undefined)
     checkDeadline(attempt.deadline, timeout ?? CALL_TIMEOUT_MS, backend.now())
-  const result = await backend.call({ type, id: id(), method, args, options, attempt })
+  const { socket } = request
+  const hasHungUp = (): boolean => socket.destroyed
+  try {
+    result = await backend.call({
+      type,
+      id: target.id,
+      method,
+      args,
+      options,
+      attempt,
+      isRefusable: true,
+      hasHungUp,
+    })
+  } catch (error) {
+    if (isOverloaded(error)) return refused(backend, attempt, error.message)
+    throw error
+  }
   const headers = timedHeaders(backend)
   const isEmpty = result === NOTHING.value
   if (isEmpty) headers['troupe-result'] = 'undefined'
   return { status: 200, headers, body: `{"result":${isEmpty ? 'null' : result}}` }
+}
+
+function refused(backend: Backend, attempt: Attempt | undefined, message: string): HttpReply {
+  const code = RELEASED_CALL_ID.test(attempt?.callId ?? '') ? undefined : 'OVERLOADED'
+  const headers = timedHeaders(backend)
+  headers['retry-after'] = RETRY_AFTER
+  return { status: code ? 429 : 503, headers, body: JSON.stringify({ error: { code, message } }) }
 }
 
 function attemptOf(headers: IncomingHttpHeaders): Attempt | undefined {
@@ -140,4 +177,6 @@ function percentDecoded(text: string): string {
 }
 
 const PLAIN_CALL = /^\/_troupe\/entities\/([\w-]+)\/([\w:-][\w.:-]*)\/(\w+)$/
+/** The ids of `connect` up to 0.3.0, which gives up on any error code, but repeats a 503 without one. */
+const RELEASED_CALL_ID = /^[0-9a-z]{28}$/
 const UTF_8 = new TextDecoder('utf-8', { fatal: true })

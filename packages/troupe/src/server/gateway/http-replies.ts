@@ -10,6 +10,10 @@ import type { Fault, NodeAnswer, Query } from '../../client/node-reports.ts'
 /** What the routes serve: one node, or the launcher in front of several. */
 export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
   call: RunningNode['callEncoded']
+  /** Only a node has these two. */
+  refusalOf?: RunningNode['refusalOf']
+  /** Adds to the bytes that wait in the node. */
+  count?(bytes: number): void
   isReady(): boolean
   /** The wall clock that deadlines refer to. */
   now(): number
@@ -46,7 +50,11 @@ export function errorReply(
 ): HttpReply {
   const reply = (status: number, fields: object): HttpReply => ({
     status,
-    headers: { ...timedHeaders(backend), ...(status === 401 && CHALLENGE) },
+    headers: {
+      ...timedHeaders(backend),
+      ...(status === 401 && CHALLENGE),
+      ...(isOverloaded(error) && { 'retry-after': RETRY_AFTER }),
+    },
     body: `{"error":${encode(fields, 'error', Infinity)}}`,
   })
   const { message } = error
@@ -65,6 +73,10 @@ export function errorReply(
     message: `internal error; search the log for ${logId}`,
     logId,
   })
+}
+
+export function isOverloaded(error: unknown): error is TroupeError {
+  return error instanceof TroupeError && error.code === 'OVERLOADED'
 }
 
 export function wholeNumber(text: string, name: string, max: number): number {
@@ -100,6 +112,7 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   VALUE_TOO_LARGE: 413,
   MAILBOX_FULL: 429,
   OUTBOX_FULL: 429,
+  OVERLOADED: 429,
   TOO_MANY_CALL_IDS: 429,
   NODE_STOPPED: 503,
   STORE_UNAVAILABLE: 503,
@@ -107,6 +120,8 @@ const STATUS: Partial<Record<TroupeErrorCode, number>> = {
   CALL_TIMED_OUT: 504,
   METHOD_TIMED_OUT: 504,
 }
+/** In seconds. */
+export const RETRY_AFTER = '1'
 export const CHALLENGE: Readonly<Record<string, string>> = { 'www-authenticate': 'Bearer' }
 export const JSON_HEADERS: Readonly<Record<string, string>> = {
   'content-type': 'application/json',

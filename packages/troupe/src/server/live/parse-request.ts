@@ -48,7 +48,11 @@ const ADDRESSED = {
 }
 const POSITION = { after: optional(count), last: optional(count), era: optional(text) }
 const TABLE: Record<ToNode['t'], Record<string, Check>> = {
-  hello: { version: count, token: optional(text) },
+  hello: {
+    version: count,
+    token: optional(text),
+    isRefusable: optional((value) => typeof value === 'boolean'),
+  },
   ping: {},
   call: {
     ...ADDRESSED,

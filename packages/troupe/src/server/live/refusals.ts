@@ -43,6 +43,7 @@ const FOR_USERS: Partial<Record<TroupeErrorCode, string>> = {
   MAILBOX_FULL: 'the entity is busy, so the call was not applied; retry later',
   METHOD_TIMED_OUT: 'the method took too long, and its changes were discarded',
   NODE_STOPPED: `the node has stopped; ${MAYBE}`,
+  OVERLOADED: 'the node is overloaded, so this attempt was not started; retry later',
   STORE_UNAVAILABLE: 'the stream cannot be read now; retry later',
   STREAM_RESET: 'the stream was deleted, or does not reach this position; read it from its start',
   STREAM_TRIMMED:

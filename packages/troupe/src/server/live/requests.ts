@@ -15,6 +15,8 @@ import type { Sessions } from './sessions.ts'
 
 /** The connection on which requests are served. */
 export interface Channel {
+  /** The client repeats a call after OVERLOADED. */
+  readonly isRefusable: boolean
   send(frame: string): void
   /** Undefined if the client has read enough of what was sent. */
   drained(): Promise<void> | undefined
@@ -50,6 +52,8 @@ export class Requests {
   readonly #open = new Map<number, Open>()
   #calls = 0
   #characters = 0
+  #isStopped = false
+  readonly #hasHungUp = (): boolean => this.#isStopped
 
   constructor(sessions: Sessions, channel: Channel, audience: Audience, user: User | undefined) {
     this.limits = user === undefined ? SERVICE_LIMITS : USER_LIMITS
@@ -70,6 +74,7 @@ export class Requests {
   }
 
   stop(): void {
+    this.#isStopped = true
     for (const [ref, open] of this.#open) this.#close(ref, open)
   }
 
@@ -100,8 +105,7 @@ export class Requests {
       open.calls > factor * limits.calls || open.characters > factor * limits.characters
     const isOver =
       exceeds({ calls: this.#calls, characters: this.#characters }, 1) ||
-      (usage !== undefined &&
-        (exceeds(usage, USER_FACTOR) || (characters > 1_024 && !sessions.hasRoom)))
+      (usage !== undefined && exceeds(usage, USER_FACTOR))
     if (calls < 0 || !isOver) return
     throw new TroupeError(
       'TOO_MANY_REQUESTS',
@@ -122,11 +126,14 @@ export class Requests {
       args: this.#argumentsOf(value),
       options,
       attempt: { callId, isRetry, deadline },
+      isRefusable: this.#channel.isRefusable,
+      hasHungUp: this.#hasHungUp,
     })
   }
 
   #readPage(head: Request<'page'>): Promise<unknown> {
     const { type, id, name, after, before, last, era } = head
+    if (this.#channel.isRefusable) this.#sessions.node.budget.admit()
     return this.#sessions.node.page({
       kind: 'Stream',
       type,

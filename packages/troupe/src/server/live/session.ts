@@ -46,6 +46,9 @@ export class Session implements Channel, Member {
   /** What a user may still send. A frame costs one, and one more for each 4 KiB and for each 50 values. */
   readonly #allowance: Allowance
   #isPaused = false
+  /** While the node is overloaded, the socket is not read before this time. */
+  #slowedUntil = 0
+  isRefusable = false
 
   constructor(sessions: Sessions, socket: SessionSocket, entrance: Entrance) {
     const now = sessions.node.timers.elapsed()
@@ -98,7 +101,14 @@ export class Session implements Channel, Member {
     else if (this.#requests === undefined) this.close(Close.malformed, 'wait for the welcome frame')
     else if (head.t === 'ping')
       this.send(frameOf({ t: 'pong', time: this.#sessions.node.timers.now() }))
-    else this.#requests.receive(head, value)
+    else {
+      this.#requests.receive(head, value)
+      // A released client gives up when it is refused, and every client ends a subscription that is.
+      const isCall = head.t === 'call' || head.t === 'page'
+      if ((isCall && this.isRefusable) || !this.#sessions.node.budget.refuses(isCall)) return
+      this.#slowedUntil = this.#now + SLOWED_MS
+      this.#spend(0)
+    }
   }
 
   send(frame: string): void {
@@ -129,6 +139,7 @@ export class Session implements Channel, Member {
   }
 
   tick(now: number): void {
+    if (now >= this.#slowedUntil || !this.#sessions.node.budget.isFull) this.#slowedUntil = 0
     if (this.#isPaused) this.#spend(0)
     if (this.#unsentBytes > 0 && now - this.#stalledSince > STALL_MS) return this.abort(NOT_READING)
     if (now - this.#heardAt > SILENCE_MS)
@@ -185,13 +196,18 @@ export class Session implements Channel, Member {
     this.#statusUntil = this.#now + ms
   }
 
-  async #hello({ version, token }: ToNode & { readonly t: 'hello' }): Promise<void> {
+  async #hello({
+    version,
+    token,
+    isRefusable = false,
+  }: ToNode & { readonly t: 'hello' }): Promise<void> {
     if (this.#status !== 'WantsToken') return this.close(Close.malformed, 'no token was asked for')
     if (version !== LIVE_VERSION)
       return this.close(
         Close.malformed,
         `this node speaks live protocol ${LIVE_VERSION}; upgrade it or the client`,
       )
+    this.isRefusable = isRefusable
     this.#wait('Identifying', TOKEN_MS)
     let user: string | undefined
     try {
@@ -247,12 +263,15 @@ export class Session implements Channel, Member {
     this.#drained = undefined
   }
 
-  /** A user who sends too fast is not read until the next tick. */
+  /** A user who sends too fast is not read until the next tick, nor is a client that has been slowed. */
   #spend(cost: number): void {
-    if (this.#entrance.audience !== 'User' && this.#requests !== undefined) return
-    const now = this.#now
-    const userMaySend = this.#userId === undefined || this.#sessions.spend(this.#userId, cost, now)
-    const isPaused = !this.#allowance.spend(cost, now) || !userMaySend
+    let isPaused = this.#slowedUntil > 0
+    if (this.#entrance.audience === 'User' || this.#requests === undefined) {
+      const now = this.#now
+      const userMaySend =
+        this.#userId === undefined || this.#sessions.spend(this.#userId, cost, now)
+      isPaused = !this.#allowance.spend(cost, now) || !userMaySend || isPaused
+    }
     if (isPaused !== this.#isPaused) this.#socket.pause((this.#isPaused = isPaused))
   }
 }
@@ -262,6 +281,8 @@ const TOKEN_MS = 15_000
 const RENEW_MS = 300_000
 const PING_MS = 20_000
 const SILENCE_MS = 45_000
+/** Well below the 15 s after which a client takes a silent connection for lost. */
+const SLOWED_MS = 4_000
 const STALL_MS = 60_000
 /** Beyond this, subscriptions wait. */
 const UNSENT_BYTES = 1024 * 1024

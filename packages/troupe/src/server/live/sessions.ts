@@ -38,9 +38,13 @@ export class Sessions {
   readonly #users = new Map<string, Usage>()
   /** They outlast a user's connections, so that a new one brings no new burst. */
   readonly #allowances = new Map<string, Allowance>()
+  /** The calls of `authenticate` that have not finished, by token. */
+  readonly #checks = new Map<string, { readonly user: Promise<unknown>; readonly until: number }>()
   /** Incomplete frames, and frames that clients have not read. */
   #bufferedBytes = 0
   #callCharacters = 0
+  /** The limit of the buffered bytes, and of the arguments of watches. */
+  readonly #bytesMax: number
   #isTicking = false
 
   static of(node: RunningNode): Sessions {
@@ -52,6 +56,7 @@ export class Sessions {
   private constructor(node: RunningNode) {
     const { system } = node
     this.node = node
+    this.#bytesMax = Math.max(node.budget.waitingBytesMax, BYTES_MIN)
     this.log = new SparingLog(system.log, system.platform.clock)
     MetricSources.get(system).add<Sessions>({
       counts: () => this,
@@ -88,6 +93,19 @@ export class Sessions {
     void detached(() => this.#tickAll())
   }
 
+  /** A client that has given up on a slow check and connects again waits for the same check. */
+  authenticate(token: string): Promise<unknown> {
+    const { node } = this
+    const now = node.timers.elapsed()
+    const earlier = this.#checks.get(token)
+    if (earlier !== undefined && now < earlier.until) return earlier.user
+    const user = (async () => await node.app.authenticate?.({ token }, node))().finally(() => {
+      if (this.#checks.get(token)?.user === user) this.#checks.delete(token)
+    })
+    this.#checks.set(token, { user, until: now + CHECK_MS })
+    return user
+  }
+
   /** Changes what a user has open, and returns it. */
   use(user: string, { connections = 0, calls = 0, characters = 0 }: Partial<Usage>): Usage {
     const usage = this.#users.get(user) ?? { connections: 0, calls: 0, characters: 0 }
@@ -111,17 +129,17 @@ export class Sessions {
     return allowance.spend(cost, now)
   }
 
-  /** Whether the open calls of all users leave room for large arguments. */
+  /** Whether the open calls and watches of all users leave room for a watch with large arguments. */
   get hasRoom(): boolean {
-    return this.#callCharacters < NODE_BYTES_MAX
+    return this.#callCharacters < this.#bytesMax
   }
 
   /** Beyond the node's limit, the connections that hold most are closed. */
   buffered(bytes: number): void {
     this.#bufferedBytes += bytes
-    if (bytes <= 0 || this.#bufferedBytes <= NODE_BYTES_MAX) return
+    if (bytes <= 0 || this.#bufferedBytes <= this.#bytesMax) return
     for (const session of [...this.all].sort((a, b) => b.bufferedBytes - a.bufferedBytes)) {
-      if (this.#bufferedBytes <= 0.75 * NODE_BYTES_MAX) return
+      if (this.#bufferedBytes <= 0.75 * this.#bytesMax) return
       session.abort('the node is short of memory, and this connection holds the most')
     }
   }
@@ -132,6 +150,7 @@ export class Sessions {
       await timers.sleep(TICK_MS)
       const now = timers.elapsed()
       for (const session of this.all) session.tick(now)
+      for (const [token, { until }] of this.#checks) if (until <= now) this.#checks.delete(token)
       for (const [user, allowance] of this.#allowances)
         if (allowance.isFull(now)) this.#allowances.delete(user)
     }
@@ -143,7 +162,7 @@ export function userEntrance(node: RunningNode): Entrance {
   return {
     audience: 'User',
     async identify(token) {
-      const user: unknown = token ? await node.app.authenticate?.({ token }, node) : undefined
+      const user: unknown = token ? await Sessions.of(node).authenticate(token) : undefined
       // Anything else is checked as a caller, so `true` cannot pass for a service.
       return user === undefined || user === null || user === false
         ? undefined
@@ -155,7 +174,10 @@ export function userEntrance(node: RunningNode): Entrance {
 const byNode = new WeakMap<RunningNode, Sessions>()
 const CONNECTIONS_MAX = 50_000
 const ANONYMOUS_MAX = 5_000
-const NODE_BYTES_MAX = 256 * 1024 * 1024
+/** Room for a few of the largest frames. */
+const BYTES_MIN = 16 * 1024 * 1024
+/** A check that takes longer is taken to hang. */
+const CHECK_MS = 60_000
 /** Four times that of a connection. */
 const USER_RATE = 2_000
 const TICK_MS = 1_000

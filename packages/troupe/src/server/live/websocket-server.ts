@@ -28,12 +28,17 @@ export function serveLive(node: NodeContext, server: Server): void {
 /** Both paths of a node's own port. */
 export function acceptSockets(node: RunningNode, server: Server, access: Access): void {
   acceptUsers(node, server)
+  acceptServices(node, server, access)
+}
+
+/** False if the server accepts services already. */
+export function acceptServices(node: RunningNode, server: Server, access: Access): boolean {
   const entrance: Entrance = {
     audience: access === 'local' ? 'Local' : 'Service',
     identify: async (token) =>
       access === 'local' || isSameToken(token, access.token ?? '') || undefined,
   }
-  addRoute(node, server, SERVICE_PATH, entrance, ({ headers }) => {
+  return addRoute(node, server, SERVICE_PATH, entrance, ({ headers }) => {
     if (access === 'local')
       return isLocalRequest(headers.host, headers.origin)
         ? undefined

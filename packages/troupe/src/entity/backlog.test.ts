@@ -1,0 +1,57 @@
+import { expect, it } from 'vitest'
+import { Backlog } from './backlog.ts'
+
+/** Serves the calls that arrive at these times in order, and returns the starts at which the backlog stood. */
+function standingStarts(arrivals: number[], runMs: number) {
+  const backlog = new Backlog()
+  let now = 0
+  return arrivals.flatMap((arrivedAt) => {
+    const startAt = (now = Math.max(now, arrivedAt))
+    backlog.arrived(arrivals.findLast((at) => at <= startAt)!)
+    backlog.started(arrivedAt, startAt, true)
+    now += runMs
+    return backlog.isStanding(startAt) ? [startAt] : []
+  })
+}
+
+const every = (ms: number, count: number, from = 0) =>
+  Array.from({ length: count }, (_, i) => from + i * ms)
+
+it('stands two seconds after calls have begun to wait, until two seconds after the last has arrived', () => {
+  const starts = standingStarts([...every(30, 100), 60_000], 100)
+
+  expect([starts[0], starts.at(-1)]).toEqual([2_100, 4_900])
+})
+
+it.each([
+  ['calls that it keeps up with', every(100, 100), 100],
+  ['one burst, however long it takes', every(0, 100), 100],
+  ['pairs of calls with pauses between them', every(1_000, 9).flatMap((at) => [at, at]), 100],
+])('does not stand for %s', (_, arrivals, runMs) => {
+  expect(standingStarts(arrivals, runMs)).toEqual([])
+})
+
+it('does not stand for single calls that each wait for a slow load', () => {
+  const backlog = new Backlog()
+  for (const at of every(1_000, 9)) {
+    backlog.arrived(at)
+    backlog.started(at, at + 200, true)
+    expect(backlog.isStanding(at + 200)).toBe(false)
+  }
+})
+
+it('estimates the wait from the calls that ran, and stands for as long as it refuses', () => {
+  const backlog = new Backlog()
+  for (const at of every(100, 30, 1_000)) {
+    backlog.arrived(at)
+    backlog.started(0, at, true)
+    if (at > 3_000) backlog.started(0, at, false)
+  }
+  expect([9, 11].map((calls) => backlog.refuses(calls, 2_000, 4_000))).toEqual([false, true])
+
+  backlog.arrived(5_900)
+  backlog.started(5_900, 5_900, true)
+  expect(backlog.isStanding(5_900)).toBe(true)
+  backlog.started(6_100, 6_100, true)
+  expect(backlog.isStanding(6_100)).toBe(false)
+})

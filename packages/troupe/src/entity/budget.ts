@@ -1,0 +1,163 @@
+import { detached } from '@troupe/actor/spi'
+import type { AppSettings } from '../api/settings.ts'
+import type { EntityLoad } from '../client/node-reports.ts'
+import { TroupeError } from '../errors.ts'
+import { CALL_TIMEOUT_MS } from '../client/handles.ts'
+import { type Holder, type Holding, Memory } from '../record/memory.ts'
+import type { Timers } from '../timers.ts'
+import { Backlog } from './backlog.ts'
+import type { Total } from './inbox.ts'
+import { ReadQueue } from './read-queue.ts'
+
+/** An entity in a node's memory. */
+export interface Resident extends Holder {
+  readonly holding: Holding
+  /** On the monotonic clock. */
+  readonly usedAt: number
+  report(now: number): EntityLoad
+}
+
+/** Why a request was not started. */
+export type ShedReason = 'budget' | 'deadline' | 'hangup'
+
+/** What a node has to divide. */
+export interface Resources {
+  /** The limit of V8's old generation. */
+  readonly heapBytes: number
+  /** The store connections of its entities. */
+  readonly connections: number
+}
+
+/**
+ * Accounts for the sum of what a node holds: entities and their caches, waiting calls, and reads of the store.
+ *
+ * It passivates idle entities to make room. It cannot take memory from a call, so it says when to refuse new ones.
+ */
+export class Budget {
+  readonly memory: Memory
+  readonly waitingBytesMax: number
+  readonly waiting: Total = { calls: 0, firsts: 0, bytes: 0 }
+  /** Of all entities together. It stands when the node lacks CPU time or a fast enough store. */
+  readonly backlog: Backlog = new Backlog()
+  readonly reads: ReadQueue
+  readonly shed: Record<ShedReason, number> = { budget: 0, deadline: 0, hangup: 0 }
+  readonly #timers: Timers
+  #isSweeping = false
+
+  constructor(timers: Timers, { heapBytes, connections }: Resources, settings: AppSettings = {}) {
+    this.#timers = timers
+    this.memory = new Memory(settings.memoryBytesMax ?? Math.floor(0.4 * heapBytes))
+    this.waitingBytesMax = settings.waitingBytesMax ?? Math.floor(heapBytes / 8)
+    this.reads = new ReadQueue(Math.ceil(connections / 2))
+  }
+
+  /** The waiting calls are beyond their limit. */
+  get isFull(): boolean {
+    return this.#use >= 1
+  }
+
+  /** Whether to refuse a new request. Those for the entities that hold most are refused first. */
+  refuses(holdsMost: boolean): boolean {
+    return this.#use >= (holdsMost ? 1 : REFUSES_ALL)
+  }
+
+  /** For a client's read. Throws OVERLOADED if all requests are refused. */
+  admit(): void {
+    if (!this.refuses(false)) return
+    this.shed.budget++
+    throw overloaded(NODE_FULL)
+  }
+
+  /** Records a use of an entity, and its size after that. */
+  use(entity: Resident, hasState: boolean, bytes: number): void {
+    this.memory.use(entity.holding, hasState ? 'Stored' : 'Empty', bytes)
+    if (hasState || this.#isSweeping) return
+    this.#isSweeping = true
+    void detached(() => this.#sweep())
+  }
+
+  /** Runs a read of the store for a client, when it is the turn of `user`. A service has no user. */
+  async read<T>(user: string | undefined, read: () => Promise<T>): Promise<T> {
+    this.waiting.bytes += READ_BYTES
+    try {
+      await this.#turnOf(user ?? '')
+      return await read().finally(() => this.reads.finished())
+    } finally {
+      this.waiting.bytes -= READ_BYTES
+    }
+  }
+
+  /** The entities with the most calls, and those with the most waiting calls. */
+  loads(): { busiest: EntityLoad[]; longestQueues: EntityLoad[] } {
+    const now = this.#timers.elapsed()
+    const loads: EntityLoad[] = []
+    for (const kind of ['Stored', 'Empty'] as const) {
+      let count = 0
+      for (const entity of this.memory.holders(kind) as Iterable<Resident>) {
+        if (++count > REPORTED_MAX) break
+        loads.push(entity.report(now))
+      }
+    }
+    const top = (figure: 'callsPerSecond' | 'waitingCalls'): EntityLoad[] =>
+      loads
+        .filter((each) => each[figure] > 0)
+        .sort((a, b) => b[figure] - a[figure])
+        .slice(0, 5)
+    return { busiest: top('callsPerSecond'), longestQueues: top('waitingCalls') }
+  }
+
+  /** The share of `waitingBytesMax` that is in use. Entities that cannot be passivated can take a part of it. */
+  get #use(): number {
+    const { waiting, memory } = this
+    if (waiting.bytes === 0) return 0
+    const excess = Math.max(memory.bytes - MEMORY_SLACK * memory.bytesMax, 0)
+    return (waiting.bytes + excess) / this.waitingBytesMax
+  }
+
+  #turnOf(user: string): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const expire = (): void => {
+        withdraw()
+        const message = `the read did not get a connection within ${CALL_TIMEOUT_MS} ms, because too many others are waiting; try again`
+        reject(new TroupeError('STORE_UNAVAILABLE', message))
+      }
+      const cancel = this.#timers.after(CALL_TIMEOUT_MS, expire)
+      const withdraw = this.reads.add(user, () => {
+        cancel()
+        resolve()
+      })
+    })
+  }
+
+  /** Passivates the idle entities without a state, for as long as there are any. */
+  async #sweep(): Promise<void> {
+    for (let hasMore = true; hasMore && !this.#timers.isStopped;) {
+      await this.#timers.idle(EMPTY_MS)
+      const before = this.#timers.elapsed() - EMPTY_MS
+      hasMore = false
+      for (const entity of Array.from(this.memory.holders('Empty')) as Resident[]) {
+        if (entity.usedAt <= before && entity.release()) this.memory.free(entity.holding)
+        else hasMore = true
+      }
+    }
+    this.#isSweeping = false
+  }
+}
+
+/** The refusal of an attempt that has not started. */
+export function overloaded(reason: string): TroupeError {
+  return new TroupeError('OVERLOADED', refusalText(reason))
+}
+
+export function refusalText(reason: string): string {
+  return `${reason}, so this attempt was not started; retry later`
+}
+
+export const NODE_FULL = 'too many calls are waiting on the node'
+const REFUSES_ALL = 1.25
+const MEMORY_SLACK = 1.25
+const READ_BYTES = 1_024
+/** An entity without a state is passivated after one to two times this. */
+const EMPTY_MS = 3_000
+/** Only the most recently used entities are compared, so that a report takes a few milliseconds. */
+const REPORTED_MAX = 10_000

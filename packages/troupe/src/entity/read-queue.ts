@@ -1,0 +1,42 @@
+/** Bounds the store reads that run for clients at once. Users take turns, and services count as one user. Pure. */
+export class ReadQueue {
+  waiting = 0
+  #free: number
+  /** The waiting reads by user, in the order of their turns. */
+  readonly #users = new Map<string, Set<() => void>>()
+
+  constructor(limit: number) {
+    this.#free = limit
+  }
+
+  /** Calls `start` when it is its turn, which `finished` ends. Returns the function that withdraws a waiting read. */
+  add(user: string, start: () => void): () => void {
+    const reads = this.#users.get(user) ?? new Set()
+    this.#users.set(user, reads.add(start))
+    this.waiting++
+    if (this.#free > 0) this.#startNext()
+    return () => {
+      if (!reads.delete(start)) return
+      this.waiting--
+      if (reads.size === 0) this.#users.delete(user)
+    }
+  }
+
+  finished(): void {
+    this.#free++
+    this.#startNext()
+  }
+
+  #startNext(): void {
+    const [next] = this.#users
+    if (next === undefined) return
+    const [user, reads] = next
+    const [start] = reads as unknown as [() => void]
+    reads.delete(start)
+    this.#users.delete(user)
+    if (reads.size > 0) this.#users.set(user, reads)
+    this.waiting--
+    this.#free--
+    start()
+  }
+}

@@ -1,0 +1,42 @@
+import type { Arrival } from './inbox.ts'
+
+/**
+ * Holds a user's calls outside the mailbox while an asynchronous schema checks the first of them. The entity serves
+ * other callers meanwhile, and the calls of that user keep their order. Pure.
+ */
+export class SchemaLanes {
+  /** By encoded user, oldest first. The first call is being checked, or is back in the mailbox. */
+  readonly #lanes = new Map<string | undefined, Arrival[]>()
+
+  get isEmpty(): boolean {
+    return this.#lanes.size === 0
+  }
+
+  /** The schema of this call has returned a promise. */
+  open(arrival: Arrival): void {
+    if (!this.#lanes.has(arrival.call.user)) this.#lanes.set(arrival.call.user, [arrival])
+  }
+
+  /** False if the call need not wait for an earlier one. */
+  holds(arrival: Arrival): boolean {
+    const lane = this.#lanes.get(arrival.call.user)
+    if (lane === undefined || lane[0] === arrival) return false
+    lane.push(arrival)
+    return true
+  }
+
+  /** The call has been answered. Returns the one that goes back into the mailbox. */
+  finished(arrival: Arrival): Arrival | undefined {
+    const lane = this.#lanes.get(arrival.call.user)
+    if (lane?.[0] !== arrival) return undefined
+    lane.shift()
+    if (lane.length === 0) this.#lanes.delete(arrival.call.user)
+    return lane[0]
+  }
+
+  takeAll(): Arrival[] {
+    const all = [...this.#lanes.values()].flat()
+    this.#lanes.clear()
+    return all
+  }
+}

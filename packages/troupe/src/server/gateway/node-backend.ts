@@ -1,0 +1,87 @@
+/** Connects the gateway to one node. */
+import type { ServerResponse } from 'node:http'
+import { NODE_FULL, refusalText } from '../../entity/budget.ts'
+import { TroupeError } from '../../errors.ts'
+import { Monitor } from '../../node/monitor.ts'
+import type { RunningNode } from '../../node/running-node.ts'
+import { refuse } from '../http-listen.ts'
+import { type Backend, RETRY_AFTER } from './http-replies.ts'
+
+export interface Served {
+  readonly node: RunningNode
+  /** A node in a test has none. */
+  readonly monitor?: Monitor
+  metrics(): Promise<string>
+}
+
+/** The same for all servers of a node. */
+export function servedOf(node: RunningNode): Required<Served> {
+  const served = byNode.get(node) ?? { node, monitor: new Monitor(node), metrics: metricsOf(node) }
+  byNode.set(node, served)
+  return served
+}
+
+/** `current` returns undefined while the node starts. */
+export function backendOf(current: () => Served | undefined): Backend {
+  const started = (): Served => {
+    const served = current()
+    if (served === undefined) throw new TroupeError('NODE_STOPPED', STARTING)
+    return served
+  }
+  const admitted = (): RunningNode => {
+    const { node } = started()
+    node.budget.admit()
+    return node
+  }
+  return {
+    isReady: () => current()?.node.isReady ?? false,
+    now: () => current()?.node.timers.now() ?? Date.now(),
+    call: (call) => started().node.callEncoded(call),
+    refusalOf: (call, timeoutMs) => started().node.refusalOf(call, timeoutMs),
+    count: (bytes) => void (started().node.budget.waiting.bytes += bytes),
+    ids: (...args) => admitted().ids(...args),
+    inspect: (...args) => started().node.inspect(...args),
+    page: (request) => admitted().page(request),
+    repair: (request) => started().node.repair(request),
+    gather: async (query) => (await started().monitor?.gather(query)) ?? [],
+    metrics: () => started().metrics(),
+    logError: (fields, phrase) => current()?.node.system.log.error(fields, phrase),
+  }
+}
+
+/** Refuses a request for the app's own routes if the node has no room for more calls. */
+export function shedsRequest({ budget }: RunningNode, response: ServerResponse): boolean {
+  if (!budget.refuses(false)) return false
+  budget.shed.budget++
+  response.setHeader('retry-after', RETRY_AFTER)
+  refuse(response, 429, 'OVERLOADED', refusalText(NODE_FULL))
+  return true
+}
+
+/** Loads prom-client at the first scrape. Includes its default registry, where apps add their own series. */
+export function metricsOf({ system, name, workGauges }: RunningNode): () => Promise<string> {
+  const create = async (): Promise<{ metrics(): Promise<string> }> => {
+    const { Registry, collectDefaultMetrics, register: shared } = await import('prom-client')
+    const { registerActorMetrics } = await import('@troupe/actor/prometheus')
+    const register = new Registry()
+    register.setDefaultLabels({ node_name: name })
+    if (!shared.getSingleMetric('process_cpu_seconds_total')) collectDefaultMetrics({ register })
+    registerActorMetrics(register, system)
+    return {
+      async metrics() {
+        // An app that uses exemplars has switched to OpenMetrics, which allows one `# EOF` and no empty line.
+        register.setContentType(shared.contentType)
+        const [own, ofApp] = await Promise.all([register.metrics(), shared.metrics()])
+        return own.replace(/# EOF\n$/, '') + ofApp.trimStart()
+      },
+    }
+  }
+  let registry: ReturnType<typeof create> | undefined
+  return async () => {
+    await workGauges.refresh()
+    return (await (registry ??= create())).metrics()
+  }
+}
+
+const byNode = new WeakMap<RunningNode, Required<Served>>()
+export const STARTING = 'the node is starting; retry in a moment'

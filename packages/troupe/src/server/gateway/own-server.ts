@@ -1,0 +1,53 @@
+import { checkNames } from '@troupe/actor/spi'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import type { NodeContext } from '../../api/app.ts'
+import { TroupeError } from '../../errors.ts'
+import { RunningNode } from '../../node/running-node.ts'
+import { acceptServices } from '../live/websocket-server.ts'
+import { checkServer } from '../websocket-upgrades.ts'
+import { gateway, isGatewayPath } from './http-gateway.ts'
+import { backendOf, servedOf, shedsRequest } from './node-backend.ts'
+
+/** Options of `serveGateway`. */
+export interface GatewayOptions {
+  /** The token of services and of the dashboard. Without one, only the probes and metrics are served. */
+  readonly token?: string | undefined
+}
+
+/**
+ * Serves the gateway, dashboard, probes and metrics under `/_troupe/` of your own HTTP or HTTPS server, until the node
+ * stops. Your listeners get all other requests, unless the node is overloaded. `troupe start` does this by itself.
+ */
+export function serveGateway(
+  node: NodeContext,
+  server: Server,
+  options: GatewayOptions = {},
+): void {
+  if (!(node instanceof RunningNode)) throw invalid('serveGateway needs a node from start()')
+  checkServer(server, 'serveGateway')
+  checkNames(options, { token: true }, TroupeError)
+  const { token } = options
+  if (token !== undefined && (typeof token !== 'string' || !/^[ -~]*$/.test(token.trim())))
+    throw invalid('the token must be printable ASCII')
+  const access = { token: token?.trim() || undefined }
+  if (!acceptServices(node, server, access))
+    throw invalid('this server already serves a gateway; call serveGateway once')
+  const served = servedOf(node)
+  const routes = gateway(
+    backendOf(() => served),
+    access,
+  )
+  // A listener could not keep a request from the other listeners, such as the application's router.
+  const emit = server.emit.bind(server) as (event: string, ...args: unknown[]) => boolean
+  server.emit = (event: string, ...args: unknown[]): boolean => {
+    if (event !== 'request' || node.timers.isStopped) return emit(event, ...args)
+    const [request, response] = args as [IncomingMessage, ServerResponse]
+    if (isGatewayPath(request)) void routes(request, response)
+    else if (!shedsRequest(node, response)) return emit(event, ...args)
+    return true
+  }
+}
+
+function invalid(message: string): TroupeError {
+  return new TroupeError('INVALID_SETTING', message)
+}

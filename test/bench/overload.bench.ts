@@ -1,0 +1,98 @@
+import { randomUUID } from 'node:crypto'
+import type { BenchCase, Suite } from './harness/bench-case.ts'
+import { valueAtLeast } from './harness/goals.ts'
+import { verify } from './harness/measure.ts'
+import { closedLoop, type Nodes, type Overload, overload, startNodes } from './overload/load.ts'
+import { storeKinds } from './stores.ts'
+
+/** One node with default settings on PostgreSQL, offered more calls or more entities than it can hold. */
+export const suite: Suite = ({ quick }) => {
+  if (!storeKinds().includes('postgres')) return []
+  const load = { seconds: quick ? 1 : 30, entities: 100 }
+  return [
+    calls('3x-http', { ...load, generator: 'http', factor: 3 }, 0.8),
+    calls('3x-socket', { ...load, generator: 'websocket', factor: 3 }, 0.8),
+    calls(
+      '3x-http-cold',
+      { ...load, generator: 'http', factor: 3, entities: quick ? 100 : 5_000 },
+      0.8,
+    ),
+    calls('10x-lean', { ...load, generator: 'lean', factor: 10 }, 0.5),
+    onSmallHeap('million-ids', 256, quick ? 1_000 : 1_000_000, ({ page }, each) =>
+      each(async (id) => verify('length', await page(id).length(), 0)),
+    ),
+    onSmallHeap('large-states', 256, quick ? 100 : 20_000, async ({ page }, each) => {
+      await each((id) => page(id).fill(100_000))
+      await each(async (id) => verify('length', await page(id).length(), 100_000))
+    }),
+    onSmallHeap('decoded-states', 128, quick ? 2 : 200, async ({ board }, each) => {
+      await each(async (id) => {
+        await board(id).draw()
+        for (const moves of [1, 2]) {
+          await board(id).move()
+          verify('moves', await board(id).moves(), moves)
+        }
+      }, 8)
+    }),
+    onSmallHeap('day-of-keys', 96, quick ? 1 : 150, async ({ page }, each) => {
+      await each(async (id) => {
+        await closedLoop(
+          200,
+          (n) => n < 2_000,
+          () => page(id, { idempotencyKey: randomUUID() }).fill(0),
+        )
+        verify('writes', await page(id).writes(), 2_000)
+      }, 2)
+    }),
+  ]
+}
+
+function onNode(heapMb: number | undefined, run: (nodes: Nodes) => ReturnType<BenchCase['ours']>) {
+  let nodes: Nodes
+  return {
+    rounds: { rounds: 1, warmUps: 0 },
+    open: async () => void (nodes = await startNodes(1, heapMb)),
+    ours: () => run(nodes),
+    close: () => nodes.stop(),
+  }
+}
+
+function calls(name: string, load: Overload, goal: number): BenchCase {
+  return {
+    name,
+    unit: 'of capacity',
+    goals: [valueAtLeast(goal)],
+    ...onNode(undefined, async (nodes) => {
+      const { answered, ...also } = await overload(nodes, load)
+      return { value: answered, also }
+    }),
+  }
+}
+
+type Client = ReturnType<Nodes['clients']>[number]
+type Each = (act: (id: string) => Promise<unknown>, width?: number) => Promise<unknown>
+
+/** Uses `count` entities, which together need more than the heap. Any call that fails ends the case. */
+function onSmallHeap(
+  name: string,
+  heapMb: number,
+  count: number,
+  use: (client: Client, each: Each) => Promise<unknown>,
+): BenchCase {
+  return {
+    name,
+    unit: 'entities/s',
+    ...onNode(heapMb, async (nodes) => {
+      const startedAt = performance.now()
+      await use(nodes.clients('websocket')[0]!, (act, width = 200) =>
+        closedLoop(
+          width,
+          (n) => n < count,
+          (n) => act(`e${n}`),
+        ),
+      )
+      const value = (count * 1_000) / (performance.now() - startedAt)
+      return { value, also: { rssMb: (await nodes.metric('process_resident_memory_bytes')) / 1e6 } }
+    }),
+  }
+}

@@ -1,0 +1,213 @@
+import { execFileSync, spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import { buildSync } from 'esbuild'
+import { defineApp, entity, serveGateway, serveLive, start, UserError } from 'troupe'
+import { connect } from 'troupe/client'
+import { memoryStore } from 'troupe/persistence'
+import { afterAll, expect, it, onTestFinished } from 'vitest'
+import { root } from '../../repo/repository.ts'
+import { complaints, range, sleep } from '../../troupe/app/watched-store.ts'
+import { program, troupe } from '../support/troupe-command.ts'
+
+const scratch = mkdtempSync(join(tmpdir(), 'troupe-overload-'))
+afterAll(() => rmSync(scratch, { recursive: true }))
+const token = 'a-token'
+const PATIENTLY = { timeout: 60_000, interval: 100 }
+
+/** A node on a server of the test's own. `fill` exhausts its budget until the returned function is called. */
+async function serve() {
+  let gate = Promise.resolve()
+  const counter = entity('counter', {
+    state: 0,
+    methods: {
+      add: (self) => ++self.state,
+      hold: () => gate,
+      refuse() {
+        throw new UserError('NO')
+      },
+    },
+    access: { add: () => true },
+  })
+  const app = defineApp({
+    name: 'shop',
+    entities: { counter },
+    authenticate: (given) => ({ id: given.token }),
+    settings: {
+      logger: complaints().logger,
+      waitingBytesMax: 100_000,
+      cluster: { acceptablePauseMs: 30_000 },
+    },
+  })
+  const node = await start(app, { store: memoryStore(), cluster: { host: '127.0.0.1', port: 0 } })
+  const server = createServer()
+  const retries: unknown[] = []
+  serveGateway(node, server, { token })
+  serveLive(node, server)
+  server.on('request', (_, response) => response.end('own route'))
+  server.on('connection', (socket) =>
+    socket.on('data', (bytes) => bytes.includes('troupe-retry') && retries.push(bytes)),
+  )
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(async () => {
+    await node.stop()
+    server.close().closeAllConnections()
+  })
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  function fill() {
+    let open!: () => void
+    gate = new Promise((resolve) => (open = resolve))
+    const held = range(50).map(() => node.client.counter('held').hold())
+    return () => (open(), Promise.all(held))
+  }
+  return { app, node, server, url, fill, retries }
+}
+
+it('serves the gateway beside the routes of a server, and refuses both under overload', async () => {
+  const { app, node, server, url, fill } = await serve()
+  const post = (authorization: string) =>
+    fetch(`${url}/_troupe/entities/counter/a/add`, {
+      method: 'POST',
+      body: '[]',
+      headers: { authorization },
+    })
+  expect(await (await fetch(url)).text()).toBe('own route')
+  expect((await post('Bearer wrong')).status).toBe(401)
+  expect(await connect<typeof app>(url, { token }).counter('a').add()).toBe(1)
+  expect(() => serveGateway(node, server, { token })).toThrow('call serveGateway once')
+
+  const release = fill()
+  for (const reply of [await fetch(url), await post(`Bearer ${token}`)]) {
+    expect([reply.status, reply.headers.get('retry-after')]).toEqual([429, '1'])
+    expect(await reply.json()).toMatchObject({ error: { code: 'OVERLOADED' } })
+  }
+  expect((await fetch(`${url}/_troupe/ready`)).status).toBe(200)
+  const { output } = await troupe(root, ['status', '--url', url, '--token', token]).ended
+  expect(output).toMatch(/LONGEST QUEUE.*\ncounter\/held +\S+ +[\d.]+ +49/)
+  await release()
+})
+
+it.each(['http', 'websocket'] as const)(
+  'connect over %s repeats a refused call, and not as a retry',
+  async (transport) => {
+    const { app, url, fill, retries } = await serve()
+    const { counter } = connect<typeof app>(url, { token, transport })
+    await counter('a').add()
+    const release = fill()
+    const patient = counter('a').add()
+    const listed = counter.list()[Symbol.asyncIterator]().next()
+    await expect(counter('a', { timeout: '2s' }).add()).rejects.toMatchObject({
+      code: 'OVERLOADED',
+    })
+    await release()
+
+    expect([await patient, (await listed).value, retries]).toEqual([2, 'a', []])
+  },
+)
+
+const hasHistory = spawnSync('git', ['cat-file', '-e', '26f12ded'], { cwd: root }).status === 0
+
+it.skipIf(!hasHistory).each([
+  ['0.2.0', 'fb5a1f37', { token }],
+  ['0.3.0', '26f12ded', { token }],
+  ['0.3.0', '26f12ded', { token, transport: 'websocket' }],
+  ['0.3.0', '26f12ded', { userToken: 'ann' }],
+])(
+  'connect of %s (%s) with %j gets through an overload, and each call applies once',
+  async (_, commit, options) => {
+    const released = await releasedClient(commit)
+    const { url, fill } = await serve()
+    const { counter } = released.connect(url, options)
+    await counter('a').add()
+    const release = fill()
+    const calls = []
+    for (let i = 0; i < 10; i++, await sleep(100)) calls.push(counter('a').add())
+    const early = await Promise.race([calls.at(-1), sleep(500)])
+    await release()
+
+    expect(early).toBeUndefined()
+    expect(new Set(await Promise.all(calls))).toEqual(new Set(range(10).map((i) => i + 2)))
+  },
+)
+
+async function releasedClient(
+  commit: string,
+): Promise<typeof import('troupe/client') & Record<string, any>> {
+  const folder = mkdtempSync(join(scratch, commit))
+  const input = execFileSync('git', ['archive', commit, 'packages/troupe/src'], {
+    cwd: root,
+    maxBuffer: 1e8,
+  })
+  execFileSync('tar', ['-x', '-C', folder], { input })
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+  const outfile = join(folder, 'client.mjs')
+  const entryPoints = [join(folder, 'packages/troupe/src/client.ts')]
+  buildSync({
+    entryPoints,
+    outfile,
+    bundle: true,
+    format: 'esm',
+    packages: 'external',
+    target: 'node20',
+  })
+  return await import(pathToFileURL(outfile).href)
+}
+
+it.skipIf(spawnSync('prometheus', ['--version']).error)(
+  "every query of the template's Grafana dashboard has a result in Prometheus",
+  async () => {
+    const { node, url } = await serve()
+    const folder = join(scratch, 'prometheus')
+    mkdirSync(folder)
+    const job = {
+      job_name: 'shop',
+      metrics_path: '/_troupe/metrics',
+      static_configs: [{ targets: [new URL(url).host] }],
+    }
+    writeFileSync(
+      join(folder, 'prometheus.yml'),
+      JSON.stringify({ global: { scrape_interval: '1s' }, scrape_configs: [job] }),
+    )
+    await using prometheus = program(folder, [
+      'prometheus',
+      '--config.file=prometheus.yml',
+      '--storage.tsdb.path=data',
+      '--web.listen-address=127.0.0.1:0',
+    ])
+    const [address] = /127\.0\.0\.1:\d+/.exec(await prometheus.line('Listening on'))!
+    const { panels } = JSON.parse(
+      readFileSync(join(root, 'packages/troupe/template/deploy/grafana.json'), 'utf8'),
+    )
+    const queries = (panels as { targets: { expr: string }[] }[]).flatMap(({ targets }) =>
+      targets.map(({ expr }) =>
+        expr.replaceAll('$job', 'shop').replaceAll('$__rate_interval', '1m'),
+      ),
+    )
+    const hasNumber = async (query: string) => {
+      const reply = await fetch(
+        `http://${address}/api/v1/query?${new URLSearchParams({ query }).toString()}`,
+      )
+      const { data } = reply.ok ? ((await reply.json()) as any) : ({} as any)
+      return data?.result.some(({ value }: { value: string[] }) =>
+        Number.isFinite(Number(value[1])),
+      )
+    }
+    const unanswered = async () => {
+      await node.client.counter('a').add()
+      await node.client
+        .counter('a')
+        .refuse()
+        .catch(() => {})
+      const answers = await Promise.all(queries.map(hasNumber))
+      return queries.filter((_, i) => !answers[i])
+    }
+
+    expect(queries.length).toBeGreaterThan(10)
+    await expect.poll(unanswered, PATIENTLY).toEqual([])
+  },
+)

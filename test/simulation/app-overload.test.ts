@@ -1,0 +1,16 @@
+import { expect, it } from 'vitest'
+import { simulateOverload } from './app-overload.ts'
+
+it('loses and doubles nothing, and applies no refused call, with a tiny budget, bursts and faults', async () => {
+  const reached = await simulateOverload({ seeds: 9 })
+  const situations = [
+    'confirmed',
+    'OVERLOADED',
+    'evictions',
+    'shed: budget',
+    'shed: deadline',
+    'shed: hangup',
+  ]
+
+  expect(situations.filter((name) => !reached[name])).toEqual([])
+})

@@ -1,0 +1,416 @@
+import { type AppSettings, defineApp, entity, UserError } from 'troupe'
+import { memoryStore } from 'troupe/persistence'
+import { testApp, type TestAppOptions } from 'troupe/test'
+import { describe, expect, it, vi } from 'vitest'
+import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
+import { complaints, range, sleep, watchedStore } from './watched-store.ts'
+
+const moderated = {
+  '~standard': {
+    version: 1,
+    vendor: 'test',
+    validate: (value: unknown) =>
+      value === 'hangs'
+        ? new Promise<never>(() => {})
+        : sleep(value === 'quick' ? 1 : 200).then(() =>
+            value === 'rude' ? { issues: [{ message: 'rude' }] } : { value: value as string },
+          ),
+  },
+} as const
+
+const stock = entity('stock', {
+  state: { count: 0, text: '', posts: [] as string[] },
+  collections: { items: '' },
+  schemas: { post: [moderated] },
+  methods: {
+    async reserve(self, ms: number) {
+      await sleep(ms)
+      return ++self.state.count
+    },
+    async quote(_, ms: number) {
+      await sleep(ms)
+    },
+    forward: (self, id: string): Promise<number> =>
+      self.call(stock, id, { timeout: 500 }).reserve(100),
+    fill: (self, length: number) => void (self.state.text = 'x'.repeat(length)),
+    count: (self) => self.state.count,
+    post: (self, text: string) => self.state.posts.push(text),
+    posts: (self) => self.state.posts,
+    refuse() {
+      throw new UserError('SOLD_OUT')
+    },
+    later: (self) => self.remind('notify', 1),
+    queue: (self) => self.send(stock, 'other').fail(),
+    begin: (self) => self.start('upload'),
+    fail: (): void => failFetch(),
+  },
+  reminders: { notify: failFetch },
+  tasks: { upload: { run: async () => failFetch() } },
+  queries: { length: (self) => self.state.text.length },
+  access: { post: (self) => self.caller.id !== 'eve', posts: () => true },
+})
+
+function failFetch(): never {
+  const cause = new AggregateError([new Error('connect ECONNREFUSED')])
+  throw new TypeError(`query failed: ${'select '.repeat(100)}`, { cause })
+}
+
+async function start(settings: AppSettings = {}, options: TestAppOptions = {}) {
+  const nodes: RunningNode[] = []
+  const { logger, phrases } = complaints()
+  const app = defineApp({
+    name: 'shop',
+    entities: { stock },
+    settings: { logger, ...settings },
+    setup: (node) => void nodes.push(node as never),
+    http: () => (_, response) => response.end('served'),
+  })
+  const t = await testApp(app, { nodes: 1, ...options })
+  const node = nodes[0]!
+  const active = () => node.shards.get('stock')!.state.entities
+  /** As the gateway calls for a client. */
+  const request = (id: string, timeout = 60_000, hasHungUp = () => false) =>
+    outcomeOf(
+      t.run(
+        node.callEncoded({
+          type: 'stock',
+          id,
+          method: 'reserve',
+          args: [100],
+          options: { timeout },
+          isRefusable: true,
+          hasHungUp,
+        }),
+      ),
+    )
+  return { t, node, active, request, phrases, [Symbol.asyncDispose]: () => t.stop() }
+}
+
+const outcomeOf = (call: Promise<unknown>) =>
+  call.then(
+    () => 'ok',
+    ({ code }) => code as string,
+  )
+const countOf = (outcomes: string[], wanted: string) =>
+  outcomes.filter((each) => each === wanted).length
+
+describe('memory', () => {
+  it('passivates the least recently used entities, which lose nothing', async () => {
+    await using app = await start({ memoryBytesMax: 500_000 })
+    for (const i of range(20)) await app.t.client.stock(`${i}`).fill(100_000 + i)
+    await app.t.clock.advance(10)
+    expect(app.active()).toBeLessThanOrEqual(4)
+
+    for (const i of range(20)) expect(await app.t.client.stock(`${i}`).length()).toBe(100_000 + i)
+    expect(app.node.memory.bytes).toBeLessThanOrEqual(500_000)
+  })
+
+  it('counts receipts, and recognizes their keys after the passivation', async () => {
+    await using app = await start({ memoryBytesMax: 40_000 })
+    const reserve = (id: string, key: number) =>
+      app.t.client.stock(id, { idempotencyKey: `${key}` }).reserve(0)
+    for (const id of ['a', 'b', 'c']) for (const key of range(50)) await reserve(id, key)
+    await app.t.clock.advance(10)
+
+    expect(app.active()).toBe(1)
+    expect(await reserve('a', 7)).toBe(8)
+  })
+
+  it('keeps an entity that runs a method or has a watcher', async () => {
+    const { store, counts } = watchedStore()
+    await using app = await start(
+      { memoryBytesMax: 1 },
+      { store: { ...store, stateIndexes: undefined } as never },
+    )
+    const { client } = app.t
+    const watch = client.stock.watch('watched').length()[Symbol.asyncIterator]()
+    await watch.next()
+    const slow = client.stock('slow').reserve(20_000)
+    await app.t.clock.advance('15s')
+
+    expect([app.active(), counts.loads]).toEqual([2, 2])
+    expect(await slow).toBe(1)
+    await watch.return?.()
+  })
+
+  it('forgets ids without a state within seconds, also when there is room', async () => {
+    await using app = await start()
+    await app.t.client.stock('stored').fill(1)
+    for (const i of range(10)) await app.t.client.stock(`unknown-${i}`).length()
+    expect(app.active()).toBe(11)
+    await app.t.clock.advance('7s')
+
+    expect(app.active()).toBe(1)
+  })
+})
+
+describe('waiting calls', () => {
+  it('refuses first the requests for the entity that holds most, and then all but those of the node', async () => {
+    await using app = await start({ waitingBytesMax: 200_000 })
+    const { t, request } = app
+    const hot = range(30).map(() => request('hot'))
+    await t.clock.advance(1)
+    const [cold, route] = [request('cold'), t.fetch('/')]
+    expect([await cold, (await route).status]).toEqual(['ok', 200])
+
+    const own = range(100).map(() => outcomeOf(t.client.stock('hot').reserve(100)))
+    await t.clock.advance(1)
+    const refusal = await t.fetch('/')
+    expect([refusal.status, refusal.headers.get('retry-after')]).toEqual([429, '1'])
+    expect(await refusal.json()).toMatchObject({ error: { code: 'OVERLOADED' } })
+    expect(await request('cold')).toBe('OVERLOADED')
+    expect((await t.fetch('/_troupe/ready')).status).toBe(200)
+
+    const outcomes = await Promise.all([...hot, ...own])
+    expect(countOf(outcomes, 'OVERLOADED')).toBe(10)
+    expect(await t.client.stock('hot').count()).toBe(120)
+    expect(app.node.budget.waiting).toEqual({ calls: 0, firsts: 0, bytes: 0 })
+  })
+
+  it('writes nothing for a read that has only waited', async () => {
+    const { store, counts } = watchedStore()
+    await using app = await start({}, { store })
+    await app.t.client.stock('a').fill(1)
+    const before = counts.writes
+    await Promise.all(range(20).map(() => app.t.client.stock('a').quote(1_000)))
+
+    expect(counts.writes).toBe(before)
+  })
+})
+
+describe('time', () => {
+  /** Three times what the entity can serve, for ten seconds. */
+  async function flood(
+    t: { clock: { advance(ms: number): Promise<void> } },
+    call: () => Promise<string>,
+  ) {
+    const calls = []
+    for (let i = 0; i < 100; i++, await t.clock.advance(100)) calls.push(call(), call(), call())
+    return await Promise.all(calls)
+  }
+
+  it('answers at its capacity under a standing backlog, and applies no refused call', async () => {
+    await using app = await start()
+    const outcomes = await flood(app.t, () => app.request('a', 2_000))
+    const startedAt = app.t.clock.now()
+
+    expect(countOf(outcomes, 'ok')).toBeGreaterThan(100)
+    expect(await app.t.client.stock('a').count()).toBe(300 - countOf(outcomes, 'OVERLOADED'))
+    expect(app.t.clock.now() - startedAt).toBeLessThan(200)
+  })
+
+  it('drops the calls of clients that have hung up', async () => {
+    await using app = await start()
+    await flood(app.t, () => app.request('a', 60_000, () => true))
+
+    expect(await app.t.client.stock('a').count()).toBeLessThan(130)
+  })
+
+  it('lets a dropped call of the node itself time out', async () => {
+    await using app = await start()
+    const outcomes = await flood(app.t, () =>
+      outcomeOf(app.t.client.stock('a', { timeout: 2_000 }).reserve(100)),
+    )
+
+    expect(new Set(outcomes)).toEqual(new Set(['ok', 'CALL_TIMED_OUT']))
+    expect(await app.t.client.stock('a').count()).toBeLessThan(130)
+  })
+
+  it('drops no nested call', async () => {
+    await using app = await start()
+    let callers = 0
+    await flood(app.t, () => outcomeOf(app.t.client.stock(`caller-${callers++}`).forward('a')))
+
+    expect(app.node.budget.shed).toEqual({ budget: 0, deadline: 0, hangup: 0 })
+  })
+
+  it('runs the late and abandoned calls of one burst', async () => {
+    await using app = await start()
+    await Promise.all(range(50).map(() => app.request('a', 500, () => true)))
+    await app.t.clock.advance('6s')
+
+    expect(await app.t.client.stock('a').count()).toBe(50)
+  })
+})
+
+describe("a user's asynchronous schema", () => {
+  it('does not hold up other callers, and keeps the order of that user', async () => {
+    await using app = await start()
+    const as = (id: string) => app.t.client.stock('a', { as: { id } })
+    const refused = range(20).map(() => outcomeOf(as('eve').post('hi')))
+    const [first, rude, second, posts] = [
+      as('ann').post('slow'),
+      outcomeOf(as('ann').post('rude')),
+      as('ann').post('quick'),
+      as('ann').posts(),
+    ]
+    const startedAt = app.t.clock.now()
+
+    expect([await first, await rude, await second, await posts]).toEqual([
+      1,
+      'INVALID_ARGUMENTS',
+      2,
+      ['slow', 'quick'],
+    ])
+    expect(app.t.clock.now() - startedAt).toBeLessThan(500)
+    expect(new Set(await Promise.all(refused))).toEqual(new Set(['FORBIDDEN']))
+  })
+
+  it('fails after the methodTimeout if it hangs', async () => {
+    await using app = await start()
+    const ann = app.t.client.stock('a', { as: { id: 'ann' } })
+
+    expect(await Promise.all([ann.post('hangs'), ann.post('quick')].map(outcomeOf))).toEqual([
+      'METHOD_TIMED_OUT',
+      'ok',
+    ])
+  })
+})
+
+describe('what an operator sees', () => {
+  it('exports latency, failures by code and waiting calls, and names the hot entity', async () => {
+    await using app = await start()
+    const { t } = app
+    await outcomeOf(t.client.stock('cold').refuse())
+    await t.client.stock('cold').reserve(700)
+    const calls = range(30).map(() => t.client.stock('hot').quote(1_500))
+    await t.clock.advance(100)
+    const { busiest, longestQueues } = app.node.budget.loads()
+    const text = await (await t.fetch('/_troupe/metrics')).text()
+    const valueOf = (name: string, labels: string) =>
+      Number(new RegExp(`^troupe_app_${name}\\{.*${labels}.*\\} (.*)$`, 'm').exec(text)?.[1])
+
+    expect(text).toContain('# TYPE troupe_app_call_duration_seconds histogram')
+    expect(
+      ['0.5', '1', '\\+Inf'].map((le) =>
+        valueOf('call_duration_seconds_bucket', `"reserve",le="${le}"`),
+      ),
+    ).toEqual([0, 1, 1])
+    expect(valueOf('call_duration_seconds_count', '"reserve"')).toBe(1)
+    expect(valueOf('call_duration_seconds_sum', '"reserve"')).toBeCloseTo(0.7, 1)
+    expect(valueOf('call_failures_total', 'code="USER_ERROR"')).toBe(1)
+    expect(valueOf('calls_waiting', '')).toBe(30)
+    expect(busiest.map(({ id }) => id)).toEqual(['hot', 'cold'])
+    expect(longestQueues).toMatchObject([{ type: 'stock', id: 'hot', waitingCalls: 29 }])
+    await Promise.all(calls)
+    expect(app.phrases.filter((phrase) => phrase.startsWith('slow call'))).toHaveLength(10)
+  })
+
+  it('names the cause in the lastError of a reminder, a send and a task', async () => {
+    await using app = await start()
+    for (const method of ['later', 'queue', 'begin'] as const)
+      await app.t.client.stock('a')[method]()
+    await app.t.clock.advance(500)
+    const { reminders, outbox, tasks } = await app.t.inspect('stock', 'a')
+
+    expect([...reminders, ...outbox, ...tasks].map(({ lastError }) => lastError)).toEqual(
+      range(3).map(() => expect.stringMatching(/^query failed: select .*: connect ECONNREFUSED$/)),
+    )
+  })
+})
+
+describe('settings', () => {
+  it.each([
+    [
+      { memoryBytesMax: '1gb' },
+      'settings.memoryBytesMax must be a whole number of at least 1, got a string',
+    ],
+    [{ databaseConnections: 3 }, 'at least 4, got 3'],
+    [{ sharding: 5 }, 'settings.sharding must be an object'],
+    [{ memoryByteMax: 1 }, 'memoryBytesMax'],
+    [null, 'settings must be an object'],
+  ])('refuses %j', (settings, message) => {
+    expect(() => defineApp({ name: 'shop', entities: {}, settings: settings as never })).toThrow(
+      message,
+    )
+  })
+
+  it('applies in a test unless an option says otherwise, and without the addresses of a deployment', async () => {
+    const cluster = { host: '192.0.2.1', minMembers: 5, roles: ['shop'] }
+    await using app = await start(
+      { cluster, sharding: { passivateAfterMs: 1_000, shards: 700 } },
+      { sharding: { shards: 2 } },
+    )
+    await app.t.client.stock('a').fill(1)
+    await app.t.clock.advance('3s')
+
+    expect(app.active()).toBe(0)
+    expect(app.node.cluster.selfMember?.roles).toContain('shop')
+    expect(app.node.shards.get('stock')!.state.shards.every((shard) => shard < 2)).toBe(true)
+  })
+})
+
+describe('the store', () => {
+  const timer = entity('timer', {
+    state: { runs: 0, text: '' },
+    streams: { log: '' },
+    methods: {
+      set: (self, name: 'ring' | 'fail', ms: number) => self.remind(name, ms),
+      write: (self) => void ((self.state.text = 'x'.repeat(100_000)), self.append('log', 'entry')),
+    },
+    reminders: { ring: (self) => ++self.state.runs, fail: failFetch },
+  })
+
+  async function spied() {
+    const store = memoryStore()
+    const [due, peek] = [vi.spyOn(store, 'due'), vi.spyOn(store, 'peek')]
+    const app = defineApp({ name: 'timers', entities: { timer } })
+    const t = await testApp(app, { nodes: 1, store, logger: complaints().logger })
+    return { t, store, due, peek, [Symbol.asyncDispose]: () => t.stop() }
+  }
+
+  it('is scraped with a few reads, which find the failing work among much other', async () => {
+    await using app = await spied()
+    const { t } = app
+    await Promise.all(range(15).map((i) => t.client.timer(`failing-${i}`).set('fail', 1)))
+    await t.clock.advance('20s')
+    await Promise.all(range(100).map((i) => t.client.timer(`${i}`).set('ring', 2_000)))
+    app.peek.mockClear()
+    const text = await (await t.fetch('/_troupe/metrics')).text()
+
+    expect(text).toMatch(/^troupe_app_stored_work_failing\{.*\} 15$/m)
+    expect(app.peek.mock.calls.length).toBeLessThanOrEqual(24)
+  })
+
+  it('is polled from where the last poll ended, and still yields an entry that was written into the past', async () => {
+    await using app = await spied()
+    const { t, store } = app
+    await t.client.timer('model').set('ring', 3_600_000)
+    await t.clock.advance('1s')
+    const { state } = await store.peek!('timer|model')
+    const dueAt = t.clock.now() - 60_000
+    const bytes = Buffer.from(
+      Buffer.from(state!.bytes)
+        .toString()
+        .replaceAll(/"(dueAt|at)":\d+/g, `"$1":${dueAt}`),
+    )
+    app.due.mockClear()
+    await store.write({
+      id: 'timer|late',
+      epoch: 0,
+      after: 0,
+      events: [],
+      forgetUpTo: 0,
+      tags: [],
+      state: { bytes, version: 1 },
+      dueAt,
+    })
+    await t.clock.advance('31s')
+
+    const starts = app.due.mock.calls.map(([query]) => query.after?.dueAt ?? 0)
+    expect(starts.filter((start) => start === 0)).toHaveLength(1)
+    expect(starts.length).toBeGreaterThan(100)
+    expect(Buffer.from((await store.peek!('timer|late')).state!.bytes).toString()).toContain(
+      '"runs":1',
+    )
+  })
+
+  it('is asked only for the start of the record for a page of a stream', async () => {
+    await using app = await spied()
+    await app.t.client.timer('a').write()
+    const entries = []
+    for await (const { entry } of app.t.client.timer.stream('a', 'log')) entries.push(entry)
+
+    expect([entries, app.peek.mock.calls]).toEqual([['entry'], [['timer|a', 2_048]]])
+  })
+})
