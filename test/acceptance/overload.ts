@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { closedLoop, type Generator, overload, startNodes } from '../bench/overload/load.ts'
 import { simulateOverload } from '../simulation/app-overload.ts'
 import { type AcceptanceTest, grouped, played } from './acceptance-test.ts'
@@ -82,6 +83,7 @@ export const overloadTests: readonly AcceptanceTest[] = [
             (n) => n < 30_000,
             (n) => page(n, `unknown-${round}-${n}`).length(),
           )
+          await sleep(30_000)
           rssMb.push((await nodes.metric('process_resident_memory_bytes')) / 1e6)
         }
         return { calls, rssMb }

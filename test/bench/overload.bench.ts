@@ -13,8 +13,8 @@ export const suite: Suite = ({ quick }) => {
     calls('3x-http', { ...load, generator: 'http', factor: 3 }, 0.8),
     calls('3x-socket', { ...load, generator: 'websocket', factor: 3 }, 0.8),
     calls(
-      '3x-http-cold',
-      { ...load, generator: 'http', factor: 3, entities: quick ? 100 : 5_000 },
+      '3x-lean-cold',
+      { ...load, generator: 'lean', factor: 3, entities: quick ? 100 : 5_000 },
       0.8,
     ),
     calls('10x-lean', { ...load, generator: 'lean', factor: 10 }, 0.5),

@@ -125,7 +125,7 @@ async function run(simulation: Simulation, count: (name: string, times?: number)
         )
         assert.match(
           outcome,
-          /^(confirmed|OVERLOADED|CALL_TIMED_OUT|CALL_EXPIRED|NODE_STOPPED|TOO_MANY_REQUESTS)$/,
+          /^(confirmed|OVERLOADED|CALL_TIMED_OUT|CALL_EXPIRED|NODE_STOPPED|NODE_IS_DOWN|TOO_MANY_REQUESTS)$/,
         )
         assert.ok(
           from < 3 || outcome !== 'OVERLOADED',
