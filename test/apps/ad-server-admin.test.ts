@@ -64,17 +64,21 @@ it.each([
   ['/campaigns/shoes', { maxCpmMicros: 1_000 }, { maxCpmMicros: 2e6 }],
   ['/campaigns/shoes', { dailyBudgetMicros: 0 }, { dailyBudgetMicros: 1e6 }],
   ['/campaigns/shoes', { status: 'Paused' }, { status: 'Active' }],
-])('stops serving after PATCH %s %j, until it is undone', async (path, change, undo) => {
-  const { admin, shown, wait } = await startAds(SHOES)
-  for (const [body, expected] of [
-    [change, NOWHERE],
-    [undo, EVERYWHERE],
-  ]) {
-    expect((await admin(`PATCH ${path}`, body)).status).toBe(200)
-    await wait()
-    expect(shown()).toBe(expected)
-  }
-})
+])(
+  'stops serving after PATCH %s %j, until it is undone',
+  { tags: 'long' },
+  async (path, change, undo) => {
+    const { admin, shown, wait } = await startAds(SHOES)
+    for (const [body, expected] of [
+      [change, NOWHERE],
+      [undo, EVERYWHERE],
+    ]) {
+      expect((await admin(`PATCH ${path}`, body)).status).toBe(200)
+      await wait()
+      expect(shown()).toBe(expected)
+    }
+  },
+)
 
 describe('a takedown', () => {
   it.each([
@@ -153,7 +157,7 @@ describe('a takedown', () => {
     },
   )
 
-  it('is not undone by new bids in the catalog file', async () => {
+  it('is not undone by new bids in the catalog file', { tags: 'long' }, async () => {
     const file = (maxCpmMicros: number) =>
       scenarioOf(...['shoes', 'hats', 'socks'].map((id) => campaignOf(id, { maxCpmMicros })))
     const { admin, cluster, node } = await startAds(file(5e6))
@@ -243,7 +247,7 @@ it('describes its routes in OpenAPI, with operation ids and named schemas', asyn
   expect(JSON.stringify(body)).not.toContain('\\p{')
 })
 
-it('tells a mistyped site or slot from one without demand', async () => {
+it('tells a mistyped site or slot from one without demand', { tags: 'long' }, async () => {
   const { admin, get, wait } = await startAds(SHOES)
   const unknown = (query: string) => {
     const { status, headers } = get(`/v1/serve?${query}`)
@@ -257,7 +261,7 @@ it('tells a mistyped site or slot from one without demand', async () => {
   expect(unknown('site=site-1&slot=top')).toEqual([204, undefined])
 })
 
-it('counts a click once on all nodes, and always redirects it', async () => {
+it('counts a click once on all nodes, and always redirects it', { tags: 'long' }, async () => {
   const { get, node, serve, wait } = await startAds(SHOES)
   const [ad, late] = [serve(), serve()]
   const replies = [0, 0, 1, 2].map((i) => get(ad.clickUrl, i))

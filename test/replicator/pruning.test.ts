@@ -39,7 +39,7 @@ it('counters keep what removed members counted, never show another value, and fo
   expect(areEqual(cluster)).toBe(true)
 })
 
-it('so do counters in maps', async () => {
+it('so do counters in maps', { tags: 'long' }, async () => {
   await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 60_000 } })
   const [a, , c] = cluster.nodes
   const seen = new Set<number | undefined>()

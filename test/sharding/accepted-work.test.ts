@@ -78,6 +78,7 @@ describe('a backlog longer than handOffTimeoutMs', () => {
 
   it.each([{}, { stopMessage: { n: -1 } }, { rememberEntities: true }])(
     'moves to the new owner, ahead of buffered messages (%j)',
+    { tags: 'long' },
     async (options) => {
       type Job = { n: number; raw?: string; replyTo?: ActorRef<string> }
       const done: number[] = []

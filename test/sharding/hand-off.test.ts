@@ -245,27 +245,31 @@ describe('a hand-off', { timeout: 30_000 }, () => {
 })
 
 describe('when a node leaves', { timeout: 30_000 }, () => {
-  it.each(['a', 'b'])('(%s) its shards have moved before, and nobody waits', async (leaver) => {
-    await using sharded = await ShardedCluster.start()
-    const { clock } = sharded.cluster
-    const others = ['a', 'b', 'c'].filter((name) => name !== leaver)
-    const entities = ids.slice(0, 60)
-    for (const id of entities) await sharded.where('a', id)
-    const writers = new Writers(sharded, entities)
+  it.each(['a', 'b'])(
+    '(%s) its shards have moved before, and nobody waits',
+    { tags: 'long' },
+    async (leaver) => {
+      await using sharded = await ShardedCluster.start()
+      const { clock } = sharded.cluster
+      const others = ['a', 'b', 'c'].filter((name) => name !== leaver)
+      const entities = ids.slice(0, 60)
+      for (const id of entities) await sharded.where('a', id)
+      const writers = new Writers(sharded, entities)
 
-    const leaving = sharded.node(leaver).stop()
-    const step = async (): Promise<void> => {
-      writers.write(others)
-      await clock.advance(20)
-    }
-    for (let i = 0; i < 150; i++) await step()
-    await sharded.cluster.run(leaving)
-    await clock.advance('2s')
+      const leaving = sharded.node(leaver).stop()
+      const step = async (): Promise<void> => {
+        writers.write(others)
+        await clock.advance(20)
+      }
+      for (let i = 0; i < 150; i++) await step()
+      await sharded.cluster.run(leaving)
+      await clock.advance('2s')
 
-    for (const name of others) expect(writers.isComplete(name)).toBe(true)
-    expect(sharded.log.violations).toEqual([])
-    expect(sharded.drops).toEqual([])
-  })
+      for (const name of others) expect(writers.isComplete(name)).toBe(true)
+      expect(sharded.log.violations).toEqual([])
+      expect(sharded.drops).toEqual([])
+    },
+  )
 
   it('it takes no messages with it that wait for a shard on its way from elsewhere', async () => {
     await using sharded = await ShardedCluster.start({ nodes: 4 })

@@ -24,29 +24,33 @@ async function slowestAnswer(sharded: ShardedCluster, name: string): Promise<num
 }
 
 describe('a node that was downed for a broken link, and cut off before it heard of it', () => {
-  it('has the time to find that out before its entities start elsewhere (akka #22870, #17200)', async () => {
-    const nodes = ['a', 'b', 'c', 'd', 'e']
-    await using sharded = await ShardedCluster.start({ nodes })
-    const { clock, network } = sharded.cluster
-    for (const id of ids) await sharded.where('a', id)
+  it(
+    'has the time to find that out before its entities start elsewhere (akka #22870, #17200)',
+    { tags: 'long' },
+    async () => {
+      const nodes = ['a', 'b', 'c', 'd', 'e']
+      await using sharded = await ShardedCluster.start({ nodes })
+      const { clock, network } = sharded.cluster
+      for (const id of ids) await sharded.where('a', id)
 
-    const mend = network.cutOneWay('e', 'd')
-    const isSuspected = (): boolean => sharded.node('a').cluster.state.unreachable.length === 2
-    await clock.until(isSuspected, '20s')
-    // The picture has to stay the same for three seconds. The others notice this only after the decision.
-    await clock.advance(1_500)
-    network.partition(['a', 'b', 'c'], ['d', 'e'])
-    for (let i = 0; i < 150; i++) {
-      // The two find each other again, which has them wait anew before they go.
-      if (i === 45) mend()
-      for (const id of ids) sharded.ref('a', id).tell({ type: 'Note', from: 'a', n: i })
-      await clock.advance(100)
-    }
+      const mend = network.cutOneWay('e', 'd')
+      const isSuspected = (): boolean => sharded.node('a').cluster.state.unreachable.length === 2
+      await clock.until(isSuspected, '20s')
+      // The picture has to stay the same for three seconds. The others notice this only after the decision.
+      await clock.advance(1_500)
+      network.partition(['a', 'b', 'c'], ['d', 'e'])
+      for (let i = 0; i < 150; i++) {
+        // The two find each other again, which has them wait anew before they go.
+        if (i === 45) mend()
+        for (const id of ids) sharded.ref('a', id).tell({ type: 'Note', from: 'a', n: i })
+        await clock.advance(100)
+      }
 
-    expect(Object.keys(sharded.hosted)).toEqual(['a', 'b', 'c'])
-    for (const id of ids) expect(['a', 'b', 'c']).toContain((await sharded.where('a', id)).node)
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(Object.keys(sharded.hosted)).toEqual(['a', 'b', 'c'])
+      for (const id of ids) expect(['a', 'b', 'c']).toContain((await sharded.where('a', id)).node)
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 })
 
 describe('a node that was written off', () => {
@@ -79,29 +83,33 @@ describe('after a crash', { timeout: 30_000 }, () => {
     expect(sharded.log.violations).toEqual([])
   })
 
-  it('log and statistics say which node it was, which shards wait, and until when', async () => {
-    const logs = new CapturedLogs()
-    const phrase =
-      'shards of a removed node are reallocated after the removal margin; their messages are buffered until then'
-    await using sharded = await ShardedCluster.start({ logger: () => logs.logger })
-    for (const id of ids) await sharded.where('a', id)
-    const { shards } = sharded.on('c').state
-    sharded.node('c').crash()
-    await sharded.cluster.clock.until(() => logs.withPhrase(phrase).length > 0, '20s')
+  it(
+    'log and statistics say which node it was, which shards wait, and until when',
+    { tags: 'long' },
+    async () => {
+      const logs = new CapturedLogs()
+      const phrase =
+        'shards of a removed node are reallocated after the removal margin; their messages are buffered until then'
+      await using sharded = await ShardedCluster.start({ logger: () => logs.logger })
+      for (const id of ids) await sharded.where('a', id)
+      const { shards } = sharded.on('c').state
+      sharded.node('c').crash()
+      await sharded.cluster.clock.until(() => logs.withPhrase(phrase).length > 0, '20s')
 
-    const [line, ...others] = logs.withPhrase(phrase)
-    expect(others).toEqual([])
-    expect(line?.fields).toMatchObject({ node: 'c:2551', shards: shards.length })
-    const wallMs = sharded.node('a').system.platform.clock.wallMs()
-    const { stableAfterMs } = sharded.node('a').cluster.settings
-    const leftMs = Date.parse(String(line?.fields['until'])) - wallMs
-    expect(leftMs).toBeGreaterThan(stableAfterMs - 100)
-    expect(leftMs).toBeLessThanOrEqual(stableAfterMs)
-    const stats = sharded.on('b').clusterStats({ timeoutMs: 1_000 })
-    const { waiting } = await sharded.cluster.run(stats)
-    expect(new Set(waiting.keys())).toEqual(new Set(shards))
-    expect(Math.max(...waiting.values())).toBeLessThanOrEqual(stableAfterMs)
-  })
+      const [line, ...others] = logs.withPhrase(phrase)
+      expect(others).toEqual([])
+      expect(line?.fields).toMatchObject({ node: 'c:2551', shards: shards.length })
+      const wallMs = sharded.node('a').system.platform.clock.wallMs()
+      const { stableAfterMs } = sharded.node('a').cluster.settings
+      const leftMs = Date.parse(String(line?.fields['until'])) - wallMs
+      expect(leftMs).toBeGreaterThan(stableAfterMs - 100)
+      expect(leftMs).toBeLessThanOrEqual(stableAfterMs)
+      const stats = sharded.on('b').clusterStats({ timeoutMs: 1_000 })
+      const { waiting } = await sharded.cluster.run(stats)
+      expect(new Set(waiting.keys())).toEqual(new Set(shards))
+      expect(Math.max(...waiting.values())).toBeLessThanOrEqual(stableAfterMs)
+    },
+  )
 
   it.each([
     [20_000, 50_000],
@@ -139,21 +147,25 @@ describe('after a crash', { timeout: 30_000 }, () => {
     expect(await slowestAnswer(sharded, 'c')).toBeLessThan(2_000)
   })
 
-  it('also when it starts again after its removal, and would be waited for otherwise', async () => {
-    const clusterSettings = { ...localClusterSettings(), stableAfterMs: 10_000 }
-    await using sharded = await ShardedCluster.start({ clusterSettings })
-    const { clock } = sharded.cluster
-    for (const id of ids) await sharded.where('a', id)
-    sharded.node('b').crash()
-    await clock.until(() => sharded.node('a').cluster.state.members.length === 2, '30s')
-    await clock.advance('1s')
-    await sharded.node('b').start()
+  it(
+    'also when it starts again after its removal, and would be waited for otherwise',
+    { tags: 'long' },
+    async () => {
+      const clusterSettings = { ...localClusterSettings(), stableAfterMs: 10_000 }
+      await using sharded = await ShardedCluster.start({ clusterSettings })
+      const { clock } = sharded.cluster
+      for (const id of ids) await sharded.where('a', id)
+      sharded.node('b').crash()
+      await clock.until(() => sharded.node('a').cluster.state.members.length === 2, '30s')
+      await clock.advance('1s')
+      await sharded.node('b').start()
 
-    expect(await slowestAnswer(sharded, 'c')).toBeLessThan(2_000)
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(await slowestAnswer(sharded, 'c')).toBeLessThan(2_000)
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 
-  it('nobody waits a second time, whoever coordinates later', async () => {
+  it('nobody waits a second time, whoever coordinates later', { tags: 'long' }, async () => {
     const clusterSettings = { ...localClusterSettings(), stableAfterMs: 10_000 }
     await using sharded = await ShardedCluster.start({ clusterSettings, nodes: 4 })
     const { clock } = sharded.cluster

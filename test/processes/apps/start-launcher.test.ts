@@ -96,7 +96,7 @@ describe('what the launcher refuses, in one sentence', () => {
     expect(stdout).toBe('')
   })
 
-  it('but a page port nobody asked for gives way to the next', async () => {
+  it('but a page port nobody asked for gives way to the next', { tags: 'long' }, async () => {
     const taken = createServer()
     // Port 8080 may be somebody else's on this machine: then it is busy all the same.
     taken.on('error', () => undefined)

@@ -51,7 +51,7 @@ async function closeOf(url: string, act: (socket: WebSocket) => void, options = 
 }
 
 describe('serveEdge', () => {
-  it('closes a bad connection with a reason, and no other', async () => {
+  it('closes a bad connection with a reason, and no other', { tags: 'long' }, async () => {
     await using own = await ownServer()
     await using edge = await openEdge(own.url, { storage: memoryStorage() })
     await edge.whenSynced()
@@ -105,30 +105,34 @@ describe('serveEdge', () => {
 })
 
 describe('a storage folder', () => {
-  it('has one user at a time, and keeps the updates of a killed process', async () => {
-    await using own = await ownServer()
-    const storage = folder()
-    const source = `import { GCounterKey, openEdge } from 'troupe/edge'
+  it(
+    'has one user at a time, and keeps the updates of a killed process',
+    { tags: 'long' },
+    async () => {
+      await using own = await ownServer()
+      const storage = folder()
+      const source = `import { GCounterKey, openEdge } from 'troupe/edge'
       const edge = await openEdge(process.argv[1], { storage: process.argv[2], syncIntervalMs: 0 })
       for (let i = 1; ; i++) {
         await edge.update(GCounterKey.create('views/all'), (views) => views.increment())
         console.log(i)
       }`
-    await using child = program(join(root, 'test'), [
-      process.execPath,
-      '--input-type=module',
-      '-e',
-      source,
-      own.url,
-      storage,
-    ])
-    await child.line('40')
-    await expect(openEdge(own.url, { storage })).rejects.toThrow('another client has it open')
-    const printed = Number((await child.stop('SIGKILL')).output.split('\n').at(-1))
-    await count(own.url, storage, 0)
-    // The last update may have been stored and not yet printed.
-    expect(own.node.data.read(Views)?.value).toBeOneOf([printed, printed + 1])
-  })
+      await using child = program(join(root, 'test'), [
+        process.execPath,
+        '--input-type=module',
+        '-e',
+        source,
+        own.url,
+        storage,
+      ])
+      await child.line('40')
+      await expect(openEdge(own.url, { storage })).rejects.toThrow('another client has it open')
+      const printed = Number((await child.stop('SIGKILL')).output.split('\n').at(-1))
+      await count(own.url, storage, 0)
+      // The last update may have been stored and not yet printed.
+      expect(own.node.data.read(Views)?.value).toBeOneOf([printed, printed + 1])
+    },
+  )
 
   it('keeps its replica id, unless it was copied or restored', async () => {
     await using own = await ownServer()

@@ -76,7 +76,7 @@ it('a database that hangs up while its tables are made ends no process', async (
 })
 
 describe.skipIf(server === undefined)('PostgreSQL', () => {
-  aPersistenceStore('as a store', () => postgresStore({ url }), sized([1, 2, 3, 4], [1]))
+  aPersistenceStore('as a store', () => postgresStore({ url }), sized([1, 2, 3, 4], []))
 
   it('makes its tables once, though many nodes start at the same time', async () => {
     const stores = Array.from({ length: 5 }, () => postgresStore({ url, schema: 'crowded' }))

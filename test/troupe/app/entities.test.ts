@@ -282,7 +282,7 @@ describe('a call', () => {
 })
 
 describe('an idempotency key', () => {
-  it('holds across nodes, restarts and deletion for 24 hours', async () => {
+  it('holds across nodes, restarts and deletion for 24 hours', { tags: 'long' }, async () => {
     await using t = await testApp(app)
     const options = { idempotencyKey: 'k' }
     for (const { client } of t.nodes) expect(await client.box('a', options).add(5)).toBe(5)
@@ -366,24 +366,28 @@ describe('calls between entities', () => {
     for (const id of 'ab') expect(await t.client.box(id).add(0)).toBe(2)
   })
 
-  it('keep a failing send visible and in order, without blocking other targets', async () => {
-    await using t = await testApp(app)
-    await t.client.box('b').setBroken(true)
-    await t.client.box('a').forward('b', [1, 2, 3])
-    await t.client.box('a').forward('c', [4])
-    await t.client.box('a').remove()
-    await t.clock.advance('1h')
-    expect((await t.inspect('box', 'a')).outbox).toMatchObject([
-      { key: 'box/b', lastError: 'BROKEN' },
-      {},
-      {},
-    ])
-    expect((await t.client.box('c').get()).items).toEqual([4])
-    await t.restart()
-    await t.client.box('b').setBroken(false)
-    await t.clock.advance('6m')
-    expect((await t.client.box('b').get()).items).toEqual([1, 2, 3])
-  })
+  it(
+    'keep a failing send visible and in order, without blocking other targets',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      await t.client.box('b').setBroken(true)
+      await t.client.box('a').forward('b', [1, 2, 3])
+      await t.client.box('a').forward('c', [4])
+      await t.client.box('a').remove()
+      await t.clock.advance('1h')
+      expect((await t.inspect('box', 'a')).outbox).toMatchObject([
+        { key: 'box/b', lastError: 'BROKEN' },
+        {},
+        {},
+      ])
+      expect((await t.client.box('c').get()).items).toEqual([4])
+      await t.restart()
+      await t.client.box('b').setBroken(false)
+      await t.clock.advance('6m')
+      expect((await t.client.box('b').get()).items).toEqual([1, 2, 3])
+    },
+  )
 
   it('are refused when the outbox is full', async () => {
     await using t = await testApp(app)
@@ -410,16 +414,20 @@ describe('a reminder', () => {
     expect((await t.client.box('a').get()).items).toEqual(['kept'])
   })
 
-  it('repeats until its entity is deleted, which then leaves nothing in the store', async () => {
-    const store = memoryStore()
-    await using t = await testApp(app, { store })
-    await t.client.box('a').repeat()
-    await t.clock.advance('2d')
-    expect((await t.inspect('box', 'a')).state).toMatchObject({ count: 48 })
-    await t.client.box('a').remove()
-    await t.clock.advance('2h')
-    expect(await store.ids({ limit: 9 })).toEqual([])
-  })
+  it(
+    'repeats until its entity is deleted, which then leaves nothing in the store',
+    { tags: 'long' },
+    async () => {
+      const store = memoryStore()
+      await using t = await testApp(app, { store })
+      await t.client.box('a').repeat()
+      await t.clock.advance('2d')
+      expect((await t.inspect('box', 'a')).state).toMatchObject({ count: 48 })
+      await t.client.box('a').remove()
+      await t.clock.advance('2h')
+      expect(await store.ids({ limit: 9 })).toEqual([])
+    },
+  )
 
   it('refuses a timestamp in place of a delay, and accepts any date', async () => {
     await using t = await testApp(app)
@@ -434,7 +442,7 @@ describe('a reminder', () => {
     expect((await t.client.box('a').get()).count).toBe(1)
   })
 
-  it('is retried with backoff', async () => {
+  it('is retried with backoff', { tags: 'long' }, async () => {
     await using t = await testApp(app)
     await t.client.box('a').setBroken(true)
     await t.client.box('a').once('x')

@@ -70,6 +70,7 @@ describe('a node that leaves', () => {
     ['another node', 1],
   ] as const)(
     'finishes a method that starts just before its backlog moves: %s',
+    { tags: 'long' },
     async (_, index) => {
       await using app = await jobs()
       const [id] = app.idsOn(index)
@@ -106,24 +107,28 @@ describe('a node that leaves', () => {
     await Promise.all([left, result])
   })
 
-  it('starts no new call in the shard of a slow method, and hands those calls over in order', async () => {
-    await using app = await jobs({ sharding: { shards: 3 } })
-    const [slow, other] = app.idsOn(1)
-    const { client } = app.t.nodes[0]
-    const results = [client.job(slow).run('slow', [{ ms: 29_000 }])]
-    await app.t.clock.advance(100)
-    const left = app.leave(1)
+  it(
+    'starts no new call in the shard of a slow method, and hands those calls over in order',
+    { tags: 'long' },
+    async () => {
+      await using app = await jobs({ sharding: { shards: 3 } })
+      const [slow, other] = app.idsOn(1)
+      const { client } = app.t.nodes[0]
+      const results = [client.job(slow).run('slow', [{ ms: 29_000 }])]
+      await app.t.clock.advance(100)
+      const left = app.leave(1)
 
-    await app.t.clock.advance('20s')
-    for (const name of ['late 1', 'late 2', 'late 3']) {
-      results.push(client.job(other, { timeout: '3m' }).run(name, [{ ms: 29_000 }]))
-      await app.t.clock.advance('2s')
-    }
+      await app.t.clock.advance('20s')
+      for (const name of ['late 1', 'late 2', 'late 3']) {
+        results.push(client.job(other, { timeout: '3m' }).run(name, [{ ms: 29_000 }]))
+        await app.t.clock.advance('2s')
+      }
 
-    expect(await left).toBeLessThan(33_000)
-    expect(await Promise.all(results)).toEqual([1, 1, 2, 3])
-    expect(app.started).toEqual(['slow', 'late 1', 'late 2', 'late 3'])
-  })
+      expect(await left).toBeLessThan(33_000)
+      expect(await Promise.all(results)).toEqual([1, 1, 2, 3])
+      expect(app.started).toEqual(['slow', 'late 1', 'late 2', 'late 3'])
+    },
+  )
 
   it('serves the nested calls of a slow method, also into its own shard and by way of another node', async () => {
     await using app = await jobs({ sharding: { shards: 3 } })
@@ -146,60 +151,72 @@ describe('a node that leaves', () => {
     expect(app.finished).toHaveLength(4)
   })
 
-  it('serves a nested call that was waiting behind another slow method', async () => {
-    await using app = await jobs({ sharding: { shards: 3 } })
-    const [caller, target] = app.idsOn(1)
-    const { client } = app.t.nodes[0]
-    const results = Promise.all([
-      client.job(target).run('target', [{ ms: 20_000 }]),
-      client.job(caller).run('caller', [{ ms: 50 }, { job: [target, []] }]),
-    ])
-    await app.t.clock.advance(100)
+  it(
+    'serves a nested call that was waiting behind another slow method',
+    { tags: 'long' },
+    async () => {
+      await using app = await jobs({ sharding: { shards: 3 } })
+      const [caller, target] = app.idsOn(1)
+      const { client } = app.t.nodes[0]
+      const results = Promise.all([
+        client.job(target).run('target', [{ ms: 20_000 }]),
+        client.job(caller).run('caller', [{ ms: 50 }, { job: [target, []] }]),
+      ])
+      await app.t.clock.advance(100)
 
-    const left = app.leave(1)
-    await app.t.clock.advance(20_200)
+      const left = app.leave(1)
+      await app.t.clock.advance(20_200)
 
-    expect(app.finished).toEqual(['target', `caller/${target}`, 'caller'])
-    expect(await results).toEqual([1, 1])
-    await left
-  })
+      expect(app.finished).toEqual(['target', `caller/${target}`, 'caller'])
+      expect(await results).toEqual([1, 1])
+      await left
+    },
+  )
 
-  it('serves nested calls to one entity one after the other, without waiting for a repeat', async () => {
-    await using app = await jobs({ sharding: { shards: 3 } })
-    const [first, second, target] = app.idsOn(1)
-    const steps = [{ ms: 10_000 }, { job: [target, [{ ms: 1_500 }]] }] as const
-    const results = Promise.all(
-      [first, second].map((id) => app.t.nodes[0].client.job(id).run(id, steps)),
-    )
-    await app.t.clock.advance(100)
+  it(
+    'serves nested calls to one entity one after the other, without waiting for a repeat',
+    { tags: 'long' },
+    async () => {
+      await using app = await jobs({ sharding: { shards: 3 } })
+      const [first, second, target] = app.idsOn(1)
+      const steps = [{ ms: 10_000 }, { job: [target, [{ ms: 1_500 }]] }] as const
+      const results = Promise.all(
+        [first, second].map((id) => app.t.nodes[0].client.job(id).run(id, steps)),
+      )
+      await app.t.clock.advance(100)
 
-    const left = app.leave(1)
-    await app.t.clock.advance(13_300)
+      const left = app.leave(1)
+      await app.t.clock.advance(13_300)
 
-    expect(app.finished).toHaveLength(4)
-    expect(await results).toEqual([1, 1])
-    await left
-  })
+      expect(app.finished).toHaveLength(4)
+      expect(await results).toEqual([1, 1])
+      await left
+    },
+  )
 
-  it('finishes a late method and its nested calls when it is the last node', async () => {
-    await using app = await jobs({ nodes: 1 })
-    const [id, other] = app.idsOn(0)
-    const job = app.t.client.job(id)
-    const steps = [{ ms: 29_000 }, { counter: 'new' }, { job: [other, []] }] as const
-    const results = Promise.allSettled([
-      job.run('first', [{ ms: 8_000 }]),
-      job.run('last', steps),
-      job.run('dropped', []),
-    ])
-    await app.t.clock.advance(100)
+  it(
+    'finishes a late method and its nested calls when it is the last node',
+    { tags: 'long' },
+    async () => {
+      await using app = await jobs({ nodes: 1 })
+      const [id, other] = app.idsOn(0)
+      const job = app.t.client.job(id)
+      const steps = [{ ms: 29_000 }, { counter: 'new' }, { job: [other, []] }] as const
+      const results = Promise.allSettled([
+        job.run('first', [{ ms: 8_000 }]),
+        job.run('last', steps),
+        job.run('dropped', []),
+      ])
+      await app.t.clock.advance(100)
 
-    expect(await app.leave(0)).toBeLessThan(39_000)
+      expect(await app.leave(0)).toBeLessThan(39_000)
 
-    expect(app.started).toEqual(['first', 'last', `last/${other}`])
-    expect(await results).toMatchObject([{ value: 1 }, { value: 2 }, { status: 'rejected' }])
-  })
+      expect(app.started).toEqual(['first', 'last', `last/${other}`])
+      expect(await results).toMatchObject([{ value: 1 }, { value: 2 }, { status: 'rejected' }])
+    },
+  )
 
-  it('finishes a slow method when the coordinator does not answer', async () => {
+  it('finishes a slow method when the coordinator does not answer', { tags: 'long' }, async () => {
     await using app = await jobs({ cluster: { stableAfterMs: 300_000 } })
     const [id] = app.idsOn(1)
     const result = app.t.nodes[2].client.job(id).run('slow', [{ ms: 25_000 }])
@@ -217,18 +234,22 @@ describe('a node that leaves', () => {
     expect(await app.leave(0)).toBeLessThan(nodes === 1 ? 200 : 3_000)
   })
 
-  it.each([1, 3])('does not wait for ever for a longer methodTimeout (%i nodes)', async (nodes) => {
-    await using app = await jobs({ nodes }, 600_000)
-    const [id] = app.idsOn(0)
-    const result = app.t.nodes[0].client.job(id).run('endless', [{ ms: 500_000 }])
-    const outcome = Promise.allSettled([result])
-    await app.t.clock.advance(100)
+  it.each([1, 3])(
+    'does not wait for ever for a longer methodTimeout (%i nodes)',
+    { tags: 'long' },
+    async (nodes) => {
+      await using app = await jobs({ nodes }, 600_000)
+      const [id] = app.idsOn(0)
+      const result = app.t.nodes[0].client.job(id).run('endless', [{ ms: 500_000 }])
+      const outcome = Promise.allSettled([result])
+      await app.t.clock.advance(100)
 
-    expect(await app.leave(0)).toBeLessThan(LEAVE_MS_MAX)
+      expect(await app.leave(0)).toBeLessThan(LEAVE_MS_MAX)
 
-    expect(await outcome).toMatchObject([{ status: 'rejected' }])
-    expect(app.logs.withPhrase(FORCED)).toHaveLength(1)
-  })
+      expect(await outcome).toMatchObject([{ status: 'rejected' }])
+      expect(app.logs.withPhrase(FORCED)).toHaveLength(1)
+    },
+  )
 
   it('keeps to a leaveTimeoutMs that the user has set', async () => {
     await using app = await jobs({ sharding: { leaveTimeoutMs: 4_000 } })
@@ -266,27 +287,31 @@ describe('a rebalance after a join', () => {
     expect(owners).toContain('b')
   })
 
-  it('serves a late method whose nested call returns to its shard by way of another node', async () => {
-    await using app = await jobs({ nodes: 2, sharding: { shards: 2, rebalanceMs: 1_000 } })
-    const { t } = app
-    // Of the two shards, the rebalance moves shard 0.
-    const idsIn = (shard: number) => IDS.filter((id) => shardOf(id, 2) === shard)
-    const [first = '', late = '', neighbour = ''] = idsIn(0)
-    const [stays = ''] = idsIn(1)
-    await app.leave(1)
-    await t.inspect('job', stays)
-    const results = [t.client.job(first).run('first', [{ ms: 29_000 }])]
-    await t.nodes[1].restart()
-    await t.clock.advance('20s')
+  it(
+    'serves a late method whose nested call returns to its shard by way of another node',
+    { tags: 'long' },
+    async () => {
+      await using app = await jobs({ nodes: 2, sharding: { shards: 2, rebalanceMs: 1_000 } })
+      const { t } = app
+      // Of the two shards, the rebalance moves shard 0.
+      const idsIn = (shard: number) => IDS.filter((id) => shardOf(id, 2) === shard)
+      const [first = '', late = '', neighbour = ''] = idsIn(0)
+      const [stays = ''] = idsIn(1)
+      await app.leave(1)
+      await t.inspect('job', stays)
+      const results = [t.client.job(first).run('first', [{ ms: 29_000 }])]
+      await t.nodes[1].restart()
+      await t.clock.advance('20s')
 
-    results.push(
-      t.client
-        .job(late)
-        .run('late', [{ ms: 20_000 }, { job: [stays, [{ job: [neighbour, []] }]] }]),
-    )
+      results.push(
+        t.client
+          .job(late)
+          .run('late', [{ ms: 20_000 }, { job: [stays, [{ job: [neighbour, []] }]] }]),
+      )
 
-    expect(await Promise.all(results)).toEqual([1, 1])
-    expect(app.started).toHaveLength(4)
-    expect((await t.inspect('job', late)).node).toBe('b')
-  })
+      expect(await Promise.all(results)).toEqual([1, 1])
+      expect(app.started).toHaveLength(4)
+      expect((await t.inspect('job', late)).node).toBe('b')
+    },
+  )
 })

@@ -206,7 +206,7 @@ describe('time', () => {
     expect(await app.t.client.stock('a').count()).toBeLessThan(130)
   })
 
-  it('lets a dropped call of the node itself time out', async () => {
+  it('lets a dropped call of the node itself time out', { tags: 'long' }, async () => {
     await using app = await start()
     const outcomes = await flood(app.t, () =>
       outcomeOf(app.t.client.stock('a', { timeout: 2_000 }).reserve(100)),
@@ -216,7 +216,7 @@ describe('time', () => {
     expect(await app.t.client.stock('a').count()).toBeLessThan(130)
   })
 
-  it('drops no nested call', async () => {
+  it('drops no nested call', { tags: 'long' }, async () => {
     await using app = await start()
     let callers = 0
     await flood(app.t, () => outcomeOf(app.t.client.stock(`caller-${callers++}`).forward('a')))

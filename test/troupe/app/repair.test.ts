@@ -179,48 +179,55 @@ describe.each([
   )
 })
 
-it('lists in pages without a load, past damaged records and types that are gone', async () => {
-  const inner = keptStore()
-  const load = vi.fn(inner.load.bind(inner))
-  const put = (id: string, text: string, dueAt: number) => {
-    const state = { bytes: Buffer.from(text), version: 1 }
-    return inner.write({
-      id,
-      epoch: 0,
-      after: 0,
-      events: [],
-      state,
-      forgetUpTo: 0,
-      tags: [id.slice(0, 4)],
-      dueAt,
-    })
-  }
-  await using app = await testApp(appOf(), { store: withMethods(inner, { load }) })
-  const { list, work, ask, change } = toolsOf(app)
-  const far = app.clock.now() + 1e9
-  const recordOf = (at: number, ...more: unknown[]) =>
-    JSON.stringify({
-      troupe: 1,
-      reminders: [...more, { name: 'fail', key: '', callId: 'c', at, dueAt: at }],
-    })
-  for (const i of range(1_500)) await put(`user|${i}`, recordOf(far), far)
-  await put('user|cut', '{"troupe":1,"remi', far)
-  await put('user|odd', recordOf(far, null), far)
-  await put('gone|g', recordOf(5), 5)
-  const pages = await list()
+it(
+  'lists in pages without a load, past damaged records and types that are gone',
+  { tags: 'long' },
+  async () => {
+    const inner = keptStore()
+    const load = vi.fn(inner.load.bind(inner))
+    const put = (id: string, text: string, dueAt: number) => {
+      const state = { bytes: Buffer.from(text), version: 1 }
+      return inner.write({
+        id,
+        epoch: 0,
+        after: 0,
+        events: [],
+        state,
+        forgetUpTo: 0,
+        tags: [id.slice(0, 4)],
+        dueAt,
+      })
+    }
+    await using app = await testApp(appOf(), { store: withMethods(inner, { load }) })
+    const { list, work, ask, change } = toolsOf(app)
+    const far = app.clock.now() + 1e9
+    const recordOf = (at: number, ...more: unknown[]) =>
+      JSON.stringify({
+        troupe: 1,
+        reminders: [...more, { name: 'fail', key: '', callId: 'c', at, dueAt: at }],
+      })
+    for (const i of range(1_500)) await put(`user|${i}`, recordOf(far), far)
+    await put('user|cut', '{"troupe":1,"remi', far)
+    await put('user|odd', recordOf(far, null), far)
+    await put('gone|g', recordOf(5), 5)
+    const pages = await list()
 
-  expect(Math.max(...pages.map((page) => page.work.length))).toBeLessThan(600)
-  expect(new Set(pages.flatMap((page) => page.work.map(({ id }) => id))).size).toBe(1_502)
-  expect(pages.flatMap(({ unreadable }) => unreadable.map(({ id }) => id))).toEqual(['cut', 'odd'])
-  expect(await ask({ action: 'Record', type: 'user', id: 'cut' })).toMatchObject({
-    record: { text: '{"troupe":1,"remi' },
-  })
-  const [gone, ...others] = await work({ type: 'gone' })
-  expect([gone?.attempts, others]).toEqual([1, []])
-  await expect(change('Drop', gone!)).rejects.toThrow(/If it was removed, deploy it again/)
-  await expect(work({ type: 'usre' })).rejects.toMatchObject({ code: 'UNKNOWN_ENTITY' })
-  expect(load).not.toHaveBeenCalled()
-})
+    expect(Math.max(...pages.map((page) => page.work.length))).toBeLessThan(600)
+    expect(new Set(pages.flatMap((page) => page.work.map(({ id }) => id))).size).toBe(1_502)
+    expect(pages.flatMap(({ unreadable }) => unreadable.map(({ id }) => id))).toEqual([
+      'cut',
+      'odd',
+    ])
+    expect(await ask({ action: 'Record', type: 'user', id: 'cut' })).toMatchObject({
+      record: { text: '{"troupe":1,"remi' },
+    })
+    const [gone, ...others] = await work({ type: 'gone' })
+    expect([gone?.attempts, others]).toEqual([1, []])
+    await expect(change('Drop', gone!)).rejects.toThrow(/If it was removed, deploy it again/)
+    await expect(work({ type: 'usre' })).rejects.toMatchObject({ code: 'UNKNOWN_ENTITY' })
+    expect(load).not.toHaveBeenCalled()
+  },
+)
 
 it('drops a hanging reminder at once, and not its successor of the same name', async () => {
   await using app = await testApp(appOf())
@@ -239,6 +246,7 @@ it('drops a hanging reminder at once, and not its successor of the same name', a
 
 it.each([500, 600_000])(
   'applies a call once that has %i ms to go when other work is dropped',
+  { tags: 'long' },
   async (ms) => {
     await using app = await testApp(appOf())
     const { work, change } = toolsOf(app)

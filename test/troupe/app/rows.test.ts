@@ -88,7 +88,7 @@ describe('the cost of a call', () => {
 })
 
 describe('a new owner', () => {
-  it('reads no more for a due reminder when ten times as many wait', async () => {
+  it('reads no more for a due reminder when ten times as many wait', { tags: 'long' }, async () => {
     const bytesFor = async (count: number) => {
       const { store, counts } = watchedStore()
       await using t = await testApp(app, { store, nodes: 1 })
@@ -135,23 +135,27 @@ describe('an entity with rows', () => {
     expect(largest).toBeLessThan(300_000)
   })
 
-  it('delivers its sends once and in order after a restart, and returns to format 1', async () => {
-    const { store, contentOf } = watchedStore()
-    await using t = await testApp(app, { store })
-    await t.client.shop('a').post(10)
-    expect(await contentOf('shop|a')).toMatchObject({ format: 1 })
-    for (let i = 0; i < 5; i++) await t.client.shop('a').post(1_000)
-    expect(await contentOf('shop|a')).toMatchObject({ format: 2 })
-    await t.restart()
-    await t.client.shop('a').post(100)
-    await t.client.inbox('main').open()
-    await t.clock.advance('6m')
-    expect(await t.client.inbox('main').get()).toMatchObject({ last: 5_110, isOrdered: true })
-    await t.clock.advance('2h')
-    await t.clock.advance('1m')
-    for (const id of ['shop|a', 'inbox|main'])
-      expect(await contentOf(id)).toMatchObject({ format: 1, others: 0 })
-  })
+  it(
+    'delivers its sends once and in order after a restart, and returns to format 1',
+    { tags: 'long' },
+    async () => {
+      const { store, contentOf } = watchedStore()
+      await using t = await testApp(app, { store })
+      await t.client.shop('a').post(10)
+      expect(await contentOf('shop|a')).toMatchObject({ format: 1 })
+      for (let i = 0; i < 5; i++) await t.client.shop('a').post(1_000)
+      expect(await contentOf('shop|a')).toMatchObject({ format: 2 })
+      await t.restart()
+      await t.client.shop('a').post(100)
+      await t.client.inbox('main').open()
+      await t.clock.advance('6m')
+      expect(await t.client.inbox('main').get()).toMatchObject({ last: 5_110, isOrdered: true })
+      await t.clock.advance('2h')
+      await t.clock.advance('1m')
+      for (const id of ['shop|a', 'inbox|main'])
+        expect(await contentOf(id)).toMatchObject({ format: 1, others: 0 })
+    },
+  )
 
   it('replaces and cancels reminders that it has not read, and runs the rest in order', async () => {
     const { store, contentOf } = watchedStore()

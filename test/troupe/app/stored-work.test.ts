@@ -93,15 +93,19 @@ describe('a reminder', () => {
     expect(seen.rangAt - startedAt).toBeGreaterThanOrEqual(500)
   })
 
-  it('runs before a later call, however many others hang in front of it', async () => {
-    await using t = await testApp(app, { nodes: 1 })
-    await t.client.job('a').plan('hang', 10_000, keys(5))
-    await t.client.job('a').plan('close', 10_000)
-    await t.clock.advance('11s')
-    expect(await t.client.job('a', { timeout: '10m' }).get()).toMatchObject({ isClosed: true })
-  })
+  it(
+    'runs before a later call, however many others hang in front of it',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app, { nodes: 1 })
+      await t.client.job('a').plan('hang', 10_000, keys(5))
+      await t.client.job('a').plan('close', 10_000)
+      await t.clock.advance('11s')
+      expect(await t.client.job('a', { timeout: '10m' }).get()).toMatchObject({ isClosed: true })
+    },
+  )
 
-  it('that keeps hanging lets the call through that cancels it', async () => {
+  it('that keeps hanging lets the call through that cancels it', { tags: 'long' }, async () => {
     await using t = await testApp(app, { nodes: 1 })
     await t.client.job('a').plan('hang', 0, keys(12))
     await t.clock.advance('8m')
@@ -160,25 +164,29 @@ describe('a reminder', () => {
 })
 
 describe('a node', () => {
-  it.each(['reminders', 'sends'])('runs no more %s at once than workConcurrency', async (kind) => {
-    const { logger, phrases } = complaints()
-    await using t = await testApp(
-      { ...app, workConcurrency: 5, settings: { slowCallMs: 5_000 } },
-      { nodes: 1, logger },
-    )
-    const ids = keys(100)
-    for (const id of ids) {
-      if (kind === 'sends') await t.client.job(id).paySlowly(id, 2_000)
-      else await t.client.job(id).plan('work', 1_000, ['2000'])
-    }
-    await t.clock.advance('50s')
-    for (const id of ids) {
-      const done =
-        kind === 'sends' ? await t.client.wallet(id).get() : (await t.client.job(id).get()).runs
-      expect(done).toBe(1)
-    }
-    expect([seen.mostRunning, phrases]).toEqual([5, []])
-  })
+  it.each(['reminders', 'sends'])(
+    'runs no more %s at once than workConcurrency',
+    { tags: 'long' },
+    async (kind) => {
+      const { logger, phrases } = complaints()
+      await using t = await testApp(
+        { ...app, workConcurrency: 5, settings: { slowCallMs: 5_000 } },
+        { nodes: 1, logger },
+      )
+      const ids = keys(100)
+      for (const id of ids) {
+        if (kind === 'sends') await t.client.job(id).paySlowly(id, 2_000)
+        else await t.client.job(id).plan('work', 1_000, ['2000'])
+      }
+      await t.clock.advance('50s')
+      for (const id of ids) {
+        const done =
+          kind === 'sends' ? await t.client.wallet(id).get() : (await t.client.job(id).get()).runs
+        expect(done).toBe(1)
+      }
+      expect([seen.mostRunning, phrases]).toEqual([5, []])
+    },
+  )
 
   it('runs the work of one type while that of another hangs', async () => {
     await using t = await testApp({ ...app, workConcurrency: 2 }, { nodes: 1 })

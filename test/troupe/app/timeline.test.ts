@@ -287,21 +287,25 @@ describe('the errors of a test app', () => {
     await t.clock.advance('1m')
   })
 
-  it('fails a strict simulation for a fault of the app, and not for injected faults', async () => {
-    const options = { seeds: 3, strict: true, shrinkRunsMax: 0 }
-    await simulateApp(app, options, async (t) => {
-      const faults = t.faults({ duration: '20s' })
-      for (const id of range(5)) {
-        await t.client.order(`${id}`, { timeout: '10m' }).place(0)
-        await t.clock.advance('4s')
-      }
-      await faults
-    })
-    const failure = simulateApp(app, options, async (t) => {
-      await t.client.order('1').arm('typo')
-      await t.clock.advance('2s')
-    })
-    await expect(failure).rejects.toThrow(/seed 1 fails: the app had 1 unexpected error/)
-    expect(printed).toHaveLength(1)
-  })
+  it(
+    'fails a strict simulation for a fault of the app, and not for injected faults',
+    { tags: 'long' },
+    async () => {
+      const options = { seeds: 3, strict: true, shrinkRunsMax: 0 }
+      await simulateApp(app, options, async (t) => {
+        const faults = t.faults({ duration: '20s' })
+        for (const id of range(5)) {
+          await t.client.order(`${id}`, { timeout: '10m' }).place(0)
+          await t.clock.advance('4s')
+        }
+        await faults
+      })
+      const failure = simulateApp(app, options, async (t) => {
+        await t.client.order('1').arm('typo')
+        await t.clock.advance('2s')
+      })
+      await expect(failure).rejects.toThrow(/seed 1 fails: the app had 1 unexpected error/)
+      expect(printed).toHaveLength(1)
+    },
+  )
 })

@@ -110,20 +110,24 @@ describe('updates of an edge replica', () => {
     expect(edge.status).toBe('synced')
   })
 
-  it('report a storage that was rolled back, and continue under a new id', async () => {
-    await using field = await startField(app)
-    const storage = openStorage()
-    const edge = await field.client({ storage })
-    await view(edge)
-    const backup = openStorage(new Map(storage.records))
-    await view(edge, 5)
-    await expectCounted(field, 6, edge)
-    const restored = await field.client({ storage: backup })
-    await expectCounted(field, 6, restored)
-    await view(restored)
-    await expectCounted(field, 7, restored)
-    expect(restored.errors).toMatchObject([{ code: 'STORAGE_ROLLED_BACK' }])
-  })
+  it(
+    'report a storage that was rolled back, and continue under a new id',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const storage = openStorage()
+      const edge = await field.client({ storage })
+      await view(edge)
+      const backup = openStorage(new Map(storage.records))
+      await view(edge, 5)
+      await expectCounted(field, 6, edge)
+      const restored = await field.client({ storage: backup })
+      await expectCounted(field, 6, restored)
+      await view(restored)
+      await expectCounted(field, 7, restored)
+      expect(restored.errors).toMatchObject([{ code: 'STORAGE_ROLLED_BACK' }])
+    },
+  )
 
   it('that are invalid or cannot be stored reject and count nothing', async () => {
     await using field = await startField(app)
@@ -175,7 +179,7 @@ describe('updates of an edge replica', () => {
     expect(field.cluster.nodes[0].data.read(Views)?.value).toBe(1)
   })
 
-  it('wait for the sync interval', async () => {
+  it('wait for the sync interval', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const edge = await field.client({ syncIntervalMs: 8_000 })
     await view(edge)
@@ -249,30 +253,34 @@ describe('subscriptions of an edge replica', () => {
     expect(reloaded.read(Upper)?.toJSON()).toEqual(['Y'])
   })
 
-  it('download only changes, also after a reconnection, and nothing of other keys', async () => {
-    await using field = await startField(app)
-    const { data } = field.cluster.nodes[0]
-    void data.update(Prices, (prices) => {
-      for (let i = 0; i < 2_000; i++) prices.put(`p${i}`, 'x'.repeat(100))
-    })
-    const storage = openStorage()
-    const download = async (node: string) => {
-      await field.advance(500)
-      field.net.bytesDown = 0
-      await using edge = await field.client({ storage, nodes: [node] })
-      edge.subscribe(Prices)
-      await field.run(edge.whenSynced())
-      expect(edge.read(Prices)?.toJSON()).toEqual(data.read(Prices)?.toJSON())
-      return field.net.bytesDown
-    }
-    expect(await download('a')).toBeGreaterThan(200_000)
-    void data.update(Prices, (prices) => prices.remove('p7'))
-    void data.update(Ads, (ads) => ads.add('x'.repeat(5_000)))
-    expect(await download('a')).toBeLessThan(200)
-    expect(await download('b')).toBeLessThan(100)
-  })
+  it(
+    'download only changes, also after a reconnection, and nothing of other keys',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const { data } = field.cluster.nodes[0]
+      void data.update(Prices, (prices) => {
+        for (let i = 0; i < 2_000; i++) prices.put(`p${i}`, 'x'.repeat(100))
+      })
+      const storage = openStorage()
+      const download = async (node: string) => {
+        await field.advance(500)
+        field.net.bytesDown = 0
+        await using edge = await field.client({ storage, nodes: [node] })
+        edge.subscribe(Prices)
+        await field.run(edge.whenSynced())
+        expect(edge.read(Prices)?.toJSON()).toEqual(data.read(Prices)?.toJSON())
+        return field.net.bytesDown
+      }
+      expect(await download('a')).toBeGreaterThan(200_000)
+      void data.update(Prices, (prices) => prices.remove('p7'))
+      void data.update(Ads, (ads) => ads.add('x'.repeat(5_000)))
+      expect(await download('a')).toBeLessThan(200)
+      expect(await download('b')).toBeLessThan(100)
+    },
+  )
 
-  it('drop an entry whose removal the cluster has forgotten', async () => {
+  it('drop an entry whose removal the cluster has forgotten', { tags: 'long' }, async () => {
     await using field = await startField(app)
     const { data } = field.cluster.nodes[0]
     const edge = await field.client({ nodes: ['a'] })
@@ -355,19 +363,23 @@ describe('the connection of an edge replica', () => {
     for (const { attempts } of clients) expect(attempts).toSatisfy((n: number) => n >= 7 && n < 15)
   })
 
-  it('tells every status listener of a second refusal after connect()', async () => {
-    await using field = await startField(app)
-    const edge = await field.client({ token: 'wrong' })
-    const heard: [unknown[], unknown[]] = [[], []]
-    for (const codes of heard) edge.onStatus(() => codes.push(edge.error?.code))
-    await field.advance(5_000)
-    edge.connect()
-    await field.advance(500)
-    for (const codes of heard)
-      expect(codes).toEqual([undefined, 'UNAUTHORIZED', undefined, 'UNAUTHORIZED'])
-  })
+  it(
+    'tells every status listener of a second refusal after connect()',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const edge = await field.client({ token: 'wrong' })
+      const heard: [unknown[], unknown[]] = [[], []]
+      for (const codes of heard) edge.onStatus(() => codes.push(edge.error?.code))
+      await field.advance(5_000)
+      edge.connect()
+      await field.advance(500)
+      for (const codes of heard)
+        expect(codes).toEqual([undefined, 'UNAUTHORIZED', undefined, 'UNAUTHORIZED'])
+    },
+  )
 
-  it('keeps refused updates until a token allows them', async () => {
+  it('keeps refused updates until a token allows them', { tags: 'long' }, async () => {
     await using field = await startField(app)
     let token = 'wrong'
     const edge = await field.client({ token: async () => token })
