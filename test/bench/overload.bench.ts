@@ -1,4 +1,6 @@
 import { randomUUID } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import pg from 'pg'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
 import { valueAtLeast } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
@@ -18,6 +20,8 @@ export const suite: Suite = ({ quick }) => {
       0.8,
     ),
     calls('10x-lean', { ...load, generator: 'lean', factor: 10 }, 0.5),
+    costOfWrites('cost-http', 'http', quick),
+    costOfWrites('cost-socket', 'websocket', quick),
     onSmallHeap('million-ids', 256, quick ? 1_000 : 1_000_000, ({ page }, each) =>
       each(async (id) => verify('length', await page(id).length(), 0)),
     ),
@@ -65,6 +69,45 @@ function calls(name: string, load: Overload, goal: number): BenchCase {
     ...onNode(undefined, async (nodes) => {
       const { answered, ...also } = await overload(nodes, load)
       return { value: answered, also }
+    }),
+  }
+}
+
+/** Writes of 200 bytes to 1,000 entities, 64 at a time, and what the node and the database spend on each. */
+function costOfWrites(name: string, transport: 'http' | 'websocket', quick: boolean): BenchCase {
+  return {
+    name,
+    unit: 'us of node CPU/write',
+    ...onNode(undefined, async (nodes) => {
+      const { page } = nodes.clients(transport)[0]!
+      const database = new pg.Client(nodes.store)
+      await database.connect()
+      const spent = async () => {
+        const { rows } = await database.query(
+          `select pid, pg_current_wal_lsn() - '0/0' as wal from pg_stat_activity`,
+        )
+        const nanoseconds = rows.map(({ pid }) =>
+          Number(readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')[0]),
+        )
+        const node = await nodes.metric('process_cpu_seconds_total')
+        return [node * 1e6, nanoseconds.reduce((a, b) => a + b) / 1e3, Number(rows[0].wal)]
+      }
+      const count = quick ? 1_000 : 20_000
+      const write = () =>
+        closedLoop(
+          64,
+          (n) => n < count,
+          (n) => page(`p${n % 1_000}`).fill(200),
+        )
+      await write()
+      const before = await spent()
+      await write()
+      const [value, databaseUs, walBytes] = (await spent()).map(
+        (each, i) => (each - before[i]!) / count,
+      )
+      await database.end()
+      verify('writes', await page('p0').writes(), (2 * count) / 1_000)
+      return { value: value!, also: { databaseUs: databaseUs!, walBytes: walBytes! } }
     }),
   }
 }

@@ -1,6 +1,6 @@
 /** Bursts of calls on nodes whose budget holds a few entities and a few calls, under node, network and store faults. */
 import assert from 'node:assert/strict'
-import { type App, defineApp, entity } from 'troupe'
+import { type App, defineApp, entity, type Self } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { checkSimulation, type PlayOptions, type Simulation } from 'troupe/testkit/simulator'
 import type { EntityCall } from '../../packages/troupe/src/client/handles.ts'
@@ -28,7 +28,7 @@ const ledger = entity('ledger', {
   methods: { book: (self, sale: number) => void self.state.push(sale) },
 })
 
-async function sell(self: any, sale: number) {
+async function sell(self: Self<{ sold: number[]; closed: number[] }>, sale: number) {
   await sleep(150)
   self.state.sold.push(sale)
   self.send(ledger, `${sale % 3}`).book(sale)
@@ -54,7 +54,7 @@ const app = defineApp({
 export async function simulateOverload(options: PlayOptions): Promise<Record<string, number>> {
   const reached: Record<string, number> = {}
   const count = (name: string, times = 1) => void (reached[name] = (reached[name] ?? 0) + times)
-  const world = { ...clusterOptions({}), virtualTimeMax: '1h', ...options }
+  const world = { ...clusterOptions({}), virtualTimeMax: '1h' as const, ...options }
   await checkSimulation('app-overload', world, (simulation) => run(simulation, count))
   return reached
 }

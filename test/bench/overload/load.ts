@@ -32,6 +32,7 @@ export async function startNodes(count: number, heapMb?: number) {
   const agent = new Agent({ keepAlive: true, maxFreeSockets: 10_000 })
   return {
     urls,
+    store: place.store,
     clients: (transport: 'http' | 'websocket') =>
       urls.map((url) => connect<typeof app>(url, { token, transport })),
     /** Resolves with the result, or rejects with an error that has a code. */

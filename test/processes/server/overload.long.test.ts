@@ -121,8 +121,8 @@ it.skipIf(!hasHistory).each([
   'connect of %s (%s) with %j gets through an overload, and each call applies once',
   async (_, commit, options) => {
     const released = await releasedClient(commit)
-    const { url, fill } = await serve()
-    const { counter } = released.connect(url, options)
+    const { app, url, fill } = await serve()
+    const { counter } = released.connect<typeof app>(url, options as { token: string })
     await counter('a').add()
     const release = fill()
     const calls = []
@@ -135,9 +135,7 @@ it.skipIf(!hasHistory).each([
   },
 )
 
-async function releasedClient(
-  commit: string,
-): Promise<typeof import('troupe/client') & Record<string, any>> {
+async function releasedClient(commit: string): Promise<typeof import('troupe/client')> {
   const folder = mkdtempSync(join(scratch, commit))
   const input = execFileSync('git', ['archive', commit, 'packages/troupe/src'], {
     cwd: root,
@@ -192,7 +190,7 @@ it.skipIf(spawnSync('prometheus', ['--version']).error)(
       const reply = await fetch(
         `http://${address}/api/v1/query?${new URLSearchParams({ query }).toString()}`,
       )
-      const { data } = reply.ok ? ((await reply.json()) as any) : ({} as any)
+      const { data } = JSON.parse(reply.ok ? await reply.text() : '{}')
       return data?.result.some(({ value }: { value: string[] }) =>
         Number.isFinite(Number(value[1])),
       )

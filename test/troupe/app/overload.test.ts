@@ -301,7 +301,7 @@ describe('what an operator sees', () => {
     for (const method of ['later', 'queue', 'begin'] as const)
       await app.t.client.stock('a')[method]()
     await app.t.clock.advance(500)
-    const { reminders, outbox, tasks } = await app.t.inspect('stock', 'a')
+    const { reminders, outbox, tasks = [] } = await app.t.inspect('stock', 'a')
 
     expect([...reminders, ...outbox, ...tasks].map(({ lastError }) => lastError)).toEqual(
       range(3).map(() => expect.stringMatching(/^query failed: select .*: connect ECONNREFUSED$/)),
