@@ -39,8 +39,8 @@ export const overloadMutants: readonly Mutant[] = [
   mutant(
     'a dropped call runs all the same',
     'entity/entity-actor',
-    'this.#refuse(arrival, TOO_LATE)\n    return true',
-    'arrival.call.replyTo.tell(TOO_LATE)\n    return false',
+    "dropBefore('Run', arrival)\n    if (dropped !== undefined) return this.#refuse(arrival, dropped)",
+    "dropBefore('Run', arrival)\n    if (dropped !== undefined) arrival.call.replyTo.tell(dropped)",
     SIMULATION,
   ),
   mutant(

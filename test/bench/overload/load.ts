@@ -78,9 +78,7 @@ export async function startNodes(count: number, heapMb?: number) {
       const lines = logs.join('\n').split('\n')
       assert.ok(!isUp.includes(false), `a node has ended:\n${lines.slice(-20).join('\n')}`)
       assert.deepEqual(
-        lines.filter((line) =>
-          /"level":[45]0.*"msg":"(?!heartbeats were late).*(\blease|unreachable|downed)/.test(line),
-        ),
+        lines.filter((line) => /"level":[45]0.*(\blease|unreachable|downed|paused)/.test(line)),
         [],
       )
     },

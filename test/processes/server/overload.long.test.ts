@@ -7,12 +7,14 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { buildSync } from 'esbuild'
+import pg from 'pg'
 import { defineApp, entity, serveGateway, serveLive, start, UserError } from 'troupe'
 import { connect } from 'troupe/client'
 import { memoryStore } from 'troupe/persistence'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
 import { root } from '../../repo/repository.ts'
 import { complaints, range, sleep } from '../../troupe/app/watched-store.ts'
+import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { program, troupe } from '../support/troupe-command.ts'
 
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-overload-'))
@@ -207,5 +209,31 @@ it.skipIf(spawnSync('prometheus', ['--version']).error)(
 
     expect(queries.length).toBeGreaterThan(10)
     await expect.poll(unanswered, PATIENTLY).toEqual([])
+  },
+)
+
+it.skipIf(postgresPrograms() === undefined)(
+  'opens no more connections than databaseConnections',
+  async () => {
+    const server = await startPostgres(postgresPrograms()!)
+    onTestFinished(() => server.stop())
+    const counter = entity('counter', { state: 0, methods: { add: (self) => ++self.state } })
+    const settings = {
+      logger: complaints().logger,
+      databaseConnections: 4,
+      cluster: { acceptablePauseMs: 30_000 },
+    }
+    await using node = await start(defineApp({ name: 'shop', entities: { counter }, settings }), {
+      store: server.url,
+    })
+    await Promise.all(range(2_000).map((i) => node.client.counter(`${i}`).add()))
+    const client = new pg.Client(server.url)
+    await client.connect()
+    const { rowCount } = await client.query(
+      `select from pg_stat_activity where application_name like 'troupe%'`,
+    )
+    await client.end()
+
+    expect(rowCount).toBeOneOf([3, 4])
   },
 )

@@ -1,4 +1,4 @@
-import { type AppSettings, defineApp, entity, UserError } from 'troupe'
+import { type AppSettings, defineApp, entity, TroupeError, UserError } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp, type TestAppOptions } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
@@ -38,6 +38,9 @@ const stock = entity('stock', {
     posts: (self) => self.state.posts,
     refuse() {
       throw new UserError('SOLD_OUT')
+    },
+    relay() {
+      throw new TroupeError('OVERLOADED', 'from another cluster')
     },
     later: (self) => self.remind('notify', 1),
     queue: (self) => self.send(stock, 'other').fail(),
@@ -83,7 +86,7 @@ async function start(settings: AppSettings = {}, options: TestAppOptions = {}) {
         }),
       ),
     )
-  return { t, node, active, request, phrases, [Symbol.asyncDispose]: () => t.stop() }
+  return { t, node, nodes, active, request, phrases, [Symbol.asyncDispose]: () => t.stop() }
 }
 
 const outcomeOf = (call: Promise<unknown>) =>
@@ -167,6 +170,25 @@ describe('waiting calls', () => {
     expect(app.node.budget.waiting).toEqual({ calls: 0, firsts: 0, bytes: 0 })
   })
 
+  it('refuses the calls of other nodes while its own calls fill the budget', async () => {
+    await using app = await start({ waitingBytesMax: 200_000 }, { nodes: 2 })
+    const { t, nodes } = app
+    await t.client.stock('a').fill(1)
+    const { node: name } = await t.inspect('stock', 'a')
+    const [owner, other] = nodes.toSorted(
+      (a, b) => Number(b.name === name) - Number(a.name === name),
+    )
+    const call = { type: 'stock', id: 'a', method: 'reserve', args: [100] }
+    const own = range(100).map(() => t.run(owner!.call(call)))
+
+    expect(await outcomeOf(t.run(other!.callEncoded({ ...call, isRefusable: true })))).toBe(
+      'OVERLOADED',
+    )
+    expect(await t.run(other!.call(call))).toBeGreaterThan(1)
+    await Promise.all(own)
+    expect(await t.client.stock('a').count()).toBe(101)
+  })
+
   it('writes nothing for a read that has only waited', async () => {
     const { store, counts } = watchedStore()
     await using app = await start({}, { store })
@@ -197,6 +219,24 @@ describe('time', () => {
     expect(countOf(outcomes, 'ok')).toBeGreaterThan(100)
     expect(await app.t.client.stock('a').count()).toBe(300 - countOf(outcomes, 'OVERLOADED'))
     expect(app.t.clock.now() - startedAt).toBeLessThan(200)
+  })
+
+  it('counts a refused attempt as shed, and not as a quick call that failed', async () => {
+    await using app = await start()
+    const outcomes = await flood(app.t, () => app.request('a', 2_000))
+    const { calls, failures } = app.node.metrics.methods.get('stock')!.get('reserve')!
+    const refused = countOf(outcomes, 'OVERLOADED')
+
+    expect([calls, failures.has('OVERLOADED')]).toEqual([300 - refused, false])
+    expect(app.node.budget.shed.deadline).toBeGreaterThanOrEqual(refused)
+  })
+
+  it('does not pass on the OVERLOADED that a method has thrown, because the method has started', async () => {
+    await using app = await start()
+
+    await expect(app.t.client.stock('a').relay()).rejects.toSatisfy(
+      ({ code, message }) => code === undefined && message.includes('OVERLOADED'),
+    )
   })
 
   it('drops the calls of clients that have hung up', async () => {

@@ -56,6 +56,34 @@ describe('the dispatcher', () => {
     expect(dispatcher.processed).toBe(1_000)
   })
 
+  it('lets the event loop turn several times after each slow handler, so that it accepts connections', () => {
+    const { dispatcher, turns, log } = world({ messageMs: 3 })
+    for (let i = 0; i < 100; i++) new Busy(dispatcher, log, `a${i}`, 1)
+
+    turns.runAll()
+
+    expect(turns.ioPasses).toBeGreaterThan(500)
+  })
+
+  it.each([
+    ['as long as the I/O that it has waited for', 100, 10],
+    ['no longer because the system was idle', 0, 2],
+  ])('makes the run after a slow one %s', (_, waiting, expectedMs) => {
+    const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
+    const add = (count: number) => {
+      for (let i = 0; i < count; i++) new Busy(dispatcher, log, 'a', 1)
+    }
+    add(20 + waiting)
+    turns.runAll(10)
+    at.now += 9
+    add(100)
+    const before = at.now
+
+    turns.runAll(1)
+
+    expect(at.now - before).toBe(expectedMs)
+  })
+
   it('forgets it again when handlers are fast', () => {
     const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
     new Busy(dispatcher, log, 'slow', 50)
@@ -243,11 +271,14 @@ class Turns implements Executor {
     })
   }
 
+  /** A turn that only polls for I/O after slow handlers does not count toward `most`. */
   runAll(most = Infinity): void {
     for (let i = 0; i < most; i++) {
       const turn = this.#turns.shift()
       if (turn === undefined) return
+      const before = this.#world.now
       turn()
+      if (this.#world.messageMs >= 1 && this.#world.now === before) i--
       for (const each of this.later.splice(0)) each()
     }
   }

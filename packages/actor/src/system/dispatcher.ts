@@ -69,6 +69,8 @@ export class Dispatcher {
   /** How long the run at `#ioAt` took, if it was slow, and the turns of the event loop since. */
   #slowRunMs = 0
   #polls = 0
+  /** Actors were still waiting after that run. Otherwise the time since may have been idle. */
+  #hasLeftWork = false
   /** How many messages are handled between two readings of the clock, and how many of them by one actor. */
   #stride = 1
   #turn: number
@@ -90,7 +92,9 @@ export class Dispatcher {
       return this.#executor.afterIo(this.#drainAfterIo)
     this.#ioAt = now
     this.#areQuestionsAlone = true
-    this.#run(Math.max(this.#budgetMs, Math.min(ioMs, SHARE_MS_MAX)))
+    const shareMs = this.#hasLeftWork ? Math.min(ioMs, SHARE_MS_MAX) : 0
+    this.#run(Math.max(this.#budgetMs, shareMs))
+    this.#hasLeftWork = this.#isArmed
     const tookMs = this.#clock.monotonicMs() - now
     this.#slowRunMs = tookMs >= SLOW_MS ? tookMs : 0
     this.#polls = 0

@@ -14,8 +14,6 @@ import {
 import type { FollowOptions, WatchOptions } from '../api/live-types.ts'
 
 export const CALL_TIMEOUT_MS = 60_000
-/** The mean pause of a client after OVERLOADED. */
-export const REFUSED_PAUSE_MS = 1_000
 
 export interface EntityCall {
   readonly type: string

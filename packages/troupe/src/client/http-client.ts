@@ -1,7 +1,8 @@
 import { durationMs } from '../duration.ts'
 import { findPath } from './find-client.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
-import { CALL_TIMEOUT_MS, REFUSED_PAUSE_MS, type Transport } from './handles.ts'
+import { CALL_TIMEOUT_MS, type Transport } from './handles.ts'
+import { refusalPauseMs } from './refusal-pause.ts'
 import { decode, encode } from '../values.ts'
 import { ACCEPT_WITH_PLACEHOLDER, pathWithId } from './http-ids.ts'
 
@@ -207,10 +208,10 @@ function isRefusal(error: unknown): error is TroupeError & { readonly code: 'OVE
   return error instanceof TroupeError && error.code === 'OVERLOADED'
 }
 
-/** False, at once, if the pause would outlast `deadline`. */
+/** False, at once, if no further attempt fits before `deadline`. */
 async function pauseAfterRefusal(deadline: number, signal?: AbortSignal): Promise<boolean> {
-  const ms = REFUSED_PAUSE_MS * (0.5 + Math.random())
-  if (performance.now() + ms >= deadline) return false
+  const ms = refusalPauseMs(deadline - performance.now(), Math.random())
+  if (ms === undefined) return false
   await sleep(ms, signal)
   return true
 }

@@ -3,7 +3,7 @@ import { checkOptionNames, type StreamRequest } from './stream-client.ts'
 import type { SubscribeRequest, Subscription } from './live-client.ts'
 import type { User } from '../api/live-types.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
-import { CALL_TIMEOUT_MS, type EntityCall, REFUSED_PAUSE_MS } from './handles.ts'
+import { CALL_TIMEOUT_MS, type EntityCall } from './handles.ts'
 import { Connection, type Problem } from '../sockets/connection.ts'
 import { Close, type SocketPlatform } from '../sockets/platform.ts'
 import { decode, encode } from '../values.ts'
@@ -15,6 +15,7 @@ import {
   type ToClient,
   type ToNode,
 } from './live-protocol.ts'
+import { refusalPauseMs } from './refusal-pause.ts'
 import { RemoteSubscription } from './remote-subscription.ts'
 
 export interface LivePlatform extends SocketPlatform {
@@ -290,9 +291,9 @@ export class SocketClient {
 
   /** The attempt was not started, so the next one is a retry only if an earlier one is in doubt. */
   #refused(call: OpenCall, error: TroupeError): void {
-    const pauseMs = REFUSED_PAUSE_MS * (0.5 + this.#platform.random())
+    const pauseMs = refusalPauseMs(call.deadline - this.#platform.now(), this.#platform.random())
     call.wasSent = call.isInDoubt
-    if (this.#platform.now() + pauseMs < call.deadline) this.#sendLater(call, pauseMs)
+    if (pauseMs !== undefined) this.#sendLater(call, pauseMs)
     else if (!call.isInDoubt) call.end(error)
   }
 

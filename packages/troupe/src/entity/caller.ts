@@ -209,6 +209,7 @@ export class Caller {
     }
     let troubleSince: number | undefined
     let reason: string | undefined
+    let isRefused = false
     try {
       for (let leftMs = timeoutMs; leftMs > 0;) {
         let reply: Reply | undefined
@@ -232,7 +233,8 @@ export class Caller {
         // With only one attempt, which was shed, nothing can still be applied.
         if (isShed && call.attempts === earlierAttempts + 1) {
           call.attempts = earlierAttempts
-          if (origin?.isRefusable) throw overloaded(reason as string)
+          isRefused = origin?.isRefusable === true
+          if (isRefused) throw overloaded(reason as string)
         }
         if ((isShed || this.#budget.isFull) && origin?.hasHungUp?.()) break
         if (isShed) pauseMs = PAUSE_MS_MAX * (1 + this.#system.platform.random.next())
@@ -253,13 +255,14 @@ export class Caller {
         `${label(request)} did not finish within ${timeoutMs} ms and may or may not be applied: ${reason ?? 'the entity did not reply'}`,
       )
     } catch (error) {
-      metrics?.failed(signal?.aborted ? 'ABORTED' : codeOf(error))
+      // A refused attempt counts as shed. As a call it would hide the latency of those that waited.
+      if (!isRefused) metrics?.failed(signal?.aborted ? 'ABORTED' : codeOf(error))
       if (signal?.aborted && origin !== undefined && call.message !== undefined)
         this.#probe(ref, [], [call])
       throw error
     } finally {
       this.#count(-call.bytes)
-      metrics?.finished(timers.elapsed() - startedAt)
+      if (!isRefused) metrics?.finished(timers.elapsed() - startedAt)
       if (metrics && call.attempts > 1) metrics.retries += call.attempts - 1
       if (open.length === 1) this.#open.delete(target)
       else if (open[0] === call) open.shift()

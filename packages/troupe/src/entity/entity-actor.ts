@@ -30,7 +30,6 @@ import {
   NOTHING,
   type Repair,
   type Reply,
-  shed,
 } from '../record/protocol.ts'
 import { qualified } from '../record/record.ts'
 import { MethodRun } from './run-method.ts'
@@ -42,9 +41,9 @@ import type { LoadedRecord } from '../record/loaded-record.ts'
 import { CallCause, type Checked } from './causes/call-cause.ts'
 import type { EntityLoad } from '../client/node-reports.ts'
 import { Holding } from '../record/memory.ts'
-import { Backlog, marginOf } from './backlog.ts'
-import { NODE_FULL, type Resident } from './budget.ts'
+import type { Resident } from './budget.ts'
 import { SchemaLanes } from './schema-lanes.ts'
+import { Shedder } from './shedder.ts'
 
 /** The sharded actor type that runs a definition. `capacity` bounds the waiting calls of an entity; 0 does not. */
 export function entityType(
@@ -92,7 +91,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
   usedAt: number
   /** The calls up to `usedAt`, each weighted by how recent it was. */
   #recentCalls = 0
-  readonly #backlog = new Backlog()
+  readonly #shedder = new Shedder(this)
   #lanes: SchemaLanes | undefined
   publisher: Publisher | undefined
   #reader: Reader | undefined
@@ -157,7 +156,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
 
   /** Sees each message before the mailbox does. Only the first attempt of a call goes there. */
   admits(message: unknown): boolean {
-    const isAdmitted = this.#admits(message as Command)
+    const isAdmitted = this.#triage(message as Command)
     this.#weigh()
     return isAdmitted
   }
@@ -188,7 +187,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     }
   }
 
-  #admits(command: Command): boolean {
+  #triage(command: Command): boolean {
     switch (command.type) {
       case 'Call':
       case 'CallAs':
@@ -259,11 +258,11 @@ class EntityActor implements TaskHost, Publishing, Resident {
   plan(): void {
     const entity = this.#entity
     if (this.#isOver || entity === undefined) return
-    this.#plan(entity)
+    this.#planWork(entity)
     this.#weigh()
   }
 
-  #plan(entity: StoredEntity): void {
+  #planWork(entity: StoredEntity): void {
     this.planSends(entity)
     this.planTasks(entity)
     const isIdle =
@@ -361,13 +360,13 @@ class EntityActor implements TaskHost, Publishing, Resident {
 
   #admitsCall(call: Call): boolean {
     const { inbox, environment } = this
-    const { budget, system, timers } = environment
+    const { system, timers } = environment
     const now = timers.elapsed()
     if (inbox.merge(call, now)) return false
     this.#recentCalls = this.#callsAt(now) + 1 + (call.more?.length ?? 0)
     this.usedAt = now
     const isRead = isQuery(this.definition, call)
-    const refusal = this.#refusalOf(call, isRead, now)
+    const refusal = this.#shedder.refusalOf(call, isRead, now)
     if (refusal !== undefined) {
       call.replyTo.tell(refusal)
       return false
@@ -383,30 +382,10 @@ class EntityActor implements TaskHost, Publishing, Resident {
     else {
       this.#isTemporary = false
       inbox.add(call, timers.now(), now)
-      this.#backlog.arrived(now)
-      budget.backlog.arrived(now)
+      this.#shedder.queued(now)
       return true
     }
     return false
-  }
-
-  /** Undefined if the call may wait. A refusal at once costs less than one at the front of the queue. */
-  #refusalOf({ leftMs, caller }: Call, isRead: boolean, now: number): Reply | undefined {
-    if (leftMs === undefined) return undefined
-    const { budget, system } = this.environment
-    const { count } = this.inbox
-    // This node has admitted its own calls at its port. Other nodes do not know how much waits here.
-    if (caller !== system.uid && budget.refuses(count > 0)) {
-      budget.shed.budget++
-      return shed(NODE_FULL)
-    }
-    const isTooLate =
-      !isRead &&
-      (this.#backlog.refuses(count, leftMs, now) ||
-        budget.backlog.refuses(budget.waiting.firsts, leftMs, now))
-    if (!isTooLate) return undefined
-    budget.shed.deadline++
-    return TOO_LATE
   }
 
   #awaited({ caller, sequences, abandoned }: Command & { readonly type: 'Awaits' }): Reply {
@@ -416,30 +395,6 @@ class EntityActor implements TaskHost, Publishing, Resident {
     }
     const held = sequences.filter((sequence) => this.inbox.find({ caller, sequence }))
     return { type: 'Result', value: JSON.stringify(held) }
-  }
-
-  /**
-   * Under a standing backlog or beyond the node's budget, drops a call whose reply would come too late. `starts`: the
-   * call runs at once otherwise.
-   */
-  #drops(arrival: Arrival, starts: boolean): boolean {
-    const { budget, metrics, timers } = this.environment
-    const { call, queuedAt, expiresAt } = arrival
-    const now = timers.elapsed()
-    let drops = false
-    const hasBacklog = this.#backlog.delays(queuedAt, now) || budget.backlog.delays(queuedAt, now)
-    if (expiresAt < Infinity && (hasBacklog || budget.isFull)) {
-      const runMs = metrics.methods.get(this.definition.name)?.get(call.method)?.recentRunMs ?? 0
-      drops = now + runMs + marginOf(call.leftMs ?? 0) >= expiresAt
-    }
-    if (starts || drops) {
-      this.#backlog.started(queuedAt, now, !drops)
-      budget.backlog.started(queuedAt, now, !drops)
-    }
-    if (!drops) return false
-    budget.shed[expiresAt === -Infinity ? 'hangup' : 'deadline']++
-    this.#refuse(arrival, TOO_LATE)
-    return true
   }
 
   #query(call: Call): false {
@@ -572,7 +527,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
 
   async #prepareAndCall(arrival: Arrival): Promise<void> {
     const { inbox } = this
-    if (this.#drops(arrival, false)) return
+    const dropped = this.#shedder.dropBefore('Load', arrival)
+    if (dropped !== undefined) return this.#refuse(arrival, dropped)
     const { timers } = this.environment
     let entity: StoredEntity
     try {
@@ -601,7 +557,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   }
 
   #call(entity: StoredEntity, arrival: Arrival): Promise<void> | undefined {
-    if (this.#drops(arrival, true)) return
+    const dropped = this.#shedder.dropBefore('Run', arrival)
+    if (dropped !== undefined) return this.#refuse(arrival, dropped)
     const { call, isRerun } = arrival
     const now = entity.now()
     this.inbox.start(arrival)
@@ -682,7 +639,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     entity.whenDurable((failure) => replyTo.tell(failure ?? reply), bytes)
   }
 
-  #refuse(arrival: Arrival, reply: Reply): void {
+  #refuse(arrival: Arrival, reply: Reply): undefined {
     this.environment.recorder?.call(this, arrival.call).ended(reply)
     this.#entity?.record.history.forget(arrival.call, arrival.arrivedAt)
     this.#finish(arrival)
@@ -704,7 +661,6 @@ function heldWork({ reminders, outbox, tasks }: LoadedRecord, work: readonly str
 
 const STARTING = busy('the node is still in the setup of the app')
 const FULL = busy('too many calls are waiting for the entity')
-const TOO_LATE = shed('the entity has a backlog, and would not have replied in time')
 const BACKLOG = busy('too much stored work is waiting on the node')
 /** Beyond this, callers hold their calls and try again. */
 const MAILBOX_CHARACTERS = 64 * 1024 * 1024
