@@ -1,7 +1,7 @@
 import { execFileSync, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { createServer } from 'node:http'
+import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -92,6 +92,22 @@ it('serves the gateway beside the routes of a server, and refuses both under ove
   const { output } = await troupe(root, ['status', '--url', url, '--token', token]).ended
   expect(output).toMatch(/LONGEST QUEUE.*\ncounter\/held +\S+ +[\d.]+ +49/)
   await release()
+})
+
+it('counts only the part of a body that has arrived, and answers probes after the node has stopped', async () => {
+  const { node, url } = await serve()
+  const headers = { authorization: `Bearer ${token}` }
+  const upload = request(`${url}/_troupe/entities/counter/a/add`, { method: 'POST', headers })
+  upload.write('[')
+  await expect
+    .poll(() => fetch(`${url}/_troupe/metrics`).then((reply) => reply.text()))
+    .toMatch(/budget_used_bytes\{.*"waiting".*\} 1$/m)
+  upload.end(']')
+  expect((await once(upload, 'response'))[0].resume().statusCode).toBe(200)
+  await node.stop()
+
+  expect((await fetch(`${url}/_troupe/ready`)).status).toBe(503)
+  expect(await (await fetch(url)).text()).toBe('own route')
 })
 
 it.each(['http', 'websocket'] as const)(

@@ -17,7 +17,7 @@ import { range, sleep, watchedStore } from './watched-store.ts'
 const MIB = 1024 * 1024
 
 /** One node, and connections whose client is the test. */
-async function start(options: TestAppOptions = {}) {
+async function start(options: TestAppOptions = {}, settings = {}) {
   const unlisted: string[] = []
   const isOpen = (self: { state: { isOpen: boolean } }) => self.state.isOpen
   const room = entity('room', {
@@ -41,6 +41,7 @@ async function start(options: TestAppOptions = {}) {
   let node!: RunningNode
   const app = defineApp({
     name: 'sessions',
+    settings,
     entities: { room },
     authenticate: ({ token }) =>
       (token === 'hangs' ? new Promise(() => {}) : users.get(token)) as never,
@@ -112,6 +113,19 @@ async function start(options: TestAppOptions = {}) {
 }
 
 describe('a session', () => {
+  it('refuses further calls of a user who holds half of a full node', async () => {
+    await using node = await start({}, { waitingBytesMax: 1_000_000 })
+    const ann = node.connect('ann')
+    await node.advance(1)
+    for (let i = 0; i < 10; i++) ann.request('call', 'post', `["${'x'.repeat(100_000)}"]`)
+
+    expect(
+      ann.frames.filter((frame) => frame.includes('TOO_MANY_REQUESTS')).length,
+    ).toBeGreaterThan(0)
+    await node.advance('1s')
+    expect(ann.count('result') + ann.count('error')).toBe(10)
+  })
+
   it('waits for the check of its token that an earlier connection has started', async () => {
     await using node = await start()
     const get = vi.spyOn(node.users, 'get').mockReturnValue(Promise.resolve({ id: 'ann' }))

@@ -170,6 +170,19 @@ describe('waiting calls', () => {
     expect(app.node.budget.waiting).toEqual({ calls: 0, firsts: 0, bytes: 0 })
   })
 
+  it('finds the entity that holds most also when its oldest call is small', async () => {
+    await using app = await start({ waitingBytesMax: 1_000_000 })
+    const { t, node } = app
+    const call = (id: string, args: unknown[]) =>
+      outcomeOf(
+        t.run(node.callEncoded({ type: 'stock', id, method: 'quote', args, isRefusable: true })),
+      )
+    const hot = [call('hot', [1_000]), ...range(20).map(() => call('hot', [1, 'x'.repeat(30_000)]))]
+
+    expect(await call('cold', [1])).toBe('ok')
+    expect(await Promise.all(hot)).toContain('OVERLOADED')
+  })
+
   it('refuses the calls of other nodes while its own calls fill the budget', async () => {
     await using app = await start({ waitingBytesMax: 200_000 }, { nodes: 2 })
     const { t, nodes } = app
@@ -201,6 +214,8 @@ describe('waiting calls', () => {
 })
 
 describe('time', () => {
+  let others = 0
+
   /** Three times what the entity can serve, for ten seconds. */
   async function flood(
     t: { clock: { advance(ms: number): Promise<void> } },
@@ -262,6 +277,40 @@ describe('time', () => {
     await flood(app.t, () => outcomeOf(app.t.client.stock(`caller-${callers++}`).forward('a')))
 
     expect(app.node.budget.shed).toEqual({ budget: 0, deadline: 0, hangup: 0 })
+  })
+
+  /** Each caller makes its next call when the previous one has ended. */
+  const loop = (callers: number, times: number, call: () => Promise<string>) =>
+    Promise.all(
+      range(callers).map(async () => {
+        const outcomes = []
+        while (outcomes.length < times) outcomes.push(await call())
+        return outcomes
+      }),
+    ).then((each) => new Set(each.flat()))
+
+  it('sheds nothing from a steady queue that meets its deadlines', async () => {
+    await using app = await start()
+
+    expect(await loop(18, 5, () => app.request('a', 2_000))).toEqual(new Set(['ok']))
+  })
+
+  it('does not refuse the calls to other entities beside one that does not keep up', async () => {
+    await using app = await start()
+    const slow = () => outcomeOf(app.t.client.stock('slow', { timeout: 3_000 }).reserve(1_000))
+    const overloaded = loop(8, 5, slow)
+    await app.t.clock.advance('8s')
+
+    expect(await loop(20, 1, () => app.request(`other-${others++}`, 500))).toEqual(new Set(['ok']))
+    expect(await overloaded).toContain('CALL_TIMED_OUT')
+  })
+
+  it('forgets a backlog that has drained', async () => {
+    await using app = await start()
+    await loop(5, 2, () => outcomeOf(app.t.client.stock('a').reserve(1_000)))
+    await app.t.clock.advance('6s')
+
+    expect(await loop(20, 1, () => app.request(`other-${others++}`, 500))).toEqual(new Set(['ok']))
   })
 
   it('runs the late and abandoned calls of one burst', async () => {

@@ -47,7 +47,7 @@ it('estimates the wait from the calls that ran, and stands for as long as it ref
     backlog.started(0, at, true)
     if (at > 3_000) backlog.started(0, at, false)
   }
-  expect([9, 11].map((calls) => backlog.refuses(calls, 2_000, 4_000))).toEqual([false, true])
+  expect([12, 13].map((calls) => backlog.refuses(calls, 2_000, 4_000))).toEqual([false, true])
 
   backlog.arrived(5_900)
   backlog.started(5_900, 5_900, true)

@@ -1,9 +1,12 @@
 /**
- * Tells a queue that does not keep up from one that works off a burst. Pure. Times are monotonic.
+ * Tells a queue that does not keep up from one that works off a burst, or is long but meets its deadlines. Pure. Times
+ * are monotonic.
  *
  * The backlog is *standing* when every call that started in the last two seconds had to wait, and further calls have
- * arrived in them. Without such calls, dropping a late one would help no caller. It then stands for as long as calls
- * are shed, because a queue that shedding has emptied has not caught up.
+ * arrived in them. Without such calls, dropping a late one would help no caller.
+ *
+ * It is *shedding* from the first dropped call until it has shed none for two seconds. Only then does it act on
+ * estimates, and it goes on standing, because a queue that shedding has emptied has not caught up.
  */
 export class Backlog {
   /** The first of the consecutive starts that had to wait. */
@@ -24,7 +27,7 @@ export class Backlog {
     const hasWaited = now - arrivedAt >= WAIT_MS_MIN
     // If it arrived after the previous start, the queue was empty in between.
     const continues = hasWaited && this.#since < Infinity && arrivedAt <= this.#lastStartAt
-    if (continues || this.#isShedding(now)) {
+    if (continues || this.isShedding(now)) {
       const gapMs = now - Math.max(this.#lastStartAt, arrivedAt)
       const weight = Math.exp(-gapMs / RATE_MS)
       this.#runs = this.#runs * weight + Number(runs)
@@ -37,26 +40,31 @@ export class Backlog {
     this.#lastStartAt = now
   }
 
+  /** A call has run that adds to the rate, but whose wait says nothing about this queue. */
+  ran(): void {
+    this.#runs++
+  }
+
   isStanding(now: number): boolean {
     return now - this.#since >= STANDING_MS && now - this.#lastArrivalAt < STANDING_MS
   }
 
   /** Whether the call that arrived at this time has waited in a standing backlog. */
   delays(arrivedAt: number, now: number): boolean {
-    const continues = arrivedAt <= this.#lastStartAt || this.#isShedding(now)
+    const continues = arrivedAt <= this.#lastStartAt || this.isShedding(now)
     return this.isStanding(now) && now - arrivedAt >= WAIT_MS_MIN && continues
   }
 
   /** Whether to refuse a new call with this much time left, rather than let it wait behind this many. */
   refuses(calls: number, leftMs: number, now: number): boolean {
-    if (calls === 0 || !this.isStanding(now)) return false
+    if (calls === 0 || !this.isShedding(now)) return false
     const waitMs = (calls * this.#runMs) / Math.max(this.#runs, 1)
-    if (waitMs + 4 * marginOf(leftMs) < leftMs) return false
+    if (waitMs + 3 * marginOf(leftMs) < leftMs) return false
     this.#lastShedAt = this.#lastArrivalAt = now
     return true
   }
 
-  #isShedding(now: number): boolean {
+  isShedding(now: number): boolean {
     return now - this.#lastShedAt < STANDING_MS && this.isStanding(now)
   }
 }
@@ -66,6 +74,7 @@ export function marginOf(leftMs: number): number {
   return Math.min(Math.max(leftMs, 0) / 8, 250)
 }
 
-const WAIT_MS_MIN = 50
+/** A shorter wait is no sign of a backlog. */
+export const WAIT_MS_MIN = 50
 const STANDING_MS = 2_000
 const RATE_MS = 4_000

@@ -51,6 +51,9 @@ interface OpenCall {
   readonly bytes: number
 }
 
+/** The open calls to one entity, oldest first, and their memory. */
+type OpenCalls = OpenCall[] & { bytes: number }
+
 /** The calling side of a node: gives each call an id and retries it until its deadline. */
 export class Caller {
   /** By type name, and by the key in `entities` where that differs. */
@@ -61,8 +64,7 @@ export class Caller {
   readonly #uid: string
   readonly #timers: Timers
   readonly #metrics: AppMetrics
-  /** The open calls to each entity, oldest first. */
-  readonly #open = new Map<string, OpenCall[]>()
+  readonly #open = new Map<string, OpenCalls>()
   readonly #budget: Budget
   /** Of all open calls. */
   #bytes = 0
@@ -85,7 +87,7 @@ export class Caller {
   shareOf(type: string, id: string): number {
     const open = this.#open.get(qualified(this.types.get(type)?.definition.name ?? type, id))
     if (open === undefined) return 0
-    return (open.length * (open[0] as OpenCall).bytes * this.#open.size) / this.#bytes
+    return (open.bytes * this.#open.size) / this.#bytes
   }
 
   /** Throws UNKNOWN_ENTITY. */
@@ -163,7 +165,7 @@ export class Caller {
     // Calls can overtake a batch, so batches have a session of their own.
     const target = isBatch ? `${qualified(type, id)}\0` : qualified(type, id)
     const isSetup = request.isSetup ?? this.isInSetup
-    const open = this.#open.get(target) ?? []
+    const open = this.#open.get(target) ?? noCalls()
     // A ref remembers where its entity runs.
     const ref = open[0]?.ref ?? this.ref(type, id)
     const sequence = ++this.#sequence
@@ -183,7 +185,7 @@ export class Caller {
       // The caller also keeps the decoded arguments.
       bytes: 2 * args.length + (isForwarded ? REQUEST_BYTES : CALL_BYTES),
     }
-    this.#count(call.bytes)
+    this.#count(open, call.bytes)
     if (open.push(call) === 1) this.#open.set(target, open)
     if (!this.#isResending) void detached(() => this.#resend())
     const create = (replyTo: ActorRef<Reply>): Call => {
@@ -261,7 +263,7 @@ export class Caller {
         this.#probe(ref, [], [call])
       throw error
     } finally {
-      this.#count(-call.bytes)
+      this.#count(open, -call.bytes)
       if (!isRefused) metrics?.finished(timers.elapsed() - startedAt)
       if (metrics && call.attempts > 1) metrics.retries += call.attempts - 1
       if (open.length === 1) this.#open.delete(target)
@@ -335,7 +337,8 @@ export class Caller {
     return expiresAt === undefined ? undefined : Math.round(expiresAt - this.#timers.elapsed())
   }
 
-  #count(bytes: number): void {
+  #count(open: OpenCalls, bytes: number): void {
+    open.bytes += bytes
     this.#bytes += bytes
     this.#budget.waiting.bytes += bytes
   }
@@ -458,6 +461,12 @@ function thrownBy(failure: Failure): Error {
   return new Error(`a call of the method failed with OVERLOADED: ${error.message}`, {
     cause: error,
   })
+}
+
+function noCalls(): OpenCalls {
+  const calls = [] as unknown as OpenCalls
+  calls.bytes = 0
+  return calls
 }
 
 function codeOf(error: unknown): string {

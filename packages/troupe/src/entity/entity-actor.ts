@@ -616,6 +616,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
 
   #finish(arrival: Arrival): void {
     this.inbox.finish(arrival)
+    this.#shedder.finished()
     const next = this.#lanes?.finished(arrival)
     if (next !== undefined) tellLast(this.self, next.call)
   }

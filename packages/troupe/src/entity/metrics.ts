@@ -15,8 +15,6 @@ export class MethodMetrics {
   readonly buckets: number[] = LATENCY_BUCKETS_MS.map(() => 0)
   /** By error code. */
   readonly failures: Map<string, number> = new Map()
-  /** A moving average of how long the method runs on this node. */
-  recentRunMs = 0
 
   failed(code: string): void {
     this.errors++
@@ -64,8 +62,6 @@ export class AppMetrics {
 
   /** A method or reminder has run on this node. */
   ran(entity: string, id: string, method: string, ms: number): void {
-    const metrics = this.methods.get(entity)?.get(method)
-    if (metrics !== undefined) metrics.recentRunMs += (ms - metrics.recentRunMs) / 4
     if (ms < this.#slowCallMs) return
     const fields = { entity, id, method, durationMs: Math.round(ms) }
     this.#log.warn(

@@ -1,6 +1,5 @@
-import type { Definition } from '../api/entity.ts'
 import { type Call, type Reply, shed } from '../record/protocol.ts'
-import { Backlog, marginOf } from './backlog.ts'
+import { Backlog, marginOf, WAIT_MS_MIN } from './backlog.ts'
 import { NODE_FULL } from './budget.ts'
 import type { Environment } from './environment.ts'
 import type { Arrival, Inbox } from './inbox.ts'
@@ -8,7 +7,6 @@ import type { Arrival, Inbox } from './inbox.ts'
 /** The entity whose calls are shed. */
 interface Owner {
   readonly environment: Environment
-  readonly definition: Definition
   readonly inbox: Inbox
 }
 
@@ -19,6 +17,11 @@ interface Owner {
 export class Shedder {
   readonly #owner: Owner
   readonly #backlog = new Backlog()
+  /** When the latest call began to run, and when the latest one that others were waiting for ended. */
+  #startedAt: number | undefined
+  #freeAt = 0
+  /** A moving average of how long those calls ran. */
+  #runMs = 0
 
   constructor(owner: Owner) {
     this.#owner = owner
@@ -49,21 +52,33 @@ export class Shedder {
     this.#owner.environment.budget.backlog.arrived(now)
   }
 
+  /** A call has been answered or dropped. */
+  finished(): void {
+    const { environment, inbox } = this.#owner
+    if (!inbox.isEmpty) {
+      this.#freeAt = environment.timers.elapsed()
+      if (this.#startedAt !== undefined)
+        this.#runMs += (this.#freeAt - this.#startedAt - this.#runMs) / 4
+    }
+    this.#startedAt = undefined
+  }
+
   /** Undefined if the call goes on to this step. Otherwise it is dropped with the returned reply. */
-  dropBefore(step: 'Load' | 'Run', { call, queuedAt, expiresAt }: Arrival): Reply | undefined {
-    const { environment, definition } = this.#owner
-    const { budget, metrics, timers } = environment
+  dropBefore(step: 'Load' | 'Run', arrival: Arrival): Reply | undefined {
+    const { budget, timers } = this.#owner.environment
+    const { call, queuedAt, expiresAt, isFirst } = arrival
+    const [own, ofNode] = [this.#backlog, budget.backlog]
     const now = timers.elapsed()
-    let drops = false
-    const hasBacklog = this.#backlog.delays(queuedAt, now) || budget.backlog.delays(queuedAt, now)
-    if (expiresAt < Infinity && (hasBacklog || budget.isFull)) {
-      const runMs = metrics.methods.get(definition.name)?.get(call.method)?.recentRunMs ?? 0
-      drops = now + runMs + marginOf(call.leftMs ?? 0) >= expiresAt
-    }
-    if (step === 'Run' || drops) {
-      this.#backlog.started(queuedAt, now, !drops)
-      budget.backlog.started(queuedAt, now, !drops)
-    }
+    // The time behind this entity's other calls says nothing about the node.
+    const readyAt = Math.max(queuedAt, this.#freeAt)
+    const mayDrop = own.delays(queuedAt, now) || ofNode.delays(readyAt, now) || budget.isFull
+    const marginMs = own.isShedding(now) || ofNode.isShedding(now) ? marginOf(call.leftMs ?? 0) : 0
+    const drops = mayDrop && now + this.#runMs + marginMs >= expiresAt
+    if (step === 'Load' && !drops) return undefined
+    own.started(queuedAt, now, !drops)
+    if (isFirst || now - readyAt >= WAIT_MS_MIN) ofNode.started(readyAt, now, !drops)
+    else if (!drops) ofNode.ran()
+    if (!drops) this.#startedAt = now
     if (!drops) return undefined
     budget.shed[expiresAt === -Infinity ? 'hangup' : 'deadline']++
     return TOO_LATE

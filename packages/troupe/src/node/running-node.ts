@@ -218,7 +218,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   ): string | undefined {
     const { budget, caller } = this
     const now = this.timers.elapsed()
-    if (!budget.isFull && !budget.backlog.isStanding(now)) return undefined
+    if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
     const share = caller.shareOf(type, id)
     if (budget.refuses(share >= 1)) return (budget.shed.budget++, NODE_FULL)
     // A call to an entity with few others waits only for its turn on the node, and a query not even for that.

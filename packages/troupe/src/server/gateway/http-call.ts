@@ -64,17 +64,10 @@ export async function callReply(
   const target = { type, id: id(), method }
   const refusal = backend.refusalOf?.(target, timeout)
   if (refusal !== undefined) return refused(backend, attempt, refusalText(refusal))
-  const bodyBytes = Math.min(Number(request.headers['content-length'] ?? Infinity), VALUE_BYTES_MAX)
-  let result: string
-  let args: unknown[]
-  backend.count?.(bodyBytes)
-  try {
-    args = argumentsOf(await bodyOf(request))
-  } finally {
-    backend.count?.(-bodyBytes)
-  }
+  const args = argumentsOf(await bodyOf(request, backend))
   if (attempt?.deadline !== undefined)
     checkDeadline(attempt.deadline, timeout ?? CALL_TIMEOUT_MS, backend.now())
+  let result: string
   const { socket } = request
   const hasHungUp = (): boolean => socket.destroyed
   try {
@@ -119,32 +112,37 @@ function attemptOf(headers: IncomingHttpHeaders): Attempt | undefined {
   return { callId: callId ?? randomUUID(), isRetry, deadline }
 }
 
-function bodyOf(request: IncomingMessage): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    const chunks: Buffer[] = []
-    let length = 0
-    const refuse = (): void => {
-      request.off('data', add).pause()
-      reject(
-        new TroupeError(
-          'VALUE_TOO_LARGE',
-          `the request body exceeds the limit of ${VALUE_BYTES_MAX} bytes`,
-        ),
+/** The body counts in the node's budget while it arrives. */
+async function bodyOf(request: IncomingMessage, backend: Backend): Promise<Buffer> {
+  const chunks: Buffer[] = []
+  let length = 0
+  try {
+    await new Promise((resolve, reject) => {
+      const refuse = (): void => {
+        request.off('data', add).pause()
+        reject(
+          new TroupeError(
+            'VALUE_TOO_LARGE',
+            `the request body exceeds the limit of ${VALUE_BYTES_MAX} bytes`,
+          ),
+        )
+      }
+      const add = (chunk: Buffer): void => {
+        backend.count?.(chunk.length)
+        if ((length += chunk.length) > VALUE_BYTES_MAX) refuse()
+        else chunks.push(chunk)
+      }
+      if (Number(request.headers['content-length']) > VALUE_BYTES_MAX) return refuse()
+      request.on('data', add)
+      request.on('end', resolve)
+      request.on('error', (error) =>
+        reject(badRequest(`the request body was cut off: ${error.message}`)),
       )
-    }
-    const add = (chunk: Buffer): void => {
-      if ((length += chunk.length) > VALUE_BYTES_MAX) refuse()
-      else chunks.push(chunk)
-    }
-    if (Number(request.headers['content-length']) > VALUE_BYTES_MAX) return refuse()
-    request.on('data', add)
-    request.on('end', () =>
-      resolve(chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)),
-    )
-    request.on('error', (error) =>
-      reject(badRequest(`the request body was cut off: ${error.message}`)),
-    )
-  })
+    })
+  } finally {
+    backend.count?.(-length)
+  }
+  return chunks.length === 1 ? (chunks[0] as Buffer) : Buffer.concat(chunks)
 }
 
 function argumentsOf(body: Buffer): unknown[] {

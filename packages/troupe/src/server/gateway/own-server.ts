@@ -15,8 +15,8 @@ export interface GatewayOptions {
 }
 
 /**
- * Serves the gateway, dashboard, probes and metrics under `/_troupe/` of your own HTTP or HTTPS server, until the node
- * stops. Your listeners get all other requests, unless the node is overloaded. `troupe start` does this by itself.
+ * Serves the gateway, dashboard, probes and metrics under `/_troupe/` of your own HTTP or HTTPS server.
+ * Your listeners get all other requests, unless the node is overloaded. `troupe start` does this by itself.
  */
 export function serveGateway(
   node: NodeContext,
@@ -40,10 +40,10 @@ export function serveGateway(
   // A listener could not keep a request from the other listeners, such as the application's router.
   const emit = server.emit.bind(server) as (event: string, ...args: unknown[]) => boolean
   server.emit = (event: string, ...args: unknown[]): boolean => {
-    if (event !== 'request' || node.timers.isStopped) return emit(event, ...args)
+    if (event !== 'request') return emit(event, ...args)
     const [request, response] = args as [IncomingMessage, ServerResponse]
     if (isGatewayPath(request)) void routes(request, response)
-    else if (!shedsRequest(node, response)) return emit(event, ...args)
+    else if (node.timers.isStopped || !shedsRequest(node, response)) return emit(event, ...args)
     return true
   }
 }

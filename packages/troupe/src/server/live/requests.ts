@@ -105,7 +105,7 @@ export class Requests {
       open.calls > factor * limits.calls || open.characters > factor * limits.characters
     const isOver =
       exceeds({ calls: this.#calls, characters: this.#characters }, 1) ||
-      (usage !== undefined && exceeds(usage, USER_FACTOR))
+      (usage !== undefined && (exceeds(usage, USER_FACTOR) || sessions.fillsNode(usage)))
     if (calls < 0 || !isOver) return
     throw new TroupeError(
       'TOO_MANY_REQUESTS',

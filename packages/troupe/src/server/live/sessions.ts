@@ -129,6 +129,12 @@ export class Sessions {
     return allowance.spend(cost, now)
   }
 
+  /** The node is beyond its budget, and this user holds half of it. A call keeps three copies of its arguments. */
+  fillsNode({ characters }: Usage): boolean {
+    const { budget } = this.node
+    return budget.isFull && 3 * characters >= budget.waitingBytesMax / 2
+  }
+
   /** Whether the open calls and watches of all users leave room for a watch with large arguments. */
   get hasRoom(): boolean {
     return this.#callCharacters < this.#bytesMax
