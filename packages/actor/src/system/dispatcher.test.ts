@@ -65,6 +65,15 @@ describe('the dispatcher', () => {
     expect(turns.ioPasses).toBeGreaterThan(500)
   })
 
+  it('runs a message in the next turn of the event loop after a few slow runs', () => {
+    const { dispatcher, turns, log } = world({ messageMs: 3 })
+    for (let i = 0; i < 10; i++) new Busy(dispatcher, log, `a${i}`, 1)
+
+    turns.runAll()
+
+    expect([log.length, turns.ioPasses < 10]).toEqual([10, true])
+  })
+
   it.each([
     ['as long as the I/O that it has waited for', 100, 10],
     ['no longer because the system was idle', 0, 2],

@@ -33,9 +33,9 @@ export interface Question {
  * that turns out too rare (handlers that compute for a while) it is read after fewer, and in the end
  * each actor runs for fewer.
  *
- * After a slow run, I/O gets several turns of the event loop, for at most as long. Node.js accepts one connection in
- * each, so requests would otherwise wait in the kernel, where nothing can refuse them. The next run may then take as
- * long as the I/O did, so that new requests do not starve those that were admitted.
+ * When slow runs are frequent, I/O gets several turns of the event loop after each, for at most as long. Node.js
+ * accepts one connection in each turn, so requests would otherwise wait in the kernel, where nothing can refuse them.
+ * The next run may then take as long as the I/O did, so that new requests do not starve those that were admitted.
  *
  * While handlers are slow or the queue is long, the actors of the runtime wait in a queue of their own, and each gets a
  * full turn before every other actor. Otherwise an overloaded node would miss its heartbeats and lose its lease.
@@ -69,6 +69,8 @@ export class Dispatcher {
   /** How long the run at `#ioAt` took, if it was slow, and the turns of the event loop since. */
   #slowRunMs = 0
   #polls = 0
+  /** Rises with each slow run, and falls with each fast one. A few slow runs delay no message. */
+  #strain = 0
   /** Actors were still waiting after that run. Otherwise the time since may have been idle. */
   #hasLeftWork = false
   /** How many messages are handled between two readings of the clock, and how many of them by one actor. */
@@ -96,7 +98,9 @@ export class Dispatcher {
     this.#run(Math.max(this.#budgetMs, shareMs))
     this.#hasLeftWork = this.#isArmed
     const tookMs = this.#clock.monotonicMs() - now
-    this.#slowRunMs = tookMs >= SLOW_MS ? tookMs : 0
+    const isSlow = tookMs >= SLOW_MS
+    this.#strain = Math.min(Math.max(this.#strain + (isSlow ? 1 : -0.25), 0), 2 * STRAIN_MIN)
+    this.#slowRunMs = isSlow && this.#strain >= STRAIN_MIN ? tookMs : 0
     this.#polls = 0
   }
   /** One message only, because who gets the first answer goes on first. */
@@ -260,5 +264,6 @@ export class Dispatcher {
 const STRIDE_MAX = 128
 const POLLS_PER_MS = 4
 const SLOW_MS = 1
+const STRAIN_MIN = 8
 const SHARE_MS_MAX = 20
 const QUEUE_LONG = 256
