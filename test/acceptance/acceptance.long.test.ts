@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { appTests } from './app-tests.ts'
 import { acceptanceTests } from './index.ts'
+import { overloadTests } from './overload.ts'
 import { processTests } from './processes.ts'
 import { linearizable } from './production.ts'
 import { run } from './run.ts'
@@ -10,7 +11,7 @@ import { run } from './run.ts'
 describe('an acceptance test', () => {
   // Those with real processes are played in test/processes, where nothing else runs beside them.
   const inOneProcess = acceptanceTests.filter(
-    (test) => ![...processTests, ...appTests, linearizable].includes(test),
+    (test) => ![...processTests, ...appTests, ...overloadTests, linearizable].includes(test),
   )
   const parts = inOneProcess.flatMap((test) => ('play' in test ? [test] : []))
 

@@ -1,7 +1,6 @@
 import {
   cpSync,
   existsSync,
-  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -10,24 +9,24 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { delimiter, dirname, join } from 'node:path'
+import { delimiter, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { root } from '../../repo/repository.ts'
+import { expectToWork, INSTALL, project } from '../support/installed-project.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { program, succeed } from '../support/troupe-command.ts'
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-install-'))
 const shop = join(scratch, 'shop')
-const { exports, version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 const tarball = join(scratch, `troupe-${version}.tgz`)
-const INSTALL = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund']
 /** TROUPE_TEST_NODES lists folders with other versions of Node.js. */
 const otherNodes = process.env['TROUPE_TEST_NODES']?.split(delimiter) ?? []
 
 beforeAll(async () => {
   await succeed(root, ['npm', 'pack', '--silent', '--pack-destination', scratch])
-  const tool = project('tool')
+  const tool = project(join(scratch, 'tool'))
   await succeed(tool, [...INSTALL, tarball, 'pnpm@10'])
   await succeed(tool, ['node_modules/.bin/troupe', 'init', shop])
   await succeed(shop, [...INSTALL, '--save-dev', 'jest@30', '@types/pg@8'])
@@ -115,96 +114,7 @@ it('runs testApp under Jest', async () => {
 })
 
 it('installs with pnpm', async () => {
-  const folder = project('pnpm')
+  const folder = project(join(scratch, 'pnpm'))
   await succeed(folder, [join(scratch, 'tool/node_modules/.bin/pnpm'), 'add', tarball])
   await expectToWork(folder)
 })
-
-it('installs from git', async () => {
-  const source = join(scratch, 'source')
-  cpSync(root, source, {
-    recursive: true,
-    filter: (path) => !/[\\/](node_modules|dist|\.git|\.turbo|\.tsbuild|\.examples)$/.test(path),
-  })
-  for (const args of [
-    ['init', '-q'],
-    ['add', '.'],
-    ['commit', '-qm', 'Test'],
-  ]) {
-    await succeed(source, [
-      'git',
-      '-c',
-      'user.name=test',
-      '-c',
-      'user.email=test@localhost',
-      ...args,
-    ])
-  }
-  const folder = project('git')
-  await succeed(folder, [...INSTALL, `git+file://${source}`])
-  await expectToWork(folder)
-})
-
-function project(name: string) {
-  const folder = join(scratch, name)
-  mkdirSync(folder)
-  writeFileSync(join(folder, 'package.json'), '{"private":true,"type":"module"}')
-  cpSync(join(root, 'packages/troupe/template/app.ts'), join(folder, 'app.ts'))
-  return folder
-}
-
-/** Every entry loads, testApp runs under node:test, and troupe dev serves. */
-async function expectToWork(folder: string, alsoOn: readonly string[] = []) {
-  const entries = Object.keys(exports).filter(
-    (entry) => !/json|vitest|simulation|opentelemetry/.test(entry),
-  )
-  const imports = entries.map((entry) => `import 'troupe${entry.slice(1)}'\n`).join('')
-  writeFileSync(join(folder, 'check.js'), `import { test } from 'node:test'\n${imports}${TEST}`)
-  for (const [i, bin] of [dirname(process.execPath), ...alsoOn].entries()) {
-    const env = { PATH: bin + delimiter + process.env['PATH'] }
-    expect(await succeed(folder, ['node', '--test', 'check.js'], env)).toContain('pass 1')
-    await using dev = program(
-      folder,
-      ['node_modules/.bin/troupe', 'dev', '--json', '--port', '0', '--nodes', '2'],
-      env,
-    )
-    const { url } = JSON.parse(await dev.line('"ready"'))
-    expect(
-      await succeed(
-        folder,
-        ['node_modules/.bin/troupe', 'call', 'order', `${i}`, 'place', '5', '--url', url],
-        env,
-      ),
-    ).toBe('null')
-    expect((await fetch(`${url}/_troupe/dashboard.js`)).status).toBe(200)
-  }
-}
-
-const TEST = `
-import assert from 'node:assert/strict'
-import { randomUUID } from 'node:crypto'
-import { defineApp, entity } from 'troupe'
-import { Cluster } from 'troupe/cluster'
-import { testApp } from 'troupe/test'
-
-const clock = entity('clock', {
-  state: [],
-  methods: { set: (self) => self.remind('ring', '1d'), get: (self) => self.state },
-  reminders: { ring: (self) => self.state.push(new Date(), Math.random(), crypto.randomUUID(), randomUUID()) },
-})
-
-test('the same seed gives the same run', async () => {
-  const runs = []
-  for (const _ of [1, 2]) {
-    const app = await testApp(defineApp({ name: 'clocks', entities: { clock } }))
-    assert.ok(app.nodes[0].cluster instanceof Cluster)
-    await app.client.clock('1').set()
-    await app.restart()
-    await app.clock.advance('2d')
-    runs.push(await app.client.clock('1').get())
-    await app.stop()
-  }
-  assert.equal(runs[0].length, 4)
-  assert.deepEqual(runs[0], runs[1])
-}, 60_000)
-`

@@ -1,0 +1,72 @@
+import { cpSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { delimiter, dirname, join } from 'node:path'
+import { expect } from 'vitest'
+import { root } from '../../repo/repository.ts'
+import { program, succeed } from './troupe-command.ts'
+
+export const INSTALL = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund']
+const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+
+/** Creates a project that has only an app. */
+export function project(folder: string) {
+  mkdirSync(folder)
+  writeFileSync(join(folder, 'package.json'), '{"private":true,"type":"module"}')
+  cpSync(join(root, 'packages/troupe/template/app.ts'), join(folder, 'app.ts'))
+  return folder
+}
+
+/** Every entry loads, testApp runs under node:test, and troupe dev serves. */
+export async function expectToWork(folder: string, alsoOn: readonly string[] = []) {
+  const entries = Object.keys(exports).filter(
+    (entry) => !/json|vitest|simulation|opentelemetry/.test(entry),
+  )
+  const imports = entries.map((entry) => `import 'troupe${entry.slice(1)}'\n`).join('')
+  writeFileSync(join(folder, 'check.js'), `import { test } from 'node:test'\n${imports}${TEST}`)
+  for (const [i, bin] of [dirname(process.execPath), ...alsoOn].entries()) {
+    const env = { PATH: bin + delimiter + process.env['PATH'] }
+    expect(await succeed(folder, ['node', '--test', 'check.js'], env)).toContain('pass 1')
+    await using dev = program(
+      folder,
+      ['node_modules/.bin/troupe', 'dev', '--json', '--port', '0', '--nodes', '2'],
+      env,
+    )
+    const { url } = JSON.parse(await dev.line('"ready"'))
+    expect(
+      await succeed(
+        folder,
+        ['node_modules/.bin/troupe', 'call', 'order', `${i}`, 'place', '5', '--url', url],
+        env,
+      ),
+    ).toBe('null')
+    expect((await fetch(`${url}/_troupe/dashboard.js`)).status).toBe(200)
+  }
+}
+
+const TEST = `
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { defineApp, entity } from 'troupe'
+import { Cluster } from 'troupe/cluster'
+import { testApp } from 'troupe/test'
+
+const clock = entity('clock', {
+  state: [],
+  methods: { set: (self) => self.remind('ring', '1d'), get: (self) => self.state },
+  reminders: { ring: (self) => self.state.push(new Date(), Math.random(), crypto.randomUUID(), randomUUID()) },
+})
+
+test('the same seed gives the same run', async () => {
+  const runs = []
+  for (const _ of [1, 2]) {
+    const app = await testApp(defineApp({ name: 'clocks', entities: { clock } }))
+    assert.ok(app.nodes[0].cluster instanceof Cluster)
+    await app.client.clock('1').set()
+    await app.restart()
+    await app.clock.advance('2d')
+    runs.push(await app.client.clock('1').get())
+    await app.stop()
+  }
+  assert.equal(runs[0].length, 4)
+  assert.deepEqual(runs[0], runs[1])
+}, 60_000)
+`
