@@ -12,7 +12,7 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { root } from '../../repo/repository.ts'
-import { expectToWork, INSTALL, project } from '../support/installed-project.ts'
+import { expectToWork, INSTALL, project, TEST } from '../support/installed-project.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { program, succeed } from '../support/troupe-command.ts'
 

@@ -42,7 +42,7 @@ export async function expectToWork(folder: string, alsoOn: readonly string[] = [
   }
 }
 
-const TEST = `
+export const TEST = `
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { defineApp, entity } from 'troupe'
