@@ -29,14 +29,14 @@ export const callMutants: readonly Mutant[] = [
   mutant(
     'an idempotency key forgets a run that only made nested calls',
     'record/history/call-history',
-    'hasCalled === true &&',
-    'false &&',
+    "isResult ? kindOf(call) === 'Idempotent'",
+    'isResult ? false',
   ),
   mutant(
     'a reply that is not stored passes for final',
     'record/history/call-history',
-    'const isFinal = isStored || call.isRetry',
-    'const isFinal = true',
+    'if (isStored || call.isRetry) return',
+    'if (true) return',
   ),
   mutant(
     'a full history refuses a first attempt finally',

@@ -273,6 +273,12 @@ export interface EntityOptions<
   readonly mailboxCapacity?: number
   /** How long an async method or reminder may run. Default 30 s. */
   readonly methodTimeout?: Duration
+  /**
+   * For a call with an idempotency key that has used `self.call` and then failed. With `true`, a repeat gets the same
+   * failure. With `false`, it runs again, and its nested calls that were applied return their first results. The
+   * default is `false` with a warning.
+   */
+  readonly keepsFailures?: boolean
 }
 
 /** The `Parts` of a definition. */
@@ -411,6 +417,7 @@ export class Definition implements Entity<never, never, never> {
   readonly migrate: AnyOptions['migrate']
   readonly mailboxCapacity: number | undefined
   readonly methodTimeoutMs: number
+  readonly keepsFailures: boolean | undefined
 
   constructor(name: string, options: AnyOptions) {
     checkName(name, 'an entity type')
@@ -443,6 +450,11 @@ export class Definition implements Entity<never, never, never> {
     this.migrate = options.migrate
     this.mailboxCapacity = options.mailboxCapacity
     this.methodTimeoutMs = durationMs(options.methodTimeout ?? '30s', 'methodTimeout', 1)
+    this.keepsFailures = options.keepsFailures
+    this.#require(
+      typeof (this.keepsFailures ?? false) === 'boolean',
+      'keepsFailures must be true or false',
+    )
     for (const key of ['version', 'mailboxCapacity'] as const) {
       const value = this[key] ?? 1
       const isValid = Number.isInteger(value) && value >= 1 && value < 2 ** 31
@@ -604,4 +616,5 @@ const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
   deps: true,
   mailboxCapacity: true,
   methodTimeout: true,
+  keepsFailures: true,
 }

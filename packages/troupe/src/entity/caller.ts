@@ -207,6 +207,7 @@ export class Caller {
       if (request.user !== undefined)
         message = { ...message, type: 'CallAs', user: request.user.text }
       if (isSetup) message = { ...message, isSetup }
+      if (request.isForUser) message = { ...message, isForUser: true }
       return (call.message = isBatch ? this.#asBatch(message, request) : message)
     }
     let troubleSince: number | undefined
@@ -224,6 +225,8 @@ export class Caller {
           if (error.code !== 'ASK_TIMED_OUT') reason = error.message
         }
         if (call.attempts > 1 && reply?.type !== 'Retry' && reply?.isVolatile) reply = undefined
+        if (reply?.type !== 'Retry' && reply?.isVolatile && !reply.hasNestedChange)
+          request.onUnchanged?.()
         if (isBatch && reply !== undefined && reply.type !== 'Retry') return reply
         if (reply?.type === 'Result') return isForwarded ? reply.value : decode(reply.value)
         if (reply?.type === 'Failure') throw thrownBy(reply)

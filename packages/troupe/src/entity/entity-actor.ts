@@ -26,6 +26,7 @@ import {
   busy,
   type Call,
   type Command,
+  isKeyed,
   kindOf,
   NOTHING,
   type Repair,
@@ -157,7 +158,8 @@ class EntityActor implements TaskHost, Publishing, Resident {
   /** Sees each message before the mailbox does. Only the first attempt of a call goes there. */
   admits(message: unknown): boolean {
     const isAdmitted = this.#triage(message as Command)
-    this.#weigh()
+    // An entity is not released while a call waits, and is weighed when the call has ended.
+    if (!isAdmitted || this.holding.list === undefined) this.#weigh()
     return isAdmitted
   }
 
@@ -622,6 +624,10 @@ class EntityActor implements TaskHost, Publishing, Resident {
   }
 
   #conclude(entity: StoredEntity, arrival: Arrival, outcome: Run, now: number): undefined {
+    const { name, keepsFailures } = this.definition
+    const mayResume = outcome.reach?.hasNestedChange === true && outcome.reply.type === 'Failure'
+    if (mayResume && keepsFailures === undefined && isKeyed(arrival.call))
+      this.environment.metrics.failedAfterNestedChange(name, this.id, arrival.call.method)
     return this.#reply(
       entity,
       arrival,
@@ -636,6 +642,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (needsWrite) entity.changed()
     entity.record.history.forget(arrival.call, now)
     this.#finish(arrival)
+    if (!needsWrite) this.#weigh()
     const bytes = reply.type === 'Result' ? reply.value.length : 0
     entity.whenDurable((failure) => replyTo.tell(failure ?? reply), bytes)
   }
@@ -644,6 +651,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     this.environment.recorder?.call(this, arrival.call).ended(reply)
     this.#entity?.record.history.forget(arrival.call, arrival.arrivedAt)
     this.#finish(arrival)
+    this.#weigh()
     arrival.call.replyTo.tell(reply)
   }
 }

@@ -1,4 +1,4 @@
-import type { ActorSystem } from '@troupe/actor'
+import type { ActorSystem, Logger } from '@troupe/actor'
 import { type Figure, MetricSources, SparingLog } from '@troupe/actor/spi'
 import { LATENCY_BUCKETS_MS } from '../client/latency-buckets.ts'
 import type { Budget } from './budget.ts'
@@ -45,6 +45,9 @@ export class AppMetrics {
   wakeFailures = 0
   readonly #log: SparingLog
   readonly #slowCallMs: number
+  readonly #logger: Logger
+  /** The methods of `failedAfterNestedChange`, which has warned of each. */
+  readonly #resumable = new Set<string>()
 
   constructor(
     system: ActorSystem,
@@ -54,6 +57,7 @@ export class AppMetrics {
   ) {
     this.#log = new SparingLog(system.log, system.platform.clock)
     this.#slowCallMs = slowCallMs
+    this.#logger = system.log
     this.#sources = MetricSources.get(system)
     this.#sources.add<AppMetrics>({ counts: () => this, figures: NODE_FIGURES })
     this.#sources.add({ counts: () => workLimit, figures: WORK_FIGURES })
@@ -67,6 +71,16 @@ export class AppMetrics {
     this.#log.warn(
       fields,
       'slow call; other calls to its entity wait meanwhile. Move long work to a task',
+    )
+  }
+
+  /** A call with an idempotency key has failed, and its type does not say whether a repeat may resume it. */
+  failedAfterNestedChange(entity: string, id: string, method: string): void {
+    if (this.#resumable.has(`${entity}.${method}`)) return
+    this.#resumable.add(`${entity}.${method}`)
+    this.#logger.warn(
+      { entity, id, method },
+      'a call with an idempotency key failed after its self.call changed another entity. A repeat skips that change, even if the method undid it. Set keepsFailures on the type: true repeats the failure, false resumes the call',
     )
   }
 

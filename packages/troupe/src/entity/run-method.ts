@@ -118,7 +118,7 @@ export class MethodRun implements Execution {
       const reply: Reply = isEmpty ? NOTHING : { type: 'Result', value: encode(result, 'result') }
       const hasChanged = self.commit()
       this.#ended(reply)
-      return { reply, hasChanged, hasCalled: self.hasCalled }
+      return { reply, hasChanged, reach: self.reach }
     } catch (error) {
       return this.#fail(self, error)
     }
@@ -129,7 +129,7 @@ export class MethodRun implements Execution {
     if (self.mustWait) return this.#unchanged(busy(WAITS_FOR_MEMBERS))
     const reply = toFailure(error)
     if (reply.kind === 'Other') {
-      const fields = { method: this.name, callId: self.callId, err: error }
+      const fields = { method: this.name, callId: this.#cause.callId, err: error }
       if (self.hasCaller)
         this.#entity.owner.reader.logError(
           this,
@@ -142,7 +142,7 @@ export class MethodRun implements Execution {
           'method threw an unexpected error; its changes were discarded',
         )
     }
-    return this.#unchanged(reply, error)
+    return { ...this.#unchanged(reply, error), reach: self.reach }
   }
 
   #unchanged(reply: Reply, thrown?: unknown): Run {
@@ -174,6 +174,6 @@ export class MethodRun implements Execution {
       openCalls > 0
         ? { type: 'Retry', reason: `${reason} while it waited for another entity` }
         : toFailure(new TroupeError('METHOD_TIMED_OUT', `${reason}; its changes were discarded`))
-    return this.#unchanged(reply)
+    return { ...this.#unchanged(reply), reach: self.reach }
   }
 }

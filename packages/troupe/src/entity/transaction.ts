@@ -17,6 +17,7 @@ import { decode } from '../values.ts'
 import { DataDraft } from './data/data-draft.ts'
 import type { Collection, StreamEntry, StreamOptions } from '../api/data-types.ts'
 import { noCaller } from './subscriptions/access.ts'
+import type { Reach } from '../record/history/call-history.ts'
 import { HOLDER_CHECK_MS, SKEW_MS, type Trace } from '../record/protocol.ts'
 import { qualified, type Reminder } from '../record/record.ts'
 import type { StoredEntity } from './stored-entity.ts'
@@ -53,6 +54,9 @@ export class Transaction implements Self<unknown> {
   #abortReason: string | undefined
   /** How often each method of each other entity was called. */
   #callCounts: Map<string, number> | undefined
+  /** Nested calls that are not known to have changed nothing. */
+  #changingCalls = 0
+  #hasReadCallId = false
   /** Nested calls without a reply yet. */
   openCalls = 0
   /** It has used a feature that has to wait until every member reads rows. */
@@ -91,6 +95,7 @@ export class Transaction implements Self<unknown> {
   }
 
   get callId(): string {
+    this.#hasReadCallId = true
     return this.#cause.callId
   }
 
@@ -104,8 +109,12 @@ export class Transaction implements Self<unknown> {
     return decode(user)
   }
 
-  get hasCalled(): boolean {
-    return this.#callCounts !== undefined
+  /** Undefined for a run that has used neither its call id nor `self.call`. */
+  get reach(): Reach | undefined {
+    const [hasCalled, hasReadCallId] = [this.#callCounts !== undefined, this.#hasReadCallId]
+    if (!hasCalled && !hasReadCallId) return undefined
+    const { keepsFailures = false } = this.#entity.owner.definition
+    return { hasCalled, hasReadCallId, hasNestedChange: this.#changingCalls > 0, keepsFailures }
   }
 
   /** Whether the entity's reminders have to be read before `commit`. */
@@ -395,11 +404,13 @@ export class Transaction implements Self<unknown> {
     const { holder } = this.#cause
     const held = holder && { ...holder, checkAt: this.now() + request.timeoutMs + HOLDER_CHECK_MS }
     const key = request.key ?? {
-      id: `${this.callId}/${method}/${count}`,
+      id: `${this.#cause.callId}/${method}/${count}`,
       until: this.#cause.retriedUntil + request.timeoutMs + SKEW_MS,
       // A reused idempotency key must not get the result of a nested call with other arguments.
       fingerprint: this.#cause.fingerprint,
     }
+    const isQuery = caller.type(request.type).definition.queries.has(method)
+    if (!isQuery) this.#changingCalls++
     this.openCalls++
     try {
       if ((await this.#entity.durable()) !== undefined) {
@@ -410,7 +421,9 @@ export class Transaction implements Self<unknown> {
         key: { ...key, ...held },
         chain,
         isSetup: this.#cause.isSetup,
+        isForUser: this.#cause.isForUser,
         isRetry: this.#isRerun,
+        onUnchanged: isQuery ? undefined : () => void this.#changingCalls--,
         onSend: this.#recording?.calls,
       })
     } finally {

@@ -75,6 +75,8 @@ export interface Call {
   readonly attemptKey?: CallKey | undefined
   /** An app's `setup` caused the call, so a node that is not ready yet may run it. */
   readonly isSetup?: boolean | undefined
+  /** A nested call whose id derives from one that a user has chosen. */
+  readonly isForUser?: boolean | undefined
   /** Of a send: the trace that caused it. */
   readonly trace?: Trace | undefined
   /** Of a send: those that follow it. 0.2.0 applies only the first. */
@@ -116,6 +118,16 @@ export function kindOf({ key }: Pick<Call, 'key'>): CallKind {
   return key.id.startsWith(IDEMPOTENCY_KEY) ? 'Idempotent' : 'Nested'
 }
 
+/** A user has made the call, or the one from which it descends. */
+export function isForUser(call: Call): boolean {
+  return call.user !== undefined || call.isForUser === true
+}
+
+/** The call has an idempotency key, or is nested in one that has. */
+export function isKeyed({ key }: Call): boolean {
+  return key?.fingerprint !== undefined
+}
+
 /** The sends of a series go to one target in order, so the target remembers only the last number. */
 export function seriesId(random: string): string {
   return SERIES_KEY + random
@@ -140,6 +152,8 @@ export type Reply =
   /** `isVolatile`: the outcome was not stored, so a second attempt that is under way could end differently. */
   | (Outcome & {
       readonly isVolatile?: true
+      /** With `isVolatile`: the entity is unchanged, but one that it has called may have changed. */
+      readonly hasNestedChange?: true
       /** How many sends were applied. Without it: one for a result, none for a failure. */
       readonly delivered?: number
     })
@@ -196,8 +210,11 @@ export interface Request {
   readonly isRetry?: boolean
   /** Default: whether this node is in its `setup`. */
   readonly isSetup?: boolean | undefined
+  readonly isForUser?: boolean | undefined
   readonly trace?: Trace | undefined
   readonly more?: readonly Send[] | undefined
+  /** Called if the reply shows that the call has changed no entity. */
+  readonly onUnchanged?: (() => void) | undefined
   /** Receives the id of the call, for a timeline. */
   readonly onSend?: ((id: string) => void) | undefined
 }

@@ -2,7 +2,13 @@ import type { Self } from '../../api/entity.ts'
 import type { Execution } from '../../crash-guard/guard.ts'
 import { TroupeError } from '../../errors.ts'
 import { toError } from '../../record/failure.ts'
-import { type Call, KEY_RETENTION_MS, kindOf, type Reply } from '../../record/protocol.ts'
+import {
+  type Call,
+  isForUser,
+  KEY_RETENTION_MS,
+  kindOf,
+  type Reply,
+} from '../../record/protocol.ts'
 import { decode } from '../../values.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import { forbidden } from '../subscriptions/access.ts'
@@ -42,6 +48,10 @@ export class CallCause implements Cause {
   get callId(): string {
     const { key, caller, sequence } = this.message
     return key === undefined ? `${caller}.${sequence}` : keyedCallId(this.#entity, key.id)
+  }
+
+  get isForUser(): boolean {
+    return isForUser(this.message)
   }
 
   get attemptId(): string {

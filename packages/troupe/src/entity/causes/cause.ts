@@ -25,6 +25,8 @@ export interface Cause {
   readonly message: { readonly trace?: Trace | undefined }
   /** The encoded `self.caller`, for the call of a user. */
   readonly user?: string | undefined
+  /** A user has chosen the id from which `callId` derives. */
+  readonly isForUser?: boolean
   /** The hash of method and arguments, for a call with an idempotency key. */
   readonly fingerprint?: string | undefined
   /** The reminder that a commit removes or repeats. */

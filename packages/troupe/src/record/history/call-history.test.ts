@@ -178,7 +178,11 @@ describe('what is remembered of a run', () => {
     { reply: result('2'), hasChanged: false },
     { reply: failure('no'), hasChanged: false },
     { reply: result('3'.repeat(5_000)), hasChanged: false },
-    { reply: result('4'), hasChanged: false, hasCalled: true },
+    {
+      reply: result('4'),
+      hasChanged: false,
+      reach: { hasCalled: true, hasReadCallId: false, hasNestedChange: true, keepsFailures: false },
+    },
   ]
 
   // One letter for each of RUNS: change, no change, refusal, large read, only nested calls. It says what a new owner

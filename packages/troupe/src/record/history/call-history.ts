@@ -7,6 +7,9 @@ import {
   type CallKey,
   fromStored,
   HOLDER_CHECK_MS,
+  isForUser,
+  isKeyed,
+  KEY_RETENTION_MS,
   kindOf,
   NOTHING,
   numberOf,
@@ -36,8 +39,19 @@ export interface Capacity {
 export interface Run {
   readonly reply: Reply
   readonly hasChanged: boolean
+  readonly reach?: Reach | undefined
+}
+
+/** How a run may have had effects outside its entity. */
+export interface Reach {
+  /** It may have passed `self.callId` to another service. */
+  readonly hasReadCallId: boolean
   /** It used `self.call`. */
-  readonly hasCalled?: boolean
+  readonly hasCalled: boolean
+  /** One of those calls may have changed an entity. */
+  readonly hasNestedChange: boolean
+  /** The option of the entity's type. */
+  readonly keepsFailures: boolean
 }
 
 export interface Verdict {
@@ -150,20 +164,22 @@ export class CallHistory {
   }
 
   /** Remembers the outcome of a run. */
-  conclude(call: Call, { reply, hasChanged, hasCalled }: Run, now: number): Verdict {
+  conclude(call: Call, { reply, hasChanged, reach }: Run, now: number): Verdict {
     if (reply.type === 'Retry') return { reply, needsWrite: false }
     const kind = kindOf(call)
     if (kind === 'Send') return this.#concludeSend(call.key as CallKey, reply, now)
     const value = toStored(reply)
     const isSmall = sizeOf(value) <= READ_LENGTH_MIN
-    // Nested calls may have changed other entities, and a second run could choose different ones.
-    const isApplied =
-      hasChanged || (kind === 'Idempotent' && hasCalled === true && reply.type === 'Result')
+    const isApplied = hasChanged || (reach !== undefined && hasLastingEffect(call, reply, reach))
     // Another attempt of a retried call may still arrive. It must not succeed after the caller was refused.
     const isStored = isApplied || (call.isRetry && (reply.type === 'Failure' || isSmall))
     const key = isApplied || kind === 'Client' ? call.key : call.attemptKey
     const hasReceipt = isStored && key !== undefined
-    if (hasReceipt) this.#put(receiptOf(key, value), now)
+    if (hasReceipt) {
+      const isIdUsed = isApplied && reach !== undefined && isForUser(call)
+      const until = isIdUsed ? Math.max(key.until, now + idRetentionMs(call, reach)) : key.until
+      this.#put(receiptOf(isIdUsed ? { ...key, until } : key, value), now)
+    }
     // A user's retry must be told from a new call with the same idempotency key.
     const needsOwn = isApplied && isKeyedByUser(call)
     if (needsOwn && call.attemptKey) this.#put(receiptOf(call.attemptKey, value), now)
@@ -172,8 +188,9 @@ export class CallHistory {
     else if (hasReceipt && key.until >= call.deadline + SKEW_MS)
       this.#sessions.add(call, undefined, now)
     else this.#addToSession(call, reply, now)
-    const isFinal = isStored || call.isRetry
-    return { reply: isFinal ? reply : { isVolatile: true, ...reply }, needsWrite: isStored }
+    if (isStored || call.isRetry) return { reply, needsWrite: isStored }
+    const unstored = reach?.hasNestedChange && call.chain ? NESTED_CHANGE : VOLATILE
+    return { reply: { ...unstored, ...reply }, needsWrite: false }
   }
 
   /** No further attempt will be made under this id, which has been looked up. False if nothing changes. */
@@ -307,6 +324,26 @@ export class CallHistory {
   }
 }
 
+/** Whether a run that left its entity unchanged must not be repeated under the same id. */
+function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
+  const isResult = reply.type === 'Result'
+  if (kindOf(call) === 'Client')
+    return call.user !== undefined && (reach.hasNestedChange || (isResult && reach.hasReadCallId))
+  // Nested calls may have changed other entities, and a second run could choose different ones.
+  return (
+    reach.hasCalled &&
+    (isResult ? kindOf(call) === 'Idempotent' : reach.keepsFailures && isKeyed(call))
+  )
+}
+
+/**
+ * A user can send a call id again on purpose, so one that the application has used is remembered for a day. The
+ * receipt of the user's own call outlives those of its nested calls, which a second run would otherwise skip.
+ */
+function idRetentionMs({ user }: Call, { hasNestedChange }: Reach): number {
+  return KEY_RETENTION_MS + (user !== undefined && hasNestedChange ? NESTED_MARGIN_MS : 0)
+}
+
 function isKeyedByUser(call: Call): boolean {
   return call.user !== undefined && kindOf(call) === 'Idempotent'
 }
@@ -320,6 +357,10 @@ function resultId({ caller, sequence }: Call): string {
   return `result:${caller}.${sequence}`
 }
 
+const VOLATILE = { isVolatile: true } as const
+const NESTED_CHANGE = { isVolatile: true, hasNestedChange: true } as const
+/** With default timeouts, each level of nested calls is remembered about two minutes longer than its caller. */
+const NESTED_MARGIN_MS = 15 * 60_000
 /** Beyond this, the receipt log and the sessions each overflow into rows. */
 export const INLINE_BYTES_MAX: number = 256 * 1024
 /** A result of this length always stays in its session. */
