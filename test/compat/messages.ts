@@ -42,8 +42,13 @@ const addressed = {
 }
 const position = { after: 3, last: 5, era: 'épo' }
 
-/** Every message of the live protocol with all of its fields, and its values. */
-export const LIVE_TO_NODE: { [T in Live.ToNode['t']]: [Live.ToNode & { t: T }, ...string[]] } = {
+/** The frames that 0.3.0 lacks. A peer gets them only after it has said that it knows them. */
+type Negotiated = 'got' | 'check' | 'checked' | 'part'
+
+/** Every other message of the live protocol with the fields of 0.3.0, and its values. */
+export const LIVE_TO_NODE: {
+  [T in Exclude<Live.ToNode['t'], Negotiated>]: [Live.ToNode & { t: T }, ...string[]]
+} = {
   hello: [{ t: 'hello', version: 1, token: 'jeton' }],
   ping: [{ t: 'ping' }],
   call: [
@@ -65,7 +70,7 @@ export const LIVE_TO_NODE: { [T in Live.ToNode['t']]: [Live.ToNode & { t: T }, .
 }
 
 export const LIVE_TO_CLIENT: {
-  [T in Live.ToClient['t']]: [Live.ToClient & { t: T }, ...string[]]
+  [T in Exclude<Live.ToClient['t'], Negotiated>]: [Live.ToClient & { t: T }, ...string[]]
 } = {
   welcome: [{ t: 'welcome', time: 1.75e12, user: 'zoë', calls: 64, characters: 1_000 }],
   pong: [{ t: 'pong', time: 1.75e12 }],

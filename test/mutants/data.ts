@@ -145,8 +145,8 @@ export const dataMutants: readonly Mutant[] = [
   mutant(
     'a client misses the entries that are erased between its two reads',
     'entity/data/stream-reader',
-    'if (page.length > 0) return { ...window, era,',
-    'return { ...window, ...(page.length === 0 && { before: 0 }), era,',
+    'if (page.length > 0)\n      return { ...window,',
+    'return { ...window, ...(page.length === 0 && { before: 0 }),',
   ),
   mutant(
     'the old index entry stays',

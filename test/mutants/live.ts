@@ -149,9 +149,9 @@ export const liveMutants: readonly Mutant[] = [
   ),
   mutant(
     'pages that wait for a client are not counted',
-    'server/live/requests',
-    'const bytes = sizeOf(event)',
-    'const bytes = 0',
+    'server/live/session',
+    'hold: (bytes) => this.#hold(bytes)',
+    'hold: () => this.#hold(0)',
     SESSIONS,
   ),
 ]

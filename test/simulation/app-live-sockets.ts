@@ -60,7 +60,7 @@ class Socket {
       {
         send: (frame, onSent) => {
           if (frame.startsWith('{"t":"renew"')) count('token renewed')
-          if (session.drained() !== undefined) count('socket full')
+          if (session.downlink.isFull) count('socket full')
           this.down.push(() => {
             if (this.#isOpen) events.frame(frame)
             node.timers.after(0, onSent)
@@ -127,6 +127,8 @@ export class Device {
   readonly platform: LivePlatform
   /** Timers, and holds on the process. */
   readonly resources = new Set<object>()
+  /** How far its wall clock has been set. */
+  clockStepMs = 0
   #socket: Socket | undefined
 
   constructor({ world, machines, random, isUser, idPrefix, count }: DeviceOptions) {
@@ -140,7 +142,8 @@ export class Device {
       return () => this.resources.delete(token)
     }
     this.platform = {
-      now: () => world.now,
+      now: () => world.now + this.clockStepMs,
+      elapsed: () => world.now,
       random: () => random.next(),
       secret: () => `${idPrefix}-${++ids}`.padStart(16, '0'),
       hold,

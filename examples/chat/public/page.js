@@ -3,14 +3,30 @@ const server = document.documentElement.dataset.server || location.origin
 const { connect } = await import(`${server}/_troupe/client.js`)
 
 const $ = (id) => document.getElementById(id)
-const account = JSON.parse(sessionStorage.getItem('account'))
-const client = account && connect(server, { userToken: account.token })
+let account = null
+let client
+/** Aborts when the user signs out. */
+let session = new AbortController()
 let room = ''
 let visit = new AbortController()
 let unsent = 0
 
+/** Each user gets a new client. Closing the old one ends its calls and subscriptions. */
+function useAccount(next) {
+  session.abort()
+  visit.abort()
+  session = new AbortController()
+  account = next
+  showAccount()
+  if (account === null) return $('name').focus()
+  const { signal } = session
+  client = connect(server, { userToken: account.token, signal, onStatus: showStatus })
+  return openRoom()
+}
+
 /** Joins the room that the URL names, and shows its messages and members as they change. */
 async function openRoom() {
+  if (account === null) return
   visit.abort()
   visit = new AbortController()
   const { signal } = visit
@@ -73,13 +89,28 @@ async function signIn(name) {
   const response = await fetch(url, { method: 'POST' })
   const text = await response.text()
   if (!response.ok) throw new Error(text)
-  sessionStorage.setItem('account', JSON.stringify({ name, token: text, rooms: [] }))
-  location.reload()
+  void useAccount({ name, token: text, rooms: [] })
 }
 
 function signOut() {
   sessionStorage.removeItem('account')
-  location.reload()
+  history.replaceState(null, '', location.pathname + location.search)
+  void useAccount(null)
+}
+
+/** Also removes all that the previous user has seen or typed. */
+function showAccount() {
+  for (const id of ['problem', 'status', 'rooms', 'room', 'messages', 'members'])
+    $(id).replaceChildren()
+  for (const form of document.forms) form.reset()
+  document.title = 'Chat'
+  $('me').textContent = account?.name ?? ''
+  $('sign-in').hidden = account !== null
+  $('chat').hidden = $('account').hidden = account === null
+}
+
+function showStatus(status) {
+  $('status').textContent = status === 'offline' ? 'Reconnecting…' : ''
 }
 
 function showRoom() {
@@ -105,7 +136,8 @@ function showHistoryStart() {
   $('earlier').hidden = $('messages').firstChild.dataset.seq === '1'
 }
 
-function showProblem({ code = '', message }) {
+function showProblem({ code = '', message, name }) {
+  if (name === 'AbortError') return // a call of a user who has signed out
   const explanations = {
     FORBIDDEN: `You are not a member of # ${room}. Ask a member to invite ${account?.name}.`,
     UNAUTHENTICATED: 'Your session has ended. Sign out, and sign in again.',
@@ -165,9 +197,11 @@ function onSubmit(id, action) {
     if (text === '') return
     input.value = ''
     $('problem').replaceChildren()
+    const { signal } = session
     try {
       await action(text)
     } catch (error) {
+      if (signal.aborted) return
       input.value ||= text
       showProblem(error)
     }
@@ -181,11 +215,5 @@ onSubmit('join', (name) => (location.hash = new URLSearchParams({ room: name.toL
 $('earlier').onclick = () => loadEarlier().catch(showProblem)
 $('retry').onclick = openRoom
 $('sign-out').onclick = signOut
-$('sign-in').hidden = account !== null
-$('chat').hidden = $('account').hidden = account === null
-if (account === null) $('name').focus()
-else {
-  $('me').textContent = account.name
-  window.onhashchange = openRoom
-  await openRoom()
-}
+window.onhashchange = openRoom
+await useAccount(JSON.parse(sessionStorage.getItem('account')))

@@ -8,12 +8,22 @@ import type { Entity, Shape } from './api/entity.ts'
 import { checkOptionNames } from './client/stream-client.ts'
 import { TroupeError } from './errors.ts'
 import { byName, entityClient, type Transport } from './client/handles.ts'
+import type { ConnectionStatus } from './client/socket-client.ts'
 import { serviceTransport, userTransport } from './client/websocket-client.ts'
 
 export { TroupeError, UserError } from './errors.ts'
+export type { ConnectionStatus } from './client/socket-client.ts'
+
+/** Options of `connect` for services and users. */
+export interface ClientOptions {
+  /** Closes the client. Open and later calls reject with its reason, and watches and follows end without an error. */
+  readonly signal?: AbortSignal | undefined
+  /** Hears each change of the WebSocket's status. Calls over HTTP have no status, and an idle client reports none. */
+  readonly onStatus?: ((status: ConnectionStatus) => void) | undefined
+}
 
 /** Options of `connect` for a service, which may do everything. */
-export interface ConnectOptions {
+export interface ConnectOptions extends ClientOptions {
   /** The `TROUPE_TOKEN` of the nodes. `troupe dev` needs none. Never give it to a browser. */
   readonly token?: string | undefined
   /** How calls travel. Subscriptions always use a WebSocket. Default `'http'`. */
@@ -21,8 +31,12 @@ export interface ConnectOptions {
 }
 
 /** Options of `connect` for a user, to whom the access rules apply. */
-export interface UserOptions {
-  /** What the app's `authenticate` gets. A function is called for each connection, and every five minutes. */
+export interface UserOptions extends ClientOptions {
+  /**
+   * What the app's `authenticate` gets. A synchronous function is called before each request, so the client notices a
+   * sign-out or a new user. An asynchronous one is called for each connection and every five minutes, so a new user
+   * needs a new client.
+   */
   readonly userToken: string | (() => string | Promise<string>)
 }
 
@@ -79,13 +93,18 @@ export function connect(url: string | URL, options: ConnectOptions | UserOptions
 }
 
 function transportOf(url: string | URL, options: ConnectOptions | UserOptions): Transport {
+  const { signal, onStatus } = options
+  if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+    throw new TroupeError('INVALID_SETTING', 'signal must be an AbortSignal')
+  if (onStatus !== undefined && typeof onStatus !== 'function')
+    throw new TroupeError('INVALID_SETTING', 'onStatus must be a function')
   // An undefined user token must not make the client a service, which `troupe dev` would accept.
   if ('userToken' in options) {
-    checkOptionNames(options, ['userToken'])
-    return userTransport(url, options.userToken)
+    checkOptionNames(options, ['userToken', 'signal', 'onStatus'])
+    return userTransport(url, options.userToken, { signal, onStatus })
   }
   const { token, transport = 'http' } = options
   if (transport === 'http' || transport === 'websocket')
-    return serviceTransport(url, token, transport)
+    return serviceTransport(url, token, transport, { signal, onStatus })
   throw new TroupeError('INVALID_SETTING', "transport must be 'http' or 'websocket'")
 }

@@ -357,6 +357,7 @@ it('does not tell a client that a call was not applied when only its retry was r
     ['node'],
     {
       now: () => 0,
+      elapsed: () => 0,
       random: () => 0,
       secret: () => 'id',
       hold: () => () => {},
@@ -370,7 +371,7 @@ it('does not tell a client that a call was not applied when only its retry was r
         }
       },
     },
-    { isUser: true, token: () => 'ann' },
+    { isUser: true, token: 'ann' },
   )
   const fireShortTimers = () => {
     for (const [fire, ms] of timers) if (ms < 2_000 && timers.delete(fire)) fire()

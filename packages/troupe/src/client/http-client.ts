@@ -10,6 +10,10 @@ import { ACCEPT_WITH_PLACEHOLDER, pathWithId } from './http-ids.ts'
 export class GatewayClient implements Omit<Transport, 'subscribe'> {
   readonly #base: URL
   readonly #headers: Record<string, string>
+  readonly #closed: AbortSignal | undefined
+  /** They end the open requests and pauses. `#closed` has one listener for all, since Node.js warns beyond ten. */
+  readonly #aborts = new Set<() => void>()
+  readonly #abortAll = (): void => this.#aborts.forEach((abort) => abort())
   #wasReached = false
   /** The gateway's clock minus this one, as of the latest reply. */
   #clockOffsetMs = 0
@@ -20,7 +24,9 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   #time: 'unknown' | 'shown' | 'hidden' = 'unknown'
   #deadline: 'unknown' | 'allowed' | 'refused' = 'unknown'
 
-  constructor(url: string | URL, token: string | undefined) {
+  /** `closed` ends all requests. */
+  constructor(url: string | URL, token: string | undefined, closed?: AbortSignal) {
+    this.#closed = closed
     this.#base = gatewayUrl(url)
     if (token && !/^[ -~]+$/.test(token))
       throw new TroupeError('INVALID_SETTING', 'the token must be printable ASCII')
@@ -65,7 +71,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       } catch (error) {
         // This attempt was not started, so the next one is not a retry.
         if (isRefusal(error)) {
-          if (await pauseAfterRefusal(deadline, signal)) continue
+          if (await this.#pauseAfterRefusal(deadline, signal)) continue
           if (!('troupe-retry' in headers)) throw error
           throw timedOut(`${type}.${method}`, error)
         }
@@ -90,7 +96,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
         if (performance.now() + waitMs >= deadline) throw timedOut(`${type}.${method}`, error)
       }
       headers['troupe-retry'] = '1'
-      await sleep(waitMs, signal)
+      await this.#sleep(waitMs, signal)
     }
   }
 
@@ -113,12 +119,21 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     return this.#read(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
   }
 
+  /** Repeats a read as a call is repeated, while the gateway is unavailable. */
   async #read<T>(path: string): Promise<T> {
-    for (const deadline = performance.now() + CALL_TIMEOUT_MS; ;) {
+    const deadline = performance.now() + CALL_TIMEOUT_MS
+    for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, 500)) {
       try {
-        return await this.request<T>(path)
+        return await this.request<T>(path, {}, Math.max(deadline - performance.now(), 1))
       } catch (error) {
-        if (!isRefusal(error) || !(await pauseAfterRefusal(deadline))) throw error
+        if (isRefusal(error) && (await this.#pauseAfterRefusal(deadline))) continue
+        if (!this.#mayRetry(error, this.#clockOffsetMs)) throw error
+        const waitMs = Math.max(
+          pauseMs,
+          error.cause instanceof ForeignReply ? error.cause.retryAfterMs : 0,
+        )
+        if (performance.now() + waitMs >= deadline) throw error
+        await this.#sleep(waitMs)
       }
     }
   }
@@ -131,10 +146,11 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     signal?: AbortSignal,
   ): Promise<T> {
     signal?.throwIfAborted()
+    this.#closed?.throwIfAborted()
     const controller = new AbortController()
     const abort = (): void => controller.abort(new Error('no reply in time'))
     const timer = setTimeout(abort, timeoutMs)
-    signal?.addEventListener('abort', abort)
+    const unlisten = this.#listen(signal, abort)
     let response: Response
     let text: string
     try {
@@ -154,6 +170,7 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       text = await response.text()
     } catch (error) {
       signal?.throwIfAborted()
+      this.#closed?.throwIfAborted()
       const cause = ((error as Error).cause ?? error) as Error & { code?: string }
       // Until then a refused connection is more likely a wrong URL than a restart.
       if (!/^(ECONNREFUSED|ENOTFOUND|bad port)$|CERT|SSL/.test(cause.code ?? cause.message))
@@ -165,9 +182,41 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       )
     } finally {
       clearTimeout(timer)
-      signal?.removeEventListener('abort', abort)
+      unlisten()
     }
     return resultOf(response, text) as T
+  }
+
+  /** Calls `abort` when `signal` aborts or the client is closed, until the returned function is called. */
+  #listen(signal: AbortSignal | undefined, abort: () => void): () => void {
+    signal?.addEventListener('abort', abort)
+    if (this.#aborts.add(abort).size === 1) this.#closed?.addEventListener('abort', this.#abortAll)
+    return () => {
+      signal?.removeEventListener('abort', abort)
+      this.#aborts.delete(abort)
+      if (this.#aborts.size === 0) this.#closed?.removeEventListener('abort', this.#abortAll)
+    }
+  }
+
+  /** Ends early when `signal` aborts or the client is closed. */
+  #sleep(ms: number, signal?: AbortSignal): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        clearTimeout(timer)
+        unlisten()
+        resolve()
+      }
+      const timer = setTimeout(end, signal?.aborted || this.#closed?.aborted ? 0 : ms)
+      const unlisten = this.#listen(signal, end)
+    })
+  }
+
+  /** False, at once, if no further attempt fits before `deadline`. */
+  async #pauseAfterRefusal(deadline: number, signal?: AbortSignal): Promise<boolean> {
+    const ms = refusalPauseMs(deadline - performance.now(), Math.random())
+    if (ms === undefined) return false
+    await this.#sleep(ms, signal)
+    return true
   }
 
   /** A browser reports a refused preflight as it does a network failure, so harmless requests tell them apart. */
@@ -206,14 +255,6 @@ function timedOut(label: string, cause: TroupeError): TroupeError {
 
 function isRefusal(error: unknown): error is TroupeError & { readonly code: 'OVERLOADED' } {
   return error instanceof TroupeError && error.code === 'OVERLOADED'
-}
-
-/** False, at once, if no further attempt fits before `deadline`. */
-async function pauseAfterRefusal(deadline: number, signal?: AbortSignal): Promise<boolean> {
-  const ms = refusalPauseMs(deadline - performance.now(), Math.random())
-  if (ms === undefined) return false
-  await sleep(ms, signal)
-  return true
 }
 
 function isFetchFailure(error: unknown): boolean {
@@ -287,17 +328,4 @@ function resultOf(response: Response, text: string): unknown {
     `${url} replied with status ${status}${wait}, and not as a Troupe gateway; check the ${isTransient ? 'proxy and the ' : ''}URL`,
     { cause },
   )
-}
-
-/** Ends early when `signal` aborts. */
-function sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer)
-      signal?.removeEventListener('abort', end)
-      resolve()
-    }
-    const timer = setTimeout(end, signal?.aborted ? 0 : ms)
-    signal?.addEventListener('abort', end)
-  })
 }

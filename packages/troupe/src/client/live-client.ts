@@ -2,6 +2,7 @@
 import { TroupeError } from '../errors.ts'
 import { decode, encode } from '../values.ts'
 import { checkOptionNames, checkStreamOptions } from './stream-client.ts'
+import type { Identity } from './identities.ts'
 import type { StreamEntry } from '../api/data-types.ts'
 import type { FollowOptions, User, WatchOptions } from '../api/live-types.ts'
 
@@ -13,6 +14,8 @@ interface Target {
   readonly as?: User | undefined
   /** It continues a subscription that was lost, so it waits for as long as the entity is unavailable. */
   readonly isRetry?: boolean | undefined
+  /** That of the subscription that was lost. */
+  readonly identity?: Identity | undefined
 }
 
 export interface WatchRequest extends Target {
@@ -46,6 +49,8 @@ export type LiveEvent =
 
 /** The reader pulls, so nothing piles up for a slow one. */
 export interface Subscription {
+  /** The token under which it began, on a remote client. */
+  readonly identity?: Identity
   /** One call at a time. Undefined after `close`. A rejection ends the subscription. */
   next(): Promise<LiveEvent | undefined>
   close(): void
@@ -95,8 +100,10 @@ async function* events(
   request: () => SubscribeRequest,
   signal: AbortSignal | undefined,
 ): AsyncIterable<LiveEvent> {
+  let identity: Identity | undefined
   for (let isRetry = false; signal?.aborted !== true; isRetry = true) {
-    const subscription = subscribe({ ...request(), isRetry })
+    const subscription = subscribe({ ...request(), isRetry, identity })
+    identity = subscription.identity
     const close = (): void => subscription.close()
     signal?.addEventListener('abort', close)
     try {

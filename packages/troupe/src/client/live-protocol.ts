@@ -13,6 +13,10 @@ export const FRAME_BYTES_MAX: number = VALUE_BYTES_MAX + HEAD_LENGTH_MAX
 export const TIMEOUT_MS_MAX = 3_600_000
 /** Events that a node sends to a follower beyond those that it has confirmed. */
 export const FOLLOW_WINDOW = 16
+/** A client confirms the frames that it has received when they have this total length. */
+export const CONFIRM_LENGTH: number = 16 * 1024
+/** The checks of tokens that a client may have open. */
+export const CHECKS_MAX = 64
 
 interface Addressed {
   /** Chosen by the client, and unique on the connection. */
@@ -40,7 +44,16 @@ export type ToNode =
       readonly token?: string | undefined
       /** The client repeats a call after OVERLOADED. Those up to 0.3.0 do not. */
       readonly isRefusable?: boolean | undefined
+      /** The client sends `got` frames, and joins `part` frames. Those up to 0.3.0 do not. */
+      readonly confirms?: boolean | undefined
     }
+  /** The client has received further frames of this total length. */
+  | { readonly t: 'got'; readonly length: number }
+  /**
+   * Asks whose token this is. With `isNewer`, a token of the connection's user also gives later requests their caller,
+   * unless one with a higher `ref` has done so.
+   */
+  | { readonly t: 'check'; readonly ref: number; readonly token: string; readonly isNewer: boolean }
   | { readonly t: 'ping' }
   /** Its value is the arguments. The fields are those of the gateway's headers. */
   | (Addressed & {
@@ -68,7 +81,14 @@ export type ToClient =
       /** How many calls the client may have open, and the length of their arguments. */
       readonly calls: number
       readonly characters: number
+      /** The node takes `got` frames, and `check` frames. Those up to 0.3.0 do not. */
+      readonly confirms?: boolean | undefined
+      readonly checksTokens?: boolean | undefined
     }
+  /** The reply to `check`. Without `user`, the token is refused. */
+  | { readonly t: 'checked'; readonly ref: number; readonly user?: string | undefined }
+  /** The rest of this frame is a part of a large frame for `ref`. */
+  | { readonly t: 'part'; readonly ref: number; readonly isLast: boolean }
   | { readonly t: 'pong'; readonly time: number }
   /** The node asks for a current token. */
   | { readonly t: 'renew' }

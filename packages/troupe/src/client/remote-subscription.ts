@@ -1,24 +1,39 @@
+import type { TroupeError } from '../errors.ts'
+import type { Identity } from './identities.ts'
 import type { LiveEvent, SubscribeRequest, Subscription } from './live-client.ts'
 import { FOLLOW_WINDOW } from './live-protocol.ts'
 
 /** The client's end of a subscription. It keeps the latest result of a watch, or a window of a follower's events. */
 export class RemoteSubscription implements Subscription {
   readonly request: SubscribeRequest
+  readonly identity: Identity
+  /** The node has been asked for it. */
+  isSent = false
   readonly #confirm: () => void
   #onClose: (() => void) | undefined
   #events: (LiveEvent | Error)[] = []
   #taken = 0
   #wake: (() => void) | undefined
 
-  constructor(request: SubscribeRequest, confirm: () => void, onClose: () => void) {
+  constructor(
+    request: SubscribeRequest,
+    identity: Identity,
+    confirm: () => void,
+    onClose: () => void,
+  ) {
+    this.identity = identity
     this.request = request
     this.#confirm = confirm
     this.#onClose = onClose
   }
 
-  /** An error comes after the events that are waiting. */
+  /** An error comes after the events that are waiting, unless their user has left. */
   push(event: LiveEvent | Error): void {
-    if (!(event instanceof Error) && event.type === 'Value') this.#events = []
+    const replaces =
+      event instanceof Error
+        ? (event as TroupeError).code === 'UNAUTHENTICATED'
+        : event.type === 'Value'
+    if (replaces) this.#events = []
     this.#events.push(event)
     this.#wake?.()
   }

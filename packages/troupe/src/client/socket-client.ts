@@ -7,7 +7,10 @@ import { CALL_TIMEOUT_MS, type EntityCall } from './handles.ts'
 import { Connection, type Problem } from '../sockets/connection.ts'
 import { Close, type SocketPlatform } from '../sockets/platform.ts'
 import { decode, encode } from '../values.ts'
+import { Identities, type Identity, type TokenSource } from './identities.ts'
 import {
+  CHECKS_MAX,
+  CONFIRM_LENGTH,
   frameOf,
   HEAD_LENGTH_MAX,
   LIVE_VERSION,
@@ -15,25 +18,37 @@ import {
   type ToClient,
   type ToNode,
 } from './live-protocol.ts'
+import { type DeviceClocks, NodeClock } from './node-clock.ts'
 import { refusalPauseMs } from './refusal-pause.ts'
 import { RemoteSubscription } from './remote-subscription.ts'
 
-export interface LivePlatform extends SocketPlatform {
-  /** A clock that goes on while the device sleeps. */
-  now(): number
+export interface LivePlatform extends SocketPlatform, DeviceClocks {
   /** Keeps the process alive until the returned function is called. */
   hold(): () => void
 }
 
-export interface Credentials {
+/**
+ * The state of a client's WebSocket. It is `'offline'` while the client tries to connect again, and `'refused'` when the
+ * token is gone or the node has refused the client.
+ */
+export type ConnectionStatus = 'connecting' | 'online' | 'offline' | 'refused'
+
+export interface SocketOptions {
   readonly isUser: boolean
-  token(): string | undefined | Promise<string | undefined>
+  readonly token: TokenSource
+  readonly signal?: AbortSignal | undefined
+  readonly onStatus?: ((status: ConnectionStatus) => void) | undefined
 }
 
 interface OpenCall {
   readonly args: string
-  readonly deadline: number
-  head(ref: number, leftMs: number): ToNode
+  readonly identity: Identity
+  /** On the monotonic clock. */
+  deadline: number
+  /** The head of an attempt, unless it is too late for one. */
+  head(ref: number, leftMs: number, nodeNow: number): ToNode | undefined
+  /** A part of the reply has arrived. */
+  progressed(): void
   wasSent: boolean
   /** It was sent on a connection that has been lost, so it may have been applied. */
   isInDoubt: boolean
@@ -44,7 +59,13 @@ interface OpenCall {
 export class SocketClient {
   readonly #platform: LivePlatform
   readonly #connection: Connection<TroupeError>
-  readonly #isUser: boolean
+  readonly #options: SocketOptions
+  readonly #identities: Identities
+  /** The identity whose token was in the latest hello frame. */
+  #greeted: Identity
+  /** Identities whose user the node has to name, oldest first, and whether it has been asked. */
+  readonly #checks = new Map<Identity, boolean>()
+  readonly #clock: NodeClock
   /** Oldest first. */
   readonly #unsent = new Set<OpenCall>()
   readonly #calls = new Set<OpenCall>()
@@ -53,9 +74,17 @@ export class SocketClient {
   #sentCharacters = 0
   readonly #subscriptions = new Map<number, RemoteSubscription>()
   /** Undefined while there is no connection. */
-  #welcome: (ToClient & { readonly t: 'welcome' }) | undefined
+  #welcome: Welcome | undefined
+  /** The user of the latest connection. Empty for a service. */
   #user: string | undefined
-  #clockOffsetMs = 0
+  /** The beginnings of large frames, by ref. */
+  readonly #parts = new Map<number, string>()
+  /** The length of the received frames that the node has not been told of. */
+  #unconfirmed = 0
+  #status: ConnectionStatus | undefined
+  #tokenFailures = 0
+  #pollMs = POLL_MS
+  #cancelPoll: (() => void) | undefined
   #wasReached = false
   #lastFailure: TroupeError | undefined
   #refs = 0
@@ -63,19 +92,26 @@ export class SocketClient {
   #release: (() => void) | undefined
   #cancelIdle: (() => void) | undefined
 
-  constructor(urls: readonly string[], platform: LivePlatform, credentials: Credentials) {
+  constructor(urls: readonly string[], platform: LivePlatform, options: SocketOptions) {
     this.#platform = platform
-    this.#isUser = credentials.isUser
+    this.#options = options
+    this.#identities = new Identities(options.token)
+    this.#greeted = this.#identities.latest
+    this.#clock = new NodeClock(platform)
     this.#connection = new Connection(urls, platform, {
       ping: frameOf({ t: 'ping' }),
       backoffMsMax: 5_000,
-      hello: async () =>
-        frameOf({
+      hello: async () => {
+        const [token, identity] = await this.#identities.forHello()
+        this.#greeted = identity
+        return frameOf({
           t: 'hello',
           version: LIVE_VERSION,
-          token: await credentials.token(),
+          token,
           isRefusable: true,
-        }),
+          confirms: true,
+        })
+      },
       receive: (frame) => this.#receive(frame as string),
       failure: (problem, cause, url) => this.#failureOf(problem, cause, url),
       lost: (failure) => this.#lost(failure),
@@ -99,13 +135,17 @@ export class SocketClient {
       key,
       callId: this.#platform.secret(),
     }
+    let latestDeadline: number | undefined
     return await this.#request(
       `${type}.${name}`,
       encode(args, 'arguments'),
       timeoutMs,
       signal,
-      (call, ref, leftMs) => {
-        const deadline = Math.max(Math.floor(call.deadline + this.#clockOffsetMs), 0)
+      (call, ref, leftMs, nodeNow) => {
+        // The receipt of the first attempt expires, also while the device sleeps.
+        latestDeadline ??= nodeNow + leftMs + SKEW_MS_MAX
+        const deadline = Math.floor(Math.min(nodeNow + leftMs, latestDeadline))
+        if (deadline - nodeNow < 1) return undefined
         return { t: 'call', ref, ...target, isRetry: call.wasSent, timeout: leftMs, deadline }
       },
     )
@@ -114,7 +154,7 @@ export class SocketClient {
   async page(request: StreamRequest): Promise<unknown> {
     const { type, name, after, before, last, era } = request
     const head = { ...addressOf(request), after, before, last, era }
-    return await this.#request(`${type}.${name}`, '', CALL_TIMEOUT_MS, undefined, (_, ref) => ({
+    return await this.#request(`${type}.${name}`, '', undefined, undefined, (_, ref) => ({
       t: 'page',
       ref,
       ...head,
@@ -124,92 +164,172 @@ export class SocketClient {
   subscribe(request: SubscribeRequest): Subscription {
     addressOf(request)
     const ref = ++this.#refs
+    const isClosed = this.#options.signal?.aborted === true
+    const current = isClosed ? this.#greeted : this.#identify()
+    const identity = request.identity ?? current
     const tell = (t: 'more' | 'close'): void => {
-      if (this.#welcome && this.#subscriptions.has(ref)) this.#send({ t, ref })
+      if (subscription.isSent && this.#subscriptions.has(ref)) this.#send({ t, ref })
     }
     // A subscription that resumes waits for as long as it takes.
     const cancel = request.isRetry
       ? undefined
       : this.#platform.after(CALL_TIMEOUT_MS, () => {
-          if (this.#welcome === undefined)
+          if (!subscription.isSent)
             this.#endSubscription(ref, this.#timedOut(`${request.type}.${request.name}`, false))
         })
     const subscription = new RemoteSubscription(
       request,
+      identity,
       () => tell('more'),
       () => {
         cancel?.()
         tell('close')
         this.#subscriptions.delete(ref)
+        this.#parts.delete(ref)
         this.#adjust()
       },
     )
-    this.#subscriptions.set(ref, subscription)
-    if (this.#welcome) this.#sendSubscription(ref, request)
-    this.#adjust()
+    if (isClosed) subscription.close()
+    else if (current.token === '') subscription.push(unauthenticated(SIGNED_OUT))
+    else {
+      this.#subscriptions.set(ref, subscription)
+      this.#sendSubscription(ref, subscription)
+      this.#flush()
+      this.#adjust()
+    }
     return subscription
   }
 
+  /** Without `timeoutMs` it is a page, whose timeout starts again with each part of its reply. */
   #request(
     label: string,
     args: string,
-    timeoutMs: number,
+    timeoutMs: number | undefined,
     signal: AbortSignal | undefined,
-    head: (call: OpenCall, ref: number, leftMs: number) => ToNode,
+    head: (call: OpenCall, ref: number, leftMs: number, nodeNow: number) => ToNode | undefined,
   ): Promise<unknown> {
     signal?.throwIfAborted()
+    this.#options.signal?.throwIfAborted()
+    const identity = this.#identify()
+    if (identity.token === '') throw unauthenticated(SIGNED_OUT)
     return new Promise((resolve, reject) => {
       const abort = (): void => call.end(signal?.reason)
-      // The node gets time to report the cause of a timeout.
-      const cancel = this.#platform.after(timeoutMs + 500, () =>
-        call.end(this.#timedOut(label, call.wasSent)),
-      )
+      let cancel: (() => void) | undefined
+      const startTimeout = (ms: number = CALL_TIMEOUT_MS): void => {
+        cancel?.()
+        call.deadline = this.#platform.elapsed() + ms
+        // The node gets time to report the cause of a timeout.
+        cancel = this.#platform.after(ms + 500, () => call.end(this.#timedOut(label, call.wasSent)))
+      }
       const call: OpenCall = {
         args,
-        deadline: this.#platform.now() + timeoutMs,
-        head: (ref, leftMs) => head(call, ref, leftMs),
+        identity,
+        deadline: 0,
+        head: (ref, leftMs, nodeNow) => head(call, ref, leftMs, nodeNow),
+        progressed: () => {
+          if (timeoutMs === undefined && this.#calls.has(call)) startTimeout()
+        },
         wasSent: false,
         isInDoubt: false,
         end: (error, result) => {
           if (!this.#calls.delete(call)) return
           this.#unsent.delete(call)
-          cancel()
+          cancel?.()
           signal?.removeEventListener('abort', abort)
           if (error === undefined) resolve(result)
           else reject(error as Error)
           this.#adjust()
         },
       }
+      startTimeout(timeoutMs)
       signal?.addEventListener('abort', abort)
       this.#calls.add(call)
       this.#unsent.add(call)
-      this.#sendCalls()
+      this.#flush()
       this.#adjust()
     })
   }
 
-  /** Sends as many as the node allows. */
-  #sendCalls(): void {
-    const limits = this.#welcome
-    if (limits === undefined) return
+  /** Reads the current token. A new one is checked by the next `#flush`, and a missing one ends the subscriptions. */
+  #identify(): Identity {
+    const identity = this.#identities.current()
+    if (identity.token !== '') this.#needsCheck(identity)
+    else {
+      this.#endSubscriptions(unauthenticated(SIGNED_OUT))
+      this.#report('refused')
+    }
+    return identity
+  }
+
+  #needsCheck(identity: Identity): void {
+    if (this.#welcome && identity.user === undefined && !this.#checks.has(identity))
+      this.#checks.set(identity, false)
+  }
+
+  /** Notices a new token while only subscriptions are open. A function that signs one each time is asked less often. */
+  #poll(): void {
+    this.#cancelPoll = this.#platform.after(this.#pollMs, () => {
+      const before = this.#identities.latest
+      const hasChanged = this.#subscriptions.size > 0 && this.#identify() !== before
+      this.#pollMs = hasChanged ? Math.min(2 * this.#pollMs, POLL_MS_MAX) : POLL_MS
+      this.#poll()
+      this.#flush()
+    })
+  }
+
+  #flush(): void {
+    const welcome = this.#welcome
+    if (welcome === undefined) return
+    this.#sendCalls(welcome)
+    if (this.#checks.size === 0) return
+    // A node of release 0.3.0 takes a token only with a new connection.
+    if (!welcome.checksTokens) return this.#sent.size === 0 ? this.#reconnect() : undefined
+    let open = 0
+    for (const [identity, isAsked] of this.#checks) {
+      if (++open > CHECKS_MAX) return
+      if (isAsked) continue
+      const { order: ref, token = '' } = identity
+      this.#checks.set(identity, true)
+      this.#send({ t: 'check', ref, token, isNewer: ref >= this.#greeted.order })
+    }
+  }
+
+  /** Sends as many as the node allows, in order, up to the first whose token has not been checked. */
+  #sendCalls(limits: Welcome): void {
+    if (this.#unsent.size > 0 && this.#clock.hasJumped) this.#askForTime()
+    const nodeNow = this.#clock.now
     for (const call of this.#unsent) {
       if (
+        nodeNow === undefined ||
+        call.identity.user !== this.#user ||
         this.#sent.size >= limits.calls ||
         this.#sentCharacters + call.args.length > limits.characters
       )
         return
       this.#unsent.delete(call)
-      const leftMs = Math.min(Math.floor(call.deadline - this.#platform.now()), TIMEOUT_MS_MAX)
-      if (leftMs < 1) continue
+      const leftMs = Math.min(Math.floor(call.deadline - this.#platform.elapsed()), TIMEOUT_MS_MAX)
       const ref = ++this.#refs
-      this.#send(call.head(ref, leftMs), call.args)
+      const head = leftMs < 1 ? undefined : call.head(ref, leftMs, nodeNow)
+      if (head === undefined) continue
+      this.#send(head, call.args)
       call.wasSent = true
       this.#sent.set(ref, call)
       this.#sentCharacters += call.args.length
     }
   }
 
-  #sendSubscription(ref: number, request: SubscribeRequest): void {
+  #askForTime(): void {
+    this.#clock.reset()
+    this.#send({ t: 'ping' })
+  }
+
+  /** Sends it if its token is known to be that of the connection's user, and ends it if that is another user. */
+  #sendSubscription(ref: number, subscription: RemoteSubscription): void {
+    const { request, identity } = subscription
+    if (this.#welcome === undefined || subscription.isSent) return
+    if (identity.user === undefined) return this.#needsCheck(identity)
+    if (identity.user !== this.#user) return this.#endSubscription(ref, unauthenticated(OTHER_USER))
+    subscription.isSent = true
     const head = { ref, ...addressOf(request), isRetry: request.isRetry }
     if (request.kind === 'Watch') this.#send({ t: 'watch', ...head }, request.args)
     else
@@ -227,13 +347,34 @@ export class SocketClient {
   }
 
   #receive(frame: string): void {
+    this.#unconfirmed += frame.length
+    if (this.#welcome?.confirms && this.#unconfirmed >= CONFIRM_LENGTH) {
+      this.#send({ t: 'got', length: this.#unconfirmed })
+      this.#unconfirmed = 0
+    }
+    this.#handle(frame)
+  }
+
+  #handle(frame: string): void {
     const [first = '', ...values] = frame.split('\n')
     const head = JSON.parse(first) as ToClient
     if (head.t === 'renew') return this.#connection.greet()
-    if (head.t === 'welcome' || head.t === 'pong')
-      this.#clockOffsetMs = head.time - this.#platform.now()
     if (head.t === 'welcome') return this.#opened(head)
-    if (head.t === 'pong') return
+    if (head.t === 'checked') return this.#checked(head.ref, head.user)
+    if (head.t === 'part') return this.#join(head, frame.slice(first.length + 1))
+    if (head.t === 'pong') {
+      this.#clock.heard(head.time)
+      return this.#flush()
+    }
+    // After a sign-out, no further event is shown.
+    if (
+      this.#subscriptions.has(head.ref) &&
+      this.#identities.isWatched &&
+      this.#pollMs === POLL_MS
+    ) {
+      this.#identify()
+      this.#flush()
+    }
     const [value] = values
     if (head.t === 'value')
       this.#subscriptions.get(head.ref)?.push({ type: 'Value', value: value as string })
@@ -255,23 +396,66 @@ export class SocketClient {
     }
   }
 
-  #opened(welcome: ToClient & { readonly t: 'welcome' }): void {
-    // Call ids belong to a user, so another user's retry would be a second call.
-    if (this.#wasReached && welcome.user !== this.#user) {
-      for (const call of this.#calls)
-        call.end(
-          new TroupeError(
-            'UNAUTHENTICATED',
-            `the token is now another user's${call.wasSent ? APPLIED : ''}`,
-          ),
-        )
-    }
+  #join({ ref, isLast }: ToClient & { readonly t: 'part' }, text: string): void {
+    const call = this.#sent.get(ref)
+    const joined = (this.#parts.get(ref) ?? '') + text
+    this.#parts.delete(ref)
+    if (call === undefined && !this.#subscriptions.has(ref)) return
+    call?.progressed()
+    if (isLast) this.#handle(joined)
+    else this.#parts.set(ref, joined)
+  }
+
+  #opened(welcome: Welcome): void {
+    const { user = '' } = welcome
+    const greeted = this.#greeted
+    const isSameUser = (this.#user ?? user) === user
+    this.#identities.confirm(greeted, user)
     this.#welcome = welcome
-    this.#user = welcome.user
+    this.#user = user
     this.#wasReached = true
     this.#lastFailure = undefined
-    for (const [ref, { request }] of this.#subscriptions) this.#sendSubscription(ref, request)
-    this.#sendCalls()
+    this.#clock.reset()
+    this.#clock.heard(welcome.time)
+    this.#report('online')
+    if (this.#identities.isWatched) this.#poll()
+    // A node of release 0.3.0 cannot say whose an earlier token was.
+    if (!welcome.checksTokens)
+      for (const { identity } of [...this.#calls, ...this.#subscriptions.values()])
+        if (identity.order < greeted.order) identity.user ??= isSameUser ? user : ''
+    for (const { identity } of this.#calls) this.#needsCheck(identity)
+    // Call ids belong to a user, so another user's retry would also be a second call.
+    this.#endCalls(unauthenticated(OTHER_USER), (each) => (each.user ?? user) !== user)
+    for (const [ref, subscription] of this.#subscriptions) this.#sendSubscription(ref, subscription)
+    this.#flush()
+  }
+
+  /** The node has said whose the token with this order is. Without `user`, it has refused the token. */
+  #checked(order: number, user: string | undefined): void {
+    let identity: Identity | undefined
+    for (identity of this.#checks.keys()) if (identity.order === order) break
+    if (identity?.order !== order) throw new Error('no such check is open')
+    this.#checks.delete(identity)
+    identity.user = user
+    const isLatest = identity === this.#identities.latest
+    if (user === this.#user) {
+      if (isLatest) this.#report('online')
+      for (const [ref, each] of this.#subscriptions) this.#sendSubscription(ref, each)
+    } else if (user !== undefined && order >= this.#greeted.order) {
+      this.#endSubscriptions(unauthenticated(OTHER_USER), (each) => each.user === this.#user)
+      return this.#reconnect()
+    } else {
+      const error = unauthenticated(user === undefined ? REFUSED : OTHER_USER)
+      if (isLatest) this.#report('refused')
+      this.#endSubscriptions(error, (each) => isLatest || each === identity)
+      this.#endCalls(error, (each) => each === identity)
+    }
+    this.#flush()
+  }
+
+  #reconnect(): void {
+    this.#connection.stop()
+    this.#connection.start()
   }
 
   #finish(ref: number, error: Error | undefined, result?: unknown): void {
@@ -281,17 +465,21 @@ export class SocketClient {
     this.#sentCharacters -= call.args.length
     if (error === undefined) this.#connection.resetBackoff()
     const code = error instanceof TroupeError ? error.code : undefined
+    if (code === 'CALL_EXPIRED') this.#askForTime()
     if (code === 'OVERLOADED') this.#refused(call, error as TroupeError)
     // This refusal promises that the call was not applied, and the node knows only its own attempt.
     else if (call.isInDoubt && code === 'TOO_MANY_REQUESTS')
       this.#sendLater(call, RESEND_MS * (1 + this.#platform.random()))
     else call.end(error, result)
-    this.#sendCalls()
+    this.#flush()
   }
 
   /** The attempt was not started, so the next one is a retry only if an earlier one is in doubt. */
   #refused(call: OpenCall, error: TroupeError): void {
-    const pauseMs = refusalPauseMs(call.deadline - this.#platform.now(), this.#platform.random())
+    const pauseMs = refusalPauseMs(
+      call.deadline - this.#platform.elapsed(),
+      this.#platform.random(),
+    )
     call.wasSent = call.isInDoubt
     if (pauseMs !== undefined) this.#sendLater(call, pauseMs)
     else if (!call.isInDoubt) call.end(error)
@@ -303,14 +491,35 @@ export class SocketClient {
       // A new connection has sent it already.
       if (this.#welcome !== welcome || !this.#calls.has(call)) return
       this.#unsent.add(call)
-      this.#sendCalls()
+      this.#flush()
     })
+  }
+
+  #endCalls(error: TroupeError, selects: (identity: Identity) => boolean): void {
+    for (const call of this.#calls) {
+      if (!selects(call.identity)) continue
+      call.end(
+        call.wasSent
+          ? new TroupeError(error.code, error.message + APPLIED, { cause: error })
+          : error,
+      )
+    }
+  }
+
+  /** Ends subscriptions that the node has not ended. */
+  #endSubscriptions(error: Error, selects = (_: Identity): boolean => true): void {
+    for (const [ref, { identity, isSent }] of this.#subscriptions) {
+      if (!selects(identity)) continue
+      if (isSent && this.#welcome) this.#send({ t: 'close', ref })
+      this.#endSubscription(ref, error)
+    }
   }
 
   #endSubscription(ref: number, ending: Error | { readonly type: 'Lost' }): void {
     const subscription = this.#subscriptions.get(ref)
     if (subscription === undefined) return
     this.#subscriptions.delete(ref)
+    this.#parts.delete(ref)
     subscription.push(ending)
     // After a loss the reader subscribes again at once, and the backoff must go on.
     if (ending instanceof Error) this.#adjust()
@@ -320,6 +529,11 @@ export class SocketClient {
     const wasOpen = this.#welcome !== undefined
     this.#welcome = undefined
     this.#lastFailure = failure
+    this.#cancelPoll?.()
+    this.#checks.clear()
+    this.#parts.clear()
+    this.#unconfirmed = 0
+    this.#identities.discardFetched()
     for (const call of this.#sent.values()) call.isInDoubt = true
     this.#sent.clear()
     this.#sentCharacters = 0
@@ -328,19 +542,20 @@ export class SocketClient {
     // Until a node was reached, a refused connection is more likely a wrong URL than a restart.
     const isTransient =
       failure?.code === 'NODE_STOPPED' ||
-      (failure?.code === 'UNREACHABLE' && (this.#wasReached || !WRONG_URL.test(failure.message)))
-    if (failure === undefined || isTransient) {
-      if (wasOpen) for (const ref of this.#subscriptions.keys()) this.#endSubscription(ref, LOST)
-      return
-    }
-    for (const ref of this.#subscriptions.keys()) this.#endSubscription(ref, failure)
-    for (const call of this.#calls)
-      call.end(
-        call.wasSent
-          ? new TroupeError(failure.code, failure.message + APPLIED, { cause: failure })
-          : failure,
-      )
-    this.#stop()
+      (failure?.code === 'UNREACHABLE' &&
+        (this.#wasReached || this.#tokenFailures > 0 || !WRONG_URL.test(failure.message)))
+    if (failure !== undefined && !isTransient) {
+      // The refusal of a token says nothing about a later one.
+      const { order } =
+        failure.code === 'UNAUTHENTICATED' && this.#tokenFailures === 0
+          ? this.#greeted
+          : this.#identities.latest
+      this.#report(failure.code === 'UNREACHABLE' ? 'offline' : 'refused')
+      this.#endSubscriptions(failure, (each) => each.order <= order)
+      this.#endCalls(failure, (each) => each.order <= order)
+      if (this.#calls.size + this.#subscriptions.size === 0) return this.#stop()
+    } else if (this.#isStarted) this.#report(failure === undefined ? 'connecting' : 'offline')
+    if (wasOpen) for (const ref of this.#subscriptions.keys()) this.#endSubscription(ref, LOST)
   }
 
   #failureOf(problem: Problem, cause: unknown, url: string): TroupeError {
@@ -348,10 +563,13 @@ export class SocketClient {
     const fail = (code: TroupeErrorCode, context: string): TroupeError =>
       new TroupeError(code, `${context}: ${reason}`, { cause })
     if (problem === 'Dial') return fail('INVALID_SETTING', `cannot connect to ${url}`)
-    if (problem === 'Token')
-      return fail(this.#wasReached ? 'UNREACHABLE' : 'UNAUTHENTICATED', 'cannot get a token')
+    if (problem === 'Token') {
+      // A function that fails from the start may be saying that no user is signed in.
+      const isFinal = !this.#wasReached && ++this.#tokenFailures >= TOKEN_ATTEMPTS
+      return fail(isFinal ? 'UNAUTHENTICATED' : 'UNREACHABLE', 'cannot get a token')
+    }
     if (problem === Close.unauthorized)
-      return fail(this.#isUser ? 'UNAUTHENTICATED' : 'UNAUTHORIZED', url)
+      return fail(this.#options.isUser ? 'UNAUTHENTICATED' : 'UNAUTHORIZED', url)
     return fail((typeof problem === 'number' && CODES[problem]) || 'UNREACHABLE', url)
   }
 
@@ -368,18 +586,44 @@ export class SocketClient {
       this.#release?.()
       this.#cancelIdle?.()
       this.#release = isBusy ? this.#platform.hold() : undefined
+      const lingers = this.#welcome !== undefined && this.#identities.latest.token !== ''
       if (!isBusy)
-        this.#cancelIdle = this.#platform.after(this.#welcome ? IDLE_MS : 0, () => this.#stop())
+        this.#cancelIdle = this.#platform.after(lingers ? IDLE_MS : 0, () => this.#stop())
     }
     if (!isBusy || this.#isStarted) return
     this.#isStarted = true
+    this.#options.signal?.addEventListener('abort', this.#close)
+    this.#report('connecting')
     this.#connection.start()
   }
 
   #stop(): void {
     this.#isStarted = false
+    this.#tokenFailures = 0
+    this.#options.signal?.removeEventListener('abort', this.#close)
     this.#connection.stop()
   }
+
+  readonly #close = (): void => {
+    for (const subscription of this.#subscriptions.values()) subscription.close()
+    for (const call of this.#calls) call.end(this.#options.signal?.reason)
+    this.#cancelIdle?.()
+    this.#stop()
+  }
+
+  /** The listener runs in a microtask, so it may use the client, and its errors do not reach the client. */
+  #report(status: ConnectionStatus): void {
+    const { onStatus, signal } = this.#options
+    if (status === this.#status) return
+    this.#status = status
+    if (onStatus) void Promise.resolve().then(() => signal?.aborted || onStatus(status))
+  }
+}
+
+type Welcome = ToClient & { readonly t: 'welcome' }
+
+function unauthenticated(message: string): TroupeError {
+  return new TroupeError('UNAUTHENTICATED', message)
 }
 
 /** Checked here, because the node closes the connection after a malformed frame. */
@@ -421,5 +665,14 @@ const CODES: Readonly<Record<number, TroupeErrorCode>> = {
 const WRONG_URL = /ECONNREFUSED|ENOTFOUND|certificate|SSL|response: (404|[23]0\d)/
 const LOST = { type: 'Lost' } as const
 const APPLIED = '. An earlier attempt may have been applied'
+const SIGNED_OUT = 'userToken has no token any more'
+const OTHER_USER = "the token is now another user's"
+const REFUSED = 'the token is wrong or expired'
+/** With their backoff, they take about ten seconds. */
+const TOKEN_ATTEMPTS = 7
+const POLL_MS = 1_000
+const POLL_MS_MAX = 300_000
+/** Half of the clock skew that nodes tolerate. */
+const SKEW_MS_MAX = 15_000
 const IDLE_MS = 30_000
 const RESEND_MS = 500

@@ -1,21 +1,19 @@
 /** The transports of `connect`, on the platform of a browser or of Node.js. */
-import type { SubscribeRequest, Subscription } from './live-client.ts'
 import { TroupeError } from '../errors.ts'
 import { GatewayClient, gatewayUrl } from './http-client.ts'
 import type { Transport } from './handles.ts'
+import type { TokenSource } from './identities.ts'
 import { hostPlatform } from '../sockets/websocket-platform.ts'
-import { type Credentials, SocketClient } from './socket-client.ts'
+import { SocketClient, type SocketOptions } from './socket-client.ts'
+
+type Lifetime = Pick<SocketOptions, 'signal' | 'onStatus'>
 
 export function userTransport(
   url: string | URL,
-  userToken: string | (() => string | Promise<string>),
+  token: TokenSource,
+  lifetime: Lifetime = {},
 ): Transport {
-  const token = async (): Promise<string> => {
-    const given: unknown = typeof userToken === 'function' ? await userToken() : userToken
-    // The node refuses an empty one with UNAUTHENTICATED.
-    return typeof given === 'string' ? given : ''
-  }
-  const socket = lazySocket(new URL('live', gatewayUrl(url)), { isUser: true, token })
+  const socket = socketAt(new URL('live', gatewayUrl(url)), { ...lifetime, isUser: true, token })
   const refuse = (): Promise<never> =>
     Promise.reject(
       new TroupeError(
@@ -24,10 +22,10 @@ export function userTransport(
       ),
     )
   return {
-    call: async (call) => (await socket()).call(call),
+    call: (call) => socket.call(call),
     ids: refuse,
-    page: async (request) => (request.kind === 'Find' ? refuse() : (await socket()).page(request)),
-    subscribe: (request) => subscribeLater(socket(), request),
+    page: (request) => (request.kind === 'Find' ? refuse() : socket.page(request)),
+    subscribe: (request) => socket.subscribe(request),
   }
 }
 
@@ -36,50 +34,34 @@ export function serviceTransport(
   url: string | URL,
   token: string | undefined,
   calls: 'http' | 'websocket',
+  lifetime: Lifetime = {},
 ): Transport {
-  const gateway = new GatewayClient(url, token)
-  const socket = lazySocket(new URL('socket', gatewayUrl(url)), {
-    isUser: false,
-    token: () => token || undefined,
-  })
+  const gateway = new GatewayClient(url, token, lifetime.signal)
+  const socket = socketAt(new URL('socket', gatewayUrl(url)), { ...lifetime, isUser: false, token })
   return {
     call: async (call) =>
-      (calls === 'http' && call.options?.as === undefined ? gateway : await socket()).call(call),
+      await (calls === 'http' && call.options?.as === undefined ? gateway : socket).call(call),
     ids: gateway.ids,
     page: async (request) =>
-      request.kind === 'Find' || request.as === undefined
+      await (request.kind === 'Find' || request.as === undefined
         ? gateway.page(request)
-        : (await socket()).page(request),
-    subscribe: (request) => subscribeLater(socket(), request),
+        : socket.page(request)),
+    subscribe: (request) => socket.subscribe(request),
   }
 }
 
-/** A program that never uses the socket does not load `ws`. */
-function lazySocket(url: URL, credentials: Credentials): () => Promise<SocketClient> {
-  const create = async (): Promise<SocketClient> => {
-    const platform = await hostPlatform(
+function socketAt(url: URL, options: SocketOptions): SocketClient {
+  const platform = {
+    ...hostPlatform(
       'check the URL, that the app is running, and that a proxy passes WebSockets on',
       true,
-    )
-    const hold = (): (() => void) => {
+    ),
+    now: () => Date.now(),
+    elapsed: () => performance.now(),
+    hold(): () => void {
       const timer = setInterval(() => {}, 2 ** 30)
       return () => clearInterval(timer)
-    }
-    const href = url.origin.replace(/^http/, 'ws') + url.pathname
-    return new SocketClient([href], { ...platform, now: () => Date.now(), hold }, credentials)
+    },
   }
-  let client: Promise<SocketClient> | undefined
-  return () => (client ??= create())
-}
-
-function subscribeLater(client: Promise<SocketClient>, request: SubscribeRequest): Subscription {
-  const subscription = client.then((each) => each.subscribe(request))
-  return {
-    next: async () => (await subscription).next(),
-    close: () =>
-      void subscription.then(
-        (each) => each.close(),
-        () => {},
-      ),
-  }
+  return new SocketClient([url.origin.replace(/^http/, 'ws') + url.pathname], platform, options)
 }

@@ -1,5 +1,5 @@
 import type { WebSocket as NodeWebSocket } from 'ws'
-import type { SocketPlatform } from './platform.ts'
+import type { ClientSocket, SocketEvents, SocketPlatform } from './platform.ts'
 
 const host = globalThis as unknown as Partial<EventTarget> & {
   WebSocket?: typeof NodeWebSocket
@@ -11,11 +11,7 @@ const host = globalThis as unknown as Partial<EventTarget> & {
  *
  * With `isWeak`, neither its timers nor its open sockets keep a process alive. `hint` follows a failed connection.
  */
-export async function hostPlatform(hint: string, isWeak: boolean): Promise<SocketPlatform> {
-  // The WebSocket of Node.js has no `unref`.
-  const usesWs =
-    host.WebSocket === undefined || (isWeak && host.process?.versions?.node !== undefined)
-  const Socket = usesWs ? (await import('ws')).default : (host.WebSocket as typeof NodeWebSocket)
+export function hostPlatform(hint: string, isWeak: boolean): SocketPlatform {
   return {
     after(delayMs, callback) {
       const timer = setTimeout(callback, delayMs)
@@ -27,29 +23,59 @@ export async function hostPlatform(hint: string, isWeak: boolean): Promise<Socke
       Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
         n.toString(16).padStart(8, '0'),
       ).join(''),
-    connect(url, events) {
-      // Nodes never accept compression, so `ws` need not offer it.
-      const socket = usesWs ? new Socket(url, { perMessageDeflate: false }) : new Socket(url)
-      if (usesWs && isWeak) socket.once('upgrade', (response) => response.socket.unref())
-      socket.binaryType = 'arraybuffer'
-      socket.addEventListener('open', () => events.open())
-      socket.addEventListener('message', ({ data }) =>
-        events.frame(typeof data === 'string' ? data : new Uint8Array(data as ArrayBuffer)),
-      )
-      socket.addEventListener('close', ({ code, reason }) => events.close(code, reason))
-      socket.addEventListener('error', ({ message }) =>
-        events.close(1006, `${message || 'connection failed'}; ${hint}`),
-      )
-      return {
-        send: (frame) => socket.send(frame),
-        // A closing handshake with an unreachable node would keep a Node.js process alive.
-        close: () => (socket.terminate ? socket.terminate() : socket.close()),
-      }
-    },
+    connect: (url, events) => connect(url, events, hint, isWeak),
     watchNetwork(listener) {
       const events = ['online', 'offline']
       for (const event of events) host.addEventListener?.(event, listener)
       return () => events.forEach((event) => host.removeEventListener?.(event, listener))
     },
+  }
+}
+
+/** Undefined until the first connection that needs it, so a program that opens none does not load `ws`. */
+let WsSocket: typeof NodeWebSocket | undefined
+
+/** Loads `ws` if the platform needs it. `connect` then throws at once for an invalid URL. */
+export async function loadSocket(isWeak: boolean): Promise<void> {
+  if (needsWs(isWeak)) WsSocket ??= (await import('ws')).default
+}
+
+/** The WebSocket of Node.js has no `unref`. */
+function needsWs(isWeak: boolean): boolean {
+  return host.WebSocket === undefined || (isWeak && host.process?.versions?.node !== undefined)
+}
+
+function connect(url: string, events: SocketEvents, hint: string, isWeak: boolean): ClientSocket {
+  const usesWs = needsWs(isWeak)
+  const fail = ({ message }: { readonly message?: string }): void =>
+    events.close(1006, `${message || 'connection failed'}; ${hint}`)
+  const Socket = usesWs ? WsSocket : host.WebSocket
+  if (Socket === undefined) {
+    let [opened, isClosed]: [ClientSocket | undefined, boolean] = [undefined, false]
+    loadSocket(isWeak)
+      .then(() => (opened = isClosed ? undefined : connect(url, events, hint, isWeak)))
+      .catch(fail)
+    return {
+      send: (frame) => opened?.send(frame),
+      close() {
+        isClosed = true
+        opened?.close()
+      },
+    }
+  }
+  // Nodes never accept compression, so `ws` need not offer it.
+  const socket = usesWs ? new Socket(url, { perMessageDeflate: false }) : new Socket(url)
+  if (usesWs && isWeak) socket.once('upgrade', (response) => response.socket.unref())
+  socket.binaryType = 'arraybuffer'
+  socket.addEventListener('open', () => events.open())
+  socket.addEventListener('message', ({ data }) =>
+    events.frame(typeof data === 'string' ? data : new Uint8Array(data as ArrayBuffer)),
+  )
+  socket.addEventListener('close', ({ code, reason }) => events.close(code, reason))
+  socket.addEventListener('error', fail)
+  return {
+    send: (frame) => socket.send(frame),
+    // A closing handshake with an unreachable node would keep a Node.js process alive.
+    close: () => (socket.terminate ? socket.terminate() : socket.close()),
   }
 }

@@ -1,4 +1,4 @@
-import { hostPlatform } from '../../sockets/websocket-platform.ts'
+import { hostPlatform, loadSocket } from '../../sockets/websocket-platform.ts'
 import { asEdgeError } from '../errors.ts'
 import { checkOptions, socketUrls } from './arguments.ts'
 import { folderStorage } from './folder-store.ts'
@@ -19,7 +19,8 @@ export async function openEdge(
   const urls = socketUrls(url)
   checkOptions(options)
   const { storage } = options
-  const platform = await hostPlatform(
+  await loadSocket(false)
+  const platform = hostPlatform(
     'check that a node runs there and that its app has the edge option',
     false,
   )

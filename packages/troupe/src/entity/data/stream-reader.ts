@@ -93,10 +93,14 @@ async function readStored(
       bytesMax: PAGE_BYTES,
     }
     const rows = await persistence.rowRange(storeId, range)
-    // Rows are missing if a trim or deletion came between the two reads. The record then says which.
-    const gap = rows.findIndex(({ key }, i) => seqOf(key) !== window.after + 1 + i)
+    // Rows are missing if a trim or deletion came between the two reads. A reader without a position starts with the
+    // oldest row that is left. For another one, the record says what has happened.
+    const [first] = rows
+    const after = request.after === undefined && first ? seqOf(first.key) - 1 : window.after
+    const gap = rows.findIndex(({ key }, i) => seqOf(key) !== after + 1 + i)
     const page = gap < 0 ? rows : rows.slice(0, gap)
-    if (page.length > 0) return { ...window, era, entries: page.map(({ bytes }) => textOf(bytes)) }
+    if (page.length > 0)
+      return { ...window, after, era, entries: page.map(({ bytes }) => textOf(bytes)) }
   }
   const message = `the oldest entries of ${label} were gone in ${ATTEMPTS} reads in a row; read fewer with { last }, or trim later`
   throw new TroupeError('STREAM_TRIMMED', message)

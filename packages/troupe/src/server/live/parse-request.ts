@@ -34,6 +34,7 @@ type Check = (value: unknown) => boolean
 
 const count: Check = (value) => Number.isSafeInteger(value) && (value as number) >= 0
 const text: Check = (value) => typeof value === 'string'
+const flag: Check = (value) => typeof value === 'boolean'
 const optional =
   (check: Check): Check =>
   (value) =>
@@ -44,15 +45,18 @@ const ADDRESSED = {
   id: text,
   name: text,
   as: optional(text),
-  isRetry: optional((value) => typeof value === 'boolean'),
+  isRetry: optional(flag),
 }
 const POSITION = { after: optional(count), last: optional(count), era: optional(text) }
 const TABLE: Record<ToNode['t'], Record<string, Check>> = {
   hello: {
     version: count,
     token: optional(text),
-    isRefusable: optional((value) => typeof value === 'boolean'),
+    isRefusable: optional(flag),
+    confirms: optional(flag),
   },
+  got: { length: count },
+  check: { ref: count, token: text, isNewer: flag },
   ping: {},
   call: {
     ...ADDRESSED,

@@ -10,6 +10,7 @@ import { TroupeError } from '../../errors.ts'
 import { decode, decodeArguments, encode } from '../../values.ts'
 import { checkCost } from './argument-cost.ts'
 import { FOLLOW_WINDOW, frameOf, type ToNode } from '../../client/live-protocol.ts'
+import type { Downlink } from './downlink.ts'
 import { type Audience, refusalOf } from './refusals.ts'
 import type { Sessions } from './sessions.ts'
 
@@ -17,11 +18,7 @@ import type { Sessions } from './sessions.ts'
 export interface Channel {
   /** The client repeats a call after OVERLOADED. */
   readonly isRefusable: boolean
-  send(frame: string): void
-  /** Undefined if the client has read enough of what was sent. */
-  drained(): Promise<void> | undefined
-  /** Counts a frame that waits for `drained`, or with a negative number, no longer does. */
-  hold(bytes: number): void
+  readonly downlink: Downlink
 }
 
 export interface Limits {
@@ -48,7 +45,7 @@ export class Requests {
   readonly #sessions: Sessions
   readonly #channel: Channel
   readonly #audience: Audience
-  readonly #user: User | undefined
+  #user: User | undefined
   readonly #open = new Map<number, Open>()
   #calls = 0
   #characters = 0
@@ -63,7 +60,7 @@ export class Requests {
     this.#user = user
   }
 
-  receive(head: Exclude<ToNode, { t: 'hello' | 'ping' }>, value: string): void {
+  receive(head: Exclude<ToNode, { t: 'hello' | 'ping' | 'got' | 'check' }>, value: string): void {
     if (head.t === 'call' || head.t === 'page') return void this.#call(head, value)
     if (head.t === 'watch' || head.t === 'follow') return this.#subscribe(head, value)
     const open = this.#open.get(head.ref)
@@ -71,6 +68,11 @@ export class Requests {
     if (head.t === 'close') return this.#close(head.ref, open)
     open.credit = Math.min(open.credit + FOLLOW_WINDOW / 2, FOLLOW_WINDOW)
     open.resume?.()
+  }
+
+  /** Later requests get this caller, which has the same id. */
+  actAs(user: User): void {
+    this.#user = user
   }
 
   stop(): void {
@@ -87,7 +89,7 @@ export class Requests {
         head.t === 'call'
           ? await this.#callEntity(head, value)
           : encode(await this.#readPage(head), 'result', Infinity)
-      this.#channel.send(frameOf({ t: 'result', ref: head.ref }, [result]))
+      this.#channel.downlink.reply(head.ref, frameOf({ t: 'result', ref: head.ref }, [result]))
     } catch (error) {
       this.#refuse(head, error)
     }
@@ -163,20 +165,13 @@ export class Requests {
     const { ref } = head
     try {
       for (;;) {
-        // Until the client has read, a watch skips results and a follower falls behind.
-        for (let full; (full = this.#channel.drained());) await full
         const event = await open.subscription.next()
         if (event === undefined) return
         if (event.type === 'Lost') throw new TroupeError('NODE_STOPPED', 'the node has stopped')
-        // Other subscriptions may have filled the socket meanwhile, and each of them can hold a page.
-        for (let full; (full = this.#channel.drained());) {
-          const bytes = sizeOf(event)
-          this.#channel.hold(bytes)
-          await full
-          this.#channel.hold(-bytes)
-        }
         if (this.#open.get(ref) !== open) return
-        this.#channel.send(eventFrame(ref, event))
+        // Until the event has been written, a watch skips results and a follower falls behind.
+        await this.#channel.downlink.event(ref, eventFrame(ref, event))
+        if (this.#open.get(ref) !== open) return
         if (event.type === 'Entries' && --open.credit === 0)
           await new Promise<void>((resolve) => (open.resume = resolve))
       }
@@ -224,6 +219,7 @@ export class Requests {
   #close(ref: number, open: Open): void {
     if (this.#open.get(ref) === open) {
       this.#open.delete(ref)
+      this.#channel.downlink.remove(ref)
       if (this.#user) this.#sessions.use(this.#user.id, { characters: -open.characters })
     }
     open.subscription.close()
@@ -272,7 +268,8 @@ export class Requests {
       refusal = { code: 'INTERNAL', message: `internal error; search the log for ${logId}` }
     }
     const { code, message, details } = refusal
-    this.#channel.send(
+    this.#channel.downlink.reply(
+      ref,
       frameOf({ t: 'error', ref, code, message }, details === undefined ? [] : [details]),
     )
   }
@@ -281,11 +278,6 @@ export class Requests {
 function eventFrame(ref: number, event: Exclude<LiveEvent, { type: 'Lost' }>): string {
   if (event.type === 'Value') return frameOf({ t: 'value', ref }, [event.value])
   return frameOf({ t: 'entries', ref, after: event.after, era: event.era }, event.entries)
-}
-
-function sizeOf(event: Exclude<LiveEvent, { type: 'Lost' }>): number {
-  if (event.type === 'Value') return event.value.length
-  return event.entries.reduce((sum, entry) => sum + entry.length, 0)
 }
 
 const MIB = 1024 * 1024

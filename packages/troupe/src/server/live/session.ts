@@ -4,8 +4,15 @@ import { Close } from '../../sockets/platform.ts'
 import { decode } from '../../values.ts'
 import { Allowance } from './allowance.ts'
 import { countValues } from './argument-cost.ts'
+import { Downlink } from './downlink.ts'
 import { parseRequest } from './parse-request.ts'
-import { frameOf, HEAD_LENGTH_MAX, LIVE_VERSION, type ToNode } from '../../client/live-protocol.ts'
+import {
+  CHECKS_MAX,
+  frameOf,
+  HEAD_LENGTH_MAX,
+  LIVE_VERSION,
+  type ToNode,
+} from '../../client/live-protocol.ts'
 import { type Channel, Requests } from './requests.ts'
 import type { Entrance, Member, Sessions } from './sessions.ts'
 
@@ -27,14 +34,19 @@ export class Session implements Channel, Member {
   readonly #socket: SessionSocket
   readonly #entrance: Entrance
   #requests: Requests | undefined
-  /** Encoded. */
+  /** The encoded caller of all open subscriptions. Undefined for a service, and `MIXED` after a newer token. */
   #user: string | undefined
+  /** The `check` frames that wait for `identify`, oldest first. */
+  readonly #checks = new Set<{ readonly until: number }>()
+  /** Of the `check` frame whose token gives requests their caller. */
+  #adoptedRef = -1
   #userId: string | undefined
   #status: 'WantsToken' | 'Identifying' | 'Open' | 'Closed' = 'WantsToken'
   /** The end of the wait for a token or for `identify`; while open, when to ask for a token again. */
   #statusUntil: number
   #heardAt: number
   #pingedAt: number
+  #wroteAt = 0
   /** Received since the last complete frame. */
   #partialBytes = 0
   #unsentBytes = 0
@@ -42,7 +54,12 @@ export class Session implements Channel, Member {
   #heldBytes = 0
   /** Since when unsent frames have not moved. */
   #stalledSince = 0
-  #drained: { readonly promise: Promise<void>; readonly resolve: () => void } | undefined
+  readonly downlink: Downlink = new Downlink({
+    now: () => this.#now,
+    write: (frame) => this.#write(frame),
+    isFull: () => this.#unsentBytes >= UNSENT_BYTES,
+    hold: (bytes) => this.#hold(bytes),
+  })
   /** What a user may still send. A frame costs one, and one more for each 4 KiB and for each 50 values. */
   readonly #allowance: Allowance
   #isPaused = false
@@ -93,14 +110,17 @@ export class Session implements Channel, Member {
     this.#partialBytes = 0
     this.#heardAt = this.#now
     const isUser = this.#entrance.audience === 'User'
-    this.#spend(isUser ? 1 + Math.min(Math.floor(countValues(frame) / 50), 2 * RATE) : 1)
     const parsed = parseRequest(frame)
+    // A fast link makes many confirmations.
+    const cost = typeof parsed !== 'string' && parsed.head.t === 'got' ? 0.1 : 1
+    this.#spend(isUser ? cost + Math.min(Math.floor(countValues(frame) / 50), 2 * RATE) : 1)
     if (typeof parsed === 'string') return this.close(Close.malformed, parsed)
     const { head, value } = parsed
     if (head.t === 'hello') void this.#hello(head)
     else if (this.#requests === undefined) this.close(Close.malformed, 'wait for the welcome frame')
-    else if (head.t === 'ping')
-      this.send(frameOf({ t: 'pong', time: this.#sessions.node.timers.now() }))
+    else if (head.t === 'ping') this.#pong()
+    else if (head.t === 'got') this.downlink.confirmed(head.length)
+    else if (head.t === 'check') void this.#check(head, this.#requests)
     else {
       this.#requests.receive(head, value)
       // A released client gives up when it is refused, and every client ends a subscription that is.
@@ -111,10 +131,11 @@ export class Session implements Channel, Member {
     }
   }
 
-  send(frame: string): void {
+  #write(frame: string): void {
     if (this.#status === 'Closed') return
+    this.#wroteAt = this.#now
     const bytes = frame.length + FRAME_OVERHEAD
-    if (this.#unsentBytes === 0) this.#stalledSince = this.#now
+    if (this.#unsentBytes === 0) this.#stalledSince = this.#wroteAt
     this.#unsentBytes += bytes
     this.#socket.send(frame, () => this.#sent(bytes))
     this.#sessions.buffered(bytes)
@@ -123,16 +144,7 @@ export class Session implements Channel, Member {
     if (this.#unsentBytes > Math.min(callsMax + 4, 128) * UNSENT_BYTES) this.abort(NOT_READING)
   }
 
-  drained(): Promise<void> | undefined {
-    if (this.#unsentBytes < UNSENT_BYTES) return undefined
-    if (this.#drained === undefined) {
-      let resolve = (): void => {}
-      this.#drained = { promise: new Promise((each) => (resolve = each)), resolve }
-    }
-    return this.#drained.promise
-  }
-
-  hold(bytes: number): void {
+  #hold(bytes: number): void {
     if (this.#status === 'Closed') return
     this.#heldBytes += bytes
     this.#sessions.buffered(bytes)
@@ -148,15 +160,18 @@ export class Session implements Channel, Member {
       this.#pingedAt = now
       this.#socket.ping()
     }
+    // The client's own ping waits behind the large frame that it is sending.
+    const isUploading = this.#partialBytes > 0 && now - this.#heardAt < UPLOAD_PONG_MS
+    if (isUploading && this.#requests && now - this.#wroteAt > UPLOAD_PONG_MS) this.#pong()
+    const [check] = this.#checks
+    if (check !== undefined && now >= check.until) return this.#closeUnchecked()
     if (now < this.#statusUntil) return
     if (this.#status === 'WantsToken')
       this.close(Close.unavailable, `no token came within ${TOKEN_MS} ms`)
-    else if (this.#status === 'Identifying') {
-      this.#sessions.log.warn({ timeoutMs: TOKEN_MS }, 'authenticate did not finish in time')
-      this.close(Close.unavailable, 'the token could not be checked in time')
-    } else {
+    else if (this.#status === 'Identifying') this.#closeUnchecked()
+    else {
       this.#wait('WantsToken', TOKEN_MS)
-      this.send(frameOf({ t: 'renew' }))
+      this.downlink.send(frameOf({ t: 'renew' }))
     }
   }
 
@@ -184,7 +199,6 @@ export class Session implements Channel, Member {
     this.#partialBytes = this.#unsentBytes = this.#heldBytes = 0
     if (this.#userId !== undefined) sessions.use(this.#userId, { connections: -1 })
     this.#requests?.stop()
-    this.#drained?.resolve()
   }
 
   get #now(): number {
@@ -200,6 +214,7 @@ export class Session implements Channel, Member {
     version,
     token,
     isRefusable = false,
+    confirms = false,
   }: ToNode & { readonly t: 'hello' }): Promise<void> {
     if (this.#status !== 'WantsToken') return this.close(Close.malformed, 'no token was asked for')
     if (version !== LIVE_VERSION)
@@ -208,22 +223,55 @@ export class Session implements Channel, Member {
         `this node speaks live protocol ${LIVE_VERSION}; upgrade it or the client`,
       )
     this.isRefusable = isRefusable
+    if (this.#requests === undefined) this.downlink.isConfirmed = confirms
     this.#wait('Identifying', TOKEN_MS)
-    let user: string | undefined
-    try {
-      const identity = await this.#entrance.identify(token)
-      if (identity === undefined)
-        return this.close(Close.unauthorized, 'the token is missing, wrong or expired')
-      if (identity !== true) user = encodeUser(identity)
-    } catch (err) {
-      this.#sessions.log.error({ err }, 'authenticate failed, so the client was told to retry')
-      return this.close(Close.unavailable, 'the token could not be checked')
-    }
+    const identified = await this.#identify(token)
+    if (identified === undefined)
+      return this.close(Close.unauthorized, 'the token is missing, wrong or expired')
+    const user = identified === true ? undefined : identified
     if ((this.#status as string) !== 'Identifying') return
     this.#wait('Open', this.#entrance.audience === 'User' ? RENEW_MS : Infinity)
     if (this.#requests === undefined) this.#welcome(user)
     // The client connects again, and its subscriptions pass their rules with the new caller.
     else if (user !== this.#user) this.close(Close.goingAway, 'the caller has changed')
+  }
+
+  async #check(head: ToNode & { readonly t: 'check' }, requests: Requests): Promise<void> {
+    if (this.#userId === undefined || this.#checks.size >= CHECKS_MAX)
+      return this.close(Close.malformed, `only a user checks tokens, up to ${CHECKS_MAX} at once`)
+    const { ref, token, isNewer } = head
+    const check = { until: this.#now + TOKEN_MS }
+    this.#checks.add(check)
+    const encoded = await this.#identify(token)
+    this.#checks.delete(check)
+    const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
+    if (user?.id === this.#userId && isNewer && ref > this.#adoptedRef) {
+      this.#adoptedRef = ref
+      requests.actAs(user)
+      if (encoded !== this.#user) this.#user = MIXED
+    }
+    this.downlink.send(frameOf({ t: 'checked', ref, user: user?.id }))
+  }
+
+  /** The encoded user, true for a service, or undefined for a refused token. Closes the session if the check fails. */
+  async #identify(token: string | undefined): Promise<string | true | undefined> {
+    try {
+      const identity = await this.#entrance.identify(token)
+      return identity === undefined || identity === true ? identity : encodeUser(identity)
+    } catch (err) {
+      this.#sessions.log.error({ err }, 'authenticate failed, so the client was told to retry')
+      this.close(Close.unavailable, 'the token could not be checked')
+      return undefined
+    }
+  }
+
+  #closeUnchecked(): void {
+    this.#sessions.log.warn({ timeoutMs: TOKEN_MS }, 'authenticate did not finish in time')
+    this.close(Close.unavailable, 'the token could not be checked in time')
+  }
+
+  #pong(): void {
+    this.downlink.send(frameOf({ t: 'pong', time: this.#sessions.node.timers.now() }))
   }
 
   #welcome(encoded: string | undefined): void {
@@ -242,13 +290,15 @@ export class Session implements Channel, Member {
       )
     this.#requests = new Requests(sessions, this, this.#entrance.audience, user)
     const { calls, characters } = this.#requests.limits
-    this.send(
+    this.downlink.send(
       frameOf({
         t: 'welcome',
         time: sessions.node.timers.now(),
         user: user?.id,
         calls,
         characters,
+        confirms: this.downlink.isConfirmed || undefined,
+        checksTokens: user && true,
       }),
     )
   }
@@ -258,9 +308,7 @@ export class Session implements Channel, Member {
     this.#unsentBytes -= bytes
     this.#sessions.buffered(-bytes)
     if (this.#unsentBytes > 0) this.#stalledSince = this.#now
-    if (this.#unsentBytes >= UNSENT_BYTES) return
-    this.#drained?.resolve()
-    this.#drained = undefined
+    this.downlink.resume()
   }
 
   /** A user who sends too fast is not read until the next tick, nor is a client that has been slowed. */
@@ -277,6 +325,9 @@ export class Session implements Channel, Member {
 }
 
 const NOT_READING = 'the client does not read its frames'
+/** Equals no encoded caller, so the next renewal makes the client subscribe again. */
+const MIXED = ''
+const UPLOAD_PONG_MS = 5_000
 const TOKEN_MS = 15_000
 const RENEW_MS = 300_000
 const PING_MS = 20_000
