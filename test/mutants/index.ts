@@ -26,6 +26,7 @@ import { storeCopyMutants } from './store-copies.ts'
 import { supervisionMutants } from './supervision.ts'
 import { taskMutants } from './tasks.ts'
 import { timeMutants } from './time.ts'
+import { userMutants } from './users.ts'
 import { watchingMutants } from './watching.ts'
 
 /** All of them: `npm run mutants` plants one after another. */
@@ -57,5 +58,6 @@ export const mutants: readonly Mutant[] = [
   ...supervisionMutants,
   ...taskMutants,
   ...timeMutants,
+  ...userMutants,
   ...watchingMutants,
 ]

@@ -17,21 +17,28 @@ class Pipe {
   /** Nothing arrives before this time. */
   stalledUntil = 0
   readonly #world: World
-  readonly #queue: (() => void)[] = []
+  readonly #device: Device
+  readonly #queue: { readonly dueAt: number; readonly arrive: () => void }[] = []
 
-  constructor(world: World) {
-    this.#world = world
+  constructor(device: Device) {
+    this.#world = device.world
+    this.#device = device
   }
 
-  push(arrive: () => void): void {
-    if (this.#queue.push(arrive) === 1) this.#world.after(1, () => this.#drain())
+  push(arrive: () => void, bytes = 0): void {
+    const freeAt = Math.max(this.#queue.at(-1)?.dueAt ?? 0, this.#world.now)
+    const dueAt = freeAt + (1_000 * bytes) / this.#device.bytesPerSecond
+    if (this.#queue.push({ dueAt, arrive }) === 1) this.#world.after(1, () => this.#drain())
   }
 
   #drain(): void {
-    const waitMs = this.stalledUntil - this.#world.now
+    const { now } = this.#world
+    const waitMs = Math.max(this.stalledUntil, this.#queue[0]!.dueAt) - now
     if (waitMs === Infinity) return
-    if (waitMs > 0) return this.#world.after(waitMs + 1, () => this.#drain())
-    for (const arrive of this.#queue.splice(0)) arrive()
+    if (waitMs > 0) return this.#world.after(Math.ceil(waitMs) + 1, () => this.#drain())
+    const due = this.#queue.splice(0, this.#queue.findLastIndex(({ dueAt }) => dueAt <= now) + 1)
+    if (this.#queue.length > 0) this.#world.after(1, () => this.#drain())
+    for (const { arrive } of due) arrive()
   }
 }
 
@@ -48,9 +55,9 @@ class Socket {
 
   constructor(device: Device, machine: Machine, events: SocketEvents) {
     const node = (this.#node = machine.node!)
-    const { world, count } = device
-    this.up = new Pipe(world)
-    this.down = new Pipe(world)
+    const { count } = device
+    this.up = new Pipe(device)
+    this.down = new Pipe(device)
     this.#events = events
     const entrance: Entrance = device.isUser
       ? userEntrance(node)
@@ -61,10 +68,18 @@ class Socket {
         send: (frame, onSent) => {
           if (frame.startsWith('{"t":"renew"')) count('token renewed')
           if (session.downlink.isFull) count('socket full')
+          if (frame.startsWith('{"t":"part"')) count('frame sent in parts')
+          // In front of a slow link, the kernel takes megabytes at once.
+          const isBuffered = device.bytesPerSecond < Infinity
+          if (isBuffered) node.timers.after(0, onSent)
+          // UTF-8 has no encoding for half of a surrogate pair.
+          const bytes = Buffer.from(
+            device.hasOldNode ? frame.replace(',"checksTokens":true', '') : frame,
+          )
           this.down.push(() => {
-            if (this.#isOpen) events.frame(frame)
-            node.timers.after(0, onSent)
-          })
+            if (this.#isOpen) events.frame(bytes.toString())
+            if (!isBuffered) node.timers.after(0, onSent)
+          }, bytes.length)
         },
         ping: () => this.down.push(() => this.#toNode(() => session.control(0))),
         pause: () => {},
@@ -85,10 +100,13 @@ class Socket {
   }
 
   send(frame: string): void {
-    this.#toNode(() => {
-      this.#session.read(frame.length)
-      this.#session.receive(frame)
-    })
+    for (let left = frame.length; left > 0; left -= CHUNK_BYTES) {
+      const [bytes, isLast] = [Math.min(left, CHUNK_BYTES), left <= CHUNK_BYTES]
+      this.#toNode(() => {
+        this.#session.read(bytes)
+        if (isLast) this.#session.receive(frame)
+      }, bytes)
+    }
   }
 
   close(): void {
@@ -103,10 +121,12 @@ class Socket {
   }
 
   /** The node's timer holds the frame back while the process is paused, and drops it after a crash. */
-  #toNode(arrive: () => void): void {
-    if (this.#isOpen) this.up.push(() => this.#node.timers.after(0, arrive))
+  #toNode(arrive: () => void, bytes = 0): void {
+    if (this.#isOpen) this.up.push(() => this.#node.timers.after(0, arrive), bytes)
   }
 }
+
+const CHUNK_BYTES = 16 * 1024
 
 export interface DeviceOptions {
   readonly world: World
@@ -129,6 +149,16 @@ export class Device {
   readonly resources = new Set<object>()
   /** How far its wall clock has been set. */
   clockStepMs = 0
+  /** How long it has slept. Its monotonic clock has not counted that. */
+  sleptMs = 0
+  /** Of each direction of its link. */
+  bytesPerSecond = Infinity
+  /** Its nodes act like those of 0.3.0, which check no tokens and take no confirmations. */
+  hasOldNode = false
+  /** Takes the place of the next call id. */
+  replayedId: string | undefined
+  readonly usedIds: string[] = []
+  connections = 0
   #socket: Socket | undefined
 
   constructor({ world, machines, random, isUser, idPrefix, count }: DeviceOptions) {
@@ -136,16 +166,21 @@ export class Device {
     this.random = random
     this.isUser = isUser
     this.count = count
-    let ids = 0
     const hold = (token: object = {}) => {
       this.resources.add(token)
       return () => this.resources.delete(token)
     }
     this.platform = {
       now: () => world.now + this.clockStepMs,
-      elapsed: () => world.now,
+      elapsed: () => world.now - this.sleptMs,
       random: () => random.next(),
-      secret: () => `${idPrefix}-${++ids}`.padStart(16, '0'),
+      secret: () => {
+        const { replayedId } = this
+        this.replayedId = undefined
+        if (replayedId !== undefined) return replayedId
+        this.usedIds.push(`${idPrefix}-${this.usedIds.length + 1}`.padStart(16, '0'))
+        return this.usedIds.at(-1)!
+      },
       hold,
       after(delayMs, callback) {
         const cancel = hold()
@@ -158,12 +193,18 @@ export class Device {
           world.after(1, () => events.close(Close.abnormal, 'response: 502'))
           return { send() {}, close() {} }
         }
+        this.connections++
         const socket = (this.#socket = new Socket(this, machine, events))
         return {
-          send(frame) {
+          send: (frame) => {
             if (/^\{"t":"call".*"isRetry":true/.test(frame as string)) count('call sent again')
             if (/^\{"t":"follow".*"era":/.test(frame as string)) count('follower resumed')
-            socket.send(frame as string)
+            if ((frame as string).startsWith('{"t":"check"')) count('token checked')
+            socket.send(
+              this.hasOldNode
+                ? (frame as string).replace(',"confirms":true', '')
+                : (frame as string),
+            )
           },
           close: () => socket.close(),
         }

@@ -9,9 +9,10 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect as dial, createServer as createTcpServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { Browser, Page } from 'playwright-core'
 import { connect } from 'troupe/client'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
@@ -97,6 +98,47 @@ describe.skipIf(chromiumPath === undefined)('in Chromium, under troupe dev', () 
     await submit(ann, 'User to invite', 'dan')
     await watch.line('"dan"')
     expect(await ann.locator('img').count()).toBe(0)
+  })
+
+  it('the next chat user on a slow link sees and sends nothing as the previous one, through a kill', async () => {
+    const dev = await startExample('chat')
+    const { room } = connect<typeof chat>(dev.url)
+    const [asAnn, asBob] = [{ as: { id: 'ann' } }, { as: { id: 'bob' } }]
+    await room('general', asAnn).join()
+    await room('general', asAnn).invite('bob')
+    const page = await signIn(await slowLink(dev.url, 12_000), 'ann')
+    await page.evaluate('window.wasLoaded = true')
+    await submit(page, 'Room to create or join', 'diary')
+    await eventually(() => page.title()).toBe('# diary')
+    await submit(page, 'Message', 'secret')
+    await eventually(() => texts(page, '.message p')).toEqual(['secret'])
+    for (let i = 0; i < 30; i++) await room('diary', asAnn).post('secret '.repeat(280))
+
+    await dev.killOwner('room', 'diary')
+    await submit(page, 'Message', 'secret, perhaps unsent')
+    await page.getByLabel('Message', { exact: true }).fill('secret draft')
+    await page.getByRole('button', { name: 'Sign out' }).click()
+    await page.evaluate(WATCH_FOR_SECRETS)
+    await submit(page, 'Your name', 'bob')
+    await page.locator('#post fieldset:enabled').waitFor()
+    expect(await page.getByLabel('Message', { exact: true }).inputValue()).toBe('')
+    await submit(page, 'Message', 'hello')
+    await eventually(() => texts(page, '.message.mine p')).toEqual(['hello'])
+    await eventually(() => texts(page, '.online + .name')).toEqual(['bob'])
+    await submit(page, 'Room to create or join', 'diary')
+    await eventually(() => page.getByRole('alert').textContent()).toContain('FORBIDDEN')
+
+    const entries = async (id: string, as: typeof asAnn) => {
+      const all: string[] = []
+      for await (const { entry } of room.stream(id, 'messages', as))
+        all.push(`${entry.from}: ${entry.text.slice(0, 5)}`)
+      return [...new Set(all)]
+    }
+    expect([await entries('diary', asAnn), await entries('general', asBob)]).toEqual([
+      ['ann: secre'],
+      ['bob: hello'],
+    ])
+    expect(await page.evaluate('[window.wasLoaded, window.hasShownSecret]')).toEqual([true, false])
   })
 
   it("the agent's answer is whole after a page reload and a kill, and cancel stops it", async () => {
@@ -191,6 +233,28 @@ async function otherOrigin(name: string, appUrl: string) {
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 
+/** A proxy that limits what each connection receives. */
+async function slowLink(url: string, bytesPerSecond: number) {
+  const server = createTcpServer(async (client) => {
+    const node = dial(Number(new URL(url).port), '127.0.0.1').on('error', () => {})
+    client
+      .on('error', () => {})
+      .on('close', () => node.destroy())
+      .pipe(node)
+    try {
+      for await (const chunk of node as AsyncIterable<Buffer>)
+        for (let at = 0; at < chunk.length; await sleep(100))
+          client.write(chunk.subarray(at, (at += bytesPerSecond / 10)))
+    } catch {
+      // The browser has closed the connection.
+    }
+    client.end()
+  })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
 async function open(url: string, script?: string) {
   const page = await browser.newPage()
   onTestFinished(() => page.close())
@@ -221,6 +285,12 @@ function texts(page: Page, selector: string) {
 function eventually<T>(read: () => Promise<T>) {
   return expect.poll(read, { timeout: 60_000, interval: 100 })
 }
+
+const WATCH_FOR_SECRETS = `{
+  const look = () => (window.hasShownSecret ||= document.body.textContent.includes('secret'))
+  look()
+  new MutationObserver(look).observe(document.body, { childList: true, subtree: true })
+}`
 
 /** The agent, with a model that waits after ten words until the file `gate` exists. */
 const GATED_AGENT = `

@@ -1,5 +1,5 @@
 import { defineApp, entity } from 'troupe'
-import type { Write } from 'troupe/persistence'
+import { memoryStore, type Write } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
@@ -229,3 +229,31 @@ it(
     expect([await t.client.shop('a').gather(1_000), most]).toEqual(['x'.repeat(300), 64])
   },
 )
+
+it('reads a stream from its start while each append trims it', async () => {
+  const device = entity('device', {
+    state: {},
+    streams: { readings: 0 },
+    methods: { add: (self) => self.trim('readings', self.append('readings', 1) - 20) },
+  })
+  const store = memoryStore({ fault: () => sleep(2) })
+  await using t = await testApp(defineApp({ name: 'sensors', entities: { device } }), {
+    store,
+    nodes: 1,
+  })
+  let isWriting = true
+  const writers = range(4).map(async () => {
+    do await t.client.device('d').add()
+    while (isWriting)
+  })
+  await t.clock.advance(200)
+
+  for (const _ of range(10)) {
+    const seqs: number[] = []
+    for await (const { seq } of t.client.device.stream('d', 'readings')) seqs.push(seq)
+    expect(seqs).toEqual(range(Math.max(seqs.length, 1)).map((i) => seqs[0]! + i))
+  }
+
+  isWriting = false
+  await Promise.all(writers)
+})

@@ -1,0 +1,68 @@
+import { once } from 'node:events'
+import { createServer, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { defineApp, entity } from 'troupe'
+import { connect } from 'troupe/client'
+import { expect, it, onTestFinished } from 'vitest'
+
+const card = entity('card', {
+  state: '',
+  indexes: { byText: (text) => [text] },
+  methods: { get: (self) => self.state },
+})
+const app = defineApp({ name: 'cards', entities: { card } })
+
+/** A gateway that handles each request with the next of `steps`, and leaves further ones unanswered. */
+async function gateway(...steps: ((response: ServerResponse) => unknown)[]) {
+  const server = createServer((_, response) => steps.shift()?.(response))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close().closeAllConnections())
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+const page = (id: string, hasMore: boolean) => (response: ServerResponse) =>
+  response.end(JSON.stringify({ result: { found: [{ id, cursor: '0a0b0c0d' }], hasMore } }))
+
+it('repeats a page of find after a broken connection and the error of a proxy', async () => {
+  const url = await gateway(
+    page('a', true),
+    (response) => response.destroy(),
+    (response) => response.writeHead(502).end(),
+    page('b', false),
+  )
+  const ids: string[] = []
+
+  for await (const { id } of connect<typeof app>(url).card.find('byText')) ids.push(id)
+
+  expect(ids).toEqual(['a', 'b'])
+})
+
+it('ends open, pausing and later requests over HTTP when the client is closed', async () => {
+  let onRefused!: () => void
+  const refused = new Promise<void>((resolve) => (onRefused = resolve))
+  const url = await gateway(
+    (response) => response.writeHead(503, { 'retry-after': '30' }).end(onRefused),
+    page('a', false),
+  )
+  const stop = new AbortController()
+  const client = connect<typeof app>(url, { signal: stop.signal })
+  const call = () =>
+    client
+      .card('a')
+      .get()
+      .catch((reason: unknown) => reason)
+  const find = () =>
+    client.card
+      .find('byText')
+      [Symbol.asyncIterator]()
+      .next()
+      .catch((reason: unknown) => reason)
+  const pausing = call()
+  await refused
+  await find()
+  const open = [call(), find()]
+
+  stop.abort('closed')
+
+  expect(await Promise.all([pausing, ...open, call(), find()])).toEqual(Array(5).fill('closed'))
+})

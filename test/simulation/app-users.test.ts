@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest'
+import { simulateUsers } from './app-users.ts'
+
+const SEEDS = 8
+/** The default seeds must reach each of these, or the checks would pass for want of anything to check. */
+const SITUATIONS = [
+  'call confirmed',
+  'call refused',
+  'call ended in doubt',
+  'call sent again',
+  'call id replayed',
+  'token checked',
+  'frame sent in parts',
+  'watch ended with its user',
+  'watch lasted',
+]
+
+const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
+const seeds = Number(TROUPE_SEEDS ?? SEEDS)
+
+it(
+  'runs each request as the user who began it, and gives no call id to two calls',
+  async () => {
+    const reached = await simulateUsers({ seeds })
+    if (TROUPE_SEEDS !== undefined) console.log(reached)
+    if ((TROUPE_SEED ?? TROUPE_REPLAY) !== undefined || seeds < SEEDS) return
+    expect(SITUATIONS.filter((situation) => !(situation in reached))).toEqual([])
+  },
+  120_000 + 5_000 * seeds,
+)

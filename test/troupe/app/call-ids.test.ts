@@ -1,0 +1,178 @@
+import { defineApp, entity, UserError } from 'troupe'
+import { testApp } from 'troupe/test'
+import { describe, expect, it } from 'vitest'
+import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
+import { complaints } from './watched-store.ts'
+
+const everyone = () => true
+
+async function start(options: { keepsFailures?: boolean } = {}) {
+  const keys: string[] = []
+  const wallet = entity('wallet', {
+    state: 0,
+    methods: {
+      add: (self, cents: number) => (self.state += cents),
+      charge: (self) => void keys.push(self.callId),
+      topUp: (self) => (keys.push(self.callId), ++self.state),
+      look: (self) => self.state,
+    },
+    queries: { cents: (self) => self.state },
+  })
+  const relay = entity('relay', {
+    state: 0,
+    methods: { add: (self) => self.call(wallet, 'w').add(1) },
+  })
+  const soldOut = () => Promise.reject(new UserError('SOLD_OUT'))
+  let runs = 0
+  const methods = {
+    plain: (self) => ++self.state,
+    pay: (self) => (keys.push(self.callId), ++self.state),
+    payOnly: (self) => void keys.push(self.callId),
+    payAndDelete: (self) => (keys.push(self.callId), self.delete()),
+    chargeNested: (self) =>
+      self
+        .call(wallet, 'w')
+        .charge()
+        .then(() => ++self.state),
+    topUpNested: (self) => self.call(wallet, 'w').topUp(),
+    failAfterTopUp: (self) => self.call(wallet, 'w').topUp().then(soldOut),
+    hangAfterTopUp: (self) =>
+      self
+        .call(wallet, 'w')
+        .topUp()
+        .then(() => runs++ > 0 || self.call(stuck, 's').hang()),
+    addFarAway: (self) => (runs++, self.call(relay, 'r').add()),
+    look: (self) => (runs++, self.call(wallet, 'w').look()),
+    failAfterAdd: (self) => (runs++, self.call(wallet, 'w').add(1).then(soldOut)),
+    failAfterLook: (self) =>
+      self
+        .call(wallet, 'w')
+        .look()
+        .then(() => self.call(wallet, 'w').cents())
+        .then(soldOut),
+    failAlone: () => (runs++, soldOut()),
+  } satisfies Record<string, (self: import('troupe').Self<number>) => unknown>
+  const stuck = entity('stuck', { state: 0, methods: { hang: () => new Promise<void>(() => {}) } })
+  const access = Object.fromEntries(Object.keys(methods).map((name) => [name, everyone]))
+  const cart = entity('cart', { state: 0, methodTimeout: '2s', methods, access, ...options })
+  let node!: RunningNode
+  const { logger, phrases } = complaints()
+  const entities = { wallet, relay, cart, stuck }
+  const t = await testApp(
+    defineApp({ name: 'shop', entities, setup: (each) => void (node = each as never) }),
+    { nodes: 1, logger },
+  )
+  /** Always with the same call id, unless it has a key. */
+  async function callAsUser(method: keyof typeof methods, idempotencyKey?: string) {
+    const callId =
+      idempotencyKey === undefined ? 'the-same-id-every-time' : `attempt-at-${t.clock.now()}`
+    const attempt = { callId, isRetry: false, deadline: t.clock.now() + 1_000 }
+    const call = { type: 'cart', id: 'c', method, args: [], attempt }
+    const outcome = node
+      .callEncoded({ ...call, options: { as: { id: 'eve' }, timeout: 1_000, idempotencyKey } })
+      .catch(({ code }) => code)
+    await t.clock.advance('5s')
+    return await outcome
+  }
+  const warnings = () => phrases.filter((phrase) => phrase.includes('keepsFailures')).length
+  return { t, keys, callAsUser, warnings, runs: () => runs, [Symbol.asyncDispose]: () => t.stop() }
+}
+
+describe('a call id that a user sends again after minutes', () => {
+  it.each([
+    'pay',
+    'payOnly',
+    'payAndDelete',
+    'chargeNested',
+    'topUpNested',
+    'failAfterTopUp',
+    'hangAfterTopUp',
+  ] as const)('does not reach the payment provider again through %s', async (method) => {
+    await using s = await start()
+    await s.callAsUser(method)
+    await s.t.clock.advance('5m')
+
+    await s.callAsUser(method)
+
+    expect(s.keys).toHaveLength(1)
+  })
+
+  it('does not repeat a change two calls away', async () => {
+    await using s = await start()
+    await s.callAsUser('addFarAway')
+    await s.t.clock.advance('5m')
+
+    expect([await s.callAsUser('addFarAway'), s.runs()]).toEqual(['1', 1])
+  })
+
+  it.each(['plain', 'look'] as const)('costs no lasting receipt for %s', async (method) => {
+    await using s = await start()
+    await s.callAsUser(method)
+    await s.t.clock.advance('5m')
+
+    const second = await s.callAsUser(method)
+
+    expect([second, s.runs()]).toEqual(method === 'plain' ? ['2', 0] : ['0', 2])
+  })
+
+  it(
+    'is remembered for a day, and its nested calls are forgotten before it',
+    { tags: 'long' },
+    async () => {
+      await using s = await start()
+      await s.callAsUser('addFarAway', 'key')
+
+      await s.t.clock.advance(24 * 3_600_000 + 30_000)
+      await s.callAsUser('addFarAway', 'key')
+      expect(s.runs()).toBe(1)
+      await s.t.clock.advance('15m')
+      expect(await s.callAsUser('addFarAway', 'key')).toBe('2')
+    },
+  )
+})
+
+describe('a repeat of a keyed call that failed after a nested change', () => {
+  it.each([
+    [true, 1, 0],
+    [false, 2, 0],
+    [undefined, 2, 1],
+  ])(
+    'with keepsFailures %s runs %i times, with %i warnings',
+    async (keepsFailures, runs, warnings) => {
+      await using s = await start(keepsFailures === undefined ? {} : { keepsFailures })
+      const call = () =>
+        s.t.client
+          .cart('c', { idempotencyKey: 'k' })
+          .failAfterAdd()
+          .catch(({ code }) => code)
+
+      const first = await call()
+      await s.t.restart()
+
+      expect([first, await call(), s.runs()]).toEqual(['SOLD_OUT', 'SOLD_OUT', runs])
+      await s.callAsUser('failAfterLook', 'other')
+      expect(await s.t.client.wallet('w').cents()).toBe(1)
+      expect(Math.min(s.warnings(), 1)).toBe(warnings)
+    },
+  )
+
+  it('warns once for a method, and not after nested reads or without a key', async () => {
+    await using s = await start()
+    await s.callAsUser('failAfterLook', 'a')
+    await s.callAsUser('failAfterAdd')
+    expect(s.warnings()).toBe(0)
+
+    for (const key of 'bc') await s.callAsUser('failAfterAdd', key)
+
+    expect(s.warnings()).toBe(1)
+  })
+
+  it('repeats the failure for a user, and runs a call again that has not used self.call', async () => {
+    await using s = await start({ keepsFailures: true })
+
+    for (const _ of [1, 2]) expect(await s.callAsUser('failAfterAdd', 'a')).toBe('SOLD_OUT')
+    for (const _ of [1, 2]) await s.callAsUser('failAlone', 'b')
+
+    expect(s.runs()).toBe(3)
+  })
+})

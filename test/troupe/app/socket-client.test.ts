@@ -1,0 +1,385 @@
+import { setMaxListeners } from 'node:events'
+import { checkSimulation } from 'troupe/testkit/simulator'
+import { describe, expect, it } from 'vitest'
+import { clusterOptions } from '../../../packages/troupe/src/test/virtual-backend.ts'
+import { startShop } from '../../simulation/app-users.ts'
+import { range } from './watched-store.ts'
+
+type Shop = Awaited<ReturnType<typeof startShop>> & { now(): number }
+
+/** A test with one node, and clients whose sockets are simulated. */
+function test(name: string, play: (shop: Shop) => Promise<void>) {
+  const options = {
+    ...clusterOptions({ nodes: 1 }),
+    seeds: 1,
+    shrinkRunsMax: 0,
+    virtualTimeMax: '1h',
+  } as const
+  it(name, async () => {
+    await checkSimulation(name, options, async (simulation) =>
+      play({ ...(await startShop(simulation)), now: () => simulation.clock.now }),
+    )
+  })
+}
+
+function read<T>(values: AsyncIterable<T>) {
+  const seen = { values: [] as T[], end: undefined as string | undefined }
+  const loop = async () => {
+    for await (const value of values) seen.values.push(value)
+  }
+  void outcome(loop()).then((end) => (seen.end = end))
+  return seen
+}
+
+const outcome = (call: Promise<unknown>): Promise<string> =>
+  call.then(
+    () => 'ok',
+    ({ code, name }) => (typeof code === 'string' ? code : name),
+  )
+
+describe.each([
+  ['a node', false],
+  ['a node of 0.3.0', true],
+])('when the token changes, with %s', (_, hasOldNode) => {
+  test('the next user acts as itself, and the watch of the previous one ends', async ({
+    open,
+    sleep,
+  }) => {
+    let token = 'ann'
+    const { shop, device } = open({ token: () => token })
+    device.hasOldNode = hasOldNode
+    const anns = read(shop.watch('s').me())
+    await shop('s').me()
+
+    token = 'bob'
+    const bobs = read(shop.watch('s').me())
+
+    expect(await shop('s').me()).toMatchObject({ id: 'bob' })
+    await sleep(100)
+    expect([anns, bobs]).toMatchObject([
+      { values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' },
+      { values: [{ id: 'bob' }], end: undefined },
+    ])
+  })
+
+  test('a watch ends within seconds, although the page makes no request', async ({
+    open,
+    sleep,
+  }) => {
+    let token = 'ann'
+    const { shop, device } = open({ token: () => token })
+    device.hasOldNode = hasOldNode
+    const anns = read(shop.watch('s').me())
+    await sleep(5_000)
+
+    token = 'bob'
+    await sleep(1_500)
+
+    expect(anns).toMatchObject({ values: [{ id: 'ann' }], end: 'UNAUTHENTICATED' })
+  })
+
+  test('a new token of the same user gives later calls its caller', async ({ open }) => {
+    let token = 'ann free'
+    const { shop, device } = open({ token: () => token })
+    device.hasOldNode = hasOldNode
+    const watch = read(shop.watch('s').me())
+    await shop('s').me()
+
+    token = 'ann paid'
+
+    expect(await shop('s').me()).toEqual({ id: 'ann', plan: 'paid' })
+    expect([device.connections, watch.end]).toEqual([hasOldNode ? 2 : 1, undefined])
+  })
+
+  test('a function that signs each time gets all its calls through', async ({ open, orders }) => {
+    let signed = 0
+    const { shop, device } = open({ token: () => `ann free ${++signed}` })
+    device.hasOldNode = hasOldNode
+
+    await Promise.all(
+      range(100).map((i) =>
+        shop('s')
+          .order(i)
+          .then(() => shop('s').order(i)),
+      ),
+    )
+
+    expect(await orders()).toHaveLength(200)
+  })
+})
+
+describe('when the token changes', () => {
+  test('a call between two changes is not sent as the user before or after it', async ({
+    open,
+    orders,
+  }) => {
+    let token = 'ann'
+    const { shop } = open({ token: () => token })
+    await shop('s').me()
+
+    token = 'bob'
+    const bobs = outcome(shop('s').order(1))
+    token = 'ann'
+    await shop('s').order(2)
+
+    expect([await bobs, await orders()]).toMatchObject([
+      'UNAUTHENTICATED',
+      [{ op: 2, user: 'ann' }],
+    ])
+  })
+
+  test('a call from before the first connection is not sent as the next user', async ({
+    open,
+    orders,
+  }) => {
+    let token = 'ann'
+    const { shop } = open({ token: () => token })
+
+    const anns = outcome(shop('s').order(1))
+    token = 'bob'
+    await shop('s').order(2)
+
+    expect([await anns, await orders()]).toMatchObject([
+      'UNAUTHENTICATED',
+      [{ op: 2, user: 'bob' }],
+    ])
+  })
+
+  test('a reader that was busy during the change does not resume as the next user', async ({
+    open,
+  }) => {
+    let token = 'ann'
+    const { shop, device } = open({ token: () => token })
+    const values = shop.watch('s').me()[Symbol.asyncIterator]()
+    await values.next()
+    device.inject('Break', 0)
+
+    token = 'bob'
+    await shop('s').me()
+
+    expect(await outcome(values.next())).toBe('UNAUTHENTICATED')
+  })
+
+  test('a watch gets the caller of a newer token at the next renewal', async ({ open, sleep }) => {
+    let token = 'ann free'
+    const { shop } = open({ token: () => token })
+    await shop('s').me()
+    token = 'ann admin'
+    const watch = read(shop.watch('s').me())
+    await sleep(100)
+
+    token = 'ann free'
+    await sleep(302_000)
+
+    expect(watch.values.map(({ plan }) => plan)).toEqual(['admin', 'free'])
+  })
+
+  test('a sign-out shows no further result, refuses new calls, and lets an open one finish', async ({
+    open,
+    service,
+    sleep,
+  }) => {
+    const session: { user?: { token: string } } = { user: { token: 'ann' } }
+    const { shop } = open({ token: () => session.user!.token })
+    const watch = read(shop.watch('s').view())
+    await sleep(100)
+    const last = shop('other').order(1)
+
+    delete session.user
+    await service('show', 'new mail')
+    await sleep(100)
+
+    expect(watch).toMatchObject({ values: [{ banner: '' }], end: 'UNAUTHENTICATED' })
+    expect([await last, await outcome(shop('s').me())]).toEqual([1, 'UNAUTHENTICATED'])
+  })
+
+  test('requests that began just before the first token was stored use it', async ({ open }) => {
+    const storage: { token?: string } = {}
+    const call = open({ token: () => storage.token })
+      .shop('s')
+      .me()
+
+    storage.token = 'ann'
+
+    expect(await call).toMatchObject({ id: 'ann' })
+  })
+})
+
+describe('an asynchronous token', () => {
+  test('is fetched once for a connection', async ({ open }) => {
+    let fetches = 0
+    const { shop } = open({ token: async () => (fetches++, 'ann') })
+
+    await Promise.all(range(5).map(() => shop('s').me()))
+    await shop('s').me()
+
+    expect(fetches).toBe(1)
+  })
+
+  test('is fetched again after a failure at page load, for some seconds', async ({ open, now }) => {
+    const failing = (failures: number) => {
+      const token = async () => (failures-- > 0 ? Promise.reject(new Error('ECONNREFUSED')) : 'ann')
+      return outcome(open({ token }).shop('s').me())
+    }
+    const startedAt = now()
+
+    expect([await failing(4), await failing(Infinity)]).toEqual(['ok', 'UNAUTHENTICATED'])
+    expect(now() - startedAt).toBeLessThan(15_000)
+  })
+})
+
+describe('a client', () => {
+  test('reports its status, and nothing once it is closed', async ({ open, sleep }) => {
+    const [statuses, stop] = [[] as string[], new AbortController()]
+    let token = 'ann'
+    const { shop, device } = open({
+      token: () => token,
+      signal: stop.signal,
+      onStatus: (status) => statuses.push(status),
+    })
+    await shop('s').me()
+    device.inject('Break', 0)
+    await shop('s').me()
+    token = 'expired'
+    await outcome(shop('s').me())
+    token = 'ann'
+    await shop('s').me()
+
+    stop.abort()
+    await sleep(100)
+
+    expect(statuses).toEqual(['connecting', 'online', 'offline', 'online', 'refused', 'online'])
+  })
+
+  test('ends its calls and subscriptions when it is closed, and keeps no timer', async ({
+    open,
+    sleep,
+  }) => {
+    const stop = new AbortController()
+    const { shop, device } = open({ token: () => 'ann', signal: stop.signal })
+    const watch = read(shop.watch('s').me())
+    await sleep(100)
+    const call = outcome(shop('s').me())
+
+    stop.abort()
+    const later = read(shop.watch('s').me())
+
+    expect([await call, await outcome(shop('s').me())]).toEqual(['AbortError', 'AbortError'])
+    await sleep(100)
+    expect([watch.end, later.end, device.resources.size, device.connections]).toEqual([
+      'ok',
+      'ok',
+      0,
+      1,
+    ])
+  })
+
+  test('stays within its limit when 60 watches are remounted in one turn', async ({
+    open,
+    sleep,
+  }) => {
+    const { shop } = open({ token: 'ann' })
+    await shop('s').me()
+    const mount = (signal: AbortSignal) =>
+      range(60).map((i) => read(shop.watch(`${i}`, { signal }).me()))
+    const [first, second] = [new AbortController(), new AbortController()]
+    setMaxListeners(60, first.signal, second.signal)
+
+    mount(first.signal)
+    first.abort()
+    const rows = mount(second.signal)
+    await sleep(500)
+
+    expect(rows.filter(({ values, end }) => values.length === 1 && !end)).toHaveLength(60)
+  })
+
+  test("applies its calls across steps of the device's clock and a short sleep", async ({
+    open,
+  }) => {
+    const { shop, device } = open({ token: 'ann' })
+    await shop('s').order(0)
+
+    device.clockStepMs = -600_000
+    const call = shop('s').order(1)
+    device.clockStepMs = 600_000
+    await call
+    device.sleptMs = 40_000
+
+    expect(await shop('s', { timeout: '2s' }).order(2)).toBe(3)
+  })
+
+  test('does not repeat a call after a sleep in which its receipt has expired', async ({
+    open,
+    service,
+    sleep,
+  }) => {
+    const { shop, device } = open({ token: 'ann' })
+    await shop('s').me()
+    // No timer of a sleeping device fires.
+    const { after } = device.platform
+    device.platform.after = (ms, callback) => after(ms + 200_000, callback)
+    device.inject('StallDown', Infinity)
+    const call = outcome(shop('s').show('once'))
+    await sleep(200_000)
+
+    Object.assign(device, { sleptMs: 200_000 }).platform.after = after
+    device.inject('Break', 0)
+
+    expect([await call, await service('show', '')]).toEqual(['CALL_TIMED_OUT', 2])
+  })
+})
+
+describe('on a link of 12 kB a second', () => {
+  const slowPage = (open: Shop['open']) => {
+    const page = open({ token: 'ann' })
+    page.device.bytesPerSecond = 12_000
+    return page
+  }
+
+  test('a watch skips to the latest result, and a reply overtakes it', async ({
+    open,
+    service,
+    sleep,
+    now,
+  }) => {
+    const { shop } = slowPage(open)
+    const watch = read(shop.watch('s').view())
+    for (let i = 1; i <= 100; i++)
+      await Promise.all([service('show', `${i}`.padEnd(120_000)), sleep(100)])
+
+    const askedAt = now()
+    await shop('s').me()
+    expect(now() - askedAt).toBeLessThan(6_000)
+    await sleep(25_000)
+    expect(watch.values.length).toBeLessThan(6)
+    expect(Number(watch.values.at(-1)!.banner)).toBe(100)
+  })
+
+  test('a small watch does not wait for the large result of another', async ({
+    open,
+    service,
+    sleep,
+  }) => {
+    const { shop } = slowPage(open)
+    await service('show', 'x'.repeat(500_000))
+    const large = read(shop.watch('s').view())
+    await sleep(2_000)
+
+    const small = read(shop.watch('s').me())
+    await sleep(8_000)
+
+    expect([large.values.length, small.values.length]).toEqual([0, 1])
+  })
+
+  test('a large call, a large page and the call after it use one connection', async ({ open }) => {
+    const { shop, device } = slowPage(open)
+    const text = `a${'😀'.repeat(250_000)}`
+
+    await shop('s', { timeout: '3m' }).show(text)
+    const entries: string[] = []
+    for await (const { entry } of shop.stream('s', 'log')) entries.push(entry)
+
+    expect([entries.length, entries[0] === text]).toEqual([1, true])
+    expect([await shop('s', { timeout: '2s' }).order(0), device.connections]).toEqual([1, 1])
+  })
+})
