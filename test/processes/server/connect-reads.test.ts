@@ -16,7 +16,7 @@ const app = defineApp({ name: 'cards', entities: { card } })
 async function gateway(...steps: ((response: ServerResponse) => unknown)[]) {
   const server = createServer((_, response) => steps.shift()?.(response))
   await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void server.close().closeAllConnections())
+  onTestFinished(() => server.close().closeAllConnections())
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
 

@@ -9,7 +9,12 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { createServer } from 'node:http'
-import { type AddressInfo, connect as dial, createServer as createTcpServer } from 'node:net'
+import {
+  type AddressInfo,
+  connect as dial,
+  createServer as createTcpServer,
+  type Socket,
+} from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -235,7 +240,7 @@ async function otherOrigin(name: string, appUrl: string) {
 
 /** A proxy that limits what each connection receives. */
 async function slowLink(url: string, bytesPerSecond: number) {
-  const server = createTcpServer(async (client) => {
+  const relay = async (client: Socket) => {
     const node = dial(Number(new URL(url).port), '127.0.0.1').on('error', () => {})
     client
       .on('error', () => {})
@@ -249,7 +254,8 @@ async function slowLink(url: string, bytesPerSecond: number) {
       // The browser has closed the connection.
     }
     client.end()
-  })
+  }
+  const server = createTcpServer((client) => void relay(client))
   await once(server.listen(0, '127.0.0.1'), 'listening')
   onTestFinished(() => void server.close())
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`

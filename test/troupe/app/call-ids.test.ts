@@ -40,7 +40,7 @@ async function start(options: { keepsFailures?: boolean } = {}) {
       self
         .call(wallet, 'w')
         .topUp()
-        .then(() => runs++ > 0 || self.call(stuck, 's').hang()),
+        .then(() => (runs++ > 0 ? undefined : self.call(stuck, 's').hang())),
     addFarAway: (self) => (runs++, self.call(relay, 'r').add()),
     look: (self) => (runs++, self.call(wallet, 'w').look()),
     failAfterAdd: (self) => (runs++, self.call(wallet, 'w').add(1).then(soldOut)),

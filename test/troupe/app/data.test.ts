@@ -236,7 +236,7 @@ it('reads a stream from its start while each append trims it', async () => {
     streams: { readings: 0 },
     methods: { add: (self) => self.trim('readings', self.append('readings', 1) - 20) },
   })
-  const store = memoryStore({ fault: () => sleep(2) })
+  const store = memoryStore({ fault: () => sleep(2).then(() => undefined) })
   await using t = await testApp(defineApp({ name: 'sensors', entities: { device } }), {
     store,
     nodes: 1,

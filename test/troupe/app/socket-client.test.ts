@@ -5,7 +5,7 @@ import { clusterOptions } from '../../../packages/troupe/src/test/virtual-backen
 import { startShop } from '../../simulation/app-users.ts'
 import { range } from './watched-store.ts'
 
-type Shop = Awaited<ReturnType<typeof startShop>> & { now(): number }
+type Shop = Awaited<ReturnType<typeof startShop>> & { now: () => number }
 
 /** A test with one node, and clients whose sockets are simulated. */
 function test(name: string, play: (shop: Shop) => Promise<void>) {
@@ -316,7 +316,7 @@ describe('a client', () => {
     const { shop, device } = open({ token: 'ann' })
     await shop('s').me()
     // No timer of a sleeping device fires.
-    const { after } = device.platform
+    const after = device.platform.after.bind(device.platform)
     device.platform.after = (ms, callback) => after(ms + 200_000, callback)
     device.inject('StallDown', Infinity)
     const call = outcome(shop('s').show('once'))

@@ -507,7 +507,7 @@ export class SocketClient {
   }
 
   /** Ends subscriptions that the node has not ended. */
-  #endSubscriptions(error: Error, selects = (_: Identity): boolean => true): void {
+  #endSubscriptions(error: Error, selects: (identity: Identity) => boolean = () => true): void {
     for (const [ref, { identity, isSent }] of this.#subscriptions) {
       if (!selects(identity)) continue
       if (isSent && this.#welcome) this.#send({ t: 'close', ref })
