@@ -41,7 +41,7 @@ export const userMutants: readonly Mutant[] = [
     'a subscription resumes under the current token',
     'client/socket-client',
     'request.identity ?? current',
-    'current',
+    'this.#identify()',
   ),
   mutant(
     'a token is read only for requests',

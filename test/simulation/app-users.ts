@@ -46,6 +46,7 @@ const app = defineApp({
   /** A token is the user's id, then a plan, then anything. */
   authenticate({ token }) {
     const [id = '', plan = 'free'] = token.split(' ')
+    if (id === 'unreadable') throw new Error('the token has expired')
     return id === 'expired' ? undefined : { id, plan }
   },
 })

@@ -28,6 +28,8 @@ async function start(options: { keepsFailures?: boolean } = {}) {
     plain: (self) => ++self.state,
     pay: (self) => (keys.push(self.callId), ++self.state),
     payOnly: (self) => void keys.push(self.callId),
+    payAndFail: (self) => (keys.push(self.callId), soldOut()),
+    onlyChargeNested: (self) => self.call(wallet, 'w').charge(),
     payAndDelete: (self) => (keys.push(self.callId), self.delete()),
     chargeNested: (self) =>
       self
@@ -82,6 +84,8 @@ describe('a call id that a user sends again after minutes', () => {
   it.each([
     'pay',
     'payOnly',
+    'payAndFail',
+    'onlyChargeNested',
     'payAndDelete',
     'chargeNested',
     'topUpNested',
@@ -93,6 +97,14 @@ describe('a call id that a user sends again after minutes', () => {
     await s.t.clock.advance('5m')
 
     await s.callAsUser(method)
+
+    expect(s.keys).toHaveLength(1)
+  })
+
+  it('is not used again through an idempotency key', async () => {
+    await using s = await start()
+
+    for (const _ of [1, 2]) await s.callAsUser('payOnly', 'key')
 
     expect(s.keys).toHaveLength(1)
   })

@@ -91,6 +91,25 @@ describe.each([
     expect([device.connections, watch.end]).toEqual([hasOldNode ? 2 : 1, undefined])
   })
 
+  test('a function that signs each time keeps its watch, until it signs out', async ({
+    open,
+    service,
+    sleep,
+  }) => {
+    let [signed, user] = [0, 'ann']
+    const { shop, device } = open({ token: () => user && `${user} free ${++signed}` })
+    device.hasOldNode = hasOldNode
+    const watch = read(shop.watch('s').view())
+    for (const i of range(40)) await Promise.all([service('show', `${i}`), sleep(1_000)])
+    expect(watch.values.at(-1)!.banner).toBe('39')
+    expect(device.connections).toBeLessThan(hasOldNode ? 8 : 2)
+
+    user = ''
+    await sleep(1_100)
+
+    expect(watch.end).toBe('UNAUTHENTICATED')
+  })
+
   test('a function that signs each time gets all its calls through', async ({ open, orders }) => {
     let signed = 0
     const { shop, device } = open({ token: () => `ann free ${++signed}` })
@@ -202,6 +221,63 @@ describe('when the token changes', () => {
     storage.token = 'ann'
 
     expect(await call).toMatchObject({ id: 'ann' })
+  })
+})
+
+describe('a token that is not yet or no longer there', () => {
+  for (const stale of ['expired', 'unreadable'])
+    test(`is replaced at page load, when it is ${stale}`, async ({ open, sleep }) => {
+      let token = stale
+      const { shop, device } = open({ token: () => token })
+      const [watch, call] = [read(shop.watch('s').me()), shop('s').me()]
+
+      token = 'ann'
+
+      expect(await call).toMatchObject({ id: 'ann' })
+      await sleep(5_000)
+      expect([watch.values.length, watch.end, device.connections]).toEqual([1, undefined, 1])
+    })
+
+  test('ends no watch when its function throws only during a reconnect', async ({
+    open,
+    sleep,
+  }) => {
+    let isBroken = false
+    const { shop, device } = open({ token: () => (isBroken ? JSON.parse('') : 'ann') })
+    const watch = read(shop.watch('s').view())
+    await sleep(100)
+
+    isBroken = true
+    device.inject('Break', 0)
+    await sleep(1_000)
+    isBroken = false
+    await shop('s').order(0)
+    await sleep(100)
+
+    expect(watch).toMatchObject({ values: [{ orders: 0 }, { orders: 1 }], end: undefined })
+  })
+
+  test('is fetched for the next call when its function has dropped it', async ({ open }) => {
+    let cached: string | undefined = 'ann'
+    const { shop } = open({ token: () => cached ?? Promise.resolve((cached = 'bob')) })
+    await shop('s').me()
+
+    cached = undefined
+
+    expect(await shop('s').me()).toMatchObject({ id: 'bob' })
+  })
+
+  test('shows no entries that had arrived for the previous user', async ({ open, service }) => {
+    let token = 'ann'
+    const { shop } = open({ token: () => token })
+    for (const text of 'abc') await service('show', text)
+    const entries = shop.stream('s', 'log', { follow: true })[Symbol.asyncIterator]()
+    await entries.next()
+
+    token = 'bob'
+    await shop('s').me()
+
+    expect(await outcome(entries.next())).toBe('UNAUTHENTICATED')
   })
 })
 

@@ -19,6 +19,8 @@ export class Identities {
   readonly #source: TokenSource
   /** The promise by which `current` has found the source to be asynchronous. */
   #started: Promise<unknown> | undefined
+  /** The first token that a node has accepted. Null after a sign-out or another user. */
+  #first: Identity | null | undefined
 
   constructor(source: TokenSource) {
     this.#source = source
@@ -30,14 +32,23 @@ export class Identities {
     if (!this.isWatched) return this.latest
     try {
       const given = this.#read()
-      if (isThenable(given)) {
-        const started = Promise.resolve(given).catch(() => undefined)
-        if (this.latest.user === undefined) this.#started = started
-      }
+      if (isThenable(given)) this.#noteFetch(given)
     } catch {
       this.#note('')
     }
     return this.latest
+  }
+
+  /** Looks only for a sign-out, so a function that signs a new token each time causes no work on the node. */
+  noticeSignOut(): void {
+    if (!this.isWatched) return
+    try {
+      const given = (this.#source as () => unknown)()
+      if (isThenable(given)) this.#noteFetch(given)
+      else if (textOf(given) === '') this.#note('')
+    } catch {
+      this.#note('')
+    }
   }
 
   /** The token for a hello frame, and its identity. Rejects if the source does. */
@@ -57,8 +68,15 @@ export class Identities {
   /** A node has accepted the token of `identity` for `user`. */
   confirm(identity: Identity, user: string): void {
     identity.user ??= user
+    if (this.#first === undefined) this.#first = identity
+    if (this.#first?.user !== user) this.#first = null
     if (identity.user !== user && identity === this.latest)
       this.latest = { ...identity, order: identity.order + 1, user }
+  }
+
+  /** Whether the page was loaded with this token, and has replaced it with the accepted one without a sign-out. */
+  wasRefreshedAtLoad({ order }: Identity): boolean {
+    return order < (this.#first?.order ?? 0)
   }
 
   #read(): unknown {
@@ -72,10 +90,21 @@ export class Identities {
 
   #note(token: string): void {
     const { latest } = this
-    // A page may start its first requests just before it stores its first token.
+    // A page may start its first requests just before it stores its first token, or while it fetches one.
     if (latest.token === undefined) latest.token = token || undefined
-    else if (token !== latest.token)
-      this.latest = { order: latest.order + 1, token, user: undefined }
+    else if (token !== latest.token) this.#begin(token)
+  }
+
+  #noteFetch(token: PromiseLike<unknown>): void {
+    this.isWatched = false
+    this.#started = Promise.resolve(token).catch(() => undefined)
+    // The function has dropped the token that it kept, and is fetching one that may be another user's.
+    if (this.latest.token !== undefined) this.#begin(undefined)
+  }
+
+  #begin(token: string | undefined): void {
+    this.latest = { order: this.latest.order + 1, token, user: undefined }
+    if (token === '') this.#first = null
   }
 }
 

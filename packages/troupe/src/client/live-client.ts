@@ -51,6 +51,8 @@ export type LiveEvent =
 export interface Subscription {
   /** The token under which it began, on a remote client. */
   readonly identity?: Identity
+  /** For what has arrived earlier: false if the client is closed. Throws if the user has left. */
+  readonly mayShow?: () => boolean
   /** One call at a time. Undefined after `close`. A rejection ends the subscription. */
   next(): Promise<LiveEvent | undefined>
   close(): void
@@ -68,7 +70,7 @@ export async function* watchedValues(
   const args = encode(values, 'the arguments of a watch', WATCH_ARGUMENT_BYTES_MAX)
   const request = { ...query, kind: 'Watch', args, as: options.as } as const
   let last: string | undefined
-  for await (const event of events(subscribe, () => request, options.signal)) {
+  for await (const [event] of events(subscribe, () => request, options.signal)) {
     if (event.type === 'Value' && event.value !== last) yield decode((last = event.value))
   }
 }
@@ -83,12 +85,12 @@ export async function* followedEntries(
     throw new TroupeError('INVALID_SETTING', 'follow has no end; remove before, or follow')
   let position: Pick<FollowRequest, 'after' | 'last' | 'era'> = options
   const request = (): FollowRequest => ({ ...position, ...stream, kind: 'Follow', as })
-  for await (const event of events(subscribe, request, signal)) {
+  for await (const [event, mayShow] of events(subscribe, request, signal)) {
     if (event.type !== 'Entries') continue
     let seq = event.after
     position = { after: seq + event.entries.length, era: event.era }
     for (const text of event.entries) {
-      if (signal?.aborted) return
+      if (!mayShow()) return
       const [at, entry] = decode(text) as [number, unknown]
       yield { seq: ++seq, at, entry }
     }
@@ -99,17 +101,18 @@ async function* events(
   subscribe: Subscribe,
   request: () => SubscribeRequest,
   signal: AbortSignal | undefined,
-): AsyncIterable<LiveEvent> {
+): AsyncIterable<[event: LiveEvent, mayShow: () => boolean]> {
   let identity: Identity | undefined
   for (let isRetry = false; signal?.aborted !== true; isRetry = true) {
     const subscription = subscribe({ ...request(), isRetry, identity })
     identity = subscription.identity
+    const mayShow = (): boolean => signal?.aborted !== true && subscription.mayShow?.() !== false
     const close = (): void => subscription.close()
     signal?.addEventListener('abort', close)
     try {
       for (let event; (event = await subscription.next())?.type !== 'Lost';) {
-        if (event === undefined || signal?.aborted) return
-        yield event
+        if (event === undefined || !mayShow()) return
+        yield [event, mayShow]
       }
     } finally {
       signal?.removeEventListener('abort', close)

@@ -1,4 +1,3 @@
-import type { TroupeError } from '../errors.ts'
 import type { Identity } from './identities.ts'
 import type { LiveEvent, SubscribeRequest, Subscription } from './live-client.ts'
 import { FOLLOW_WINDOW } from './live-protocol.ts'
@@ -9,6 +8,7 @@ export class RemoteSubscription implements Subscription {
   readonly identity: Identity
   /** The node has been asked for it. */
   isSent = false
+  readonly mayShow: () => boolean
   readonly #confirm: () => void
   #onClose: (() => void) | undefined
   #events: (LiveEvent | Error)[] = []
@@ -18,22 +18,20 @@ export class RemoteSubscription implements Subscription {
   constructor(
     request: SubscribeRequest,
     identity: Identity,
+    mayShow: () => boolean,
     confirm: () => void,
     onClose: () => void,
   ) {
     this.identity = identity
+    this.mayShow = mayShow
     this.request = request
     this.#confirm = confirm
     this.#onClose = onClose
   }
 
-  /** An error comes after the events that are waiting, unless their user has left. */
+  /** An error comes after the events that are waiting. */
   push(event: LiveEvent | Error): void {
-    const replaces =
-      event instanceof Error
-        ? (event as TroupeError).code === 'UNAUTHENTICATED'
-        : event.type === 'Value'
-    if (replaces) this.#events = []
+    if (!(event instanceof Error) && event.type === 'Value') this.#events = []
     this.#events.push(event)
     this.#wake?.()
   }

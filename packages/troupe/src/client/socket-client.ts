@@ -83,7 +83,9 @@ export class SocketClient {
   #unconfirmed = 0
   #status: ConnectionStatus | undefined
   #tokenFailures = 0
-  #pollMs = POLL_MS
+  /** Every so many polls look for a new token. The others look only for a sign-out. */
+  #pollStride = 1
+  #pollsLeft = 1
   #cancelPoll: (() => void) | undefined
   #wasReached = false
   #lastFailure: TroupeError | undefined
@@ -165,7 +167,7 @@ export class SocketClient {
     addressOf(request)
     const ref = ++this.#refs
     const isClosed = this.#options.signal?.aborted === true
-    const current = isClosed ? this.#greeted : this.#identify()
+    const current = isClosed || request.identity ? this.#identities.latest : this.#identify()
     const identity = request.identity ?? current
     const tell = (t: 'more' | 'close'): void => {
       if (subscription.isSent && this.#subscriptions.has(ref)) this.#send({ t, ref })
@@ -180,6 +182,7 @@ export class SocketClient {
     const subscription = new RemoteSubscription(
       request,
       identity,
+      () => this.#mayShow(identity),
       () => tell('more'),
       () => {
         cancel?.()
@@ -250,15 +253,32 @@ export class SocketClient {
     })
   }
 
-  /** Reads the current token. A new one is checked by the next `#flush`, and a missing one ends the subscriptions. */
+  /** False if the client is closed. Throws if the user of `identity` has left. */
+  #mayShow({ user }: Identity): boolean {
+    if (this.#options.signal?.aborted) return false
+    if (this.#identities.latest.token === '') throw unauthenticated(SIGNED_OUT)
+    if (user !== this.#user) throw unauthenticated(OTHER_USER)
+    return true
+  }
+
+  /** Reads the current token. A new one is checked by the next `#flush`. */
   #identify(): Identity {
     const identity = this.#identities.current()
-    if (identity.token !== '') this.#needsCheck(identity)
-    else {
-      this.#endSubscriptions(unauthenticated(SIGNED_OUT))
-      this.#report('refused')
-    }
+    this.#actOnToken()
     return identity
+  }
+
+  #noticeSignOut(): void {
+    const { latest } = this.#identities
+    this.#identities.noticeSignOut()
+    if (this.#identities.latest !== latest) this.#actOnToken()
+  }
+
+  #actOnToken(): void {
+    const { latest } = this.#identities
+    if (latest.token !== '') return this.#needsCheck(latest)
+    this.#endSubscriptions(unauthenticated(SIGNED_OUT))
+    this.#report('refused')
   }
 
   #needsCheck(identity: Identity): void {
@@ -266,13 +286,19 @@ export class SocketClient {
       this.#checks.set(identity, false)
   }
 
-  /** Notices a new token while only subscriptions are open. A function that signs one each time is asked less often. */
+  /** Notices a new token while only subscriptions are open. Those of a function that signs each time are checked less often. */
   #poll(): void {
-    this.#cancelPoll = this.#platform.after(this.#pollMs, () => {
-      const before = this.#identities.latest
-      const hasChanged = this.#subscriptions.size > 0 && this.#identify() !== before
-      this.#pollMs = hasChanged ? Math.min(2 * this.#pollMs, POLL_MS_MAX) : POLL_MS
+    this.#cancelPoll = this.#platform.after(POLL_MS, () => {
       this.#poll()
+      if (this.#subscriptions.size === 0) return
+      const before = this.#identities.latest
+      if (--this.#pollsLeft > 0) this.#noticeSignOut()
+      else {
+        const hasChanged = this.#identify() !== before
+        this.#pollsLeft = this.#pollStride = hasChanged
+          ? Math.min(2 * this.#pollStride, POLL_STRIDE_MAX)
+          : 1
+      }
       this.#flush()
     })
   }
@@ -282,8 +308,9 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // A node of release 0.3.0 takes a token only with a new connection.
-    if (!welcome.checksTokens) return this.#sent.size === 0 ? this.#reconnect() : undefined
+    // A node of release 0.3.0 takes a token only with a new connection, and only that awaits a fetched one.
+    if (!welcome.checksTokens || this.#identities.latest.token === undefined)
+      return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0
     for (const [identity, isAsked] of this.#checks) {
       if (++open > CHECKS_MAX) return
@@ -366,15 +393,7 @@ export class SocketClient {
       this.#clock.heard(head.time)
       return this.#flush()
     }
-    // After a sign-out, no further event is shown.
-    if (
-      this.#subscriptions.has(head.ref) &&
-      this.#identities.isWatched &&
-      this.#pollMs === POLL_MS
-    ) {
-      this.#identify()
-      this.#flush()
-    }
+    if (this.#subscriptions.has(head.ref)) this.#noticeSignOut()
     const [value] = values
     if (head.t === 'value')
       this.#subscriptions.get(head.ref)?.push({ type: 'Value', value: value as string })
@@ -430,12 +449,14 @@ export class SocketClient {
     this.#flush()
   }
 
-  /** The node has said whose the token with this order is. Without `user`, it has refused the token. */
-  #checked(order: number, user: string | undefined): void {
+  /** The node has said whose the token with this order is. Without `named`, it has refused the token. */
+  #checked(order: number, named: string | undefined): void {
     let identity: Identity | undefined
     for (identity of this.#checks.keys()) if (identity.order === order) break
     if (identity?.order !== order) throw new Error('no such check is open')
     this.#checks.delete(identity)
+    // The node cannot name the user of the expired token with which a page was loaded.
+    const user = named ?? (this.#identities.wasRefreshedAtLoad(identity) ? this.#user : undefined)
     identity.user = user
     const isLatest = identity === this.#identities.latest
     if (user === this.#user) {
@@ -671,7 +692,7 @@ const REFUSED = 'the token is wrong or expired'
 /** With their backoff, they take about ten seconds. */
 const TOKEN_ATTEMPTS = 7
 const POLL_MS = 1_000
-const POLL_MS_MAX = 300_000
+const POLL_STRIDE_MAX = 30
 /** Half of the clock skew that nodes tolerate. */
 const SKEW_MS_MAX = 15_000
 const IDLE_MS = 30_000

@@ -152,7 +152,7 @@ export type Reply =
   /** `isVolatile`: the outcome was not stored, so a second attempt that is under way could end differently. */
   | (Outcome & {
       readonly isVolatile?: true
-      /** With `isVolatile`: the entity is unchanged, but one that it has called may have changed. */
+      /** With `isVolatile`: the entity is unchanged, but one that it has called may have changed, or it has used a user's call id. */
       readonly hasNestedChange?: true
       /** How many sends were applied. Without it: one for a result, none for a failure. */
       readonly delivered?: number

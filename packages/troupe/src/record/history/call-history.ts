@@ -189,7 +189,10 @@ export class CallHistory {
       this.#sessions.add(call, undefined, now)
     else this.#addToSession(call, reply, now)
     if (isStored || call.isRetry) return { reply, needsWrite: isStored }
-    const unstored = reach?.hasNestedChange && call.chain ? NESTED_CHANGE : VOLATILE
+    const unstored =
+      call.chain && (reach?.hasNestedChange || (call.isForUser && reach?.hasReadCallId))
+        ? NESTED_CHANGE
+        : VOLATILE
     return { reply: { ...unstored, ...reply }, needsWrite: false }
   }
 
@@ -328,7 +331,9 @@ export class CallHistory {
 function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
   const isResult = reply.type === 'Result'
   if (kindOf(call) === 'Client')
-    return call.user !== undefined && (reach.hasNestedChange || (isResult && reach.hasReadCallId))
+    return call.user !== undefined && (reach.hasNestedChange || reach.hasReadCallId)
+  if (call.user !== undefined && isResult && reach.hasReadCallId)
+    return kindOf(call) === 'Idempotent'
   // Nested calls may have changed other entities, and a second run could choose different ones.
   return (
     reach.hasCalled &&

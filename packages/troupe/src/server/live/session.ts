@@ -242,7 +242,8 @@ export class Session implements Channel, Member {
     const { ref, token, isNewer } = head
     const check = { until: this.#now + TOKEN_MS }
     this.#checks.add(check)
-    const encoded = await this.#identify(token)
+    // An `authenticate` that throws for expired tokens must not end the connection of the token that replaced one.
+    const encoded = await this.#identify(token, isNewer)
     this.#checks.delete(check)
     const user = typeof encoded === 'string' ? (decode(encoded) as User) : undefined
     if (user?.id === this.#userId && isNewer && ref > this.#adoptedRef) {
@@ -253,14 +254,14 @@ export class Session implements Channel, Member {
     this.downlink.send(frameOf({ t: 'checked', ref, user: user?.id }))
   }
 
-  /** The encoded user, true for a service, or undefined for a refused token. Closes the session if the check fails. */
-  async #identify(token: string | undefined): Promise<string | true | undefined> {
+  /** The encoded user, true for a service, or undefined for a refused token. A failure counts as a refusal, and may close the session. */
+  async #identify(token: string | undefined, closes = true): Promise<string | true | undefined> {
     try {
       const identity = await this.#entrance.identify(token)
       return identity === undefined || identity === true ? identity : encodeUser(identity)
     } catch (err) {
       this.#sessions.log.error({ err }, 'authenticate failed, so the client was told to retry')
-      this.close(Close.unavailable, 'the token could not be checked')
+      if (closes) this.close(Close.unavailable, 'the token could not be checked')
       return undefined
     }
   }
