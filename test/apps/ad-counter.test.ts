@@ -59,7 +59,7 @@ describe('the ad counter on three nodes', () => {
     expect(field.cluster.nodes.every(({ cluster }) => !cluster.isShutDown)).toBe(true)
   })
 
-  it('is the same story for the same seed', async () => {
+  it('is the same story for the same seed', { tags: 'long' }, async () => {
     const tell = async () => {
       await using field = await begin(3, { pauseMs: 1 })
       return await field.report()

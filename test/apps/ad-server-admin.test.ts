@@ -99,7 +99,7 @@ describe('a takedown', () => {
   })
 
   describe.each([0, 1, 2] as const)('while node %i is partitioned', (lonely) => {
-    it('is confirmed by the majority, and a later resume holds', async () => {
+    it('is confirmed by the majority, and a later resume holds', { tags: 'long' }, async () => {
       const { admin, cluster, serve, shown, wait } = await startAds(SHOES, {
         stableAfterMs: 20_000,
       })

@@ -103,20 +103,24 @@ describe('the management endpoint (ClusterHttpManagementRoutesSpec)', () => {
     expect(answer).toEqual({ status: 503, body: { isHealthy: false, failed: ['stays'] } })
   })
 
-  it('shows what the application wants shown: the shards of its entities', async () => {
-    const reports = {
-      shards: () => ({ accounts: new Map([[7, 2]]) }),
-      slow: () => new Promise(() => {}),
-    }
-    await using node = await managed({ reports })
+  it(
+    'shows what the application wants shown: the shards of its entities',
+    { tags: 'long' },
+    async () => {
+      const reports = {
+        shards: () => ({ accounts: new Map([[7, 2]]) }),
+        slow: () => new Promise(() => {}),
+      }
+      await using node = await managed({ reports })
 
-    expect(await node.request('/reports/shards')).toEqual({
-      status: 200,
-      body: { accounts: { 7: 2 } },
-    })
-    expect((await node.request('/reports/slow')).status).toBe(503)
-    expect((await node.request('/reports/toString')).body['error']).toContain('/reports/shards')
-  })
+      expect(await node.request('/reports/shards')).toEqual({
+        status: 200,
+        body: { accounts: { 7: 2 } },
+      })
+      expect((await node.request('/reports/slow')).status).toBe(503)
+      expect((await node.request('/reports/toString')).body['error']).toContain('/reports/shards')
+    },
+  )
 
   it('hands out metrics as the text that Prometheus reads', async () => {
     await using node = await managed({ metrics: async () => 'ads_served_total 7\n' })

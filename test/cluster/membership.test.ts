@@ -136,26 +136,30 @@ describe('most seeds that start again while they are cut off from a cluster of f
     return Object.assign(cluster, { logs })
   }
 
-  it('found a second one, say so, and both say so once they can reach each other', async () => {
-    await using cluster = await story({ strategy: 'KeepMajority' })
-    const { nodes, clock, network, logs } = cluster
-    expect(membersOf(nodes[0])).toBe('a:Up b:Up c:Up')
-    expect(membersOf(nodes[3])).toBe('d:Up e:Up')
-    expect(
-      logs.withPhrase(
-        'starting a new cluster although some seeds are not responding. Check that they are not in another cluster',
-      ),
-    ).toMatchObject([{ level: 'warn', fields: { silent: ['d:2551', 'e:2551'] } }])
+  it(
+    'found a second one, say so, and both say so once they can reach each other',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await story({ strategy: 'KeepMajority' })
+      const { nodes, clock, network, logs } = cluster
+      expect(membersOf(nodes[0])).toBe('a:Up b:Up c:Up')
+      expect(membersOf(nodes[3])).toBe('d:Up e:Up')
+      expect(
+        logs.withPhrase(
+          'starting a new cluster although some seeds are not responding. Check that they are not in another cluster',
+        ),
+      ).toMatchObject([{ level: 'warn', fields: { silent: ['d:2551', 'e:2551'] } }])
 
-    network.heal()
-    await clock.advance('2m')
-    const complaints = logs.withPhrase(
-      'split brain: some seeds belong to a different cluster. Restart the nodes of one cluster so that they join the other',
-    )
-    expect(new Set(complaints.map(({ fields }) => String(fields['seeds'])))).toEqual(
-      new Set(['d:2551,e:2551', 'a:2551,b:2551,c:2551']),
-    )
-  })
+      network.heal()
+      await clock.advance('2m')
+      const complaints = logs.withPhrase(
+        'split brain: some seeds belong to a different cluster. Restart the nodes of one cluster so that they join the other',
+      )
+      expect(new Set(complaints.map(({ fields }) => String(fields['seeds'])))).toEqual(
+        new Set(['d:2551,e:2551', 'a:2551,b:2551,c:2551']),
+      )
+    },
+  )
 
   it('found the only one where a cluster needs a quorum of the same seeds', async () => {
     await using cluster = await story({ strategy: 'StaticQuorum', quorumSize: 3 })

@@ -124,42 +124,46 @@ describe('a durable key', () => {
     expect(dataOf(a).read(Prices)?.toJSON()).toEqual({ apple: 1, pear: 2 })
   })
 
-  it('costs the disk the change and not the value, and does not make the file grow without end', async () => {
-    const written: number[] = []
-    const records = new Map<number, Uint8Array>()
-    const store = {
-      load: () => Promise.resolve(new Map()),
-      write: (changes: ReadonlyMap<number, Uint8Array | undefined>) => {
-        let bytes = 0
-        for (const [id, record] of changes) {
-          bytes += record?.length ?? 0
-          if (record === undefined) records.delete(id)
-          else records.set(id, record)
-        }
-        written.push(bytes)
-        return Promise.resolve()
-      },
-      close: () => Promise.resolve(),
-    }
-    await using cluster = await replicatedCluster({
-      nodes: 1,
-      replicator: { durable: { keys: ['shop-prices'], store } },
-    })
-    const data = dataOf(cluster.nodes[0])
-    await cluster.run(
-      data.update(Prices, (map) => {
-        for (let i = 0; i < 2_000; i++) map.put(`key-${i}`, i)
-      }),
-    )
-    const [whole = 0] = written.splice(0)
-    for (let i = 0; i < 3_000; i++) {
-      await cluster.run(data.update(Prices, (map) => map.put('key-7', i)))
-    }
-    const kept = [...records.values()].reduce((sum, { length }) => sum + length, 0)
+  it(
+    'costs the disk the change and not the value, and does not make the file grow without end',
+    { tags: 'long' },
+    async () => {
+      const written: number[] = []
+      const records = new Map<number, Uint8Array>()
+      const store = {
+        load: () => Promise.resolve(new Map()),
+        write: (changes: ReadonlyMap<number, Uint8Array | undefined>) => {
+          let bytes = 0
+          for (const [id, record] of changes) {
+            bytes += record?.length ?? 0
+            if (record === undefined) records.delete(id)
+            else records.set(id, record)
+          }
+          written.push(bytes)
+          return Promise.resolve()
+        },
+        close: () => Promise.resolve(),
+      }
+      await using cluster = await replicatedCluster({
+        nodes: 1,
+        replicator: { durable: { keys: ['shop-prices'], store } },
+      })
+      const data = dataOf(cluster.nodes[0])
+      await cluster.run(
+        data.update(Prices, (map) => {
+          for (let i = 0; i < 2_000; i++) map.put(`key-${i}`, i)
+        }),
+      )
+      const [whole = 0] = written.splice(0)
+      for (let i = 0; i < 3_000; i++) {
+        await cluster.run(data.update(Prices, (map) => map.put('key-7', i)))
+      }
+      const kept = [...records.values()].reduce((sum, { length }) => sum + length, 0)
 
-    expect(written.filter((bytes) => bytes > 200).length).toBeLessThanOrEqual(3)
-    expect(kept).toBeLessThan(4 * whole)
-  })
+      expect(written.filter((bytes) => bytes > 200).length).toBeLessThanOrEqual(3)
+      expect(kept).toBeLessThan(4 * whole)
+    },
+  )
 })
 
 describe('a disk that refuses', () => {

@@ -26,21 +26,25 @@ it('a key that nobody uses goes everywhere, and may come into being again at onc
   for (const node of cluster.nodes) expect(dataOf(node).read(Visit)?.value).toBe(1)
 })
 
-it('a key stays while one node reads it, also when others come and go', async () => {
-  await using cluster = await replicatedCluster({ replicator })
-  const [a, b, c] = cluster.nodes
-  await cluster.run(dataOf(a).update(Visit, (counter) => counter.increment()))
-  for (let i = 0; i < 6; i++) {
-    await cluster.clock.advance('60s')
-    expect(dataOf(b).read(Visit)?.value).toBe(1)
-  }
-  await c.restart()
-  await cluster.clock.until(() => dataOf(c).isComplete)
-  expect(dataOf(c).metrics.keys).toBe(1)
-  expect(dataOf(a).metrics.keys).toBe(1)
-  // That c is new does not make the key any younger.
-  await cluster.clock.advance('145s')
+it(
+  'a key stays while one node reads it, also when others come and go',
+  { tags: 'long' },
+  async () => {
+    await using cluster = await replicatedCluster({ replicator })
+    const [a, b, c] = cluster.nodes
+    await cluster.run(dataOf(a).update(Visit, (counter) => counter.increment()))
+    for (let i = 0; i < 6; i++) {
+      await cluster.clock.advance('60s')
+      expect(dataOf(b).read(Visit)?.value).toBe(1)
+    }
+    await c.restart()
+    await cluster.clock.until(() => dataOf(c).isComplete)
+    expect(dataOf(c).metrics.keys).toBe(1)
+    expect(dataOf(a).metrics.keys).toBe(1)
+    // That c is new does not make the key any younger.
+    await cluster.clock.advance('145s')
 
-  for (const node of cluster.nodes) expect(dataOf(node).metrics.keys).toBe(0)
-  expect(areEqual(cluster)).toBe(true)
-})
+    for (const node of cluster.nodes) expect(dataOf(node).metrics.keys).toBe(0)
+    expect(areEqual(cluster)).toBe(true)
+  },
+)

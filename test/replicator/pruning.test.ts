@@ -109,26 +109,30 @@ it('a durable counter does not grow with every restart of the whole cluster', as
   expect(sizes[2]).toBeLessThan((sizes[0] ?? 0) + 10)
 })
 
-it('what a removed member counted counts once, also when a disk comes back that still names it', async () => {
-  await using cluster = await replicatedCluster({
-    nodes: 5,
-    replicator: ({ disk }) => ({
-      pruneAfterMs: 30_000,
-      durable: { keys: ['views', 'likes'], store: new MemoryStore(disk) },
-    }),
-  })
-  const [a, b, c] = cluster.nodes
-  await cluster.run(dataOf(a).update(Views, (counter) => counter.increment(1)))
-  await cluster.run(dataOf(c).update(Views, (counter) => counter.increment(100)))
-  await cluster.run(dataOf(c).update(Likes, (likes) => likes.increment('ada', 100)))
-  await cluster.clock.advance('1s')
-  b.crash()
-  c.crash()
-  await cluster.clock.advance('10m')
-  await b.start()
-  await cluster.clock.until(() => dataOf(b).isComplete)
-  await cluster.clock.advance('10s')
+it(
+  'what a removed member counted counts once, also when a disk comes back that still names it',
+  { tags: 'long' },
+  async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 5,
+      replicator: ({ disk }) => ({
+        pruneAfterMs: 30_000,
+        durable: { keys: ['views', 'likes'], store: new MemoryStore(disk) },
+      }),
+    })
+    const [a, b, c] = cluster.nodes
+    await cluster.run(dataOf(a).update(Views, (counter) => counter.increment(1)))
+    await cluster.run(dataOf(c).update(Views, (counter) => counter.increment(100)))
+    await cluster.run(dataOf(c).update(Likes, (likes) => likes.increment('ada', 100)))
+    await cluster.clock.advance('1s')
+    b.crash()
+    c.crash()
+    await cluster.clock.advance('10m')
+    await b.start()
+    await cluster.clock.until(() => dataOf(b).isComplete)
+    await cluster.clock.advance('10s')
 
-  expect([a, b].map((node) => dataOf(node).read(Views)?.value)).toEqual([101, 101])
-  expect([a, b].map((node) => dataOf(node).read(Likes)?.get('ada'))).toEqual([100, 100])
-})
+    expect([a, b].map((node) => dataOf(node).read(Views)?.value)).toEqual([101, 101])
+    expect([a, b].map((node) => dataOf(node).read(Likes)?.get('ada'))).toEqual([100, 100])
+  },
+)

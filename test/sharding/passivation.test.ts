@@ -24,7 +24,7 @@ describe('passivation', { timeout: 30_000 }, () => {
     expect((await sharded.where('a', '42')).handled).toBe(11)
   })
 
-  it('never happens by itself when it is switched off', async () => {
+  it('never happens by itself when it is switched off', { tags: 'long' }, async () => {
     await using sharded = await ShardedCluster.start({ settings: { passivateAfterMs: 0 } })
     await sharded.where('a', '42')
     await sharded.cluster.clock.advance('3m')

@@ -73,9 +73,7 @@ class Socket {
           const isBuffered = device.bytesPerSecond < Infinity
           if (isBuffered) node.timers.after(0, onSent)
           // UTF-8 has no encoding for half of a surrogate pair.
-          const bytes = Buffer.from(
-            device.hasOldNode ? frame.replace(',"checksTokens":true', '') : frame,
-          )
+          const bytes = Buffer.from(frame)
           this.down.push(() => {
             if (this.#isOpen) events.frame(bytes.toString())
             if (!isBuffered) node.timers.after(0, onSent)

@@ -18,20 +18,24 @@ afterAll(async () => {
 })
 
 describe('the crash guard', () => {
-  it('records a retry whose timer throws, without ids or the message, and lets Node.js end as usual', async () => {
-    await using node = guardedProcess(store, 'timer', 'retry')
-    const { code, output } = await node.ended
-    expect(code).toBe(1)
-    expect(output).toContain('TypeError: private detail')
-    expect(errorsIn(output)).toMatchObject([{ entity: 'report|annual', method: 'render' }])
-    expect(await next.guard.blame(node.call)).toEqual({
-      reason: 'threw an uncaught exception on node guarded: TypeError',
-      at: expect.any(Number),
-    })
-    expect(await next.guard.blame(execution())).toBeUndefined()
-    const stored = await new FolderRecords(store).read('culprits')
-    expect(stored?.value).not.toMatch(new RegExp(`annual|private|${node.call.attemptId}`))
-  })
+  it(
+    'records a retry whose timer throws, without ids or the message, and lets Node.js end as usual',
+    { tags: 'long' },
+    async () => {
+      await using node = guardedProcess(store, 'timer', 'retry')
+      const { code, output } = await node.ended
+      expect(code).toBe(1)
+      expect(output).toContain('TypeError: private detail')
+      expect(errorsIn(output)).toMatchObject([{ entity: 'report|annual', method: 'render' }])
+      expect(await next.guard.blame(node.call)).toEqual({
+        reason: 'threw an uncaught exception on node guarded: TypeError',
+        at: expect.any(Number),
+      })
+      expect(await next.guard.blame(execution())).toBeUndefined()
+      const stored = await new FolderRecords(store).read('culprits')
+      expect(stored?.value).not.toMatch(new RegExp(`annual|private|${node.call.attemptId}`))
+    },
+  )
 
   it(
     'does not blame a retry that is running when other code throws',

@@ -129,7 +129,7 @@ describe('hidden rows', () => {
 describe('a purge', () => {
   const purge = () => node.repair({ action: 'Purge', type: 'shop', id: 's', generation: 0 })
 
-  it('erases many rows in several writes', async () => {
+  it('erases many rows in several writes', { tags: 'long' }, async () => {
     await using t = await filled(10_000)
     const { writes } = t.watched.counts
     expect(await t.run(purge())).toEqual({ isApplied: true })

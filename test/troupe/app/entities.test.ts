@@ -542,7 +542,7 @@ describe('an app', () => {
     ).toBe('x')
   })
 
-  it('gives methods the virtual clock and the seed', async () => {
+  it('gives methods the virtual clock and the seed', { tags: 'long' }, async () => {
     const run = async (seed: number) => {
       await using t = await testApp(app, { seed })
       await t.clock.advance('7d')

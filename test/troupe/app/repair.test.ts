@@ -125,24 +125,28 @@ describe.each([
     await expect(change('Drop', first!)).rejects.toMatchObject({ code: 'NOT_FOUND' })
   })
 
-  it('retries a reminder now, and a send behind the one that blocks it', async () => {
-    await using app = await testApp(appOf())
-    const { work, change } = toolsOf(app)
-    await app.client.user('u').plan('fail', 86_400_000, count)
-    await app.client.user('u').send([-1, ...range(count)])
-    await app.clock.advance('20m')
-    world.isDown = false
-    const before = await work()
-    await change('Retry', before[0]!)
-    await change('Retry', before.at(-1)!)
-    await app.clock.advance('1s')
+  it(
+    'retries a reminder now, and a send behind the one that blocks it',
+    { tags: 'long' },
+    async () => {
+      await using app = await testApp(appOf())
+      const { work, change } = toolsOf(app)
+      await app.client.user('u').plan('fail', 86_400_000, count)
+      await app.client.user('u').send([-1, ...range(count)])
+      await app.clock.advance('20m')
+      world.isDown = false
+      const before = await work()
+      await change('Retry', before[0]!)
+      await change('Retry', before.at(-1)!)
+      await app.clock.advance('1s')
 
-    expect((await app.inspect('inbox', 'i')).state).toEqual([-1, ...range(count)])
-    expect(await app.inspect('user', 'u')).toMatchObject({
-      state: { runs: 1 },
-      reminderCount: count - 1,
-    })
-  })
+      expect((await app.inspect('inbox', 'i')).state).toEqual([-1, ...range(count)])
+      expect(await app.inspect('user', 'u')).toMatchObject({
+        state: { runs: 1 },
+        reminderCount: count - 1,
+      })
+    },
+  )
 
   it.each([
     ['a failed migration', 1, 2, /cannot be read or migrated/],

@@ -225,15 +225,19 @@ describe('the store keeps nothing of', () => {
     },
   )
 
-  it('the results from before a deletion, if the entity is created again', async () => {
-    const { store, contentOf } = watchedStore()
-    await using t = await testApp(app, { store })
-    await t.nodes[0].client.shop('a').report(10)
-    await t.nodes[1].client.shop('a').remove()
-    await t.nodes[1].client.shop('a').add()
-    for (let minute = 0; minute < 3; minute++) await t.clock.advance('1m')
-    expect((await contentOf('shop|a')).text).not.toContain('secret')
-  })
+  it(
+    'the results from before a deletion, if the entity is created again',
+    { tags: 'long' },
+    async () => {
+      const { store, contentOf } = watchedStore()
+      await using t = await testApp(app, { store })
+      await t.nodes[0].client.shop('a').report(10)
+      await t.nodes[1].client.shop('a').remove()
+      await t.nodes[1].client.shop('a').add()
+      for (let minute = 0; minute < 3; minute++) await t.clock.advance('1m')
+      expect((await contentOf('shop|a')).text).not.toContain('secret')
+    },
+  )
 
   it('a write that arrives after its entity was removed', async () => {
     let delayed: Write | undefined

@@ -62,17 +62,21 @@ const logger = {
 }
 
 describe.each([false, true])('with real: %s', (real) => {
-  it('runs reminders, tasks and sends through backoff, and leaves later reminders', async () => {
-    await using t = await testApp(app, { real, nodes: 1, logger })
-    await t.settled()
-    await t.client.job('a').chain(real ? 5_000 : 600_000)
-    await t.settled()
-    expect(await t.client.job('a++').log()).toEqual(['relayed'])
-    expect(await t.inspect('job', 'a')).toMatchObject({
-      state: { log: [] },
-      reminders: [{ name: 'note' }],
-    })
-  })
+  it(
+    'runs reminders, tasks and sends through backoff, and leaves later reminders',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app, { real, nodes: 1, logger })
+      await t.settled()
+      await t.client.job('a').chain(real ? 5_000 : 600_000)
+      await t.settled()
+      expect(await t.client.job('a++').log()).toEqual(['relayed'])
+      expect(await t.inspect('job', 'a')).toMatchObject({
+        state: { log: [] },
+        reminders: [{ name: 'note' }],
+      })
+    },
+  )
 })
 
 it('does not wait for later occurrences of a repeating reminder', async () => {

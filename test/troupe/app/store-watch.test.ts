@@ -191,7 +191,7 @@ describe('with seeds', () => {
     },
   )
 
-  it('a node stops when its folder is replaced by a backup', async () => {
+  it('a node stops when its folder is replaced by a backup', { tags: 'long' }, async () => {
     const [live, copy] = folders()
     const options = { store: live, logger, cluster: { seeds: [] } }
     await (await start(app, options)).stop()

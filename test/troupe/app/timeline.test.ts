@@ -195,30 +195,34 @@ describe('the timeline of a test app', () => {
 })
 
 describe('the errors of a test app', () => {
-  it('lists and prints each unexpected error of a reminder, send or task once', async () => {
-    await using t = await testApp(app)
-    await t.client.order('1').arm('typo')
-    await t.clock.advance('1m')
-    await t.client.order('2').sendBroken()
-    await t.clock.advance('1m')
-    await t.client.order('3').startFlaky()
-    await t.clock.advance('1m')
-    await t.client.order('4').arm('unstorable')
-    await t.clock.advance('1m')
-    expect(t.errors.map(({ name }) => name)).toEqual([
-      'TypeError',
-      'TypeError',
-      'RangeError',
-      'TroupeError',
-    ])
-    expect(t.timeline('order', '1').at(-1)?.attempt).toBeGreaterThan(3)
-    expect(printed).toEqual([
-      expect.stringMatching(/reminder typo of order\/1 failed: TypeError[^]*timeline\.test\.ts/),
-      expect.stringMatching(/send broken of mailer\/m failed: TypeError/),
-      expect.stringMatching(/task flaky of order\/3 failed: RangeError: the provider is down/),
-      expect.stringMatching(/reminder unstorable of order\/4 failed: .*is a function/),
-    ])
-  })
+  it(
+    'lists and prints each unexpected error of a reminder, send or task once',
+    { tags: 'long' },
+    async () => {
+      await using t = await testApp(app)
+      await t.client.order('1').arm('typo')
+      await t.clock.advance('1m')
+      await t.client.order('2').sendBroken()
+      await t.clock.advance('1m')
+      await t.client.order('3').startFlaky()
+      await t.clock.advance('1m')
+      await t.client.order('4').arm('unstorable')
+      await t.clock.advance('1m')
+      expect(t.errors.map(({ name }) => name)).toEqual([
+        'TypeError',
+        'TypeError',
+        'RangeError',
+        'TroupeError',
+      ])
+      expect(t.timeline('order', '1').at(-1)?.attempt).toBeGreaterThan(3)
+      expect(printed).toEqual([
+        expect.stringMatching(/reminder typo of order\/1 failed: TypeError[^]*timeline\.test\.ts/),
+        expect.stringMatching(/send broken of mailer\/m failed: TypeError/),
+        expect.stringMatching(/task flaky of order\/3 failed: RangeError: the provider is down/),
+        expect.stringMatching(/reminder unstorable of order\/4 failed: .*is a function/),
+      ])
+    },
+  )
 
   it('leaves out a UserError, and an error that a caller received', async () => {
     const t = await testApp(app, { strict: true })

@@ -158,25 +158,29 @@ describe('an edge session', () => {
     },
   )
 
-  it('buffers one window for a client that does not read, then sends the latest state', async () => {
-    await using field = await startField(app)
-    const { seen, send } = await rawSession(field)
-    await send([openRead])
-    for (let i = 0; i < 300; i++) {
-      void field.cluster.nodes[0].data.update(Prices, (prices) =>
-        prices.put('p', `#${i}`.padEnd(10_000)),
-      )
-      await send([{ type: 'Ping' }])
-    }
-    await field.advance(100)
-    expect(seen.bytes).toBeLessThan(80_000)
-    seen.frames.length = 0
-    for (const onSent of seen.unsent) onSent()
-    expect(seen.frames).toHaveLength(2)
-    expect(
-      Buffer.from(seen.frames.find((frame) => frame.type === 'Delta')!.state).includes('#299'),
-    ).toBe(true)
-  })
+  it(
+    'buffers one window for a client that does not read, then sends the latest state',
+    { tags: 'long' },
+    async () => {
+      await using field = await startField(app)
+      const { seen, send } = await rawSession(field)
+      await send([openRead])
+      for (let i = 0; i < 300; i++) {
+        void field.cluster.nodes[0].data.update(Prices, (prices) =>
+          prices.put('p', `#${i}`.padEnd(10_000)),
+        )
+        await send([{ type: 'Ping' }])
+      }
+      await field.advance(100)
+      expect(seen.bytes).toBeLessThan(80_000)
+      seen.frames.length = 0
+      for (const onSent of seen.unsent) onSent()
+      expect(seen.frames).toHaveLength(2)
+      expect(
+        Buffer.from(seen.frames.find((frame) => frame.type === 'Delta')!.state).includes('#299'),
+      ).toBe(true)
+    },
+  )
 })
 
 describe('the edge option', () => {

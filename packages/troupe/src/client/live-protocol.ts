@@ -81,7 +81,7 @@ export type ToClient =
       /** How many calls the client may have open, and the length of their arguments. */
       readonly calls: number
       readonly characters: number
-      /** The node takes `got` frames, and `check` frames. Those up to 0.3.0 do not. */
+      /** For a client that `confirms`: the node takes `got` frames, and `check` frames. Those up to 0.3.0 do not. */
       readonly confirms?: boolean | undefined
       readonly checksTokens?: boolean | undefined
     }

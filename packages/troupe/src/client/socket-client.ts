@@ -286,7 +286,7 @@ export class SocketClient {
       this.#checks.set(identity, false)
   }
 
-  /** Notices a new token while only subscriptions are open. Those of a function that signs each time are checked less often. */
+  /** Notices a new token while only subscriptions are open. If each poll finds one, they are checked less often. */
   #poll(): void {
     this.#cancelPoll = this.#platform.after(POLL_MS, () => {
       this.#poll()
@@ -308,7 +308,7 @@ export class SocketClient {
     if (welcome === undefined) return
     this.#sendCalls(welcome)
     if (this.#checks.size === 0) return
-    // A node of release 0.3.0 takes a token only with a new connection, and only that awaits a fetched one.
+    // A new connection is needed for a node of release 0.3.0, and for a token that has yet to be fetched.
     if (!welcome.checksTokens || this.#identities.latest.token === undefined)
       return this.#sent.size === 0 ? this.#reconnect() : undefined
     let open = 0

@@ -299,7 +299,7 @@ export class Session implements Channel, Member {
         calls,
         characters,
         confirms: this.downlink.isConfirmed || undefined,
-        checksTokens: user && true,
+        checksTokens: (user && this.downlink.isConfirmed) || undefined,
       }),
     )
   }

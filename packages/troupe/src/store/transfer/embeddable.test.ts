@@ -22,7 +22,7 @@ it('accepts the output of JSON.stringify', () => {
   )
 })
 
-it('agrees with JSON.parse on all short sequences of tokens', () => {
+it('agrees with JSON.parse on all short sequences of tokens', { tags: 'long' }, () => {
   const tokens = [...'{}[],:"\\-+.e01 '.split(''), '"a"', 'null', 'tru', '\\u00e9']
   const differing: string[] = []
   const visit = (text: string, left: number): void => {
