@@ -160,53 +160,48 @@ describe('a defect of stopping', () => {
     expect(kit.deadLetters.map(({ message }) => message)).toHaveLength(strange.length)
   })
 
-  it(
-    'xstate #4453: 100,000 actors that came and went leave nothing behind',
-    { tags: 'long' },
-    async () => {
-      await using kit = ActorTestKit.create()
-      const rounds = 100
-      const sizes: number[] = []
-      const parent = kit.spawn(willing, 'parent')
-      const stranger = kit.spawn(willing, 'stranger')
-      const family: Work = (context) => {
-        for (let i = 0; i < 500; i++) {
-          const child = context.spawn(willing, `named-${i}`)
-          child.tell((inner) => {
-            inner.timers.startSingleTimer('k', () => {}, 60_000)
-            inner.messageAdapter<number>(() => () => {})
-            inner.watch(stranger)
-            inner.spawn(Behaviors.empty)
-          })
-        }
+  it('xstate #4453: 100,000 actors that came and went leave nothing behind', async () => {
+    await using kit = ActorTestKit.create()
+    const rounds = 100
+    const sizes: number[] = []
+    const parent = kit.spawn(willing, 'parent')
+    const stranger = kit.spawn(willing, 'stranger')
+    const family: Work = (context) => {
+      for (let i = 0; i < 500; i++) {
+        const child = context.spawn(willing, `named-${i}`)
+        child.tell((inner) => {
+          inner.timers.startSingleTimer('k', () => {}, 60_000)
+          inner.messageAdapter<number>(() => () => {})
+          inner.watch(stranger)
+          inner.spawn(Behaviors.empty)
+        })
       }
-      const end: Work = (context) => {
-        for (const child of context.children) {
-          context.watchWith(child, () => {})
-          context.stop(child)
-        }
+    }
+    const end: Work = (context) => {
+      for (const child of context.children) {
+        context.watchWith(child, () => {})
+        context.stop(child)
       }
-      for (let i = 0; i < rounds; i++) {
-        parent.tell(family)
-        await kit.settle()
-        parent.tell(end)
-        await kit.settle()
-      }
-      parent.tell((context) => void sizes.push(context.children.length))
+    }
+    for (let i = 0; i < rounds; i++) {
+      parent.tell(family)
       await kit.settle()
+      parent.tell(end)
+      await kit.settle()
+    }
+    parent.tell((context) => void sizes.push(context.children.length))
+    await kit.settle()
 
-      const extras = (parent as unknown as { extras: Extras }).extras
-      const watched = (stranger as unknown as { extras: Extras | null }).extras
-      expect(sizes).toEqual([0])
-      expect(extras.children?.size).toBe(0)
-      expect(extras.watching?.size).toBe(0)
-      expect(watched?.watchers?.size).toBe(0)
-      expect(kit.clock.timers.size).toBe(0)
-      expect(kit.system.metrics.actorsStarted).toBeGreaterThan(rounds * 1_000)
-      expect(kit.system.metrics.failures).toBe(0)
-    },
-    30_000,
-  )
+    const extras = (parent as unknown as { extras: Extras }).extras
+    const watched = (stranger as unknown as { extras: Extras | null }).extras
+    expect(sizes).toEqual([0])
+    expect(extras.children?.size).toBe(0)
+    expect(extras.watching?.size).toBe(0)
+    expect(watched?.watchers?.size).toBe(0)
+    expect(kit.clock.timers.size).toBe(0)
+    expect(kit.system.metrics.actorsStarted).toBeGreaterThan(rounds * 1_000)
+    expect(kit.system.metrics.failures).toBe(0)
+  }, 30_000)
 
   interface Extras {
     readonly children?: Map<string, unknown>
