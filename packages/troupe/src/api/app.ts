@@ -96,7 +96,7 @@ export type HttpListener = (request: IncomingMessage, response: ServerResponse) 
 export interface App<E = Entities, Deps = unknown> {
   /** Only nodes with the same name form a cluster. */
   readonly name: string
-  /** Types from `entity`, and behavior-based `EntityType`s. */
+  /** Types from `entity`, and behavior-based `EntityType`s. One type may be listed under several keys. */
   readonly entities: E
   /** Creates each dependency once on each node. Disposable ones are disposed when the node stops. */
   readonly deps?: { readonly [K in keyof Deps]: (node: NodeContext) => Deps[K] | Promise<Deps[K]> }
@@ -164,15 +164,18 @@ export function checkApp(value: unknown): asserts value is App {
   }
   checkNames(app, OPTIONS, TroupeError)
   checkName(app.name, 'an app')
-  const taken = new Set<string>()
+  const taken = new Map<string, unknown>()
   for (const [key, entry] of Object.entries(app.entities)) {
     const type = (entry as ShardedType<never> | undefined)?.type ?? (entry as EntityType<never>)
     if (!(entry instanceof Definition) && typeof type?.behavior !== 'function') {
       throw invalid(`entities.${key} must come from entity() or EntityType.create() of this Troupe`)
     }
     for (const name of new Set([key, type.name])) {
-      if (taken.has(name)) throw invalid(`two entity types are named ${name}; rename one`)
-      taken.add(name)
+      if ((taken.get(name) ?? entry) !== entry)
+        throw invalid(
+          `two entity types are named ${name}; give the new one another name, because stored data belongs to the name. For a second name of one type, list the same definition twice`,
+        )
+      taken.set(name, entry)
     }
   }
   const { deps = {}, durableKeys = [], workConcurrency = 1 } = app
@@ -189,6 +192,12 @@ export function checkApp(value: unknown): asserts value is App {
     throw invalid('authenticate must be a function: ({ token }) => findUser(token)')
   if (app.settings !== undefined) checkSettings(app.settings)
   if (app.edge !== undefined) checkEdgeOptions(app.edge)
+}
+
+/** The `entity()` types of an app, by the name under which they are stored. */
+export function definitionsOf({ entities }: App): ReadonlyMap<string, Definition> {
+  const definitions = Object.values(entities).filter((entry) => entry instanceof Definition)
+  return new Map(definitions.map((definition) => [definition.name, definition]))
 }
 
 function invalid(message: string): TroupeError {

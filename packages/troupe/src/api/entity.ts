@@ -4,6 +4,7 @@ import type { StandardSchema } from '@troupe/cluster'
 import type { DistributedData } from '@troupe/replicator'
 import { type Duration, durationMs } from '../duration.ts'
 import type { Collection, StreamEntry, StreamOptions } from './data-types.ts'
+import { Defaults, hasFields, NO_DEFAULTS } from './defaults.ts'
 import type { IndexTable } from './index-types.ts'
 import type { QueryTable, User, View } from './live-types.ts'
 import type {
@@ -198,6 +199,8 @@ export interface EntityOptions<
 > {
   /** The initial state. Each entity gets its own copy. */
   readonly state: State
+  /** Values for the top-level fields that a stored state lacks. List each field that a release adds. */
+  readonly defaults?: NoInfer<Partial<State>>
   /** Each call is a transaction. An entity runs one method at a time. */
   readonly methods: Methods &
     MethodTable<
@@ -232,6 +235,12 @@ export interface EntityOptions<
   readonly collections?: Collections
   /** Declares append-only logs and the type of their entries: `{ sales: {} as Sale }`. The values are ignored. */
   readonly streams?: Streams
+  /** By collection or stream: values for the top-level fields that a stored row or entry lacks. */
+  readonly rowDefaults?: NoInfer<
+    { readonly [K in keyof Collections]?: Partial<Collections[K]> } & {
+      readonly [K in keyof Streams]?: Partial<Streams[K]>
+    }
+  >
   /** Functions from the state to the tuple under which `find` finds the entity. A changed function needs a new name. */
   readonly indexes?: Indexes & IndexTable<NoInfer<State>>
   /** Slow work for `self.start`. It runs while the entity takes calls. */
@@ -264,6 +273,11 @@ export interface EntityOptions<
     SchemaTable<NoInfer<Schemas>, keyof NoInfer<Methods> | keyof NoInfer<Queries>>
   /** The version of the state's shape. State of a later version is refused. Default 1. */
   readonly version?: number
+  /**
+   * The last `version` whose `migrate` has changed an index entry. While it stays the same, the indexes are not filled
+   * again, so `find` answers during a deploy. Default: `version`.
+   */
+  readonly indexVersion?: number
   /** Converts stored state of an earlier version. Required when `version` is above 1. */
   // oxlint-disable-next-line typescript/no-explicit-any -- only the application knows the old shape
   readonly migrate?: (state: any, fromVersion: number) => NoInfer<State>
@@ -403,6 +417,10 @@ export class Definition implements Entity<never, never, never> {
   readonly name: string
   /** Encoded. */
   readonly initialState: string
+  /** The top-level fields that have a value in the initial state. */
+  readonly fields: readonly string[]
+  readonly defaults: Defaults
+  readonly #rowDefaults = new Map<string, Defaults>()
   readonly methods: ReadonlyMap<string, Handler>
   readonly queries: ReadonlyMap<string, Handler>
   readonly access: ReadonlyMap<string, Handler>
@@ -414,6 +432,7 @@ export class Definition implements Entity<never, never, never> {
   readonly indexes: ReadonlyMap<string, IndexTable<unknown>[string]>
   readonly tags: AnyOptions['tags']
   readonly version: number
+  readonly indexVersion: number
   readonly migrate: AnyOptions['migrate']
   readonly mailboxCapacity: number | undefined
   readonly methodTimeoutMs: number
@@ -424,7 +443,17 @@ export class Definition implements Entity<never, never, never> {
     this.name = name
     this.#require(typeof options?.methods === 'object', 'pass { state, methods }')
     checkNames(options, OPTIONS, TroupeError)
-    this.initialState = encode(options.state, `${name}: state`, STATE_BYTES_MAX)
+    const { state, defaults } = options
+    this.#require(
+      defaults === undefined || hasFields(state),
+      'defaults needs a state that is an object with fields; to change another state, raise version',
+    )
+    this.defaults =
+      defaults === undefined ? NO_DEFAULTS : new Defaults(defaults, `entity ${name}: defaults`)
+    this.fields = hasFields(state)
+      ? Object.keys(state).filter((key) => state[key] !== undefined)
+      : []
+    this.initialState = encode(this.defaults.fill(state), `${name}: state`, STATE_BYTES_MAX)
     this.methods = this.#handlers(options.methods)
     this.queries = this.#handlers(options.queries ?? {})
     this.access = this.#handlers(options.access ?? {})
@@ -432,6 +461,7 @@ export class Definition implements Entity<never, never, never> {
     this.schemas = new Map(Object.entries(options.schemas ?? {}))
     this.collections = new Set(this.#names(options, 'collections'))
     this.streams = new Set(this.#names(options, 'streams'))
+    this.#addRowDefaults(options)
     this.tasks = new Map(
       this.#names(options, 'tasks').map((task) => [
         task,
@@ -447,6 +477,7 @@ export class Definition implements Entity<never, never, never> {
     )
     this.tags = options.tags
     this.version = options.version ?? 1
+    this.indexVersion = options.indexVersion ?? this.version
     this.migrate = options.migrate
     this.mailboxCapacity = options.mailboxCapacity
     this.methodTimeoutMs = durationMs(options.methodTimeout ?? '30s', 'methodTimeout', 1)
@@ -455,7 +486,7 @@ export class Definition implements Entity<never, never, never> {
       typeof (this.keepsFailures ?? false) === 'boolean',
       'keepsFailures must be true or false',
     )
-    for (const key of ['version', 'mailboxCapacity'] as const) {
+    for (const key of ['version', 'indexVersion', 'mailboxCapacity'] as const) {
       const value = this[key] ?? 1
       const isValid = Number.isInteger(value) && value >= 1 && value < 2 ** 31
       this.#require(isValid, `${key} must be a positive 32-bit integer, got ${value}`)
@@ -463,6 +494,10 @@ export class Definition implements Entity<never, never, never> {
     this.#require(
       this.version === 1 || typeof this.migrate === 'function',
       `version ${this.version} needs migrate(state, fromVersion)`,
+    )
+    this.#require(
+      this.indexVersion <= this.version,
+      `indexVersion ${this.indexVersion} must not be above version ${this.version}; to fill an index again, rename it`,
     )
     for (const query of this.queries.keys())
       this.#require(!this.methods.has(query), `${query} is both a method and a query; rename one`)
@@ -514,6 +549,11 @@ export class Definition implements Entity<never, never, never> {
     )
   }
 
+  /** Those of a collection or stream. */
+  rowDefaults(name: string): Defaults {
+    return this.#rowDefaults.get(name) ?? NO_DEFAULTS
+  }
+
   /** The names of the features that need a store with rows. */
   get rowFeatures(): readonly string[] {
     return [
@@ -562,6 +602,21 @@ export class Definition implements Entity<never, never, never> {
     )
   }
 
+  #addRowDefaults({ rowDefaults = {} }: AnyOptions): void {
+    const declared = [...this.collections, ...this.streams]
+    this.#require(
+      hasFields(rowDefaults),
+      'rowDefaults must be an object with one property for each collection or stream',
+    )
+    for (const [name, values] of Object.entries(rowDefaults)) {
+      this.#require(
+        declared.includes(name),
+        `rowDefaults.${name} does not name a collection or stream; the type declares: ${declared.join(', ') || 'none'}`,
+      )
+      this.#rowDefaults.set(name, new Defaults(values, `entity ${this.name}: rowDefaults.${name}`))
+    }
+  }
+
   /** The names become parts of keys in the store. */
   #names(options: AnyOptions, part: 'collections' | 'streams' | 'indexes' | 'tasks'): string[] {
     const table: unknown = options[part] ?? {}
@@ -600,10 +655,12 @@ export function checkName(name: string, owner: string): void {
 const INDEXES_MAX = 32
 const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
   state: true,
+  defaults: true,
   methods: true,
   reminders: true,
   collections: true,
   streams: true,
+  rowDefaults: true,
   indexes: true,
   tasks: true,
   queries: true,
@@ -612,6 +669,7 @@ const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
   tags: true,
   schemas: true,
   version: true,
+  indexVersion: true,
   migrate: true,
   deps: true,
   mailboxCapacity: true,

@@ -31,7 +31,7 @@ export interface FindOptions {
 export interface Found<State> {
   /** Its id. */
   readonly id: string
-  /** Its stored state. */
+  /** Its stored state. Throws STATE_TOO_NEW if a release with a higher `version` has stored it. */
   readonly state: State
   /** Pass it as `after` to continue from here. */
   readonly cursor: string

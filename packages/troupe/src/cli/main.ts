@@ -70,6 +70,12 @@ program
   .addOption(fromEnv('--name <name>', 'the name of this node (default: HOSTNAME-PORT)'))
   .addOption(
     fromEnv(
+      '--app-version <version>',
+      'any name for this release; during a deploy, shards move only to the release that started last',
+    ),
+  )
+  .addOption(
+    fromEnv(
       '--seeds <addresses>',
       'comma-separated HOST:PORT of nodes to join through (default: find them in the store)',
     ),
@@ -104,7 +110,10 @@ program
       .default(4_000),
   )
   .addOption(
-    fromEnv('--drain-ms <ms>', 'how long requests are still served after SIGTERM')
+    fromEnv(
+      '--drain-ms <ms>',
+      'how long requests are still served, and tasks still run, after SIGTERM',
+    )
       .argParser(wholeNumber(0, 600_000))
       .default(5_000),
   )

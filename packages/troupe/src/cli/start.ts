@@ -1,11 +1,11 @@
 import { type Logger, terminateOnSignals } from '@troupe/actor'
 import type { ClusterSettings } from '@troupe/cluster'
-import { existsSync } from 'node:fs'
 import { hostname, networkInterfaces } from 'node:os'
 import { pino } from 'pino'
-import { type App, checkApp } from '../api/app.ts'
+import { checkApp } from '../api/app.ts'
 import { type ServedNode, serveNode } from '../server/http-node.ts'
-import { loadApp } from '../loader/load-app.ts'
+import { compileAndLoad } from '../loader/load-app.ts'
+import { deployAllocation } from '../node/deploy-allocation.ts'
 import { unlessAborted } from '../node/start.ts'
 import { followTls, readTls, type TlsFlags } from './certificates.ts'
 import { clusterHosts } from './cluster-hosts.ts'
@@ -17,6 +17,7 @@ interface StartFlags extends TlsFlags {
   readonly token?: string
   readonly secret?: string
   readonly name?: string
+  readonly appVersion?: string
   readonly seeds?: string
   readonly clusterPort: number
   readonly clusterHost?: string
@@ -37,16 +38,17 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
   const tls = await readTls(flags)
   let served: ServedNode
   try {
-    const app = await unlessAborted(load(file), signal)
+    const app = await unlessAborted(compileAndLoad(file), signal)
     checkApp(app)
     const own = app.settings?.logger
     if (own !== undefined && 'level' in own && flags.isGiven('logLevel')) own.level = flags.logLevel
     logger = own ?? logger
     const cluster = clusterOf(flags, tls, app.settings?.cluster ?? {})
+    const allocation = flags.appVersion ? deployAllocation : undefined
     served = await serveNode(
       app,
       { store, name, cluster, logger, signal },
-      { host, port, access: { token }, drainMs },
+      { host, port, access: { token }, drainMs, allocation },
     )
   } catch (error) {
     if (!signal.aborted) throw error
@@ -83,6 +85,7 @@ function clusterOf(
     port: value('clusterPort', own.port),
     acceptablePauseMs: value('acceptablePauseMs', own.acceptablePauseMs),
     ...(flags.seeds && { seeds: flags.seeds.split(',').map((seed) => seed.trim()) }),
+    ...(flags.appVersion && { appVersion: flags.appVersion }),
     ...(isProtected && security),
     ...clusterHosts(
       hosts,
@@ -95,15 +98,4 @@ function clusterOf(
 /** The store closes meanwhile. Handles that the app left open must not keep a stopped node alive. */
 function exitSoon(): void {
   setTimeout(() => process.exit(), 1_000).unref()
-}
-
-/** JavaScript is imported as it is. TypeScript is compiled in memory. */
-async function load(file: string): Promise<App> {
-  if (/\.m?js$/.test(file) && existsSync(file)) return loadApp(undefined, file)
-  const { compile } = await import('../loader/compile.ts')
-  try {
-    return await loadApp(await compile(file), file)
-  } finally {
-    await (await import('esbuild')).stop()
-  }
 }

@@ -13,9 +13,14 @@ export interface FindRequest extends FindOptions {
 }
 
 export interface FindPage {
-  readonly found: readonly Found<unknown>[]
+  readonly found: readonly (Found<unknown> | TooNew)[]
   /** Whether a request after the last cursor may find more. */
   readonly hasMore: boolean
+}
+
+/** An entity that a later release of the app has stored. `tooNew` is the message of the error. */
+interface TooNew extends Omit<Found<unknown>, 'state'> {
+  readonly tooNew: string
 }
 
 /** The positions that a request selects, in hexadecimal: `from <= position < to`. */
@@ -38,10 +43,21 @@ export async function* foundEntities(
   for (;;) {
     const { found, hasMore } = (await read(request)) as FindPage
     const after = found.at(-1)?.cursor
-    for (const each of found) yield each
+    for (const each of found) yield 'tooNew' in each ? withoutState(each) : each
     const limit = request.limit === undefined ? undefined : request.limit - found.length
     if (!hasMore || limit === 0) return
     request = { ...request, limit, after }
+  }
+}
+
+/** One such entity must neither fail the whole list nor pass for one of the older shape. */
+function withoutState({ id, cursor, tooNew }: TooNew): Found<unknown> {
+  return {
+    id,
+    get state(): never {
+      throw new TroupeError('STATE_TOO_NEW', tooNew)
+    },
+    cursor,
   }
 }
 

@@ -5,6 +5,8 @@ import type { Transport } from '../client/handles.ts'
 import type { Caller } from './caller.ts'
 import type { Ticked } from '../record/feed-protocol.ts'
 import type { Budget } from './budget.ts'
+import type { Mismatches } from './mismatches.ts'
+import type { TaskRuns } from './tasks/task-runs.ts'
 import type { TaskSlots } from './tasks/task-slots.ts'
 import type { UnconfirmedWrites } from './unconfirmed-writes.ts'
 import type { Recorder } from './timeline/recorder.ts'
@@ -21,6 +23,7 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   readonly guard: CrashGuard
   readonly timers: Timers
   readonly metrics: AppMetrics
+  readonly mismatches: Mismatches
   /** Undefined in production. */
   readonly recorder: Recorder | undefined
   /** Until the app's `setup` has finished, the node runs only the calls that a `setup` has caused. */
@@ -33,6 +36,7 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   readonly hub: { watchOver(publisher: Ticked): void }
   readonly budget: Budget
   readonly unconfirmedWrites: UnconfirmedWrites
+  readonly taskRuns: TaskRuns
   /** By entity type, then by task. */
   readonly taskSlots: ReadonlyMap<string, ReadonlyMap<string, TaskSlots>>
 }

@@ -103,6 +103,7 @@ export class StoredEntity {
     const record: Upgraded = state
       ? readable(id, await upgraderOf(guard, definition, state, id))
       : {}
+    environment.mismatches.checkState(definition, owner.id, record.decoded)
     const events: Stored[] = []
     for (let hasMore = record.hasReceipts ?? revision > (state?.revision ?? 0); hasMore;) {
       const page = await persistence.events(id, events.at(-1)?.revision ?? 0, PAGE)

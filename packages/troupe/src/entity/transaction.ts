@@ -278,6 +278,8 @@ export class Transaction implements Self<unknown> {
     const entity = this.#entity
     const { record } = entity
     const base = this.#base
+    // Otherwise a field that the method has removed would return only with the next load.
+    this.#draft = entity.owner.definition.defaults.fill(this.#draft)
     const text = this.#draft === UNREAD ? base : entity.stateCache.encode(this.#draft, base)
     const schedules = this.#reminders !== undefined && [...this.#reminders.values()].some(Boolean)
     const hasRows = this.#rows?.hasChanges === true
@@ -295,6 +297,7 @@ export class Transaction implements Self<unknown> {
       (record.remindAt < Infinity || record.data?.era !== undefined || !!record.tasks?.count)
     const hasChanged =
       state !== record.state ||
+      (this.#isAssigned && record.isUpgraded) ||
       hasRows ||
       this.#tasks?.hasChanges === true ||
       clears ||

@@ -1,6 +1,7 @@
-/** Brings a stored record to the version of its entity type. */
+/** Brings a stored record to the version of its entity type, and fills in the defaults. */
 import type { Stored } from '@troupe/persistence'
 import type { CrashGuard } from '../crash-guard/guard.ts'
+import { hasFields } from '../api/defaults.ts'
 import type { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { decode, encode, STATE_BYTES_MAX } from '../values.ts'
@@ -30,17 +31,40 @@ export async function upgraderOf(
 }
 
 function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
-  const { version, migrate } = definition
-  if (stored.version > version) {
-    throw new TroupeError(
-      'STATE_TOO_NEW',
-      `${id} is stored in version ${stored.version}, and this node runs version ${version}; the state is untouched. Deploy the newer release`,
-    )
-  }
+  if (stored.version > definition.version) throw tooNew(definition, stored.version, id)
   const record = decodeRecord(stored, id)
-  if (stored.version === version || record.state === undefined) return record
-  const state = migrate?.(decode(record.state), stored.version)
-  if (state === undefined) throw new Error(`migrate returned nothing for version ${stored.version}`)
-  const unmigrated = { state: record.state, version: stored.version }
-  return { ...record, state: encode(state, 'migrated state', STATE_BYTES_MAX), unmigrated }
+  if (record.state === undefined) return record
+  const before = decode(record.state)
+  const decoded = upgradeState(definition, before, stored.version)
+  if (stored.version === definition.version && decoded === before) return { ...record, decoded }
+  // A state that its defaults take beyond the limit can still be loaded, so that a method can shrink it.
+  const upgraded = {
+    ...record,
+    state: encode(decoded, 'state', Infinity),
+    decoded,
+    isUpgraded: true,
+  }
+  if (stored.version === definition.version) return upgraded
+  return { ...upgraded, unmigrated: { state: record.state, version: stored.version } }
+}
+
+/** Applies `migrate` and then the defaults to a state that was stored in `version`, which is not too new. */
+export function upgradeState(definition: Definition, state: unknown, version: number): unknown {
+  const { defaults, migrate } = definition
+  if (version === definition.version) return defaults.fill(state)
+  const migrated = migrate?.(state, version)
+  if (migrated === undefined) throw new Error(`migrate returned nothing for version ${version}`)
+  return defaults.fill(decode(encode(migrated, 'migrated state', STATE_BYTES_MAX)))
+}
+
+/** The fields of the initial state that an upgraded state lacks. */
+export function missingFields({ fields }: Definition, state: unknown): readonly string[] {
+  return hasFields(state) ? fields.filter((field) => !Object.hasOwn(state, field)) : []
+}
+
+export function tooNew(definition: Definition, version: number, id: string): TroupeError {
+  return new TroupeError(
+    'STATE_TOO_NEW',
+    `${id} is stored in version ${version}, and this node runs version ${definition.version}; the state is untouched. Deploy the newer release`,
+  )
 }

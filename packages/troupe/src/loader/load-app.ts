@@ -1,8 +1,20 @@
+import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type App, checkApp } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
 import type { Version } from './sources.ts'
+
+/** JavaScript is imported as it is. TypeScript is compiled in memory. */
+export async function compileAndLoad(file: string): Promise<App> {
+  if (/\.m?js$/.test(file) && existsSync(file)) return loadApp(undefined, file)
+  const { compile } = await import('./compile.ts')
+  try {
+    return await loadApp(await compile(file), file)
+  } finally {
+    await (await import('esbuild')).stop()
+  }
+}
 
 /** The default export of `source`. Without a compiled `version`, Node.js loads the files as they are. */
 export async function loadApp(version: Version | undefined, source: string): Promise<App> {

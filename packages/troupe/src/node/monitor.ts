@@ -79,7 +79,7 @@ export class Monitor {
         status,
         isReachable: !unreachable.some((each) => each.node.uid === node.uid),
       })),
-      types: Array.from(shards.values(), ({ typeName, state }) => {
+      types: Array.from(new Set(shards.values()), ({ typeName, state }) => {
         const methods = metrics.methods.get(typeName)
         return {
           name: typeName,

@@ -1,23 +1,26 @@
-import { type ActorSystem, askAgain } from '@troupe/actor'
+import { type ActorSystem, askAgain, type Logger } from '@troupe/actor'
 import { checkNames } from '@troupe/actor/spi'
 import type { Cluster, ClusterSettings } from '@troupe/cluster'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
 import {
+  type AllocationStrategy,
   ClusterSharding,
   type EntityType,
   type ShardingSettings,
   type Shards,
+  type StartOptions,
 } from '@troupe/sharding'
 import { getHeapStatistics } from 'node:v8'
-import type {
-  App,
-  AppNode,
-  Client,
-  Entities,
-  ListQuery,
-  NodeContext,
-  ShardedType,
+import {
+  type App,
+  type AppNode,
+  type Client,
+  definitionsOf,
+  type Entities,
+  type ListQuery,
+  type NodeContext,
+  type ShardedType,
 } from '../api/app.ts'
 import { type NodeCall, withAttempt } from './attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
@@ -38,6 +41,8 @@ import { toError } from '../record/failure.ts'
 import { qualified } from '../record/record.ts'
 import type { Memory } from '../record/memory.ts'
 import { slotsOf, type TaskSlots } from '../entity/tasks/task-slots.ts'
+import { STOP_GRACE_MS, TaskRuns } from '../entity/tasks/task-runs.ts'
+import { Mismatches } from '../entity/mismatches.ts'
 import { Recorder } from '../entity/timeline/recorder.ts'
 import type { TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
@@ -78,6 +83,10 @@ const FINISHING = {
 /** V8 counts its young generation in the heap limit, and nothing stays there. */
 const YOUNG_BYTES = 48 * 1024 * 1024
 
+const DRAIN_MS = 5_000
+/** The default time of a shutdown phase. */
+const PHASE_MS = 5_000
+
 export interface NodeOptions {
   readonly name: string
   /** Its `close` must be idempotent. */
@@ -94,6 +103,12 @@ export interface NodeOptions {
   /** Default `NO_GUARD`. */
   readonly guard?: CrashGuard | undefined
   readonly timeline?: TimelineSink | undefined
+  /** How long running tasks may go on after SIGTERM. Default 5 s. */
+  readonly drainMs?: number | undefined
+  /** For the types that have none of their own. Default `leastShards`. */
+  readonly allocation?: AllocationStrategy | undefined
+  /** Receives the warnings about stored data that does not fit the app. Default: the node's log. */
+  readonly mismatchLog?: Pick<Logger, 'warn'> | undefined
 }
 
 /** An app on one cluster member, real or simulated. */
@@ -108,6 +123,8 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly hasDueIndex: boolean
   readonly timers: Timers
   readonly metrics: AppMetrics
+  readonly mismatches: Mismatches
+  readonly taskRuns: TaskRuns
   readonly workGauges: WorkGauges
   readonly filler: IndexFiller
   readonly caller: Caller
@@ -132,7 +149,10 @@ export class RunningNode implements AppNode, Environment, Transport {
     checkStore(app, options.store)
     const node = new RunningNode(app, cluster, options)
     await node.#createDeps(options.deps ?? {})
-    node.#startEntities({ ...app.settings?.sharding, ...options.sharding })
+    node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
+    node.#drainTasks(options.drainMs ?? DRAIN_MS)
+    // Only a warning depends on it, so its failure must not count against the health of the store.
+    node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})
     // The first read starts asking the other members, so that the answer is there for the first entity.
     if (node.caller.types.size > 0) void node.mayUseRows
     await app.setup?.(node)
@@ -170,7 +190,9 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.guard = guard ?? NO_GUARD
     this.recorder = timeline && new Recorder(timeline, name, system.uid, this.timers)
     this.workGauges = new WorkGauges(this)
-    this.filler = new IndexFiller(this, Object.values(app.entities))
+    this.filler = new IndexFiller(this, definitionsOf(app).values())
+    this.mismatches = new Mismatches(options.mismatchLog ?? system.log)
+    this.taskRuns = new TaskRuns(this.timers)
   }
 
   /** Ends the setup: from now on the node takes its share of the shards. */
@@ -312,44 +334,67 @@ export class RunningNode implements AppNode, Environment, Transport {
       if (Object.hasOwn(replaced, name)) continue
       const dep = (await create(this)) as Partial<AsyncDisposable & Disposable> | undefined
       this.deps[name] = dep
-      this.system.coordinatedShutdown.addTask('before-actor-system-terminate', name, async () => {
+      const { coordinatedShutdown: shutdown } = this.system
+      shutdown.addTask('before-actor-system-terminate', name, async () => {
+        if ((dep?.[Symbol.asyncDispose] ?? dep?.[Symbol.dispose]) === undefined) return
+        await this.taskRuns.whenAbortedHaveReturned()
         if (dep?.[Symbol.asyncDispose] === undefined) dep?.[Symbol.dispose]?.()
         else await dep[Symbol.asyncDispose]?.()
       })
     }
   }
 
-  #startEntities(settings: Partial<ShardingSettings> | undefined): void {
-    const sharding = ClusterSharding.get(this.system)
+  /** After SIGTERM the shards stay until the running tasks have finished, or for `drainMs`. No further task starts. */
+  #drainTasks(drainMs: number): void {
+    if (![...this.taskSlots.values()].some(({ size }) => size > 0)) return
+    const { coordinatedShutdown: shutdown } = this.system
+    shutdown.phaseTimeoutMin('service-unbind', drainMs + 1_000)
+    shutdown.phaseTimeoutMin('before-actor-system-terminate', STOP_GRACE_MS + PHASE_MS)
+    shutdown.addTask('service-unbind', 'let running tasks finish', async ({ reason }) => {
+      if (reason === 'SIGTERM') await this.taskRuns.whenFinished(drainMs)
+    })
+  }
+
+  #startEntities(settings: Partial<ShardingSettings>, allocation?: AllocationStrategy): void {
     const client = this.client as Record<string, unknown>
+    const common = { settings, ...(allocation && { allocation }) }
+    const started = new Map<unknown, Shards<never>>()
     for (const [key, entry] of Object.entries(this.app.entities)) {
+      const shards = started.get(entry) ?? this.#startType(entry, common)
+      started.set(entry, shards)
+      this.shards.set(key, shards)
       if (entry instanceof Definition) {
-        const capacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
-        const shards = sharding.start(entityType(this, entry, capacity), {
-          // The entity counts its waiting calls itself.
-          settings: { ...settings, mailboxCapacity: 0 },
-          standby: true,
-          finishing: settings?.leaveTimeoutMs === undefined ? FINISHING : undefined,
-        })
         for (const name of [key, entry.name])
-          this.caller.types.set(name, { definition: entry, shards })
-        this.metrics.addType(entry.name, [...entry.methods.keys(), ...entry.queries.keys()])
-        const slots = slotsOf(entry.tasks, this.resultBytesMax / 2)
-        this.taskSlots.set(entry.name, slots)
-        this.metrics.addTasks(entry.name, slots)
-        this.shards.set(key, shards)
+          this.caller.types.set(name, { definition: entry, shards: shards as Shards<Command> })
         client[key] = entityClient(this, entry.name)
-      } else {
-        const { type, ...options }: ShardedType<never> =
-          'type' in entry ? entry : { type: entry as EntityType<never> }
-        const shards = sharding.start(type, {
-          ...options,
-          settings: { ...settings, ...options.settings },
-        })
-        this.shards.set(key, shards)
-        client[key] = (id: string) => shards.entityRef(id)
-      }
+      } else client[key] = (id: string) => shards.entityRef(id)
     }
+  }
+
+  #startType(entry: Entities[string], { settings, ...common }: StartOptions): Shards<never> {
+    const sharding = ClusterSharding.get(this.system)
+    if (!(entry instanceof Definition)) {
+      const { type, ...options }: ShardedType<never> =
+        'type' in entry ? entry : { type: entry as EntityType<never> }
+      return sharding.start(type, {
+        ...common,
+        ...options,
+        settings: { ...settings, ...options.settings },
+      })
+    }
+    const capacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
+    const shards = sharding.start(entityType(this, entry, capacity), {
+      ...common,
+      // The entity counts its waiting calls itself.
+      settings: { ...settings, mailboxCapacity: 0 },
+      standby: true,
+      finishing: settings?.leaveTimeoutMs === undefined ? FINISHING : undefined,
+    })
+    this.metrics.addType(entry.name, [...entry.methods.keys(), ...entry.queries.keys()])
+    const slots = slotsOf(entry.tasks, this.resultBytesMax / 2)
+    this.taskSlots.set(entry.name, slots)
+    this.metrics.addTasks(entry.name, slots)
+    return shards
   }
 }
 

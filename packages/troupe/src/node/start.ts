@@ -4,13 +4,12 @@ import { type Arbiter, Cluster, type ClusterSettings } from '@troupe/cluster'
 import { clusterSettings } from '@troupe/cluster/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { ShardingSettings } from '@troupe/sharding'
-import { type App, type AppNode, checkApp } from '../api/app.ts'
+import { type App, type AppNode, checkApp, definitionsOf } from '../api/app.ts'
 import type { Records } from '../store/coordination/records.ts'
 import { StoreWatch } from '../store/store-watch.ts'
 import { lockFolder } from '../store/coordination/lock-file.ts'
 import { reportStore } from '../store/store-report.ts'
 import { startGuard } from '../crash-guard/node-guard.ts'
-import { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { isPostgres, keyStoreOf, openAppStore } from '../store/open-store.ts'
 import { durableKeysOf, LINK_SETTINGS, type NodeOptions, RunningNode } from './running-node.ts'
@@ -42,7 +41,10 @@ export async function start<E, Deps>(
   return (await startNode(app, options)) as unknown as AppNode<E, Deps>
 }
 
-interface Internals extends Pick<NodeOptions, 'opensLater' | 'timeline'> {
+interface Internals extends Pick<
+  NodeOptions,
+  'opensLater' | 'timeline' | 'drainMs' | 'allocation'
+> {
   readonly isDev?: boolean
 }
 
@@ -50,7 +52,7 @@ interface Internals extends Pick<NodeOptions, 'opensLater' | 'timeline'> {
 export async function startNode(
   app: unknown,
   options: StartOptions,
-  { opensLater = false, isDev = false, timeline }: Internals = {},
+  { isDev = false, ...internals }: Internals = {},
 ): Promise<RunningNode> {
   checkApp(app)
   checkNames(options, OPTIONS, TroupeError)
@@ -114,7 +116,7 @@ export async function startNode(
       records &&
       new StoreWatch(system, records, { isArbiter: settings.arbiter === arbiter, isFolder })
     // An imported copy has a new identity, and no other store will do for `entity()` types.
-    const isOneStore = Object.values(app.entities).some((each) => each instanceof Definition)
+    const isOneStore = definitionsOf(app).size > 0
     if (watch !== undefined) await step(watch.start(isOneStore ? 'any' : opened.store.identity))
     const store = watch?.guardStore(opened.store) ?? opened.store
     const member = await Cluster.start(system, settings)
@@ -130,9 +132,8 @@ export async function startNode(
         deps,
         sharding,
         resources: { connections },
-        opensLater,
         guard,
-        timeline,
+        ...internals,
       }),
     )
     await step(whenReady(node))

@@ -9,7 +9,6 @@ import { upgraderOf } from '../entity/upgrade.ts'
 import { PAUSE_MS_MAX } from '../record/work/attempts.ts'
 import { SEND_ROWS } from '../record/work/outbox.ts'
 import { REMINDER_ROWS } from '../record/work/reminders.ts'
-import { decode } from '../values.ts'
 import type { Unreadable, WorkItem, WorkPage, WorkQuery } from '../client/repair-reports.ts'
 import { isFailing, WorkItems } from '../record/work/work-items.ts'
 import { DUE_TAG } from '../record/tags.ts'
@@ -132,9 +131,8 @@ export async function whyNotLoaded(
     const { definition } = caller.type(unqualified(id).type)
     const upgrade = await upgraderOf(guard, definition, stored, id)
     readable(id, () => {
-      const { state } = upgrade()
-      const value = state === undefined ? state : decode(state)
-      if (state !== undefined) definition.tags?.(value)
+      const { state, decoded } = upgrade()
+      if (state !== undefined) definition.tags?.(decoded)
     })
     return undefined
   } catch (error) {

@@ -15,9 +15,9 @@ export interface Entry extends IndexEntry {
   readonly error?: TroupeError
 }
 
-/** The name in the store. `migrate` may change any entry, so each version of a type has its own indexes. */
-export function storedName({ name: type, version }: Definition, name: string): string {
-  return `${type}|${name}@${version}`
+/** The name in the store. `migrate` may change any entry, so by default each version of a type has its own indexes. */
+export function storedName({ name: type, indexVersion }: Definition, name: string): string {
+  return `${type}|${name}@${indexVersion}`
 }
 
 /** Undefined without indexes or state. The functions get a copy, so the entries follow from what is stored. */
@@ -26,7 +26,11 @@ export function entriesOf(
   encoded: string | undefined,
 ): readonly Entry[] | undefined {
   if (definition.indexes.size === 0 || encoded === undefined) return undefined
-  const state = decode(encoded)
+  return entriesOfState(definition, decode(encoded))
+}
+
+/** Like `entriesOf`, for a state that has just been decoded. */
+export function entriesOfState(definition: Definition, state: unknown): readonly Entry[] {
   return Array.from(definition.indexes, ([name, partsOf]): Entry => {
     const index = storedName(definition, name)
     const subject = `index ${name} of ${definition.name}`

@@ -22,6 +22,10 @@ export interface RecordEnvironment extends Capacity {
 
 /** A record at the version of its entity type. */
 export interface Upgraded extends EntityRecord {
+  /** `state` as a value, if the load has decoded it. */
+  readonly decoded?: unknown
+  /** `migrate` or the defaults have made `state` differ from the stored state. */
+  readonly isUpgraded?: boolean
   /** The stored state, if `state` is the result of `migrate`. */
   readonly unmigrated?: { readonly state: string; readonly version: number }
 }
@@ -85,6 +89,7 @@ export class LoadedRecord {
   #indexEntries: readonly Entry[] | undefined
   /** Written in place of the migrated state until a method commits a change, so that a rollback can still read it. */
   #unmigrated: Upgraded['unmigrated']
+  #isUpgraded: boolean
   // Most entities use few parts, so each is created when it is first needed.
   #data: EntityData | undefined
   #reminders: Reminders | undefined
@@ -114,11 +119,12 @@ export class LoadedRecord {
     this.loadedAt = now
     this.#state = record.state
     this.#unmigrated = record.unmigrated
+    this.#isUpgraded = record.isUpgraded === true
     this.history = new CallHistory(storeId, environment, record, events, now)
     this.#revision = this.#writingRevision = revision
     this.#committed = this.#committing = { state: record.state, data: record.data, revision }
     if (record.state === undefined) this.#planScrub()
-    else this.#tags = tagsOf(definition, decode(record.state))
+    else this.#tags = tagsOf(definition, record.decoded ?? decode(record.state))
     if (record.data) this.#data = new EntityData(record.data, environment.memory)
     if (record.taskRows) this.#tasks = new Tasks(record.taskRows)
     if (record.reminders ?? record.reminderRows) this.#reminders = new Reminders(record)
@@ -129,6 +135,11 @@ export class LoadedRecord {
   /** Encoded. Undefined when the entity has no stored state. */
   get state(): string | undefined {
     return this.#state
+  }
+
+  /** The state was migrated or filled with defaults at the load, and no change has stored it since. */
+  get isUpgraded(): boolean {
+    return this.#isUpgraded
   }
 
   /** About the memory that the record takes, without its caches. */
@@ -244,6 +255,7 @@ export class LoadedRecord {
   /** From now on, writes hold the state at the current version, which an older release of the app cannot read. */
   storeMigratedState(): void {
     this.#unmigrated = undefined
+    this.#isUpgraded = false
   }
 
   /** The write of everything that is in memory. `fence` is undefined for a store without rows. */

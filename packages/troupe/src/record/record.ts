@@ -19,6 +19,7 @@
 import { reasonOf } from '@troupe/actor'
 import type { Encoded } from '@troupe/persistence'
 import { TroupeError } from '../errors.ts'
+import { revived } from '../values.ts'
 import { digest, type Send, type StoredOutcome, type Trace } from './protocol.ts'
 
 export interface EntityRecord {
@@ -194,13 +195,35 @@ function joined(parts: readonly string[]): Buffer {
 }
 
 export function decodeRecord({ bytes }: Encoded, id: string): EntityRecord {
-  const json = parseBytes(bytes) as (EntityRecord & { readonly troupe?: unknown }) | null
+  const record = parseRecord(decoder.decode(bytes), id)
+  return { ...record, state: JSON.stringify(record.state) }
+}
+
+/** Like `decodeRecord`, and faster for a reader that needs the state as a value. `value` is absent without a state. */
+export function decodeRecordAndState(
+  bytes: Uint8Array,
+  id: string,
+): { readonly record: Omit<EntityRecord, 'state'>; readonly value?: unknown } {
+  const text = decoder.decode(bytes)
+  const record = parseRecord(text, id)
+  return record.state === undefined ? { record } : { record, value: revived(record.state, text) }
+}
+
+/** Whether `entity()` has written these bytes, and not a persistent behavior. The first ten decide. */
+export function isEntityRecord(bytes: Uint8Array): boolean {
+  return RECORD_START.every((byte, i) => bytes[i] === byte)
+}
+
+type ParsedRecord = Omit<EntityRecord, 'state'> & { readonly state?: unknown }
+
+function parseRecord(text: string, id: string): ParsedRecord {
+  const json = JSON.parse(text) as (ParsedRecord & { readonly troupe?: unknown }) | null
   if (typeof json?.troupe !== 'number') throw new Error('it was not written by entity()')
   if (json.troupe > FORMAT_MAX) {
     const message = `${id} is stored in format ${json.troupe}, and this node reads format ${FORMAT_MAX}; upgrade Troupe`
     throw new TroupeError('STATE_TOO_NEW', message)
   }
-  return { ...json, state: JSON.stringify(json.state) }
+  return json
 }
 
 /** The summary of collections and streams, from the first bytes of a record. Undefined if those do not say. */
@@ -244,4 +267,5 @@ export function parseBytes(bytes: Uint8Array): unknown {
 }
 
 const FORMAT_MAX = 2
+const RECORD_START = Buffer.from('{"troupe":')
 const decoder = new TextDecoder('utf-8', { fatal: true })

@@ -6,7 +6,7 @@ import { acceptClients } from './edge/websocket-server.ts'
 import type { TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
 import { acceptSockets } from './live/websocket-server.ts'
-import type { RunningNode } from '../node/running-node.ts'
+import type { NodeOptions, RunningNode } from '../node/running-node.ts'
 import { AppSockets } from './websocket-app-routes.ts'
 import { markOwnServer } from './websocket-upgrades.ts'
 import { startNode, type StartOptions } from '../node/start.ts'
@@ -22,7 +22,7 @@ import {
   STARTING,
 } from './gateway/node-backend.ts'
 
-export interface HttpOptions {
+export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
   readonly host: string
   readonly port: number
   readonly access: Access
@@ -60,6 +60,8 @@ export async function serveNode(
       opensLater: true,
       isDev: http.access === 'local',
       timeline: http.timeline,
+      drainMs: http.drainMs,
+      allocation: http.allocation,
     })
     const sockets = new AppSockets(node)
     appRoutes = await routesOf(node, sockets.server)

@@ -40,6 +40,10 @@ spec:
             - name: TROUPE_ADVERTISED_HOST
               valueFrom:
                 fieldRef: { fieldPath: status.podIP }
+            # During a rollout or rollback, shards then move only to the new pods.
+            - name: TROUPE_APP_VERSION
+              valueFrom:
+                fieldRef: { fieldPath: "metadata.labels['pod-template-hash']" }
           ports:
             - { name: http, containerPort: 7070 }
             - { name: cluster, containerPort: 2551 }

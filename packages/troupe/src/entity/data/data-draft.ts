@@ -1,4 +1,5 @@
 import { isKeyBefore, type Row, type RowRange } from '@troupe/persistence'
+import type { Defaults } from '../../api/defaults.ts'
 import { TroupeError } from '../../errors.ts'
 import { decode, encode } from '../../values.ts'
 import type { StoredEntity } from '../stored-entity.ts'
@@ -81,7 +82,7 @@ export class DataDraft implements DataChange {
     }
     return {
       get: (key) => {
-        const value = this.#get(pathOf(key))
+        const value = this.#get(pathOf(key), this.#defaults(name))
         // A read that the method does not await must not end the process when it fails.
         value.catch(() => {})
         return value
@@ -114,7 +115,7 @@ export class DataDraft implements DataChange {
     const window = windowOf(bounds, options, `stream ${name} of ${this.#entity.storeId}`)
     const limit = window.before - window.after - 1
     return this.#scan({ ...entryPaths(name, window), reverse: false, limit }, (path, text) =>
-      decodeEntry(seqOf(path), text),
+      decodeEntry(seqOf(path), text, this.#defaults(name)),
     )
   }
 
@@ -134,8 +135,12 @@ export class DataDraft implements DataChange {
     const start = collectionPath(name, '').length
     return this.#scan({ from, to, reverse, limit }, (path, text) => [
       path.slice(start),
-      decode(text),
+      this.#defaults(name).fill(decode(text)),
     ])
+  }
+
+  #defaults(name: string): Defaults {
+    return this.#entity.owner.definition.rowDefaults(name)
   }
 
   #bounds(name: string): Bounds {
@@ -156,7 +161,7 @@ export class DataDraft implements DataChange {
     this.#owner.refuse(new TroupeError('VALUE_TOO_LARGE', message))
   }
 
-  async #get(path: string): Promise<unknown> {
+  async #get(path: string, defaults: Defaults): Promise<unknown> {
     const base = this.#base
     let text =
       this.rows.has(path) || base === undefined ? (this.rows.get(path) ?? null) : base.value(path)
@@ -169,7 +174,7 @@ export class DataDraft implements DataChange {
       text = bytes === undefined ? null : textOf(bytes)
       base?.found(path, text)
     }
-    return text === null ? undefined : decode(text)
+    return text === null ? undefined : defaults.fill(decode(text))
   }
 
   /** All entities of the node share the store's queue and circuit breaker, so one method must not fill them. */

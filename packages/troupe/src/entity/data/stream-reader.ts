@@ -36,8 +36,9 @@ export async function readStreamPage(
   request: Request,
 ): Promise<StreamPage> {
   const { era, after, before, entries: texts } = await readEntries(environment, request)
+  const defaults = environment.caller.type(request.type).definition.rowDefaults(request.name)
   const entries = readable(qualified(request.type, request.id), () =>
-    texts.map((text, i) => decodeEntry(after + 1 + i, text)),
+    texts.map((text, i) => decodeEntry(after + 1 + i, text, defaults)),
   )
   const next = { after: after + entries.length, before, era }
   return next.after + 1 < before ? { entries, next } : { entries }

@@ -5,12 +5,11 @@ import { TroupeError } from '../../errors.ts'
 import { decode } from '../../values.ts'
 import type { Environment } from '../environment.ts'
 import { plainStateOf, readable, unqualified } from '../../record/record.ts'
-import { upgraderOf } from '../upgrade.ts'
+import { tooNew, upgraderOf } from '../upgrade.ts'
 import { Cursors } from './cursor.ts'
 import { entriesOf, storedName } from '../../record/index-entries.ts'
 import { boundsOf, type FindPage, type FindRequest } from '../../client/find-client.ts'
 import type { IndexFiller, IndexState } from './index-filler.ts'
-import type { Found } from '../../api/index-types.ts'
 
 export async function readFindPage(
   environment: Environment,
@@ -36,28 +35,36 @@ export async function readFindPage(
   for (let attempt = 1; ; attempt++) {
     await environment.timers.pace()
     const hits = await environment.budget.read(undefined, () => store.find(range))
-    const found: Found<unknown>[] = []
+    const found: FindPage['found'][number][] = []
     const stale: string[] = []
     let bytes = 0
     for (const hit of hits ?? []) {
-      let state = hit.version === definition.version ? plainStateOf(hit) : undefined
+      const [{ id }, cursor] = [unqualified(hit.id), cursors.of(hit.position)]
       let size = hit.bytes.length
-      if (state === undefined) {
+      let state =
+        hit.version === definition.version ? definition.defaults.fill(plainStateOf(hit)) : undefined
+      // A later release shares the index through `indexVersion`, so the entry is valid but the state is unreadable.
+      const isTooNew = hit.version > definition.version
+      if (state === undefined && !isTooNew) {
         const encoded = await currentState(environment, definition, hit)
         if (hit.version !== definition.version && !agrees(definition, index, hit, encoded))
           stale.push(hit.id)
         state = decode(encoded)
         size = Math.max(size, encoded.length)
       }
-      found.push({ id: unqualified(hit.id).id, state, cursor: cursors.of(hit.position) })
+      if (isTooNew)
+        found.push({ id, tooNew: tooNew(definition, hit.version, hit.id).message, cursor })
+      else found.push({ id, state, cursor })
       if ((bytes += size) >= PAGE_BYTES) break
     }
     if (hits !== undefined && stale.length === 0)
       return { found, hasMore: found.length === limit || bytes >= PAGE_BYTES }
-    // `migrate` gives these another state each time, so the entities store one of them.
+    // `migrate` gives these another entry than the stored one, so the entities store their migrated states.
     await Promise.all(stale.map((id) => filler.visit(index, id, true)))
     if (attempt < ATTEMPTS_MAX && (hits !== undefined || (await filler.wait(known)))) continue
-    let problem = hits ? 'migrate is not deterministic; try again' : known.problem
+    let problem = hits
+      ? 'migrate is not deterministic, or changes entries despite indexVersion; try again'
+      : known.problem
     if (hits === undefined && environment.isInSetup) problem = IN_SETUP
     throw new TroupeError(
       'INDEX_INCOMPLETE',

@@ -1,7 +1,7 @@
 import { type ActorRef, Behaviors, reasonOf, Receptionist, ServiceKey } from '@troupe/actor'
 import { detached, type Figure, MetricSources, nameFor, SparingLog } from '@troupe/actor/spi'
 import type { IndexRound, IndexStore } from '@troupe/persistence'
-import { Definition } from '../../api/entity.ts'
+import type { Definition } from '../../api/entity.ts'
 import type { Environment } from '../environment.ts'
 import { digest, type Reply } from '../../record/protocol.ts'
 import { unqualified } from '../../record/record.ts'
@@ -35,12 +35,11 @@ export class IndexFiller {
   /** By their names in the store. */
   readonly indexes: Map<string, IndexState> = new Map()
 
-  constructor(environment: Environment, entities: readonly unknown[]) {
+  constructor(environment: Environment, definitions: Iterable<Definition>) {
     const { system } = environment
     this.#environment = environment
     this.#log = new SparingLog(system.log, system.platform.clock)
-    for (const definition of entities) {
-      if (!(definition instanceof Definition)) continue
+    for (const definition of definitions) {
       for (const name of definition.indexes.keys()) {
         const [type, index] = [definition.name, storedName(definition, name)]
         const state = {

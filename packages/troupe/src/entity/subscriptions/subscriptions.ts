@@ -1,7 +1,7 @@
 /** The subscriptions of a node's own clients. Each holds at most one result, and no entries. */
 import { TroupeError } from '../../errors.ts'
 import { CALL_TIMEOUT_MS } from '../../client/handles.ts'
-import { windowOf } from '../../record/data/layout.ts'
+import { fillEntry, windowOf } from '../../record/data/layout.ts'
 import { readEntries, streamReset } from '../data/stream-reader.ts'
 import type { StreamOptions } from '../../api/data-types.ts'
 import type { Environment } from '../environment.ts'
@@ -170,7 +170,15 @@ export class Follower extends LocalSubscription {
     this.#options = { after: after + entries.length }
     this.#era = era
     this.#hasPosition = true
-    return isNews ? { type: 'Entries', era, after, entries } : undefined
+    if (!isNews) return undefined
+    const { type, name } = this.#request
+    const defaults = this.#environment.caller.type(type).definition.rowDefaults(name)
+    return {
+      type: 'Entries',
+      era,
+      after,
+      entries: entries.map((text) => fillEntry(text, defaults)),
+    }
   }
 }
 

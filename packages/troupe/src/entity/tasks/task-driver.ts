@@ -22,6 +22,7 @@ import {
   type StoredTask,
 } from '../../record/work/stored-task.ts'
 import { type Commit, executionOf, type Supervisor, TaskAttempt } from './task-attempt.ts'
+import { STOP_GRACE_MS } from './task-runs.ts'
 import type { TaskSlots } from './task-slots.ts'
 import type { Lane, Tasks } from '../../record/work/tasks.ts'
 
@@ -302,14 +303,17 @@ export class TaskDriver implements Supervisor {
     }
     const attempt = this.#begin(entity, task, definition.task(task.name))
     void detached(async () => {
+      const returned = environment.taskRuns.add(attempt)
       let cancel: (() => void) | undefined
       // Code that ignores its signal must not keep the slot for ever.
       const abandoned = new Promise<void>((resolve) =>
         attempt.signal.addEventListener('abort', () => {
-          if (attempt.outcome === undefined) cancel = timers.after(GRACE_MS, resolve, resolve)
+          const graceMs = this.#isLeaving ? STOP_GRACE_MS : GRACE_MS
+          if (attempt.outcome === undefined) cancel = timers.after(graceMs, resolve, resolve)
         }),
       )
       await Promise.race([this.#supervise(attempt, () => attempt.run(state)), abandoned])
+      returned()
       cancel?.()
       free(timers.now())
     })

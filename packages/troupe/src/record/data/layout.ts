@@ -10,7 +10,8 @@
  * The SQL views read this layout too.
  */
 import { TroupeError } from '../../errors.ts'
-import { decode } from '../../values.ts'
+import { decode, encode } from '../../values.ts'
+import type { Defaults } from '../../api/defaults.ts'
 import { type DataSummary, type KeyRange, sortable } from '../record.ts'
 import type { StreamEntry, StreamOptions } from '../../api/data-types.ts'
 
@@ -38,6 +39,14 @@ export function isCollectionPath(path: string): boolean {
   return path.startsWith('c/')
 }
 
+/** The era and collection of a stored row. Undefined for a row of another kind. */
+export function collectionOf(
+  key: string,
+): { readonly era: string; readonly name: string } | undefined {
+  const [, era, name] = /^d\/([^/]+)\/c\/([^/]+)\//.exec(key) ?? []
+  return era === undefined || name === undefined ? undefined : { era, name }
+}
+
 export function entryPath(name: string, seq: number): string {
   return `s/${name}/${sortable(seq)}`
 }
@@ -63,9 +72,17 @@ export function encodeEntry(at: number, entry: string): string {
   return `[${at},${entry}]`
 }
 
-export function decodeEntry(seq: number, text: string): StreamEntry<unknown> {
+export function decodeEntry(seq: number, text: string, defaults: Defaults): StreamEntry<unknown> {
   const [at, entry] = decode(text) as [number, unknown]
-  return { seq, at, entry }
+  return { seq, at, entry: defaults.fill(entry) }
+}
+
+/** Fills an entry that stays encoded. */
+export function fillEntry(text: string, defaults: Defaults): string {
+  if (defaults.fields.length === 0) return text
+  const [at, entry] = decode(text) as [number, unknown]
+  const filled = defaults.fill(entry)
+  return filled === entry ? text : encodeEntry(at, encode(filled, 'entry', Infinity))
 }
 
 export function seqOf(key: string): number {

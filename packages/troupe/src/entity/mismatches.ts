@@ -1,0 +1,65 @@
+import type { Logger } from '@troupe/actor'
+import type { PersistenceStore } from '@troupe/persistence'
+import type { Definition } from '../api/entity.ts'
+import { isEntityRecord, unqualified } from '../record/record.ts'
+import { missingFields } from './upgrade.ts'
+
+/** Warns once about each way in which the stored data does not fit the app. `troupe check` finds more, and earlier. */
+export class Mismatches {
+  readonly #log: Pick<Logger, 'warn'>
+  /** The fields that were reported, as `TYPE.FIELD`. */
+  readonly #reported = new Set<string>()
+
+  constructor(log: Pick<Logger, 'warn'>) {
+    this.#log = log
+  }
+
+  /** `state` was loaded from the store, migrated, and filled with the defaults. */
+  checkState(definition: Definition, id: string, state: unknown): void {
+    for (const field of missingFields(definition, state)) {
+      const name = `${definition.name}.${field}`
+      if (this.#reported.has(name)) continue
+      this.#reported.add(name)
+      this.#log.warn(
+        { entity: definition.name, id, field },
+        'a stored state lacks a field of the initial state, so methods read undefined. If the field is new, list it under defaults',
+      )
+    }
+  }
+
+  /** Reads the first id of each stored type, and skips its others. `declared` has the names of the app's types. */
+  async checkTypes(store: PersistenceStore, declared: ReadonlySet<string>): Promise<void> {
+    const seen = new Set(declared)
+    for (let reads = 0, after = '', limit = 1; reads < READS_MAX; reads++) {
+      const ids = await store.ids({ after, limit })
+      if (ids.length === 0) return
+      const first = ids.find((id) => id.includes('|'))
+      // Persistent behaviors share the store. Their ids need no type, so they are read in pages.
+      limit = first === undefined ? PAGE : 1
+      after = first === undefined ? (ids.at(-1) as string) : unqualified(first).type + AFTER_BAR
+      if (first === undefined) continue
+      const { type } = unqualified(first)
+      if (seen.has(type)) continue
+      seen.add(type)
+      await this.#checkType(store, type)
+    }
+  }
+
+  async #checkType(store: PersistenceStore, type: string): Promise<void> {
+    // A deleted entity has no tag.
+    const [storeId] = await store.ids({ tag: type, limit: 1 })
+    if (storeId === undefined) return
+    const head = (await store.peek?.(storeId, HEAD_BYTES))?.state
+    if (store.peek !== undefined && !(head && isEntityRecord(head.bytes))) return
+    this.#log.warn(
+      { entity: type, id: unqualified(storeId).id },
+      'the store holds entities of a type that the app lacks, so no call reaches them. To rename a type, keep its name in entity() and change its key in entities',
+    )
+  }
+}
+
+/** The character that sorts after `|`. */
+const AFTER_BAR = '}'
+const HEAD_BYTES = 16
+const PAGE = 1_000
+const READS_MAX = 300
