@@ -13,6 +13,17 @@ export function printableLines(text: string): string {
   return text.replaceAll(/[^\n\t]+/g, printable)
 }
 
+/** Hides the passwords of the connection URLs that an error quotes. */
+export function withoutPasswords(text: string): string {
+  return text
+    .replaceAll(/(:\/+[^\s:/]*:)\S*@/g, '$1***@')
+    .replaceAll(/(password=)[^\s&]*/gi, '$1***')
+}
+
+export function counted(count: number, one: string, many: string = `${one}s`): string {
+  return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
+}
+
 /** Aligns columns. `widths` holds those of earlier rows of the table, and is updated. */
 export function tableLines(rows: readonly (readonly string[])[], widths: number[] = []): string[] {
   for (const row of rows)

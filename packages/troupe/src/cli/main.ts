@@ -5,7 +5,7 @@ import { explain } from '../launcher/explain.ts'
 import { installation } from './installation.ts'
 import { call, fault, inspect, status, watch } from './remote.ts'
 import { changeWork, inspectRaw, listWork, purge } from './repair.ts'
-import { printableLines } from '../terminal.ts'
+import { printableLines, withoutPasswords } from '../terminal.ts'
 
 const program = new Command('troupe')
   .description('Durable entities on a cluster of Node.js processes')
@@ -131,6 +131,24 @@ program
   })
 
 program
+  .command('check')
+  .description('compare the app with a store before a deploy; changes nothing')
+  .argument('[app]', 'the file whose default export is the app', 'app.ts')
+  .addOption(fromEnv('--store <store>', 'a folder or a PostgreSQL URL').makeOptionMandatory())
+  .option('--json', 'print the findings as JSON')
+  .option('--limit <count>', 'check only this many entities of each type', wholeNumber(1, 1e9))
+  .option(
+    '--ignore <name>',
+    'leave out a TYPE, TYPE.NAME, NAME or finding code; can be repeated',
+    (name: string, names: readonly string[] = []) => [...names, name],
+  )
+  // A mistyped flag is quoted with its value, which may be a URL.
+  .configureOutput({ outputError: (text, write) => write(withoutPasswords(text)) })
+  // The exit code 1 means findings.
+  .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
+  .action(async (file: string, options) => (await import('./check.ts')).check(file, options))
+
+program
   .command('migrate')
   .description('create or upgrade the tables of a store, for nodes whose role may not')
   .addOption(fromEnv('--store <store>', 'a PostgreSQL URL with a privileged role, or a folder'))
@@ -164,6 +182,16 @@ remote('call', 'call a method and print its result as JSON')
   .option('--timeout <duration>', 'how long to retry', '60s')
   .option('--as <json>', `call as this user: '{"id":"ann"}'`)
   .action(call)
+
+remote('backfill', 'call a method on every stored entity, or store each state in its new shape')
+  .argument('<type>', 'the entity type')
+  .argument('[method]', 'the method (default: store each state as migrated and with its defaults)')
+  .argument('[json...]', 'one JSON value for each argument')
+  .option('--after <id>', 'resume after this id')
+  .option('--concurrency <count>', 'entities at once', wholeNumber(1, 1_000), 8)
+  .action(async (type: string, method: string | undefined, texts: string[], options) =>
+    (await import('./backfill.ts')).backfill(type, method, texts, options),
+  )
 
 remote('watch', 'print the result of a query as JSON, and each different one')
   .argument('<type>', 'the entity type')

@@ -68,7 +68,7 @@ async function use(
   { url, token, as }: Options,
   act: (transport: Transport, args: unknown[], as: User | undefined) => Promise<void>,
 ): Promise<void> {
-  const args = texts.map((text, i) => parsed(text, `argument ${i + 1}`))
+  const args = parseArguments(texts)
   const user = as === undefined ? as : (parsed(as, '--as') as User)
   endWithPipe()
   try {
@@ -80,6 +80,10 @@ async function use(
     if (error.details !== undefined) console.error(printable(encode(error.details, 'details')))
     process.exitCode = 1
   }
+}
+
+export function parseArguments(texts: readonly string[]): unknown[] {
+  return texts.map((text, i) => parsed(text, `argument ${i + 1}`))
 }
 
 function parsed(text: string, name: string): unknown {

@@ -2,6 +2,8 @@ import { constants } from 'node:os'
 import { isPostgres } from '../store/open-store.ts'
 import { type Counts, quoted } from '../store/transfer/items.ts'
 import { exportStore, importStore, type Progress } from '../store/transfer/transfer.ts'
+import { counted } from '../terminal.ts'
+import { ProgressLine } from './progress-line.ts'
 
 export async function exportCommand({ store, out }: { store: string; out: string }): Promise<void> {
   const stop = new AbortController()
@@ -33,25 +35,15 @@ export async function importCommand(file: string, { store }: { store: string }):
   )
 }
 
-/** On stderr: one line that is redrawn on a terminal, and otherwise a new line every few seconds. */
 async function showingProgress<T>(work: (progress: Progress) => Promise<T>): Promise<T> {
-  const { stderr } = process
-  const isTerminal = stderr.isTTY && process.env['TERM'] !== 'dumb'
-  let shown = { at: performance.now(), phase: '' }
+  const line = new ProgressLine()
   try {
     return await work((phase, counts, share) => {
-      const at = performance.now()
-      const isNew = phase !== shown.phase && (isTerminal || shown.phase !== '')
-      if (!isNew && at - shown.at < (isTerminal ? 100 : 5_000)) return
-      shown = { at, phase }
       const percent = share === undefined ? '' : ` ${Math.floor(share * 100)}%`
-      const line = `${phase}${percent}: ${inWords(counts)}`
-      stderr.write(
-        isTerminal ? `${CLEAR}${line.slice(0, (stderr.columns || 80) - 1)}` : `${line}\n`,
-      )
+      line.show(`${phase}${percent}: ${inWords(counts)}`, phase)
     })
   } finally {
-    if (isTerminal) stderr.write(CLEAR)
+    line.clear()
   }
 }
 
@@ -62,9 +54,3 @@ function inWords({ entity, row, event, slot }: Counts): string {
   if (slot > 0) parts.push(`durable keys of ${counted(slot, 'node')}`)
   return parts.join(', ')
 }
-
-function counted(count: number, one: string, many = `${one}s`): string {
-  return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
-}
-
-const CLEAR = '\r\u001B[K'

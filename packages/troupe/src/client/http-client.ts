@@ -106,25 +106,25 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
       ...(tag !== undefined && { tag }),
       ...(after !== undefined && { after }),
     })
-    return this.#read(`entities/${encodeURIComponent(type)}?${query.toString()}`)
+    return this.repeat(`entities/${encodeURIComponent(type)}?${query.toString()}`)
   }
 
   readonly page: Transport['page'] = (request) => {
-    if (request.kind === 'Find') return this.#read(findPath(request))
+    if (request.kind === 'Find') return this.repeat(findPath(request))
     const { type, id, name, after, before, last, era } = request
     const path = pathWithId(['streams', type], id, name)
     const query = new URLSearchParams()
     for (const [option, value] of Object.entries({ after, before, last, era }))
       if (value !== undefined) query.set(option, String(value))
-    return this.#read(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
+    return this.repeat(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
   }
 
-  /** Repeats a read as a call is repeated, while the gateway is unavailable. */
-  async #read<T>(path: string): Promise<T> {
+  /** Repeats an idempotent request as a call is repeated, while the gateway is unavailable. */
+  async repeat<T>(path: string, init: { method?: string } = {}): Promise<T> {
     const deadline = performance.now() + CALL_TIMEOUT_MS
     for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, 500)) {
       try {
-        return await this.request<T>(path, {}, Math.max(deadline - performance.now(), 1))
+        return await this.request<T>(path, init, Math.max(deadline - performance.now(), 1))
       } catch (error) {
         if (isRefusal(error) && (await this.#pauseAfterRefusal(deadline))) continue
         if (!this.#mayRetry(error, this.#clockOffsetMs)) throw error

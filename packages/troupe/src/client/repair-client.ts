@@ -66,14 +66,26 @@ export class RepairClient {
     return this.#request(pathOf(entity, 'purge', String(generation)), 'POST')
   }
 
-  async #request<T>(path: string, method: string, signal?: AbortSignal): Promise<T> {
-    try {
-      return await this.#gateway.request<T>(path, { method }, TIMEOUT_MS, signal)
-    } catch (cause) {
-      if (!(cause instanceof TroupeError && cause.message.startsWith('no route for'))) throw cause
-      const message = 'this node runs Troupe 0.2.0, which has no repair tools; finish the upgrade'
-      throw new TroupeError('REPAIR_REFUSED', message, { cause })
-    }
+  /** Stores the state as migrated and with its defaults. */
+  rewrite(entity: Entity): Promise<unknown> {
+    const request = this.#gateway.repeat(pathOf(entity, 'rewrite'), { method: 'POST' })
+    return orTooOld(request, 'Troupe 0.3.0 or earlier, which can only backfill with a method')
+  }
+
+  #request<T>(path: string, method: string, signal?: AbortSignal): Promise<T> {
+    const request = this.#gateway.request<T>(path, { method }, TIMEOUT_MS, signal)
+    return orTooOld(request, 'Troupe 0.2.0, which has no repair tools')
+  }
+}
+
+/** Names the `release` of a node that lacks the route of the request. */
+async function orTooOld<T>(request: Promise<T>, release: string): Promise<T> {
+  try {
+    return await request
+  } catch (cause) {
+    if (!(cause instanceof TroupeError && cause.message.startsWith('no route for'))) throw cause
+    const message = `this node runs ${release}; finish the upgrade`
+    throw new TroupeError('REPAIR_REFUSED', message, { cause })
   }
 }
 

@@ -5,7 +5,7 @@ export type RepairRequest =
   | ({ readonly type: string; readonly id: string } & (
       | { readonly action: 'Retry' | 'Drop'; readonly workId: string }
       | { readonly action: 'Purge'; readonly generation: number }
-      | { readonly action: 'Record' }
+      | { readonly action: 'Record' | 'Rewrite' }
       | { readonly action: 'Rows'; readonly after: string | undefined }
       | { readonly action: 'Events'; readonly after: number }
     ))

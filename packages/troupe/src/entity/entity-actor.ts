@@ -17,7 +17,7 @@ import type { Environment } from './environment.ts'
 import { toFailure } from '../record/failure.ts'
 import type { Run, Verdict } from '../record/history/call-history.ts'
 import { type Arrival, Inbox } from './inbox.ts'
-import { writeEntries } from './indexes/write-entries.ts'
+import { writeEntries, writeUpgraded } from './rewrite.ts'
 import { inspect } from './inspection.ts'
 import { Publisher, type Publishing } from './subscriptions/publisher.ts'
 import { endsNode, isQuery, serveQuery } from './subscriptions/queries.ts'
@@ -217,6 +217,10 @@ class EntityActor implements TaskHost, Publishing, Resident {
       case 'Index':
         if (this.environment.isInSetup) command.replyTo.tell(STARTING)
         else this.#serveBeside(command.replyTo, (entity) => writeEntries(entity, command))
+        return false
+      case 'Rewrite':
+        if (this.environment.isInSetup) command.replyTo.tell(STARTING)
+        else this.#serveBeside(command.replyTo, (entity) => writeUpgraded(entity, command.shape))
         return false
       case 'Repair':
         this.#replyBeside(command.replyTo, () => this.#repair(command.repair))

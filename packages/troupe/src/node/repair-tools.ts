@@ -1,9 +1,10 @@
-import { ActorError } from '@troupe/actor'
+import { ActorError, type ActorRef } from '@troupe/actor'
 import type { Peeked } from '@troupe/persistence'
 import { isUtf8 } from 'node:buffer'
 import type { Environment } from '../entity/environment.ts'
+import { shapeOf } from '../entity/rewrite.ts'
 import { toError } from '../record/failure.ts'
-import type { Repair, Reply } from '../record/protocol.ts'
+import type { Command, Repair, Reply } from '../record/protocol.ts'
 import { decodeRecord, qualified, type Target } from '../record/record.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS } from '../client/handles.ts'
@@ -30,7 +31,7 @@ export class RepairTools {
 
   async serve(request: RepairRequest): Promise<unknown> {
     const { persistence } = this.#environment
-    if (!persistence.canPeek)
+    if (!persistence.canPeek && request.action !== 'Rewrite')
       throw refused('the store has no peek() method; implement it, or use a built-in store')
     try {
       return await this.#serve(request)
@@ -52,6 +53,8 @@ export class RepairTools {
         return this.#rows(entity, request.after)
       case 'Events':
         return this.#events(entity, request.after)
+      case 'Rewrite':
+        return this.#rewrite(entity)
       case 'Purge':
         return this.#purge(entity, request.generation)
       case 'Retry':
@@ -99,6 +102,14 @@ export class RepairTools {
   async #events({ type, id }: Target, after: number): Promise<RawPage> {
     const events = await this.#environment.persistence.events(qualified(type, id), after, 16)
     return events.map(({ revision, bytes }) => [revision, rawOf(bytes)])
+  }
+
+  async #rewrite(entity: Target): Promise<Repaired> {
+    const { caller, timers } = this.#environment
+    const shape = shapeOf(caller.type(entity.type).definition)
+    const create = (replyTo: ActorRef<Reply>): Command => ({ type: 'Rewrite', shape, replyTo })
+    await this.#repeat(entity, create, timers.elapsed())
+    return { isApplied: true }
   }
 
   async #purge(entity: Target, generation: number): Promise<Repaired> {
@@ -155,14 +166,12 @@ export class RepairTools {
     }
   }
 
-  /** Every repair is idempotent, so it is repeated until the owner has replied. */
   async #askOwner({ type, id }: Target, repair: Repair): Promise<Repaired> {
     const { caller, cluster, timers } = this.#environment
     if (!caller.types.has(type)) {
       const message = `the app has no entity() type ${type}, so no node owns its entities and nothing was changed. If it was removed, deploy it again as entity('${type}', { state: {}, methods: {} })`
       throw new TroupeError('UNKNOWN_ENTITY', message)
     }
-    const ref = caller.ref(type, id)
     const startedAt = timers.elapsed()
     // An owner on 0.2.0 would not reply. A member that has just joined is asked for its release first.
     while (!cluster.allReadRows && !timers.isStopped) {
@@ -172,14 +181,24 @@ export class RepairTools {
         )
       await timers.sleep(PAUSE_MS)
     }
-    let reason = 'the owner did not reply'
+    const create = (replyTo: ActorRef<Reply>): Command => ({ type: 'Repair', repair, replyTo })
+    return JSON.parse(await this.#repeat({ type, id }, create, startedAt)) as Repaired
+  }
+
+  /** Every repair is idempotent, so it is repeated until the owner has replied. Resolves with the encoded result. */
+  async #repeat(
+    { type, id }: Target,
+    create: (replyTo: ActorRef<Reply>) => Command,
+    startedAt: number,
+  ): Promise<string> {
+    const { caller, timers } = this.#environment
+    const ref = caller.ref(type, id)
+    let reason = 'the owner did not reply, or runs an earlier release of Troupe'
     while (timers.elapsed() - startedAt < CALL_TIMEOUT_MS - ASK_MS && !timers.isStopped) {
-      const reply = await ref
-        .ask<Reply>((replyTo) => ({ type: 'Repair', repair, replyTo }), { timeoutMs: ASK_MS })
-        .catch((error: unknown) => {
-          if (!(error instanceof ActorError)) throw error
-        })
-      if (reply?.type === 'Result') return JSON.parse(reply.value) as Repaired
+      const reply = await ref.ask(create, { timeoutMs: ASK_MS }).catch((error: unknown) => {
+        if (!(error instanceof ActorError)) throw error
+      })
+      if (reply?.type === 'Result') return reply.value
       if (reply?.type === 'Failure') throw toError(reply)
       if (reply?.type === 'Retry') ({ reason } = reply)
       await timers.sleep(PAUSE_MS)

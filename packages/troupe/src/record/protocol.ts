@@ -35,6 +35,8 @@ export type Command =
       readonly storesMigration: boolean
       readonly replyTo: ActorRef<Reply>
     }
+  /** Stores the state as migrated and with its defaults, if the owner's type has this `shape`. 0.3.0 does not reply. */
+  | { readonly type: 'Rewrite'; readonly shape: string; readonly replyTo: ActorRef<Reply> }
   /** From the entity to itself: the turn of its stored work has come. */
   | { readonly type: 'Work' }
   /** From the entity to itself: the turn of a task's commit has come. */

@@ -1,5 +1,6 @@
+import type { App } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
-import type { RunningNode } from '../node/running-node.ts'
+import type { NodeOptions, RunningNode } from '../node/running-node.ts'
 import type { TestRecord } from './test-record.ts'
 import type { TestStore } from './test-store.ts'
 
@@ -25,9 +26,16 @@ export interface Backend {
   stop(): Promise<void>
 }
 
+/** What a node runs. */
+export interface Release extends Pick<NodeOptions, 'deps' | 'mismatchLog'> {
+  readonly app: App
+}
+
 /** The place of one node across its restarts. */
 export interface Machine {
   readonly name: string
+  /** Stays when the node restarts. */
+  readonly release: Release
   /** Undefined while it is down or starting. */
   readonly node: RunningNode | undefined
   /** Rejects when the node goes down first. */
@@ -35,6 +43,35 @@ export interface Machine {
   start(): Promise<void>
   crash(): void
   leave(): Promise<void>
+  /** Stops the node as SIGTERM does, and starts it with `release`. If that fails, the node stays down. */
+  replace(release: Release): Promise<void>
+}
+
+/** Throws INVALID_SETTING. */
+export function machineNamed({ machines }: Backend, node: string | Pick<Machine, 'name'>): Machine {
+  const name = typeof node === 'string' ? node : node?.name
+  const machine = machines.find((each) => each.name === name)
+  if (machine !== undefined) return machine
+  const all = machines.map((each) => each.name).join(', ')
+  throw new TroupeError('INVALID_SETTING', `there is no node ${name}; the nodes are ${all}`)
+}
+
+/** Runs the cluster until the condition holds. Resolves with false after `timeoutMs`. */
+export function waitFor(
+  backend: Backend,
+  condition: () => boolean,
+  timeoutMs: number,
+): Promise<boolean> {
+  const poll = async (): Promise<boolean> => {
+    for (let waited = 0; !condition();) {
+      if (waited >= timeoutMs) return false
+      const pauseMs = Math.max(10, waited / 20)
+      await backend.sleep(pauseMs)
+      waited += pauseMs
+    }
+    return true
+  }
+  return backend.run(Promise.resolve().then(poll))
 }
 
 export function nodeStopped({ name }: Machine): TroupeError {

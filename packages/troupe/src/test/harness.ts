@@ -5,7 +5,8 @@ import { Definition } from '../api/entity.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../client/handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
-import { type Backend, type Machine, nodeStopped } from './backend.ts'
+import { type Backend, type Machine, machineNamed, nodeStopped, waitFor } from './backend.ts'
+import { Deploys } from './deploy.ts'
 import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
@@ -15,7 +16,10 @@ import type { TestHarness, TestNode } from './types.ts'
 export function harness(app: App, backend: Backend): TestHarness {
   const { machines, store, record } = backend
   const subscriptions = new TestSubscriptions(backend)
-  const any = new Router(backend, subscriptions, machines, true)
+  const deploys = new Deploys(app, backend)
+  const any = new Router(backend, subscriptions, machines, () => deploys.latest)
+  const clientFor = (release: App): object =>
+    clientOf(release, new Router(backend, subscriptions, machines, () => release))
   const routes = new Routes(backend, () => any.machine)
   const settler = new Settler(backend)
   const stop = async (): Promise<void> => {
@@ -27,7 +31,7 @@ export function harness(app: App, backend: Backend): TestHarness {
   const note = (event: string): void => record.timeline.note(backend.now(), '', event)
   const nodeOf = (machine: Machine): TestNode => ({
     name: machine.name,
-    client: clientOf(app, new Router(backend, subscriptions, [machine], false)),
+    client: clientOf(app, new Router(backend, subscriptions, [machine])),
     get isRunning() {
       return machine.node !== undefined
     },
@@ -53,21 +57,16 @@ export function harness(app: App, backend: Backend): TestHarness {
     },
   })
   return {
-    client: clientOf(app, any),
+    client: clientFor(app),
+    async deploy(release, options = {}) {
+      await deploys.deploy(release, options)
+      return clientFor(release as unknown as App) as never
+    },
     nodes: machines.map(nodeOf) as unknown as TestHarness['nodes'],
     network: {
       partition(...groups) {
         const all = machines.map(({ name }) => name)
-        const names = groups.map((group) =>
-          group.map((each) => (typeof each === 'string' ? each : each?.name)),
-        )
-        for (const name of names.flat()) {
-          if (!all.includes(name))
-            throw new TroupeError(
-              'INVALID_SETTING',
-              `there is no node ${name}; the nodes are ${all.join(', ')}`,
-            )
-        }
+        const names = groups.map((group) => group.map((node) => machineNamed(backend, node).name))
         if (names.length === 1) names.push(all.filter((name) => !names[0]?.includes(name)))
         backend.partition(names)
         record.hasFaults = true
@@ -95,7 +94,7 @@ export function harness(app: App, backend: Backend): TestHarness {
     },
     inspect: (type, id) => any.on((node) => node.inspect(type, id) as Promise<never>),
     timeline(type, id) {
-      const entry = type === undefined ? undefined : app.entities[type]
+      const entry = type === undefined ? undefined : deploys.entities[type]
       if (type !== undefined && !(entry instanceof Definition))
         throw new TroupeError(
           'UNKNOWN_ENTITY',
@@ -155,24 +154,28 @@ class Router implements Transport {
   readonly #subscriptions: TestSubscriptions
   readonly #machines: readonly Machine[]
   readonly #failsOver: boolean
+  readonly #preferred: (() => App) | undefined
 
+  /** With `preferred`, it prefers the nodes that run that release, and moves to another node when one goes down. */
   constructor(
     backend: Backend,
     subscriptions: TestSubscriptions,
     machines: readonly Machine[],
-    failsOver: boolean,
+    preferred?: () => App,
   ) {
     this.#backend = backend
     this.#subscriptions = subscriptions
     this.#machines = machines
-    this.#failsOver = failsOver
+    this.#failsOver = preferred !== undefined
+    this.#preferred = preferred
   }
 
   /** The node that sees most of the cluster, as a load balancer would choose it. */
   get machine(): Machine {
     const reach = ({ node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
-      return node.cluster.state.members.length - node.cluster.state.unreachable.length
+      const { members, unreachable } = node.cluster.state
+      return members.length - unreachable.length + (node.app === this.#preferred?.() ? 0.5 : 0)
     }
     return this.#machines.reduce((best, each) => (reach(each) > reach(best) ? each : best))
   }
@@ -253,19 +256,6 @@ function clientOf(app: App, router: Router): object {
       entry instanceof Definition ? entityClient(router, key) : behaviorClient(key),
     ]),
   )
-}
-
-function waitFor(backend: Backend, condition: () => boolean, timeoutMs: number): Promise<boolean> {
-  const poll = async (): Promise<boolean> => {
-    for (let waited = 0; !condition();) {
-      if (waited >= timeoutMs) return false
-      const pauseMs = Math.max(10, waited / 20)
-      await backend.sleep(pauseMs)
-      waited += pauseMs
-    }
-    return true
-  }
-  return backend.run(Promise.resolve().then(poll))
 }
 
 function running(machine: Machine): RunningNode {

@@ -7,8 +7,7 @@ import { checkNames } from '@troupe/actor/spi'
 import { memoryStore, type PersistenceStore } from '@troupe/persistence'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { checkSimulation, type PlayOptions, type SimulationBody } from '@troupe/testkit/simulator'
-import { type App, checkApp, type RequiredDeps } from '../api/app.ts'
-import { portableCluster } from '../api/settings.ts'
+import { type App, checkApp } from '../api/app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../store/open-store.ts'
@@ -16,7 +15,7 @@ import { harness, startOrStop, whenAllReady } from './harness.ts'
 import { injectFaults } from './inject-faults.ts'
 import { RealBackend } from './real-time.ts'
 import { TestRecord } from './test-record.ts'
-import type { SimulatedApp, TestAppOptions, TestHarness } from './types.ts'
+import type { SimulatedApp, TestAppOptions, TestDeps, TestHarness } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
@@ -24,18 +23,15 @@ export type { Inspection, PendingTask, PendingWork } from '../entity/inspection.
 export type { TimelineChange, TimelineEntry, TimelineError } from '../entity/timeline/types.ts'
 export type {
   AppFaultOptions,
+  DeployOptions,
   SimulatedApp,
   StateOf,
   TestApp,
   TestAppOptions,
+  TestDeps,
   TestHarness,
   TestNode,
 } from './types.ts'
-
-/** A replacement has to fit the type that the entities declare, not the class that the factory returns. */
-export type TestDeps<E, Deps> = {
-  [K in keyof Deps]: Deps[K] | (K extends keyof RequiredDeps<E> ? RequiredDeps<E>[K] : never)
-}
 
 /**
  * Starts `app` on three nodes, on virtual time unless `real` is set. Resolves when it serves calls.
@@ -53,7 +49,7 @@ export async function testApp<E, Deps>(
   given: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
 ): Promise<TestHarness<E, Deps>> {
   const definition = checked(app, given, { seed: true, real: true, store: true })
-  const options = withSettings(definition, given)
+  const options = withLogger(definition, given)
   const { real = false, store = memoryStore() } = options
   if (typeof store === 'string' && !real) {
     throw new TroupeError('INVALID_SETTING', 'a folder or database as store needs { real: true }')
@@ -64,7 +60,7 @@ export async function testApp<E, Deps>(
     ? new RealBackend(definition, opened, options, record)
     : await virtualBackend(
         definition,
-        await clusterOn(store as PersistenceStore, options),
+        await clusterOn(definition, store as PersistenceStore, options),
         opened,
         options,
         record,
@@ -74,11 +70,15 @@ export async function testApp<E, Deps>(
 }
 
 /** A second test app on one store continues the clock of the first, and must not repeat its call ids. */
-async function clusterOn(store: PersistenceStore, options: TestAppOptions): Promise<TestCluster> {
+async function clusterOn(
+  app: App,
+  store: PersistenceStore,
+  options: TestAppOptions,
+): Promise<TestCluster> {
   const { seed = 1 } = options
   const previous = previousClusters.get(store)
   const cluster = new TestCluster({
-    ...clusterOptions(options),
+    ...clusterOptions(options, app),
     seed: previous?.random(`next ${seed}`).below(2 ** 31) ?? seed,
   })
   previousClusters.set(store, cluster)
@@ -113,7 +113,7 @@ export async function simulateApp<E, Deps>(
     shrinkRunsMax: true,
     virtualTimeMax: true,
   })
-  const options = withSettings(definition, given)
+  const options = withLogger(definition, given)
   const { name = app.name, seeds = 20, replays = [], shrinkRunsMax = 60 } = options
   const virtualTimeMax = durationMs(options.virtualTimeMax ?? '1h', 'virtualTimeMax')
   const printed = new Set<string>()
@@ -133,7 +133,10 @@ export async function simulateApp<E, Deps>(
         workload: simulation.workload,
         faults(which = {}) {
           record.hasFaults = true
-          return injectFaults(simulation, backend, which, ++rounds)
+          record.faultRounds++
+          return injectFaults(simulation, backend, which, ++rounds).finally(
+            () => record.faultRounds--,
+          )
         },
       })
     } finally {
@@ -141,7 +144,13 @@ export async function simulateApp<E, Deps>(
     }
     record.check()
   }
-  const world = { ...clusterOptions(options), seeds, replays, shrinkRunsMax, virtualTimeMax }
+  const world = {
+    ...clusterOptions(options, definition),
+    seeds,
+    replays,
+    shrinkRunsMax,
+    virtualTimeMax,
+  }
   try {
     await checkSimulation(name, world, run)
   } catch (error) {
@@ -160,14 +169,10 @@ function addTimeline(report: Error, lines: readonly string[]): void {
   if (stack !== undefined) report.stack = stack.replace(message, () => report.message)
 }
 
-/** Adds the app's logger and cluster settings. A node applies the others itself. */
-function withSettings<Options extends TestAppOptions>(
-  { settings }: App,
-  options: Options,
-): Options {
+/** Adds the app's logger. Each node applies the other settings of its release. */
+function withLogger<Options extends TestAppOptions>({ settings }: App, options: Options): Options {
   const logger = options.logger ?? settings?.logger
-  const cluster = { ...portableCluster(settings), ...options.cluster }
-  return { ...options, cluster, ...(logger && { logger }) }
+  return { ...options, ...(logger && { logger }) }
 }
 
 function checked(app: unknown, options: TestAppOptions, names: object): App {

@@ -5,16 +5,16 @@ import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore } from '@troupe/testkit'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { App } from '../api/app.ts'
+import { portableCluster } from '../api/settings.ts'
 import { TroupeError } from '../errors.ts'
 import { CuttableNetwork } from '../launcher/cuttable-network.ts'
 import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
-import { type Backend, type Machine, nodeStopped } from './backend.ts'
+import { type Backend, type Machine, nodeStopped, type Release } from './backend.ts'
 import type { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
 
 export class RealBackend implements Backend {
-  readonly app: App
   readonly options: TestAppOptions
   readonly machines: readonly RealMachine[]
   readonly store: TestStore
@@ -27,13 +27,12 @@ export class RealBackend implements Backend {
   #partitions: (readonly (readonly string[])[])[] = []
 
   constructor(app: App, opened: PersistenceStore, options: TestAppOptions, record: TestRecord) {
-    this.app = app
     this.record = record
     this.options = options
     this.store = new TestStore(opened, nodePlatform().random)
     this.machines = Array.from(
       { length: options.nodes ?? 3 },
-      (_, i) => new RealMachine(String.fromCharCode(97 + i), this),
+      (_, i) => new RealMachine(String.fromCharCode(97 + i), this, { app, deps: options.deps }),
     )
   }
 
@@ -91,6 +90,7 @@ export class RealBackend implements Backend {
 class RealMachine implements Machine {
   readonly name: string
   node: RunningNode | undefined
+  release: Release
   port = 0
   /** Resolves when the last incarnation has released its sockets and timers. */
   ended: Promise<void> = Promise.resolve()
@@ -99,7 +99,8 @@ class RealMachine implements Machine {
   readonly #onDown = new Set<() => void>()
   #incarnation: { readonly network: CuttableNetwork; hasCrashed: boolean } | undefined
 
-  constructor(name: string, backend: RealBackend) {
+  constructor(name: string, backend: RealBackend, release: Release) {
+    this.release = release
     this.name = name
     this.#backend = backend
   }
@@ -137,6 +138,13 @@ class RealMachine implements Machine {
     await this.ended
   }
 
+  async replace(release: Release): Promise<void> {
+    await this.#backend.starting
+    this.release = release
+    await this.node?.system.terminate('SIGTERM')
+    await this.start()
+  }
+
   applyPartitions(): void {
     const incarnation = this.#incarnation
     incarnation?.network.cut(
@@ -146,15 +154,18 @@ class RealMachine implements Machine {
 
   async #launch(): Promise<void> {
     const backend = this.#backend
-    const { name } = this
-    const { logger = SILENT, cluster: settings, deps, sharding } = backend.options
-    const observer = backend.app.settings?.observer
+    const { name, release } = this
+    const { app } = release
+    const { logger = SILENT, cluster: settings, sharding } = backend.options
+    const observer = app.settings?.observer
+    // A node that was downed during its deploy has restarted by itself.
+    if (this.node !== undefined && this.node.system.coordinatedShutdown.reason === undefined) return
     await this.ended
     if (backend.isStopped) return
     const incarnation = (this.#incarnation = { network: new CuttableNetwork(), hasCrashed: false })
     this.applyPartitions()
     const clock = { monotonicMs: () => performance.now(), wallMs: () => backend.now() }
-    const system = ActorSystem.create(Behaviors.empty, backend.app.name, {
+    const system = ActorSystem.create(Behaviors.empty, app.name, {
       platform: { ...nodePlatform(), clock, network: incarnation.network },
       logger: logger.child({ node: name }),
       ...(observer && { observer }),
@@ -170,6 +181,7 @@ class RealMachine implements Machine {
       const cluster = await Cluster.start(system, {
         ...localClusterSettings(),
         ...LINK_SETTINGS,
+        ...portableCluster(app.settings),
         ...settings,
         seeds,
       })
@@ -178,11 +190,11 @@ class RealMachine implements Machine {
         if (incarnation.hasCrashed) throw nodeStopped(this)
       }
       backend.record.follow(this, () => backend.now())
-      this.node = await RunningNode.start(backend.app, cluster, {
+      this.node = await RunningNode.start(app, cluster, {
         name,
         store: backend.store.viewOf(travel),
         keyStore: backend.store.keysOf(this.#keyStore, travel),
-        deps,
+        ...release,
         sharding,
         timeline: backend.record,
       })

@@ -6,6 +6,7 @@ import { Timeline } from '../entity/timeline/timeline.ts'
 import type { Begun, TimelineEvent, TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
 import { appStack } from '../launcher/explain.ts'
+import type { NodeOptions } from '../node/running-node.ts'
 import type { TestAppOptions } from './types.ts'
 
 interface Followed {
@@ -19,6 +20,8 @@ export class TestRecord implements TimelineSink {
   readonly errors: Error[] = []
   /** Whether the test has caused a fault so far. */
   hasFaults = false
+  /** The calls of `faults()` that have not ended. */
+  faultRounds = 0
   readonly #reports = new WeakMap<Error, string>()
   /** Work is retried, and its error is listed once. */
   readonly #seen = new Set<string>()
@@ -59,11 +62,20 @@ export class TestRecord implements TimelineSink {
     if (!this.#isClosed) this.#print(stack, printableLines(`a route failed: ${stack}`))
   }
 
-  #print(fault: string, report: string): void {
+  /** Prints the warnings of a deployed release about stored data. Undefined if the test has a logger for them. */
+  get mismatchLog(): NodeOptions['mismatchLog'] {
+    const warn = (fields: object, message: string): void => {
+      const report = printable(`${message}: ${JSON.stringify(fields)}`)
+      this.#print(JSON.stringify({ ...fields, id: undefined }), report, 'Warning')
+    }
+    return this.#printed && { warn }
+  }
+
+  #print(fault: string, report: string, kind = 'Unexpected error'): void {
     const printed = this.#printed
     if (printed === undefined || printed.has(fault) || printed.size >= PRINTED_MAX) return
     printed.add(fault)
-    globalThis.console.error(`Unexpected error in the test app: ${report}`)
+    globalThis.console.error(`${kind} in the test app: ${report}`)
   }
 
   /** Records the start of a node, unless it is the first, and its end. */

@@ -3,7 +3,7 @@ import type { ClusterSettings } from '@troupe/cluster'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { ShardingSettings } from '@troupe/sharding'
 import type { FaultOptions } from '@troupe/testkit/simulator'
-import type { Client, NodeContext } from '../api/app.ts'
+import type { App, Client, NodeContext, RequiredDeps } from '../api/app.ts'
 import type { Duration } from '../duration.ts'
 import type { Entity, Shape } from '../api/entity.ts'
 import type { Inspection } from '../entity/inspection.ts'
@@ -29,6 +29,19 @@ export interface TestAppOptions<Deps = unknown> {
   readonly cluster?: Partial<ClusterSettings>
   /** Sharding settings for all entity types. */
   readonly sharding?: Partial<ShardingSettings>
+}
+
+/** A replacement has to fit the type that the entities declare, not the class that the factory returns. */
+export type TestDeps<E, Deps> = {
+  [K in keyof Deps]: Deps[K] | (K extends keyof RequiredDeps<E> ? RequiredDeps<E>[K] : never)
+}
+
+/** Options of `deploy`. */
+export interface DeployOptions<Deps = unknown> {
+  /** The nodes or node names to replace, in order. Default: those that run another release, or all if none does. */
+  readonly nodes?: readonly (string | TestNode)[]
+  /** Dependencies to use in place of the release's factories. Those that the test has replaced before stay replaced. */
+  readonly deps?: Partial<Deps>
 }
 
 /** One node of a test cluster. `system`, `cluster`, `data` and `deps` throw while it is down. */
@@ -129,6 +142,17 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
    * stuck after an hour, or with `real` also after a minute without progress.
    */
   settled(): Promise<void>
+  /**
+   * Replaces the nodes with another release of the app, one at a time and gracefully. Resolves with a client that has
+   * the types of that release. To roll back, deploy the earlier app.
+   *
+   * @typeParam Next - The entity types of the release.
+   * @typeParam NextDeps - Its dependencies.
+   */
+  deploy<Next, NextDeps>(
+    app: App<Next, NextDeps>,
+    options?: DeployOptions<NoInfer<TestDeps<Next, NextDeps>>>,
+  ): Promise<Client<Next>>
   /** Like the global `fetch`, for a path of the app's `http` routes. It uses no network. */
   fetch(path: string | URL, init?: RequestInit): Promise<Response>
   /** The recent calls, sends, reminders and tasks of the app, of one type or of one entity. Oldest first. */

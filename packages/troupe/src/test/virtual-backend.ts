@@ -1,20 +1,31 @@
 import type { PersistenceStore } from '@troupe/persistence'
-import { MemoryStore } from '@troupe/testkit'
+import { MemoryStore, TestKitError } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
 import type { App } from '../api/app.ts'
+import { portableCluster } from '../api/settings.ts'
 import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
 import { Timers } from '../timers.ts'
-import type { Backend, Machine } from './backend.ts'
+import type { Backend, Machine, Release } from './backend.ts'
 import { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
 
-export function clusterOptions({ nodes = 3, cluster, logger }: TestAppOptions): TestClusterOptions {
+/** The nodes to which a test has deployed. The others run its first app. */
+const deployed = new WeakMap<SimulatedNode, Release>()
+
+export function clusterOptions(
+  { nodes = 3, cluster, logger }: TestAppOptions,
+  app?: App,
+): TestClusterOptions {
   return {
     nodes,
     virtualGlobals: true,
-    settings: { ...LINK_SETTINGS, ...cluster },
+    settings: (node) => ({
+      ...LINK_SETTINGS,
+      ...portableCluster((deployed.get(node)?.app ?? app)?.settings),
+      ...cluster,
+    }),
     ...(logger && { logger: ({ name }) => logger.child({ node: name }) }),
   }
 }
@@ -44,6 +55,7 @@ export async function virtualBackend(
   store.onDue = hold
   await store.readDueTimes()
   const started = new WeakMap<object, RunningNode>()
+  const releaseOf = (node: SimulatedNode): Release => deployed.get(node) ?? { app, deps }
   await cluster.onStart(async (node) => {
     const { system, name, disk } = node
     const timers = new Timers(system)
@@ -51,8 +63,8 @@ export async function virtualBackend(
       timers.sleep(store.failingShare > 0 ? random.below(50) : 0.5)
     const keyStore = store.keysOf(new MemoryStore(disk), travel)
     const options = {
+      ...releaseOf(node),
       name,
-      deps,
       sharding,
       store: store.viewOf(travel),
       keyStore,
@@ -64,10 +76,13 @@ export async function virtualBackend(
     resting.clear()
     node.supervise()
     record?.follow(node, now)
-    started.set(system, await RunningNode.start(app, node.cluster, options))
+    started.set(system, await RunningNode.start(options.app, node.cluster, options))
   })
   const machineOf = (node: SimulatedNode): Machine => ({
     name: node.name,
+    get release() {
+      return releaseOf(node)
+    },
     get node() {
       return node.isRunning ? started.get(node.system) : undefined
     },
@@ -75,6 +90,19 @@ export async function virtualBackend(
     start: () => node.start(),
     crash: () => node.crash(),
     leave: () => node.stop(),
+    async replace(release) {
+      deployed.set(node, release)
+      if (this.node !== undefined)
+        await node.whileRunning(node.system.terminate('SIGTERM')).catch(unlessCrashed)
+      // Ends a node that was still starting.
+      node.crash()
+      try {
+        await node.start().catch(unlessCrashed)
+      } catch (error) {
+        node.crash()
+        throw error
+      }
+    },
   })
   return {
     machines: cluster.nodes.map(machineOf),
@@ -96,4 +124,9 @@ export async function virtualBackend(
       await store.close()
     },
   }
+}
+
+/** A fault that crashes a node during its deploy also starts it again. */
+function unlessCrashed(error: unknown): void {
+  if (!(error instanceof TestKitError && error.code === 'NODE_IS_DOWN')) throw error
 }

@@ -34,6 +34,7 @@ export function addRepairRoutes(
   routes.post('/repair/:type/:id/drop/:workId', (c) =>
     serve(c, { ...entity(c), action: 'Drop', workId: c.req.param('workId') }),
   )
+  routes.post('/repair/:type/:id/rewrite', (c) => serve(c, { ...entity(c), action: 'Rewrite' }))
   routes.post('/repair/:type/:id/purge/:generation', (c) => {
     const generation = integer(c.req.param('generation'), 'the generation')
     return serve(c, { ...entity(c), action: 'Purge', generation })

@@ -19,6 +19,12 @@ export interface Summary {
   readonly counts: Counts
 }
 
+export async function sourceOf(store: string): Promise<Source> {
+  return isPostgres(store)
+    ? new (await import('./postgres-source.ts')).PostgresSource(store)
+    : new (await import('./lmdb-source.ts')).FolderSource(store)
+}
+
 /** Rejects with EXPORT_FAILED. `signal` removes the incomplete file at once, for a process that will exit. */
 export async function exportStore(
   store: string,
@@ -26,9 +32,7 @@ export async function exportStore(
   { createdAt, progress, signal }: { createdAt: string; progress: Progress; signal?: AbortSignal },
 ): Promise<Summary> {
   checkIsPath(out, 'EXPORT_FAILED')
-  const source: Source = isPostgres(store)
-    ? new (await import('./postgres-source.ts')).PostgresSource(store)
-    : new (await import('./lmdb-source.ts')).FolderSource(store)
+  const source = await sourceOf(store)
   let file: DraftFile | undefined
   try {
     if (!isPostgres(store) && isStoreFile(store, out))

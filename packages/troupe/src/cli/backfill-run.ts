@@ -1,0 +1,93 @@
+import { TroupeError } from '../errors.ts'
+
+export interface BackfillSteps {
+  /** The ids after the starting point, in the order of the store. */
+  readonly ids: AsyncIterable<string>
+  visit(id: string): Promise<unknown>
+  /** The visit has failed for a reason that concerns only this entity. */
+  failed(id: string, error: unknown): void
+  progressed(): void
+}
+
+/** Visits entities concurrently, and knows the id after which an interrupted run can resume without skipping one. */
+export class BackfillRun {
+  succeeded = 0
+  failed = 0
+  /** Every entity up to this id has succeeded or was reported as failed. */
+  after: string | undefined
+  /** Why no further visit starts. Undefined while the run goes on, and after the last id. */
+  stop:
+    | { readonly type: 'Interrupted' }
+    | { readonly type: 'Failed'; readonly error: unknown }
+    | undefined
+  /** The visits after `after` that have started, in order. */
+  readonly #window: { readonly id: string; isDone: boolean }[] = []
+  readonly #steps: BackfillSteps
+
+  constructor(steps: BackfillSteps, after: string | undefined) {
+    this.#steps = steps
+    this.after = after
+  }
+
+  /** How many entities a run that resumes at `after` may visit for a second time. */
+  get repeats(): number {
+    return this.#window.length
+  }
+
+  /** Resolves when all visits that it has started have ended. */
+  async run(concurrency: number): Promise<void> {
+    let open = 0
+    let wake = (): void => {}
+    const visitEnded = (): Promise<void> => new Promise((resolve) => (wake = resolve))
+    const isFull = (): boolean => open >= concurrency || this.#window.length >= WINDOW_MAX
+    const isIdle = (): boolean => open === 0
+    try {
+      for await (const id of this.#steps.ids) {
+        while (this.stop === undefined && isFull()) await visitEnded()
+        if (this.stop !== undefined) break
+        open++
+        void this.#visit(id).then(() => {
+          open--
+          wake()
+        })
+      }
+    } catch (error) {
+      this.stop = { type: 'Failed', error }
+    }
+    while (!isIdle()) await visitEnded()
+  }
+
+  async #visit(id: string): Promise<void> {
+    const visit = { id, isDone: false }
+    this.#window.push(visit)
+    try {
+      await this.#steps.visit(id)
+      this.succeeded++
+    } catch (error) {
+      if (concernsAll(error)) return void (this.stop = { type: 'Failed', error })
+      this.failed++
+      this.#steps.failed(id, error)
+    }
+    visit.isDone = true
+    while (this.#window[0]?.isDone) this.after = this.#window.shift()?.id
+    this.#steps.progressed()
+  }
+}
+
+/** Whether the following entities would fail too. A call that has timed out names an outage as its cause. */
+function concernsAll(error: unknown): boolean {
+  return error instanceof TroupeError && (GENERAL_CODES.has(error.code) || concernsAll(error.cause))
+}
+
+const GENERAL_CODES: ReadonlySet<string> = new Set([
+  'NODE_STOPPED',
+  'NOT_FOUND',
+  'OVERLOADED',
+  'REPAIR_REFUSED',
+  'UNAUTHORIZED',
+  'UNKNOWN_ENTITY',
+  'UNKNOWN_METHOD',
+  'UNREACHABLE',
+])
+/** How far the run gets ahead of one slow entity. */
+const WINDOW_MAX = 10_000

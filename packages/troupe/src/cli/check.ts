@@ -1,0 +1,128 @@
+/** `troupe check`. */
+import { reasonOf } from '@troupe/actor'
+import { TroupeError } from '../errors.ts'
+import { explain } from '../launcher/explain.ts'
+import { compileAndLoad } from '../loader/load-app.ts'
+import { type Finding, type FindingCode, StoreCheck } from '../node/store-check.ts'
+import { quoted } from '../store/transfer/items.ts'
+import { sourceOf } from '../store/transfer/transfer.ts'
+import { counted, printable, printableLines, withoutPasswords } from '../terminal.ts'
+import { ProgressLine } from './progress-line.ts'
+
+interface CheckFlags {
+  readonly store: string
+  readonly json?: boolean
+  readonly limit?: number
+  readonly ignore?: readonly string[]
+}
+
+/** Exits with 0 without findings, with 1 with findings, and with 2 if the check has not finished. */
+export async function check(file: string, flags: CheckFlags): Promise<void> {
+  const { stdout, stderr } = process
+  let exitCode = 2
+  // The app's own code may exit, throw in a timer, or print.
+  process.on('exit', () => void (process.exitCode = exitCode))
+  const print = stdout.write.bind(stdout)
+  stdout.write = stderr.write.bind(stderr)
+  const fail = (text: string): void =>
+    void stderr.write(`${printableLines(withoutPasswords(text))}\n`, () => process.exit())
+  process.on('uncaughtException', (error) => fail(`the app has failed: ${explain(error)}`))
+  let step = 'read the store'
+  try {
+    const source = await sourceOf(flags.store)
+    step = `load ${file}`
+    const checker = new StoreCheck(await compileAndLoad(file), flags.limit)
+    const progress = new ProgressLine()
+    let items = 0
+    await source
+      .read(
+        (item) => {
+          checker.add(item)
+          if (++items % 1_000 === 0) progress.show(`Checking: ${entitiesOf(checker)}`)
+        },
+        () => {},
+      )
+      .catch((cause: unknown) => {
+        step = `check the store (${source.place})`
+        throw new TroupeError('STORE_UNAVAILABLE', reasonOf(cause))
+      })
+      .finally(() => (progress.clear(), source.close()))
+    const shown = checker.findings.filter((finding) => !isIgnored(finding, flags.ignore ?? []))
+    const findings = shown.filter(({ code }) => !NOTES.has(code))
+    exitCode = findings.length === 0 ? 0 : 1
+    const summary = `Checked ${entitiesOf(checker)}: ${counted(findings.length, 'finding')}.`
+    const notes = shown.filter(({ code }) => NOTES.has(code))
+    const text = [...findings.map(describe), ...notes.map(describe), summary].join('\n\n')
+    const json = JSON.stringify(findings, ['code', 'type', 'name', 'count', 'examples'])
+    print(`${flags.json ? printable(json) : withoutPasswords(text)}\n`, () => process.exit())
+  } catch (error) {
+    fail(`cannot ${step}: ${explain(error)}`)
+  }
+}
+
+function isIgnored({ code, type, name }: Finding, ignored: readonly string[]): boolean {
+  return ignored.some((each) => [code, type, name, `${type}.${name}`].includes(each))
+}
+
+function entitiesOf({ counts }: StoreCheck): string {
+  return counted(
+    [...counts.values()].reduce((a, b) => a + b, 0),
+    'entity',
+    'entities',
+  )
+}
+
+function describe(finding: Finding): string {
+  const { code, type, name, count, examples } = finding
+  const subject = name === null ? type : `${type}.${name}`
+  const ids = examples.map(quoted).join(', ') + (count > examples.length ? ', …' : '')
+  const head = `${NOTES.has(code) ? 'Note on' : code} ${subject}: ${counted(count, 'entity', 'entities')} (${ids})`
+  return [head, ...ADVICE[code](finding)].map(printable).join('\n  ')
+}
+
+const NOTES: ReadonlySet<FindingCode> = new Set(['INDEX_UNFILLED', 'STATE_OUTDATED'])
+
+/** What would happen after the deploy, and what to do. */
+const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string[]>> = {
+  TYPE_MISSING: ({ type }) => [
+    'The app lacks this type. No call would reach these entities, and their stored work would not run.',
+    `To rename it, keep entity('${type}', …) and change its key in entities. To remove it, delete its entities first.`,
+  ],
+  ROWS_UNDECLARED: ({ detail }) => [
+    `The type does not declare this ${detail}. Its rows would stay in the store, and no method could read them.`,
+    'Declare it again, or delete its rows first.',
+  ],
+  HANDLER_MISSING: ({ detail }) => [
+    `The pending ${detail} has no handler. It would fail and be retried without end.`,
+    'Keep the handler until the work has run, or discard the work with troupe work drop.',
+  ],
+  FIELD_MISSING: ({ type, name }) => [
+    'These states lack a field of the initial state. Methods would read undefined, and arithmetic would store NaN.',
+    `List it under defaults. If it may be absent, pass --ignore ${type}.${name}.`,
+  ],
+  MIGRATE_FAILS: ({ detail }) => [
+    `These entities cannot be loaded, so their calls would fail with STATE_UNREADABLE: ${detail}`,
+    'Correct migrate or tags. troupe inspect --raw shows what is stored.',
+  ],
+  STATE_TOO_NEW: ({ detail }) => [
+    'A later release has stored these entities, so their calls would fail with STATE_TOO_NEW.',
+    `${detail}.`,
+  ],
+  INDEX_CHANGED: ({ detail }) =>
+    detail === undefined
+      ? [
+          'The index function no longer gives the stored entry, so find would return wrong results.',
+          'Give the changed function a new name. If migrate changes the entry, remove indexVersion.',
+        ]
+      : [
+          'The index function fails, so these entities could neither change nor be indexed.',
+          `${detail}.`,
+        ],
+  INDEX_UNFILLED: () => [
+    'They are not in this index yet. find fails with INDEX_INCOMPLETE until the deploy and a fill have ended.',
+    'Deploy a new index before the code that uses it. If only version has changed, set indexVersion.',
+  ],
+  STATE_OUTDATED: ({ type }) => [
+    `They still need migrate or defaults. To store the result, run troupe backfill ${type} after the deploy.`,
+  ],
+}

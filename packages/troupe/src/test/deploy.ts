@@ -1,0 +1,98 @@
+import { checkNames } from '@troupe/actor/spi'
+import { type App, checkApp } from '../api/app.ts'
+import { TroupeError } from '../errors.ts'
+import { type Backend, type Machine, machineNamed, waitFor } from './backend.ts'
+import type { DeployOptions } from './types.ts'
+
+/** The rolling deploys of one test. */
+export class Deploys {
+  /** Every app that the test has run, the latest last. */
+  readonly apps: App[]
+  readonly #backend: Backend
+  /** The replaced dependencies of all releases so far. */
+  #deps: object
+  #previous: Promise<unknown> = Promise.resolve()
+
+  constructor(app: App, backend: Backend) {
+    this.apps = [app]
+    this.#backend = backend
+    this.#deps = backend.machines[0]?.release.deps ?? {}
+  }
+
+  get latest(): App {
+    return this.apps.at(-1) as App
+  }
+
+  /** The entity types of all releases, by key. */
+  get entities(): App['entities'] {
+    return Object.fromEntries(this.apps.flatMap(({ entities }) => Object.entries(entities)))
+  }
+
+  /** Begins when the previous deploy has ended. */
+  async deploy(app: unknown, options: DeployOptions): Promise<void> {
+    checkApp(app)
+    checkNames(options, { nodes: true, deps: true }, TroupeError)
+    checkNames(options.deps ?? {}, app.deps ?? {}, TroupeError)
+    if (app.name !== this.latest.name) {
+      const message = `deploy got the app ${app.name}, and the cluster runs ${this.latest.name}; releases of one app have the same name`
+      throw new TroupeError('INVALID_SETTING', message)
+    }
+    if (!Array.isArray(options.nodes ?? []))
+      throw new TroupeError('INVALID_SETTING', "nodes must be an array, such as ['a']")
+    const chosen = options.nodes?.map((node) => machineNamed(this.#backend, node))
+    const deployed = this.#previous.then(() => this.#roll(app, chosen, options.deps))
+    this.#previous = deployed.catch(() => {})
+    await this.#backend.run(deployed)
+  }
+
+  async #roll(
+    app: App,
+    chosen: Machine[] | undefined,
+    replaced: object | undefined,
+  ): Promise<void> {
+    const backend = this.#backend
+    const { machines, record } = backend
+    this.apps.push(app)
+    this.#deps = { ...this.#deps, ...replaced }
+    const deps = Object.fromEntries(
+      Object.entries(this.#deps).filter(([name]) => Object.hasOwn(app.deps ?? {}, name)),
+    )
+    const others = machines.filter(({ release }) => release.app !== app)
+    for (const machine of chosen ?? (others.length > 0 ? others : machines)) {
+      record.timeline.note(backend.now(), machine.name, 'deploy')
+      await machine.replace({ app, deps, mismatchLog: record.mismatchLog })
+      await this.#whenReady(machine)
+    }
+    // Otherwise a new node would run no stored entity yet, and the test would only exercise the old release.
+    if (machines.some(({ release }) => release.app !== app))
+      await waitFor(backend, () => isBalanced(machines), BALANCE_MS)
+  }
+
+  /** Random faults may keep a node out for as long as they last. */
+  async #whenReady(machine: Machine): Promise<void> {
+    const backend = this.#backend
+    const isReady = (): boolean =>
+      machine.node?.isReady === true && machine.node.cluster.selfMember?.status === 'Up'
+    for (let hadFaults = true; hadFaults;) {
+      hadFaults = backend.record.faultRounds > 0
+      if (await waitFor(backend, isReady, READY_MS)) return
+    }
+    throw new TroupeError(
+      'START_FAILED',
+      `the deploy has stopped at node ${machine.name}, which is not ready after 2 minutes; heal the network and the store, or pass a logger to see the cause`,
+    )
+  }
+}
+
+/** Whether the nodes that host a type have about the same number of its shards. */
+function isBalanced(machines: readonly Machine[]): boolean {
+  const counts = new Map<string, number[]>()
+  for (const { typeName, state } of machines.flatMap(({ node }) => [
+    ...(node?.shards.values() ?? []),
+  ]))
+    counts.set(typeName, [...(counts.get(typeName) ?? []), state.shards.length])
+  return [...counts.values()].every((each) => Math.max(...each) - Math.min(...each) <= 1)
+}
+
+const READY_MS = 120_000
+const BALANCE_MS = 30_000
