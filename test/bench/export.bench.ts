@@ -1,12 +1,12 @@
 import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
-import { appendFileSync, createReadStream, mkdtempSync, readFileSync, rmSync } from 'node:fs'
+import { appendFileSync, createReadStream, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { Encoder } from '../../packages/troupe/src/store/transfer/format.ts'
 import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
-import { root } from '../repo/repository.ts'
+import { timedCommand } from './built-command.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
 import { alsoAtMost, ratioAtMost } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
@@ -47,20 +47,7 @@ function transfer(kind: 'postgres' | 'folder', programs: string, count: number):
       'checkpoint',
     )
   }
-  /** Runs the built command. */
-  const troupe = (...args: string[]) => {
-    const report = join(folder, 'peak')
-    const hook = `import { writeFileSync } from 'node:fs'
-      process.on('exit', () => writeFileSync(${JSON.stringify(report)}, String(process.resourceUsage().maxRSS)))`
-    const command = [
-      `--import=data:text/javascript,${encodeURIComponent(hook)}`,
-      join(root, 'packages/troupe/bin/troupe.js'),
-    ]
-    const seconds = timed(() =>
-      execFileSync(process.execPath, [...command, ...args], { stdio: 'pipe' }),
-    )
-    return { seconds, mb: (Number(readFileSync(report, 'utf8')) * 1_024) / 1e6 }
-  }
+  const troupe = (...args: string[]) => timedCommand(folder, ...args)
   return {
     name: `${kind}-to-${kind}`,
     unit: `s/${count} entities`,
@@ -74,15 +61,15 @@ function transfer(kind: 'postgres' | 'folder', programs: string, count: number):
       expected = await digestOf(file)
       psql('postgres', '-c', 'create database source')
       for (const store of new Set([urlOf('source'), storeOf('source')]))
-        troupe('import', '--store', store, file)
+        await troupe('import', '--store', store, file)
       psql('source', '-c', 'vacuum')
     },
     async ours() {
       emptyTarget()
       const file = join(folder, 'export.jsonl')
-      const out = troupe('export', '--store', storeOf('source'), '--out', file)
-      const back = troupe('import', '--store', storeOf('target'), file)
-      troupe('export', '--store', storeOf('target'), '--out', file)
+      const out = await troupe('export', '--store', storeOf('source'), '--out', file)
+      const back = await troupe('import', '--store', storeOf('target'), file)
+      await troupe('export', '--store', storeOf('target'), '--out', file)
       verify('the imported store equals the sample', Number((await digestOf(file)) === expected), 1)
       return {
         value: out.seconds + back.seconds,

@@ -16,6 +16,7 @@ import { membershipMutants } from './membership.ts'
 import type { Mutant } from './mutant.ts'
 import { overloadMutants } from './overload.ts'
 import { persistenceMutants } from './persistence.ts'
+import { releaseMutants } from './releases.ts'
 import { repairMutants } from './repairs.ts'
 import { replicationMutants } from './replication.ts'
 import { reportMutants } from './reports.ts'
@@ -48,6 +49,7 @@ export const mutants: readonly Mutant[] = [
   ...membershipMutants,
   ...overloadMutants,
   ...persistenceMutants,
+  ...releaseMutants,
   ...repairMutants,
   ...replicationMutants,
   ...reportMutants,

@@ -36,6 +36,7 @@ export function program(cwd: string, [command = '', ...args]: string[], variable
     }),
   )
   return {
+    pid: child.pid,
     ended,
     /** The next line that contains `text`. */
     async line(text: string) {

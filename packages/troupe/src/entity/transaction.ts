@@ -297,8 +297,8 @@ export class Transaction implements Self<unknown> {
       (record.remindAt < Infinity || record.data?.era !== undefined || !!record.tasks?.count)
     const hasChanged =
       state !== record.state ||
-      (this.#isAssigned && record.isUpgraded) ||
       hasRows ||
+      (this.#isAssigned && record.isUpgraded) ||
       this.#tasks?.hasChanges === true ||
       clears ||
       !!this.#reminders?.size ||

@@ -1,0 +1,55 @@
+import fc from 'fast-check'
+import { expect, it } from 'vitest'
+import { TroupeError } from '../errors.ts'
+import { BackfillRun } from './backfill-run.ts'
+
+const visit = fc.record({
+  ticks: fc.nat(60),
+  outcome: fc.constantFrom('ok', 'ok', 'ok', 'ok', 'fails', 'outage', 'interrupt'),
+})
+
+it('skips no entity when it resumes, and repeats none after an interrupt', async () => {
+  const property = fc.asyncProperty(
+    fc.array(visit),
+    fc.integer({ min: 1, max: 5 }),
+    async (plan, max) => {
+      const ended: number[] = []
+      const hadOutage = new Set<string>()
+      let [open, openMax, repeats] = [0, 0, 0]
+      async function* idsAfter(after = '-1') {
+        for (let i = Number(after) + 1; i < plan.length; i++) yield await Promise.resolve(String(i))
+      }
+      for (let after: string | undefined; ;) {
+        const run: BackfillRun = new BackfillRun(
+          {
+            ids: idsAfter(after),
+            async visit(id) {
+              const { ticks, outcome } = plan[Number(id)]!
+              openMax = Math.max(openMax, ++open)
+              for (let i = 0; i < ticks; i++) await Promise.resolve()
+              open--
+              if (outcome === 'interrupt') run.stop ??= { type: 'Interrupted' }
+              if (outcome === 'fails') throw new Error('refused')
+              if (outcome !== 'outage' || hadOutage.has(id)) return void ended.push(Number(id))
+              hadOutage.add(id)
+              throw new TroupeError('CALL_TIMED_OUT', '', {
+                cause: new TroupeError('UNREACHABLE', ''),
+              })
+            },
+            failed: (id) => void (plan[Number(id)]!.outcome === 'fails' && ended.push(Number(id))),
+            progressed() {},
+          },
+          after,
+        )
+        await run.run(max)
+        if (run.stop === undefined) break
+        if (run.stop.type === 'Failed') repeats += run.repeats
+        after = run.after
+      }
+      expect(new Set(ended)).toEqual(new Set(plan.keys()))
+      expect(ended.length).toBeLessThanOrEqual(plan.length + repeats)
+      expect(openMax).toBeLessThanOrEqual(max)
+    },
+  )
+  await fc.assert(property, { seed: 1, numRuns: 300 })
+})

@@ -1,0 +1,21 @@
+import { expect, it } from 'vitest'
+import { stayingHosts } from './deploy-allocation.ts'
+
+it.each([
+  ['a deploy', ['1', '1', '2'], [2]],
+  ['a rollback', ['2', '2', '1', '1'], [2, 3]],
+  ['a deploy in which an old node has restarted', ['f3a', '09c', 'f3a'], [1]],
+  ['one release', ['1', '1'], [0, 1]],
+  ['a deploy whose new node is not ready', ['1', '1', 'starting'], [0, 1]],
+])('chooses the nodes that will stay in %s', (_, oldestFirst, expected) => {
+  const members = oldestFirst.map((appVersion, i) => ({
+    node: { address: `${i}`, uid: `${i}` },
+    status: 'Up',
+    upNumber: i + 1,
+    appVersion,
+    shards: [],
+  }))
+  const hosts = members.filter(({ appVersion }) => appVersion !== 'starting')
+  const staying = stayingHosts(hosts, members.toReversed() as never)
+  expect(staying.map(({ node }) => Number(node.uid))).toEqual(expected)
+})

@@ -1,0 +1,28 @@
+import { expect, it } from 'vitest'
+import { simulateDeploys } from './app-deploys.ts'
+
+const SEEDS = 8
+/** The default seeds must reach each of these, or the checks would pass for want of anything to check. */
+const SITUATIONS = [
+  'deploy',
+  'partial deploy',
+  'rollback',
+  'partial rollback',
+  'changed after a rollback',
+  'confirmed by release 4',
+  'found a newer state',
+]
+
+const { TROUPE_SEED, TROUPE_SEEDS, TROUPE_REPLAY } = process.env
+const seeds = Number(TROUPE_SEEDS ?? SEEDS)
+
+it(
+  'loses no confirmed change in deploys and rollbacks, and find agrees with the states',
+  async () => {
+    const reached = await simulateDeploys({ seeds })
+    if (TROUPE_SEEDS !== undefined) console.log(reached)
+    if ((TROUPE_SEED ?? TROUPE_REPLAY) !== undefined || seeds < SEEDS) return
+    expect(SITUATIONS.filter((situation) => !(situation in reached))).toEqual([])
+  },
+  120_000 + 5_000 * seeds,
+)

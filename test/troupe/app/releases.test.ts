@@ -1,0 +1,276 @@
+import { defineApp, entity } from 'troupe'
+import { memoryStore } from 'troupe/persistence'
+import { testApp } from 'troupe/test'
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { range, sleep } from './watched-store.ts'
+
+async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
+  const list: T[] = []
+  for await (const item of items) list.push(item)
+  return list
+}
+
+const v1 = defineApp({
+  name: 'boards',
+  entities: {
+    board: entity('board', {
+      state: { title: '' },
+      collections: { cards: {} as { text: string } },
+      streams: { log: {} as { text: string } },
+      indexes: { byTitle: (state) => [state.title] },
+      methods: {
+        create(self, text: string) {
+          self.state.title = text
+          self.collection('cards').set('1', { text })
+          self.append('log', { text })
+        },
+        release: () => 1,
+      },
+    }),
+  },
+})
+
+function second(options: { version?: number; indexVersion?: number } = {}) {
+  const board = entity('board', {
+    ...options,
+    migrate: (old) => old,
+    state: { title: '', members: new Set<string>() },
+    defaults: { members: new Set(['ann']) },
+    collections: { cards: {} as { text: string; labels: string[] } },
+    streams: { log: {} as { text: string; by: string } },
+    rowDefaults: { cards: { labels: [] }, log: { by: 'unknown' } },
+    indexes: { byTitle: (state) => [state.title] },
+    tags: (state) => [...state.members],
+    queries: { members: (self) => [...self.state.members] },
+    access: { members: (self) => self.state.members.has(self.caller.id) },
+    methods: {
+      join: (self, name: string) => self.state.members.add(name).size,
+      assign: (self) => void (self.state = { ...self.state }),
+      forget: (self) => void (self.state = Object.freeze({ title: 'forgotten' }) as never),
+      read: (self) => self.state,
+      async rows(self) {
+        const cards = self.collection('cards')
+        ;(await cards.get('1'))?.labels.push('changes only this copy')
+        const [first] = await all(self.stream('log'))
+        return [
+          await cards.get('1'),
+          await cards.get('2'),
+          await all(cards.entries()),
+          first?.entry,
+        ]
+      },
+      release: () => 2,
+    },
+  })
+  return defineApp({ name: 'boards', entities: { board, wall: board } })
+}
+
+/** One node of the first release, with the boards `a` and `b` and a complete index. */
+async function withBoards() {
+  const store = memoryStore()
+  const t = await testApp(v1, { nodes: 1, store, strict: true })
+  for (const id of ['a', 'b']) await t.client.board(id).create(id)
+  await all(t.client.board.find('byTitle'))
+  const stored = async (id: string) => {
+    const { version, revision, bytes } = (await store.peek!(`board|${id}`)).state!
+    return {
+      version,
+      revision,
+      fields: Object.keys(JSON.parse(Buffer.from(bytes).toString()).state),
+    }
+  }
+  return Object.assign(t, { stored })
+}
+
+afterEach(() => void vi.restoreAllMocks())
+
+describe.each([{}, { version: 2, indexVersion: 1 }])(
+  'a release with defaults and %o',
+  (options) => {
+    it('fills states and rows for every reader, and writes nothing', async () => {
+      await using t = await withBoards()
+      const { board } = await t.deploy(second(options))
+      const before = await t.stored('a')
+      const state = { title: 'a', members: new Set(['ann']) }
+      const [card, entry] = [
+        { text: 'a', labels: [] },
+        { text: 'a', by: 'unknown' },
+      ]
+      expect(await all(board.find('byTitle', ['a']))).toMatchObject([{ state }])
+      expect(await board('a').read()).toEqual(state)
+      expect(await board('a', { as: { id: 'ann' } }).members()).toEqual(['ann'])
+      expect(await board('a').rows()).toEqual([card, undefined, [['1', card]], entry])
+      expect(await all(board.stream('a', 'log'))).toMatchObject([{ entry }])
+      const followed = board.stream('a', 'log', { follow: true })[Symbol.asyncIterator]()
+      expect((await followed.next()).value).toMatchObject({ entry })
+      expect(await t.stored('a')).toEqual(before)
+      expect(await board('new').members()).toEqual([])
+    })
+
+    it('stores the upgraded state when a method assigns it, once', async () => {
+      await using t = await withBoards()
+      const { board } = await t.deploy(second(options))
+      await board('a').assign()
+      const stored = await t.stored('a')
+      expect(stored).toMatchObject({ version: options.version ?? 1, fields: ['title', 'members'] })
+      expect(await all(board.list({ tag: 'ann' }))).toEqual(['a'])
+      await board('a').assign()
+      expect(await t.stored('a')).toEqual(stored)
+    })
+  },
+)
+
+describe('defaults', () => {
+  it('keep the new field through a rollback, and refill one that a method drops', async () => {
+    await using t = await withBoards()
+    const { board, wall } = await t.deploy(second())
+    expect([await board('a').join('bob'), await wall('b').join('eve')]).toEqual([2, 2])
+    await t.deploy(v1)
+    await t.client.board('a').create('renamed')
+    await t.deploy(second())
+    expect(await wall('a').read()).toEqual({ title: 'renamed', members: new Set(['ann', 'bob']) })
+    await board('b').forget()
+    expect(await board('b').members()).toEqual(['ann'])
+  })
+
+  it.each([
+    [{ state: 0, defaults: { a: 1 } }, 'defaults needs a state that is an object'],
+    [{ state: [], defaults: { a: 1 } }, 'defaults needs a state that is an object'],
+    [{ state: new Map(), defaults: { a: 1 } }, 'defaults needs a state that is an object'],
+    [{ defaults: [] }, 'defaults must be an object'],
+    [{ defaults: { a() {} } }, 'defaults.a is a function'],
+    [{ rowDefaults: null }, 'rowDefaults must be an object'],
+    [{ rowDefaults: { card: {} } }, 'rowDefaults.card does not name a collection or stream'],
+    [{ rowDefaults: { cards: 1 } }, 'rowDefaults.cards must be an object'],
+    [{ indexVersion: 2 }, 'indexVersion 2 must not be above version 1'],
+    [{ indexVersion: 0 }, 'indexVersion must be a positive'],
+  ])('refuse %o by name', (options, message) => {
+    const given = { state: {}, collections: { cards: {} }, methods: {}, ...options }
+    expect(() => entity('board', given as never)).toThrow(`entity board: ${message}`)
+  })
+
+  it('are typed by the state and the row', () => {
+    const type = entity('board', {
+      state: { count: 0 },
+      // @ts-expect-error -- count is a number
+      defaults: { count: 'none' },
+      collections: { cards: {} as { text: string } },
+      // @ts-expect-error -- a card has no title
+      rowDefaults: { cards: { title: '' } },
+      methods: {},
+    })
+    expect(type.name).toBe('board')
+  })
+})
+
+it('finds an entity of a later version after a rollback, but refuses to read its state', async () => {
+  await using t = await withBoards()
+  await (await t.deploy(second({ version: 2, indexVersion: 1 }))).board('a').join('bob')
+  await t.deploy(v1)
+  const [a, b] = await all(t.client.board.find('byTitle'))
+  expect([a?.id, b?.state]).toEqual(['a', { title: 'b' }])
+  expect(() => a?.state).toThrow('board|a is stored in version 2')
+})
+
+it('warns once about a missing type and a missing field', async () => {
+  const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+  const typeOf = (name: string, state: object = {}) =>
+    entity(name, {
+      state,
+      methods: {
+        save: (self) => void (self.state = { ...self.state }),
+        erase: (self) => self.delete(),
+      },
+    })
+  const entities = { a: typeOf('a'), ab: typeOf('ab'), gone: typeOf('gone'), z: typeOf('z') }
+  await using t = await testApp(defineApp({ name: 'app', entities }), { nodes: 1 })
+  for (const type of Object.values(t.client)) for (const id of ['1', '2']) await type(id).save()
+  for (const id of ['1', '2']) await t.client.gone(id).erase()
+  const a = typeOf('a', { count: 0, optional: undefined })
+  await t.deploy(defineApp({ name: 'app', entities: { a, z: typeOf('renamed') } }))
+  for (const id of ['1', '2', 'new']) await t.client.a(id).save()
+  expect(printed.mock.calls.map(([line]) => JSON.parse(/\{.*/.exec(line)![0]))).toEqual([
+    { entity: 'ab', id: '1' },
+    { entity: 'z', id: '1' },
+    { entity: 'a', id: '1', field: 'count' },
+  ])
+})
+
+describe('deploy', () => {
+  const mixes = async (real: boolean) => {
+    await using t = await testApp(v1, { real, sharding: { shards: 6 } })
+    const releases = async () =>
+      new Set(await Promise.all(range(30).map((i) => t.client.board(`b${i}`).release())))
+    const v2 = second()
+    expect(await releases()).toEqual(new Set([1]))
+    await t.deploy(v2, { nodes: ['b'] })
+    expect(await releases()).toEqual(new Set([1, 2]))
+    const { system } = t.nodes[1]
+    await t.deploy(v2)
+    expect(t.nodes[1].system).toBe(system)
+    await t.restart()
+    expect(await releases()).toEqual(new Set([2]))
+    await t.deploy(v1)
+    expect(await releases()).toEqual(new Set([1]))
+  }
+  it('runs both releases, keeps the new one after a restart, and rolls back', () => mixes(false))
+  it('does the same on real time', { tags: 'long', timeout: 120_000 }, () => mixes(true))
+
+  it('stops at a release that fails to start, and refuses bad input before it stops a node', async () => {
+    await using t = await withBoards()
+    await expect(t.deploy(v1, { nodes: ['a', 'x'] })).rejects.toThrow('there is no node x')
+    await expect(t.deploy({ ...v1, name: 'other' })).rejects.toThrow('have the same name')
+    expect(t.timeline().filter(({ kind }) => kind === 'node')).toEqual([])
+    const setup = () => Promise.reject(new Error('no key'))
+    await expect(t.deploy({ ...v1, setup })).rejects.toThrow('no key')
+    await t.deploy(v1)
+    expect((await t.inspect('board', 'a')).state).toEqual({ title: 'a' })
+  })
+
+  it('applies the settings and dependencies of each release', async () => {
+    await using t = await testApp(v1, { nodes: 1 })
+    const settings = { cluster: { appVersion: '2' } }
+    const v2 = defineApp({ name: 'boards', entities: {}, settings, deps: { mailer: () => 'real' } })
+    await t.deploy(v2, { deps: { mailer: 'stub' } })
+    await t.deploy(v1)
+    expect(t.nodes[0].deps).toEqual({})
+    await t.deploy(v2)
+    expect([t.nodes[0].deps, t.nodes[0].cluster.selfMember?.appVersion]).toEqual([
+      { mailer: 'stub' },
+      '2',
+    ])
+  })
+
+  it.each([
+    [4_000, ['start', 'returned', 'disposed', 'next']],
+    [13_000, ['start', 'returned after abort', 'disposed', 'start']],
+    [1e9, ['start', 'disposed', 'start']],
+  ])(
+    'drains a task of %d ms, starts no other, and then disposes dependencies',
+    async (ms, expected) => {
+      const events: string[] = []
+      const job = entity('job', {
+        state: {},
+        methods: { begin: (self) => self.start('slow') },
+        tasks: {
+          slow: {
+            async run(task) {
+              events.push('start')
+              await sleep(ms)
+              events.push(task.signal.aborted ? 'returned after abort' : 'returned')
+              await task.commit((self) => self.start('next'))
+            },
+          },
+          next: { run: () => void events.push('next') },
+        },
+      })
+      const deps = { pool: () => ({ [Symbol.dispose]: () => void events.push('disposed') }) }
+      const app = defineApp({ name: 'jobs', entities: { job }, deps })
+      await using t = await testApp(app, { nodes: 1 })
+      await t.client.job('1').begin()
+      await t.deploy(app)
+      await t.clock.advance('2s')
+      expect(events).toEqual(expected)
+    },
+  )
+})
