@@ -76,6 +76,8 @@ export interface DeadLetterLogging {
  * a message.
  */
 export class DeadLetters {
+  /** Set by a message tracer. @internal */
+  onDrop: ((message: unknown, recipient: ActorRef<never>, reason: string) => void) | undefined
   readonly #events: EventStream
   readonly #log: Logger
   readonly #clock: Clock
@@ -129,6 +131,7 @@ export class DeadLetters {
       return
     }
     count(this.#counts, reason)
+    this.onDrop?.(message, recipient, reason)
     this.#publish(DeadLetterEvents, message, recipient, reason)
     this.#logSparingly(message, recipient, reason)
     tellAsker(message, recipient, reason)

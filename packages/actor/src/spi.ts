@@ -37,7 +37,14 @@ export { type RemoteInstance } from './receptionist/service-registry.ts'
 export { isBusy } from './cell/control.ts'
 export { detached } from './node/detached.ts'
 export { outOfRange, wrongType } from './errors.ts'
-export { captureCarried, handleObserved, traceOf, withCarried } from './system/tap.ts'
+export {
+  captureCarried,
+  handleObserved,
+  traceMessages,
+  traceOf,
+  tracerOf,
+  withCarried,
+} from './system/tap.ts'
 export { ActorTimer, remainingMs, singleTimers } from './timers/actor-timers.ts'
 export { livenessMs, timerTask } from './platform.ts'
 export { isPlainJsonObject, jsonProblem } from './storage/json-check.ts'
@@ -53,3 +60,16 @@ export { mailboxSize } from './mailbox/mailbox.ts'
 export { lossIn, ValueAudit } from './telemetry/value-audit.ts'
 export { BoundedQueue } from './mailbox/bounded-queue.ts'
 export { Heap } from './mailbox/heap.ts'
+export { familyOf } from './telemetry/actor-names.ts'
+export { followAwaits, type MessageTracer, outsideActors } from './telemetry/message-tracer.ts'
+export {
+  type CallsIn,
+  messageBytes,
+  messageText,
+  type Sender,
+  Traced,
+  type TracedMessage,
+  type TraceListener,
+  untraced,
+  type WriteListener,
+} from './telemetry/traced.ts'

@@ -1,5 +1,5 @@
 import type { Logger, TimerService } from '@troupe/actor'
-import type { SparingLog, ValueAudit } from '@troupe/actor/spi'
+import type { MessageTracer, SparingLog, ValueAudit } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import type { Replica } from '@troupe/crdt'
 import type { ReplicatorMessage } from './protocol.ts'
@@ -15,6 +15,8 @@ export interface Environment {
   /** For failures that can repeat. */
   readonly limitedLog: SparingLog
   readonly audit?: ValueAudit
+  /** Set in tests and under `troupe dev`. */
+  readonly tracer?: MessageTracer | undefined
   readonly counters: Counters
   /** Milliseconds on the monotonic clock. */
   now(): number

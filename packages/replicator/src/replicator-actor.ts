@@ -8,7 +8,7 @@ import {
   SupervisorStrategy,
   type TimerService,
 } from '@troupe/actor'
-import { internal, SparingLog, ValueAudit } from '@troupe/actor/spi'
+import { internal, SparingLog, tracerOf, ValueAudit } from '@troupe/actor/spi'
 import { Cluster, type ClusterEvent } from '@troupe/cluster'
 import { sameNode } from '@troupe/cluster/spi'
 import { type Crdt, HybridClock } from '@troupe/crdt'
@@ -105,6 +105,7 @@ export class ReplicatorActor {
       log,
       limitedLog: new SparingLog(log, platform.clock),
       audit: ValueAudit.get(system),
+      tracer: tracerOf(system),
       counters: new Counters(),
     })
     this.replicator = replicator

@@ -21,6 +21,7 @@ import { type AnyKey, LWWRegisterKey } from './key.ts'
 import type { MessageOf, ReplicatorMessage } from './protocol.ts'
 import { type ReadConsistency, writeAll, type WriteConsistency } from './quorum/consistency.ts'
 import { PendingReads, ReadReplies } from './quorum/pending-reads.ts'
+import { WatchedWrites } from './quorum/watched-writes.ts'
 import { PendingWrites } from './quorum/pending-writes.ts'
 import { type Entry, isRefusal, type MergeOutcome, ReplicaTable } from './replica-table.ts'
 import { type ReadResult, resultOf, type WriteResult } from './replies.ts'
@@ -50,6 +51,7 @@ export class Replicator {
   readonly #derivations: Derivations
   readonly #dissemination: Dissemination
   readonly #writes: PendingWrites
+  #watched: WatchedWrites | undefined
   readonly #merging = new WriteMerging()
   readonly #reads: PendingReads
   readonly #readReplies: ReadReplies
@@ -266,8 +268,12 @@ export class Replicator {
     from: number,
     upTo: number,
     consistency: WriteConsistency,
-    done: (result: WriteResult) => void,
+    reply: (result: WriteResult) => void,
   ): void {
+    const done =
+      this.#env.tracer === undefined
+        ? reply
+        : this.#watch({ name: entry.name, from, upTo }, consistency, reply)
     // What the others say comes first, so that the disk has worked meanwhile.
     const doneHere = (result: WriteResult): void => {
       if (this.durable === undefined) done(result)
@@ -293,6 +299,24 @@ export class Replicator {
       done: (outcome) => doneHere(resultOf(outcome)),
     })
     this.#hurry()
+  }
+
+  /** Reports a write to the timeline of `troupe dev`. Returns the function to call with its result. */
+  #watch(
+    write: { readonly name: string; readonly from: number; readonly upTo: number },
+    { type }: WriteConsistency,
+    reply: (result: WriteResult) => void,
+  ): typeof reply {
+    const { tracer } = this.#env
+    const listener = tracer?.listener.wrote?.(write.name, type, tracer.sender)
+    if (listener === undefined) return reply
+    this.#watched ??= new WatchedWrites(this.#dissemination)
+    this.#watched.add({ ...write, waiting: new Set(this.#dissemination.nodeKeys), listener })
+    return (result) => {
+      const problem = result.type === 'Shortfall' ? result.reason : result.type
+      listener.ended(result.type === 'Success' ? undefined : problem)
+      reply(result)
+    }
   }
 
   /** Called by the table after every change, local or merged. */
@@ -502,6 +526,7 @@ export class Replicator {
     const now = this.#env.now()
     for (const number of numbers) {
       const sent = this.#dissemination.peer(node)?.acknowledged(number, now)
+      if (sent !== undefined) this.#watched?.arrived(node, sent)
       if (sent !== undefined) this.#writes.arrived(node, sent)
     }
     this.#env.soon()

@@ -1,5 +1,5 @@
 import type { ActorRef, ActorSystem, Askable, AskOptions } from '@troupe/actor'
-import { nameFor, PromiseRef, type SystemCore } from '@troupe/actor/spi'
+import { nameFor, PromiseRef, type SystemCore, tracerOf } from '@troupe/actor/spi'
 import type { UniqueAddress } from '@troupe/cluster'
 import { registerWireValue } from '@troupe/cluster/spi'
 import { noteAsk } from './region/ask-tracker.ts'
@@ -96,7 +96,10 @@ export class EntityRef<in M> implements Askable<M> {
    */
   async start(options: AskOptions): Promise<void> {
     // The host of the entities takes it out of their messages.
-    await this.ask<'Started'>((replyTo) => new StartEntity(replyTo) as M, options)
+    await this.ask<'Started'>((replyTo) => {
+      tracerOf(this.#system)?.ignoreReply(replyTo)
+      return new StartEntity(replyTo) as M
+    }, options)
   }
 
   /** True when both name the same entity. */

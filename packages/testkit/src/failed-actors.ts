@@ -1,10 +1,4 @@
-import {
-  ActorError,
-  type ActorFailed,
-  ActorFailedEvents,
-  type ActorSystem,
-  reasonOf,
-} from '@troupe/actor'
+import { type ActorFailed, ActorFailedEvents, type ActorSystem, reasonOf } from '@troupe/actor'
 import { Recorder } from './recorder.ts'
 
 /** Remembers the last actors that have failed: who waits in vain mostly waits for one of them. */
@@ -27,13 +21,9 @@ export class FailedActors {
     return this.#failures.map(({ path, cause }) => `${path}: ${reasonOf(cause)}`)
   }
 
-  /** Has an ask that times out name the actor that failed meanwhile as its cause. */
-  explain(asked: Promise<unknown>): void {
-    const before = this.#count
-    asked.catch((error: unknown) => {
-      if (!(error instanceof ActorError) || error.code !== 'ASK_TIMED_OUT') return
-      if (this.#count > before) error.cause ??= this.#failures.at(-1)?.cause
-    })
+  /** How many failures there were so far. */
+  get count(): number {
+    return this.#count
   }
 
   /** For the error of a test: with the last failure as its cause, if there is one, whose stack shows the place. */

@@ -1,12 +1,12 @@
 import { type ActorRef, type ActorSystem, Behaviors, reasonOf } from '@troupe/actor'
-import { typeOf } from '@troupe/actor/spi'
+import { tracerOf, typeOf } from '@troupe/actor/spi'
 import { type Duration, durationMs } from './duration.ts'
 import { TestKitError } from './errors.ts'
 import { expectationText } from './expectation-text.ts'
 import type { FailedActors } from './failed-actors.ts'
 import type { ManualClock } from './manual-clock.ts'
 import { differences, matches, show } from './matching.ts'
-import { isDoneWithin, pause } from './real-time.ts'
+import { isDoneWithin } from './real-time.ts'
 
 /**
  * What to do with a message that `fishForMessage` looks at: keep it and end, keep it and go on, leave
@@ -30,16 +30,20 @@ export interface AwaitOptions {
   readonly every?: Duration
 }
 
+/** The test cluster on which a probe runs. */
+interface ProbedCluster {
+  /** Runs virtual time until `work` has resolved, or for `timeoutMs`. Undefined on real time. */
+  readonly wait: ((work: Promise<unknown>, timeoutMs: number) => Promise<boolean>) | undefined
+  /** Adds the cluster's failed actors and last messages to a failure. */
+  explain(error: Error): void
+}
+
 /**
- * An actor whose messages a test takes out one by one, in the order in which they came.
+ * An actor that collects messages, so that a test can expect them in order. Get one from `createProbe`, and pass its
+ * `ref` as a reply address. Each expectation consumes the message that it looks at, even if it fails.
  *
- * Waiting never makes a passing test slow: on manual time a probe first lets everything come to rest,
- * and only when nothing came it allows real I/O some real time before it fails. Manual time passes
- * only where the test says how much of it may: in an argument `within`, or in a block `within`; then
- * it stops at the moment in which the message comes.
- *
- * An expectation that looks at a message uses it up, also when it fails. A failure tells what was
- * expected, what came instead, where they differ, and what came before.
+ * On a test cluster, an expectation runs virtual time until a message arrives, by default for up to a minute. On the
+ * manual clock of `ActorTestKit`, time passes only as far as `within` allows, and real I/O then gets 3 s more.
  */
 export class TestProbe<in out M> {
   /** The address of the probe. */
@@ -48,6 +52,7 @@ export class TestProbe<in out M> {
   readonly #clock: ManualClock | undefined
   readonly #waitMs: number
   readonly #failed: Pick<FailedActors, 'lines' | 'options'> | undefined
+  readonly #cluster: ProbedCluster | undefined
   readonly #waiting: M[] = []
   readonly #taken: M[] = []
   readonly #terminated: ActorRef<never>[] = []
@@ -57,21 +62,24 @@ export class TestProbe<in out M> {
   #endedInSilence = false
 
   /**
-   * Starts a probe under `/system/NAME` of `system`. `clock`: the system's, when time is manual.
-   * `waitMs`: how long to wait for a message, in real time, default 3000; on manual time only what
-   * depends on real I/O ever waits that long. `check`: what each message is replaced by; one for
-   * which it throws is dropped (NotSerializable). `failed`: named when nothing comes.
+   * Starts a probe at `/system/NAME`. On a test cluster, use `createProbe` instead.
+   *
+   * `clock` is the system's manual clock, if it has one. `waitMs` is the real time to wait for a message (default 3000).
+   * `check` replaces each message, and drops it by throwing. `failed` lists the failed actors for a failure's text.
    */
   constructor(
     system: ActorSystem,
     name: string,
     {
       clock,
-      waitMs = WAIT_MS,
+      cluster,
+      waitMs = cluster?.wait === undefined ? WAIT_MS : VIRTUAL_WAIT_MS,
       check = (message) => message,
       failed,
     }: {
       readonly clock?: ManualClock
+      /** @internal */
+      readonly cluster?: ProbedCluster
       readonly waitMs?: number
       readonly check?: (message: unknown) => unknown
       readonly failed?: {
@@ -84,6 +92,7 @@ export class TestProbe<in out M> {
     this.#clock = clock
     this.#waitMs = waitMs
     this.#failed = failed
+    this.#cluster = cluster
     this.ref = system.systemActorOf<unknown>(
       Behaviors.receive(
         (message, context) => {
@@ -127,7 +136,7 @@ export class TestProbe<in out M> {
     this.#wake()
   }
 
-  /** The next message; fails when it does not equal `expected`. */
+  /** Waits for the next message, and fails unless it equals `expected`. */
   async expectMessage(expected?: M, within?: Duration): Promise<M> {
     if (expected === undefined) return this.receiveMessage(within)
     const wanted = show(expected)
@@ -194,8 +203,8 @@ export class TestProbe<in out M> {
   }
 
   /**
-   * Takes messages until `look` says Complete, and returns them, the last one included and those it
-   * said Ignore to left out. `within` is for the whole fishing.
+   * Takes messages until `look` returns `Complete`, and returns all for which it did not return `Ignore`. `within`
+   * limits the whole search.
    */
   async fishForMessage(look: (message: M) => Fishing, within?: Duration): Promise<M[]> {
     const limit = this.#limit(within)
@@ -212,15 +221,16 @@ export class TestProbe<in out M> {
   }
 
   /**
-   * Fails if a message waits or comes. On manual time: until everything has come to rest, after
-   * `within` has passed on the clock, if given. On real time: within `within`, default 100 ms.
+   * Fails if a message is waiting, or arrives within `within`. The default is 3 s of virtual time, or 100 ms of real
+   * time. On a manual clock, it waits by default only until all actors are idle.
    */
   async expectNoMessage(within?: Duration): Promise<void> {
-    const byDefault = this.#clock === undefined ? NO_MESSAGE_MS : 0
+    const silenceMs = this.#cluster?.wait === undefined ? NO_MESSAGE_MS : WAIT_MS
+    const byDefault = this.#clock === undefined ? silenceMs : 0
     const limitMs = Math.min(durationMs(within ?? byDefault), this.remaining)
     const isThere = (): boolean => this.#waiting.length > 0
     if (this.#clock !== undefined) await this.#clock.advanceUntil(isThere, limitMs)
-    else if (!isThere()) await pause(limitMs)
+    else if (!isThere()) await this.#wakesUp(isThere, limitMs)
     this.#endedInSilence = true
     const message = this.#waiting.shift()
     if (message === undefined) return
@@ -242,9 +252,8 @@ export class TestProbe<in out M> {
   }
 
   /**
-   * Tries `assertion` until it does not throw, and returns what it returned. On manual time: when
-   * everything has come to rest, and then again each time that `every` has passed on the clock. Real
-   * time is waited for only where the system's time is real.
+   * Repeats `assertion` until it does not throw, and returns its result. Between attempts it advances the test's clock
+   * by `every`.
    */
   async awaitAssert<T>(assertion: () => T | Promise<T>, options: AwaitOptions = {}): Promise<T> {
     const clock = this.#clock
@@ -261,9 +270,9 @@ export class TestProbe<in out M> {
         if (pauseMs <= 0) {
           const howOften = tries === 1 ? 'once' : `${tries} times within ${limitMs} ms`
           const text = `${this.ref.path} tried an assertion ${howOften}, and it still fails: ${reasonOf(cause)}`
-          throw new TestKitError('EXPECTATION_FAILED', text, { cause })
+          throw this.#error(text, { cause })
         }
-        await (clock === undefined ? pause(pauseMs) : clock.advance(pauseMs))
+        await (clock === undefined ? this.#wakesUp(() => false, pauseMs) : clock.advance(pauseMs))
       }
     }
   }
@@ -347,7 +356,7 @@ export class TestProbe<in out M> {
     return this.#wakesUp(isThere, this.#waitMs)
   }
 
-  /** Waits in real time, woken up by what comes. */
+  /** Waits until a message makes `isThere` true: in virtual time on a simulated cluster, and otherwise in real time. */
   async #wakesUp(isThere: () => boolean, limitMs: number): Promise<boolean> {
     let waker = (): void => {}
     const there = new Promise<void>((resolve) => {
@@ -357,7 +366,7 @@ export class TestProbe<in out M> {
       this.#wakers.add(waker)
     })
     try {
-      return await isDoneWithin(there, limitMs)
+      return await (this.#cluster?.wait ?? isDoneWithin)(there, limitMs)
     } finally {
       this.#wakers.delete(waker)
     }
@@ -382,7 +391,7 @@ export class TestProbe<in out M> {
       before: this.#taken.slice(0, -1),
       waiting: this.#waiting,
     })
-    return new TestKitError('EXPECTATION_FAILED', text)
+    return this.#error(text)
   }
 
   #failure(wanted: string, instead: string): TestKitError {
@@ -395,7 +404,14 @@ export class TestProbe<in out M> {
       waiting: this.#waiting,
       ...(this.#failed && { failed: this.#failed.lines }),
     })
-    return new TestKitError('EXPECTATION_FAILED', text, this.#failed?.options)
+    const isByHand = this.#cluster === undefined && tracerOf(this.#system)?.isSimulated === true
+    return this.#error(isByHand ? `${text}\n${BY_HAND}` : text, this.#failed?.options)
+  }
+
+  #error(text: string, options?: { readonly cause?: unknown }): TestKitError {
+    const error = new TestKitError('EXPECTATION_FAILED', text, options)
+    this.#cluster?.explain(error)
+    return error
   }
 }
 
@@ -414,6 +430,8 @@ export class WatchRequest {
   }
 }
 
+const BY_HAND = 'A probe from the constructor does not run virtual time; use node.createProbe().'
 const WAIT_MS = 3_000
+const VIRTUAL_WAIT_MS = 60_000
 const NO_MESSAGE_MS = 100
 const POLL_MS = 100

@@ -77,6 +77,15 @@ export function useWrites(type: string, id: string): unknown {
   return writes
 }
 
+/** The dashboard's one time format: local time with milliseconds, after the date unless that is today's. */
+export function timeText(at: number): string {
+  const date = new Date(at)
+  const local = new Date(at - 60_000 * date.getTimezoneOffset()).toJSON()
+  if (local === null) return 'never'
+  const isToday = date.toDateString() === new Date().toDateString()
+  return local.slice(isToday ? -13 : 0, -1).replace('T', ' ')
+}
+
 export function asJson(value: unknown): string {
   return value === undefined
     ? 'undefined'

@@ -1,28 +1,40 @@
 import type { JSX } from 'preact'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
-import { type ClusterReport, type MethodReport } from '../src/client/node-reports.ts'
+import {
+  type ClusterReport,
+  type MessageReport,
+  type MethodReport,
+} from '../src/client/node-reports.ts'
 import { LATENCY_BUCKETS_MS } from '../src/client/latency-buckets.ts'
 import { Card, Table } from './parts.tsx'
+import { linkTo } from './timeline.tsx'
 
 /** The calls between two reports. */
 export interface Interval {
   readonly at: number
   readonly seconds: number
-  readonly methods: readonly MethodReport[]
+  readonly methods: readonly MessageReport[]
 }
 
 export function useCallHistory(cluster: ClusterReport | undefined): readonly Interval[] {
   const [history, setHistory] = useState<readonly Interval[]>([])
-  const last = useRef<{ at: number; counts: Map<string, MethodReport> }>()
+  const last = useRef<{ at: number; counts: Map<string, MethodReport>; uids: Set<unknown> }>()
   useEffect(() => {
     if (cluster === undefined) return
     const before = last.current
-    const { at, counts } = (last.current = { at: Date.now() / 1e3, counts: countsOf(cluster) })
+    const uids = new Set(cluster.nodes.map(({ answer }) => answer?.uid))
+    const { at, counts } = (last.current = {
+      at: Date.now() / 1e3,
+      counts: countsOf(cluster),
+      uids,
+    })
     if (before === undefined) return
     const methods = Array.from(counts, ([key, now]) => {
-      const old = before.counts.get(key) ?? now
+      // A type of message is listed only from its first message on.
+      const old = before.counts.get(key) ?? (before.uids.has(key.split(' ')[0]) ? NONE : now)
       return {
+        type: now.type,
         name: now.name,
         calls: now.calls - old.calls,
         errors: now.errors - old.errors,
@@ -43,33 +55,45 @@ export function Calls({
 }): JSX.Element {
   const totals = [...countsOf(cluster).values()]
   const recent = history.slice(-10)
-  const rows = [...new Set(totals.map(({ name }) => name))].map((name) => {
-    const all = totals.filter((each) => each.name === name)
-    const lately = recent.flatMap(({ methods }) => methods.filter((each) => each.name === name))
+  const kinds = new Map(totals.map((each) => [`${each.type}.${each.name}`, each]))
+  const rows = Array.from(kinds, ([label, { type, name }]) => {
+    const isSame = (each: MessageReport): boolean => each.type === type && each.name === name
+    const all = totals.filter(isSame)
+    const lately = recent.flatMap(({ methods }) => methods.filter(isSame))
     const latencies = sum(lately, 'calls') > 0 ? lately : all
     const rate = sum(lately, 'calls') / (sum(recent, 'seconds') || 1)
-    return [
-      <code>{name}</code>,
+    const cells = [
+      <code>{cluster.isDev ? <a href={linkTo({ type, name })}>{label}</a> : label}</code>,
       rate.toFixed(1),
       quantile(latencies, 0.5),
       quantile(latencies, 0.99),
       sum(all, 'calls').toLocaleString('en'),
       sum(all, 'errors').toLocaleString('en'),
     ]
-  })
+    return { cells, rate, calls: sum(all, 'calls'), errors: sum(all, 'errors') }
+  }).sort((a, b) => b.rate - a.rate || b.calls - a.calls)
+  // On a quiet cluster, the methods that have been used most stay in view.
+  const idle = rows.filter(
+    ({ rate, calls, errors }, i) => rate + errors === 0 && (calls === 0 || i >= ROWS_MIN),
+  )
+  const active = rows.filter((row) => !idle.includes(row))
   const reports = cluster.nodes.flatMap(({ answer }) => answer ?? [])
   const [reminders, sends] = [sum(reports, 'reminderFailures'), sum(reports, 'sendFailures')]
   return (
     <Card title="Calls">
       <Chart history={history} />
-      <Table
-        head={['Method', 'Calls/s', 'p50', 'p99', 'Calls', 'Errors']}
-        rows={rows}
-        empty="No running node has entity() types."
-      />
+      <Table head={HEAD} rows={active.map(({ cells }) => cells)} empty="No calls yet." />
+      {idle.length > 0 && (
+        <details>
+          <summary>{idle.length} idle</summary>
+          <Table head={HEAD} rows={idle.map(({ cells }) => cells)} empty="" />
+        </details>
+      )}
       <p class="muted">
         Rates and latencies cover the last 10 seconds. Totals, and latencies of idle methods, count
         from each node's start.
+        {reports.some(({ messages }) => messages?.length) &&
+          ' The latency of a message is that of its handler.'}
       </p>
       {reminders + sends > 0 && (
         <p class="problem">
@@ -136,14 +160,14 @@ function Chart({ history }: { history: readonly Interval[] }): JSX.Element {
   return <div ref={element} role="img" aria-label="Calls and errors a second" />
 }
 
-/** By node incarnation and method. */
-function countsOf({ nodes }: ClusterReport): Map<string, MethodReport> {
-  const counts = new Map<string, MethodReport>()
-  for (const { uid, types } of nodes.flatMap(({ answer }) => answer ?? [])) {
-    for (const { name: type, methods = [] } of types) {
-      for (const method of methods)
-        counts.set(`${uid} ${type}.${method.name}`, { ...method, name: `${type}.${method.name}` })
-    }
+/** By node incarnation, and method or type of message. */
+export function countsOf({ nodes }: ClusterReport): Map<string, MessageReport> {
+  const counts = new Map<string, MessageReport>()
+  for (const { uid, types, messages = [] } of nodes.flatMap(({ answer }) => answer ?? [])) {
+    const calls = types.flatMap(({ name: type, methods = [] }) =>
+      methods.map((method) => ({ ...method, type })),
+    )
+    for (const each of [...calls, ...messages]) counts.set(`${uid} ${each.type}.${each.name}`, each)
   }
   return counts
 }
@@ -160,3 +184,7 @@ function quantile(methods: readonly MethodReport[], share: number): string {
 function sum<Key extends string>(items: readonly Record<Key, number>[], key: Key): number {
   return items.reduce((total, item) => total + item[key], 0)
 }
+
+const HEAD = ['Method', 'Calls/s', 'p50', 'p99', 'Calls', 'Errors']
+const NONE: MethodReport = { name: '', calls: 0, errors: 0, buckets: [] }
+const ROWS_MIN = 8

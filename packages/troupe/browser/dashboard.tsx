@@ -2,7 +2,7 @@ import { type JSX, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ClusterReport } from '../src/client/node-reports.ts'
 import { TOKEN, usePolled } from './api.ts'
-import { Calls, useCallHistory } from './calls.tsx'
+import { Calls, countsOf, useCallHistory } from './calls.tsx'
 import { DeadLetters } from './dead-letters.tsx'
 import { Entities } from './entities.tsx'
 import { Keys } from './keys.tsx'
@@ -88,7 +88,7 @@ function Dashboard(): JSX.Element {
             />
           )}
           {page === '#timeline' && (
-            <Timeline search={search} types={types.map((each) => each.name)} />
+            <Timeline search={search} kinds={cluster ? [...countsOf(cluster).values()] : []} />
           )}
           {page === '#work' && <StuckWork />}
           {page === '#data' && <Keys />}

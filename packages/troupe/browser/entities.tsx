@@ -4,7 +4,7 @@ import type { Inspection, PendingTask, PendingWork } from '../src/entity/inspect
 import { entityPath } from '../src/client/http-client.ts'
 import type { IndexReport, TypeReport } from '../src/client/node-reports.ts'
 import { decode } from '../src/values.ts'
-import { api, type ApiError, asJson, errorText, usePolled, useWrites } from './api.ts'
+import { api, type ApiError, asJson, errorText, timeText, usePolled, useWrites } from './api.ts'
 import { EntityData } from './entity-data.tsx'
 import { Card, Choices, Problem, Table, withFields } from './parts.tsx'
 import { entityLink, Entries } from './timeline.tsx'
@@ -136,8 +136,9 @@ function Entity({
   const [outcome, setOutcome] = useState('')
   const version = `${String(useWrites(type.name, id))} ${outcome}`
   const { value: entity, error } = usePolled<Inspection>(entityPath(type.name, id), 1_000, version)
-  const methods = useRef<HTMLSelectElement>(null)
-  useEffect(() => methods.current?.focus(), [])
+  // For the keyboard, which would otherwise have to pass the whole list of ids.
+  const state = useRef<HTMLPreElement>(null)
+  useEffect(() => state.current?.focus(), [entity === undefined])
   const call = withFields(async ({ method = '', args = '' }) => {
     setOutcome('Calling…')
     try {
@@ -153,22 +154,6 @@ function Entity({
   })
   return (
     <Card title={`${type.name} / ${id}`}>
-      <form onSubmit={call}>
-        <label>
-          Method
-          <select name="method" ref={methods}>
-            {type.methods?.map(({ name }) => (
-              <option>{name}</option>
-            ))}
-          </select>
-        </label>
-        <label>
-          Arguments (JSON array)
-          <input name="args" placeholder="[]" />
-        </label>
-        <button>Call</button>
-      </form>
-      <pre role="status">{outcome}</pre>
       <Problem error={error} />
       {entity && (
         <>
@@ -178,7 +163,7 @@ function Entity({
               on {entity.node}, {entity.isStored ? `${entity.stateBytes} bytes` : 'not stored yet'}
             </span>
           </h3>
-          <pre tabIndex={0} aria-label="State">
+          <pre tabIndex={0} aria-label="State" ref={state}>
             {'state' in entity ? asJson(entity.state) : 'Too large to show.'}
           </pre>
           {entity.indexes && (
@@ -219,6 +204,23 @@ function Entity({
           )}
         </>
       )}
+      <h3>Call a method</h3>
+      <form onSubmit={call}>
+        <label>
+          Method
+          <select name="method">
+            {type.methods?.map(({ name }) => (
+              <option>{name}</option>
+            ))}
+          </select>
+        </label>
+        <label>
+          Arguments (JSON array)
+          <input name="args" placeholder="[]" />
+        </label>
+        <button>Call</button>
+      </form>
+      <pre role="status">{outcome}</pre>
       {hasTimeline && (
         <>
           <h3>
@@ -245,7 +247,7 @@ function taskRow(task: PendingTask): string[] {
 }
 
 function pendingRow({ name, key, dueAt, everyMs, failures, lastError }: PendingWork): string[] {
-  const due = dueAt === 0 ? 'now' : new Date(dueAt).toLocaleString()
+  const due = dueAt === 0 ? 'now' : timeText(dueAt)
   return [
     name,
     key,

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import type { DataSamples } from '../src/entity/data/samples.ts'
+import { timeText } from './api.ts'
 import { Table } from './parts.tsx'
 
 export function EntityData({ collections = [], streams = [] }: DataSamples): JSX.Element {
@@ -28,11 +29,7 @@ export function EntityData({ collections = [], streams = [] }: DataSamples): JSX
           </h3>
           <Table
             head={['Seq', 'Appended', 'Entry']}
-            rows={entries.map(({ seq, at, json }) => [
-              seq,
-              new Date(at).toLocaleString(),
-              <code>{json}</code>,
-            ])}
+            rows={entries.map(({ seq, at, json }) => [seq, timeText(at), <code>{json}</code>])}
             empty="No entries."
           />
         </>

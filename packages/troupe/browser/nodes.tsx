@@ -166,8 +166,9 @@ function reaches(from: Node, to: Node): boolean {
   )
 }
 
+/** From green through blue to purple. Red and amber mean errors and warnings. */
 function colorOf(index: number): string {
-  return `hsl(${220 + index * 167} 70% 52%)`
+  return `hsl(${90 + ((130 + index * 124) % 200)} 60% ${index % 2 === 0 ? 55 : 38}%)`
 }
 
 const GOLDEN_ANGLE = 2.39996

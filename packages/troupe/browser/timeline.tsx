@@ -1,11 +1,14 @@
 import type { JSX } from 'preact'
+import { useRef, useState } from 'preact/hooks'
+import type { MessageReport } from '../src/client/node-reports.ts'
 import type { ShownEntry, TimelinePage } from '../src/entity/timeline/text.ts'
-import { usePolled } from './api.ts'
+import { timeText, usePolled } from './api.ts'
+import { FlowDiagram } from './flow.tsx'
 import { Card, Problem, withFields } from './parts.tsx'
 
 type Filter = Readonly<Record<string, string>>
 
-function linkTo(filter: Filter): string {
+export function linkTo(filter: Filter): string {
   return `#timeline?${new URLSearchParams(filter).toString()}`
 }
 
@@ -16,69 +19,123 @@ export function entityLink(type: string, id: string): string {
 /** `search` is the part of the address after `#timeline?`. */
 export function Timeline({
   search,
-  types,
+  kinds,
 }: {
   search: string
-  types: readonly string[]
+  kinds: readonly MessageReport[]
 }): JSX.Element {
-  const { type = '', id = '', flow } = Object.fromEntries(new URLSearchParams(search))
-  const show = withFields((fields) => {
-    const chosen = { type: fields['type'], id: fields['entity'] }
-    const filter = Object.entries(chosen).filter(([, value]) => value) as [string, string][]
-    location.hash = linkTo({ ...Object.fromEntries(filter), effects: 'true' })
+  const {
+    type = '',
+    id = '',
+    name = '',
+    failures,
+    effects,
+    flow,
+  } = Object.fromEntries(new URLSearchParams(search))
+  const show = withFields(({ entity, ...fields }) => {
+    const chosen = { ...fields, id: entity, effects: fields['name'] ? '' : 'true' }
+    location.hash = linkTo(
+      Object.fromEntries(Object.entries(chosen).filter(([, value]) => value)) as Filter,
+    )
   })
-  const subject = [type, id].filter(Boolean).join(' / ')
+  const subject = [type, id, name].filter(Boolean).join(' / ')
   const title = flow
     ? `The flow of #${flow}`
     : subject
-      ? `${subject}, and what it caused`
-      : 'All entities'
+      ? `${subject}${effects ? ', and what it caused' : ''}`
+      : 'All entities and actors'
+  const choices = (part: 'type' | 'name'): string[] =>
+    [...new Set(kinds.map((each) => each[part]))].sort()
   return (
     <Card title="Timeline">
       <form key={search} onSubmit={show}>
-        <label>
-          Type
-          <select name="type">
-            {['', ...types].map((name) => (
-              <option value={name} selected={name === type}>
-                {name || 'All'}
-              </option>
-            ))}
-          </select>
-        </label>
+        <Select label="Type" name="type" initial={type} choices={choices('type')} />
         <label>
           Id
           <input name="entity" defaultValue={id} />
+        </label>
+        <Select label="Method or message" name="name" initial={name} choices={choices('name')} />
+        <label class="check">
+          <input
+            type="checkbox"
+            name="failures"
+            value="true"
+            defaultChecked={failures === 'true'}
+            onChange={(event) => event.currentTarget.form?.requestSubmit()}
+          />
+          Only failures
         </label>
         <button>Show</button>
       </form>
       <h3>
         {title} {(flow ?? subject) && <a href="#timeline">Show all</a>}
       </h3>
-      <Entries search={search} chosen={Number(flow)} />
+      <Entries
+        key={`entries ${search}`}
+        search={`${search}&actors=true${flow ? '&last=1000' : ''}`}
+        chosen={flow ? Number(flow) : undefined}
+      />
     </Card>
   )
 }
 
+function Select({
+  label,
+  name,
+  initial,
+  choices,
+}: {
+  label: string
+  name: string
+  initial: string
+  choices: readonly string[]
+}): JSX.Element {
+  const [value, setValue] = useState(initial)
+  return (
+    <label>
+      {label}
+      <select name={name} value={value} onChange={(event) => setValue(event.currentTarget.value)}>
+        {Array.from(new Set(['', ...choices, value]), (each) => (
+          <option key={each} value={each}>
+            {each || 'All'}
+          </option>
+        ))}
+      </select>
+    </label>
+  )
+}
+
+/** With `chosen`, the entries are the flow of that entry. */
 export function Entries({
   search,
   chosen,
   version,
 }: {
   search: string
-  chosen?: number
+  chosen?: number | undefined
   version?: unknown
 }): JSX.Element {
-  const { value, error } = usePolled<TimelinePage>(`timeline?${search}`, 1_000, version)
-  if (value === undefined) return <Problem error={error} />
-  const { entries, count, dropped } = value
+  const { value: latest, error } = usePolled<TimelinePage>(`timeline?${search}`, 1_000, version)
+  const [isFrozen, setFrozen] = useState(false)
+  const shown = useRef(latest)
+  // A flow stays on the page after the timeline has dropped its entries.
+  const hasShrunk = chosen !== undefined && (latest?.count ?? 0) < (shown.current?.count ?? 0)
+  if (!isFrozen && !hasShrunk) shown.current = latest
+  if (shown.current === undefined) return <Problem error={error} />
+  const { entries, count, dropped } = shown.current
   return (
     <>
       <Problem error={error} />
+      {chosen !== undefined && count > 0 && <FlowDiagram entries={entries} chosen={chosen} />}
       <p class="muted">
+        <button aria-pressed={isFrozen} onClick={() => setFrozen(!isFrozen)}>
+          {isFrozen ? 'Resume updates' : 'Stop updates'}
+        </button>{' '}
         {count === 0
-          ? 'Nothing has run yet. Calls, sends, reminders and tasks appear here.'
-          : `${entries.length < count ? `The latest ${entries.length} of ` : ''}${count} entries, newest first.`}
+          ? 'No entries. Calls, sends, reminders, tasks, messages and replicated writes appear here.'
+          : `${entries.length < count ? `${entries.length} of ` : ''}${count} entries, newest first.`}
+        {entries.length < count && ' Older and frequent ones are left out.'}
+        {count > 0 && chosen === undefined && ' Choose a number to draw its flow.'}
         {dropped > 0 && ` The timeline is bounded, and has dropped ${dropped} entries.`}
       </p>
       {count > 0 && (
@@ -105,7 +162,7 @@ export function Entries({
 
 function Row({ entry, isChosen }: { entry: ShownEntry; isChosen: boolean }): JSX.Element {
   const { seq, at, node, kind, type, id, name, args, caller, attempt, causedBy, caused } = entry
-  const time = `${new Date(at).toTimeString().slice(0, 8)}.${String(at % 1_000).padStart(3, '0')}`
+  const time = timeText(at)
   if (kind === 'node')
     return (
       <tr class="event">
@@ -117,23 +174,23 @@ function Row({ entry, isChosen }: { entry: ShownEntry; isChosen: boolean }): JSX
       </tr>
     )
   return (
-    <tr aria-current={isChosen}>
+    <tr id={`entry-${seq}`} aria-current={isChosen}>
       <td>
         <Flow seq={seq} />
       </td>
       <td>{time}</td>
       <td>
-        <a href={entityLink(type, id)}>
-          {type} / {id}
-        </a>
+        <a href={entityLink(type, id)}>{id === '' ? type : `${type} / ${id}`}</a>
       </td>
       <td>
         <span class="kind">{kind}</span>{' '}
         <code>
-          <b>{name}</b>({args})
+          <b>{name}</b>
+          {kind === 'message' || kind === 'write' ? ` ${args}` : `(${args})`}
         </code>
         {attempt > 1 && <span class="muted"> attempt {attempt}</span>}
         {caller && <div class="muted">as {caller}</div>}
+        {entry.from && <div class="muted">from {entry.from.name}</div>}
         <Outcome entry={entry} />
         {(causedBy !== undefined || caused.length > 0) && (
           <div class="muted">
@@ -160,7 +217,14 @@ function Row({ entry, isChosen }: { entry: ShownEntry; isChosen: boolean }): JSX
           </div>
         ))}
         {entry.effects.map((effect) => (
-          <div class="muted">{effect}</div>
+          <div class="muted">
+            {effect.replace(REMINDER_TIME, (iso) => timeText(Date.parse(iso)))}
+          </div>
+        ))}
+        {entry.acknowledgements?.map((each) => (
+          <div class="muted">
+            acknowledged by {each.node} after {each.afterMs} ms
+          </div>
         ))}
       </td>
       <td>
@@ -207,6 +271,7 @@ function Outcome({
   )
 }
 
+const REMINDER_TIME = /(?<=^remind .* at )\S+Z$/
 const STATUS = {
   running: 'Running',
   failed: 'Failed',

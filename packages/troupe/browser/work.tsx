@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import { RepairClient } from '../src/client/repair-client.ts'
 import type { Unreadable, WorkItem } from '../src/client/repair-reports.ts'
-import { api, type ApiError, errorText, type Polled } from './api.ts'
+import { api, type ApiError, errorText, type Polled, timeText } from './api.ts'
 import { Card, Problem, Table } from './parts.tsx'
 
 const SHOWN = 100
@@ -34,7 +34,7 @@ export function StuckWork(): JSX.Element {
       ? `send ${item.name} to ${item.key}`
       : `${item.kind} ${item.name} ${item.key}`,
     item.attempts,
-    item.status === 'failed' ? 'none left' : (item.status ?? new Date(item.dueAt).toLocaleString()),
+    item.status === 'failed' ? 'none left' : (item.status ?? timeText(item.dueAt)),
     item.lastError,
     <div class="row" key={item.workId}>
       <button onClick={() => void change('retry', item)}>Retry</button>

@@ -41,9 +41,11 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
       await page.keyboard.press('Enter')
     }
     await shows(`</pre>${html}`)
+    await expect.poll(() => page.locator(':focus').getAttribute('aria-label')).toBe('State')
+    await page.keyboard.press('Tab')
     await page.keyboard.press('Tab')
     await page.keyboard.type('[42]\n')
-    await shows(/Result: 42[^]*"count": 42[^]*Reminders \(1\)[^]*forget/)
+    await shows(/"count": 42[^]*Reminders \(1\)[^]*forget[^]*Result: 42/)
     expect(await page.locator('img').count()).toBe(0)
   })
 

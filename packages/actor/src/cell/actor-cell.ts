@@ -383,11 +383,12 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
   ): void {
     this.inTurn('pipeToSelf')
     const extras = this.extra()
+    const sender = this.dispatcher.tap?.sender
     const tell = <V>(adapt: (value: V) => unknown, value: V): void => {
       extras.pendingPipes--
       if (this.isTerminated) this.system.deadLetters.drop(value, this, 'ActorStopped')
       else {
-        const carried = this.dispatcher.tap?.told(this, value)
+        const carried = this.dispatcher.tap?.told(this, value, sender)
         this.tellSpecial(new Special('Adapted', adapt, value, carried))
       }
     }
@@ -430,10 +431,12 @@ type Create = (replyTo: ActorRef<unknown>) => unknown
 export class TappedCell extends ActorCell {
   override tell(message: unknown): void {
     // There is a tap, or there would be no tapped cell.
-    ;(this.dispatcher.tap as Tap).tell(this, message)
+    const tap = this.dispatcher.tap as Tap
+    if (tap.tracer?.holds(this, message) !== true) tap.tell(this, message)
   }
 
   tellUnchecked(message: unknown): void {
-    ;(this.dispatcher.tap as Tap).deliver(this, message)
+    const tap = this.dispatcher.tap as Tap
+    if (tap.tracer?.holds(this, message) !== true) tap.deliver(this, message)
   }
 }

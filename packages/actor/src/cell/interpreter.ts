@@ -201,7 +201,7 @@ function deliver(cell: ActorCell, special: Special, message: unknown): unknown {
   special.opened = message
   const { tap } = cell.dispatcher
   if (tap === null) return cell.handler(message, cell)
-  return tap.handle(cell, message, special.carried)
+  return tap.handle(cell, message, special)
 }
 
 /** A behavior did not know what to do with a message, or with one that an async handler took. */

@@ -3,8 +3,8 @@ import { typeOf } from '../dead-letters.ts'
 import { ActorError, onRejection } from '../errors.ts'
 import { reportedOf } from '../fault-tolerance/reported-error.ts'
 import { type Decision, RestartDecision } from '../fault-tolerance/restart-decision.ts'
-import { drainMailbox } from '../mailbox/mailbox.ts'
-import { messageIn, type Special, untold } from '../mailbox/special.ts'
+import { drainMailbox, dropEntry } from '../mailbox/mailbox.ts'
+import { messageIn, type Special } from '../mailbox/special.ts'
 import { timerTask } from '../platform.ts'
 import { Failure, SystemMessage } from '../refs/internal-ref.ts'
 import { tellAsker } from '../refs/undelivered.ts'
@@ -337,9 +337,8 @@ function finishStop(cell: ActorCell, extras: CellExtras): void {
   cell.status = DEAD
   // Those that the last signal started.
   endAllTimers(cell, extras)
-  const { deadLetters } = cell.system
   for (const entry of extras.stash?.drain() ?? []) {
-    deadLetters.drop(untold(entry), cell, 'ActorStopped')
+    dropEntry(cell, entry, 'ActorStopped')
   }
   for (const adapter of extras.adapters ?? []) adapter.terminate()
   unwatchAll(cell, extras)

@@ -35,7 +35,14 @@ export function boundMailbox(cell: ActorCell, capacity: number): void {
 /** The mailbox is full, and this is what does not fit. */
 export function dropFull(cell: ActorCell, entry: unknown): void {
   if (entry instanceof Special) cell.specials--
-  cell.system.deadLetters.drop(untold(entry), cell, 'MailboxFull')
+  dropEntry(cell, entry, 'MailboxFull')
+}
+
+/** Makes a dead letter of an entry of the cell's mailbox or stash. */
+export function dropEntry(cell: ActorCell, entry: unknown, reason: string): void {
+  const { tap } = cell.dispatcher
+  if (tap !== null && entry instanceof Special) tap.drop(cell, entry, reason)
+  else cell.system.deadLetters.drop(untold(entry), cell, reason)
 }
 
 /** Puts messages in front of all that wait. */
@@ -50,13 +57,12 @@ export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
 
 /** Empties the lane of users; what nobody will handle becomes dead letters. */
 export function drainMailbox(cell: ActorCell): void {
-  const { deadLetters } = cell.system
   for (;;) {
     // Not `??`: null is a message.
     const message = cell.first !== undefined ? cell.first : cell.queue?.take()
     cell.first = undefined
     if (message === undefined) break
-    if (isTold(message)) deadLetters.drop(untold(message), cell, 'ActorStopped')
+    if (isTold(message)) dropEntry(cell, message, 'ActorStopped')
   }
   cell.queue = null
   cell.specials = 0

@@ -19,6 +19,7 @@ export class FunctionRef extends TempRef implements LocalRef {
     this.#owner = owner
     this.#name = name
     this.#adapt = adapt
+    owner.dispatcher.tap?.tracer?.created(this)
   }
 
   tell(message: unknown): void {
@@ -30,8 +31,8 @@ export class FunctionRef extends TempRef implements LocalRef {
   tellUnchecked(message: unknown): void {
     const owner = this.#owner
     if (owner.isTerminated) owner.system.deadLetters.drop(message, this, 'ActorStopped')
-    else {
-      const carried = owner.dispatcher.tap?.told(this, message)
+    else if (owner.dispatcher.tap?.tracer?.holds(this, message) !== true) {
+      const carried = owner.dispatcher.tap?.toldAdapter(this, message)
       owner.tellSpecial(new Special('Adapted', this.#adapt, message, carried))
     }
   }

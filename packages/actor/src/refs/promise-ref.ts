@@ -71,6 +71,7 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     if (system.isTerminated) return Promise.reject(systemTerminated(system, target))
     if (signal?.aborted === true) return Promise.reject(signal.reason)
     const ref = new PromiseRef(system, target, timeoutMs)
+    system.tap?.tracer?.created(ref, target)
     if (omitsCallSite !== true) ref.site = system.callSites.capture(system.platform.clock)
     const promise = (system.dispatcher.startFor(ref) ?? ref.promise()) as Promise<Reply>
     try {
@@ -117,6 +118,8 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
     const { tap } = this.system
     const reply = tap === null ? message : tap.checked(this, message)
     if (reply === undefined && message !== undefined) return
+    if (tap?.tracer?.holds(this, reply) === true) return
+    tap?.tracer?.replied(this, reply)
     this.settle(reply)
   }
 

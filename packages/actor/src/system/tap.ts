@@ -1,6 +1,10 @@
 import type { ActorRef } from '../actor-ref.ts'
 import type { ActorSystem } from '../actor-system.ts'
 import { typeOf } from '../dead-letters.ts'
+import { Behaviors } from '../behaviors.ts'
+import { isUnknownMessage } from '../cell/behavior-kind.ts'
+import { MessageTracer, type TracerHost } from '../telemetry/message-tracer.ts'
+import { type Sender, Traced, type TraceListener, untraced } from '../telemetry/traced.ts'
 import type { Observer } from '../telemetry/observer.ts'
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { DEAD } from '../cell/cell-status.ts'
@@ -21,6 +25,8 @@ export class Tap {
   readonly #check: MessageCheck | undefined
   /** Set during `withCarried`. */
   forwarding: { readonly carried: unknown } | undefined = undefined
+  /** Set in tests and under `troupe dev`. */
+  tracer: MessageTracer | undefined = undefined
 
   constructor(system: SystemCore, observer: Observer | undefined, check: MessageCheck | undefined) {
     this.#system = system
@@ -38,13 +44,46 @@ export class Tap {
   deliver(cell: ActorCell, message: unknown): void {
     const carried = message === undefined ? undefined : this.told(cell, message)
     const isHandled = message !== undefined && cell.status !== DEAD
-    if (isHandled && this.#observer?.handling !== undefined) cell.enqueueObserved(carried, message)
+    if (isHandled && this.#isWrapped(cell, carried)) cell.enqueueObserved(carried, message)
     else cell.enqueue(message)
   }
 
-  /** What an observer sends along with a message to `recipient`. */
-  told(recipient: ActorRef<never>, message: unknown): unknown {
+  #isWrapped(cell: ActorCell, carried: unknown): boolean {
+    return this.#observer?.handling !== undefined || this.tracer?.follows(cell, carried) === true
+  }
+
+  /** What travels with a message to `recipient`: the observer's context, and the sender if there is a tracer. */
+  told(
+    recipient: ActorRef<never>,
+    message: unknown,
+    sender: Sender | undefined = this.tracer?.sender,
+  ): unknown {
     if (this.forwarding !== undefined) return this.forwarding.carried
+    const carried = this.#observed(recipient, message)
+    return sender === undefined ? carried : new Traced(sender, carried)
+  }
+
+  /** Like `told`, for a message to an adapter. The tracer reports it as it was sent. */
+  toldAdapter(adapter: ActorRef<never>, original: unknown): unknown {
+    const carried = this.told(adapter, original)
+    if (this.tracer === undefined) return carried
+    return Object.assign(new Traced(this.sender, untraced(carried)), { original })
+  }
+
+  /** Like `told`, for a message that `cell` stashes. */
+  stashed(cell: ActorCell, message: unknown): unknown {
+    const carried = this.told(cell, message)
+    return this.tracer?.stashed(message, carried) ?? carried
+  }
+
+  /** The sender of a message that is told or forwarded now. */
+  get sender(): Sender | undefined {
+    if (this.forwarding === undefined) return this.tracer?.sender
+    const { carried } = this.forwarding
+    return carried instanceof Traced ? carried.sender : undefined
+  }
+
+  #observed(recipient: ActorRef<never>, message: unknown): unknown {
     try {
       return onRejection(this.#observer?.told?.(message, recipient), (error) =>
         this.#report(recipient, error),
@@ -92,16 +131,54 @@ export class Tap {
 
   /** What stands for `message` in the stash of `cell` and, later, in its mailbox. */
   entryOf(cell: ActorCell, message: unknown): unknown {
-    if (this.#observer?.handling === undefined) return message
-    return new Special('Observed', undefined, message, this.told(cell, message))
+    if (!this.#isWrapped(cell, undefined)) return message
+    return new Special('Observed', undefined, message, this.stashed(cell, message))
+  }
+
+  /** Makes a dead letter of an entry of a mailbox or stash. The tracer sees its sender, and not the running actor. */
+  drop(cell: ActorCell, { value, carried }: Special, reason: string): void {
+    const drop = (): void => this.#system.deadLetters.drop(value, cell, reason)
+    if (this.tracer === undefined) drop()
+    else withCarried(this.#system, carried, drop)
   }
 
   /** Lets `cell` handle a message whose turn has come. */
-  handle(cell: ActorCell, message: unknown, carried: unknown): unknown {
+  handle(cell: ActorCell, message: unknown, { type, carried }: Special): unknown {
+    if (this.tracer === undefined) return this.#observe(cell, message, carried)
+    const run = (): unknown => this.#observe(cell, message, untraced(carried))
+    return this.tracer.handle(cell, message, carried, type === 'Timer' || type === 'Silence', run)
+  }
+
+  #observe(cell: ActorCell, message: unknown, carried: unknown): unknown {
     return this.#observer?.handling === undefined
       ? cell.handler(message, cell)
       : this.#observer.handling(message, cell, carried, () => cell.handler(message, cell))
   }
+}
+
+/** Starts to report the messages of a system. It must have been created with an observer, which may be empty. */
+export function traceMessages(
+  system: ActorSystem,
+  node: string,
+  listener: TraceListener,
+): MessageTracer {
+  const { uid, dispatcher, deadLetters } = system as SystemCore
+  const tap = dispatcher.tap as Tap
+  const host: TracerHost = {
+    uid,
+    dispatcher,
+    told: (recipient, message) => tap.told(recipient, message),
+    sender: () => tap.sender,
+    withCarried: (carried, send) => withCarried(system, carried, send),
+    isUnhandled: (next, message) => next === Behaviors.unhandled || isUnknownMessage(next, message),
+  }
+  const tracer = (tap.tracer = new MessageTracer(host, node, listener))
+  deadLetters.onDrop = (message, recipient, reason) => tracer.dropped(recipient, message, reason)
+  return tracer
+}
+
+export function tracerOf(system: ActorSystem): MessageTracer | undefined {
+  return (system as SystemCore).tap?.tracer
 }
 
 /** The sender's observer context (its trace), to be stored with a message that is buffered outside a mailbox. */
@@ -132,7 +209,7 @@ export function traceOf(
   message: unknown,
 ): Readonly<Record<string, string>> | undefined {
   const { tap } = (actor as ActorCell).dispatcher
-  const headers = tap?.toHeaders(tap.told(actor, message))
+  const headers = tap?.toHeaders(untraced(tap.told(actor, message)))
   if (typeof headers !== 'object' || headers === null) return undefined
   if (![Object.prototype, null].includes(Object.getPrototypeOf(headers) as object)) return undefined
   let room = TRACE_LENGTH_MAX

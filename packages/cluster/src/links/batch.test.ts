@@ -96,7 +96,8 @@ describe('a batch', () => {
   it('hands over the context of a message with that message and no other', () => {
     const contexts: unknown[] = []
     const batch = new BatchReader(
-      () => (_frame, _start, _end, context) => contexts.push(context && [...context]),
+      () => (_frame, _start, _end, context) =>
+        contexts.push(context && [...(context as Uint8Array)]),
       () => {},
     )
     const writer = new BatchWriter()

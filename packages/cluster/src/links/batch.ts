@@ -1,4 +1,11 @@
+import { Traced } from '@troupe/actor/spi'
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
+
+/** What travels with a message: bytes in its frame or, in a simulation, its sender beside the frame. */
+export type MessageContext = Uint8Array | Traced
+
+/** The senders of the messages in a frame, by position. A simulated link delivers the very object that was sent. */
+export const sendersBeside: WeakMap<Uint8Array, readonly Traced[]> = new WeakMap()
 
 /**
  * Many messages in one frame.
@@ -13,20 +20,22 @@ export class BatchWriter {
   #targets = new Map<string, number>()
   /** Messages in the batch so far. */
   count = 0
+  /** For `sendersBeside`. */
+  senders: Traced[] | undefined = undefined
 
   get bytes(): number {
     return this.#writer.length
   }
 
   /** `context` is what travels beside the message; only for links whose ends both know of it. */
-  add(target: string, message: Uint8Array, context?: Uint8Array): void {
+  add(target: string, message: Uint8Array, context?: MessageContext): void {
     if (context !== undefined) this.#addContext(context)
     this.#writer.uint(this.#numberOf(target))
     this.#writer.bytes(message)
     this.count++
   }
 
-  addOnce(target: string, message: Uint8Array, context?: Uint8Array): void {
+  addOnce(target: string, message: Uint8Array, context?: MessageContext): void {
     if (context !== undefined) this.#addContext(context)
     this.#writer.uint(IN_PLACE)
     this.#writer.string(target)
@@ -49,7 +58,8 @@ export class BatchWriter {
     return number
   }
 
-  #addContext(context: Uint8Array): void {
+  #addContext(context: MessageContext): void {
+    if (context instanceof Traced) return void ((this.senders ??= [])[this.count] = context)
     this.#writer.uint(CONTEXT)
     this.#writer.bytes(context)
   }
@@ -65,6 +75,7 @@ export class BatchWriter {
     const frame = this.#writer.finish()
     this.#writer.reset()
     this.count = 0
+    this.senders = undefined
     return frame
   }
 
@@ -82,7 +93,7 @@ export type Deliver = (
   frame: Uint8Array,
   start: number,
   end: number,
-  context: Uint8Array | undefined,
+  context: MessageContext | undefined,
 ) => void
 
 export class BatchReader {
@@ -102,12 +113,14 @@ export class BatchReader {
    * Delivers every message of a frame. Throws when the frame itself makes no sense; what is in a
    * message is the business of its target.
    */
-  read(received: Uint8Array): void {
+  read(received: Uint8Array, senders?: readonly Traced[]): void {
     // Frames come as Buffers, whose views are four times as expensive.
     const frame = new Uint8Array(received.buffer, received.byteOffset, received.length)
     const reader = new ByteReader(frame)
-    let context: Uint8Array | undefined
+    let context: MessageContext | undefined
+    const first = this.count
     while (reader.remaining > 0) {
+      if (senders !== undefined) context ??= senders[this.count - first]
       const number = reader.uint()
       switch (number) {
         case TARGET:
@@ -144,7 +157,7 @@ function deliverNext(
   deliver: Deliver,
   frame: Uint8Array,
   reader: ByteReader,
-  context: Uint8Array | undefined,
+  context: MessageContext | undefined,
 ): void {
   const length = reader.skip()
   const end = reader.position

@@ -13,7 +13,7 @@ import {
 import { FrameOpener } from '../security/secure-frames.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
 import { mayClaim } from '../transport/attested-link.ts'
-import { BatchReader } from './batch.ts'
+import { BatchReader, sendersBeside } from './batch.ts'
 import { type LinkEnvironment, linkRefused } from './environment.ts'
 import { LinkPatience } from './link-patience.ts'
 import {
@@ -191,7 +191,7 @@ export class InboundLink {
       if (frame.length > FRAME_BYTES_MAX) throw new RangeError(`a frame of ${frame.length} bytes`)
       const opened = this.#opener === undefined ? frame : this.#opener.open(frame)
       if (opened === undefined) this.refuse(NOT_AUTHENTIC, 'frame authentication (HMAC) failed')
-      else reader.read(opened)
+      else reader.read(opened, sendersBeside.get(frame))
     } catch (error) {
       this.#malformed(error)
     }

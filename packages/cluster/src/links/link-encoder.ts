@@ -1,6 +1,6 @@
 import { typeOf, Undelivered } from '@troupe/actor/spi'
 import { type Codec, decode, encode } from '@troupe/crdt/wire'
-import { BatchWriter } from './batch.ts'
+import { BatchWriter, type MessageContext } from './batch.ts'
 import { MessageTooLarge } from '../serialization/message-writer.ts'
 import { PayloadCodec, type RefTranslator } from '../serialization/payload-codec.ts'
 import type { LinkEnvironment } from './environment.ts'
@@ -110,7 +110,7 @@ export class LinkEncoder {
   }
 
   /** True when the message is in the batch. */
-  tell(ref: RemoteRef, message: unknown, context?: Uint8Array): boolean {
+  tell(ref: RemoteRef, message: unknown, context?: MessageContext): boolean {
     const bytes = this.#messages.tell(ref, message)
     if (bytes === undefined) return false
     this.#addRecords()
@@ -119,7 +119,7 @@ export class LinkEncoder {
   }
 
   /** The same for a message that is encoded already, and stands for itself. */
-  addTold(ref: RemoteRef, bytes: Uint8Array, context?: Uint8Array): void {
+  addTold(ref: RemoteRef, bytes: Uint8Array, context?: MessageContext): void {
     const carried = this.#hasContext ? context : undefined
     if (ref.isTemporary) this.batch.addOnce(ref.target, bytes, carried)
     else this.batch.add(ref.target, bytes, carried)

@@ -1,3 +1,4 @@
+import { type Sender, Traced } from '@troupe/actor/spi'
 import { decode, encode, map, string } from '@troupe/crdt/wire'
 import { CONTEXT_BYTES_MAX } from './batch.ts'
 
@@ -50,6 +51,26 @@ export function decodeContext(bytes: Uint8Array): Readonly<Record<string, string
   }
 }
 
+/** Adds the sender of a message to the observer's context, for the tracer of another process. */
+export function addSender(context: Uint8Array | undefined, sender: Sender): Uint8Array | undefined {
+  const { name, node, cause = '', flow = '' } = sender
+  const headers = {
+    ...(context && decodeContext(context)),
+    [SENDER]: [node, cause, flow, name].join('\0'),
+  }
+  return encodeHeaders(headers) ?? context
+}
+
+/** Reverses `addSender` on a decoded context. */
+export function takeSender(context: Readonly<Record<string, string>> | undefined): unknown {
+  if (context?.[SENDER] === undefined) return context
+  const { [SENDER]: text = '', ...others } = context
+  const [node = '', cause, flow, name = ''] = text.split('\0')
+  const sender = { name, node, cause: cause || undefined, flow: flow || undefined }
+  return new Traced(sender, Object.keys(others).length > 0 ? others : undefined)
+}
+
+const SENDER = 'troupe-sender'
 const HEADERS = 0x7f
 const VALUE_BYTES_MAX = 512
 const ENTRIES_MAX = 8

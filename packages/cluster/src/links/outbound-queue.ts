@@ -1,3 +1,4 @@
+import type { MessageContext } from './batch.ts'
 import type { LinkEnvironment } from './environment.ts'
 import { MessageEncoder } from './link-encoder.ts'
 import { PayloadCodec } from '../serialization/payload-codec.ts'
@@ -14,7 +15,7 @@ type Waiting =
       readonly kind: 'Tell'
       readonly ref: RemoteRef
       readonly bytes: Uint8Array
-      readonly context: Uint8Array | undefined
+      readonly context: MessageContext | undefined
     }
   /** Without bytes for a message that is kept elsewhere until it is acknowledged: a watch. */
   | { readonly kind: 'Post'; readonly post: Post; readonly bytes: Uint8Array | undefined }
@@ -60,7 +61,7 @@ export class OutboundQueue {
     return undefined
   }
 
-  tell(ref: RemoteRef, message: unknown, context: Uint8Array | undefined): void {
+  tell(ref: RemoteRef, message: unknown, context: MessageContext | undefined): void {
     const refusal = this.#refusal(0)
     if (refusal !== undefined) {
       this.#env.drop(message, ref, refusal)

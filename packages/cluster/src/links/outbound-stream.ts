@@ -1,5 +1,6 @@
 import type { Link, LinkHandlers, TimerTask } from '@troupe/actor'
 import { detached, timerTask } from '@troupe/actor/spi'
+import { type MessageContext, sendersBeside } from './batch.ts'
 import { parseAddress, type UniqueAddress } from '../node-address.ts'
 import type { RemoteRef } from '../remote/remote-ref.ts'
 import { DiallerHandshake, type HandshakeResult } from '../security/handshake.ts'
@@ -148,7 +149,7 @@ export class OutboundStream {
   }
 
   /** `context`: what travels beside the message, if the link can carry it. */
-  tell(ref: RemoteRef, message: unknown, context?: Uint8Array): void {
+  tell(ref: RemoteRef, message: unknown, context?: MessageContext): void {
     const state = this.#state
     if (state.at !== 'Open' || this.#congested || this.#queue.count > 0) {
       this.#queue.tell(ref, message, context)
@@ -392,10 +393,11 @@ export class OutboundStream {
   flush(): void {
     const state = this.#state
     if (state.at !== 'Open' || state.encoder.batch.bytes === 0) return
-    const messages = state.encoder.batch.count
+    const { count: messages, senders } = state.encoder.batch
     const batch = state.encoder.batch.take()
     if (this.#name === 'control') state.encoder.batch.rest()
     const frame = state.sealer === undefined ? batch : state.sealer.seal(batch)
+    if (senders !== undefined) sendersBeside.set(frame, senders)
     state.link.send(frame)
     state.pulse?.sent(messages)
     this.#used()

@@ -1,3 +1,4 @@
+import type { MessageContext } from './batch.ts'
 import type { DeadRef } from '../remote/remote-ref.ts'
 import type { LinkEnvironment } from './environment.ts'
 import type { Protocol } from './protocol.ts'
@@ -10,7 +11,7 @@ export interface Post {
   /** The incarnation it is meant for; undefined: any node at the address. */
   readonly uid: string | undefined
   /** Trace context that travels beside the message. */
-  readonly context?: Uint8Array | undefined
+  readonly context?: MessageContext | undefined
   readonly recipient: DeadRef
   readonly postedAt: number
   /** Kept elsewhere until it is acknowledged: not bounded here, and never lost by being dropped here. */

@@ -5,12 +5,12 @@ import {
   type StandardSchema,
   ValidationPending,
 } from '../serialization/message-types.ts'
-import type { Deliver } from './batch.ts'
+import type { Deliver, MessageContext } from './batch.ts'
 
 interface Queued {
   readonly deliver: Deliver
   readonly bytes: Uint8Array
-  readonly context: Uint8Array | undefined
+  readonly context: MessageContext | undefined
   next: Queued | undefined
 }
 
@@ -79,7 +79,7 @@ export class ValidationQueue {
       const queued = {
         deliver,
         bytes: frame.slice(start, end),
-        context: context?.slice(),
+        context: context instanceof Uint8Array ? context.slice() : context,
         next: undefined,
       }
       if (this.#last === undefined) this.#first = queued
@@ -138,7 +138,7 @@ export class ValidationQueue {
 }
 
 function sizeOf({ bytes, context }: Queued): number {
-  return bytes.length + (context?.length ?? 0)
+  return bytes.length + (context instanceof Uint8Array ? context.length : 0)
 }
 
 const PENDING = new ValidationPending()

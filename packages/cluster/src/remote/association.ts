@@ -1,3 +1,4 @@
+import type { MessageContext } from '../links/batch.ts'
 import type { LinkEnvironment } from '../links/environment.ts'
 import type { Post } from '../links/post.ts'
 import type { UniqueAddress } from '../node-address.ts'
@@ -171,7 +172,7 @@ export class Association {
     this.#onMet(peer, features)
   }
 
-  tell(ref: RemoteRef, message: unknown, context?: Uint8Array): void {
+  tell(ref: RemoteRef, message: unknown, context?: MessageContext): void {
     this.#stream(this.#streamOf(ref)).tell(ref, message, context)
   }
 
@@ -180,7 +181,12 @@ export class Association {
     return (ref.stream ??= this.#largePaths.has(ref.localPath) ? 'large' : 'ordinary')
   }
 
-  post<T>(protocol: Protocol<T>, message: T, uid: string | undefined, context?: Uint8Array): void {
+  post<T>(
+    protocol: Protocol<T>,
+    message: T,
+    uid: string | undefined,
+    context?: MessageContext,
+  ): void {
     this.#stream(protocol.stream).post(this.#postOf(protocol, message, uid, context))
   }
 
@@ -234,7 +240,7 @@ export class Association {
     protocol: Protocol<T>,
     message: T,
     uid: string | undefined,
-    context?: Uint8Array,
+    context?: MessageContext,
   ): Post {
     return {
       kind: 'Post',

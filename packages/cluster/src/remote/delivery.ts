@@ -7,15 +7,17 @@ import {
   type SparingLog,
   type SystemCore,
   tellAsker,
+  Traced,
+  tracerOf,
   Undelivered,
   withCarried,
 } from '@troupe/actor/spi'
 import { type Codec, decode } from '@troupe/crdt/wire'
 import { Fence } from '../fencing/fence.ts'
-import type { Deliver } from '../links/batch.ts'
+import type { Deliver, MessageContext } from '../links/batch.ts'
 import type { LinkCounters } from '../links/link-counters.ts'
 import type { LinkPatience } from '../links/link-patience.ts'
-import { decodeContext } from '../links/message-context.ts'
+import { decodeContext, takeSender } from '../links/message-context.ts'
 import type { Protocol } from '../links/protocol.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import { MessageRefused, ValidationPending } from '../serialization/message-types.ts'
@@ -112,14 +114,21 @@ export class Delivery {
   #tell(ref: LocalRef | DeadRef, message: unknown, carried: unknown): void {
     if (ref instanceof ActorCell && !ref.isTerminated && message !== undefined) {
       const { tap } = this.#system as SystemCore
+      if (tap?.tracer !== undefined && this.#isIntercepted(ref, message, carried)) return
       ref.enqueueObserved(carried ?? tap?.told(ref, message), message, this.fence)
     } else if (carried === undefined) ref.tell(message)
     else withCarried(this.#system, carried, () => ref.tell(message))
   }
 
-  /** What the sender's observer gave along, for an observer here that wants it. */
-  #carried(context: Uint8Array | undefined): unknown {
-    if (context === undefined) return undefined
+  #isIntercepted(ref: LocalRef, message: unknown, carried: unknown): boolean {
+    const system = this.#system
+    return withCarried(system, carried, () => tracerOf(system)?.holds(ref, message) === true)
+  }
+
+  /** What travelled with a message, if this node has an observer or tracer that wants it. */
+  #carried(context: MessageContext | undefined): unknown {
+    if (context === undefined || context instanceof Traced) return context
+    if (tracerOf(this.#system) !== undefined) return takeSender(decodeContext(context))
     return (this.#system as SystemCore).observer?.handling === undefined
       ? undefined
       : decodeContext(context)

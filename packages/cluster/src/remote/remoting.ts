@@ -6,6 +6,8 @@ import {
   type SystemCore,
   type SystemMessage,
   timerTask,
+  Traced,
+  tracerOf,
 } from '@troupe/actor/spi'
 import { RemoteWatch } from '../death-watch/remote-watch.ts'
 import { Watching } from '../death-watch/watching.ts'
@@ -17,7 +19,8 @@ import { LinkCounters, type LinkMetrics } from '../links/link-counters.ts'
 import { type LinkEvent, LinkEvents } from '../links/link-events.ts'
 import { CONFIRM_EVERY_MS, LOOK_EVERY_MS } from '../links/link-pulse.ts'
 import type { LinkSettings } from '../links/link-settings.ts'
-import { encodeContext, encodeHeaders } from '../links/message-context.ts'
+import type { MessageContext } from '../links/batch.ts'
+import { addSender, encodeContext, encodeHeaders } from '../links/message-context.ts'
 import { dropPost } from '../links/post.ts'
 import { LEFT, type Protocol, REMOVED, type StreamName } from '../links/protocol.ts'
 import { Quarantine } from '../links/quarantine.ts'
@@ -167,7 +170,7 @@ export class Remoting implements RefTransport {
     }
     const system = this.system as SystemCore
     const context =
-      system.observer?.told === undefined
+      system.observer?.told === undefined && system.tap?.tracer === undefined
         ? undefined
         : this.#contextOf(system.tap?.told(ref, message))
     this.#associations.for(ref.node.address).tell(ref, message, context)
@@ -193,7 +196,15 @@ export class Remoting implements RefTransport {
     )
   }
 
-  #contextOf(carried: unknown): Uint8Array | undefined {
+  #contextOf(carried: unknown): MessageContext | undefined {
+    if (!(carried instanceof Traced)) return this.#observerContext(carried)
+    // The observer of a simulated node has no context.
+    if (tracerOf(this.system)?.isSimulated === true) return carried
+    const context = this.#observerContext(carried.carried)
+    return carried.sender === undefined ? context : addSender(context, carried.sender)
+  }
+
+  #observerContext(carried: unknown): Uint8Array | undefined {
     if (carried === undefined) return undefined
     const { observer, tap } = this.system as SystemCore
     return observer?.toHeaders === undefined

@@ -146,6 +146,11 @@ export class Dissemination {
     return this.#peers.get(node)?.has(name, upTo) ?? false
   }
 
+  /** Those of the other nodes. */
+  get nodeKeys(): Iterable<string> {
+    return this.#peers.keys()
+  }
+
   /** How far each node is behind. */
   *lags(now: number): Generator<PeerMetrics> {
     for (const { node, behind, behindSince, roundTripMs } of this.#peers.values()) {

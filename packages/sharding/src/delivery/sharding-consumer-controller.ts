@@ -9,7 +9,7 @@ import {
   SUPPRESS_DEAD_LETTER,
 } from '@troupe/actor'
 import type { Confirmed, Delivery } from '@troupe/actor/delivery'
-import { type ActorCell, captureCarried, FunctionRef } from '@troupe/actor/spi'
+import { type ActorCell, captureCarried, FunctionRef, untraced } from '@troupe/actor/spi'
 import { EntityCell } from '../region/entity-cell.ts'
 import { Inbox, type InboxEffect } from './inbox.ts'
 import type { Deliverable, Dispatch, Reminder } from './messages.ts'
@@ -111,7 +111,12 @@ class DeliveryInterceptor implements Interceptor<unknown> {
       const deliver = (): Next<unknown> => this.#deliver(sender, message, receive)
       if (message === arrived || observer?.handling === undefined) return deliver()
       // A buffered message is delivered in the turn of another one, whose trace is not its own.
-      return observer.handling(message, this.#cell, traces.get(message), deliver) as Next<unknown>
+      return observer.handling(
+        message,
+        this.#cell,
+        untraced(traces.get(message)),
+        deliver,
+      ) as Next<unknown>
     }
     return Behaviors.same
   }

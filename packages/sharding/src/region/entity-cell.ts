@@ -13,8 +13,9 @@ export class EntityCell extends ActorCell {
   private routed: boolean | Gate = false
 
   route(message: unknown): void {
-    if (this.intake?.admits(message) === false) return
     const { tap } = this.dispatcher
+    tap?.tracer?.routed(this, message)
+    if (this.intake?.admits(message) === false) return
     this.routed = true
     if (tap === null) this.enqueue(message)
     else tap.tell(this, message)
@@ -22,7 +23,8 @@ export class EntityCell extends ActorCell {
 
   override tell(message: unknown): void {
     if (message === undefined || this.isTerminated) this.enqueue(message)
-    else this.enqueueObserved(this.dispatcher.tap?.told(this, message), message, DIRECT)
+    else if (this.dispatcher.tap?.tracer?.holds(this, message) !== true)
+      this.enqueueObserved(this.dispatcher.tap?.told(this, message), message, DIRECT)
   }
 
   override tellSpecial(special: Special): void {
@@ -36,7 +38,7 @@ export class EntityCell extends ActorCell {
     const isDirect = message === this.direct
     this.direct = undefined
     if (!isDirect) return super.stashEntry(message)
-    return new Special('Observed', DIRECT, message, this.dispatcher.tap?.told(this, message))
+    return new Special('Observed', DIRECT, message, this.dispatcher.tap?.stashed(this, message))
   }
 
   /** To be polled. False once the routed messages have been handled. */

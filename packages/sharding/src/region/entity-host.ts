@@ -14,6 +14,8 @@ import {
   remainingMs,
   singleTimers,
   Special,
+  type MessageTracer,
+  tracerOf,
   typeOf,
   untold,
   withCarried,
@@ -25,7 +27,7 @@ import type { Envelope } from '../messages.ts'
 import { passivationBy } from '../passivation/passivation-order.ts'
 import { Remembering, type ToRemembering } from '../remembering/remembering.ts'
 import type { ShardId } from '../shard-id.ts'
-import { entityPath, StartEntity } from '../entity-ref.ts'
+import { entityPath, type EntityRoutes, StartEntity } from '../entity-ref.ts'
 import { AskTracker, type Blocker } from './ask-tracker.ts'
 import { Entities, type Entity } from './entities.ts'
 import { CarriedTimer, inheritedTimers, resumeTimers } from './carried-timer.ts'
@@ -64,6 +66,9 @@ export interface Ended {
  * a member still: others may have started them meanwhile.
  */
 export class EntityHost<M> {
+  /** Set when the region has started. */
+  routes?: EntityRoutes
+  readonly #tracer: MessageTracer | undefined
   readonly #type: EntityType<M>
   readonly #log: SparingLog
   readonly #context: ActorContext<HostCommand | Wake>
@@ -92,6 +97,7 @@ export class EntityHost<M> {
   constructor(context: ActorContext<HostCommand | Wake>, env: Environment<M>) {
     const { type, cluster: permission, settings, memory } = env
     this.#env = env
+    this.#tracer = tracerOf(context.system)
     const region = context as unknown as ActorCell
     region.newChild = (name) =>
       new EntityCell(region.dispatcher, region, name, region.system.nextUid())
@@ -165,7 +171,14 @@ export class EntityHost<M> {
   tell(entity: Entity, message: unknown): void {
     this.#entities.used(entity)
     if (message instanceof StartEntity) message.replyTo.tell('Started')
-    else entity.ref.route(message)
+    else if (this.#tracer === undefined || !this.#isIntercepted(entity, message))
+      entity.ref.route(message)
+  }
+
+  /** When a test delivers the message later, the entity may have passivated or moved. So it is routed again. */
+  #isIntercepted({ id, ref }: Entity, message: unknown): boolean {
+    const via = { tell: (held: unknown) => void this.routes?.route(id, held, undefined) }
+    return this.#tracer?.holds(ref, message, via) === true
   }
 
   /** True when a message for `entityId` would have to be kept until its entity can start. */

@@ -21,7 +21,7 @@ export interface Route {
 /** Where messages for entities of this node end up. */
 export type Recipients = Pick<
   EntityHost<never>,
-  'deliver' | 'isRunning' | 'running' | 'tell' | 'mustWait' | 'stopAll' | 'totals'
+  'deliver' | 'isRunning' | 'running' | 'tell' | 'mustWait' | 'stopAll' | 'totals' | 'routes'
 >
 
 /**
@@ -56,6 +56,7 @@ export class EnvelopeRouter implements EntityRoutes {
   /** The region has started: from now on entities run here. */
   open(entities: Recipients): void {
     this.#entities = entities
+    entities.routes = this
   }
 
   get entities(): Recipients | undefined {

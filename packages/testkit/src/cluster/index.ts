@@ -1,4 +1,13 @@
 export type { Duration } from '../duration.ts'
+export { MessageLog } from './message-log.ts'
+export type {
+  DiagramFilter,
+  HeldMessage,
+  MessageFilter,
+  MessageTools,
+  ReceivedMessage,
+  SentMessage,
+} from './message-types.ts'
 export { MemoryLeases } from './memory-lease.ts'
 export { type DiskHost, type DiskTrouble, SimulatedDisk } from './simulated-disk.ts'
 export { type Delay, type NodeName, SimulatedNetwork, type Undo } from './simulated-network.ts'

@@ -3,6 +3,7 @@ import { internal, type LocalRef } from '@troupe/actor/spi'
 import { Cluster, type ClusterSettings } from '@troupe/cluster'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
+import type { TestProbe } from '../test-probe.ts'
 import { type DiskTrouble, SimulatedDisk } from './simulated-disk.ts'
 import type { Undo } from './simulated-network.ts'
 import type { Machine, SimulatedPlatform } from './simulated-platform.ts'
@@ -27,7 +28,7 @@ export interface SimulatedNodeOptions {
   readonly wallQuantumMs?: number
 }
 
-/** One machine of the simulated cluster. Its system is another one after each restart; its disk stays. */
+/** One machine of a simulated cluster. Each restart gives it a new actor system, and keeps its disk. */
 export class SimulatedNode implements Machine {
   /** What the network knows it by. */
   readonly name: string
@@ -87,6 +88,11 @@ export class SimulatedNode implements Machine {
     throw new TestKitError('NODE_IS_DOWN', `node ${this.name} ${how}; node.start() starts it`)
   }
 
+  /** Starts a probe on this node. Its expectations run virtual time. It ends when the node goes down. */
+  createProbe<M>(name?: string): TestProbe<M> {
+    return this.#world.messages.createProbe(this.system, name)
+  }
+
   /** The ref to an actor of this node as `other` knows it: what arrives when it is sent there in a message. */
   refFor<M>(other: SimulatedNode, ref: ActorRef<M>): ActorRef<M> {
     if (other === this) return ref
@@ -138,11 +144,11 @@ export class SimulatedNode implements Machine {
     const platform = this.#world.platformFor(this, ++this.#incarnation)
     const logger = this.#options.logger?.(this) ?? traceLogger(this.#world.trace, this.name)
     const { trace } = this.#world
-    const observer = trace.isKept ? { observer: messageTrace(trace, this.name) } : {}
+    const observer = trace.isKept ? messageTrace(trace, this.name) : {}
     const system = ActorSystem.create(Behaviors.empty, SYSTEM_NAME, {
       platform,
       logger,
-      ...observer,
+      observer,
     })
     const process: Process = {
       platform,
@@ -152,6 +158,7 @@ export class SimulatedNode implements Machine {
       onEnd: new Set([onEnd]),
     }
     this.#process = process
+    this.#world.messages.follow(system, this.name, () => this.#process === process)
     void system.whenTerminated.then(() => {
       if (this.#process === process) this.#endedByItself(process.isStopping)
     })

@@ -1,7 +1,7 @@
 import type { Random } from '@troupe/actor'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
-import { FailedActors } from '../failed-actors.ts'
+import type { MessageTools } from './message-types.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import { addressOf, SimulatedNode, type SimulatedNodeOptions } from './simulated-node.ts'
 import { World } from './world.ts'
@@ -40,30 +40,36 @@ export interface VirtualClock {
   readonly now: number
   /** Lets time pass: milliseconds, or `'250ms'`, `'10s'`, `'5m'`. */
   advance(duration: Duration): Promise<void>
-  /** Lets time pass until `condition()` holds; fails when it does not within `timeout` (default 60 s). */
+  /** Runs time until `condition()` is true. After `timeout` (default 60 s) it fails, and names failed actors and the last messages. */
   until(condition: () => boolean, timeout?: Duration, what?: string): Promise<void>
   /** Resolves when nothing can happen any more without time passing. */
   settle(): Promise<void>
 }
 
 /**
- * A cluster of several nodes in this process, in virtual time, over a network that carries the real
- * frames. Time moves only while the test waits for something here, so a test takes milliseconds
- * however long its story is, and the same seed gives the same story.
+ * Runs a cluster in the test's process, on virtual time and a simulated network that carries the real frames. The same
+ * seed gives the same run.
  *
- * What does not come from here has to be handed to `run`, or nobody runs the world meanwhile:
+ * Time moves only while the test awaits the cluster's clock, a probe or `intercept`. Pass any other promise to `run`:
  * `await cluster.run(ref.ask(...))`.
  */
-export class TestCluster implements AsyncDisposable {
+export class TestCluster implements MessageTools, AsyncDisposable {
   /** The nodes, in the order of their names as given; those that are down too. */
   readonly nodes: Nodes
   /** What the nodes live in. */
   readonly world: World
   /** Virtual time: the only one there is for the nodes. */
   readonly clock: VirtualClock
+  /** Starts a probe on the first running node. Its expectations run virtual time. */
+  readonly createProbe: MessageTools['createProbe']
+  /** What the actors have received, oldest first. */
+  readonly messages: MessageTools['messages']
+  /** Stops the next matching message in front of its mailbox. Awaiting the result runs virtual time. */
+  readonly intercept: MessageTools['intercept']
+  /** The latest messages as a Mermaid sequence diagram. */
+  readonly diagram: MessageTools['diagram']
   readonly #starts: ((node: SimulatedNode) => unknown)[] = []
   readonly #startWithinMs: number
-  readonly #failed = new FailedActors()
   readonly #fastForward: FastForward
 
   /** Nodes that were not started yet; `TestCluster.start` makes a cluster of them. */
@@ -82,6 +88,13 @@ export class TestCluster implements AsyncDisposable {
     this.nodes = names.map(
       (name) => new SimulatedNode(world, name, seeds, { ...options, start }),
     ) as unknown as Nodes
+    const tools = world.messages.tools(
+      () => (this.nodes.find(({ isRunning }) => isRunning) ?? this.nodes[0]).system,
+    )
+    this.createProbe = tools.createProbe
+    this.messages = tools.messages
+    this.intercept = tools.intercept
+    this.diagram = tools.diagram
     this.#fastForward = new FastForward(world, this.nodes)
     this.clock = {
       get now() {
@@ -123,7 +136,6 @@ export class TestCluster implements AsyncDisposable {
   }
 
   async #startOn(node: SimulatedNode): Promise<void> {
-    this.#failed.watch(node.system, node.name)
     for (const start of this.#starts) await start(node)
   }
 
@@ -132,9 +144,9 @@ export class TestCluster implements AsyncDisposable {
     return this.world.network
   }
 
-  /** Resolves or rejects as `promise` does, and runs the cluster meanwhile. For asks and updates. */
+  /** Runs the cluster until an ask, update or other promise has settled. A failed ask names failed actors and the last messages. */
   run<T>(promise: Promise<T>): Promise<T> {
-    this.#failed.explain(promise)
+    this.world.messages.explainAsk(promise)
     return this.world.complete(promise)
   }
 
@@ -177,22 +189,18 @@ export class TestCluster implements AsyncDisposable {
     return [...shown, ...(more > 0 ? [`and ${more} more nodes`] : [])].join('; ')
   }
 
-  #failures(): string {
-    const { lines } = this.#failed
-    return lines.length === 0 ? '' : `\nactors that have failed:\n  ${lines.join('\n  ')}`
-  }
-
   async #until(condition: () => boolean, timeout: Duration, what: string): Promise<void> {
     const start = this.world.now
     const deadline = start + durationMs(timeout)
     await this.world.settle()
     while (!condition()) {
       if (this.world.now >= deadline) {
-        throw new TestKitError(
+        const error = new TestKitError(
           'EXPECTATION_FAILED',
-          `not within ${timeout} of virtual time: ${what} (${this.describe()})${this.#failures()}`,
-          this.#failed.options,
+          `not within ${timeout} of virtual time: ${what} (${this.describe()})`,
         )
+        this.world.messages.explain(error)
+        throw error
       }
       // The longer it takes, the less it matters when exactly it came true.
       const poll = Math.min(Math.max((this.world.now - start) / 50, POLL_MS_MIN), POLL_MS_MAX)

@@ -1,5 +1,5 @@
 import type { Clock, Network, Random, TimerTask } from '@troupe/actor'
-import { timerTask } from '@troupe/actor/spi'
+import { outsideActors, timerTask } from '@troupe/actor/spi'
 import { AwaitedAsks } from '../awaited-asks.ts'
 import { TestKitError } from '../errors.ts'
 import { HeapTimers } from '../heap-timers.ts'
@@ -8,6 +8,7 @@ import { settled } from '../real-time.ts'
 import { HostGuard } from './host-guard.ts'
 import { HttpRequests } from './http-requests.ts'
 import { ClientSockets } from './http-sockets.ts'
+import { MessageLog } from './message-log.ts'
 import { RealWork } from './real-work.ts'
 import { SimulatedNetwork } from './simulated-network.ts'
 import {
@@ -39,6 +40,11 @@ export class World implements PlatformHost {
   readonly trace: Trace
   /** Whether the order of turns is drawn: which node runs next, and which of its actors. */
   readonly drawsTurns: boolean
+  /** The messages of the app's actors. @internal */
+  readonly messages: MessageLog = new MessageLog(
+    () => this.#now,
+    (work, timeoutMs) => this.#isDoneWithin(work, timeoutMs),
+  )
   readonly #turnDraws: Random
   readonly #timers: HeapTimers
   /** Whose timers they are; those of the world itself have no owner. */
@@ -176,6 +182,15 @@ export class World implements PlatformHost {
     return this.complete(new Promise<void>((resolve) => this.after(ms, resolve)))
   }
 
+  async #isDoneWithin(work: Promise<unknown>, timeoutMs: number): Promise<boolean> {
+    let timer!: TimerTask
+    const isDone = new Promise<boolean>((resolve, reject) => {
+      this.#timers.start((timer = timerTask(() => resolve(false))), timeoutMs)
+      work.then(() => resolve(true), reject)
+    })
+    return await this.complete(isDone).finally(() => this.#timers.cancel(timer))
+  }
+
   /** Resolves when nothing can happen any more without time passing. */
   settle(): Promise<void> {
     return this.sleep(0)
@@ -264,7 +279,7 @@ export class World implements PlatformHost {
     const restoreSockets = this.#sockets.intercept()
     const restoreWork = this.#work?.intercept()
     try {
-      return await this.#drive(isDone, until)
+      return await outsideActors(() => this.#drive(isDone, until))
     } catch (error) {
       // What was half done cannot be finished: nobody runs this world again.
       this.#failure ??= { error }

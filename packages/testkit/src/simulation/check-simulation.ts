@@ -5,6 +5,7 @@ import {
   runSimulation,
   type RunResult,
   type SimulationBody,
+  type SimulationHarness,
   type SimulationOptions,
 } from './run-simulation.ts'
 import { seedsOf } from './seeds.ts'
@@ -30,7 +31,7 @@ export interface PlayOptions {
 export async function checkSimulation(
   name: string,
   options: SimulationOptions & PlayOptions,
-  body: SimulationBody,
+  body: SimulationBody<SimulationHarness>,
 ): Promise<void> {
   const command: ReplayCommand = (variables) => `run this test with ${variables}`
   for (const { run, isSkipped } of checksOf(name, options, body, command)) {
@@ -52,7 +53,7 @@ export interface Check {
 export function checksOf(
   name: string,
   options: SimulationOptions & PlayOptions,
-  body: SimulationBody,
+  body: SimulationBody<SimulationHarness>,
   command: ReplayCommand,
 ): readonly Check[] {
   const { seeds: count = SEEDS, replays = [], shrinkRunsMax = SHRINK_RUNS, ...world } = options
@@ -105,7 +106,7 @@ export function checksOf(
 async function shrunkStory(
   first: RunResult,
   world: SimulationOptions,
-  body: SimulationBody,
+  body: SimulationBody<SimulationHarness>,
   runsMax: number,
 ): Promise<Shrunk | undefined> {
   if (runsMax === 0) return undefined

@@ -1,4 +1,6 @@
 import type { Random } from '@troupe/actor'
+import { isFailedAsk } from '../cluster/message-log.ts'
+import type { MessageTools } from '../cluster/message-types.ts'
 import type { SimulatedNetwork } from '../cluster/simulated-network.ts'
 import type { SimulatedNode } from '../cluster/simulated-node.ts'
 import {
@@ -41,8 +43,15 @@ export interface Simulation {
   readonly workload: <T>(name: string, operations: readonly T[]) => readonly T[]
 }
 
-/** The story that is played in every world. */
-export type SimulationBody = (simulation: Simulation) => Promise<void>
+/** What the body of a simulation gets. It has more members than `Simulation`, so that objects of that type stay valid. */
+export interface SimulationHarness extends Simulation, MessageTools {}
+
+/**
+ * The scenario that runs once for each seed.
+ *
+ * @typeParam Given - `SimulationHarness` for a scenario that uses probes or messages.
+ */
+export type SimulationBody<Given = Simulation> = (simulation: Given) => Promise<void>
 
 /** How one run ended. */
 export interface RunResult {
@@ -69,15 +78,14 @@ export interface RunResult {
 }
 
 /**
- * Runs one seed: a fresh world, a cluster that has formed, then `body`. While the body waits, whatever
- * it waits for, the world goes on; when nothing can happen any more and the body still waits, that is
- * an error, not a hang. In one of eight seeds wall clocks show only every fifteenth millisecond, so that
- * stamps collide. With a `script` it plays that story instead of the one that is drawn.
+ * Forms a new cluster from `seed` and runs `body`. Virtual time runs whatever the body awaits, and the run fails if that
+ * can never settle. In one of eight seeds the wall clocks advance in steps of 15 ms, so that timestamps collide. With a
+ * `script`, it uses those faults and operations in place of random ones.
  */
 export async function runSimulation(
   seed: number,
   options: SimulationOptions,
-  body: SimulationBody,
+  body: SimulationBody<SimulationHarness>,
   isTraced = false,
   script?: Story,
 ): Promise<RunResult> {
@@ -96,6 +104,10 @@ export async function runSimulation(
       clock: cluster.clock,
       cluster,
       seed,
+      createProbe: cluster.createProbe,
+      messages: cluster.messages,
+      intercept: cluster.intercept,
+      diagram: cluster.diagram,
       onStart: (start) => cluster.onStart(start),
       random: (purpose) => cluster.random(purpose),
       workload: (name, operations) => book.workload(name, operations),
@@ -106,6 +118,7 @@ export async function runSimulation(
     await world.complete(Promise.resolve().then(play), durationMs(virtualTimeMax))
   } catch (thrown) {
     error = thrown
+    if (isFailedAsk(error)) world.messages.explain(error)
     world.trace.note(`at the end: ${cluster.describe()}`)
   }
   const [lines, events] = [world.trace.lines(), world.trace.events()]

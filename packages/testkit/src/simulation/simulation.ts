@@ -1,21 +1,24 @@
 import { relative } from 'node:path'
 import { expect, it } from 'vitest'
 import { checksOf, failureReport, type PlayOptions, type Remains } from './check-simulation.ts'
-import type { RunResult, SimulationBody, SimulationOptions } from './run-simulation.ts'
+import type {
+  RunResult,
+  SimulationBody,
+  SimulationHarness,
+  SimulationOptions,
+} from './run-simulation.ts'
 
 /**
- * A test that plays `body` in many small worlds, one per seed; the same seed gives the same run, byte
- * for byte. A failing seed is played again with less and less in its plan of faults and its workloads,
- * and reported with its number, what is left of the plan, what happened, the command that replays it,
- * and a file that replays it for ever: see `replays`.
+ * A vitest test that runs `body` once for each seed, on a new cluster. The same seed gives the same run. A failing run
+ * is shrunk to the faults and operations that matter. Its report has the seed, the trace, a command that repeats the
+ * run, and a file for the option `replays`.
  *
- * The variables TROUPE_SEED, TROUPE_SEEDS, TROUPE_TRACE, TROUPE_TWICE and TROUPE_REPLAY choose from
- * outside what is played: see `seedsOf`.
+ * The variables TROUPE_SEED, TROUPE_SEEDS, TROUPE_TRACE, TROUPE_TWICE and TROUPE_REPLAY select what runs.
  */
 export function simulation(
   name: string,
   options: SimulationOptions & PlayOptions,
-  body: SimulationBody,
+  body: SimulationBody<SimulationHarness>,
 ): void {
   const checks = checksOf(name, options, body, (variables) => replayCommand(name, variables))
   for (const { title, isSkipped, run } of checks)

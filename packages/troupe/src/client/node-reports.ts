@@ -35,9 +35,16 @@ export interface NodeReport {
   readonly indexes?: readonly IndexReport[]
   /** Missing on releases up to 0.3.0. */
   readonly load?: LoadReport
+  /** Only under `troupe dev`. */
+  readonly messages?: readonly MessageReport[] | undefined
   readonly reminderFailures: number
   readonly sendFailures: number
   readonly deadLetters: readonly DeadLetterReport[]
+}
+
+/** The messages of one type that one kind of behavior has handled, or the replicator's writes of one consistency. */
+export interface MessageReport extends MethodReport {
+  readonly type: string
 }
 
 export interface LoadReport {

@@ -1,5 +1,5 @@
 import { ActorError, type ActorRef, type ActorSystem, reasonOf } from '@troupe/actor'
-import { checkNames, detached, type OwnAskOptions } from '@troupe/actor/spi'
+import { checkNames, detached, type OwnAskOptions, tracerOf } from '@troupe/actor/spi'
 import type { EntityRef, Shards } from '@troupe/sharding'
 import { durationMs } from '../duration.ts'
 import type { CallOptions, Definition } from '../api/entity.ts'
@@ -170,6 +170,9 @@ export class Caller {
     const ref = open[0]?.ref ?? this.ref(type, id)
     const sequence = ++this.#sequence
     request.onSend?.(`${this.#uid}.${sequence}`)
+    const tracer = tracerOf(this.#system)
+    const sender = tracer?.sender
+    if (sender !== undefined) tracer?.listener.called?.(sender, `${this.#uid}.${sequence}`)
     const startedAt = timers.elapsed()
     const deadline = timers.now() + timeoutMs
     const earlierAttempts = request.isRetry ? 1 : 0

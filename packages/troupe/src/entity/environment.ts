@@ -1,3 +1,4 @@
+import type { MessageTracer } from '@troupe/actor/spi'
 import type { Persistence } from '@troupe/persistence'
 import type { NodeContext } from '../api/app.ts'
 import type { CrashGuard } from '../crash-guard/guard.ts'
@@ -26,6 +27,8 @@ export interface Environment extends NodeContext, RecordEnvironment, Pick<Transp
   readonly mismatches: Mismatches
   /** Undefined in production. */
   readonly recorder: Recorder | undefined
+  /** Undefined in production. */
+  readonly tracer: MessageTracer | undefined
   /** Until the app's `setup` has finished, the node runs only the calls that a `setup` has caused. */
   readonly isInSetup: boolean
   readonly workLimit: WorkLimit

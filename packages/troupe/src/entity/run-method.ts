@@ -47,7 +47,11 @@ export class MethodRun implements Execution {
     const self = new Transaction(this.#entity, this.#cause, chain, this.isRetry, this.recording)
     let result: unknown
     try {
-      result = this.#invoke(self)
+      const { environment, self: actor } = this.#entity.owner
+      result =
+        environment.tracer === undefined
+          ? this.#invoke(self)
+          : environment.tracer.runAs(actor, this.recording?.begun.run, () => this.#invoke(self))
       if (typeof (result as Promise<unknown> | undefined)?.then !== 'function')
         return this.#returned(self, result)
     } catch (error) {

@@ -5,6 +5,7 @@ import type { Readable } from 'node:stream'
 import { type Failure, toError } from '../record/failure.ts'
 import { TroupeError } from '../errors.ts'
 import type { Query } from '../client/node-reports.ts'
+import type { Collected } from '../entity/timeline/message-recorder.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { withoutInspectFlags } from './inspect-flags.ts'
 import type { Grant } from './shared-clock.ts'
@@ -17,6 +18,8 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   /** Resolves with the HTTP port when the node serves calls. */
   start(config: NodeConfig): Promise<number>
   metrics(): Promise<string>
+  /** For an open timeline: the messages and writes since the last call. */
+  collect(): Collected | undefined
   answer(query: Query): unknown
   /** The process of the member at `address` has ended. */
   stopped(address: string): void

@@ -257,6 +257,19 @@ export class Fleet {
     }
   }
 
+  /** Adds to the timeline the messages and writes that a node has recorded since the last call. */
+  async collect(child: Child): Promise<void> {
+    const { events = [], dropped = 0 } = (await child.request(10_000, 'collect')) ?? {}
+    const nameOf = (address: string): string =>
+      this.slots.find((slot) => slot.child && addressOf(slot.child) === address)?.name ?? address
+    this.timeline.dropped += dropped
+    for (const event of events) {
+      const given = 'kind' in event ? undefined : event.acknowledgements
+      const acknowledgements = given?.map((each) => ({ ...each, node: nameOf(each.node) }))
+      this.timeline.add(acknowledgements ? { ...event, acknowledgements } : event)
+    }
+  }
+
   #adopt(slot: Slot, child: Child): void {
     const startedAt = performance.now()
     slot.child = child

@@ -92,6 +92,13 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
       ),
     fault,
     timeline: fleet.timeline,
+    collectMessages: () =>
+      Promise.race([
+        Promise.allSettled(
+          fleet.slots.filter(isRunning).map(({ child }) => fleet.collect(child as Child)),
+        ),
+        sleep(2_000, undefined, { ref: false }),
+      ]),
     // Local access returns errors in full, and the nodes log their own.
     logError: () => {},
   }

@@ -1,5 +1,6 @@
 /** The program of one node of a local cluster. It does what the launcher requests over IPC. */
 import { nodePlatform } from '@troupe/actor'
+import { followAwaits } from '@troupe/actor/spi'
 import { localClusterSettings } from '@troupe/cluster'
 import { readSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
@@ -19,6 +20,7 @@ import { GrantedClock, openInspector } from './node-debugging.ts'
 
 let app: App
 let served: ServedNode
+let timelineClosed: NodeJS.Timeout | undefined
 let platform = nodePlatform
 const clock = new GrantedClock()
 const network = new CuttableNetwork((port) => send({ type: 'Listening', port }))
@@ -67,6 +69,12 @@ const api: NodeApi = {
   page: (request) => served.node.page(request),
   repair: (request) => served.node.repair(request),
   metrics: () => served.metrics(),
+  collect() {
+    followAwaits(true)
+    clearTimeout(timelineClosed)
+    timelineClosed = setTimeout(() => followAwaits(false), TIMELINE_OPEN_MS).unref()
+    return served.node.messages?.collect()
+  },
   answer: (query) => served.monitor.answer(query),
   stopped: (address) => served.node.cluster.down(address, { hasStopped: true }),
   cut: (ports) => network.cut((port) => ports === 'all' || ports.includes(port)),
@@ -103,6 +111,8 @@ async function serve({ id, name, args }: ToNode): Promise<void> {
 }
 
 const RESUME_FD = 0
+/** An open timeline asks every second. */
+const TIMELINE_OPEN_MS = 15_000
 
 process.on('message', (message) => void serve(message as ToNode))
 process.on('disconnect', () => process.kill(process.pid, 'SIGKILL'))
@@ -114,4 +124,5 @@ new Worker(
   { eval: true, execArgv: [] },
 ).unref()
 if (!process.connected) process.exit(1)
+followAwaits(false)
 prepareLoader()

@@ -107,6 +107,7 @@ export class Monitor {
         shed: Object.values(budget.shed).reduce((sum, count) => sum + count),
         ...budget.loads(),
       },
+      messages: this.#node.messages?.reports,
       reminderFailures: metrics.reminderFailures,
       sendFailures: metrics.sendFailures,
       deadLetters: Array.from(system.deadLetters.counts, ([reason, count]) => ({

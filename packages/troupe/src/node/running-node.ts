@@ -1,5 +1,5 @@
 import { type ActorSystem, askAgain, type Logger } from '@troupe/actor'
-import { checkNames } from '@troupe/actor/spi'
+import { checkNames, type MessageTracer, tracerOf } from '@troupe/actor/spi'
 import type { Cluster, ClusterSettings } from '@troupe/cluster'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
@@ -43,6 +43,8 @@ import type { Memory } from '../record/memory.ts'
 import { slotsOf, type TaskSlots } from '../entity/tasks/task-slots.ts'
 import { STOP_GRACE_MS, TaskRuns } from '../entity/tasks/task-runs.ts'
 import { Mismatches } from '../entity/mismatches.ts'
+import { callsIn } from '../entity/timeline/calls-in.ts'
+import type { MessageRecorder } from '../entity/timeline/message-recorder.ts'
 import { Recorder } from '../entity/timeline/recorder.ts'
 import type { TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
@@ -103,6 +105,8 @@ export interface NodeOptions {
   /** Default `NO_GUARD`. */
   readonly guard?: CrashGuard | undefined
   readonly timeline?: TimelineSink | undefined
+  /** Only under `troupe dev`. */
+  readonly messages?: MessageRecorder | undefined
   /** How long running tasks may go on after SIGTERM. Default 5 s. */
   readonly drainMs?: number | undefined
   /** For the types that have none of their own. Default `leastShards`. */
@@ -130,6 +134,8 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly caller: Caller
   readonly guard: CrashGuard
   readonly recorder: Recorder | undefined
+  readonly tracer: MessageTracer | undefined
+  readonly messages: MessageRecorder | undefined
   readonly deps: Record<string, unknown> = {}
   readonly client: Client<Entities> = {}
   /** Every entity type, by its key in `entities`. */
@@ -188,7 +194,10 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.metrics = new AppMetrics(system, this.workLimit, this.budget, app.settings?.slowCallMs)
     this.caller = new Caller(system, this.timers, this.metrics, this.budget)
     this.guard = guard ?? NO_GUARD
-    this.recorder = timeline && new Recorder(timeline, name, system.uid, this.timers)
+    this.messages = options.messages
+    this.tracer = tracerOf(system)
+    this.recorder =
+      timeline && new Recorder(timeline, name, system.uid, this.timers, this.tracer?.listener)
     this.workGauges = new WorkGauges(this)
     this.filler = new IndexFiller(this, definitionsOf(app).values())
     this.mismatches = new Mismatches(options.mismatchLog ?? system.log)
@@ -382,6 +391,7 @@ export class RunningNode implements AppNode, Environment, Transport {
         settings: { ...settings, ...options.settings },
       })
     }
+    this.tracer?.callTypes.set(entry.name, callsIn)
     const capacity = entry.mailboxCapacity ?? settings?.mailboxCapacity ?? 10_000
     const shards = sharding.start(entityType(this, entry, capacity), {
       ...common,

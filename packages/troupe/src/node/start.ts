@@ -1,5 +1,5 @@
 import { ActorSystem, type ActorSystemOptions, Behaviors } from '@troupe/actor'
-import { checkNames } from '@troupe/actor/spi'
+import { checkNames, traceMessages } from '@troupe/actor/spi'
 import { type Arbiter, Cluster, type ClusterSettings } from '@troupe/cluster'
 import { clusterSettings } from '@troupe/cluster/spi'
 import type { PersistenceStore } from '@troupe/persistence'
@@ -10,6 +10,7 @@ import { StoreWatch } from '../store/store-watch.ts'
 import { lockFolder } from '../store/coordination/lock-file.ts'
 import { reportStore } from '../store/store-report.ts'
 import { startGuard } from '../crash-guard/node-guard.ts'
+import { MessageRecorder } from '../entity/timeline/message-recorder.ts'
 import { TroupeError } from '../errors.ts'
 import { isPostgres, keyStoreOf, openAppStore } from '../store/open-store.ts'
 import { durableKeysOf, LINK_SETTINGS, type NodeOptions, RunningNode } from './running-node.ts'
@@ -88,9 +89,12 @@ export async function startNode(
   signal?.throwIfAborted()
   const system = ActorSystem.create(Behaviors.empty, app.name, {
     ...(logger && { logger }),
+    ...(internals.timeline && { observer: {} }),
     ...(observer && { observer }),
     ...(platform && { platform }),
   })
+  const messages = internals.timeline && new MessageRecorder(system, name ?? '')
+  if (messages !== undefined) traceMessages(system, name ?? '', messages)
   const opening = openAppStore(setting, app.name, connections)
   system.coordinatedShutdown.addTask(
     'actor-system-terminate',
@@ -133,6 +137,7 @@ export async function startNode(
         sharding,
         resources: { connections },
         guard,
+        messages,
         ...internals,
       }),
     )

@@ -1,3 +1,4 @@
+import type { MessageLog } from '@troupe/testkit/cluster'
 import type { App } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
 import type { NodeOptions, RunningNode } from '../node/running-node.ts'
@@ -9,6 +10,7 @@ export interface Backend {
   readonly machines: readonly Machine[]
   readonly store: TestStore
   readonly record: TestRecord
+  readonly messages: MessageLog
   /** The wall clock. */
   now(): number
   sleep(ms: number): Promise<void>

@@ -2,6 +2,7 @@ import type { EntityRef } from '@troupe/sharding'
 import type { App } from '../api/app.ts'
 import { durationMs } from '../duration.ts'
 import { Definition } from '../api/entity.ts'
+import type { TimelineEntry } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../client/handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
@@ -10,7 +11,7 @@ import { Deploys } from './deploy.ts'
 import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
-import type { TestHarness, TestNode } from './types.ts'
+import type { HarnessNode, TestHarness } from './types.ts'
 
 /** What a test sees of a backend. */
 export function harness(app: App, backend: Backend): TestHarness {
@@ -29,7 +30,7 @@ export function harness(app: App, backend: Backend): TestHarness {
     record.check()
   }
   const note = (event: string): void => record.timeline.note(backend.now(), '', event)
-  const nodeOf = (machine: Machine): TestNode => ({
+  const nodeOf = (machine: Machine): HarnessNode => ({
     name: machine.name,
     client: clientOf(app, new Router(backend, subscriptions, [machine])),
     get isRunning() {
@@ -47,6 +48,7 @@ export function harness(app: App, backend: Backend): TestHarness {
     get deps() {
       return running(machine).deps
     },
+    createProbe: (name) => backend.messages.createProbe(running(machine).system, name),
     crash: () => machine.crash(),
     leave: () => machine.leave(),
     async restart() {
@@ -57,6 +59,9 @@ export function harness(app: App, backend: Backend): TestHarness {
     },
   })
   return {
+    ...backend.messages.tools(
+      () => running(machines.find(({ node }) => node) ?? any.machine).system,
+    ),
     client: clientFor(app),
     async deploy(release, options = {}) {
       await deploys.deploy(release, options)
@@ -100,7 +105,8 @@ export function harness(app: App, backend: Backend): TestHarness {
           'UNKNOWN_ENTITY',
           `defineApp lists no entity() type ${JSON.stringify(type)}`,
         )
-      return record.timeline.select({ type: (entry as Definition | undefined)?.name, id }).entries
+      return record.timeline.select({ type: (entry as Definition | undefined)?.name, id })
+        .entries as TimelineEntry[]
     },
     errors: record.errors,
     settled: () => settler.settled(),

@@ -24,6 +24,7 @@ export type { TimelineChange, TimelineEntry, TimelineError } from '../entity/tim
 export type {
   AppFaultOptions,
   DeployOptions,
+  HarnessNode,
   SimulatedApp,
   StateOf,
   TestApp,

@@ -3,6 +3,7 @@ import { ActorSystem, Behaviors, type Logger, nodePlatform } from '@troupe/actor
 import { Cluster, localClusterSettings } from '@troupe/cluster'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore } from '@troupe/testkit'
+import { MessageLog } from '@troupe/testkit/cluster'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { App } from '../api/app.ts'
 import { portableCluster } from '../api/settings.ts'
@@ -19,6 +20,7 @@ export class RealBackend implements Backend {
   readonly machines: readonly RealMachine[]
   readonly store: TestStore
   readonly record: TestRecord
+  readonly messages: MessageLog = new MessageLog(() => this.now())
   /** Nodes start in turn, so that each finds the addresses of the others. */
   starting: Promise<unknown> = Promise.resolve()
   isStopped = false
@@ -58,6 +60,7 @@ export class RealBackend implements Backend {
   timeoutHint(): undefined {}
 
   run<T>(promise: Promise<T>): Promise<T> {
+    this.messages.explainAsk(promise)
     return promise
   }
 
@@ -157,7 +160,7 @@ class RealMachine implements Machine {
     const { name, release } = this
     const { app } = release
     const { logger = SILENT, cluster: settings, sharding } = backend.options
-    const observer = app.settings?.observer
+    const observer = app.settings?.observer ?? {}
     // A node that was downed during its deploy has restarted by itself.
     if (this.node !== undefined && this.node.system.coordinatedShutdown.reason === undefined) return
     await this.ended
@@ -168,8 +171,14 @@ class RealMachine implements Machine {
     const system = ActorSystem.create(Behaviors.empty, app.name, {
       platform: { ...nodePlatform(), clock, network: incarnation.network },
       logger: logger.child({ node: name }),
-      ...(observer && { observer }),
+      observer,
     })
+    backend.messages.follow(
+      system,
+      name,
+      () =>
+        !incarnation.hasCrashed && system.coordinatedShutdown.phase !== 'actor-system-terminate',
+    )
     this.ended = system.whenTerminated.then(() => {
       const wasDowned = this.node !== undefined && system.coordinatedShutdown.isFailure
       this.#down()

@@ -2,6 +2,8 @@ import type { Logger, Random } from '@troupe/actor'
 import type { ClusterSettings } from '@troupe/cluster'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { ShardingSettings } from '@troupe/sharding'
+import type { TestProbe } from '@troupe/testkit'
+import type { MessageTools } from '@troupe/testkit/cluster'
 import type { FaultOptions } from '@troupe/testkit/simulator'
 import type { App, Client, NodeContext, RequiredDeps } from '../api/app.ts'
 import type { Duration } from '../duration.ts'
@@ -58,6 +60,12 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
   restart(): Promise<void>
   /** Stops the node gracefully. */
   leave(): Promise<void>
+}
+
+/** A node of `TestHarness`. It has more members than `TestNode`, so that objects written to that type stay valid. */
+export interface HarnessNode<E = unknown, Deps = unknown> extends TestNode<E, Deps> {
+  /** Starts a probe on this node. Its expectations run virtual time. It ends when the node goes down. */
+  createProbe<M>(name?: string): TestProbe<M>
 }
 
 /**
@@ -131,7 +139,10 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
 }
 
 /** What `testApp` returns. */
-export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Deps> {
+export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Deps>, MessageTools {
+  /** All nodes, including those that are down. */
+  readonly nodes: readonly HarnessNode<E, Deps>[] &
+    Readonly<Record<0 | 1 | 2, HarnessNode<E, Deps>>>
   /** The node, state, reminders and outbox of an entity. A state above 768 KiB is left out. */
   inspect<Type extends keyof E & string>(
     type: Type,

@@ -43,6 +43,7 @@ export async function virtualBackend(
   const store = new TestStore(opened, random)
   const origin = cluster.nodes[0].wall.at(world.now) - world.now
   const now = (): number => Math.floor(origin + world.now)
+  world.messages.now = now
   // These timers do nothing. They keep fastForward from skipping past work that is due.
   // While all nodes are down they rest, so that an outage of days takes no steps.
   const resting = new Map<string, number>()
@@ -108,6 +109,7 @@ export async function virtualBackend(
     machines: cluster.nodes.map(machineOf),
     store,
     record: record ?? new TestRecord({}, new Set()),
+    messages: world.messages,
     now,
     sleep: (ms) => cluster.clock.advance(ms),
     skip: (ms) => (ms <= 60_000 ? cluster.clock.advance(ms) : cluster.fastForward(ms)),

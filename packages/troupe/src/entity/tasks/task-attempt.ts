@@ -92,8 +92,10 @@ export class TaskAttempt {
     const { definition, environment, self } = this.entity.owner
     const task = this.#task(state)
     const message = { type: `${definition.name}.${this.task.name}` }
+    const { guard, tracer } = environment
+    const run = (): unknown => guard.run(this.execution, () => this.definition.run(task))
     await handleObserved(self, message, this.task.trace, () =>
-      environment.guard.run(this.execution, () => this.definition.run(task)),
+      tracer === undefined ? run() : tracer.runAs(self, this.recording?.begun.run, run),
     )
   }
 

@@ -1,4 +1,5 @@
 /** Reports what the entities of one node run. Only `troupe dev` and test apps have a recorder. */
+import type { TraceListener } from '@troupe/actor/spi'
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
 import type { Timers } from '../../timers.ts'
 import { type Failure, toError, toFailure } from '../../record/failure.ts'
@@ -23,9 +24,17 @@ export class Recorder {
   readonly #node: string
   readonly #uid: string
   readonly #timers: Timers
+  readonly #messages: TraceListener | undefined
   #count = 0
 
-  constructor(sink: TimelineSink, node: string, uid: string, timers: Timers) {
+  constructor(
+    sink: TimelineSink,
+    node: string,
+    uid: string,
+    timers: Timers,
+    messages?: TraceListener,
+  ) {
+    this.#messages = messages
     this.#sink = sink
     this.#node = node
     this.#uid = uid
@@ -72,7 +81,7 @@ export class Recorder {
   ): Recording {
     const run = `${this.#uid}#${++this.#count}`
     const begun = { run, at: this.#timers.now(), node: this.#node, type: definition.name, id }
-    return new Recording(this.#sink, this.#timers, { ...begun, ...what })
+    return new Recording(this.#sink, this.#timers, { ...begun, ...what }, this.#messages)
   }
 }
 
@@ -81,12 +90,14 @@ export class Recording {
   readonly begun: Begun
   readonly #sink: TimelineSink
   readonly #timers: Timers
+  readonly #messages: TraceListener | undefined
   readonly #startedAt: number
   #applied: Applied | undefined
   #callCount = 0
   #hasEnded = false
 
-  constructor(sink: TimelineSink, timers: Timers, begun: Begun) {
+  constructor(sink: TimelineSink, timers: Timers, begun: Begun, messages?: TraceListener) {
+    this.#messages = messages
     this.begun = begun
     this.#sink = sink
     this.#timers = timers
@@ -143,7 +154,14 @@ export class Recording {
 
   #failed(reply: Exclude<Reply, { type: 'Result' }>, thrown: unknown): void {
     const status = reply.type === 'Retry' ? 'interrupted' : 'failed'
-    this.#report({ status, error: errorOf(reply), changes: [], effects: [] })
+    const shown = errorOf(reply)
+    this.#report({ status, error: shown, changes: [], effects: [] })
+    if (MESSAGES.has(this.begun.kind))
+      this.#messages?.callEnded?.(
+        this.begun.link,
+        reply.type === 'Retry' ? 'Dropped' : 'Failed',
+        shown.message,
+      )
     if (reply.type === 'Retry' || !WITHOUT_CALLER.has(this.begun.kind)) return
     const error = thrown ?? toError(reply)
     if (!isExpected(error)) this.#sink.unexpected?.(error, this.begun)
@@ -176,6 +194,7 @@ function isExpected(error: unknown): boolean {
   return error instanceof UserError || isTransient(error) || isTransient((error as Error).cause)
 }
 
+const MESSAGES = new Set<Begun['kind']>(['call', 'query', 'send'])
 const WITHOUT_CALLER = new Set<Begun['kind']>(['reminder', 'send', 'task', 'load'])
 const TRANSIENT = new Set<TroupeErrorCode>([
   'CALL_ENDED',

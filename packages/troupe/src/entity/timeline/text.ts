@@ -1,9 +1,9 @@
 /** A timeline in words, for the dashboard and for the report of a failing test. */
 import { inspect } from 'node:util'
-import type { TimelineChange, TimelineEntry } from './types.ts'
+import type { ActorEntry, TimelineChange } from './types.ts'
 
 /** An entry whose values are text. */
-export interface ShownEntry extends Omit<TimelineEntry, 'args' | 'caller' | 'result' | 'changes'> {
+export interface ShownEntry extends Omit<ActorEntry, 'args' | 'caller' | 'result' | 'changes'> {
   readonly args: string
   readonly caller: string | undefined
   readonly result: string | undefined
@@ -18,11 +18,14 @@ export interface TimelinePage {
   readonly dropped: number
 }
 
-export function shown({ args, caller, result, changes, ...entry }: TimelineEntry): ShownEntry {
+export function shown({ args, caller, result, changes, ...entry }: ActorEntry): ShownEntry {
   const { error } = entry
   return {
     ...entry,
-    args: args.map(valueText).join(', '),
+    args:
+      entry.kind === 'message' || entry.kind === 'write'
+        ? args.join()
+        : args.map(valueText).join(', '),
     caller: caller === undefined ? caller : valueText(caller),
     result: result === undefined ? result : valueText(result),
     changes: changes.map(changeText),
@@ -31,7 +34,7 @@ export function shown({ args, caller, result, changes, ...entry }: TimelineEntry
 }
 
 /** One line for each entry, and an indented one for each change. Times count from `origin`. */
-export function timelineLines(entries: readonly TimelineEntry[], origin: number): string[] {
+export function timelineLines(entries: readonly ActorEntry[], origin: number): string[] {
   return entries.map(shown).flatMap((entry) => {
     const { seq, at, node, kind, type, id, name, args, attempt, causedBy } = entry
     const head = `#${seq} ${((at - origin) / 1_000).toFixed(3)}s`

@@ -3,11 +3,11 @@ import { decode } from '../../values.ts'
 import { qualified } from '../../record/record.ts'
 import { STARTS_MAX } from './changes.ts'
 import type {
+  ActorEntry,
   Begun,
   EncodedChange,
   Progress,
   TimelineChange,
-  TimelineEntry,
   TimelineEvent,
 } from './types.ts'
 
@@ -15,6 +15,11 @@ import type {
 export interface Selection {
   readonly type?: string | undefined
   readonly id?: string | undefined
+  /** The method, message or consistency. */
+  readonly name?: string | undefined
+  /** Includes the messages of behaviors and the writes of replicated data. */
+  readonly withActors?: boolean | undefined
+  readonly onlyFailures?: boolean | undefined
   /** The first cause of this entry. */
   readonly rootOf?: number | undefined
   /** Adds what the selected entries have caused, and the events of nodes since the first of them. */
@@ -24,7 +29,7 @@ export interface Selection {
 }
 
 export interface Selected {
-  readonly entries: readonly TimelineEntry[]
+  readonly entries: readonly ActorEntry[]
   /** How many entries match. */
   readonly count: number
 }
@@ -50,9 +55,13 @@ export class Timeline {
   readonly #runs = new Map<string, Run>()
   readonly #entities = new Map<string, History>()
   #bytes = 0
+  /** The part of `#bytes` for messages and writes, which must not displace all calls. */
+  #actorBytes = 0
   #seq = 0
 
   add(event: TimelineEvent): void {
+    // A node reports the beginning of a failed message twice.
+    if ('kind' in event && event.flow !== undefined && this.#runs.has(event.run)) return
     const run = 'kind' in event ? this.#begin(event) : this.#runs.get(event.run)
     if (run === undefined) return
     if (!('kind' in event)) {
@@ -63,6 +72,8 @@ export class Timeline {
     const bytes = sizeOf(event)
     run.bytes += bytes
     this.#bytes += bytes
+    if (run.begun.flow !== undefined) this.#actorBytes += bytes
+    while (this.#actorBytes > BYTES_MAX / 2) this.#shortenLongestFlow()
     if (this.#bytes > BYTES_MAX)
       this.#drop(this.#runs.values(), () => this.#bytes > 0.9 * BYTES_MAX)
   }
@@ -96,31 +107,46 @@ export class Timeline {
   }
 
   /** Oldest first. */
-  select({ type, id, rootOf, withEffects, last = Infinity }: Selection = {}): Selected {
-    const all = [...this.#runs.values()]
-    const byLink = new Map(this.#runs)
+  select(selection: Selection = {}): Selected {
+    const {
+      type,
+      id,
+      name,
+      rootOf,
+      withEffects,
+      withActors,
+      onlyFailures,
+      last = Infinity,
+    } = selection
+    const all = [...this.#runs.values()].filter(
+      ({ begun }) => withActors || begun.flow === undefined,
+    )
+    const byLink = new Map(all.map((run) => [run.begun.run, run]))
     for (const run of all) for (const link of run.starts) byLink.set(link, run)
     const causeOf = (run: Run): Run | undefined => byLink.get(run.begun.link)
     let root = all.find(({ seq }) => seq === rootOf)
     for (let steps = all.length; root && causeOf(root) && steps > 0; steps--) root = causeOf(root)
     const matches = (run: Run): boolean =>
       rootOf === undefined
-        ? (type ?? run.begun.type) === run.begun.type && (id ?? run.begun.id) === run.begun.id
+        ? (type ?? run.begun.type) === run.begun.type &&
+          (id ?? run.begun.id) === run.begun.id &&
+          (name ?? run.begun.name) === run.begun.name
         : run === root || (root !== undefined && isSameWork(run.begun, root.begun))
-    const chosen = new Set(all.filter(matches))
     const effects = new Map<Run | undefined, Run[]>()
     for (const run of all)
       if (effects.get(causeOf(run))?.push(run) === undefined) effects.set(causeOf(run), [run])
+    if (withActors) sortByTime(all, effects)
+    const chosen = new Set(all.filter(matches))
     if (withEffects) addEffects(chosen, all, effects)
-    const runs = all.filter((run) => chosen.has(run))
-    const entries = runs
+    const runs = all.filter((run) => chosen.has(run) && (!onlyFailures || run.progress.error))
+    const entries = (withActors && rootOf === undefined ? withoutRepeats(runs, last) : runs)
       .slice(-last)
       .map((run) => entryOf(run, causeOf(run), effects.get(run) ?? []))
     return { entries, count: runs.length }
   }
 
   #begin(begun: Begun): Run {
-    const key = qualified(begun.type, begun.id)
+    const key = historyOf(begun)
     const history = this.#entities.get(key) ?? { runs: new Set(), latest: new Map() }
     this.#entities.set(key, history)
     const attempt = (history.latest.get(begun.work)?.attempt ?? 0) + 1
@@ -131,26 +157,77 @@ export class Timeline {
     // A task that is still running stays, although its commits may fill the history.
     if (runs.size >= ENTITY_RUNS_MAX) {
       const ended = [...runs].filter(({ progress }) => progress.status !== undefined)
-      this.#drop(ended, () => runs.size > 0.9 * ENTITY_RUNS_MAX)
+      this.#drop(
+        begun.flow === undefined ? ended : failuresLast(runs),
+        () => runs.size > 0.9 * ENTITY_RUNS_MAX,
+      )
     }
     runs.add(run)
     this.#entities.set(key, history)
     return run
   }
 
+  #shortenLongestFlow(): void {
+    const flows = [...this.#entities].flatMap(([key, { runs }]) =>
+      key.startsWith(FLOW) ? [runs] : [],
+    )
+    const runs = flows.reduce((a, b) => (b.size > a.size ? b : a))
+    const size = Math.floor(0.9 * runs.size)
+    this.#drop(failuresLast(runs), () => runs.size > size)
+  }
+
   #drop(runs: Iterable<Run>, isTooMuch: () => boolean): void {
     for (const run of runs) {
       if (!isTooMuch()) return
-      const { type, id, work } = run.begun
-      const history = this.#entities.get(qualified(type, id)) as History
+      const { work, flow } = run.begun
+      const history = this.#entities.get(historyOf(run.begun)) as History
       history.runs.delete(run)
       if (history.latest.get(work) === run) history.latest.delete(work)
-      if (history.runs.size === 0) this.#entities.delete(qualified(type, id))
+      if (history.runs.size === 0) this.#entities.delete(historyOf(run.begun))
       this.#runs.delete(run.begun.run)
       this.#bytes -= run.bytes
+      if (flow !== undefined) this.#actorBytes -= run.bytes
       this.dropped++
     }
   }
+}
+
+/** Calls are bounded for each entity, and messages and writes for each kind of flow. */
+function historyOf({ type, id, flow }: Begun): string {
+  return flow === undefined ? qualified(type, id) : FLOW + flow
+}
+
+/** The order in which the messages of a flow are dropped: oldest first, but the latest failures last. */
+function failuresLast(runs: ReadonlySet<Run>): Run[] {
+  const kept = new Set([...runs].filter(({ progress }) => progress.error).slice(-FAILURES_KEPT))
+  return [...[...runs].filter((run) => !kept.has(run)), ...kept]
+}
+
+/** Messages are collected late, and node by node. Within one millisecond, a cause comes before its effects. */
+function sortByTime(all: Run[], effects: ReadonlyMap<Run | undefined, readonly Run[]>): void {
+  const depths = new Map<Run | undefined, number>([[undefined, 0]])
+  // The loop also visits what it adds.
+  for (const [run, depth] of depths)
+    for (const effect of effects.get(run) ?? []) depths.set(effect, depth + 1)
+  all.sort((a, b) => a.begun.at - b.begun.at || (depths.get(a) ?? 0) - (depths.get(b) ?? 0))
+}
+
+/** Shortens a list to about `last` by leaving out the older entries of the most frequent kinds. */
+function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
+  if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
+  const counts = new Map<string, number>()
+  const ranked = runs.toReversed().map((run) => {
+    const kind = `${run.begun.type} ${run.begun.name} ${run.progress.status}`
+    counts.set(kind, (counts.get(kind) ?? 0) + 1)
+    return { run, rank: counts.get(kind) as number }
+  })
+  const kept = new Set(
+    ranked
+      .sort((a, b) => a.rank - b.rank)
+      .slice(0, last)
+      .map(({ run }) => run),
+  )
+  return runs.filter((run) => kept.has(run))
 }
 
 function isSameWork(a: Begun, b: Begun): boolean {
@@ -164,15 +241,16 @@ function addEffects(
 ): void {
   // The loop also visits what it adds.
   for (const run of chosen) for (const effect of effects.get(run) ?? []) chosen.add(effect)
-  const first = all.find((run) => chosen.has(run))?.seq ?? Infinity
-  for (const run of all) if (run.begun.kind === 'node' && run.seq > first) chosen.add(run)
+  const first = all.findIndex((run) => chosen.has(run))
+  for (const run of first < 0 ? [] : all.slice(first))
+    if (run.begun.kind === 'node') chosen.add(run)
 }
 
 function entryOf(
   { seq, attempt, begun, progress }: Run,
   cause: Run | undefined,
   caused: readonly Run[],
-): TimelineEntry {
+): ActorEntry {
   const { at, node, kind, type, id, name, args, caller } = begun
   const { status = 'running', result, error, changes = [], effects = [], durationMs } = progress
   const hasResult = result !== undefined && status !== 'failed'
@@ -195,6 +273,8 @@ function entryOf(
     changes: changes.map(changeOf),
     effects,
     durationMs,
+    ...(begun.from && { from: begun.from }),
+    ...(kind === 'write' && { acknowledgements: progress.acknowledgements ?? [] }),
   }
 }
 
@@ -215,6 +295,9 @@ export function sizeOf(value: unknown): number {
   return bytes
 }
 
+/** No entity type begins with it. */
+const FLOW = '#'
+const FAILURES_KEPT = 100
 const BYTES_MAX = 32 * 1024 * 1024
 /** Keeps a busy entity from displacing all others. */
 const ENTITY_RUNS_MAX = 1_000

@@ -41,6 +41,21 @@ export interface TimelineEntry {
   readonly durationMs: number | undefined
 }
 
+/** An entry of the dashboard's timeline, which also has the messages of behaviors and the writes of replicated data. */
+export interface ActorEntry extends Omit<TimelineEntry, 'kind'> {
+  /** The only argument of a `message` is its text. A `write` has the key as `id`, and the consistency as `name`. */
+  readonly kind: TimelineEntry['kind'] | 'message' | 'write'
+  /** The actor that has sent the message or made the write. `node` is empty if it is not known. */
+  readonly from?: { readonly name: string; readonly node: string } | undefined
+  readonly acknowledgements?: readonly Acknowledgement[] | undefined
+}
+
+/** Another node has confirmed a write. A node reports its address, and the launcher replaces that with its name. */
+export interface Acknowledgement {
+  readonly node: string
+  readonly afterMs: number
+}
+
 /** An error in a timeline. */
 export interface TimelineError {
   /** The code of the error, or else its class. */
@@ -71,9 +86,11 @@ export interface EncodedChange extends TimelineChange {
 export type TimelineEvent = Begun | Progress
 
 export interface Begun extends Pick<
-  TimelineEntry,
-  'at' | 'node' | 'kind' | 'type' | 'id' | 'name'
+  ActorEntry,
+  'at' | 'node' | 'kind' | 'type' | 'id' | 'name' | 'from'
 > {
+  /** Set for a message or write: the kind of message that began its flow. */
+  readonly flow?: string
   /** Unique across nodes and restarts. */
   readonly run: string
   /** The same for all attempts on one entity. */
@@ -85,7 +102,7 @@ export interface Begun extends Pick<
 }
 
 export interface Progress extends Partial<
-  Pick<TimelineEntry, 'status' | 'error' | 'effects' | 'durationMs'>
+  Pick<ActorEntry, 'status' | 'error' | 'effects' | 'durationMs' | 'acknowledgements'>
 > {
   readonly run: string
   readonly result?: string | undefined

@@ -149,13 +149,17 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
       ),
     })
   })
-  routes.get('/timeline', (c) => {
+  routes.get('/timeline', async (c) => {
     if (timeline === undefined)
       throw new TroupeError('NOT_FOUND', 'the timeline exists only under troupe dev')
-    const { type, id, flow, effects, last = '200' } = c.req.query()
+    const { type, id, name, flow, effects, actors, failures, last = '200' } = c.req.query()
+    if (actors === 'true') await backend.collectMessages?.()
     const { entries, count } = timeline.select({
       type,
       id,
+      name,
+      withActors: actors === 'true',
+      onlyFailures: failures === 'true',
       rootOf: flow === undefined ? flow : wholeNumber(flow, 'flow', Number.MAX_SAFE_INTEGER),
       withEffects: flow !== undefined || effects === 'true',
       last: wholeNumber(last, 'last', 1_000),

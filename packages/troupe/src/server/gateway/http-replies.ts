@@ -23,6 +23,8 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   fault?: (fault: Fault, node: string | undefined) => Promise<string | undefined>
   /** Only under `troupe dev`. */
   readonly timeline?: Timeline
+  /** Brings the timeline's messages and writes up to date. */
+  readonly collectMessages?: () => Promise<unknown>
   logError(fields: object, phrase: string): void
 }
 

@@ -1,0 +1,39 @@
+/** How tests and the dashboard name actors. */
+import { unescape } from 'node:querystring'
+import type { ActorRef } from '../actor-ref.ts'
+
+/** `TYPE/ID` for a sharded entity, and otherwise the path below the guardian. Undefined for the runtime's own actors. */
+export function actorName(ref: ActorRef<never>): string | undefined {
+  let name = names.get(ref)
+  if (name === undefined) names.set(ref, (name = nameOfPath(ref.path) ?? ''))
+  return name === '' ? undefined : name
+}
+
+/** A singleton's proxy belongs to the runtime, but passes on the messages of the app. */
+export function isProxy({ path }: ActorRef<never>): boolean {
+  return path.startsWith('/system/singleton-proxy-')
+}
+
+/** The part of a name before its first `/`: the type of an entity, or a top-level actor. */
+export function familyOf(name: string): string {
+  const slash = name.indexOf('/')
+  return slash < 0 ? name : name.slice(0, slash)
+}
+
+function nameOfPath(path: string): string | undefined {
+  if (path.startsWith(ENTITY)) return path.slice(ENTITY.length)
+  const [, guardian, top, rest] = PATH.exec(path) ?? []
+  if (top === undefined) return guardian === 'user' ? guardian : undefined
+  if (rest === undefined) return guardian === 'system' && RUNTIME.test(top) ? undefined : top
+  if (guardian === 'user' || !top.startsWith(REGION)) return `${top}/${rest}`
+  // `nameFor` has escaped the id. The names of the entity's children stay as they are.
+  const id = rest.replace(/^[^/]+/, (name) => unescape(name))
+  return `${top.slice(REGION.length)}/${id}`
+}
+
+const names = new WeakMap<object, string>()
+const ENTITY = 'entity://'
+const REGION = 'sharding-'
+const PATH = /^(?:troupe:\/\/[^/]*)?\/(user|system)(?:\/([^/]+)(?:\/(.+))?)?$/
+const RUNTIME =
+  /^(?:cluster|cluster-receptionist|receptionist|replicator|(?:sharding|singleton|troupe|persistence-store)-.+)$/

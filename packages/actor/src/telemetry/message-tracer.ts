@@ -1,0 +1,242 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { ActorRef } from '../actor-ref.ts'
+import { typeOf } from '../dead-letters.ts'
+import { actorName, familyOf, isProxy } from './actor-names.ts'
+import {
+  type CallsIn,
+  type Sender,
+  Traced,
+  type TracedMessage,
+  type TraceListener,
+  TYPE_LENGTH_MAX,
+} from './traced.ts'
+
+type Ref = ActorRef<never>
+
+/** What a tracer needs of its system. */
+export interface TracerHost {
+  readonly uid: string
+  readonly dispatcher: { readonly current: unknown }
+  /** What would travel with a message that is sent now. */
+  told(recipient: Ref, message: unknown): unknown
+  /** The sender in that, without a call of the observer. */
+  sender(): Sender | undefined
+  withCarried(carried: unknown, send: () => void): void
+  isUnhandled(next: unknown, message: unknown): boolean
+}
+
+/** The code of `actor` that is running, and the message that it handles. */
+interface Scope {
+  readonly actor: unknown
+  readonly sender: Sender | undefined
+  readonly traced?: TracedMessage
+}
+
+/**
+ * Reports the messages of the app's actors on one node, each with its sender and outcome. Only tests and `troupe dev`
+ * have one. It starts no timer and draws no random number, so it changes no simulated run.
+ */
+export class MessageTracer {
+  readonly node: string
+  readonly listener: TraceListener
+  /** By `entity()` type. The runtime runs their actors, so only the calls in their messages are reported. */
+  readonly callTypes: Map<string, CallsIn> = new Map()
+  /** In a simulation, senders travel beside the frames of a link, whose bytes must not change. */
+  isSimulated = false
+  readonly #host: TracerHost
+  /** By reply address or message adapter: the actor that receives its messages. */
+  readonly #owners = new WeakMap<
+    Ref,
+    { readonly owner: Sender; readonly asked?: string | undefined }
+  >()
+  /** The replies that were reported, which `context.ask` may pass on unchanged. */
+  readonly #replies = new WeakSet<object>()
+  #count = 0
+
+  constructor(host: TracerHost, node: string, listener: TraceListener) {
+    this.#host = host
+    this.node = node
+    this.listener = listener
+  }
+
+  /** Undefined outside the actors of the app. */
+  get sender(): Sender | undefined {
+    const actor = this.#host.dispatcher.current as Ref | null
+    const scope = currentScope()
+    if (actor === null || scope?.actor === actor) return scope?.sender
+    const name = this.#behaviorName(actor)
+    return name === undefined ? undefined : { name, node: this.node }
+  }
+
+  /** Whether the messages of `actor` have to pass through `handle`. */
+  follows(actor: Ref, carried: unknown): boolean {
+    return carried instanceof Traced || this.#behaviorName(actor) !== undefined
+  }
+
+  /** Runs the handler of `actor` for a message. `isOwn`: the message comes from one of its timers. */
+  handle(
+    actor: Ref,
+    message: unknown,
+    carried: unknown,
+    isOwn: boolean,
+    run: () => unknown,
+  ): unknown {
+    const { node } = this
+    const to = this.#behaviorName(actor)
+    const known = carried instanceof Traced ? carried : undefined
+    if (to === undefined)
+      return known && isProxy(actor) ? runIn({ actor, sender: known.sender }, run) : run()
+    const from = isOwn ? { name: to, node } : known?.sender
+    if (from?.name === to && this.#replies.delete(message as object))
+      return runIn({ actor, sender: from }, run)
+    const traced = known?.stashed ?? this.#traced(to, known?.original ?? message, from)
+    const finished = known?.stashed ? undefined : this.listener.received(traced)
+    const returned = (next: unknown): void => {
+      if (this.#host.isUnhandled(next, message)) traced.outcome = 'Unhandled'
+      finished?.()
+    }
+    const failed = (error: unknown): void => {
+      traced.outcome = 'Failed'
+      traced.problem = error
+      finished?.()
+    }
+    try {
+      const sender = { name: to, node, cause: traced.id, flow: traced.flow }
+      const next = runIn({ actor, sender, traced }, run)
+      if (next instanceof Promise) next.then(returned, failed)
+      else returned(next)
+      return next
+    } catch (error) {
+      failed(error)
+      throw error
+    }
+  }
+
+  /** Runs a method or task of an `entity()` actor. `cause` identifies that run. */
+  runAs<T>(actor: Ref, cause: string | undefined, run: () => T): T {
+    return runIn({ actor, sender: { name: actorName(actor) ?? '', node: this.node, cause } }, run)
+  }
+
+  /** What travels with a message that `actor` stashes. The one that it is handling keeps its sender and its record. */
+  stashed(message: unknown, carried: unknown): unknown {
+    const traced = currentScope()?.traced
+    if (!(carried instanceof Traced) || traced === undefined || traced.message !== message)
+      return carried
+    return Object.assign(new Traced(traced.sender, carried.carried), { stashed: traced })
+  }
+
+  /** The running actor has created a message adapter, or the reply address of an ask to `target`. */
+  created(ref: Ref, target?: Ref): void {
+    const owner = this.sender
+    if (owner === undefined) return
+    const asked = target && this.#behaviorName(target)
+    if (target === undefined || asked !== undefined || isProxy(target))
+      this.#owners.set(ref, { owner, asked })
+  }
+
+  /** The runtime will reply to this ask, and not the actor that was asked. */
+  ignoreReply(ref: Ref): void {
+    this.#owners.delete(ref)
+  }
+
+  /** Reports the reply to an actor's ask, which has no handler. */
+  replied(ref: Ref, reply: unknown): void {
+    if (!this.#owners.has(ref)) return
+    if (typeof reply === 'object' && reply !== null) this.#replies.add(reply)
+    for (const traced of this.#arriving(ref, reply)) this.listener.received(traced)?.()
+  }
+
+  /** Reports the calls in a message that has reached an `entity()` actor. */
+  routed(actor: Ref, message: unknown): void {
+    if (this.listener.callEnded === undefined || this.#behaviorName(actor) !== undefined) return
+    for (const traced of this.#arriving(actor, message)) this.listener.received(traced)
+  }
+
+  dropped(recipient: Ref, message: unknown, reason: string): void {
+    for (const traced of this.#arriving(recipient, message))
+      this.listener.received({ ...traced, outcome: 'Dropped', problem: reason })?.()
+  }
+
+  /** True if a test keeps the message from `recipient`. To deliver it later, it is told to `via`. */
+  holds(
+    recipient: Ref,
+    message: unknown,
+    via: { tell(message: never): void } = recipient,
+  ): boolean {
+    if (!this.listener.isIntercepting) return false
+    const carried = this.#host.told(recipient, message)
+    const {
+      sender,
+      isReleased,
+      carried: observed,
+    } = carried instanceof Traced ? carried : new Traced(undefined, carried)
+    if (isReleased) return false
+    const released = Object.assign(new Traced(sender, observed), { isReleased: true })
+    const deliver = (): void => this.#host.withCarried(released, () => via.tell(message as never))
+    return this.listener.holds?.(this.#arriving(recipient, message), deliver) === true
+  }
+
+  /** Describes a message that is being told to `recipient`. Empty for one of the runtime. */
+  #arriving(recipient: Ref, message: unknown): readonly TracedMessage[] {
+    const { owner, asked } = this.#owners.get(recipient) ?? {}
+    const to = owner?.name ?? actorName(recipient)
+    if (to === undefined) return []
+    let sender = this.#host.sender()
+    if (asked !== undefined) sender ??= { ...owner, name: asked, node: '' }
+    const callsIn = owner ? undefined : this.callTypes.get(familyOf(to))
+    if (callsIn === undefined) return [this.#traced(to, message, sender)]
+    if (this.listener.callEnded === undefined) return []
+    return callsIn(message).map(({ id, from, message: call }) => ({
+      ...this.#traced(
+        to,
+        call,
+        from === undefined || from === sender?.name ? sender : { name: from, node: '' },
+      ),
+      id,
+    }))
+  }
+
+  #traced(to: string, message: unknown, sender: Sender | undefined): TracedMessage {
+    const type =
+      typeof message === 'string' && message.length <= TYPE_LENGTH_MAX ? message : typeOf(message)
+    const id = `${this.#host.uid}@${++this.#count}`
+    const flow = sender?.flow ?? `${familyOf(to)}.${type}`
+    return { id, node: this.node, to, sender, message, type, flow, outcome: 'Handled' }
+  }
+
+  /** Undefined for the actors of the runtime and of `entity()` types. */
+  #behaviorName(actor: Ref): string | undefined {
+    const name = actorName(actor)
+    return name === undefined || this.callTypes.has(familyOf(name)) ? undefined : name
+  }
+}
+
+const scopes = new AsyncLocalStorage<Scope | undefined>()
+let syncScope: Scope | undefined
+let followsAwaits = true
+
+/** Whether a message that is sent after an `await` has a sender. On Node.js 20 that slows every promise of the process. */
+export function followAwaits(isOn: boolean): void {
+  followsAwaits = isOn
+  if (!isOn) scopes.disable()
+}
+
+/** For a loop that an actor may start, but that runs the code of others. */
+export function outsideActors<T>(run: () => T): T {
+  return currentScope() === undefined ? run() : runIn(undefined, run)
+}
+
+function currentScope(): Scope | undefined {
+  return followsAwaits ? scopes.getStore() : syncScope
+}
+
+function runIn<T>(scope: Scope | undefined, run: () => T): T {
+  if (followsAwaits) return scopes.run(scope, run)
+  const outer = syncScope
+  syncScope = scope
+  try {
+    return run()
+  } finally {
+    syncScope = outer
+  }
+}

@@ -1,0 +1,115 @@
+/** What a `MessageTracer` reports, and to whom. */
+import { inspect } from 'node:util'
+
+/** The actor whose code is running. */
+export interface Sender {
+  readonly name: string
+  readonly node: string
+  /** The id of the message that it is handling. Undefined during its setup and its signals. */
+  readonly cause?: string | undefined
+  /** Names the kind of message that began this chain of causes, such as `auctioneer.Tick`. */
+  readonly flow?: string | undefined
+}
+
+/** A message that has reached an actor of the app, or was dropped on its way there. */
+export interface TracedMessage {
+  /** Unique across nodes and restarts, except that the attempts of an `entity()` call share one. */
+  readonly id: string
+  readonly node: string
+  readonly to: string
+  readonly sender: Sender | undefined
+  readonly message: unknown
+  readonly type: string
+  readonly flow: string
+  outcome: 'Handled' | 'Unhandled' | 'Failed' | 'Dropped'
+  /** What the handler threw, or why the message was dropped. */
+  problem?: unknown
+}
+
+/** Follows one write of replicated data. */
+export interface WriteListener {
+  /** The node at this address has the write. It can be called after `ended`. */
+  acknowledged(address: string): void
+  /** The caller has its reply. */
+  ended(problem: string | undefined): void
+}
+
+export interface TraceListener {
+  /** Called before the handler runs. It may return a function to call when the handler has finished. */
+  received(traced: TracedMessage): (() => void) | undefined
+  /** Whether `holds` has to see the next message. */
+  readonly isIntercepting: boolean
+  /** True if the listener keeps the message from its mailbox. A batch of sends has several entries. */
+  holds?(traced: readonly TracedMessage[], deliver: () => void): boolean
+  /** An `entity()` call has not succeeded. A listener without this method gets no such calls. */
+  callEnded?(id: string, outcome: 'Failed' | 'Dropped', problem: unknown): void
+  /** The running actor has made the `entity()` call `id`. */
+  called?(sender: Sender, id: string): void
+  wrote?(key: string, consistency: string, sender: Sender | undefined): WriteListener
+}
+
+/** Turns a message of the runtime to an `entity()` actor into the calls and sends that it carries. */
+export type CallsIn = (message: unknown) => readonly {
+  readonly id: string
+  readonly from: string | undefined
+  readonly message: unknown
+}[]
+
+/** Travels with a message in place of the observer's context, which it wraps. */
+export class Traced {
+  readonly sender: Sender | undefined
+  readonly carried: unknown
+  /** A test has intercepted and then delivered the message. */
+  isReleased = false
+  /** Set for a stashed message, which has been reported already. */
+  stashed: TracedMessage | undefined = undefined
+  /** Set for a message to an adapter: the message before its conversion. */
+  original: unknown = undefined
+
+  constructor(sender: Sender | undefined, carried: unknown) {
+    this.sender = sender
+    this.carried = carried
+  }
+}
+
+/** The observer's part of what travels with a message. */
+export function untraced(carried: unknown): unknown {
+  return carried instanceof Traced ? carried.carried : carried
+}
+
+/** The content of a message besides its `type`, on one line. A ref is shown as its path. Never throws. */
+export function messageText(message: unknown, lengthMax: number): string {
+  if (typeof message === 'string' && message.length <= TYPE_LENGTH_MAX) return ''
+  try {
+    const isTagged = typeof (message as { readonly type?: unknown } | null)?.type === 'string'
+    const { type: _type, ...fields } = isTagged ? (message as Record<string, unknown>) : {}
+    const text = inspect(isTagged ? fields : message, {
+      depth: 4,
+      breakLength: Infinity,
+      compact: true,
+      maxArrayLength: 10,
+      maxStringLength: lengthMax,
+    })
+    return text === '{}' ? '' : text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text
+  } catch {
+    return '(cannot be shown)'
+  }
+}
+
+/** About the memory that a message keeps alive. It looks at few levels, and at only the first item of a list. */
+export function messageBytes(value: unknown, depth: number = 4): number {
+  if (typeof value === 'string') return 16 + value.length
+  if (typeof value !== 'object' || value === null || depth === 0) return 8
+  if (ArrayBuffer.isView(value)) return value.byteLength
+  if (Array.isArray(value)) return 16 + value.length * messageBytes(value[0], depth - 1)
+  if (value instanceof Map || value instanceof Set) return 64 * value.size
+  let bytes = 32
+  if (Object.getPrototypeOf(value) !== Object.prototype) return bytes
+  // A getter is the app's code, and is not called.
+  for (const name in value)
+    bytes += messageBytes(Object.getOwnPropertyDescriptor(value, name)?.value, depth - 1)
+  return bytes
+}
+
+/** A message that is a string of up to this length is its own type. */
+export const TYPE_LENGTH_MAX = 100

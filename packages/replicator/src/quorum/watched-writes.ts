@@ -1,0 +1,50 @@
+import type { WriteListener } from '@troupe/actor/spi'
+import type { Dissemination } from '../exchange/dissemination.ts'
+import type { Sent } from '../exchange/peer.ts'
+
+interface Watched {
+  readonly name: string
+  readonly from: number
+  readonly upTo: number
+  /** The keys of the nodes that have not acknowledged it. */
+  readonly waiting: Set<string>
+  readonly listener: WriteListener
+}
+
+/** Tells the timeline of `troupe dev` when each other node has a write, also one that no caller waits for. */
+export class WatchedWrites {
+  readonly #dissemination: Dissemination
+  /** Oldest first. */
+  readonly #writes = new Set<Watched>()
+
+  constructor(dissemination: Dissemination) {
+    this.#dissemination = dissemination
+  }
+
+  add(write: Watched): void {
+    if (write.waiting.size > 0) this.#writes.add(write)
+    if (this.#writes.size > WRITES_MAX)
+      this.#writes.delete(this.#writes.values().next().value as Watched)
+    for (const node of write.waiting)
+      if (this.#dissemination.hasArrived(node, write.name, write.upTo)) this.#reached(write, node)
+  }
+
+  /** `node` has acknowledged a message. */
+  arrived(node: string, sent: Sent): void {
+    for (const write of this.#writes) {
+      const { name, from, upTo } = write
+      if ((sent.name ?? name) !== name || !write.waiting.has(node)) continue
+      const isIncluded = sent.name === name && sent.from <= from && sent.upTo >= upTo
+      if (isIncluded || this.#dissemination.hasArrived(node, name, upTo)) this.#reached(write, node)
+    }
+  }
+
+  #reached(write: Watched, node: string): void {
+    write.waiting.delete(node)
+    if (write.waiting.size === 0) this.#writes.delete(write)
+    write.listener.acknowledged(node.slice(0, node.lastIndexOf('#')))
+  }
+}
+
+/** While a node is unreachable, older writes are given up. */
+const WRITES_MAX = 500

@@ -1,0 +1,257 @@
+import { type ActorSystem, reasonOf } from '@troupe/actor'
+import {
+  checkNames,
+  messageBytes,
+  outOfRange,
+  type TracedMessage,
+  traceMessages,
+  wrongType,
+} from '@troupe/actor/spi'
+import { TestKitError } from '../errors.ts'
+import { section } from '../expectation-text.ts'
+import { FailedActors } from '../failed-actors.ts'
+import { showShort } from '../matching.ts'
+import { isDoneWithin } from '../real-time.ts'
+import { TestProbe, WatchRequest } from '../test-probe.ts'
+import { type Entry, lastLines, sequenceDiagram } from './message-text.ts'
+import type {
+  HeldMessage,
+  MessageFilter,
+  MessageTools,
+  ReceivedMessage,
+  SentMessage,
+} from './message-types.ts'
+
+/** Runs virtual time until `work` has resolved, or for `timeoutMs`. Resolves with whether it has. */
+type VirtualWait = (work: Promise<unknown>, timeoutMs: number) => Promise<boolean>
+
+/** Gets each message that is about to enter a mailbox, and returns whether it holds it. */
+type Interceptor = (traced: TracedMessage, held: () => HeldMessage) => boolean
+
+/**
+ * The messages and failures of the app's actors on all nodes of a test.
+ *
+ * @internal
+ */
+export class MessageLog {
+  /** The test's clock. */
+  now: () => number
+  readonly #virtualWait: VirtualWait | undefined
+  readonly #failed = new FailedActors()
+  readonly #interceptors = new Set<Interceptor>()
+  readonly #explained = new WeakSet<Error>()
+  /** Oldest first, from `#first` on. */
+  #entries: (Entry & { readonly bytes: number })[] = []
+  #first = 0
+  #bytes = 0
+  #count = 0
+  #probes = 0
+
+  /** Without `virtualWait`, the nodes run on real time. */
+  constructor(now: () => number, virtualWait?: VirtualWait) {
+    this.now = now
+    this.#virtualWait = virtualWait
+  }
+
+  /** Records one incarnation of a node. Its system was created with an observer. */
+  follow(system: ActorSystem, node: string, isRunning: () => boolean): void {
+    const interceptors = this.#interceptors
+    const tracer = traceMessages(system, node, {
+      received: (traced) => void (isRunning() && this.#add(traced)),
+      get isIntercepting() {
+        return interceptors.size > 0 && isRunning()
+      },
+      holds: (batch, deliver) => this.#holds(batch, deliver, isRunning),
+      callEnded: (id, outcome, problem) => {
+        const entry = this.#entries.findLast(
+          ({ traced }) => traced.id === id && traced.outcome === 'Handled',
+        )
+        if (entry !== undefined) Object.assign(entry.traced, { outcome, problem })
+      },
+    })
+    tracer.isSimulated = this.#virtualWait !== undefined
+    this.#failed.watch(system, node)
+  }
+
+  /** What a test sees. `firstSystem` returns that of the first running node. */
+  tools(firstSystem: () => ActorSystem): MessageTools {
+    return {
+      createProbe: (name) => this.createProbe(firstSystem(), name),
+      messages: (filter = {}) => this.#select(filter).map(receivedOf) as never,
+      intercept: (filter) => this.#intercept(filter) as never,
+      diagram: (given = {}) => {
+        const { last = 50, ...filter } = typeof given === 'function' ? {} : given
+        if (!(last >= 1)) throw outOfRange(`last must be at least 1, got ${last}`)
+        return sequenceDiagram(
+          this.#select(typeof given === 'function' ? given : filter).slice(-last),
+        )
+      },
+    }
+  }
+
+  createProbe<M>(system: ActorSystem, name: string = `probe-${++this.#probes}`): TestProbe<M> {
+    const explain = (error: Error): void => this.explain(error)
+    return new TestProbe<M>(system, name, { cluster: { explain, wait: this.#virtualWait } })
+  }
+
+  /** If `promise` is an ask that fails, its error gets the report of `explain`. */
+  explainAsk(promise: Promise<unknown>): void {
+    const before = this.#failed.count
+    promise.catch((error: unknown) => {
+      if (isFailedAsk(error)) this.explain(error, { hasCause: this.#failed.count > before })
+    })
+  }
+
+  /** Adds the exceptions of failed actors and the last messages to the error's message, once. */
+  explain(
+    error: Error,
+    { hasCause = true, last = Infinity }: { hasCause?: boolean; last?: number } = {},
+  ): void {
+    if (this.#explained.has(error)) return
+    this.#explained.add(error)
+    const { message, stack } = error
+    const entries = this.#entries.slice(Math.max(this.#first, this.#entries.length - last))
+    const report = [
+      message,
+      ...section('actors that have failed:', this.#failed.lines),
+      ...section('last messages, oldest first:', lastLines(entries, this.now())),
+    ].join('\n')
+    Object.assign(error, { message: report, stack: stack?.replace(message, () => report) })
+    if (hasCause && error.cause === undefined) Object.assign(error, this.#failed.options)
+  }
+
+  #add(traced: TracedMessage): void {
+    if (traced.message instanceof WatchRequest) return
+    const bytes = messageBytes(traced.message)
+    const entries = this.#entries
+    entries.push({ at: this.now(), traced, bytes })
+    this.#count++
+    this.#bytes += bytes
+    while (entries.length - this.#first > ENTRIES_MAX || this.#bytes > BYTES_MAX) {
+      this.#bytes -= entries[this.#first]?.bytes ?? 0
+      // Frees the message now. The array is shortened less often.
+      entries[this.#first++] = FORGOTTEN
+    }
+    if (this.#first < ENTRIES_MAX) return
+    this.#entries = entries.slice(this.#first)
+    this.#first = 0
+  }
+
+  #select(filter: MessageFilter | ((received: ReceivedMessage) => boolean)): Entry[] {
+    const entries = this.#entries.slice(this.#first)
+    if (typeof filter === 'function') return entries.filter((entry) => filter(receivedOf(entry)))
+    const matches = matcherOf(filter)
+    return entries.filter(({ traced }) => matches(traced))
+  }
+
+  #intercept(filter: MessageFilter | ((sent: SentMessage) => boolean)): Promise<HeldMessage> {
+    const matches =
+      typeof filter === 'function'
+        ? (traced: TracedMessage) => filter(sentOf(traced))
+        : matcherOf(filter)
+    const wanted = typeof filter === 'function' ? String(filter) : showShort(filter)
+    // Created here, so that its stack shows the line of the test.
+    const timeout = new TestKitError(
+      'EXPECTATION_FAILED',
+      `no message matched intercept(${wanted}) within 60 s`,
+    )
+    const before = this.#count
+    let interceptor: Interceptor
+    const caught = new Promise<HeldMessage>((resolve, reject) => {
+      interceptor = (traced, held) => {
+        try {
+          if (!matches(traced)) return false
+          resolve(held())
+          return this.#interceptors.delete(interceptor)
+        } catch (cause) {
+          const text = `the predicate of intercept threw for ${traced.type} to ${traced.to}: ${reasonOf(cause)}`
+          reject(new TestKitError('EXPECTATION_FAILED', text, { cause }))
+          this.#interceptors.delete(interceptor)
+          return false
+        }
+      }
+      this.#interceptors.add(interceptor)
+    })
+    // The test gets a rejection when it awaits the result.
+    caught.catch(() => {})
+    return new LazyPromise(async () => {
+      const isWaiting = this.#interceptors.has(interceptor)
+      if (!isWaiting || (await (this.#virtualWait ?? isDoneWithin)(caught, INTERCEPT_MS)))
+        return caught
+      this.#interceptors.delete(interceptor)
+      // If none came instead, the wanted message may be among the earlier ones.
+      this.explain(timeout, { last: this.#count - before || Infinity })
+      throw timeout
+    })
+  }
+
+  #holds(batch: readonly TracedMessage[], deliver: () => void, isRunning: () => boolean): boolean {
+    const drop = (problem: string): void => {
+      for (const traced of batch) this.#add({ ...traced, outcome: 'Dropped', problem })
+    }
+    return batch.some((traced) => {
+      const held = (): HeldMessage => ({
+        ...sentOf(traced),
+        drop: () => drop('by the test'),
+        deliver: () => (isRunning() ? deliver() : drop('its node has gone down')),
+      })
+      if (traced.message instanceof WatchRequest) return false
+      return [...this.#interceptors].some((interceptor) => interceptor(traced, held))
+    })
+  }
+}
+
+export function isFailedAsk(error: unknown): error is Error {
+  return error instanceof Error && error.name === 'ActorError'
+}
+
+/** Begins to wait only when it is awaited, because waiting runs virtual time. */
+class LazyPromise<T> extends Promise<T> {
+  readonly #start: () => Promise<T>
+  #started: Promise<T> | undefined
+
+  static override get [Symbol.species](): PromiseConstructor {
+    return Promise
+  }
+
+  constructor(start: () => Promise<T>) {
+    super(() => {})
+    this.#start = start
+  }
+
+  // oxlint-disable-next-line unicorn/no-thenable
+  override readonly then: Promise<T>['then'] = (resolved, rejected) =>
+    (this.#started ??= this.#start()).then(resolved, rejected)
+}
+
+function matcherOf(filter: MessageFilter): (traced: TracedMessage) => boolean {
+  const isText = (value: unknown): boolean => value === undefined || typeof value === 'string'
+  if (typeof filter !== 'object' || filter === null || !Object.values(filter).every(isText))
+    throw wrongType(
+      "a filter of messages must be a function, or names such as { to: 'cart', type: 'Add' }",
+    )
+  checkNames(filter, { to: true, from: true, type: true, node: true })
+  const { to, from, type, node } = filter
+  return (traced) =>
+    isNamed(traced.to, to) &&
+    isNamed(traced.sender?.name, from) &&
+    traced.type === (type ?? traced.type) &&
+    traced.node === (node ?? traced.node)
+}
+
+function isNamed(name: string | undefined, wanted: string | undefined): boolean {
+  return wanted === undefined || name === wanted || name?.startsWith(`${wanted}/`) === true
+}
+
+function sentOf({ node, sender, to, message }: TracedMessage): SentMessage {
+  return { node, ...(sender && { from: sender.name }), to, message }
+}
+
+function receivedOf({ at, traced }: Entry): ReceivedMessage {
+  return { at, ...sentOf(traced), outcome: traced.outcome }
+}
+
+const FORGOTTEN = { at: 0, traced: {} as TracedMessage, bytes: 0 }
+const ENTRIES_MAX = 10_000
+const BYTES_MAX = 64 * 1024 * 1024
+const INTERCEPT_MS = 60_000

@@ -1,0 +1,81 @@
+/** Recorded messages as text, for a failing test and for a diagram. */
+import { reasonOf } from '@troupe/actor'
+import { messageText, type TracedMessage } from '@troupe/actor/spi'
+
+export interface Entry {
+  readonly at: number
+  readonly traced: TracedMessage
+}
+
+/** The last entries, one on each line. Periodic messages would displace all others, so only the last few of a kind stay. */
+export function lastLines(entries: readonly Entry[], now: number): string[] {
+  const recent = entries.slice(-SEARCHED_MAX)
+  const counts = new Map<string, number>()
+  const isRare = ({ traced: { flow, type, outcome } }: Entry): boolean => {
+    const kind = `${flow} ${type} ${outcome}`
+    counts.set(kind, (counts.get(kind) ?? 0) + 1)
+    return (counts.get(kind) as number) <= REPEATS_MAX
+  }
+  const shown =
+    recent.length <= LINES_MAX
+      ? recent
+      : recent.reverse().filter(isRare).slice(0, LINES_MAX).reverse()
+  const lines = shown.map(({ at, traced }) => {
+    const ago = `${((now - at) / 1_000).toFixed(3)} s ago`
+    const route = `${traced.sender?.name ?? OUTSIDE} → ${traced.to} on ${traced.node}`
+    return oneLine(`${ago}  ${route}: ${labelOf(traced, 300)}`)
+  })
+  const omitted = entries.length - shown.length
+  return omitted === 0
+    ? lines
+    : [`(${omitted} older or repeated ones are left out; messages() has them)`, ...lines]
+}
+
+/** A column for each actor, in a box for each node. */
+export function sequenceDiagram(entries: readonly Entry[]): string {
+  const columns: { readonly name: string; readonly node: string }[] = []
+  const columnOf = (name: string, node: string): string => {
+    const index = columns.findIndex((each) => each.name === name && each.node === node)
+    return `p${index < 0 ? columns.push({ name, node }) - 1 : index}`
+  }
+  // The node of some senders is known only from the messages that they have received.
+  const homes = new Map(entries.map(({ traced }) => [traced.to, traced.node]))
+  const arrows = entries.map(({ traced }) => {
+    const { name = OUTSIDE, node = '' } = traced.sender ?? {}
+    const from = columnOf(name, node || (homes.get(name) ?? ''))
+    const arrow = traced.outcome === 'Handled' ? '->>' : '-x'
+    return `  ${from}${arrow}${columnOf(traced.to, traced.node)}: ${escaped(labelOf(traced, 80))}`
+  })
+  const heads = [...new Set(columns.map(({ node }) => node))].sort().flatMap((node) => {
+    const lines = columns.flatMap((each, i) =>
+      each.node === node ? `  participant p${i} as ${escaped(each.name)}` : [],
+    )
+    return node === ''
+      ? lines
+      : [`  box node ${escaped(node)}`, ...lines.map((line) => `  ${line}`), '  end']
+  })
+  return ['sequenceDiagram', ...heads, ...arrows].join('\n')
+}
+
+function labelOf({ type, message, outcome, problem }: TracedMessage, lengthMax: number): string {
+  const text = `${type} ${messageText(message, lengthMax)}`.trim()
+  if (outcome === 'Handled') return text
+  return `${text} [${outcome}${problem === undefined ? '' : `: ${reasonOf(problem).slice(0, lengthMax)}`}]`
+}
+
+function oneLine(text: string): string {
+  return text.replaceAll(/[\p{Cc}\u2028\u2029]+/gu, ' ')
+}
+
+/** Mermaid reads these characters as syntax or markup, and shows `#59;` as `;`. */
+function escaped(text: string): string {
+  return oneLine(text).replaceAll(
+    /[#;<>&%$`]|(?<=^(?:no)?wrap):/gi,
+    (char) => `#${char.charCodeAt(0)};`,
+  )
+}
+
+const OUTSIDE = '(outside)'
+const LINES_MAX = 30
+const REPEATS_MAX = 3
+const SEARCHED_MAX = 2_000
