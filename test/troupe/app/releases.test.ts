@@ -194,6 +194,7 @@ it('warns once about a missing type and a missing field', async () => {
     { entity: 'z', id: '1' },
     { entity: 'a', id: '1', field: 'count' },
   ])
+  expect(t.errors).toMatchObject([{ message: expect.stringContaining('"field":"count"') }])
 })
 
 describe('deploy', () => {

@@ -53,3 +53,25 @@ it('skips no entity when it resumes, and repeats none after an interrupt', async
   )
   await fc.assert(property, { seed: 1, numRuns: 300 })
 })
+
+it.each([
+  [
+    'stops in front of an outage of the store',
+    (id: number) => id >= 5,
+    { after: '4', failed: 0, stop: { type: 'Failed' } },
+  ],
+  [
+    'passes single entities that time out',
+    (id: number) => id % 10 === 9,
+    { after: '19', failed: 2, stop: undefined },
+  ],
+])('%s', async (_, timesOut, expected) => {
+  async function* ids() {
+    for (let id = 0; id < 20; id++) yield await Promise.resolve(String(id))
+  }
+  const call = (id: string) =>
+    timesOut(Number(id)) ? Promise.reject(new TroupeError('CALL_TIMED_OUT', '')) : Promise.resolve()
+  const run = new BackfillRun({ ids: ids(), visit: call, failed() {}, progressed() {} }, undefined)
+  await run.run(3)
+  expect(run).toMatchObject(expected)
+})

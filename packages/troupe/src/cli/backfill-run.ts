@@ -22,6 +22,8 @@ export class BackfillRun {
     | undefined
   /** The visits after `after` that have started, in order. */
   readonly #window: { readonly id: string; isDone: boolean }[] = []
+  /** Reports a visit that has timed out as failed. That waits for another reply, which shows that there is no outage. */
+  #reportTimeout: (() => void) | undefined
   readonly #steps: BackfillSteps
 
   constructor(steps: BackfillSteps, after: string | undefined) {
@@ -43,7 +45,10 @@ export class BackfillRun {
     const isIdle = (): boolean => open === 0
     try {
       for await (const id of this.#steps.ids) {
-        while (this.stop === undefined && isFull()) await visitEnded()
+        while (this.stop === undefined && isFull()) {
+          if (isIdle()) this.#reportTimeout?.()
+          else await visitEnded()
+        }
         if (this.stop !== undefined) break
         open++
         void this.#visit(id).then(() => {
@@ -55,22 +60,40 @@ export class BackfillRun {
       this.stop = { type: 'Failed', error }
     }
     while (!isIdle()) await visitEnded()
+    if (this.stop === undefined) this.#reportTimeout?.()
   }
 
   async #visit(id: string): Promise<void> {
     const visit = { id, isDone: false }
     this.#window.push(visit)
+    const done = (): void => {
+      visit.isDone = true
+      while (this.#window[0]?.isDone) this.after = this.#window.shift()?.id
+      this.#steps.progressed()
+    }
+    const fail = (error: unknown): void => {
+      this.failed++
+      this.#steps.failed(id, error)
+      done()
+    }
     try {
       await this.#steps.visit(id)
       this.succeeded++
+      done()
     } catch (error) {
-      if (concernsAll(error)) return void (this.stop = { type: 'Failed', error })
-      this.failed++
-      this.#steps.failed(id, error)
+      const isTimeout = error instanceof TroupeError && error.code === 'CALL_TIMED_OUT'
+      if (concernsAll(error) || (isTimeout && this.#reportTimeout !== undefined))
+        return void (this.stop = { type: 'Failed', error })
+      if (isTimeout) {
+        this.#reportTimeout = () => {
+          this.#reportTimeout = undefined
+          fail(error)
+        }
+        return
+      }
+      fail(error)
     }
-    visit.isDone = true
-    while (this.#window[0]?.isDone) this.after = this.#window.shift()?.id
-    this.#steps.progressed()
+    if (this.stop === undefined) this.#reportTimeout?.()
   }
 }
 

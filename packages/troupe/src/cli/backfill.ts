@@ -68,7 +68,10 @@ export async function backfill(
     say(`Backfilled ${type}: ${totals()}.`)
     if (run.failed === 0) process.exitCode = 0
     else if (method === undefined) say('Correct the cause, and repeat the command.')
-    else say(`Correct the cause, and repeat each failed call: troupe call ${type} ID ${method}`)
+    else
+      say(
+        `Correct the cause, and repeat each failed call with the same connection flags: troupe call ${[type, 'ID', method, ...texts].map(forShell).join(' ')}`,
+      )
   } else if (run.stop.type === 'Interrupted' || run.succeeded + run.failed > 0) reportStop()
   if (run.stop?.type === 'Failed') throw run.stop.error
 }

@@ -112,7 +112,7 @@ const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string
     detail === undefined
       ? [
           'The index function no longer gives the stored entry, so find would return wrong results.',
-          'Give the changed function a new name. If migrate changes the entry, remove indexVersion.',
+          'Give the changed function a new name. If migrate changes the entry, remove indexVersion. If a default does, run troupe backfill after the deploy.',
         ]
       : [
           'The index function fails, so these entities could neither change nor be indexed.',

@@ -6,16 +6,19 @@ it.each([
   ['a rollback', ['2', '2', '1', '1'], [2, 3]],
   ['a deploy in which an old node has restarted', ['f3a', '09c', 'f3a'], [1]],
   ['one release', ['1', '1'], [0, 1]],
-  ['a deploy whose new node is not ready', ['1', '1', 'starting'], [0, 1]],
+  ['a deploy whose new node is not ready', ['1', '1', '2 starts'], [0, 1]],
+  ['a deploy in which a new node stops', ['1', '2 stops', '2'], [2]],
+  ['the rollback of an unfinished deploy', ['1', '2', '2 stops', '1'], [0, 3]],
 ])('chooses the nodes that will stay in %s', (_, oldestFirst, expected) => {
-  const members = oldestFirst.map((appVersion, i) => ({
+  const members = oldestFirst.map((label, i) => ({
     node: { address: `${i}`, uid: `${i}` },
     status: 'Up',
     upNumber: i + 1,
-    appVersion,
+    appVersion: label.split(' ')[0]!,
+    isHost: !label.includes(' '),
     shards: [],
   }))
-  const hosts = members.filter(({ appVersion }) => appVersion !== 'starting')
+  const hosts = members.filter(({ isHost }) => isHost)
   const staying = stayingHosts(hosts, members.toReversed() as never)
   expect(staying.map(({ node }) => Number(node.uid))).toEqual(expected)
 })

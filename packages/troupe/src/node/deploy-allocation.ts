@@ -16,15 +16,21 @@ export const deployAllocation: AllocationStrategy = ({ system }) => {
   }
 }
 
-/** A version counts from its oldest member, so an old node that restarts during a deploy attracts no shards. */
+/**
+ * A version counts from its oldest member, so an old node that restarts during a deploy attracts no shards. But if a node
+ * of the latest version stops after one of another version has started, the deploy is being rolled back.
+ */
 export function stayingHosts(
   hosts: readonly ShardHost[],
   members: readonly Member[],
 ): readonly ShardHost[] {
-  const oldestFirst = new Set(byAge(members).map(({ appVersion }) => appVersion))
-  for (const version of [...oldestFirst].reverse()) {
-    const staying = hosts.filter(({ appVersion }) => appVersion === version)
-    if (staying.length > 0) return staying
-  }
-  return hosts
+  const isHost = ({ node }: Member): boolean => hosts.some((host) => host.node.uid === node.uid)
+  const oldestFirst = byAge(members)
+  // Younger members are still starting.
+  const started = oldestFirst.slice(0, oldestFirst.findLastIndex(isHost) + 1)
+  const latest = [...new Set(started.map(({ appVersion }) => appVersion))].at(-1)
+  const isUndone = started.some((member) => member.appVersion === latest && !isHost(member))
+  const version = isUndone ? started.at(-1)?.appVersion : latest
+  const staying = hosts.filter(({ appVersion }) => appVersion === version)
+  return staying.length > 0 ? staying : hosts
 }

@@ -100,6 +100,8 @@ export class StoreCheck {
     this.counts.set(entity.type, count + 1)
     const stored = decodeRecordAndState(bytes, id)
     const { record } = stored
+    // The record of a deleted entity stays for a while.
+    if (!('value' in stored)) this.counts.set(entity.type, count)
     if (definition === undefined) {
       // A deleted entity still delivers its sends.
       if ('value' in stored || record.outbox || record.sendRows)

@@ -1,5 +1,5 @@
 import { checkNames } from '@troupe/actor/spi'
-import { type App, checkApp } from '../api/app.ts'
+import { type App, checkApp, definitionsOf } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
 import { type Backend, type Machine, machineNamed, waitFor } from './backend.ts'
 import type { DeployOptions } from './types.ts'
@@ -57,15 +57,31 @@ export class Deploys {
     const deps = Object.fromEntries(
       Object.entries(this.#deps).filter(([name]) => Object.hasOwn(app.deps ?? {}, name)),
     )
+    const warn = (fields: object, message: string): void =>
+      record.mismatch(fields, message, this.#isNewField(fields))
     const others = machines.filter(({ release }) => release.app !== app)
     for (const machine of chosen ?? (others.length > 0 ? others : machines)) {
       record.timeline.note(backend.now(), machine.name, 'deploy')
-      await machine.replace({ app, deps, mismatchLog: record.mismatchLog })
+      await machine.replace({ app, deps, mismatchLog: { warn } })
       await this.#whenReady(machine)
     }
     // Otherwise a new node would run no stored entity yet, and the test would only exercise the old release.
     if (machines.some(({ release }) => release.app !== app))
       await waitFor(backend, () => isBalanced(machines), BALANCE_MS)
+  }
+
+  /** A field that all releases have may be absent by design, as in a union or a dictionary. */
+  #isNewField({
+    entity = '',
+    field,
+  }: {
+    readonly entity?: string
+    readonly field?: string
+  }): boolean {
+    return (
+      field !== undefined &&
+      this.apps.some((app) => definitionsOf(app).get(entity)?.fields.includes(field) === false)
+    )
   }
 
   /** Random faults may keep a node out for as long as they last. */

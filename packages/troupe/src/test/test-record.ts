@@ -6,7 +6,6 @@ import { Timeline } from '../entity/timeline/timeline.ts'
 import type { Begun, TimelineEvent, TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
 import { appStack } from '../launcher/explain.ts'
-import type { NodeOptions } from '../node/running-node.ts'
 import type { TestAppOptions } from './types.ts'
 
 interface Followed {
@@ -27,12 +26,14 @@ export class TestRecord implements TimelineSink {
   readonly #seen = new Set<string>()
   readonly #started = new Set<string>()
   readonly #printed: Set<string> | undefined
+  readonly #logger: TestAppOptions['logger']
   readonly #isStrict: boolean
   #isClosed = false
   #hasThrown = false
 
   /** `printed` holds the faults that have been printed, which the seeds of a simulation share. */
   constructor({ logger, strict }: TestAppOptions, printed: Set<string>) {
+    this.#logger = logger
     this.#isStrict = strict === true
     this.#printed = logger === undefined ? printed : undefined
   }
@@ -62,13 +63,14 @@ export class TestRecord implements TimelineSink {
     if (!this.#isClosed) this.#print(stack, printableLines(`a route failed: ${stack}`))
   }
 
-  /** Prints the warnings of a deployed release about stored data. Undefined if the test has a logger for them. */
-  get mismatchLog(): NodeOptions['mismatchLog'] {
-    const warn = (fields: object, message: string): void => {
-      const report = printable(`${message}: ${JSON.stringify(fields)}`)
-      this.#print(JSON.stringify({ ...fields, id: undefined }), report, 'Warning')
-    }
-    return this.#printed && { warn }
+  /** A deployed release has warned about stored data. */
+  mismatch(fields: object, message: string, isFault: boolean): void {
+    const report = printable(`${message}: ${JSON.stringify(fields)}`)
+    const key = JSON.stringify({ ...fields, id: undefined })
+    this.#logger?.warn(fields, message)
+    this.#print(key, report, isFault ? 'Unexpected error' : 'Warning')
+    if (isFault && !this.#isClosed && !this.#seen.has(key)) this.errors.push(new Error(report))
+    this.#seen.add(key)
   }
 
   #print(fault: string, report: string, kind = 'Unexpected error'): void {
