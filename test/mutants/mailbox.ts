@@ -22,7 +22,7 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'what waits at a stop is lost without a word',
     file: rare,
-    search: "    if (isTold(message)) deadLetters.drop(untold(message), cell, 'ActorStopped')\n",
+    search: "    if (isTold(message)) dropEntry(cell, message, 'ActorStopped')\n",
     replacement: '',
     tests: ['test/actor/lifecycle'],
   },
@@ -50,7 +50,7 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'what is dropped from a full mailbox is not reported',
     file: rare,
-    search: "  cell.system.deadLetters.drop(untold(entry), cell, 'MailboxFull')\n",
+    search: "  dropEntry(cell, entry, 'MailboxFull')\n",
     replacement: '',
     tests: mailbox,
   },

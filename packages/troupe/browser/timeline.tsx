@@ -186,7 +186,7 @@ function Row({ entry, isChosen }: { entry: ShownEntry; isChosen: boolean }): JSX
         <span class="kind">{kind}</span>{' '}
         <code>
           <b>{name}</b>
-          {kind === 'message' || kind === 'write' ? ` ${args}` : `(${args})`}
+          {kind === 'message' || kind === 'write' ? <MessageText text={args} /> : `(${args})`}
         </code>
         {attempt > 1 && <span class="muted"> attempt {attempt}</span>}
         {caller && <div class="muted">as {caller}</div>}
@@ -221,6 +221,11 @@ function Row({ entry, isChosen }: { entry: ShownEntry; isChosen: boolean }): JSX
             {effect.replace(REMINDER_TIME, (iso) => timeText(Date.parse(iso)))}
           </div>
         ))}
+        {entry.writes !== undefined && (
+          <div>
+            leads to {entry.writes} replicated {entry.writes === 1 ? 'write' : 'writes'}
+          </div>
+        )}
         {entry.acknowledgements?.map((each) => (
           <div class="muted">
             acknowledged by {each.node} after {each.afterMs} ms
@@ -232,6 +237,21 @@ function Row({ entry, isChosen }: { entry: ShownEntry; isChosen: boolean }): JSX
         {entry.durationMs !== undefined && <div class="muted">{entry.durationMs} ms</div>}
       </td>
     </tr>
+  )
+}
+
+function MessageText({ text }: { text: string }): JSX.Element {
+  const [isOpen, setOpen] = useState(text.length <= 140)
+  return (
+    <>
+      {' '}
+      {isOpen ? text : `${text.slice(0, 90)}… `}
+      {!isOpen && (
+        <button class="kind" onClick={() => setOpen(true)}>
+          More
+        </button>
+      )}
+    </>
   )
 }
 

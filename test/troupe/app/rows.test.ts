@@ -333,12 +333,12 @@ describe('erasing expired results', () => {
     expect(actors()).toBe(before)
   })
 
-  it('raises no warning for a type that the app no longer has', async () => {
+  it('adds no warning to the one about a type that the app no longer has', async () => {
     const { store } = await storeWithResult()
     const { logger, phrases } = complaints()
     await using t = await testApp(app, { store, nodes: 1, logger })
     await t.clock.advance('20m')
     await t.clock.advance('1m')
-    expect(phrases).toEqual([])
+    expect(phrases).toEqual([expect.stringContaining('a type that the app lacks')])
   })
 })

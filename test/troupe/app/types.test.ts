@@ -61,9 +61,12 @@ it('refuses a wrong definition and names the mistake', () => {
   expect(() => entity('a|b', { state: 0, methods: {} })).toThrow('"a|b"')
   expect(() => entity('a', { state: 0, methods: {}, version: 2 })).toThrow('needs migrate')
   expect(() => entity('a', { state: { f() {} }, methods: {} })).toThrow('state.f is a function')
-  expect(() => defineApp({ name: 'a', entities: { customer, other: customer } })).toThrow(
-    'two entity types',
-  )
+  expect(() =>
+    defineApp({
+      name: 'a',
+      entities: { customer, other: entity('customer', { state: 0, methods: {} }) },
+    }),
+  ).toThrow('two entity types')
   expect(() => defineApp({ name: 'a', entities: { x: { name: 'x' } } })).toThrow('entities.x')
 })
 

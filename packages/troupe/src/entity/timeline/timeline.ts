@@ -118,9 +118,7 @@ export class Timeline {
       onlyFailures,
       last = Infinity,
     } = selection
-    const all = [...this.#runs.values()].filter(
-      ({ begun }) => withActors || begun.flow === undefined,
-    )
+    let all = [...this.#runs.values()].filter(({ begun }) => withActors || begun.flow === undefined)
     const byLink = new Map(all.map((run) => [run.begun.run, run]))
     for (const run of all) for (const link of run.starts) byLink.set(link, run)
     const causeOf = (run: Run): Run | undefined => byLink.get(run.begun.link)
@@ -135,13 +133,17 @@ export class Timeline {
     const effects = new Map<Run | undefined, Run[]>()
     for (const run of all)
       if (effects.get(causeOf(run))?.push(run) === undefined) effects.set(causeOf(run), [run])
-    if (withActors) sortByTime(all, effects)
+    if (withActors) all = inOrder(all, causeOf)
+    const writes = writeCounts(all, causeOf)
     const chosen = new Set(all.filter(matches))
     if (withEffects) addEffects(chosen, all, effects)
     const runs = all.filter((run) => chosen.has(run) && (!onlyFailures || run.progress.error))
     const entries = (withActors && rootOf === undefined ? withoutRepeats(runs, last) : runs)
       .slice(-last)
-      .map((run) => entryOf(run, causeOf(run), effects.get(run) ?? []))
+      .map((run) => ({
+        ...entryOf(run, causeOf(run), effects.get(run) ?? []),
+        ...(writes.has(run) && { writes: writes.get(run) }),
+      }))
     return { entries, count: runs.length }
   }
 
@@ -199,17 +201,43 @@ function historyOf({ type, id, flow }: Begun): string {
 
 /** The order in which the messages of a flow are dropped: oldest first, but the latest failures last. */
 function failuresLast(runs: ReadonlySet<Run>): Run[] {
-  const kept = new Set([...runs].filter(({ progress }) => progress.error).slice(-FAILURES_KEPT))
-  return [...[...runs].filter((run) => !kept.has(run)), ...kept]
+  const byTime = [...runs].sort((a, b) => a.begun.at - b.begun.at)
+  const kept = new Set(byTime.filter(({ progress }) => progress.error).slice(-FAILURES_KEPT))
+  return [...byTime.filter((run) => !kept.has(run)), ...kept]
 }
 
-/** Messages are collected late, and node by node. Within one millisecond, a cause comes before its effects. */
-function sortByTime(all: Run[], effects: ReadonlyMap<Run | undefined, readonly Run[]>): void {
-  const depths = new Map<Run | undefined, number>([[undefined, 0]])
-  // The loop also visits what it adds.
-  for (const [run, depth] of depths)
-    for (const effect of effects.get(run) ?? []) depths.set(effect, depth + 1)
-  all.sort((a, b) => a.begun.at - b.begun.at || (depths.get(a) ?? 0) - (depths.get(b) ?? 0))
+/** Messages are collected late, and node by node. Within one millisecond, each node keeps its order, and causes come first. */
+function inOrder(all: readonly Run[], causeOf: (run: Run) => Run | undefined): Run[] {
+  const [previous, latest] = [new Map<Run, Run | undefined>(), new Map<string, Run>()]
+  const byTime = all.toSorted((a, b) => a.begun.at - b.begun.at)
+  for (const run of byTime) {
+    const lane = `${run.begun.node} ${run.begun.flow}`
+    previous.set(run, latest.get(lane))
+    latest.set(lane, run)
+  }
+  const [seen, ordered] = [new Set<Run>(), [] as Run[]]
+  const add = (run: Run | undefined, at: number): void => {
+    if (run?.begun.at !== at || seen.has(run)) return
+    seen.add(run)
+    add(previous.get(run), at)
+    add(causeOf(run), at)
+    ordered.push(run)
+  }
+  for (const run of byTime) add(run, run.begun.at)
+  return ordered
+}
+
+/** For each entry: how many writes of replicated data it has caused, directly or not. `ordered` has causes first. */
+function writeCounts(
+  ordered: readonly Run[],
+  causeOf: (run: Run) => Run | undefined,
+): ReadonlyMap<Run | undefined, number> {
+  const counts = new Map<Run | undefined, number>()
+  for (const run of ordered.toReversed()) {
+    const count = run.begun.kind === 'write' ? 1 : counts.get(run)
+    if (count !== undefined) counts.set(causeOf(run), count + (counts.get(causeOf(run)) ?? 0))
+  }
+  return counts
 }
 
 /** Shortens a list to about `last` by leaving out the older entries of the most frequent kinds. */
@@ -217,7 +245,7 @@ function withoutRepeats(runs: readonly Run[], last: number): readonly Run[] {
   if (runs.length <= last || runs.every(({ begun }) => begun.flow === undefined)) return runs
   const counts = new Map<string, number>()
   const ranked = runs.toReversed().map((run) => {
-    const kind = `${run.begun.type} ${run.begun.name} ${run.progress.status}`
+    const kind = `${run.begun.type} ${run.begun.name} ${run.begun.flow} ${run.progress.status}`
     counts.set(kind, (counts.get(kind) ?? 0) + 1)
     return { run, rank: counts.get(kind) as number }
   })

@@ -47,6 +47,8 @@ export interface ActorEntry extends Omit<TimelineEntry, 'kind'> {
   readonly kind: TimelineEntry['kind'] | 'message' | 'write'
   /** The actor that has sent the message or made the write. `node` is empty if it is not known. */
   readonly from?: { readonly name: string; readonly node: string } | undefined
+  /** How many writes of replicated data it has caused, directly or not. */
+  readonly writes?: number | undefined
   readonly acknowledgements?: readonly Acknowledgement[] | undefined
 }
 
