@@ -17,6 +17,7 @@ import type { Mutant } from './mutant.ts'
 import { overloadMutants } from './overload.ts'
 import { persistenceMutants } from './persistence.ts'
 import { releaseMutants } from './releases.ts'
+import { tracingMutants } from './tracing.ts'
 import { repairMutants } from './repairs.ts'
 import { replicationMutants } from './replication.ts'
 import { reportMutants } from './reports.ts'
@@ -50,6 +51,7 @@ export const mutants: readonly Mutant[] = [
   ...overloadMutants,
   ...persistenceMutants,
   ...releaseMutants,
+  ...tracingMutants,
   ...repairMutants,
   ...replicationMutants,
   ...reportMutants,

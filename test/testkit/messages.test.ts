@@ -14,12 +14,12 @@ type Command =
   | { type: 'Unknown' | 'Passivate' }
 
 /** Replies after an await. */
-const Echo = EntityType.create<Command>('echo', ({ passivate }) =>
+const Echo = EntityType.create<Command>('echo', (shard) =>
   Behaviors.receive(async (command) => {
     await Promise.resolve()
     if (command.type === 'Throw') throw new Error('price is undefined')
     if (command.type === 'Ping') command.replyTo.tell('Pong')
-    if (command.type === 'Passivate') passivate()
+    if (command.type === 'Passivate') shard.passivate()
     return command.type === 'Unknown' ? Behaviors.unhandled : Behaviors.same
   }),
 )

@@ -2,15 +2,16 @@
 import { dollars, say } from './dom.js'
 
 export async function request(method, path, body) {
+  const { token } = sessionStorage
   // `fetch` refuses such a header, and sends nothing.
-  if (/[^ -\u00ff]/.test(sessionStorage.token)) {
+  if (/[^ -\u00ff]/.test(token)) {
     signIn('')
     throw new Error('the admin token is wrong: it has a character that no token can have')
   }
   const response = await fetch(`/v1/admin${path}`, {
     method,
     headers: {
-      authorization: `Bearer ${sessionStorage.token}`,
+      authorization: `Bearer ${token}`,
       'content-type': 'application/json',
     },
     signal: AbortSignal.timeout(20_000),
@@ -19,7 +20,8 @@ export async function request(method, path, body) {
     throw new Error('the server does not reply', { cause })
   })
   if (response.ok) return response
-  if (response.status === 401) signIn('')
+  // The user may have entered another token while this request was in flight.
+  if (response.status === 401 && token === sessionStorage.token) signIn('')
   const { error = `the server replied with status ${response.status}` } = await response
     .json()
     .catch(() => ({}))

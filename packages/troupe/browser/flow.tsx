@@ -48,7 +48,12 @@ export function FlowDiagram({
       {columns.map(({ name }, i) => (
         <>
           <span class="actor" title={name} style={{ gridArea: `2 / ${2 * i + 1} / 3 / span 2` }}>
-            {name.length > 60 ? `${name.slice(0, 60)}…` : name}
+            {(name.length > 60 ? `${name.slice(0, 60)}…` : name).split(/(?<=[/|])/).map((part) => (
+              <>
+                {part}
+                <wbr />
+              </>
+            ))}
           </span>
           <i style={{ gridArea: `3 / ${2 * i + 2} / span ${arrows.length}` }} />
         </>

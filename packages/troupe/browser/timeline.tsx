@@ -133,7 +133,7 @@ export function Entries({
         </button>{' '}
         {count === 0
           ? 'No entries. Calls, sends, reminders, tasks, messages and replicated writes appear here.'
-          : `${entries.length < count ? `${entries.length} of ` : ''}${count} entries, newest first.`}
+          : `${entries.length < count ? `${entries.length} of ` : ''}${count} ${count === 1 ? 'entry' : 'entries, newest first'}.`}
         {entries.length < count && ' Older and frequent ones are left out.'}
         {count > 0 && chosen === undefined && ' Choose a number to draw its flow.'}
         {dropped > 0 && ` The timeline is bounded, and has dropped ${dropped} entries.`}

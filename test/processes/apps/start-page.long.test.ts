@@ -106,6 +106,15 @@ it.skipIf(!chromiumPath)(
     await page.getByLabel('Admin token').fill(token)
     await press('Sign in')
     await page.getByLabel('Site id').fill('mine')
+    const afterLateRefusal = `import('./api.js').then(async ({ request }) => {
+      const { token } = sessionStorage
+      sessionStorage.token = 'earlier'
+      const refused = request('GET', '/nodes').catch(() => {})
+      sessionStorage.token = token
+      await refused
+      return sessionStorage.token
+    })`
+    expect(await page.evaluate(afterLateRefusal)).toBe(token)
     await page.getByLabel('Slot id').fill('box')
     await page.getByLabel('Width').fill('336')
     await page.getByLabel('Height').fill('280')

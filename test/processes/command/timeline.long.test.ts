@@ -37,11 +37,40 @@ const order = entity('order', {
 export default defineApp({ name: 'shop', entities: { order, stock, mailer } })
 `
 
+const ACTORS = `
+import { defineApp, entity } from 'troupe'
+import { Behaviors } from 'troupe/actor'
+import { DistributedData, ORSetKey, writeMajority } from 'troupe/replicator'
+import { ClusterSharding, EntityType } from 'troupe/sharding'
+
+const Seen = ORSetKey.create('seen')
+const relay = EntityType.create('relay', ({ entityId }) =>
+  Behaviors.receive(async (message, { system }) => {
+    if (message.text === 'bad') throw new Error('no route')
+    await Promise.resolve()
+    if (entityId !== '6') return (pass(system, Number(entityId) + 1, message.text), Behaviors.same)
+    const consistency = writeMajority({ timeoutMs: 20_000 })
+    await DistributedData.get(system).update(Seen, (seen) => seen.add(message.text), { consistency })
+    return Behaviors.same
+  }),
+)
+const pass = (system, id, text) =>
+  ClusterSharding.get(system).entityRef(relay, String(id)).tell({ type: 'Pass', text })
+let system
+const door = entity('door', { state: 0, methods: { ring: (self, text) => void pass(system, 1, text) } })
+export default defineApp({ name: 'post', entities: { door, relay }, setup: (node) => void (system = node.system) })
+`
+
+function projectOf(app: string) {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-timeline-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  writeFileSync(join(folder, 'app.ts'), app)
+  return folder
+}
+
 describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => {
   it('follows one order through three entities and a failover', async () => {
-    const folder = mkdtempSync(join(tmpdir(), 'troupe-timeline-'))
-    onTestFinished(() => rmSync(folder, { recursive: true }))
-    writeFileSync(join(folder, 'app.ts'), APP)
+    const folder = projectOf(APP)
     await using dev = await troupeDev(folder)
     await using browser = await launchChromium()
     const page = await browser.newPage()
@@ -76,7 +105,7 @@ describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => 
         ].join('[^]*'),
       ),
     )
-    expect(await text()).not.toContain('broken')
+    expect(await page.getByRole('table').innerText()).not.toContain('broken')
     expect(await page.locator('img').count()).toBe(0)
 
     await page
@@ -87,5 +116,43 @@ describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => 
       .click()
     await shows(/The flow of #\d+[^]*mailer \/ ada[^]*order \/ 1/)
     expect(problems).toEqual([])
+  })
+
+  it('draws the messages of behaviors across nodes, and a write with its acknowledgements', async () => {
+    await using dev = await troupeDev(projectOf(ACTORS))
+    await using browser = await launchChromium()
+    const page = await browser.newPage()
+    const texts = (selector: string) =>
+      expect.poll(() => page.locator(selector).allInnerTexts(), { timeout: 60_000 })
+    await page.goto(`${dev.url}/_troupe/#timeline`)
+    await page.getByRole('button', { name: 'Stop updates' }).waitFor()
+
+    await dev.run('call', 'door', '1', 'ring', '"<img src=x>"')
+    await page
+      .getByRole('row')
+      .filter({ hasText: 'WriteMajority' })
+      .getByRole('link')
+      .first()
+      .click()
+    const acknowledged = expect.stringMatching(/^acknowledged/)
+    await texts('.flow .arrow').toEqual([
+      'call ring',
+      ...Array(6).fill('Pass'),
+      'WriteMajority seen',
+      acknowledged,
+      acknowledged,
+    ])
+    await texts('.flow .host').toEqual(['', 'node-1', 'node-2', 'node-3'])
+    await texts('.entries code').toContain("Pass { text: '<img src=x>' }")
+    expect(await page.locator('img').count()).toBe(0)
+
+    await dev.run('call', 'door', '1', 'ring', '"bad"')
+    await page.getByLabel('Only failures').check()
+    await texts('.entries tbody tr').toEqual([
+      expect.stringMatching(/relay \/ 1[^]*from door\/1[^]*no route/),
+    ])
+
+    const byDefault = await (await fetch(`${dev.url}/_troupe/timeline`)).text()
+    expect([byDefault.includes('door'), byDefault.includes('relay')]).toEqual([true, false])
   })
 })

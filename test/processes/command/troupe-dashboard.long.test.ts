@@ -87,6 +87,7 @@ describe.skipIf(chromiumPath === undefined)('the dashboard', () => {
     await page.goto(`${node.url}/_troupe/`)
     await page.getByLabel('Token').fill('right')
     await page.keyboard.press('Enter')
+    await page.getByText(/^\d+ idle$/).click()
     await shows(/up, leader[^]*counter\.add/)
     expect(await page.getByRole('button').count()).toBe(0)
     expect(await page.getByRole('link', { name: 'Timeline' }).count()).toBe(0)

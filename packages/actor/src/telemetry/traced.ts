@@ -45,7 +45,8 @@ export interface TraceListener {
   callEnded?(id: string, outcome: 'Failed' | 'Dropped', problem: unknown): void
   /** The running actor has made the `entity()` call `id`. */
   called?(sender: Sender, id: string): void
-  wrote?(key: string, consistency: string, sender: Sender | undefined): WriteListener
+  /** Returns undefined for a write that it does not follow. */
+  wrote?(key: string, consistency: string, sender: Sender | undefined): WriteListener | undefined
 }
 
 /** Turns a message of the runtime to an `entity()` actor into the calls and sends that it carries. */

@@ -34,19 +34,21 @@ export async function check(file: string, flags: CheckFlags): Promise<void> {
     const checker = new StoreCheck(await compileAndLoad(file), flags.limit)
     const progress = new ProgressLine()
     let items = 0
-    await source
-      .read(
+    try {
+      await source.read(
         (item) => {
           checker.add(item)
           if (++items % 1_000 === 0) progress.show(`Checking: ${entitiesOf(checker)}`)
         },
         () => {},
       )
-      .catch((cause: unknown) => {
-        step = `check the store (${source.place})`
-        throw new TroupeError('STORE_UNAVAILABLE', reasonOf(cause))
-      })
-      .finally(() => (progress.clear(), source.close()))
+    } catch (cause) {
+      step = `check the store (${source.place})`
+      throw new TroupeError('STORE_UNAVAILABLE', reasonOf(cause))
+    } finally {
+      progress.clear()
+      await source.close()
+    }
     const shown = checker.findings.filter((finding) => !isIgnored(finding, flags.ignore ?? []))
     const findings = shown.filter(({ code }) => !NOTES.has(code))
     exitCode = findings.length === 0 ? 0 : 1

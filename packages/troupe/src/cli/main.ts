@@ -140,7 +140,7 @@ program
   .option(
     '--ignore <name>',
     'leave out a TYPE, TYPE.NAME, NAME or finding code; can be repeated',
-    (name: string, names: readonly string[] = []) => [...names, name],
+    (name: string, names?: readonly string[]) => [...(names ?? []), name],
   )
   // A mistyped flag is quoted with its value, which may be a URL.
   .configureOutput({ outputError: (text, write) => write(withoutPasswords(text)) })

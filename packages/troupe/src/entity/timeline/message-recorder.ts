@@ -83,7 +83,8 @@ export class MessageRecorder implements TraceListener {
     if (run !== undefined && flow !== undefined) this.#keep(flow, () => ({ run, starts: [id] }))
   }
 
-  wrote(key: string, name: string, sender: Sender | undefined): WriteListener {
+  wrote(key: string, name: string, sender: Sender | undefined): WriteListener | undefined {
+    if (key.startsWith(SHARD_HOMES)) return undefined
     const [run, flow] = [`${this.#uid}!${++this.#writes}`, sender?.flow ?? name]
     const ended = this.#begin(
       { run, kind: 'write', type: 'replicator', id: key, name, flow },
@@ -182,6 +183,8 @@ function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
 }
 
 const UNCONFIRMED = 'it is applied on this node, and still spreads'
+/** The keys in which the runtime stores where each shard runs. */
+const SHARD_HOMES = 'sharding|'
 const FAILURES = 'failures'
 const TEXT_LENGTH_MAX = 500
 const BEGUN_BYTES = 800

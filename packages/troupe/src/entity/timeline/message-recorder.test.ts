@@ -1,0 +1,80 @@
+import type { TracedMessage } from '@troupe/actor/spi'
+import { expect, it } from 'vitest'
+import { MessageRecorder } from './message-recorder.ts'
+import { shown } from './text.ts'
+import { Timeline } from './timeline.ts'
+
+/** A node on a stopped clock, and the timeline that collects from it. */
+function nodeOf(node: string, timeline = new Timeline()) {
+  const platform = { clock: { wallMs: () => 0, monotonicMs: () => 0 } }
+  const recorder = new MessageRecorder({ platform, uid: node } as never, node)
+  let count = 0
+  const begin = (type: string, more: Partial<TracedMessage> = {}) =>
+    recorder.received({
+      id: `${node}@${++count}`,
+      node,
+      to: 'cart/1',
+      sender: undefined,
+      message: { type },
+      type,
+      flow: type,
+      outcome: 'Handled',
+      ...more,
+    })
+  const collect = () => {
+    const { events, dropped } = recorder.collect()
+    for (const event of structuredClone(events)) timeline.add(event)
+    return { dropped, entries: timeline.select({ withActors: true }).entries.map(shown) }
+  }
+  return { recorder, timeline, begin, collect }
+}
+
+it('completes an entry that was collected while it ran', () => {
+  const { recorder, begin, collect } = nodeOf('a')
+  const [finish, write] = [begin('Add'), recorder.wrote('ads', 'WriteMajority', undefined)]
+  expect(collect().entries).toMatchObject([{ status: 'running' }, { status: 'running' }])
+  finish()
+  write?.ended('Timeout')
+  collect()
+  write?.acknowledged('b')
+  expect(collect().entries).toMatchObject([
+    { type: 'cart', id: '1', name: 'Add', status: 'done' },
+    { id: 'ads', status: 'unconfirmed', acknowledgements: [{ node: 'b' }] },
+  ])
+})
+
+it('keeps a rare message and a failure among many ticks, and counts them all', () => {
+  const { recorder, timeline, begin, collect } = nodeOf('a')
+  begin('Pause')()
+  begin('Tick', { outcome: 'Failed', problem: new Error('no rate') })()
+  for (let i = 0; i < 5_000; i++) begin('Tick')()
+  expect(collect().dropped).toBeGreaterThan(3_000)
+  for (let i = 0; i < 900; i++) begin('Tick')()
+  const { entries } = collect()
+  expect(entries.length).toBeLessThanOrEqual(1_001)
+  expect(entries.filter(({ name, error }) => name === 'Pause' || error)).toHaveLength(2)
+  expect(timeline.select({ withActors: true, onlyFailures: true }).count).toBe(1)
+  expect(timeline.select().count).toBe(0)
+  expect(recorder.reports).toMatchObject([
+    { name: 'Pause', calls: 1 },
+    { type: 'cart', name: 'Tick', calls: 5_901, errors: 1 },
+  ])
+})
+
+it('bounds large messages and names that are made of data', () => {
+  const { recorder, begin, collect } = nodeOf('a')
+  const message = { text: 'x'.repeat(1_000_000) }
+  for (let i = 0; i < 1_000; i++) begin(`Order${i}`, { message })()
+  const { entries, dropped } = collect()
+  expect([entries.length, dropped, recorder.reports.length]).toEqual([8, 992, 501])
+  expect(entries[0]?.args).toHaveLength(501)
+})
+
+it('lists a cause first although its node is collected last', () => {
+  const a = nodeOf('a')
+  const b = nodeOf('b', a.timeline)
+  a.begin('Pause')()
+  b.recorder.wrote('ads', 'WriteLocal', { name: 'cart/1', node: 'a', cause: 'a@1', flow: 'Pause' })
+  b.collect()
+  expect(a.collect().entries).toMatchObject([{ name: 'Pause', writes: 1 }, { name: 'WriteLocal' }])
+})
