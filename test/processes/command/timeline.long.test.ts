@@ -44,11 +44,11 @@ import { DistributedData, ORSetKey, writeMajority } from 'troupe/replicator'
 import { ClusterSharding, EntityType } from 'troupe/sharding'
 
 const Seen = ORSetKey.create('seen')
-const relay = EntityType.create('relay', ({ entityId }) =>
+const relay = EntityType.create('relay', ({ id }) =>
   Behaviors.receive(async (message, { system }) => {
     if (message.text === 'bad') throw new Error('no route')
     await Promise.resolve()
-    if (entityId !== '6') return (pass(system, Number(entityId) + 1, message.text), Behaviors.same)
+    if (id !== '6') return (pass(system, Number(id) + 1, message.text), Behaviors.same)
     const consistency = writeMajority({ timeoutMs: 20_000 })
     await DistributedData.get(system).update(Seen, (seen) => seen.add(message.text), { consistency })
     return Behaviors.same

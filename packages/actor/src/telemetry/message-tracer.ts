@@ -207,7 +207,9 @@ export class MessageTracer {
   /** Undefined for the actors of the runtime and of `entity()` types. */
   #behaviorName(actor: Ref): string | undefined {
     const name = actorName(actor)
-    return name === undefined || this.callTypes.has(familyOf(name)) ? undefined : name
+    return name === undefined || (this.callTypes.size > 0 && this.callTypes.has(familyOf(name)))
+      ? undefined
+      : name
   }
 }
 
@@ -215,7 +217,10 @@ const scopes = new AsyncLocalStorage<Scope | undefined>()
 let syncScope: Scope | undefined
 let followsAwaits = true
 
-/** Whether a message that is sent after an `await` has a sender. On Node.js 20 that slows every promise of the process. */
+/**
+ * Whether a message that is sent after an `await` has a sender. On Node.js 20 that slows every promise of the process,
+ * from the next message of an app's actor until it is turned off.
+ */
 export function followAwaits(isOn: boolean): void {
   followsAwaits = isOn
   if (!isOn) scopes.disable()

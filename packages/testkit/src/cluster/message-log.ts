@@ -1,6 +1,7 @@
 import { type ActorSystem, reasonOf } from '@troupe/actor'
 import {
   checkNames,
+  followAwaits,
   messageBytes,
   outOfRange,
   type TracedMessage,
@@ -53,8 +54,8 @@ export class MessageLog {
     this.#virtualWait = virtualWait
   }
 
-  /** Records one incarnation of a node. Its system was created with an observer. */
-  follow(system: ActorSystem, node: string, isRunning: () => boolean): void {
+  /** Records one incarnation of a node. Its system was created with an observer. Call the result when the node has ended. */
+  follow(system: ActorSystem, node: string, isRunning: () => boolean): () => void {
     const interceptors = this.#interceptors
     const tracer = traceMessages(system, node, {
       received: (traced) => void (isRunning() && this.#add(traced)),
@@ -71,6 +72,13 @@ export class MessageLog {
     })
     tracer.isSimulated = this.#virtualWait !== undefined
     this.#failed.watch(system, node)
+    recordedNodes++
+    return () => {
+      if (--recordedNodes > 0) return
+      // Promises are fast again until a later test has an actor of its own.
+      followAwaits(false)
+      followAwaits(true)
+    }
   }
 
   /** What a test sees. `firstSystem` returns that of the first running node. */
@@ -251,6 +259,8 @@ function receivedOf({ at, traced }: Entry): ReceivedMessage {
   return { at, ...sentOf(traced), outcome: traced.outcome }
 }
 
+/** Counts the running nodes of all tests in this process. */
+let recordedNodes = 0
 const FORGOTTEN = { at: 0, traced: {} as TracedMessage, bytes: 0 }
 const ENTRIES_MAX = 10_000
 const BYTES_MAX = 64 * 1024 * 1024

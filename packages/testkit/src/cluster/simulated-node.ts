@@ -158,7 +158,9 @@ export class SimulatedNode implements Machine {
       onEnd: new Set([onEnd]),
     }
     this.#process = process
-    this.#world.messages.follow(system, this.name, () => this.#process === process)
+    process.onEnd.add(
+      this.#world.messages.follow(system, this.name, () => this.#process === process),
+    )
     void system.whenTerminated.then(() => {
       if (this.#process === process) this.#endedByItself(process.isStopping)
     })

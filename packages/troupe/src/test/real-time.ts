@@ -173,12 +173,13 @@ class RealMachine implements Machine {
       logger: logger.child({ node: name }),
       observer,
     })
-    backend.messages.follow(
+    const ended = backend.messages.follow(
       system,
       name,
       () =>
         !incarnation.hasCrashed && system.coordinatedShutdown.phase !== 'actor-system-terminate',
     )
+    void system.whenTerminated.then(ended)
     this.ended = system.whenTerminated.then(() => {
       const wasDowned = this.node !== undefined && system.coordinatedShutdown.isFailure
       this.#down()

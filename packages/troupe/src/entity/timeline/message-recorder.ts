@@ -10,11 +10,32 @@ import {
 } from '@troupe/actor/spi'
 import type { MessageReport } from '../../client/node-reports.ts'
 import { MethodMetrics } from '../metrics.ts'
-import type { Acknowledgement, Progress, TimelineEvent } from './types.ts'
+import type { Acknowledgement, Begun, Progress, TimelineEvent } from './types.ts'
 
-/** The events of one kind of flow, oldest first. Each becomes text only if it is collected. */
+/** A message or a write. It becomes text only if it is collected, which most never are. */
+interface Recorded {
+  /** A write is a message to `replicator/KEY`, with its consistency as the type. */
+  readonly traced: TracedMessage
+  readonly at: number
+  readonly startedAt: number
+  readonly bytes: number
+  /** Only a write has them. */
+  readonly acknowledgements: Acknowledgement[] | undefined
+  /** Undefined while it runs. */
+  durationMs: number | undefined
+  /** The next collection will report it. */
+  isWaiting: boolean
+}
+
+/** A handler has made an `entity()` call. */
+interface Called {
+  readonly event: Progress
+  readonly bytes: number
+}
+
+/** The records of one kind of flow, oldest first. */
 interface Waiting {
-  readonly events: { readonly make: () => TimelineEvent; readonly bytes: number }[]
+  readonly records: (Recorded | Called)[]
   bytes: number
 }
 
@@ -54,8 +75,10 @@ export class MessageRecorder implements TraceListener {
   }
 
   collect(): Collected {
-    const events = [...this.#flows.values()].flatMap((flow) =>
-      flow.events.map(({ make }) => make()),
+    const records = [...this.#flows.values()].flatMap((flow) => flow.records)
+    for (const record of records) if ('traced' in record) record.isWaiting = false
+    const events = records.flatMap((record) =>
+      'event' in record ? record.event : eventsOf(record),
     )
     const dropped = this.#dropped
     this.#flows.clear()
@@ -64,105 +87,119 @@ export class MessageRecorder implements TraceListener {
   }
 
   received(traced: TracedMessage): () => void {
-    const { id: run, to, type: name, message, sender, flow } = traced
-    const type = familyOf(to)
-    const subject = {
-      run,
-      kind: 'message',
-      type,
-      id: to.slice(type.length + 1),
-      name,
-      flow,
-    } as const
-    const ended = this.#begin(subject, sender, message)
-    return () => ended(errorOf(traced))
+    const record = this.#begin(traced, undefined)
+    return () => this.#end(record)
   }
 
   called({ cause: run, flow }: Sender, id: string): void {
     // A method or task has no flow, and reports its own calls.
-    if (run !== undefined && flow !== undefined) this.#keep(flow, () => ({ run, starts: [id] }))
+    if (run !== undefined && flow !== undefined)
+      this.#keep(flow, { event: { run, starts: [id] }, bytes: RECORD_BYTES })
   }
 
-  wrote(key: string, name: string, sender: Sender | undefined): WriteListener | undefined {
+  wrote(key: string, type: string, sender: Sender | undefined): WriteListener | undefined {
     if (key.startsWith(SHARD_HOMES)) return undefined
-    const [run, flow] = [`${this.#uid}!${++this.#writes}`, sender?.flow ?? name]
-    const ended = this.#begin(
-      { run, kind: 'write', type: 'replicator', id: key, name, flow },
+    const traced: TracedMessage = {
+      id: `${this.#uid}!${++this.#writes}`,
+      node: this.#node,
+      to: `replicator/${key}`,
       sender,
-      '',
-    )
-    const startedAt = this.#clock.monotonicMs()
-    const acknowledgements: Acknowledgement[] = []
+      message: '',
+      type,
+      flow: sender?.flow ?? type,
+      outcome: 'Handled',
+    }
+    const record = this.#begin(traced, [])
     return {
       acknowledged: (node) => {
-        acknowledgements.push({ node, afterMs: this.#since(startedAt) })
-        this.#keep(flow, () => ({ run, acknowledgements }))
+        record.acknowledgements?.push({ node, afterMs: this.#ageOf(record) })
+        this.#changed(record)
       },
-      ended: (problem) =>
-        ended(problem === undefined ? undefined : { name: problem, message: UNCONFIRMED }),
+      ended: (problem) => {
+        if (problem !== undefined) Object.assign(traced, { outcome: 'Failed', problem })
+        this.#end(record)
+      },
     }
   }
 
-  /** Returns the function that records the outcome. */
-  #begin(
-    subject: Subject,
-    sender: Sender | undefined,
-    message: unknown,
-  ): (error: Progress['error']) => void {
-    const { run, type, name, flow, kind } = subject
-    const [at, startedAt] = [Math.floor(this.#clock.wallMs()), this.#clock.monotonicMs()]
-    const begun = (): TimelineEvent => ({
-      ...subject,
-      at,
-      node: this.#node,
-      work: '',
-      link: sender?.cause ?? '',
-      args: JSON.stringify([messageText(message, TEXT_LENGTH_MAX)]),
-      from: sender && { name: sender.name, node: sender.node },
-    })
-    this.#keep(flow, begun, BEGUN_BYTES + messageBytes(message))
-    return (error) => {
-      const durationMs = this.#since(startedAt)
-      const counts = bounded(this.#counts, `${type}/${name}`, () => new MethodMetrics())
-      counts.finished(durationMs)
-      if (error !== undefined) counts.errors++
-      const status = error === undefined ? 'done' : kind === 'write' ? 'unconfirmed' : 'failed'
-      // A failure is rare, and must outlast the successes of its kind.
-      if (error !== undefined) this.#keep(FAILURES, begun, BEGUN_BYTES + messageBytes(message))
-      this.#keep(error === undefined ? flow : FAILURES, () => ({ run, status, error, durationMs }))
+  #begin(traced: TracedMessage, acknowledgements: Recorded['acknowledgements']): Recorded {
+    const record: Recorded = {
+      traced,
+      at: this.#clock.wallMs(),
+      startedAt: this.#clock.monotonicMs(),
+      bytes: RECORD_BYTES + messageBytes(traced.message),
+      acknowledgements,
+      durationMs: undefined,
+      isWaiting: false,
     }
+    this.#changed(record)
+    return record
   }
 
-  #keep(flow: string, make: () => TimelineEvent, bytes: number = PROGRESS_BYTES): void {
-    const waiting = bounded(this.#flows, flow, () => ({ events: [], bytes: 0 }))
-    waiting.events.push({ make, bytes })
-    waiting.bytes += bytes
-    this.#bytes += bytes
-    if (waiting.events.length > FLOW_EVENTS_MAX) this.#dropOldest(waiting)
+  #end(record: Recorded): void {
+    const { to, type, outcome } = record.traced
+    const counts = bounded(this.#counts, `${familyOf(to)}/${type}`, () => new MethodMetrics())
+    counts.finished((record.durationMs = this.#ageOf(record)))
+    this.#changed(record)
+    if (outcome === 'Handled') return
+    counts.errors++
+    // A failure must outlast the successes of its kind.
+    this.#keep(FAILURES, { ...record })
+  }
+
+  #changed(record: Recorded): void {
+    if (record.isWaiting) return
+    record.isWaiting = true
+    this.#keep(record.traced.flow, record)
+  }
+
+  #keep(flow: string, record: Recorded | Called): void {
+    const waiting = bounded(this.#flows, flow, () => ({ records: [], bytes: 0 }))
+    waiting.records.push(record)
+    waiting.bytes += record.bytes
+    this.#bytes += record.bytes
+    if (waiting.records.length > FLOW_RECORDS_MAX) this.#dropOldest(waiting)
     while (this.#bytes > BYTES_MAX)
       this.#dropOldest([...this.#flows.values()].reduce((a, b) => (b.bytes > a.bytes ? b : a)))
   }
 
   #dropOldest(waiting: Waiting): void {
-    for (const { bytes } of waiting.events.splice(0, Math.ceil(waiting.events.length / 8))) {
+    for (const { bytes } of waiting.records.splice(0, Math.ceil(waiting.records.length / 8))) {
       waiting.bytes -= bytes
       this.#bytes -= bytes
-      if (bytes >= BEGUN_BYTES) this.#dropped++
+      this.#dropped++
     }
   }
 
-  #since(startedAt: number): number {
+  #ageOf({ startedAt }: Recorded): number {
     return Math.round(10 * (this.#clock.monotonicMs() - startedAt)) / 10
   }
 }
 
-interface Subject {
-  readonly run: string
-  readonly kind: 'message' | 'write'
-  readonly type: string
-  readonly id: string
-  readonly name: string
-  readonly flow: string
+function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): TimelineEvent[] {
+  const { id: run, node, to, type: name, flow, sender, message, problem } = traced
+  const type = familyOf(to)
+  const begun: Begun = {
+    run,
+    at: Math.floor(at),
+    node,
+    kind: acknowledgements ? 'write' : 'message',
+    type,
+    id: to.slice(type.length + 1),
+    name,
+    flow,
+    work: '',
+    link: sender?.cause ?? '',
+    args: JSON.stringify([messageText(message, TEXT_LENGTH_MAX)]),
+    from: sender && { name: sender.name, node: sender.node },
+  }
+  const progress = { run, acknowledgements, durationMs }
+  if (durationMs === undefined) return [begun, progress]
+  if (traced.outcome === 'Handled') return [begun, { ...progress, status: 'done' }]
+  if (begun.kind === 'message')
+    return [begun, { ...progress, status: 'failed', error: errorOf(traced) }]
+  const error = { name: problem as string, message: UNCONFIRMED }
+  return [begun, { ...progress, status: 'unconfirmed', error }]
 }
 
 /** Names can be made of data, so those beyond a limit share one entry. */
@@ -174,7 +211,6 @@ function bounded<T>(table: Map<string, T>, name: string, create: () => T): T {
 }
 
 function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
-  if (outcome === 'Handled') return undefined
   if (outcome === 'Unhandled')
     return { name: outcome, message: 'the behavior does not accept this message' }
   const message = reasonOf(problem).slice(0, TEXT_LENGTH_MAX)
@@ -187,8 +223,7 @@ const UNCONFIRMED = 'it is applied on this node, and still spreads'
 const SHARD_HOMES = 'sharding|'
 const FAILURES = 'failures'
 const TEXT_LENGTH_MAX = 500
-const BEGUN_BYTES = 800
-const PROGRESS_BYTES = 200
-const FLOW_EVENTS_MAX = 2_000
+const RECORD_BYTES = 500
+const FLOW_RECORDS_MAX = 1_000
 const BYTES_MAX = 8 * 1024 * 1024
 const NAMES_MAX = 500

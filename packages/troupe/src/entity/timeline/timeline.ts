@@ -60,7 +60,7 @@ export class Timeline {
   #seq = 0
 
   add(event: TimelineEvent): void {
-    // A node reports the beginning of a failed message twice.
+    // A node repeats the beginning of a message or write with each change to it.
     if ('kind' in event && event.flow !== undefined && this.#runs.has(event.run)) return
     const run = 'kind' in event ? this.#begin(event) : this.#runs.get(event.run)
     if (run === undefined) return
