@@ -50,7 +50,7 @@ export class MessageTracer {
     { readonly owner: Sender; readonly asked?: string | undefined }
   >()
   /** The replies that were reported, which `context.ask` may pass on unchanged. */
-  readonly #replies = new WeakSet<object>()
+  readonly #replies = new WeakMap<object, TracedMessage>()
   #count = 0
 
   constructor(host: TracerHost, node: string, listener: TraceListener) {
@@ -87,10 +87,12 @@ export class MessageTracer {
     if (to === undefined)
       return known && isProxy(actor) ? runIn({ actor, sender: known.sender }, run) : run()
     const from = isOwn ? { name: to, node } : known?.sender
-    if (from?.name === to && this.#replies.delete(message as object))
-      return runIn({ actor, sender: from }, run)
-    const traced = known?.stashed ?? this.#traced(to, known?.original ?? message, from)
-    const finished = known?.stashed ? undefined : this.listener.received(traced)
+    const reported =
+      known?.stashed ?? (from?.name === to ? this.#takeReply(message, to) : undefined)
+    const traced = reported ?? this.#traced(to, known?.original ?? message, from)
+    const finished = reported
+      ? () => this.listener.handledLater?.(traced)
+      : this.listener.received(traced)
     const returned = (next: unknown): void => {
       if (this.#host.isUnhandled(next, message)) traced.outcome = 'Unhandled'
       finished?.()
@@ -142,8 +144,18 @@ export class MessageTracer {
   /** Reports the reply to an actor's ask, which has no handler. */
   replied(ref: Ref, reply: unknown): void {
     if (!this.#owners.has(ref)) return
-    if (typeof reply === 'object' && reply !== null) this.#replies.add(reply)
-    for (const traced of this.#arriving(ref, reply)) this.listener.received(traced)?.()
+    for (const traced of this.#arriving(ref, reply)) {
+      if (typeof reply === 'object' && reply !== null) this.#replies.set(reply, traced)
+      this.listener.received(traced)?.()
+    }
+  }
+
+  /** The record of `message`, if it is a reply that was reported for the actor `to`. */
+  #takeReply(message: unknown, to: string): TracedMessage | undefined {
+    const traced = this.#replies.get(message as object)
+    if (traced?.to !== to) return undefined
+    this.#replies.delete(message as object)
+    return traced
   }
 
   /** Reports the calls in a message that has reached an `entity()` actor. */

@@ -37,6 +37,8 @@ export interface WriteListener {
 export interface TraceListener {
   /** Called before the handler runs. It may return a function to call when the handler has finished. */
   received(traced: TracedMessage): (() => void) | undefined
+  /** A handler has finished a message that was reported earlier: a stashed one, or the reply to an ask. */
+  handledLater?(traced: TracedMessage): void
   /** Whether `holds` has to see the next message. */
   readonly isIntercepting: boolean
   /** True if the listener keeps the message from its mailbox. A batch of sends has several entries. */
@@ -97,19 +99,37 @@ export function messageText(message: unknown, lengthMax: number): string {
   }
 }
 
-/** About the memory that a message keeps alive. It looks at few levels, and at only the first item of a list. */
-export function messageBytes(value: unknown, depth: number = 4): number {
+/** About the memory that a message keeps alive. It looks at five levels, and at the first items of a list. Never throws. */
+export function messageBytes(message: unknown): number {
+  try {
+    return bytesOf(message, 5)
+  } catch {
+    // A revoked proxy cannot be read.
+    return 32
+  }
+}
+
+function bytesOf(value: unknown, depth: number): number {
   if (typeof value === 'string') return 16 + value.length
   if (typeof value !== 'object' || value === null || depth === 0) return 8
-  if (ArrayBuffer.isView(value)) return value.byteLength
-  if (Array.isArray(value)) return 16 + value.length * messageBytes(value[0], depth - 1)
-  if (value instanceof Map || value instanceof Set) return 64 * value.size
+  if (Array.isArray(value)) return bytesOfItems(value, value.length, depth)
+  if (Object.getPrototypeOf(value) !== Object.prototype) {
+    if ('tell' in value) return 8
+    if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return value.byteLength
+    if (value instanceof Map || value instanceof Set)
+      return bytesOfItems(value.values(), value.size, depth)
+  }
   let bytes = 32
-  if (Object.getPrototypeOf(value) !== Object.prototype) return bytes
   // A getter is the app's code, and is not called.
   for (const name in value)
-    bytes += messageBytes(Object.getOwnPropertyDescriptor(value, name)?.value, depth - 1)
+    bytes += bytesOf(Object.getOwnPropertyDescriptor(value, name)?.value, depth - 1)
   return bytes
+}
+
+/** Measures two items. The others count as the smaller, so that one large item is not multiplied. */
+function bytesOfItems([first, second]: Iterable<unknown>, count: number, depth: number): number {
+  const [a, b] = [bytesOf(first, depth - 1), bytesOf(second, depth - 1)]
+  return 16 + Math.max(a, b) + (count - 1) * Math.min(a, b)
 }
 
 /** A message that is a string of up to this length is its own type. */

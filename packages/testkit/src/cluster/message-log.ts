@@ -130,7 +130,8 @@ export class MessageLog {
 
   #add(traced: TracedMessage): void {
     if (traced.message instanceof WatchRequest) return
-    const bytes = messageBytes(traced.message)
+    // One huge message must not displace the whole record.
+    const bytes = Math.min(messageBytes(traced.message), BYTES_MAX / 4)
     const entries = this.#entries
     entries.push({ at: this.now(), traced, bytes })
     this.#count++

@@ -43,6 +43,24 @@ it('completes an entry that was collected while it ran', () => {
   ])
 })
 
+it('shows the failure of a stashed message that was collected as done', () => {
+  const { recorder, begin, collect } = nodeOf('a')
+  begin('Add')()
+  collect()
+  const same = {
+    id: 'a@1',
+    node: 'a',
+    to: 'cart/1',
+    sender: undefined,
+    message: 'Add',
+    type: 'Add',
+    flow: 'Add',
+  }
+  recorder.handledLater({ ...same, outcome: 'Failed', problem: new Error('no price') })
+  expect(collect().entries).toMatchObject([{ status: 'failed', error: { message: 'no price' } }])
+  expect(recorder.reports).toMatchObject([{ calls: 1, errors: 1 }])
+})
+
 it('keeps a rare message and a failure among many ticks, and counts them all', () => {
   const { recorder, timeline, begin, collect } = nodeOf('a')
   begin('Pause')()

@@ -91,6 +91,13 @@ export class MessageRecorder implements TraceListener {
     return () => this.#end(record)
   }
 
+  handledLater(traced: TracedMessage): void {
+    if (traced.outcome === 'Handled') return
+    const record = this.#begin(traced, undefined)
+    record.durationMs = 0
+    this.#failed(record)
+  }
+
   called({ cause: run, flow }: Sender, id: string): void {
     // A method or task has no flow, and reports its own calls.
     if (run !== undefined && flow !== undefined)
@@ -137,12 +144,17 @@ export class MessageRecorder implements TraceListener {
   }
 
   #end(record: Recorded): void {
-    const { to, type, outcome } = record.traced
-    const counts = bounded(this.#counts, `${familyOf(to)}/${type}`, () => new MethodMetrics())
-    counts.finished((record.durationMs = this.#ageOf(record)))
+    this.#countsOf(record.traced).finished((record.durationMs = this.#ageOf(record)))
     this.#changed(record)
-    if (outcome === 'Handled') return
-    counts.errors++
+    if (record.traced.outcome !== 'Handled') this.#failed(record)
+  }
+
+  #countsOf({ to, type }: TracedMessage): MethodMetrics {
+    return bounded(this.#counts, `${familyOf(to)}/${type}`, () => new MethodMetrics())
+  }
+
+  #failed(record: Recorded): void {
+    this.#countsOf(record.traced).errors++
     // A failure must outlast the successes of its kind.
     this.#keep(FAILURES, { ...record })
   }
