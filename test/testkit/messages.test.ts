@@ -105,6 +105,46 @@ describe('messages', () => {
     expect(() => t.messages({ too: 'sink' } as never)).toThrow('too')
   })
 
+  it('counts the bytes of class instances, and survives a huge or unreadable message', async () => {
+    await using t = await TestCluster.start({ nodes: 1 })
+    const sink = t.nodes[0].system.systemActorOf<unknown>(Behaviors.ignore, 'sink')
+    const { proxy, revoke } = Proxy.revocable({}, {})
+    revoke()
+    const text = 'x'.repeat(1e5)
+    for (const rows of [proxy, [text, ...Array(1_000).fill('y')], Array(1_000).fill(text)])
+      sink.tell({ rows })
+    await t.clock.settle()
+    expect(t.messages().map(({ outcome }) => outcome)).toEqual(Array(3).fill('Handled'))
+    const upload = new (class {
+      parts = new Map([[1, new ArrayBuffer(2 ** 20)]])
+    })()
+    for (let i = 0; i < 100; i++) sink.tell(upload)
+    await t.clock.settle()
+    expect(t.messages()).toHaveLength(63)
+  })
+
+  it('records the failure of a handler for the reply to context.ask', async () => {
+    await using t = await TestCluster.start({ nodes: 1 })
+    const shop = t.createProbe<ActorRef<object>>('shop')
+    const buyer = Behaviors.setup<object>((context) => {
+      context.ask(
+        shop.ref,
+        (replyTo: ActorRef<object>) => replyTo,
+        { timeoutMs: 5_000 },
+        (reply) => reply,
+        () => ({}),
+      )
+      return Behaviors.receive(() => {
+        throw new Error('too expensive')
+      })
+    })
+    t.nodes[0].system.systemActorOf(buyer, 'buyer')
+    const replyTo = await shop.receiveMessage()
+    replyTo.tell({ type: 'Price' })
+    await t.clock.settle()
+    expect(lines(t, { to: 'buyer' })).toEqual(['shop buyer Price Failed'])
+  })
+
   it('changes no simulated run', async () => {
     const hashOf = async (isRecorded: boolean) => {
       const begin = (node: SimulatedNode) => {
