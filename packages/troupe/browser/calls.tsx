@@ -178,7 +178,7 @@ function quantile(methods: readonly MethodReport[], share: number): string {
   const bound = LATENCY_BUCKETS_MS.find(
     (_, i) => (left -= methods.reduce((n, { buckets }) => n + (buckets[i] ?? 0), 0)) <= 0,
   )
-  return bound === Infinity ? '> 60 s' : `≤ ${bound} ms`
+  return bound === Infinity ? '> 60 s' : `≤\u00a0${bound}\u00a0ms`
 }
 
 function sum<Key extends string>(items: readonly Record<Key, number>[], key: Key): number {

@@ -21,7 +21,7 @@ export function Load({ cluster: { nodes } }: { cluster: ClusterReport }): JSX.El
   return (
     <>
       <Card title="Busiest entities">
-        <Table head={HEAD} rows={rowsOf(busiest)} empty="No calls in the last seconds." />
+        <Table head={HEAD} rows={rowsOf(busiest)} empty="No entity() calls in the last seconds." />
       </Card>
       <Card title="Longest queues">
         <Table head={HEAD} rows={rowsOf(longestQueues)} empty="No call is waiting." />

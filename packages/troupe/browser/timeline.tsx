@@ -136,7 +136,7 @@ export function Entries({
           : `${entries.length < count ? `${entries.length} of ` : ''}${count} ${count === 1 ? 'entry' : 'entries, newest first'}.`}
         {entries.length < count && ' Older and frequent ones are left out.'}
         {count > 0 && chosen === undefined && ' Choose a number to draw its flow.'}
-        {dropped > 0 && ` The timeline is bounded, and has dropped ${dropped} entries.`}
+        {dropped > 0 && ` The timeline is bounded, and no longer keeps ${dropped} older entries.`}
       </p>
       {count > 0 && (
         <div class="scroll">
