@@ -14,9 +14,6 @@ const NOT_EXPORTED = new Set(
   ),
 )
 
-/** Tables of the user's functions, and the messages whose fields a test reads without naming their type. */
-const MAY_BE_ANY = /\.(MethodTable|QueryTable|TypedBySchemas|messages|intercept|diagram)\./
-
 export function load(app) {
   app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
     for (const entry of project.getChildrenByKind(ReflectionKind.Module)) {
@@ -33,7 +30,12 @@ export function load(app) {
 
     const packages = app.options.getValue('packagesRequiringDocumentation')
     for (const [name, owner] of mentioned(project, packages)) {
-      if (NOT_EXPORTED.has(name)) continue
+      if (
+        (name === 'any' &&
+          /\.(MethodTable|QueryTable|TypedBySchemas|messages|intercept|diagram)\./.test(owner)) ||
+        NOT_EXPORTED.has(name)
+      )
+        continue
       app.logger.validationWarning(`${name} is mentioned by ${owner}, and has no page: export it`)
     }
   })
@@ -58,11 +60,7 @@ function mentioned(project, packages) {
   const found = new Map()
   for (const owner of Object.values(project.reflections)) {
     const look = (type) => {
-      if (
-        type.type === 'intrinsic' &&
-        type.name === 'any' &&
-        !MAY_BE_ANY.test(owner.getFriendlyFullName())
-      )
+      if (type.type === 'intrinsic' && type.name === 'any')
         found.set('any', owner.getFriendlyFullName())
       if (!(type instanceof ReferenceType) || type.reflection !== undefined) return
       if (type.refersToTypeParameter || type.isIntentionallyBroken()) return
