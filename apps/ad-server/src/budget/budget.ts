@@ -163,10 +163,12 @@ export class Budget {
   }
 
   /** Charges what the spend journal shows of the open leases. Returns whether that was anything new. */
-  chargeLeases(spendOf: (leaseId: string, knownMicros: number) => Spend | undefined): boolean {
+  chargeLeases(
+    spendOf: (leaseId: string, knownMicros: number, nodeId: string) => Spend | undefined,
+  ): boolean {
     const before = this.#spentMicros
     for (const lease of this.#leases.values()) {
-      const spend = spendOf(lease.leaseId, lease.reportedMicros)
+      const spend = spendOf(lease.leaseId, lease.reportedMicros, lease.nodeId)
       if (spend !== undefined) this.#book(lease, spend)
     }
     return this.#spentMicros > before

@@ -5,12 +5,14 @@ import type { Line, Spend } from './budget-protocol.ts'
  * How much of each open lease is spent, replicated to all nodes. A campaign charges from it, so spend
  * survives even when the serving node and the campaign's node crash together.
  *
- * The in-memory key is written often. The durable key is written once a second, and covers a crash of
- * all nodes and a node that is downed during a partition.
+ * The durable key gets totals with their lines once a second. It covers a crash of all nodes, and a node that is downed
+ * during a partition. The in-memory key gets only the latest totals, every 50 ms. Those are charged when their node is
+ * lost, without a creative or site. Nodes of release 0.3.0 write totals with lines to both keys.
  *
  * | Key | Value |
  * |---|---|
- * | `LEASE` | Its total |
+ * | `LEASE` | The total of its lines |
+ * | `LEASE|` | Its latest total, which may exceed its lines |
  * | `LEASE|N` | `CREATIVE|SITE` of line N, written once |
  * | `LEASE|counts|N` | The impressions and micros of 32 lines from N on. One entry for many lines keeps a write small |
  */
@@ -25,7 +27,7 @@ export class SpendJournal {
   }
 
   /** Undefined unless it exceeds `knownMicros`. */
-  spendOf(leaseId: string, knownMicros: number): Spend | undefined {
+  spendOf(leaseId: string, knownMicros: number, isLost: boolean = false): Spend | undefined {
     let spend: Spend | undefined
     for (const key of Object.values(KEYS)) {
       const map = this.#data.read(key)
@@ -45,7 +47,8 @@ export class SpendJournal {
       }
       spend = { spentMicros, lines }
     }
-    return spend
+    const latest = (isLost ? (this.#data.read(KEYS.memory)?.get(`${leaseId}|`) ?? 0) : 0) as number
+    return latest > (spend?.spentMicros ?? knownMicros) ? { ...spend, spentMicros: latest } : spend
   }
 
   /** Replaces this node's entries. A lease has one holder, so writes never conflict. */
@@ -55,13 +58,15 @@ export class SpendJournal {
     const settled: string[] = []
     for (const [leaseId, { spentMicros, lines }] of spends) {
       const entries: Entries = written.get(leaseId) ?? { values: new Map(), lineCount: 0 }
-      if (entries.values.get(leaseId) === spentMicros) continue
+      const totalKey = to === 'memory' ? `${leaseId}|` : leaseId
+      if (entries.values.get(totalKey) === spentMicros) continue
       written.set(leaseId, entries)
       const put = (key: string, value: Entry): void => {
         if (entries.values.get(key) !== value) changed.push([key, value])
         entries.values.set(key, value)
       }
-      put(leaseId, spentMicros)
+      put(totalKey, spentMicros)
+      if (to === 'memory') continue
       for (const [creativeId, siteId] of lines.slice(entries.lineCount))
         put(`${leaseId}|${entries.lineCount++}`, `${creativeId}|${siteId}`)
       for (let i = 0; i < lines.length; i += GROUP)

@@ -183,7 +183,11 @@ class CampaignOwner {
     const scenarioNow = this.#scenarioNow()
     campaign.clicked.expire(this.#now())
     this.#report(campaign)
-    if (budget.chargeLeases((leaseId, known) => this.#parts.journal.spendOf(leaseId, known)))
+    if (
+      budget.chargeLeases((leaseId, known, nodeId) =>
+        this.#parts.journal.spendOf(leaseId, known, !this.#parts.isMember(nodeId)),
+      )
+    )
       this.#hasSettled = true
     const isNewDay = budget.rollDay(Math.floor(scenarioNow / DAY_MS))
     const recovered = budget.recoverLeases(this.#now(), (nodeId) => this.#parts.isMember(nodeId))
