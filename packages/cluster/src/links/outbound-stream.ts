@@ -72,6 +72,8 @@ export class OutboundStream {
   /** The incarnation that has told us that we were removed. It says so on every link. */
   #removedBy: string | undefined
   #usedAt = 0
+  /** The frames with a single message since the last one with several. */
+  #loneFrames = LONE_FRAMES
   #messagesSent = 0
   #bytesSent = 0
   readonly #timer: TimerTask = timerTask(() => this.#timeIsUp())
@@ -382,9 +384,10 @@ export class OutboundStream {
     else if (!this.#isFlushDue) {
       this.#isFlushDue = true
       const { clock, executor } = this.#env.platform
-      // Somebody may wait for the answer to a lone message. Frames that follow each other closely wait for
-      // the end of the turn, to be fewer: each costs as much as twenty messages.
-      if (clock.monotonicMs() - this.#usedAt >= CLOSE_MS) executor.soon(this.#endOfTurn)
+      // A lone request leaves at once. Under load a frame waits for the end of the event loop's turn, and
+      // collects the other messages of that turn: a frame costs as much as twenty messages.
+      const closeMs = this.#loneFrames < LONE_FRAMES ? LOADED_CLOSE_MS : CLOSE_MS
+      if (clock.monotonicMs() - this.#usedAt >= closeMs) executor.soon(this.#endOfTurn)
       else executor.afterIo(this.#endOfTurn)
     }
   }
@@ -401,6 +404,7 @@ export class OutboundStream {
     state.link.send(frame)
     state.pulse?.sent(messages)
     this.#used()
+    this.#loneFrames = messages > 1 ? 0 : this.#loneFrames + 1
     this.#messagesSent += messages
     this.#bytesSent += frame.length
     this.#env.counters.messagesSent += messages
@@ -434,3 +438,6 @@ const IDLE = 'idle'
 const REMOVED_PAUSES = 20
 /** Below what an answer takes, so that who asks one question after the other never waits. */
 const CLOSE_MS = 0.02
+/** A link counts as loaded until this many frames in a row have had one message, or it has paused for this long. */
+const LONE_FRAMES = 8
+const LOADED_CLOSE_MS = 20
