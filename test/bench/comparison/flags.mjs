@@ -9,7 +9,14 @@ export function refuse(problem) {
 function parse() {
   const [flag, text] = [{ type: 'boolean' }, { type: 'string' }]
   const switches = { quick: flag, long: flag, json: flag, markdown: flag, list: flag }
-  const options = { ...switches, sides: text, rounds: text, port: text, profile: text }
+  const options = {
+    ...switches,
+    sides: text,
+    rounds: text,
+    port: text,
+    profile: text,
+    against: text,
+  }
   try {
     return parseArgs({ allowPositionals: true, options })
   } catch (error) {

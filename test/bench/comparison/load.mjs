@@ -4,12 +4,8 @@ import { httpConnection } from './http-connection.mjs'
 
 const SILENCE_MS = 20_000
 
-/** The callers of a side with a `client` share it, as in a service. It has its own timeout, and needs no closing. */
-const clientConnection = ({ client }) => ({
-  call: (type, id, method, argument, idempotencyKey) =>
-    client[type](id, idempotencyKey && { idempotencyKey })[method](argument),
-  close: () => {},
-})
+/** The callers of a side with its own `call` share one client, as in a service. It needs no closing. */
+const clientConnection = ({ call }) => ({ call, close: () => {} })
 
 /**
  * Runs `step(call, i)` on each connection, one after the other, until `count` steps have begun or `ms` have passed.
@@ -20,7 +16,7 @@ export async function drive(side, { connections = 64, count = Infinity, ms = Inf
   let watchdog
   try {
     while (all.length < Math.min(connections, count))
-      all.push(side.client ? clientConnection(side) : await httpConnection(side, all.length))
+      all.push(side.call ? clientConnection(side) : await httpConnection(side, all.length))
     const times = []
     let begun = 0
     watchdog = setTimeout(() => all.forEach(({ close }) => close()), SILENCE_MS)
@@ -47,7 +43,7 @@ export async function drive(side, { connections = 64, count = Infinity, ms = Inf
       times,
     }
     const { user, system } = process.cpuUsage(ownCpuBefore)
-    return side.client ? { ...result, clientUs: (user + system) / begun } : result
+    return side.call ? { ...result, clientUs: (user + system) / begun } : result
   } finally {
     clearTimeout(watchdog)
     for (const { close } of all) close()

@@ -18,7 +18,8 @@ const COSTS = [
   ['Sync calls for a write', 'fsync', 'syncsEach'],
 ]
 
-const RATIOS = 'Above 1, the first side is faster; in a row of CPU time, it uses more.'
+const RATIOS =
+  'Above 1, the first side is faster; in a row of CPU time, it uses more. Each ratio is a median with the range of its rounds. In rows-1m, PostgreSQL runs a single UPDATE.'
 
 const unique = (values) => [...new Set(values)]
 const cell = (value = '') =>
@@ -29,11 +30,19 @@ function heading({ node, cores, rounds, seconds, isQuick }) {
   return `Node.js ${node}, ${cores} cores, ${rounds} ${rounds === 1 ? 'round' : 'rounds'}, ${seconds} s.${warning}`
 }
 
+function ratioCell(ratio) {
+  if (ratio === undefined) return undefined
+  const [median, least, most] = [ratio.median, ratio.least, ratio.most].map((value) =>
+    value < 10 ? value.toPrecision(2) : value.toFixed(0),
+  )
+  return `${median} (${least} to ${most})`
+}
+
 function ratioTable({ pairs }) {
   const names = Object.keys(cases).filter((name) => pairs.some(({ ratios }) => name in ratios))
   return [
     ['Ratio', ...names],
-    ...pairs.map(({ pair, ratios }) => [pair, ...names.map((name) => ratios[name])]),
+    ...pairs.map(({ pair, ratios }) => [pair, ...names.map((name) => ratioCell(ratios[name]))]),
   ]
 }
 

@@ -5,6 +5,9 @@ export const REFERENCES = ['troupe', 'troupe-pg']
 
 /** Each ratio is the first side's speed, or with `isCpu` its CPU time, divided by the second's. */
 const PAIRS = [
+  { ours: 'troupe-websocket', theirs: 'pg-transaction' },
+  { ours: 'troupe-fetch', theirs: 'pg-fetch' },
+  { ours: 'troupe-far', theirs: 'pg-far' },
   ...['pg-transaction', 'pg-update'].flatMap((theirs) =>
     REFERENCES.map((ours) => ({ ours, theirs })),
   ),
@@ -13,6 +16,13 @@ const PAIRS = [
   { ours: 'troupe-pg', theirs: 'troupe-pg-route', about: 'gateway / own route, PostgreSQL' },
   { ours: 'troupe-websocket', theirs: 'troupe-fetch', about: 'websocket / fetch client' },
   { ours: 'troupe-pg-3', theirs: 'troupe-pg', about: 'CPU time, three nodes / one', isCpu: true },
+  { ours: 'troupe-pg', theirs: 'earlier-pg' },
+  {
+    ours: 'troupe-pg-3',
+    theirs: 'earlier-pg-3',
+    about: 'CPU time, three nodes / earlier',
+    isCpu: true,
+  },
 ]
 
 function median(values) {
@@ -21,16 +31,16 @@ function median(values) {
   return (sorted[(sorted.length - 1) >> 1] + sorted[sorted.length >> 1]) / 2
 }
 
-/** The median of the ratios within each round. Undefined if the sides share no round. */
-function quotient(above = [], below = [], field) {
-  return median(
-    above.map((figures, i) => figures[field] / below[i]?.[field]).filter(Number.isFinite),
-  )
+/** The ratio within each round that both sides have run. */
+function quotients(above = [], below = [], field) {
+  return above.map((figures, i) => figures[field] / below[i]?.[field]).filter(Number.isFinite)
 }
 
 /** Above 1, `ours` is faster. A case has either a rate or a duration. */
-const speedRatio = (ours, theirs) =>
-  quotient(ours, theirs, 'perSecond') ?? quotient(theirs, ours, 'ms')
+const speedRatios = (ours, theirs) => [
+  ...quotients(ours, theirs, 'perSecond'),
+  ...quotients(theirs, ours, 'ms'),
+]
 
 function line(name, side, bySide) {
   const rounds = bySide[side]
@@ -46,8 +56,8 @@ function line(name, side, bySide) {
     case: name,
     side,
     figures: Object.fromEntries(byField),
-    ratio: toReferences((ours) => speedRatio(ours, rounds)),
-    cpuRatio: toReferences((ours) => quotient(rounds, ours, 'cpuUs')),
+    ratio: toReferences((ours) => median(speedRatios(ours, rounds))),
+    cpuRatio: toReferences((ours) => median(quotients(rounds, ours, 'cpuUs'))),
     error,
     skipped,
     rounds,
@@ -58,8 +68,10 @@ function pair({ ours, theirs, about = `${ours} / ${theirs}`, isCpu }, results) {
   const ratios = Object.entries(results).flatMap(([name, bySide]) => {
     const both = [bySide[ours], bySide[theirs]]
     if (both.some((rounds) => rounds?.at(-1).error)) return []
-    const ratio = isCpu ? quotient(...both, 'cpuUs') : speedRatio(...both)
-    return ratio === undefined ? [] : [[name, ratio]]
+    const all = isCpu ? quotients(...both, 'cpuUs') : speedRatios(...both)
+    return all.length === 0
+      ? []
+      : [[name, { median: median(all), least: Math.min(...all), most: Math.max(...all) }]]
   })
   return ratios.length > 0 ? [{ pair: about, ratios: Object.fromEntries(ratios) }] : []
 }

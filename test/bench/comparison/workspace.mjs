@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import fs from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { refuse } from './flags.mjs'
+import { join, resolve } from 'node:path'
+import { flags, refuse } from './flags.mjs'
 
 export const PEERS = [
   'workerd@1.20261211.1',
@@ -19,7 +19,7 @@ export const PEERS = [
 /** This machine cannot run a side or a case. It is skipped with a note, and does not fail. */
 export class Missing extends Error {}
 
-export const troupePackage = join(import.meta.dirname, '../../../packages/troupe')
+const troupePackage = join(import.meta.dirname, '../../../packages/troupe')
 const peers = join(
   tmpdir(),
   `troupe-comparison-${createHash('sha256').update(PEERS.join()).digest('hex').slice(0, 8)}`,
@@ -58,9 +58,18 @@ export function prepare() {
   })
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => process.exit(130))
   fs.chmodSync(temp, 0o755)
-  fs.cpSync(join(import.meta.dirname, 'apps'), temp, { recursive: true })
-  fs.mkdirSync(join(temp, 'node_modules'))
-  fs.symlinkSync(troupePackage, join(temp, 'node_modules/troupe'))
+  copyApps(temp, troupePackage)
+  if (flags.against === undefined) return
+  const earlier = resolve(flags.against, 'packages/troupe')
+  if (!fs.existsSync(join(earlier, 'dist')))
+    refuse('--against must name a built checkout of Troupe.')
+  copyApps(join(temp, 'earlier'), earlier)
+}
+
+function copyApps(folder, troupe) {
+  fs.cpSync(join(import.meta.dirname, 'apps'), folder, { recursive: true })
+  fs.mkdirSync(join(folder, 'node_modules'))
+  fs.symlinkSync(troupe, join(folder, 'node_modules/troupe'))
 }
 
 /** A path in the folder of the run, which also holds the apps. */
