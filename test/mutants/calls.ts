@@ -1,19 +1,111 @@
 import type { Mutant } from './mutant.ts'
 
 /** A mutant of a pure machine of `entity()`, which the test beside that machine must kill. */
-function mutant(name: string, machine: string, search: string, replacement = ''): Mutant {
+function mutant(
+  name: string,
+  machine: string,
+  search: string,
+  replacement = '',
+  tested = machine,
+): Mutant {
   const path = `packages/troupe/src/${machine}`
   return {
     name: `entity(): ${name}`,
     file: `${path}.ts`,
     search,
     replacement,
-    tests: [`${path}.test`],
+    tests: [`packages/troupe/src/${tested}.test`],
   }
 }
 
 /** A call changes its entity at most once, and stored work runs once and in order. */
 export const callMutants: readonly Mutant[] = [
+  mutant(
+    'receipts: an incomplete filter is used',
+    'record/history/receipt-rows',
+    'this.#unscanned === undefined && !this.#filter',
+    '!this.#filter',
+  ),
+  mutant(
+    'receipts: a scan ends after its first page',
+    'record/history/receipt-rows',
+    'isLastPage ? undefined :',
+    'true ? undefined :',
+  ),
+  mutant(
+    'receipts: a new receipt is missing in the filter',
+    'record/history/receipt-rows',
+    'this.#filter.add(row)',
+  ),
+  mutant(
+    'receipts: a scan cuts an id at its last slash',
+    'record/history/receipt-rows',
+    "key.indexOf('/', EXPIRIES.from.length)",
+    "key.lastIndexOf('/')",
+  ),
+  mutant(
+    'receipts: a renewed filter counts as complete',
+    'record/history/receipt-rows',
+    '/ 2) this.#resetFilter()',
+    '/ 2) this.#filter = new IdFilter()',
+  ),
+  mutant(
+    'receipts: the filter looks only at its last layer',
+    'record/history/id-filter',
+    'this.#layers.some(',
+    'this.#layers.slice(-1).some(',
+  ),
+  mutant(
+    'receipts: a late copy of an acknowledged call runs',
+    'record/history/call-history',
+    'this.#clients?.isAcknowledged(key.id)',
+    'false',
+  ),
+  mutant(
+    'receipts: a released owner runs a retry again',
+    'record/history/call-history',
+    'if (!this.#clients?.bytes) return forgotten',
+    'return forgotten',
+  ),
+  mutant(
+    'receipts: a downgrade loses the receipts',
+    'record/history/call-history',
+    '=== undefined) log.add(receipt)',
+    '=== undefined) continue',
+  ),
+  mutant(
+    'receipts: the result at the floor is dropped',
+    'record/history/client-sessions',
+    'result[0] >= floor',
+    'result[0] > floor',
+    'record/history/call-history',
+  ),
+  mutant(
+    'receipts: a session ends with its first call',
+    'record/history/client-sessions',
+    'Math.max(session.until, until)',
+    'session.until || until',
+    'record/history/call-history',
+  ),
+  mutant(
+    'receipts: a full session drops a receipt',
+    'record/history/client-sessions',
+    'BYTES_MAX) return false',
+    'BYTES_MAX) return true',
+    'record/history/call-history',
+  ),
+  mutant(
+    'receipts: an open call is acknowledged',
+    'client/call-ids',
+    'const [floor = sequence] = open',
+    'const floor = sequence',
+  ),
+  mutant(
+    'receipts: an aborted call is acknowledged',
+    'client/call-ids',
+    '!isReply(error) &&',
+    'false &&',
+  ),
   mutant(
     'the refusal of a retry is not stored',
     'record/history/call-history',

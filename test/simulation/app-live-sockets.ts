@@ -1,4 +1,5 @@
 /** WebSockets between real `SocketClient`s and `Session`s, on the simulator's time. */
+import { createHash } from 'node:crypto'
 import type { Random } from 'troupe/actor'
 import type { World } from '../../packages/testkit/src/cluster/world.ts'
 import { Session } from '../../packages/troupe/src/server/live/session.ts'
@@ -176,7 +177,12 @@ export class Device {
         const { replayedId } = this
         this.replayedId = undefined
         if (replayedId !== undefined) return replayedId
-        this.usedIds.push(`${idPrefix}-${this.usedIds.length + 1}`.padStart(16, '0'))
+        // As on a real platform, it has the 32 hexadecimal digits that a numbered call id needs.
+        this.usedIds.push(
+          createHash('md5')
+            .update(`${idPrefix}-${this.usedIds.length + 1}`)
+            .digest('hex'),
+        )
         return this.usedIds.at(-1)!
       },
       hold,

@@ -161,12 +161,25 @@ export class Cluster {
    * @internal
    */
   get allReadRows(): boolean {
+    return this.#allHave(FEATURES.EntityRows)
+  }
+
+  /**
+   * Like `allReadRows`, for the sessions of clients in an entity's record.
+   *
+   * @internal
+   */
+  get allReadClientSessions(): boolean {
+    return this.#allHave(FEATURES.ClientSessions)
+  }
+
+  #allHave(feature: number): boolean {
     const { features, isShutDown } = this.#node
     if (!features.isWanted) {
       features.isWanted = true
       this.#tell({ type: 'LearnFeatures' })
     }
-    return !isShutDown && (features.common & FEATURES.EntityRows) !== 0
+    return !isShutDown && (features.common & feature) !== 0
   }
 
   /** Resolves when this node is Up; rejects with JOIN_TIMED_OUT or CLUSTER_SHUT_DOWN. */

@@ -10,6 +10,7 @@ describe('what nodes must agree on', () => {
       Receipts: 4,
       ValueLayouts: 8,
       EntityRows: 16,
+      ClientSessions: 32,
     })
   })
 

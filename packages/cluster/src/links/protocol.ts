@@ -46,7 +46,13 @@ export const STREAM_NAMES: readonly StreamName[] = ['control', 'ordinary', 'larg
  * Optional abilities of the protocol; a node offers them as bits of one number in its handshake, and a
  * link uses those that both its ends have. Bits are never used again for something else.
  */
-export type FeatureName = 'MessageContext' | 'FrameMac' | 'Receipts' | 'ValueLayouts' | 'EntityRows'
+export type FeatureName =
+  | 'MessageContext'
+  | 'FrameMac'
+  | 'Receipts'
+  | 'ValueLayouts'
+  | 'EntityRows'
+  | 'ClientSessions'
 export const FEATURES: Readonly<Record<FeatureName, number>> = {
   /** Frames may carry context (of tracing) beside a message. */
   MessageContext: 0b1,
@@ -58,6 +64,8 @@ export const FEATURES: Readonly<Record<FeatureName, number>> = {
   ValueLayouts: 0b1000,
   /** The node reads entity rows (entity record format 2). Changes nothing on the link. */
   EntityRows: 0b1_0000,
+  /** The node reads the sessions of clients in an entity's record. Changes nothing on the link. */
+  ClientSessions: 0b10_0000,
 }
 
 /** All that this version can do, but those. */

@@ -1,13 +1,16 @@
 import { durationMs } from '../duration.ts'
+import { secret } from '../sockets/websocket-platform.ts'
+import { CallIds } from './call-ids.ts'
 import { findPath } from './find-client.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
-import { CALL_TIMEOUT_MS, type Transport } from './handles.ts'
+import { CALL_TIMEOUT_MS, type EntityCall, type Transport } from './handles.ts'
 import { refusalPauseMs } from './refusal-pause.ts'
 import { decode, encode } from '../values.ts'
 import { ACCEPT_WITH_PLACEHOLDER, pathWithId } from './http-ids.ts'
 
 /** Talks to a gateway with nothing but `fetch`. Runs in browsers too. */
 export class GatewayClient implements Omit<Transport, 'subscribe'> {
+  readonly callIds: CallIds = new CallIds(secret)
   readonly #base: URL
   readonly #headers: Record<string, string>
   readonly #closed: AbortSignal | undefined
@@ -34,7 +37,13 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   }
 
   /** Repeats the call under one id until its timeout, while the gateway is unavailable. */
-  readonly call: Transport['call'] = async ({ type, id, method, args, options = {} }) => {
+  readonly call: Transport['call'] = (call) =>
+    this.callIds.run(call.id, (callId) => this.#attempts(call, callId))
+
+  async #attempts(
+    { type, id, method, args, options = {} }: EntityCall,
+    callId: string,
+  ): Promise<unknown> {
     const { idempotencyKey, timeout = CALL_TIMEOUT_MS, signal, ...others } = options
     const unknown = Object.keys(others).find((name) => name !== 'as' || options.as !== undefined)
     if (unknown !== undefined)
@@ -47,10 +56,8 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     const body = encode(args, 'arguments')
     const headers: Record<string, string> = {
       'content-type': 'application/json',
-      // The hyphen tells the gateway that this client repeats a call after OVERLOADED.
-      'troupe-call-id': Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
-        n.toString(36).padStart(7, '0'),
-      ).join('-'),
+      // A hyphen in the id tells the gateway that this client repeats a call after OVERLOADED.
+      'troupe-call-id': callId,
       ...(idempotencyKey !== undefined && {
         'idempotency-key': encodeURIComponent(idempotencyKey),
       }),

@@ -78,6 +78,8 @@ export type ToClient =
       readonly time: number
       /** The id of the user. */
       readonly user?: string | undefined
+      /** For a service: the number of members. Nodes up to 0.3.0 do not say. */
+      readonly nodes?: number | undefined
       /** How many calls the client may have open, and the length of their arguments. */
       readonly calls: number
       readonly characters: number
@@ -89,7 +91,7 @@ export type ToClient =
   | { readonly t: 'checked'; readonly ref: number; readonly user?: string | undefined }
   /** The rest of this frame is a part of a large frame for `ref`. */
   | { readonly t: 'part'; readonly ref: number; readonly isLast: boolean }
-  | { readonly t: 'pong'; readonly time: number }
+  | { readonly t: 'pong'; readonly time: number; readonly nodes?: number | undefined }
   /** The node asks for a current token. */
   | { readonly t: 'renew' }
   /** Each has one value. `result` ends a call or page; `value` is the result of a watched query. */

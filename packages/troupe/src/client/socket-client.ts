@@ -7,6 +7,7 @@ import { CALL_TIMEOUT_MS, type EntityCall } from './handles.ts'
 import { Connection, type Problem } from '../sockets/connection.ts'
 import { Close, type SocketPlatform } from '../sockets/platform.ts'
 import { decode, encode } from '../values.ts'
+import { CallIds } from './call-ids.ts'
 import { Identities, type Identity, type TokenSource } from './identities.ts'
 import {
   CHECKS_MAX,
@@ -36,6 +37,8 @@ export type ConnectionStatus = 'connecting' | 'online' | 'offline' | 'refused'
 export interface SocketOptions {
   readonly isUser: boolean
   readonly token: TokenSource
+  /** Shared by the connections of one service. */
+  readonly ids?: CallIds
   readonly signal?: AbortSignal | undefined
   readonly onStatus?: ((status: ConnectionStatus) => void) | undefined
 }
@@ -61,6 +64,9 @@ export class SocketClient {
   readonly #connection: Connection<TroupeError>
   readonly #options: SocketOptions
   readonly #identities: Identities
+  /** Undefined for a user, whose call ids are random. */
+  readonly #ids: CallIds | undefined
+  #nodes = 1
   /** The identity whose token was in the latest hello frame. */
   #greeted: Identity
   /** Identities whose user the node has to name, oldest first, and whether it has been asked. */
@@ -97,6 +103,7 @@ export class SocketClient {
   constructor(urls: readonly string[], platform: LivePlatform, options: SocketOptions) {
     this.#platform = platform
     this.#options = options
+    if (!options.isUser) this.#ids = options.ids ?? new CallIds(() => platform.secret())
     this.#identities = new Identities(options.token)
     this.#greeted = this.#identities.latest
     this.#clock = new NodeClock(platform)
@@ -120,8 +127,27 @@ export class SocketClient {
     })
   }
 
+  /** The size of the cluster, as the node last reported it. Undefined while there is no connection. */
+  get nodes(): number | undefined {
+    return this.#welcome && this.#nodes
+  }
+
+  /** Connects ahead of the first call, and disconnects if none comes. */
+  open(): void {
+    this.#cancelIdle = this.#platform.after(IDLE_MS, () => this.#stop())
+    this.#start()
+  }
+
   /** Repeats the call under one id until its timeout, across connections. */
-  async call({ type, id, method: name, args, options = {} }: EntityCall): Promise<unknown> {
+  call(call: EntityCall): Promise<unknown> {
+    const attempts = (callId: string): Promise<unknown> => this.#attempts(call, callId)
+    return this.#ids?.run(call.id, attempts) ?? attempts(this.#platform.secret())
+  }
+
+  async #attempts(
+    { type, id, method: name, args, options = {} }: EntityCall,
+    callId: string,
+  ): Promise<unknown> {
     checkOptionNames(options, ['idempotencyKey', 'timeout', 'signal', 'as'])
     const { idempotencyKey: key, timeout = CALL_TIMEOUT_MS, signal } = options
     const timeoutMs = durationMs(timeout, 'timeout', 1)
@@ -132,11 +158,7 @@ export class SocketClient {
         'INVALID_SETTING',
         'idempotencyKey must be a string of 1 to 255 characters',
       )
-    const target = {
-      ...addressOf({ type, id, name, as: options.as }),
-      key,
-      callId: this.#platform.secret(),
-    }
+    const { as } = addressOf({ type, id, name, as: options.as })
     let latestDeadline: number | undefined
     return await this.#request(
       `${type}.${name}`,
@@ -148,7 +170,19 @@ export class SocketClient {
         latestDeadline ??= nodeNow + leftMs + SKEW_MS_MAX
         const deadline = Math.floor(Math.min(nodeNow + leftMs, latestDeadline))
         if (deadline - nodeNow < 1) return undefined
-        return { t: 'call', ref, ...target, isRetry: call.wasSent, timeout: leftMs, deadline }
+        return {
+          t: 'call',
+          ref,
+          type,
+          id,
+          name,
+          as,
+          key,
+          callId,
+          isRetry: call.wasSent,
+          timeout: leftMs,
+          deadline,
+        }
       },
     )
   }
@@ -391,6 +425,7 @@ export class SocketClient {
     if (head.t === 'part') return this.#join(head, frame.slice(first.length + 1))
     if (head.t === 'pong') {
       this.#clock.heard(head.time)
+      this.#nodes = head.nodes || 1
       return this.#flush()
     }
     if (this.#subscriptions.has(head.ref)) this.#noticeSignOut()
@@ -431,6 +466,7 @@ export class SocketClient {
     const isSameUser = (this.#user ?? user) === user
     this.#identities.confirm(greeted, user)
     this.#welcome = welcome
+    this.#nodes = welcome.nodes || 1
     this.#user = user
     this.#wasReached = true
     this.#lastFailure = undefined
@@ -611,7 +647,10 @@ export class SocketClient {
       if (!isBusy)
         this.#cancelIdle = this.#platform.after(lingers ? IDLE_MS : 0, () => this.#stop())
     }
-    if (!isBusy || this.#isStarted) return
+    if (isBusy && !this.#isStarted) this.#start()
+  }
+
+  #start(): void {
     this.#isStarted = true
     this.#options.signal?.addEventListener('abort', this.#close)
     this.#report('connecting')

@@ -5,6 +5,7 @@ import type { Transport } from './handles.ts'
 import type { TokenSource } from './identities.ts'
 import { hostPlatform } from '../sockets/websocket-platform.ts'
 import { SocketClient, type SocketOptions } from './socket-client.ts'
+import { SocketPool } from './socket-pool.ts'
 
 type Lifetime = Pick<SocketOptions, 'signal' | 'onStatus'>
 
@@ -37,10 +38,24 @@ export function serviceTransport(
   lifetime: Lifetime = {},
 ): Transport {
   const gateway = new GatewayClient(url, token, lifetime.signal)
-  const socket = socketAt(new URL('socket', gatewayUrl(url)), { ...lifetime, isUser: false, token })
+  const create = (own: Lifetime): SocketClient =>
+    socketAt(new URL('socket', gatewayUrl(url)), {
+      ...own,
+      isUser: false,
+      token,
+      ids: gateway.callIds,
+    })
+  const socket = create(lifetime)
+  const { signal } = lifetime
+  // Each extra socket gets a signal of its own, because Node.js warns about more than ten listeners.
+  const extra = (): SocketClient =>
+    create({
+      signal: signal instanceof AbortSignal ? (AbortSignal.any?.([signal]) ?? signal) : signal,
+    })
+  const pool = new SocketPool(socket, extra, () => performance.now())
   return {
     call: async (call) =>
-      await (calls === 'http' && call.options?.as === undefined ? gateway : socket).call(call),
+      await (calls === 'http' && call.options?.as === undefined ? gateway : pool).call(call),
     ids: gateway.ids,
     page: async (request) =>
       await (request.kind === 'Find' || request.as === undefined

@@ -204,6 +204,10 @@ export class StoredEntity {
       () => this.owner.environment.persistence.getRows(this.storeId, keys),
       (values) => rows.found(keys, values),
     )
+    const unscanned = rows.nextScan()
+    if (unscanned === undefined || this.failure !== undefined) return
+    const page = await this.firstRows(unscanned, PAGE)
+    if (this.failure === undefined) rows.scanned(page, page.length < PAGE)
   }
 
   /** Up to `limit` rows; none if the read fails. */
@@ -272,7 +276,7 @@ export class StoredEntity {
 
   /** Finishes the pending writes. */
   async close(): Promise<void> {
-    if (this.record.isUntidy) this.changed()
+    if (this.record.isUntidy || this.record.history.needsDowngrade) this.changed()
     await this.durable()
     this.discard({ type: 'Retry', reason: `${this.storeId} has stopped` })
   }

@@ -221,6 +221,10 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.persistence.hasRows && this.cluster.allReadRows
   }
 
+  get mayUseClientSessions(): boolean {
+    return this.cluster.allReadClientSessions
+  }
+
   /** Whether calls through this node are served. */
   get isReady(): boolean {
     const status = this.cluster.selfMember?.status

@@ -274,6 +274,7 @@ export class LoadedRecord {
       taskRows: this.#tasks?.write(now, changes),
       sessions: history.sessions,
       forgotten: history.forgotten,
+      clients: history.clients,
       hasReceipts: history.hasReceipts,
       receiptRows: history.receiptRows,
       state,

@@ -32,6 +32,8 @@ export interface EntityRecord {
   readonly sessions?: readonly StoredSession[] | undefined
   /** The latest deadline of any session that was dropped. */
   readonly forgotten?: number | undefined
+  /** Releases up to 0.3.0 drop this field. While it is set, `forgotten` is the value for them, and this has the true one. */
+  readonly clients?: StoredClients | undefined
   readonly hasReceipts?: true | undefined
   /** The call id of stored work whose attempt has begun. 0.2.0 drops this field and the next. */
   readonly running?: string | undefined
@@ -132,6 +134,21 @@ export type StoredSession = readonly [
   deadline: number,
   results: readonly (readonly [sequence: number, value: StoredOutcome | null])[],
 ]
+
+/** The sessions of clients that number their calls. */
+interface StoredClients {
+  readonly sessions: readonly StoredClient[]
+  readonly forgotten?: number | undefined
+}
+
+export type StoredClient = readonly [
+  id: string,
+  floor: number,
+  until: number,
+  results: readonly StoredResult[],
+]
+
+export type StoredResult = readonly [sequence: number, floor: number, value: StoredOutcome]
 
 /** The id of an entity in the store, and the form of its tags. Type names contain no `|`. */
 export function qualified(type: string, name: string): string {

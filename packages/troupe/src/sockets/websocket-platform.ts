@@ -1,4 +1,5 @@
 import type { WebSocket as NodeWebSocket } from 'ws'
+import { corkBriefly } from './cork.ts'
 import type { ClientSocket, SocketEvents, SocketPlatform } from './platform.ts'
 
 const host = globalThis as unknown as Partial<EventTarget> & {
@@ -19,10 +20,7 @@ export function hostPlatform(hint: string, isWeak: boolean): SocketPlatform {
       return () => clearTimeout(timer)
     },
     random: () => Math.random(),
-    secret: () =>
-      Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
-        n.toString(16).padStart(8, '0'),
-      ).join(''),
+    secret,
     connect: (url, events) => connect(url, events, hint, isWeak),
     watchNetwork(listener) {
       const events = ['online', 'offline']
@@ -30,6 +28,13 @@ export function hostPlatform(hint: string, isWeak: boolean): SocketPlatform {
       return () => events.forEach((event) => host.removeEventListener?.(event, listener))
     },
   }
+}
+
+/** 128 random bits, in hexadecimal. */
+export function secret(): string {
+  return Array.from(crypto.getRandomValues(new Uint32Array(4)), (n) =>
+    n.toString(16).padStart(8, '0'),
+  ).join('')
 }
 
 /** Undefined until the first connection that needs it, so a program that opens none does not load `ws`. */
@@ -65,7 +70,8 @@ function connect(url: string, events: SocketEvents, hint: string, isWeak: boolea
   }
   // Nodes never accept compression, so `ws` need not offer it.
   const socket = usesWs ? new Socket(url, { perMessageDeflate: false }) : new Socket(url)
-  if (usesWs && isWeak) socket.once('upgrade', (response) => response.socket.unref())
+  let stream: Parameters<typeof corkBriefly>[0] | undefined
+  if (usesWs && isWeak) socket.once('upgrade', (response) => (stream = response.socket.unref()))
   socket.binaryType = 'arraybuffer'
   socket.addEventListener('open', () => events.open())
   socket.addEventListener('message', ({ data }) =>
@@ -74,8 +80,15 @@ function connect(url: string, events: SocketEvents, hint: string, isWeak: boolea
   socket.addEventListener('close', ({ code, reason }) => events.close(code, reason))
   socket.addEventListener('error', fail)
   return {
-    send: (frame) => socket.send(frame),
-    // A closing handshake with an unreachable node would keep a Node.js process alive.
-    close: () => (socket.terminate ? socket.terminate() : socket.close()),
+    send(frame) {
+      if (stream !== undefined) corkBriefly(stream)
+      socket.send(frame)
+    },
+    close() {
+      stream?.uncork()
+      // A closing handshake with an unreachable node would keep a Node.js process alive.
+      if (socket.terminate) socket.terminate()
+      else socket.close()
+    },
   }
 }

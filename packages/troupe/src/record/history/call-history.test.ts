@@ -18,6 +18,7 @@ import {
   SKEW_MS,
   UNTIL_RELEASED,
 } from '../protocol.ts'
+import { formatCallId } from '../../client/call-ids.ts'
 import { CallHistory, type Run, type Verdict } from './call-history.ts'
 import { EXPIRIES } from './receipt-rows.ts'
 
@@ -30,7 +31,7 @@ const CHANGE: Run = { reply: result('1'), hasChanged: true }
 class Entity {
   now = START
   readonly store = new FakeStore()
-  readonly capacity = { mayUseRows: true, resultBytesMax: Infinity }
+  readonly capacity = { mayUseRows: true, mayUseClientSessions: true, resultBytesMax: Infinity }
   history = new CallHistory('e', this.capacity, {}, [], START)
   /** The entity's state: the result of each change, by its name. */
   applied = new Map<string, Reply>()
@@ -113,13 +114,13 @@ class Entity {
   }
 
   /** A new owner takes over. `arrives`: the write in flight is stored, but never confirmed. */
-  reload(arrives = false): void {
+  reload(arrives = false, isReleased = false): void {
     if (arrives) this.#inFlight?.store()
     this.#inFlight = undefined
     this.#isChanged = false
     this.#waiters = []
     this.applied = new Map(this.#storedApplied)
-    const record = this.store.load()
+    const record = { ...this.store.load(), ...(isReleased && { clients: undefined }) }
     const events = record.hasReceipts ? this.store.events : []
     this.history = new CallHistory('e', this.capacity, record, events, this.now)
   }
@@ -135,6 +136,9 @@ class Entity {
       keys,
       keys.map((key) => this.store.rows.get(key)),
     )
+    const unscanned = this.history.rows.nextScan()
+    const page = unscanned && this.store.range(unscanned).slice(0, 20)
+    if (page) this.history.rows.scanned(page, page.length < 20)
   }
 }
 
@@ -153,6 +157,7 @@ type Keys = (name: string, now: number, isRetry: boolean) => Partial<Call>
 const KINDS = {
   plain: () => ({}),
   client: (...args) => ({ key: clientKey(...args) }),
+  numberedClient: (...args) => ({ key: clientKey(...args) }),
   idempotent: (name, now) => ({ key: ownKey(name, now) }),
   idempotentClient: (name, now, isRetry) => ({
     key: ownKey(name, now),
@@ -313,6 +318,83 @@ describe('what is remembered of a run', () => {
   })
 })
 
+const numberedId = (sequence: number, floor: number, session = 0) =>
+  formatCallId({ session: String(session).padStart(32, '0'), sequence, floor })
+
+describe('the calls of a client that numbers them', () => {
+  let requests = 0
+  /** Each request comes through another node. */
+  const request = (id: string, isRetry = false) =>
+    callOf({ caller: `node${++requests}`, isRetry, key: clientKey(id, START, isRetry) })
+
+  it('stores only the unacknowledged result, and runs no copy of an earlier request', () => {
+    const entity = new Entity()
+    for (let i = 1; i <= 50; i++) expect(entity.runs(request(numberedId(i, i)))).toBe(true)
+    entity.failOver()
+
+    expect([entity.store.events, entity.store.rows.size]).toEqual([[], 0])
+    expect(entity.store.record.clients?.sessions.map((each) => each[3])).toEqual([[[50, 50, '1']]])
+    expect(entity.call(request(numberedId(49, 49)), () => CHANGE).reply).toMatchObject({
+      code: 'CALL_EXPIRED',
+    })
+    expect(
+      entity.call(request(numberedId(50, 50), true), () => expect.unreachable()).reply,
+    ).toEqual(CHANGE.reply)
+    // The value of `forgotten` for released nodes does not apply here.
+    expect(entity.runs(request(numberedId(51, 51), true))).toBe(true)
+  })
+
+  it('keeps an open result until the last call of its session has expired', () => {
+    const entity = new Entity()
+    const later = (id: string) => ({
+      ...request(id),
+      deadline: START + HOUR,
+      key: clientKey(id, START + HOUR, false),
+    })
+    entity.runs(request(numberedId(1, 1)))
+    for (const id of [numberedId(2, 1), numberedId(3, 2)]) entity.runs(later(id))
+    entity.now += 30 * MINUTE
+    entity.failOver()
+
+    expect(entity.call(later(numberedId(2, 1)), () => expect.unreachable()).reply).toEqual(
+      CHANGE.reply,
+    )
+  })
+
+  it('runs a call that a later one has overtaken', () => {
+    const entity = new Entity()
+    expect([2, 1].map((i) => entity.runs(request(numberedId(i, 1))))).toEqual([true, true])
+  })
+
+  it.each([
+    ['many clients', (i: number) => numberedId(1, 1, i)],
+    ['a client that acknowledges nothing', (i: number) => numberedId(i, 1)],
+  ])('keeps the record small with %s, and remembers every call', (_, idOf) => {
+    const entity = new Entity()
+    const ids = Array.from({ length: 1_000 }, (_each, i) => idOf(i + 1))
+    for (const id of ids) entity.runs(request(id))
+    entity.failOver()
+
+    expect(JSON.stringify(entity.store.record.clients).length).toBeLessThan(8_192)
+    expect(ids.filter((id) => entity.runs(request(id, true)))).toEqual([])
+  })
+
+  it.each([
+    ['refuses a retry if it takes over without notice', false, { code: 'CALL_EXPIRED' }],
+    ['replies to a retry if it was a member at the last write', true, CHANGE.reply],
+  ])('a released owner %s', (_, isMember, reply) => {
+    const entity = new Entity()
+    entity.runs(request(numberedId(1, 1)))
+    entity.capacity.mayUseClientSessions = !isMember
+    entity.flush()
+    entity.reload(false, true)
+
+    expect(
+      entity.call(request(numberedId(1, 1), true), () => expect.unreachable()).reply,
+    ).toMatchObject(reply)
+  })
+})
+
 /** One change that its source wants applied once, through any number of requests. */
 interface Intent {
   readonly name: string
@@ -347,6 +429,8 @@ class Scenario {
   readonly #intents: Intent[] = []
   readonly #messages: Message[] = []
   #count = 0
+  /** The calls of the client's current session, by their index in `#intents`. */
+  #session: number[] = []
 
   constructor(dice: Dice, seen: Set<string>) {
     this.#dice = dice
@@ -372,6 +456,7 @@ class Scenario {
       [3, () => this.#sweep(dice.pick([2, 1_000]))],
       [4, () => this.#finish(this.#some(this.#intents))],
       [1, () => (entity.capacity.mayUseRows = !entity.capacity.mayUseRows)],
+      [2, () => (entity.capacity.mayUseClientSessions = !dice.oneIn(4))],
     )
   }
 
@@ -393,10 +478,21 @@ class Scenario {
     return this.#dice.pick(this.#dice.oneIn(4) ? items : items.slice(-6))
   }
 
+  /** Acknowledges the calls up to the first without a reply. */
+  #nextNumbered(): string {
+    if (this.#dice.oneIn(4)) this.#session = []
+    const index = this.#intents.length
+    this.#session.push(index)
+    const open = this.#session.find((each) => !this.#intents[each]?.request.outcome)!
+    return numberedId(index + 1, open + 1, this.#session[0])
+  }
+
   #begin(): void {
-    const kind = this.#dice.pick(Object.keys(KINDS) as Kind[])
+    const kind = this.#dice.oneIn(3)
+      ? 'numberedClient'
+      : this.#dice.pick(Object.keys(KINDS) as Kind[])
     const intent = {
-      name: `i${++this.#count}`,
+      name: kind === 'numberedClient' ? this.#nextNumbered() : `i${++this.#count}`,
       kind,
       startedAt: this.entity.now,
       isFinished: false,
@@ -405,6 +501,9 @@ class Scenario {
     }
     this.#intents.push(intent)
     this.#request(intent, false)
+    if (kind !== 'numberedClient' || this.#dice.oneIn(4)) return
+    this.#deliver(this.#messages.at(-2)!)
+    if (!this.#dice.oneIn(4)) this.entity.flush()
   }
 
   /** A node starts a call. Its first attempt and its retry may each arrive at any later time. */
@@ -413,7 +512,7 @@ class Scenario {
     const { kind, name } = intent
     const isOver = now > intent.startedAt + (REPEATED_FOR_MS[kind] ?? Infinity)
     if (isRepeat && (isOver || intent.isFinished)) return
-    const isClient = kind === 'client' || kind === 'idempotentClient'
+    const isClient = kind === 'client' || kind === 'numberedClient' || kind === 'idempotentClient'
     const [caller, sequence] = [this.#dice.pick(['a', 'b']), ++this.#count]
     const oldest = this.#messages.find(
       ({ call, request }) => call.caller === caller && call.deadline > now && !request.outcome,
@@ -465,6 +564,7 @@ class Scenario {
     const first = entity.applied.get(name)
     if (reply.type === 'Retry' || reply.isVolatile) return
     if (reply.type === 'Failure' && reply.code === 'CALL_EXPIRED') {
+      if (reply.message.includes('already had the reply')) this.seen.add('late copy')
       const isAbandoned = request.outcome !== undefined || call.deadline <= entity.now
       return expect(isAbandoned, `${name} expires while its caller waits`).toBe(true)
     }
@@ -500,6 +600,7 @@ class Scenario {
 const REPEATED_FOR_MS: Partial<Record<Kind, number>> = {
   plain: -1,
   client: MINUTE,
+  numberedClient: MINUTE,
   idempotent: 23 * HOUR,
   idempotentClient: MINUTE,
   nested: 8 * MINUTE,
@@ -514,7 +615,7 @@ function textOf(reply: Reply | undefined): string {
 
 it('applies each change once, keeps each final reply and leaves nothing behind, under random faults', () => {
   const seen = new Set<string>()
-  forSeeds(10, (dice) => {
+  forSeeds(Number(process.env['TROUPE_SEEDS'] ?? 30), (dice) => {
     const scenario = new Scenario(dice, seen)
     for (let i = 0; i < 400; i++) scenario.step()
     scenario.drain()
@@ -529,5 +630,5 @@ it('applies each change once, keeps each final reply and leaves nothing behind, 
   })
 
   const repeats = Object.keys(KINDS).map((kind) => `repeat of ${kind}`)
-  expect(seen).toEqual(new Set([...repeats, 'row', 'holder asked']))
+  expect(seen).toEqual(new Set([...repeats, 'row', 'holder asked', 'late copy']))
 })

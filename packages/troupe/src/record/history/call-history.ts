@@ -22,6 +22,7 @@ import {
   UNTIL_RELEASED,
 } from '../protocol.ts'
 import type { EntityRecord } from '../record.ts'
+import { ClientSessions } from './client-sessions.ts'
 import { bytesOf, ReceiptLog } from './receipt-log.ts'
 import { ReceiptRows } from './receipt-rows.ts'
 import { isLive, type Receipt, receiptOf } from './receipt.ts'
@@ -31,6 +32,8 @@ import { isOverdue, Sessions } from './sessions.ts'
 export interface Capacity {
   /** The store has rows, and every member reads them. */
   readonly mayUseRows: boolean
+  /** Every member reads the sessions of clients. */
+  readonly mayUseClientSessions?: boolean
   /** The memory for the remembered results of an entity that cannot use rows. */
   readonly resultBytesMax: number
 }
@@ -63,7 +66,7 @@ export interface Verdict {
 }
 
 export type HistoryWrite = Pick<Write, 'events' | 'forgetUpTo'> &
-  Pick<EntityRecord, 'sessions' | 'forgotten' | 'hasReceipts' | 'receiptRows'>
+  Pick<EntityRecord, 'sessions' | 'forgotten' | 'clients' | 'hasReceipts' | 'receiptRows'>
 
 /**
  * Owns the rule that a call changes its entity at most once: decides whether a call runs, and what is
@@ -76,6 +79,7 @@ export class CallHistory {
   readonly #entity: string
   readonly #capacity: Capacity
   readonly #sessions: Sessions
+  #clients: ClientSessions | undefined
   #log: ReceiptLog | undefined
   #rows: ReceiptRows | undefined
   #droppedAt = 0
@@ -90,6 +94,7 @@ export class CallHistory {
     this.#entity = entity
     this.#capacity = capacity
     this.#sessions = new Sessions(record)
+    if (record.clients !== undefined) this.#clients = new ClientSessions(record.clients.sessions)
     if (events.length > 0) this.#log = new ReceiptLog(events, now)
     if (record.receiptRows !== undefined) this.#rows = new ReceiptRows(record.receiptRows)
   }
@@ -110,11 +115,17 @@ export class CallHistory {
   /** About the memory of the receipts and results. A receipt takes some 250 bytes besides its texts. */
   get bytes(): number {
     const log = this.#log
-    return this.#sessions.bytes + (log === undefined ? 0 : log.bytes + 300 * log.size)
+    const others = 8 * (this.#clients?.bytes ?? 0) + (this.#rows?.bytes ?? 0)
+    return this.#sessions.bytes + others + (log === undefined ? 0 : log.bytes + 300 * log.size)
   }
 
   get sessionsEndAt(): number {
-    return this.#sessions.lastExpiry()
+    return Math.max(this.#sessions.lastExpiry(), this.#clients?.lastExpiry ?? -Infinity)
+  }
+
+  /** A member could not read some of the receipts. The next write moves them to the log. */
+  get needsDowngrade(): boolean {
+    return (this.#clients?.bytes ?? 0) > 0 && !this.#capacity.mayUseClientSessions
   }
 
   /** The ids of the receipts that the verdict on `call` depends on. */
@@ -152,6 +163,10 @@ export class CallHistory {
     const earlier = own ?? (key && this.#replay(key, now))
     if (earlier !== undefined)
       return own === undefined && isKeyedByUser(call) ? { ...earlier, needsAccess: true } : earlier
+    if (key && this.#clients?.isAcknowledged(key.id)) {
+      const message = `the client has already had the reply to this call of ${this.#entity}, so this copy of the request was not run; use a new call id for a new call`
+      return refusal('CALL_EXPIRED', message)
+    }
     if (!this.#hasRoom(call, now)) {
       const message = `${this.#entity} remembers too many call ids and results, so the call was not run; retry later, return smaller results, or use a store with rows`
       // An earlier attempt may still arrive, so a retry cannot be told that the call is not applied.
@@ -178,7 +193,8 @@ export class CallHistory {
     if (hasReceipt) {
       const isIdUsed = isApplied && reach !== undefined && isForUser(call)
       const until = isIdUsed ? Math.max(key.until, now + idRetentionMs(call, reach)) : key.until
-      this.#put(receiptOf(isIdUsed ? { ...key, until } : key, value), now)
+      const receipt = receiptOf(isIdUsed ? { ...key, until } : key, value)
+      if (!this.#addToClient(call, receipt)) this.#put(receipt, now)
     }
     // A user's retry must be told from a new call with the same idempotency key.
     const needsOwn = isApplied && isKeyedByUser(call)
@@ -225,6 +241,9 @@ export class CallHistory {
 
   /** The history's part of the write that follows `revision`. */
   write(revision: number, now: number, rows: RowChange[]): HistoryWrite {
+    if (this.needsDowngrade) this.#downgrade(now)
+    const clients = this.#clients?.stored(now) ?? []
+    if (clients.length === 0) this.#clients = undefined
     const log = this.#log?.write(revision, now)
     if (this.#log?.isEmpty) this.#log = undefined
     this.#rows?.write(rows)
@@ -232,7 +251,8 @@ export class CallHistory {
       events: log?.events ?? [],
       forgetUpTo: log?.forgetUpTo ?? 0,
       sessions: this.#sessions.stored(now, this.hasRows),
-      forgotten: this.#sessions.forgotten,
+      forgotten: this.#forgottenByReleased(),
+      clients: this.#clients && { sessions: clients, forgotten: this.#sessions.forgotten },
       hasReceipts: this.#log !== undefined || undefined,
       receiptRows: this.#rows?.earliest,
     }
@@ -240,6 +260,27 @@ export class CallHistory {
 
   written(): void {
     this.#rows?.written()
+  }
+
+  /** The receipt of a retry lasts for a day, which is too long for a session. */
+  #addToClient(call: Call, receipt: Receipt): boolean {
+    if (call.isRetry || kindOf(call) !== 'Client' || !this.#capacity.mayUseClientSessions)
+      return false
+    return (this.#clients ??= new ClientSessions()).add(receipt)
+  }
+
+  /** They go to the log even if it is full, because a change of the rows must not overlap a lookup. */
+  #downgrade(now: number): void {
+    const log = (this.#log ??= new ReceiptLog([], now))
+    for (const receipt of this.#clients?.takeReceipts() ?? [])
+      if (log.find(receipt.id, now) === undefined) log.add(receipt)
+  }
+
+  /** An owner on 0.3.0 or earlier does not see the receipts of clients. With this value it refuses their retries. */
+  #forgottenByReleased(): number | undefined {
+    const { forgotten } = this.#sessions
+    if (!this.#clients?.bytes) return forgotten
+    return Math.max(forgotten ?? 0, this.#clients.lastExpiry - SKEW_MS)
   }
 
   #replay(key: CallKey, now: number): Verdict | undefined {
@@ -289,7 +330,7 @@ export class CallHistory {
   }
 
   #find(id: string, now: number): Receipt | undefined {
-    const receipt = this.#log?.find(id, now) ?? this.#rows?.get(id)
+    const receipt = this.#log?.find(id, now) ?? this.#rows?.get(id) ?? this.#clients?.find(id)
     return isLive(receipt, now) ? receipt : undefined
   }
 

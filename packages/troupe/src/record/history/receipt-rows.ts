@@ -1,10 +1,14 @@
 import type { Row, RowChange } from '@troupe/persistence'
 import { type KeyRange, parseBytes, rowId, rowsOf, sortable, toBytes } from '../record.ts'
+import { IdFilter } from './id-filter.ts'
 import { expiryOf, type Receipt } from './receipt.ts'
 
 /**
  * Receipts that are stored as rows (format 2). Memory holds only unwritten changes, and the receipts that
  * were looked up for the calls at the front of the mailbox. Pure.
+ *
+ * A filter of the stored ids spares the lookup for most new calls. If rows exist at the load, the filter is incomplete
+ * and unused until they have been scanned, which takes one page for every few lookups.
  *
  * Lookups and sweeps must not overlap each other or a change.
  */
@@ -15,13 +19,37 @@ export class ReceiptRows {
   readonly #known = new Map<string, Receipt | undefined>()
   #unwritten = new Map<string, Change>()
   #writing: ReadonlyMap<string, Change> | undefined
+  #filter = new IdFilter()
+  /** The expiry rows from this key on may be missing in the filter. Undefined when it is complete. */
+  #unscanned: string | undefined
+  /** The receipts that were erased or replaced since the filter was created. */
+  #outdated = 0
+  #lookups = 0
 
   constructor(earliest: number | undefined) {
     this.earliest = earliest
+    this.#resetFilter()
+  }
+
+  get bytes(): number {
+    return this.#filter.bytes
+  }
+
+  /** Counts a lookup that has read the store. Returns the rows of which to pass a page to `scanned`, if one is due. */
+  nextScan(): KeyRange | undefined {
+    if (this.#unscanned === undefined || ++this.#lookups % LOOKUPS_PER_SCAN !== 0) return undefined
+    return { from: this.#unscanned, to: EXPIRIES.to }
+  }
+
+  scanned(page: readonly Row[], isLastPage: boolean): void {
+    for (const { key } of page)
+      this.#filter.add(key.slice(key.indexOf('/', EXPIRIES.from.length) + 1))
+    this.#unscanned = isLastPage ? undefined : `${(page.at(-1) as Row).key}\0`
   }
 
   knows(id: string): boolean {
-    return this.earliest === undefined || this.#known.has(rowId(id))
+    const row = rowId(id)
+    return this.earliest === undefined || this.#known.has(row) || this.#isAbsent(row)
   }
 
   /** Starts a lookup. Returns the row keys to read and pass to `found`. */
@@ -29,7 +57,7 @@ export class ReceiptRows {
     const keys = new Set<string>()
     for (const id of ids) {
       const row = rowId(id)
-      if (this.#known.has(row)) continue
+      if (this.#known.has(row) || this.#isAbsent(row)) continue
       const change = this.#unwritten.get(row) ?? this.#writing?.get(row)
       if (change === undefined) keys.add(RECEIPTS.from + row)
       else this.#known.set(row, change.receipt)
@@ -58,6 +86,7 @@ export class ReceiptRows {
   put(receipt: Receipt): void {
     const row = rowId(receipt.id)
     const before = this.#known.get(row)
+    this.#filter.add(row)
     this.#change(row, receipt, before && expiryKey(row, before))
     this.earliest = Math.min(this.earliest ?? Infinity, expiryOf(receipt))
   }
@@ -67,6 +96,8 @@ export class ReceiptRows {
    * Returns the ids of those whose holder is to be asked: look them up, and `put` each again.
    */
   sweep(page: readonly Row[], isLastPage: boolean, now: number): string[] {
+    // A filter cannot forget. A scan finds all ids only if it begins while no change is unwritten.
+    if (this.#outdated > this.#filter.size / 2) this.#resetFilter()
     const held: string[] = []
     for (const { key, bytes } of page) {
       const [, time, row] = /^x\/(\d+)\/(.*)$/.exec(key) as unknown as [string, string, string]
@@ -100,7 +131,18 @@ export class ReceiptRows {
     this.#writing = undefined
   }
 
+  #isAbsent(row: string): boolean {
+    return this.#unscanned === undefined && !this.#filter.mayHave(row)
+  }
+
+  #resetFilter(): void {
+    this.#filter = new IdFilter()
+    this.#outdated = 0
+    this.#unscanned = this.earliest === undefined ? undefined : EXPIRIES.from
+  }
+
   #change(row: string, receipt: Receipt | undefined, expiry: string | undefined): void {
+    if (expiry !== undefined) this.#outdated++
     const earlier = this.#unwritten.get(row)
     this.#unwritten.set(row, { receipt, storedExpiry: earlier ? earlier.storedExpiry : expiry })
     if (this.#known.has(row)) this.#known.set(row, receipt)
@@ -121,4 +163,6 @@ export const EXPIRIES: KeyRange = rowsOf('x')
 const RECEIPTS = rowsOf('c')
 /** Each may have a result of 1 MiB. */
 const HELD_MAX = 32
+/** An entity with few calls reads no page, and a busy one scans its rows faster than it adds to them. */
+const LOOKUPS_PER_SCAN = 8
 const EMPTY = new Uint8Array(0)

@@ -19,8 +19,8 @@ export class Sessions {
   readonly #sessions = new Map<string, Session>()
   #forgotten: number | undefined
 
-  constructor({ sessions = [], forgotten }: EntityRecord) {
-    this.#forgotten = forgotten
+  constructor({ sessions = [], forgotten, clients }: EntityRecord) {
+    this.#forgotten = clients === undefined ? forgotten : clients.forgotten
     for (const [caller, floor, deadline, results] of sessions) {
       const replies: Session['replies'] = new Map()
       for (const [sequence, value] of results) {

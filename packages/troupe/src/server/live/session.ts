@@ -205,6 +205,11 @@ export class Session implements Channel, Member {
     return this.#sessions.node.timers.elapsed()
   }
 
+  /** Only services are told the size of the cluster. */
+  get #nodes(): number | undefined {
+    return this.#userId === undefined ? this.#sessions.node.cluster.state.members.length : undefined
+  }
+
   #wait(status: 'WantsToken' | 'Identifying' | 'Open', ms: number): void {
     this.#status = status
     this.#statusUntil = this.#now + ms
@@ -272,7 +277,9 @@ export class Session implements Channel, Member {
   }
 
   #pong(): void {
-    this.downlink.send(frameOf({ t: 'pong', time: this.#sessions.node.timers.now() }))
+    this.downlink.send(
+      frameOf({ t: 'pong', time: this.#sessions.node.timers.now(), nodes: this.#nodes }),
+    )
   }
 
   #welcome(encoded: string | undefined): void {
@@ -296,6 +303,7 @@ export class Session implements Channel, Member {
         t: 'welcome',
         time: sessions.node.timers.now(),
         user: user?.id,
+        nodes: this.#nodes,
         calls,
         characters,
         confirms: this.downlink.isConfirmed || undefined,

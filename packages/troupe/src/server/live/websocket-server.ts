@@ -4,6 +4,7 @@ import type { NodeContext } from '../../api/app.ts'
 import { TroupeError } from '../../errors.ts'
 import { type Access, FOREIGN_REQUEST, isLocalRequest, isSameToken } from '../access.ts'
 import { RunningNode } from '../../node/running-node.ts'
+import { corkBriefly } from '../../sockets/cork.ts'
 import { Close } from '../../sockets/platform.ts'
 import { addSocketRoute, checkServer } from '../websocket-upgrades.ts'
 import { FRAME_BYTES_MAX, LIVE_PATH, SERVICE_PATH } from '../../client/live-protocol.ts'
@@ -90,11 +91,18 @@ function sessionOn(
   const session = new Session(
     sessions,
     {
-      send: (frame, onSent) => socket.send(frame, onSent),
+      send(frame, onSent) {
+        corkBriefly(stream)
+        socket.send(frame, onSent)
+      },
       ping: () => socket.ping(),
       pause: (isPaused) => (isPaused ? socket.pause() : socket.resume()),
       close: (code, reason) => socket.close(code, reason),
-      terminate: () => socket.terminate(),
+      terminate() {
+        // The close frame with the reason may still be corked.
+        stream.uncork()
+        socket.terminate()
+      },
     },
     entrance,
   )

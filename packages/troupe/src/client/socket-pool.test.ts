@@ -1,0 +1,57 @@
+import { expect, it } from 'vitest'
+import type { EntityCall } from './handles.ts'
+import { SocketPool } from './socket-pool.ts'
+
+/** A balancer that hands out its nodes in turn. A call returns the node that has served it. */
+function balanced(nodes: number) {
+  const world = { nodes, now: 0, connections: 0, connectionsMax: Infinity }
+  const create = () => {
+    const index = world.connections++
+    const node = index % world.nodes
+    return {
+      get nodes() {
+        return index < world.connectionsMax ? world.nodes : undefined
+      },
+      open() {},
+      call: async ({ method }: EntityCall) =>
+        method === 'hang' ? await new Promise(() => {}) : node,
+    }
+  }
+  const pool = new SocketPool(create(), create, () => world.now)
+  const call = (method = 'add') => pool.call({ type: 'account', id: 'a', method, args: [] })
+  async function nodesOf(calls: number, pauseMs = 10) {
+    const seen = new Set()
+    for (let i = 0; i < calls; i++, world.now += pauseMs) seen.add(await call())
+    return seen
+  }
+  return { world, call, nodesOf }
+}
+
+it('spreads the calls of a busy client over the nodes, including those that join later', async () => {
+  const { world, nodesOf } = balanced(3)
+  expect(await nodesOf(300)).toEqual(new Set([0, 1, 2]))
+  world.nodes = 5
+  expect(await nodesOf(3_000)).toEqual(new Set([0, 1, 2, 3, 4]))
+})
+
+it.each([
+  ['one node', 1, 10],
+  ['few calls', 3, 100],
+])('keeps one connection with %s', async (_, nodes, pauseMs) => {
+  const { world, nodesOf } = balanced(nodes)
+  await nodesOf(2_000, pauseMs)
+  expect(world.connections).toBe(1)
+})
+
+it('uses the main socket while further connections are refused', async () => {
+  const { world, nodesOf } = balanced(3)
+  world.connectionsMax = 1
+  expect(await nodesOf(2_000)).toEqual(new Set([0]))
+})
+
+it('sends overlapping calls to one entity over one socket', async () => {
+  const { call, nodesOf } = balanced(3)
+  await nodesOf(300)
+  void call('hang')
+  expect((await nodesOf(3_000)).size).toBe(1)
+})

@@ -1,0 +1,122 @@
+import { type CallNumber, formatCallId, parseCallId } from '../../client/call-ids.ts'
+import { CLIENT_KEY, sizeOf } from '../protocol.ts'
+import type { StoredClient, StoredResult } from '../record.ts'
+import type { Receipt } from './receipt.ts'
+
+/**
+ * The receipts of clients that number their calls. They are part of the record, and are dropped as soon as their client
+ * acknowledges them, so they cost no event and no row. Pure.
+ */
+export class ClientSessions {
+  /** About the characters of the stored results. */
+  bytes = 0
+  readonly #sessions = new Map<string, Session>()
+
+  constructor(stored: readonly StoredClient[] = []) {
+    for (const [id, floor, until, results] of stored) {
+      const bySequence = new Map(results.map((result) => [result[0], result]))
+      this.#sessions.set(id, { floor, until, results: bySequence })
+      for (const result of results) this.bytes += bytesOf(result)
+    }
+  }
+
+  /** When the last session expires; -Infinity if there is none. */
+  get lastExpiry(): number {
+    let last = -Infinity
+    for (const { until } of this.#sessions.values()) last = Math.max(last, until)
+    return last
+  }
+
+  find(id: string): Receipt | undefined {
+    const number = numberIn(id)
+    const session = number && this.#sessions.get(number.session)
+    const result = number && session?.results.get(number.sequence)
+    return session && result && { id, until: session.until, value: result[2] }
+  }
+
+  /** Whether the client has had its reply, so that a request with this id is a late copy. */
+  isAcknowledged(id: string): boolean {
+    const number = numberIn(id)
+    return (
+      number !== undefined && number.sequence < (this.#sessions.get(number.session)?.floor ?? 0)
+    )
+  }
+
+  /** False if the receipt has to be stored elsewhere: its id has no number, or there is no room. */
+  add({ id, until, value }: Receipt): boolean {
+    const number = numberIn(id)
+    if (number === undefined || sizeOf(value) > RESULT_LENGTH_MAX) return false
+    const session = this.#sessions.get(number.session) ?? this.#open(number.session)
+    if (session === undefined) return false
+    session.until = Math.max(session.until, until)
+    if (number.floor > session.floor) this.#drop(session, (session.floor = number.floor))
+    if (this.bytes >= BYTES_MAX) return false
+    const result = [number.sequence, number.floor, value] as const
+    session.results.set(number.sequence, result)
+    this.bytes += bytesOf(result)
+    return true
+  }
+
+  /** Removes the receipts and returns them. The acknowledgements stay. */
+  takeReceipts(): Receipt[] {
+    const receipts: Receipt[] = []
+    for (const [session, { until, results }] of this.#sessions) {
+      for (const [sequence, floor, value] of results.values())
+        receipts.push({ id: CLIENT_KEY + formatCallId({ session, sequence, floor }), until, value })
+      results.clear()
+    }
+    this.bytes = 0
+    return receipts
+  }
+
+  /** Drops the expired sessions, and returns what the next write has to store. */
+  stored(now: number): StoredClient[] {
+    const stored: StoredClient[] = []
+    for (const [id, session] of this.#sessions) {
+      const { floor, until, results } = session
+      if (until >= now) stored.push([id, floor, until, [...results.values()]])
+      else {
+        this.#drop(session, Infinity)
+        this.#sessions.delete(id)
+      }
+    }
+    return stored
+  }
+
+  #open(id: string): Session | undefined {
+    if (this.#sessions.size >= SESSIONS_MAX) return undefined
+    const session: Session = { floor: 0, until: 0, results: new Map() }
+    this.#sessions.set(id, session)
+    return session
+  }
+
+  #drop({ results }: Session, floor: number): void {
+    for (const result of results.values()) {
+      if (result[0] >= floor) continue
+      results.delete(result[0])
+      this.bytes -= bytesOf(result)
+    }
+  }
+}
+
+interface Session {
+  floor: number
+  /** No attempt of any of its calls is accepted after this time. */
+  until: number
+  /** By sequence number. */
+  readonly results: Map<number, StoredResult>
+}
+
+/** The key of a user's call has the user's scope before the id, so it never has a number. */
+function numberIn(keyId: string): CallNumber | undefined {
+  return keyId.startsWith(CLIENT_KEY) ? parseCallId(keyId.slice(CLIENT_KEY.length)) : undefined
+}
+
+function bytesOf([, , value]: StoredResult): number {
+  return sizeOf(value) + 16
+}
+
+// Every write of the entity repeats its sessions, so they have to stay small.
+const SESSIONS_MAX = 8
+const RESULT_LENGTH_MAX = 512
+const BYTES_MAX = 8 * 1024
