@@ -391,9 +391,10 @@ describe('calls between entities', () => {
 
   it('are refused when the outbox is full', async () => {
     await using t = await testApp(app)
-    await expect(t.client.box('a').forward('b', Array(10_001).fill(0))).rejects.toMatchObject(
-      code('OUTBOX_FULL'),
-    )
+    await expect(t.client.box('a').forward('b', Array(10_001).fill(0))).rejects.toMatchObject({
+      code: 'OUTBOX_FULL',
+      message: expect.stringMatching(/changed nothing; send in batches/),
+    })
   })
 })
 

@@ -227,6 +227,7 @@ it('writes one row for a new send, and bounds batches and the backlog, without r
 
   expect(JSON.stringify(sender.write()).length).toBeLessThan(1_000)
   expect(() => sender.add('b', 1)).toThrow(expect.objectContaining({ code: 'OUTBOX_FULL' }))
+  expect(() => sender.add('b', 1)).toThrow('retry later')
   sender.commit()
   const [batch] = sender.start() as [Batch]
   expect(batch.sends[0].args).toBe('1')

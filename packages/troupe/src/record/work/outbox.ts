@@ -139,7 +139,7 @@ export class Outbox {
   /** Adds all of them, or throws OUTBOX_FULL. They start after the write that stores them. Returns their ids. */
   add(sends: readonly NewSend[], options: AddOptions): string[] {
     const characters = sends.reduce((sum, { args }) => sum + args.length, this.#characters)
-    checkOutboxSize(this.count + sends.length, characters, options.entity)
+    checkBacklog(this.count + sends.length, characters, options.entity)
     if (options.mayUseRows) this.#growIntoRows(this.count + sends.length, characters)
     const isNumbered = options.mayUseRows && this.#dirty !== undefined
     return sends.map((send) => {
@@ -417,7 +417,17 @@ function sizeOfAll(sends: readonly Send[]): number {
   return sends.reduce((sum, send) => sum + sizeOf(send), 0)
 }
 
+/** For the sends of one transaction. If they alone exceed the limit, so would those of a retry. */
 export function checkOutboxSize(count: number, characters: number, entity: string): void {
+  if (count <= SENDS_MAX && characters <= CHARACTERS_MAX) return
+  throw new TroupeError(
+    'OUTBOX_FULL',
+    `one transaction of ${entity} made more than ${SENDS_MAX} sends or 8 MiB of them, so it changed nothing; send in batches from a reminder, as in docs/recipes.md#a-large-fan-out`,
+  )
+}
+
+/** For the sends of a transaction together with those that are still undelivered. */
+function checkBacklog(count: number, characters: number, entity: string): void {
   if (count <= SENDS_MAX && characters <= CHARACTERS_MAX) return
   throw new TroupeError(
     'OUTBOX_FULL',
