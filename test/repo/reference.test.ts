@@ -58,6 +58,25 @@ describe('settings.md', () => {
   })
 })
 
+describe('entity-api.md', () => {
+  // A comment before each table names its interface.
+  const tables = page('entity-api').split('<!-- ')
+
+  it.each(['Self', 'Collection', 'View', 'Task', 'EntityClient', 'StreamEntry', 'Found'])(
+    'has every member of %s, with its parameters and options',
+    (type) => {
+      const rows = rowsOf(tables.find((text) => text.startsWith(`${type} -->`)) ?? '')
+      const documented = rows.map(([signature, meaning = '']) => ({
+        signature,
+        options: meaning.split('Options: ')[1]?.split(', ') ?? [],
+      }))
+
+      expect(documented).not.toEqual([])
+      expect(documented).toEqual(membersOf(type))
+    },
+  )
+})
+
 it('metrics.md has every metric with its help text', () => {
   const metrics = sources.flatMap(({ text }) => [
     ...text.matchAll(/\[\s*'([a-z_]+)',\s*'([^'\n]+\.)',/g),
@@ -131,6 +150,30 @@ function fieldsOf(folder: string, type: string): { name: string; value: string |
       )
       return { name, value: stated === null ? undefined : normalized(stated[1] ?? stated[2] ?? '') }
     })
+}
+
+/** The members of an interface of `troupe`, inherited ones first: `state`, or `start(name, options?)`. */
+function membersOf(type: string): { signature: string; options: string[] }[] {
+  const declaration = new RegExp(`^export interface ${type}\\b(.*?)\\{$(.*?)^}`, 'ms')
+  const [, head = '', body = ''] = sources
+    .filter(({ path }) => path.startsWith('packages/troupe/src/api/'))
+    .flatMap(({ text }) => declaration.exec(text) ?? [])
+  const parents = /extends (.*)/.exec(head.replaceAll(/<[^>]*>/g, ''))?.[1]?.match(/\w+/g) ?? []
+  // The parameters may hold one more level of parentheses, for a callback.
+  const member =
+    /^ {2}(?=[\w(])(?:readonly )?(\w*)\??(?:<[^(]*>)?(?:\(((?:[^()]|\([^()]*\))*)\))?:/gm
+  const own = [...body.matchAll(member)].map(([, name = '', parameters]) => {
+    if (parameters === undefined) return { signature: name, options: [] }
+    const names = parameters.replaceAll(/\(.*?\)/g, '').match(/\w+\??(?=:)/g) ?? []
+    return { signature: `${name}(${names.join(', ')})`, options: optionsIn(parameters) }
+  })
+  return [...parents.flatMap((parent) => membersOf(parent)), ...own]
+}
+
+function optionsIn(parameters: string): string[] {
+  const [, type] = /(?:options|query)\?: (\w+)/.exec(parameters) ?? []
+  if (type === 'Pick') return parameters.match(/(?<=')\w+(?=')/g) ?? []
+  return type === undefined ? [] : membersOf(type).map(({ signature }) => signature)
 }
 
 /** Converts a quantity to milliseconds or bytes. */
