@@ -17,8 +17,8 @@ const stock = entity('stock', {
     release(self, quantity: number) {
       self.state.available += quantity
     },
-    get: (self) => self.state,
   },
+  queries: { get: (self) => self.state },
 })
 
 // new → reserving → paying → paid → refunding → refunded
@@ -65,8 +65,8 @@ const order = entity('order', {
       self.send(stock, self.state.sku).release(self.state.quantity)
       self.start('refund')
     },
-    get: (self) => self.state,
   },
+  queries: { get: (self) => self.state },
   reminders: { deadline: (self) => cancel(self) },
   // A task runs beside the order's calls, and is retried after a throw or a crash. Its taskId
   // stays the same, so the payment service can tell a retry from a second payment.

@@ -8,5 +8,6 @@ it('cancels an unpaid order after a deploy and a crash of every node', async () 
   await shop.deploy(app) // one node at a time; to test a change, pass the previous release to testApp
   await shop.restart()
   await shop.clock.advance('31m')
+  expect(await shop.client.order('1').get()).toMatchObject({ status: 'cancelled' })
   await expect(shop.client.order('1').pay()).rejects.toMatchObject({ code: 'NOT_OPEN' })
 })
