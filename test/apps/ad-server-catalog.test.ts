@@ -17,6 +17,20 @@ const fileOf = (ids: string, fields = {}) =>
 const summary = ({ campaigns }: Scenario) =>
   campaigns.map((each) => `${each.campaignId} ${each.status} ${each.maxCpmMicros / 1e6}`)
 
+async function storeWith(state: object) {
+  const old = entity('catalog', {
+    state: {},
+    methods: { set: (self) => void (self.state = state) },
+  })
+  const store = memoryStore()
+  await using before = await testApp(defineApp({ name: 'ads', entities: { old } }), {
+    store,
+    nodes: 1,
+  })
+  await before.client.old('main').set()
+  return store
+}
+
 describe('a node that restarts with a catalog file', () => {
   async function start(file: Scenario) {
     const ads = await startAds(file)
@@ -44,6 +58,58 @@ describe('a node that restarts with a catalog file', () => {
     await reload(1, edited)
     expect(await listed()).toEqual(['tea Active 7', 'banned Active 7'])
   })
+
+  const paused = { status: 'Paused' }
+
+  it('undoes the pause and the removal of an earlier start, on any node', async () => {
+    const { admin, restart, listed } = await start(fileOf('tea back other'))
+    await admin('DELETE /campaigns/other')
+    await restart(0, fileOf('tea new', paused))
+    await restart(1, fileOf('tea new back other'))
+    expect(await listed()).toEqual(['tea Active 5', 'new Active 5', 'back Active 5'])
+  })
+
+  it('undoes the pause of its own reload, also if another node has started first', async () => {
+    const { restart, reload, listed } = await start(fileOf('tea'))
+    await reload(0, fileOf('tea', paused))
+    for (const i of [1, 0]) await restart(i, fileOf('tea', cpm(7)))
+    expect(await listed()).toEqual(['tea Active 7'])
+  })
+
+  it.each(['before', 'after'])(
+    'keeps a pause of the API made %s that of the file',
+    async (when) => {
+      const { admin, restart, listed } = await start(fileOf('tea'))
+      if (when === 'before') await admin('POST /campaigns/tea/pause')
+      await restart(0, fileOf('tea', paused))
+      if (when === 'after') await admin('POST /campaigns/tea/pause')
+      await restart(0, fileOf('tea', cpm(7)))
+      expect(await listed()).toEqual(['tea Paused 7'])
+      await restart(0, fileOf('new'))
+      await restart(0, fileOf('new tea'))
+      expect(await listed()).toEqual(['new Active 5'])
+    },
+  )
+
+  it.each([
+    [[], 'tea Active 5'],
+    [['unknown'], 'tea Paused 5'],
+  ])(
+    'on a catalog of an earlier release with the takedowns %j has %s',
+    async (takedowns, expected) => {
+      const catalog = new Uint8Array(gzipSync(JSON.stringify(fileOf('tea', paused))))
+      const state = { current: { revision: 1, catalog, takedowns }, imported: catalog }
+      const store = await storeWith(state)
+      await using t = await testApp(app, {
+        store,
+        nodes: 1,
+        deps: { settings: { origin: realTime } },
+      })
+      const { sync, catalog: served } = t.nodes[0].deps.ads
+      await t.run(sync.open(fileOf('tea'), true))
+      expect(summary(served.current)).toEqual([expected])
+    },
+  )
 
   it('applies an edit that it has reverted', async () => {
     const { restart, listed } = await start(fileOf('tea', cpm(5)))
@@ -98,18 +164,16 @@ it('loses none of many concurrent changes through all nodes', { tags: 'long' }, 
   )
 })
 
-it('refuses a relative landing URL, and a budget below one impression', async () => {
+it('accepts a landing path, and a budget below one impression', async () => {
   const { admin } = await startAds(fileOf('tea'))
-  for (const [route, body, cause] of [
-    ['POST /campaigns/tea/creatives', { ...creativeOf('x'), landingUrl: '/tea' }, 'landingUrl'],
-    ['PATCH /campaigns/tea/creatives/tea-1', { landingUrl: '/tea' }, 'landingUrl'],
-    ['PATCH /campaigns/tea', { dailyBudgetMicros: 100 }, 'one impression'],
-    ['POST /campaigns', campaignOf('new', { dailyBudgetMicros: 100 }), 'one impression'],
+  for (const [route, body, status] of [
+    ['POST /campaigns/tea/creatives', { ...creativeOf('x'), landingUrl: '/tea' }, 201],
+    ['PATCH /campaigns/tea/creatives/tea-1', { landingUrl: '/tea' }, 200],
+    ['PATCH /campaigns/tea/creatives/tea-1', { landingUrl: 'tea.example' }, 400],
+    ['PATCH /campaigns/tea', { dailyBudgetMicros: 100 }, 200],
+    ['POST /campaigns', campaignOf('new', { dailyBudgetMicros: 100 }), 201],
   ] as const)
-    expect(await admin(route, body), route).toMatchObject({
-      status: 400,
-      body: { code: 'INVALID', error: expect.stringContaining(cause) },
-    })
+    expect((await admin(route, body)).status, route).toBe(status)
 })
 
 it('accepts a budget of 0 from a file and the API, as release 0.2.0 did, and spends nothing', async () => {
@@ -180,14 +244,7 @@ it('opens the gzipped catalog of release 0.2.0, and keeps the values that it acc
     (each) => new Uint8Array(gzipSync(JSON.stringify(each))),
   )
   const state = { current: { revision: 7, catalog, takedowns: [] }, imported }
-  const old = entity('catalog', {
-    state: {},
-    methods: { set: (self) => void (self.state = state) },
-  })
-  const store = memoryStore()
-  const before = await testApp(defineApp({ name: 'ads', entities: { old } }), { store })
-  await before.client.old('main').set()
-  await before.stop()
+  const store = await storeWith(state)
 
   await using t = await testApp(app, { store, deps: { settings: { origin: realTime } } })
   const { sync, catalog: served } = t.nodes[0].deps.ads

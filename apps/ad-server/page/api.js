@@ -1,5 +1,5 @@
 // Calls of the admin API, and the forms and polls that make them.
-import { dollars, say } from './dom.js'
+import { say } from './dom.js'
 
 export async function request(method, path, body) {
   const { token } = sessionStorage
@@ -30,14 +30,11 @@ export async function request(method, path, body) {
 
 export const api = async (method, path, body) => (await request(method, path, body)).json()
 
-/** The API speaks of JSON keys and micro-dollars, and the forms of labels and dollars. */
+/** The API speaks of JSON keys, and the forms of labels. */
 function inFormTerms(message) {
   return message
     .replace(/(^|; )(?:\w+\[\d+\]\.)?(\w+)/g, (all, start, key) =>
       LABELS.has(key) ? start + LABELS.get(key) : all,
-    )
-    .replace(/(\d+)(?= cannot pay)|(\d+) micro-dollars \(1000000 is \$1\)/g, (_, got, least) =>
-      dollars(Number(got ?? least), 6),
     )
     .replace('change it with PATCH', 'choose another name')
 }

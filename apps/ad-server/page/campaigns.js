@@ -50,7 +50,9 @@ function addRow({ campaignId }) {
     // An untouched bid is left out, since a new one replaces the bids by hour.
     const saved = await api('PATCH', path, {
       ...(bid.value !== bid.defaultValue && { maxCpmMicros: micros(typed.bid) }),
-      ...(budget.value !== budget.defaultValue && { dailyBudgetMicros: budgetOf(typed.budget) }),
+      ...(budget.value !== budget.defaultValue && {
+        dailyBudgetMicros: budgetOf(typed.budget, typed.bid),
+      }),
     })
     showAmounts(part('edit'), saved)
     if (bid.value === typed.bid && budget.value === typed.budget) part('edit').reset()
@@ -145,7 +147,7 @@ function showCreatives({ campaign, part, creatives: lines }, learned) {
     const link = line.querySelector('a')
     showImage(line.querySelector('img'), creative)
     update(link, { textContent: creativeId, title: `${sizeOf(creative)}, leads to ${landingUrl}` })
-    // Earlier releases accepted a relative URL, which leads nowhere.
+    // A path belongs to the publisher's site, and would lead nowhere from this page.
     if (/^https?:/i.test(landingUrl)) link.href = landingUrl
     else link.removeAttribute('href')
     const {
@@ -163,11 +165,11 @@ function showCreatives({ campaign, part, creatives: lines }, learned) {
 const share = (value) => `${(100 * Math.min(1, value || 0)).toFixed(2)}%`
 const counted = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`
 
-/** The API accepts 0, as release 0.2 did, but the campaign would look active and show no ads. */
-function budgetOf(typed) {
-  if (micros(typed) > 0) return micros(typed)
+/** The API accepts any budget, but below one impression the campaign would look active and show no ads. */
+function budgetOf(typed, bid) {
+  if (micros(typed) >= Math.max(1, Math.floor(micros(bid) / 1_000))) return micros(typed)
   throw new Error(
-    'Daily budget: $0 cannot pay for one impression. To stop spending, pause the campaign.',
+    `Daily budget: $${micros(typed) / 1e6} cannot pay for one impression. To stop spending, pause the campaign.`,
   )
 }
 
@@ -189,7 +191,7 @@ onSubmit($('create'), async ({ name, bid, budget, categories, ...creative }) => 
     campaignId,
     name,
     maxCpmMicros: micros(bid),
-    dailyBudgetMicros: budgetOf(budget),
+    dailyBudgetMicros: budgetOf(budget, bid),
     categories: categories
       .split(',')
       .map((each) => each.trim())

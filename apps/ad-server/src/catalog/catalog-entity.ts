@@ -11,10 +11,18 @@ export interface Head {
   readonly catalog?: Uint8Array
   /** The ids of the latest takedowns, so that each is applied once. */
   readonly takedowns: readonly string[]
-  /** Hashes of the latest removed items, which a restart must not bring back. */
+  /** Hashes of the latest removed items, which a restart brings back only if they are in `fileTakedowns`. */
   readonly removed?: readonly string[]
+  /** Missing if a release up to 0.3.0 has written this version. */
+  readonly fileTakedowns?: readonly FileTakedown[]
   readonly imported?: Imported
 }
+
+/**
+ * The hash of an item that only a file has paused or removed, so that the file of a starting node may undo that.
+ * After a reload only that `node` may, since the other nodes' copies may never have had the takedown.
+ */
+export type FileTakedown = readonly [item: string, node: string | null]
 
 /** The last import of a catalog file. */
 export interface Imported {

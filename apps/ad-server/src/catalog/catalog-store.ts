@@ -2,7 +2,7 @@ import { gunzipSync } from 'node:zlib'
 import { type Client, UserError } from 'troupe'
 import type { Scenario } from '../scenario.ts'
 import { type catalogEntity, type Head, type Imported, keysOf } from './catalog-entity.ts'
-import { checkNewValues, removedItems, validated } from './changes.ts'
+import { removedItems, validated } from './changes.ts'
 import { isOldOwner, refuseUntilUpgraded } from './mixed-cluster.ts'
 import { fromParts, type Part, toParts } from './parts.ts'
 
@@ -18,6 +18,7 @@ export interface Edit {
   readonly catalog: unknown
   /** The ids of the takedowns that it includes. */
   readonly takedowns?: readonly string[]
+  readonly fileTakedowns?: Head['fileTakedowns']
   readonly imported?: Omit<Imported, 'parts'> & { readonly file: Scenario }
 }
 
@@ -104,8 +105,6 @@ export class CatalogStore {
 
   async #commit(from: Version, edit: Edit, deadline: number): Promise<Version | undefined> {
     const catalog = validated(edit.catalog)
-    // A file that started an earlier release must start this one.
-    if (edit.imported === undefined) checkNewValues(from.catalog, catalog)
     const { head: before } = from
     const [parts, fileParts] = [toParts(catalog), edit.imported && toParts(edit.imported.file)]
     const head: Head = {
@@ -115,6 +114,7 @@ export class CatalogStore {
       removed: [...(before.removed ?? []), ...removedItems(from.catalog, catalog)].slice(
         -REMEMBERED,
       ),
+      fileTakedowns: (edit.fileTakedowns ?? []).slice(-REMEMBERED),
       ...(before.imported && { imported: before.imported }),
       ...(edit.imported &&
         fileParts && {

@@ -1,10 +1,11 @@
+import { isDeepStrictEqual } from 'node:util'
 import type { ActorRef, ActorSystem } from 'troupe/actor'
 import { keepRunning } from '../keep-running.ts'
 import type { Scenario } from '../scenario.ts'
 import type { RemoveReply, ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
 import { type CatalogClient, CatalogStore, type Editor } from './catalog-store.ts'
 import { applyChange, type Change, hasItem, itemOf } from './changes.ts'
-import { importEdit } from './imports.ts'
+import { fileTakedownsOf, importEdit } from './imports.ts'
 import { followOldOwner, importAfterUpgrade } from './mixed-cluster.ts'
 import type { NodeCopies } from './node-copies.ts'
 import type { Takedowns } from './takedowns.ts'
@@ -65,7 +66,9 @@ export class CatalogSync {
     await this.#write(timeoutMs, async (from, readImport) => {
       const edit = importEdit(from, await readImport(), { file, node, isRestart })
       if (edit === 'Outdated') system.log.warn({}, OUTDATED)
-      return typeof edit === 'string' ? undefined : edit
+      if (typeof edit === 'string') return undefined
+      if (!isDeepStrictEqual(edit.imported?.file, file)) system.log.warn({}, TAKEDOWN_KEPT)
+      return edit
     })
   }
 
@@ -102,8 +105,11 @@ export class CatalogSync {
     return this.#store.write(timeoutMs, async ({ head, catalog: stored }, readImport) => {
       const takedowns = [...this.#node.takedowns.pending.keys()]
       const catalog = this.#node.takedowns.appliedTo(stored)
-      const edited = await edit({ head, catalog }, readImport)
-      return edited || takedowns.length > 0 ? { catalog, ...edited, takedowns } : undefined
+      const fileTakedowns = fileTakedownsOf(head, stored, this.#node.takedowns.pending.values())
+      const edited = await edit({ head: { ...head, fileTakedowns }, catalog }, readImport)
+      return edited || takedowns.length > 0
+        ? { catalog, fileTakedowns, ...edited, takedowns }
+        : undefined
     })
   }
 }
@@ -111,5 +117,7 @@ export class CatalogSync {
 const CALL_MS = 10_000
 const ASK = { timeoutMs: CALL_MS }
 const START_MS = 120_000
+const TAKEDOWN_KEPT =
+  'the catalog file lists an item that stays paused or removed; to undo that takedown, use POST /v1/admin/catalog/reload'
 const OUTDATED =
   'the catalog file is an older copy, and was not imported; replace it, or apply it with POST /v1/admin/catalog/reload'

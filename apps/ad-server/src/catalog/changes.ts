@@ -1,5 +1,4 @@
 import { UserError } from 'troupe'
-import { impressionMicros } from '../money.ts'
 import type { Scenario } from '../scenario.ts'
 import { digest, type Item } from './parts.ts'
 import { catalogSchema, describeIssue, type Kind, KINDS } from './schema.ts'
@@ -86,40 +85,16 @@ export function validated(catalog: unknown): Scenario {
   throw new UserError('CONFLICT', error.issues.slice(0, 3).map(describeIssue).join('; '))
 }
 
-/** Refuses values that could never work. Stored ones may stay, since earlier releases accepted them. */
-export function checkNewValues(before: Scenario, after: Scenario): void {
-  const campaigns = new Map(before.campaigns.map((each) => [each.campaignId, each]))
-  for (const { campaignId, dailyBudgetMicros, maxCpmMicros, creatives } of after.campaigns) {
-    const old = campaigns.get(campaignId)
-    const least = impressionMicros(maxCpmMicros)
-    const isNew = old?.dailyBudgetMicros !== dailyBudgetMicros || old.maxCpmMicros !== maxCpmMicros
-    // In release 0.2, a budget of 0 was a way to stop spending.
-    if (isNew && dailyBudgetMicros > 0 && dailyBudgetMicros < least)
-      throw new UserError(
-        'INVALID',
-        `dailyBudgetMicros of campaign "${campaignId}": ${dailyBudgetMicros} cannot pay for one impression at its bid; expected at least ${least} micro-dollars (1000000 is $1). To stop spending, pause the campaign`,
-      )
-    for (const { creativeId, landingUrl } of creatives) {
-      if (/^https?:\/\//i.test(landingUrl)) continue
-      if (
-        old?.creatives.some(
-          (each) => each.creativeId === creativeId && each.landingUrl === landingUrl,
-        )
-      )
-        continue
-      throw new UserError(
-        'INVALID',
-        `landingUrl of creative "${creativeId}": a click on ${JSON.stringify(landingUrl.slice(0, 100))} would stay on the ad server; expected a URL that starts with https://`,
-      )
-    }
-  }
+/** Unique in the catalog. */
+export function nameOf({ kind, parent, id }: Target): string {
+  return `${kind}|${kind === 'campaign' || kind === 'site' ? undefined : parent}|${id}`
 }
 
-/** Every item, by a name that is unique in the catalog. */
+/** Every item, by its name. */
 export function targetsOf({ campaigns, sites }: Scenario): Map<string, Target> {
   const targets = new Map<string, Target>()
   const add = (kind: Kind, id: string, parent?: string): unknown =>
-    targets.set(`${kind}|${parent}|${id}`, { kind, id, parent })
+    targets.set(nameOf({ kind, id, parent }), { kind, id, parent })
   for (const { campaignId, creatives } of campaigns) {
     add('campaign', campaignId)
     for (const { creativeId } of creatives) add('creative', creativeId, campaignId)

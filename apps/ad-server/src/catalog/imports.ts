@@ -1,8 +1,16 @@
 /** What the import of a catalog file changes. Pure. */
 import { isDeepStrictEqual } from 'node:util'
 import type { Scenario } from '../scenario.ts'
+import type { FileTakedown, Head } from './catalog-entity.ts'
 import type { Edit, Version } from './catalog-store.ts'
-import { applyTakedown, type Item, targetsOf } from './changes.ts'
+import {
+  applyTakedown,
+  type Item,
+  nameOf,
+  removedItems,
+  type Target,
+  targetsOf,
+} from './changes.ts'
 import { digest } from './parts.ts'
 import { KINDS } from './schema.ts'
 
@@ -22,12 +30,26 @@ export function importEdit(
 ): Edit | 'Unchanged' | 'Outdated' {
   const id = digest(JSON.stringify(file))
   const files = head.imported?.files ?? [digest(JSON.stringify(previous))]
-  if (isDeepStrictEqual(file, previous) || (isRestart && id === files.at(-1))) return 'Unchanged'
+  if (isDeepStrictEqual(file, previous)) return 'Unchanged'
+  const fileTakedowns = new Map(head.fileTakedowns)
+  const hasReloaded = [...fileTakedowns.values()].includes(node)
+  const isLatest = id === files.at(-1)
+  if (isRestart && isLatest && !hasReloaded) return 'Unchanged'
   // On the node that made the last import, an earlier file can only be an edit that was reverted.
-  if (isRestart && files.includes(id) && head.imported?.node !== node) return 'Outdated'
-  const next = isRestart ? keepingTakedowns(file, previous, catalog, head.removed) : file
+  if (isRestart && !isLatest && files.includes(id) && head.imported?.node !== node)
+    return 'Outdated'
+  const paused = new Set(pausedIn(catalog))
+  const mustStay = (item: string): boolean =>
+    fileTakedowns.get(item) !== null && fileTakedowns.get(item) !== node
+  const next = isRestart ? keepingTakedowns(file, previous, { head, catalog }, mustStay) : file
+  if (isLatest && isDeepStrictEqual(next, previous)) return 'Unchanged'
+  const result = merged(previous, next, catalog) as Scenario
+  // A campaign that was paused already keeps the origin of that pause.
+  for (const item of [...pausedIn(result), ...removedItems(catalog, result)])
+    if (!paused.has(item)) fileTakedowns.set(item, isRestart ? null : node)
   return {
-    catalog: merged(previous, next, catalog),
+    catalog: result,
+    fileTakedowns: [...fileTakedowns],
     imported: {
       file: next,
       node,
@@ -36,24 +58,45 @@ export function importEdit(
   }
 }
 
-/** The file without what would undo a removal or a pause. A reload of the same file then finds those differences. */
+/** The takedowns that only a file has made, once the API's `pending` ones are applied. */
+export function fileTakedownsOf(
+  head: Head,
+  stored: Scenario,
+  pending: Iterable<Target>,
+): FileTakedown[] {
+  const byApi = new Set(Array.from(pending, (target) => digest(nameOf(target))))
+  // Earlier releases stored no origin, so it is known only if the API has never taken anything down.
+  const inferred = head.takedowns.length > 0 ? [] : [...pausedIn(stored), ...(head.removed ?? [])]
+  const all = head.fileTakedowns ?? inferred.map((item): FileTakedown => [item, null])
+  return all.filter(([item]) => !byApi.has(item))
+}
+
+/** The hashed names of the paused campaigns. */
+function pausedIn({ campaigns }: Scenario): string[] {
+  return campaigns
+    .filter(({ status }) => status === 'Paused')
+    .map(({ campaignId: id }) => digest(nameOf({ kind: 'campaign', id })))
+}
+
+/** The file without what would undo a takedown that must stay. A reload of the same file then finds those differences. */
 function keepingTakedowns(
   file: Scenario,
   previous: Scenario,
-  current: Scenario,
-  removedItems: readonly string[] = [],
+  { head, catalog }: Version,
+  mustStay: (item: string) => boolean,
 ): Scenario {
   const next = structuredClone(file)
-  const removed = new Set(removedItems)
-  const known = new Set([...targetsOf(previous).keys(), ...targetsOf(current).keys()])
-  for (const [name, target] of targetsOf(file))
-    if (!known.has(name) && removed.has(digest(name)))
-      applyTakedown(next, { op: 'remove', ...target })
-  const paused = ({ campaigns }: Scenario): string[] =>
-    campaigns.filter(({ status }) => status === 'Paused').map(({ campaignId }) => campaignId)
-  const isPaused = new Set(paused(current))
-  for (const id of paused(previous).filter((each) => isPaused.has(each)))
-    applyTakedown(next, { op: 'update', kind: 'campaign', id, value: { status: 'Paused' } })
+  const removed = new Set(head.removed)
+  const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
+  const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
+  for (const [name, target] of targetsOf(file)) {
+    if (known.has(name) && target.kind !== 'campaign') continue
+    const item = digest(name)
+    if (!mustStay(item)) continue
+    if (!known.has(name) && removed.has(item)) applyTakedown(next, { op: 'remove', ...target })
+    if (wasPaused.has(item) && isPaused.has(item))
+      applyTakedown(next, { op: 'update', ...target, value: { status: 'Paused' } })
+  }
   return next
 }
 
