@@ -30,7 +30,33 @@ it('reads YAML as it is typed, and the same catalog from JSON', () => {
   expect(parseCatalog('c.json', JSON.stringify(catalog, null, '\t'))).toEqual(catalog)
 })
 
+const JSON_TEXT = JSON.stringify(parseCatalog('c.yaml', YAML), null, 2)
+const fenced = (text: string): string => ['```yaml', text, '```', ''].join('\n')
+
 it.each([
+  ['a no-break space after a key', YAML.replace('campaigns:', 'campaigns:\u00A0')],
+  ['only no-break spaces', YAML.replaceAll(' ', '\u00A0')],
+  ['no-break spaces in JSON', JSON_TEXT.replaceAll('  ', '\u00A0\u202F')],
+  ['comments in YAML', `// Ann's ads\n${YAML.replace('5_000_000', '5_000_000 // $5')}`],
+  ['comments in JSON', `/* Our\nads */\n${JSON_TEXT.replaceAll('\n', ' // a "note"\n')}`],
+  ['a Markdown fence', fenced(YAML)],
+])('reads a catalog with %s', (_, text) => {
+  expect(parseCatalog('c', text)).toEqual(parseCatalog('c', YAML))
+})
+
+it.each(['Tea // Coffee', '"Tea, // 5:\u00A0/* a */"', 'Green\u00A0tea', 'Tea, // Coffee'])(
+  'keeps the name %s beside a comment',
+  (name) => {
+    expect(parseCatalog('c', `// Ads\nname: ${name}\n${YAML}`).name).toBe(name.replaceAll('"', ''))
+  },
+)
+
+it.each([
+  [YAML, fenced(YAML.replace('5_000_000', '-1')), /^c.yaml:5: .*maxCpmMicros/],
+  [YAML, `Here it is\n${fenced(YAML)}`, /^c.yaml:2: .*Markdown fence/],
+  ['    maxCpm', '\t\tmaxCpm', /^c.yaml:4: Tabs are not allowed/],
+  [YAML, YAML.replaceAll('  ', '\t'), /Tabs are not allowed/],
+  ['creatives:', 'status: Paused // for now', /^c.yaml:7: .*start a comment with #/],
   [
     '5_000_000',
     '-1',

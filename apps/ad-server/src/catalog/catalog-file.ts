@@ -2,6 +2,7 @@ import { isNode, isPair, LineCounter, parseDocument, visit } from 'yaml'
 import { AdServerError } from '../errors.ts'
 import type { Scenario } from '../scenario.ts'
 import { readText } from '../text-file.ts'
+import { pasteHint, withoutPasteMarks } from './pasted-text.ts'
 import { importSchema, describeIssue } from './schema.ts'
 
 /** Reads JSON or YAML. Throws INVALID_SCENARIO with the file, line and expected form of each problem. */
@@ -23,15 +24,31 @@ export async function readCatalog(file: string): Promise<Scenario> {
 }
 
 export function parseCatalog(file: string, text: string): Scenario {
+  try {
+    return parseExactly(file, text)
+  } catch (error) {
+    // Only now, so that a valid file keeps its meaning.
+    const cleaned = withoutPasteMarks(text)
+    if (cleaned === text) throw error
+    return parseExactly(file, cleaned)
+  }
+}
+
+function parseExactly(file: string, text: string): Scenario {
   const lineCounter = new LineCounter()
   const document = parseDocument(text, { lineCounter, merge: true, prettyErrors: false })
   const refuse = (problems: (readonly [offset: number, message: string])[]): never => {
-    const lines = problems
-      .slice(0, 10)
-      .map(([at, message]) => `${file}:${lineCounter.linePos(at).line || 1}: ${message}`)
+    const lines = problems.slice(0, 10).map(([at, message]) => {
+      const line = lineCounter.linePos(at).line || 1
+      return `${file}:${line}: ${message}${pasteHint(text.split('\n', line)[line - 1] ?? '')}`
+    })
     throw new AdServerError('INVALID_SCENARIO', lines.join('\n'))
   }
-  const [syntax] = document.errors
+  // A tab also causes errors in the lines before it.
+  const syntax = document.errors.find(({ code }) => code === 'TAB_AS_INDENT') ?? document.errors[0]
+  const fence = syntax ? text.search(/^(```|~~~)/m) : -1
+  if (fence >= 0)
+    refuse([[fence, 'this is a Markdown fence; keep only the catalog that is inside it']])
   if (syntax) refuse([[syntax.pos[0], `${syntax.message}; expected JSON or YAML`]])
   visit(document, {
     // `categories:` without a value is the same as no `categories`.

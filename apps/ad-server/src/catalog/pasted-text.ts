@@ -1,0 +1,33 @@
+/** What a catalog picks up from web pages, chats and source code, and neither JSON nor YAML allows. */
+
+/** Without a Markdown fence, JavaScript comments, and no-break spaces between tokens. Lines keep their numbers. */
+export function withoutPasteMarks(text: string): string {
+  const bare = text
+    .replace(FENCED, '$1$3')
+    .replaceAll(SPACES, (match, quoted?: string) => quoted ?? match.replaceAll(/[^\t]/g, ' '))
+  const isJson = /^[{[]/.test(withoutComments(bare, YAML_COMMENTS).trimStart())
+  return withoutComments(bare, isJson ? JSON_COMMENTS : YAML_COMMENTS)
+}
+
+/** Names a mark that is left in a refused line. */
+export function pasteHint(line: string): string {
+  if (/\s\/[/*]\s/.test(line)) return '; in YAML, start a comment with #'
+  return /[^\S \t]/.test(line) ? '; replace the no-break space in this line with a space' : ''
+}
+
+function withoutComments(text: string, comments: RegExp): string {
+  return text.replaceAll(comments, (match, quoted?: string) => quoted ?? match.replaceAll(/./g, ''))
+}
+
+/** Matches quoted strings first, as group 1, so that their content can be kept. */
+function outsideQuotes({ source }: RegExp): RegExp {
+  return new RegExp(String.raw`((?<!\w)(?:"(?:[^"\\\n]|\\.)*"|'[^'\n]*'))|${source}`, 'gm')
+}
+
+const FENCED = /^(\s*)(`{3,}|~{3,}).*(\n[^]*\n)[^\S\n]*\2\s*$/
+const SPACES = outsideQuotes(/(?<=^|[-:,[{])[^\S\n]+|(?<!\s)[^\S\n]+(?=[:,\]}#/]|$)/)
+const JSON_COMMENTS = outsideQuotes(/(?=\/)(?<=^|[\s,"[\]{}]|": *[\d.]+)(?:\/\/.*|\/\*[^]*?\*\/)/)
+/** After unquoted text, `//` may be part of the value. */
+const YAML_COMMENTS = outsideQuotes(
+  /(?=\/)(?<=^ *|["'\]}],? +|: +[\d_.]+,? +|: +(?=\/\/ ))(?:\/\/.*|\/\*[^]*?\*\/)/,
+)
