@@ -162,6 +162,29 @@ describe('troupe dev', () => {
     expect((await cluster.stop()).output).not.toMatch(/[^\P{Cc}\n]/u)
   })
 
+  it('withholds what a file that overrides .env also sets, and reads Latin-1', async () => {
+    const folder = project()
+    const write = (name: string, text: string) => writeFileSync(join(folder, name), text, 'latin1')
+    write('.env', 'MAIL=live\nPAY=live\nCITY=Köln\n')
+    write('.env.local', 'MAIL=sandbox\n')
+    for (const name of ['.env.example', '.env.production']) write(name, 'CITY=\n')
+    await using cluster = await dev(folder, ['--nodes', '1'], { NODE_ENV: 'staging' })
+    const read = () =>
+      Promise.all(['MAIL', 'PAY', 'CITY'].map((name) => cluster.client.stock('a').variable(name)))
+    expect(await read()).toEqual([undefined, 'live', 'Köln'])
+
+    write('.env.staging.local', 'PAY=sandbox\n')
+    await cluster.ready()
+    expect(await read()).toEqual([undefined, undefined, 'Köln'])
+
+    write('.env', '\0encrypted')
+    await cluster.ready()
+    const { output } = await cluster.stop()
+    expect(output).toContain('.env.local also sets MAIL')
+    expect(output).toContain('cannot read .env')
+    expect(output).not.toContain('sandbox')
+  })
+
   it('names a busy inspector port', async () => {
     await using busy = createServer().listen(0, '127.0.0.1')
     await once(busy, 'listening')

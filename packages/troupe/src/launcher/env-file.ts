@@ -1,38 +1,66 @@
 import { parse } from 'dotenv'
+import { isUtf8 } from 'node:buffer'
 import { readFileSync, statSync, unwatchFile, watchFile } from 'node:fs'
-import { TroupeError } from '../errors.ts'
 
-/** The variables of a `.env` file; none if there is no such file. */
-export function readEnvFile(path: string | undefined): Record<string, string> {
+/**
+ * The variables of a `.env` file, without those that a file such as `.env.local` also sets. The app loads such a file
+ * itself, and loaders do not replace a variable that is already set.
+ */
+export function readEnvFile(
+  path: string | undefined,
+  warn: (message: string) => void,
+): Record<string, string> {
   if (path === undefined) return {}
+  const variables = variablesIn(path, warn)
+  for (const layer of layersOf(path)) {
+    const names = Object.keys(variablesIn(layer, warn)).filter((name) =>
+      Object.hasOwn(variables, name),
+    )
+    for (const name of names) delete variables[name]
+    if (names.length > 0)
+      warn(
+        `${layer} also sets ${names.join(', ')}, so the nodes get neither value. Load both files in the app, or set each variable in ${path} only`,
+      )
+  }
+  return variables
+}
+
+/** Also reports that the file, or one that overrides it, is created or deleted. Returns the function that stops watching. */
+export function watchEnvFile(path: string, onChange: () => void): () => void {
+  const listener = (now: { ctimeMs: number }, before: { ctimeMs: number }): void => {
+    if (now.ctimeMs !== before.ctimeMs) onChange()
+  }
+  const files = [path, ...layersOf(path)]
+  for (const file of files) watchFile(file, { interval: 200, persistent: false }, listener)
+  return () => files.forEach((file) => unwatchFile(file, listener))
+}
+
+/** The files that override `path` by convention. Templates and the files of other modes do not. */
+function layersOf(path: string): string[] {
+  const { NODE_ENV, APP_ENV } = { ...variablesIn(path, () => {}), ...process.env }
+  const modes = ['development', 'dev', NODE_ENV, APP_ENV].filter(Boolean)
+  const endings = new Set(['local', ...modes.flatMap((mode) => [mode, `${mode}.local`])])
+  return Array.from(endings, (ending) => `${path}.${ending}`)
+}
+
+/** None if the file is missing or unreadable: it may belong to another tool. */
+function variablesIn(path: string, warn: (message: string) => void): Record<string, string> {
   try {
     // Python's virtual environments are often folders of this name.
     if (!statSync(path, { throwIfNoEntry: false })?.isFile()) return {}
     const text = decode(readFileSync(path))
     if (text.includes('\0')) throw new Error('it has a NUL character; save it as UTF-8')
     return parse(text)
-  } catch (cause) {
-    const message = `cannot read ${path}: ${(cause as Error).message}`
-    throw new TroupeError('START_FAILED', message, { cause })
+  } catch (error) {
+    warn(`cannot read ${path}, so it is ignored: ${(error as Error).message}`)
+    return {}
   }
 }
 
-/** Also reports that the file is created or deleted. Returns the function that stops watching. */
-export function watchEnvFile(path: string, onChange: () => void): () => void {
-  const listener = (now: { ctimeMs: number }, before: { ctimeMs: number }): void => {
-    if (now.ctimeMs !== before.ctimeMs) onChange()
-  }
-  watchFile(path, { interval: 200, persistent: false }, listener)
-  return () => unwatchFile(path, listener)
-}
-
-/** Windows PowerShell writes UTF-16. */
+/** Windows PowerShell writes UTF-16, and older editors Windows-1252, which includes Latin-1. */
 function decode(bytes: Buffer): string {
-  const mark = bytes.subarray(0, 2).toString('hex')
-  const encoding = mark === 'fffe' ? 'utf-16le' : mark === 'feff' ? 'utf-16be' : 'utf-8'
-  try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes)
-  } catch {
-    throw new Error(`it is not valid ${encoding.toUpperCase()}; save it as UTF-8`)
-  }
+  const marked = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)]
+  const decoder = new TextDecoder(marked ?? (isUtf8(bytes) ? 'utf-8' : 'windows-1252'))
+  // In Node.js 20, only the streaming decoder knows the additions of Windows-1252.
+  return decoder.decode(bytes, { stream: true }) + decoder.decode()
 }

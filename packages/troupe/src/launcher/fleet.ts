@@ -56,6 +56,7 @@ export class Fleet {
   #version: string | undefined
   /** The variables that the running version and the spares have from the `.env` file. */
   #variables: Variables = {}
+  readonly #warnings = new Set<string>()
   #isStopped = false
 
   constructor(source: string, store: string, options: LaunchOptions) {
@@ -76,10 +77,7 @@ export class Fleet {
   }
 
   /** Replaces all nodes with ones that run `version`, and ends all faults. If that fails, the previous version runs. */
-  async deploy(
-    version: string,
-    variables: Variables = readEnvFile(this.#options.envFile),
-  ): Promise<void> {
+  async deploy(version: string, variables: Variables = this.#readVariables()): Promise<void> {
     const hasNewVariables = !isDeepStrictEqual(variables, this.#variables)
     const fresh = this.slots.map((slot) => ({
       slot,
@@ -225,6 +223,14 @@ export class Fleet {
     const spare = this.#spares.get(slot)
     this.#spares.delete(slot)
     return spare !== undefined && this.#children.has(spare) ? spare : this.#fork(slot)
+  }
+
+  #readVariables(): Variables {
+    return readEnvFile(this.#options.envFile, (warning) => {
+      if (this.#warnings.has(warning)) return
+      this.#warnings.add(warning)
+      this.#options.onEvent?.({ event: 'log', node: 'launcher', line: `WARN ${warning}` })
+    })
   }
 
   #fork({ name }: Slot, variables = this.#variables): Child {

@@ -10,7 +10,7 @@ export interface LaunchOptions {
   readonly data?: string
   /** A PostgreSQL URL or a folder, in place of `data`. One cluster uses it at a time. */
   readonly store?: string
-  /** A `.env` file with variables for the nodes; it may be missing. The real environment wins. Default: none. */
+  /** A `.env` file with variables for the nodes; it may be missing. The real environment wins, and variables that a file such as `.env.local` also sets are left to the app. Default: none. */
   readonly envFile?: string
   /**
    * Opens an inspector on each node, on loopback ports that count up from this one; 0 for any. The cluster's
@@ -33,7 +33,7 @@ export interface LaunchOptions {
 export type LaunchEvent =
   /** Calls are served: after the start, and after each reload. */
   | { readonly event: 'ready'; readonly url: string; readonly nodes: readonly LocalNode[] }
-  /** One line of a node's output. */
+  /** One line of a node's output, or a warning under the name `launcher`. */
   | { readonly event: 'log'; readonly node: string; readonly line: string }
   /** A node was started, stopped or hit by a fault. */
   | { readonly event: 'node'; readonly node: string; readonly message: string }
