@@ -53,6 +53,7 @@ export type {
   WatchOptions,
 } from './api/live-types.ts'
 export type {
+  CallArguments,
   CheckedSchemas,
   SchemaArguments,
   SchemaTable,

@@ -111,7 +111,8 @@ describe('a query', () => {
     }
     await renamed
     expect(await handle.topic()).toBe('new')
-    expectTypeOf(handle.starts).toEqualTypeOf<(prefix: string) => Promise<string[]>>()
+    expectTypeOf<Parameters<typeof handle.starts>>().toEqualTypeOf<[string]>()
+    expectTypeOf<ReturnType<typeof handle.starts>>().toEqualTypeOf<Promise<string[]>>()
   })
 
   it('cannot change the state, and gets validated arguments', async () => {

@@ -53,7 +53,8 @@ it('types unannotated arguments by their schemas, and lets callers pass the inpu
   type Account = ReturnType<Client<{ account: typeof account }>['account']>
   expectTypeOf<Parameters<Account['deposit']>>().toEqualTypeOf<[number, string | undefined]>()
   expectTypeOf<Parameters<Account['list']>>().toEqualTypeOf<[string, number]>()
-  expectTypeOf<Account['audit']>().toEqualTypeOf<(id: string) => Promise<number>>()
+  expectTypeOf<Parameters<Account['audit']>>().toEqualTypeOf<[string]>()
+  expectTypeOf<ReturnType<Account['audit']>>().toEqualTypeOf<Promise<number>>()
   await using t = await testApp(defineApp({ name: 'bank', entities: { account, auditor } }), {
     nodes: 1,
   })
@@ -62,6 +63,53 @@ it('types unannotated arguments by their schemas, and lets callers pass the inpu
   expect(await t.client.account('a').has('5')).toBe(true)
   // @ts-expect-error neither the input nor the output of the schema
   await expect(t.client.account('a').date(5)).rejects.toMatchObject({ code: 'INVALID_ARGUMENTS' })
+})
+
+it('lets a caller leave the check of a wider type to the schema', () => {
+  const status = z.enum(['paid', 'sent'])
+  const order = entity('order', {
+    state: 0,
+    schemas: {
+      mark: [status],
+      all: z.array(status),
+      put: [z.object({ status, count: z.number(), tags: z.array(status).optional() })],
+      note: [status],
+    },
+    methods: {
+      mark: (_self, value) => value,
+      all(_self, ..._values) {},
+      put(_self, _value) {},
+      note(_self, _value, _unchecked: 'a') {},
+    },
+  })
+  type Order = ReturnType<Client<{ order: typeof order }>['order']>
+  const route = async (handle: Order, self: Self<0>, text: string, header?: string | string[]) => {
+    expectTypeOf(await handle.mark(text)).toEqualTypeOf<'paid' | 'sent'>()
+    await handle.mark(header)
+    await handle.all(text, 'paid')
+    await handle.put(text as unknown)
+    await handle.put({} as Record<string, unknown>)
+    await handle.put({ status: text, count: 1, tags: [text] })
+    await handle.note(text, 'a')
+    await Promise.all([text].map((each) => self.call(order, 'a').mark(each)))
+    self.send(order, 'a').mark(text)
+    // @ts-expect-error a value that can never pass
+    await handle.mark('payd')
+    // @ts-expect-error a missing argument
+    await handle.mark()
+    // @ts-expect-error one argument too many
+    await handle.mark(text, 1)
+    // @ts-expect-error a missing field
+    await handle.put({ status: text })
+    // @ts-expect-error a misspelled field
+    await handle.put({ status: 'paid', count: 1, tag: 'sent' })
+    // @ts-expect-error no schema checks the second argument
+    await handle.note('paid', text)
+  }
+  const fake: Pick<Order, 'mark'> = { mark: async (value: 'paid' | 'sent') => value }
+  const inferred: Pick<Order, 'mark'> = { mark: async (value) => value }
+  expectTypeOf<Parameters<Order['mark']>>().toEqualTypeOf<['paid' | 'sent']>()
+  expect([route, fake, inferred]).toHaveLength(3)
 })
 
 it('types the state of inspect', async () => {
@@ -176,6 +224,9 @@ it('accepts every schema that can satisfy its method', () => {
       readonlyList: [z.array(z.string()).readonly()],
       generic: [z.string()],
       none: [],
+      bytes: [z.instanceof(Uint8Array)],
+      file: [z.object({ bytes: z.instanceof(Uint8Array) })],
+      map: [z.map(z.string(), z.literal(1))],
     },
     methods: {
       narrower(_self, _a: string) {},
@@ -199,6 +250,9 @@ it('accepts every schema that can satisfy its method', () => {
       readonlyList(_self, _a: ('a' | 1)[]) {},
       generic: <T>(_self: unknown, a: T) => a,
       none() {},
+      bytes(_self, _a: Buffer) {},
+      file(_self, _a: { bytes: Buffer }) {},
+      map(_self, _a: Map<'a', number>) {},
     },
   })
   expect(fitting.name).toBe('fitting')
@@ -284,4 +338,53 @@ it('refuses a schema that can never satisfy its method', () => {
       queries: { query: (_self, a: number) => a },
     })
   expect(define).toThrow('schemas.missing does not name a method or query')
+})
+
+it('lets a method with a schema be used like any function', () => {
+  const till = entity('till', {
+    state: 0,
+    schemas: {
+      add: [z.number()],
+      take: [z.number(), z.string().optional()],
+      put: [z.object({ list: z.array(z.string()), set: z.set(z.string()) })],
+    },
+    methods: {
+      add: (_self, cents: number) => cents,
+      take: (_self, _cents: number, note?: string) => note,
+      put(_self, _value) {},
+      plain(_self, _cents: number) {},
+    },
+  })
+  type Till = ReturnType<Client<{ till: typeof till }>['till']>
+  const retried = <A extends unknown[], R>(call: (...args: A) => R, ...args: A): R => call(...args)
+  const use = async <N extends number>(handle: Till, name: 'add' | 'take' | 'plain', n: N) => {
+    await handle[name](1)
+    await handle[n > 0 ? 'add' : 'take'](1)
+    await handle.add(n)
+    await handle.add(JSON.parse('1'))
+    await handle.add.call(undefined, 1)
+    await handle.take.bind(handle, 1)('a')
+    await handle.put({ list: ['a'], set: new Set() })
+    await Promise.all([1].map(handle.add))
+    await Promise.resolve(1).then(handle.add)
+    await retried(handle.take, 1, 'a')
+    const plain: { add(cents: number): Promise<number> } = handle
+    handle = { ...handle, ...plain, take: async (cents, note) => note?.repeat(cents + 1) }
+    handle = { ...handle, add: (...args) => handle.add(...args) }
+  }
+  expectTypeOf<ReturnType<Till['add']>>().toEqualTypeOf<Promise<number>>()
+  expect(use).toBeTypeOf('function')
+})
+
+it('lets a generic function call and annotate the entity that it defines', () => {
+  const define = <T>(schema: z.ZodType<T>, initial: T, self: Self<0>) => {
+    const cell = entity('cell', {
+      state: 0,
+      schemas: { set: [schema] },
+      methods: { set: (_self, value: T) => [value] },
+    })
+    const annotated: Entity<{ set: (self: never, value: T) => T[] }> = cell
+    return [annotated, self.call(cell, 'a').set(initial)]
+  }
+  expect(define).toBeTypeOf('function')
 })

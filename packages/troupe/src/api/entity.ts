@@ -8,6 +8,7 @@ import { Defaults, hasFields, NO_DEFAULTS } from './defaults.ts'
 import type { IndexTable } from './index-types.ts'
 import type { QueryTable, User, View } from './live-types.ts'
 import type {
+  Calling,
   CheckedSchemas,
   SchemaArguments,
   SchemaTable,
@@ -171,14 +172,14 @@ export interface CallOptions<Caller = User> {
 /** The methods of one entity as a caller sees them. */
 export type Handle<Methods> = {
   readonly [K in keyof Methods]: Methods[K] extends (self: never, ...args: infer A) => infer R
-    ? (...args: A) => Promise<Awaited<R>>
+    ? Calling<Methods[K], A, Promise<Awaited<R>>>
     : never
 }
 
 /** The methods of one entity as `self.send` offers them. */
 export type Sender<Methods> = {
   readonly [K in keyof Methods]: Methods[K] extends (self: never, ...args: infer A) => void
-    ? (...args: A) => void
+    ? Calling<Methods[K], A, void>
     : never
 }
 

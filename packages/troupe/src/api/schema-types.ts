@@ -66,15 +66,78 @@ export type CheckedSchemas<Schemas, Methods> =
  * @typeParam Schemas - The `schemas` option.
  */
 export type WithSchemaInputs<Methods, Schemas> =
-  Definitely<[Converting<Schemas>] extends [never] ? never : 'yes'> extends true
+  Definitely<[keyof Schemas] extends [never] ? never : 'yes'> extends true
     ? {
-        readonly [K in keyof Methods]: K extends Converting<Schemas>
-          ? Methods[K] extends (self: infer First, ...args: infer A) => infer R
-            ? (self: First, ...args: Widened<A, Schemas[K]>) => R
-            : never
+        readonly [K in keyof Methods]: K extends keyof Schemas
+          ? WithInput<Methods[K], Pick<Schemas, K>> & { readonly '~checked'?: Checked<Schemas[K]> }
           : Methods[K]
       }
     : Methods
+
+/**
+ * The function that calls a method. Where a schema checks an argument, it also accepts a wider type, such as
+ * `string` for an enum.
+ *
+ * @typeParam Method - A member of `WithSchemaInputs`.
+ * @typeParam Args - Its parameters after `self`.
+ * @typeParam Result - What the call returns.
+ */
+export type Calling<Method, Args extends unknown[], Result> = '~checked' extends keyof Method
+  ? {
+      // As a method it is compared bivariantly, so that a test double with optional parameters fits.
+      call<const Given extends unknown[] = Args>(
+        ...args: Args | CallArguments<Given, Args, Method[keyof Method]>
+      ): Result
+    }['call']
+  : (...args: Args) => Result
+
+type WithInput<Method, Schemas> =
+  Definitely<[Converting<Schemas>] extends [never] ? never : 'yes'> extends true
+    ? Method extends (self: infer First, ...args: infer A) => infer R
+      ? (self: First, ...args: Widened<A, Schemas[keyof Schemas]>) => R
+      : never
+    : Method
+
+/** The positions of the arguments that an entry of `schemas` checks. */
+type Checked<Entry> = Entry extends readonly [unknown, ...unknown[]]
+  ? keyof Entry & `${number}`
+  : string
+
+/**
+ * `Given` if it is wider than `Args`, and only at checked positions. Otherwise `Args`, which compiler errors then name.
+ *
+ * @typeParam Given - The arguments of a call.
+ * @typeParam Args - The method's parameters after `self`.
+ * @typeParam Positions - The positions that have a schema.
+ */
+export type CallArguments<
+  Given extends unknown[],
+  Args extends unknown[],
+  Positions,
+> = Given extends Args
+  ? Args
+  : unknown[] extends Given
+    ? Args
+    : {
+          [I in keyof Given]: [I, true] extends [Positions, MayBe<Given[I], At<Args, I>>]
+            ? At<Args, I>
+            : Given[I]
+        } extends Args
+      ? Given
+      : Args
+
+/** Includes true if a value of type `Given` may be a `Wanted`. Unlike `Overlaps`, it requires all fields. */
+type MayBe<Given, Wanted> = Wanted extends unknown
+  ? unknown extends Given
+    ? true
+    : Wanted extends Primitive | readonly unknown[]
+      ? Overlaps<Given, Wanted>
+      : Given extends unknown
+        ? {} extends Omit<Wanted, keyof Given>
+          ? Overlaps<Given, Wanted>
+          : false
+        : never
+  : never
 
 /** False also while `Answer` depends on a type parameter, so that generic functions can define entities. */
 type Definitely<Answer extends string> = Record<Answer, true> extends { yes?: never } ? false : true
@@ -209,19 +272,22 @@ type ScalarsOverlap<A, B> = [A & B] extends [never]
     : false
   : true
 
+/** Methods are not compared: those of a subclass, such as `Buffer`, may have other signatures. */
 type ObjectsOverlap<A, B, Depth extends unknown[]> = [A, B] extends [
   readonly (infer X)[],
   readonly (infer Y)[],
 ]
   ? Overlaps<X, Y, Depth>
-  : [keyof A & keyof B] extends [never]
-    ? {} extends A
-      ? true
-      : {} extends B
+  : [A, B] extends [CallableFunction, CallableFunction]
+    ? true
+    : [keyof A & keyof B] extends [never]
+      ? {} extends A
         ? true
-        : false
-    : false extends {
-          [K in keyof A & keyof B]-?: true extends Overlaps<A[K], B[K], Depth> ? true : false
-        }[keyof A & keyof B]
-      ? false
-      : true
+        : {} extends B
+          ? true
+          : false
+      : false extends {
+            [K in keyof A & keyof B]-?: true extends Overlaps<A[K], B[K], Depth> ? true : false
+          }[keyof A & keyof B]
+        ? false
+        : true
