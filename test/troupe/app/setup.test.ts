@@ -1,5 +1,6 @@
 import { defineApp, depsOf, entity, type NodeContext } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
+import { memoryStore } from 'troupe/persistence'
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -49,6 +50,50 @@ describe('a node in setup', () => {
     await using t = await testApp(app, { sharding: { hostsMin: 3 } })
 
     expect(await t.client.cart('cart-0').add()).toBe(4)
+  })
+})
+
+describe('a setup that waits for a reminder', () => {
+  let hasRates = false
+  let failingWrites = 0
+  const board = entity('board', { state: 0, methods: { post: () => void (hasRates = true) } })
+  const fetcher = entity('fetcher', {
+    state: 0,
+    methods: { begin: (self, delayMs: number) => self.remind('fetch', delayMs, { every: '1h' }) },
+    queries: { read: (self) => self.state },
+    reminders: { fetch: (self) => self.send(board, 'a').post() },
+  })
+  const app = defineApp({ name: 'rates', entities: { board, fetcher } })
+  async function waitForRates(): Promise<void> {
+    for (let i = 0; i < 40; i++) if (!hasRates) await sleep(1_000)
+    expect(hasRates).toBe(true)
+  }
+
+  it.each([
+    { nodes: 1, delayMs: 0, failures: 0 },
+    { nodes: 3, delayMs: 15_000, failures: 0 },
+    { nodes: 1, delayMs: 500, failures: 2 },
+  ])('gets it from an entity that it has called: %j', async ({ nodes, delayMs, failures }) => {
+    hasRates = false
+    const store = memoryStore({
+      fault: ({ type }) => (type === 'Write' && failingWrites-- > 0 ? 'FailsBefore' : undefined),
+    })
+    const setup: typeof app.setup = async ({ client }) => {
+      await client.fetcher('a').begin(delayMs)
+      failingWrites = failures
+      await waitForRates()
+    }
+    await using t = await testApp({ ...app, setup }, { nodes, store })
+    expect(t.nodes).toHaveLength(nodes)
+  })
+
+  it('gets it from an entity that it has queried', async () => {
+    hasRates = false
+    await using t = await testApp(app, { nodes: 1 })
+    await t.client.fetcher('a').begin(20_000)
+    const setup: typeof app.setup = ({ client }) => client.fetcher('a').read().then(waitForRates)
+    await t.deploy({ ...app, setup })
+    expect(hasRates).toBe(true)
   })
 })
 

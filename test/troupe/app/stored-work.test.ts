@@ -213,14 +213,14 @@ describe('a node', () => {
     expect(() => defineApp({ ...app, workConcurrency: 0 })).toThrow('workConcurrency')
   })
 
-  it('runs no reminder and no call of another node before its setup has finished', async () => {
+  it('runs no reminder of an entity that its setup has not called, until that has finished', async () => {
     let [isSlow, finishedAt] = [false, 0]
     await using t = await testApp(
       {
         ...app,
         async setup(node) {
           if (!isSlow) return
-          await node.client.job('a').pay('a', 5)
+          await node.client.job('b').pay('a', 5)
           while ((await node.client.wallet('a').get()) < 5) await sleep(100)
           await sleep(20_000)
           finishedAt = Date.now()

@@ -30,6 +30,8 @@ export class Inbox {
   /** Those of them that are batches of sends. */
   batches = 0
   characters = 0
+  /** A `setup` has called the entity, and may be waiting for its reminders. */
+  isCalledBySetup = false
   #oldest: Arrival | undefined
   #newest: Arrival | undefined
   /** By `idOf`. First attempts that run in order need none, so it exists only while others are here. */
@@ -63,6 +65,7 @@ export class Inbox {
   }
 
   add(call: Call, arrivedAt: number, queuedAt: number): Arrival {
+    if (call.isSetup === true) this.isCalledBySetup = true
     let size = call.args.length
     if (call.more !== undefined) for (const { args } of call.more) size += args.length
     const previous = this.#newest

@@ -32,6 +32,7 @@ export interface Owner {
   readonly epoch: number
   readonly self: ActorRef<Command>
   readonly reader: Reader
+  readonly inbox: { isCalledBySetup: boolean }
   /** Set once the entity has had subscribers. */
   readonly publisher: Listener | undefined
   /** The store knows a later owner. */

@@ -31,7 +31,7 @@ export class ReminderCause implements Cause {
     return this.#entity.now() + KEY_RETENTION_MS
   }
 
-  /** During a setup, a reminder runs only in front of one of its calls. */
+  /** During a setup, a reminder runs only if a `setup` has called its entity. */
   get isSetup(): boolean {
     return this.#entity.owner.environment.isInSetup
   }

@@ -20,7 +20,11 @@ export function isQuery({ queries }: Definition, call: Call): boolean {
 
 /** Synchronous in the usual case. */
 export function serveQuery(entity: StoredEntity, call: Call): Reply | Promise<Reply> {
-  const { environment, reader } = entity.owner
+  const { environment, reader, inbox } = entity.owner
+  if (call.isSetup === true) {
+    inbox.isCalledBySetup = true
+    entity.owner.plan()
+  }
   const stream = streamOf(call.method)
   const execution = {
     entity: entity.storeId,

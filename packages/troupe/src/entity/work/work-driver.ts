@@ -25,6 +25,8 @@ import { ReminderCause } from '../causes/reminder-cause.ts'
 /** The actor whose work is driven. */
 export interface Worker extends Owner {
   readonly inbox: Inbox
+  /** Undefined after a failure, until the next load. */
+  readonly loaded: StoredEntity | undefined
   /** The entity, once the store has caught up with it. */
   ready(): Promise<StoredEntity>
   /** Restarts the time that the actor's current message may take. */
@@ -59,6 +61,7 @@ export class WorkDriver {
   #prefersBatch = false
   #lastReminderEndedAt = 0
   #hasRunOverdue = false
+  #isWaking = false
   #isStopped = false
 
   constructor(actor: Worker) {
@@ -76,8 +79,9 @@ export class WorkDriver {
     if (entity === undefined || entity.failure !== undefined || this.#isStopped) return
     const now = entity.now()
     const { remindAt, sendAt } = entity.record
-    if (this.#mayStart && (entity.record.sweepAt <= now || (remindAt <= now && needsPermit)))
-      this.#askForTurn()
+    if (this.#mayStart && entity.record.sweepAt <= now) this.#askForTurn()
+    if (this.#mayRemind && remindAt <= now && needsPermit) this.#askForTurn()
+    if (remindAt < Infinity && this.#servesSetup) void this.#wakeDuringSetup()
     const at = Math.min(remindAt > now ? remindAt : Infinity, sendAt > now ? sendAt : Infinity)
     if (at >= this.#timerAt || at > now + SOON_MS) return
     this.#cancelTimer?.()
@@ -169,6 +173,28 @@ export class WorkDriver {
     return !this.#actor.environment.isInSetup && !this.#isLeaving
   }
 
+  get #servesSetup(): boolean {
+    const { environment, inbox } = this.#actor
+    return environment.isInSetup && inbox.isCalledBySetup && !this.#isLeaving
+  }
+
+  get #mayRemind(): boolean {
+    return this.#mayStart || this.#servesSetup
+  }
+
+  /** Stands in for the scheduler, which starts after the setup: plans later reminders, and reloads after a failure. */
+  async #wakeDuringSetup(): Promise<void> {
+    if (this.#isWaking) return
+    this.#isWaking = true
+    const { timers } = this.#actor.environment
+    for (;;) {
+      await timers.sleep(BRIEF_MS)
+      if (!this.#servesSetup || this.#isStopped || timers.isStopped) return
+      if (this.#actor.loaded === undefined) this.#askForTurn()
+      else this.#actor.plan()
+    }
+  }
+
   #askForTurn(): void {
     if (this.#hasTurn || this.#isStopped) return
     this.#hasTurn = true
@@ -187,7 +213,7 @@ export class WorkDriver {
 
   async #runNext(entity: StoredEntity): Promise<void> {
     const now = entity.now()
-    const mayRemind = this.#mayStart && entity.record.remindAt <= now
+    const mayRemind = this.#mayRemind && entity.record.remindAt <= now
     while (mayRemind && entity.failure === undefined) {
       const page = entity.record.reminders.pageFor(now, 'All')
       if (page === undefined) break
