@@ -58,6 +58,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/store/coordination/lease-store.ts',
   'packages/troupe/src/store/coordination/lock-file.ts',
   'packages/troupe/src/store/coordination/postgres-lock.ts',
+  'packages/troupe/src/store/row-probe.ts',
   'packages/troupe/src/store/transfer/export-file.ts',
   'packages/troupe/src/store/transfer/lmdb-folder.ts',
   'packages/troupe/src/store/transfer/lmdb-pages.ts',

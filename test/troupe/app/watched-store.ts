@@ -1,4 +1,5 @@
-import { memoryStore, type PersistenceStore, type Write } from 'troupe/persistence'
+import { memoryStore, type Write } from 'troupe/persistence'
+import type { ProbedStore } from '../../../packages/troupe/src/store/row-probe.ts'
 
 export const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 export const range = (count: number) => Array.from({ length: count }, (_, i) => i)
@@ -22,8 +23,10 @@ export function watchedStore(before: (write: Write) => unknown = () => {}) {
     counts.bytesRead += sizeOf(values)
     return values
   }
-  const store: PersistenceStore = {
+  const store: ProbedStore = {
     name: 'watched',
+    // Keeps the probe's calls out of the counts.
+    rowProbe: { type: 'Passed' },
     open: () => inner.open(),
     close: async () => {},
     ids: (query) => inner.ids(query),

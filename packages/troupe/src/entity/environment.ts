@@ -19,6 +19,8 @@ import type { RecordEnvironment } from '../record/loaded-record.ts'
 /** What the entities of one node share. */
 export interface Environment extends NodeContext, RecordEnvironment, Pick<Transport, 'page'> {
   readonly persistence: Persistence
+  /** The store has rows, and is not known to lose them. Existing rows are read in any case. */
+  readonly keepsRows: boolean
   readonly deps: unknown
   readonly caller: Caller
   readonly guard: CrashGuard

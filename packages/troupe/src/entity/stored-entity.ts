@@ -380,10 +380,10 @@ export class StoredEntity {
 
 /** Fences earlier owners, and returns what is stored. */
 export async function claim(owner: Owner): Promise<Loaded & { readonly type: 'Loaded' }> {
-  const { persistence, mayUseRows } = owner.environment
+  const { persistence, keepsRows, mayUseRows } = owner.environment
   const id = qualified(owner.definition.name, owner.id)
   // An owner on 0.2.0 knows only the fence of each id.
-  const fence = persistence.hasRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
+  const fence = keepsRows ? { group: groupOf(owner), claimsId: !mayUseRows } : undefined
   const loaded = await persistence.recover(id, () => persistence.load(id, owner.epoch, fence))
   if (loaded.type === 'Loaded') return loaded
   owner.fenced(loaded.epoch)

@@ -114,7 +114,7 @@ export class RepairTools {
 
   async #purge(entity: Target, generation: number): Promise<Repaired> {
     const { persistence } = this.#environment
-    if (!persistence.hasRows)
+    if (!this.#environment.keepsRows)
       throw refused(
         'the store cannot remove an entity; implement PersistenceStore.rows, or use a built-in store',
       )

@@ -48,6 +48,7 @@ import type { MessageRecorder } from '../entity/timeline/message-recorder.ts'
 import { Recorder } from '../entity/timeline/recorder.ts'
 import type { TimelineSink } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
+import type { ProbedStore } from '../store/row-probe.ts'
 import {
   CALL_TIMEOUT_MS,
   type EntityCall,
@@ -92,7 +93,7 @@ const PHASE_MS = 5_000
 export interface NodeOptions {
   readonly name: string
   /** Its `close` must be idempotent. */
-  readonly store: PersistenceStore
+  readonly store: ProbedStore
   /** Required if `durableKeysOf(app)` has any. */
   readonly keyStore: DurableStore | undefined
   /** Used in place of the app's factories. */
@@ -125,6 +126,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly data: DistributedData
   readonly persistence: Persistence
   readonly hasDueIndex: boolean
+  readonly keepsRows: boolean
   readonly timers: Timers
   readonly metrics: AppMetrics
   readonly mismatches: Mismatches
@@ -152,7 +154,7 @@ export class RunningNode implements AppNode, Environment, Transport {
 
   /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
-    checkStore(app, options.store)
+    checkStore(app, options.store, options.mismatchLog ?? cluster.system.log)
     const node = new RunningNode(app, cluster, options)
     await node.#createDeps(options.deps ?? {})
     node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
@@ -180,6 +182,7 @@ export class RunningNode implements AppNode, Environment, Transport {
       system,
       keyStore && keys.length > 0 ? { durable: { keys, store: keyStore } } : {},
     )
+    this.keepsRows = this.persistence.hasRows && store.rowProbe?.type !== 'Failed'
     this.hasDueIndex = store.due !== undefined
     this.timers = new Timers(system)
     this.workLimit = new WorkLimit(app.workConcurrency ?? 256)
@@ -218,7 +221,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 
   get mayUseRows(): boolean {
-    return this.persistence.hasRows && this.cluster.allReadRows
+    return this.keepsRows && this.cluster.allReadRows
   }
 
   get mayUseClientSessions(): boolean {
@@ -412,13 +415,28 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 }
 
-function checkStore({ entities }: App, store: PersistenceStore): void {
+function checkStore({ entities }: App, store: ProbedStore, log: Pick<Logger, 'warn'>): void {
+  const { rowProbe } = store
+  if (rowProbe?.type === 'Inconclusive')
+    log.warn(
+      { store: store.name, reason: rowProbe.reason },
+      'the rows of the store could not be checked, and are used. A wrapper that changes ids must also change them in rows, peek and stateIndexes',
+    )
+  const losesRows = rowProbe?.type === 'Failed'
+  if (losesRows)
+    log.warn(
+      { store: store.name },
+      'the store does not read back the rows that it writes, so no further entity gets rows. A wrapper must pass on all fields of a write, and change ids also in rows, peek and stateIndexes',
+    )
   const lacking = (['rows', 'peek', 'stateIndexes'] as const).find((name) => !store[name])
-  if (lacking === undefined) return
+  if (lacking === undefined && !losesRows) return
   for (const entry of Object.values(entities)) {
     if (!(entry instanceof Definition) || entry.rowFeatures.length === 0) continue
-    if (lacking === 'stateIndexes' && entry.indexes.size === 0) continue
-    const message = `entity ${entry.name} declares ${entry.rowFeatures.join(', ')}, and the store ${store.name} has no \`${lacking}\`; implement it, or use a built-in store`
+    if (!losesRows && lacking === 'stateIndexes' && entry.indexes.size === 0) continue
+    const problem = losesRows
+      ? 'does not read back the rows that it writes; a wrapper must pass on all fields of a write, and change ids also in rows, peek and stateIndexes'
+      : `has no \`${lacking}\`; implement it, or use a built-in store`
+    const message = `entity ${entry.name} declares ${entry.rowFeatures.join(', ')}, and the store ${store.name} ${problem}`
     throw new TroupeError('START_FAILED', message)
   }
 }

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { FolderRecords } from './coordination/folder-store.ts'
 import { checkOwner, claim, type Records } from './coordination/records.ts'
 import { TroupeError } from '../errors.ts'
+import { probeRows } from './row-probe.ts'
 
 /** The store for state and reminders, opened now so that a wrong setting fails the start. Loads only the driver it needs. */
 export async function openStore(
@@ -27,7 +28,11 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
-  return withMethods(store, { open: async () => {}, close: () => (closing ??= store.close()) })
+  return withMethods(store, {
+    ...(await probeRows(store)),
+    open: async () => {},
+    close: () => (closing ??= store.close()),
+  })
 }
 
 /** Opens the stores of an app. Every check comes before the first change. */

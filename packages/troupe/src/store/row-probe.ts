@@ -1,0 +1,77 @@
+/** Finds out whether `rows` and `write` of an app's own store reach the same records. A wrapper may change only one. */
+import { reasonOf } from '@troupe/actor'
+import type { PersistenceStore, RowStore } from '@troupe/persistence'
+import { randomUUID } from 'node:crypto'
+import { clearTimeout, setTimeout } from 'node:timers'
+
+/** A store with the result of `probeRows`. */
+export interface ProbedStore extends PersistenceStore {
+  readonly rowProbe?:
+    | { readonly type: 'Passed' | 'Failed' }
+    | { readonly type: 'Inconclusive'; readonly reason: string }
+}
+
+/** Writes a record with one row, reads the row, and removes the record. Returns the members to replace in `store`. */
+export async function probeRows(store: ProbedStore): Promise<Partial<ProbedStore>> {
+  if (store.rowProbe?.type !== undefined || typeof store.rows?.expiring !== 'function') return {}
+  if (isBuiltIn(store)) return PASSED
+  let timer: NodeJS.Timeout | undefined
+  const timeout = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => reject(new Error(`no reply within ${PROBE_MS} ms`)), PROBE_MS)
+  })
+  try {
+    return await Promise.race([probe(store, store.rows), timeout])
+  } catch (error) {
+    // A correct store may reject ids that it does not know.
+    return { rowProbe: { type: 'Inconclusive', reason: reasonOf(error) } }
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+async function probe(store: PersistenceStore, rows: RowStore): Promise<Partial<ProbedStore>> {
+  const id = `${NAME}|${randomUUID()}`
+  const loaded = await store.load(id, 1, { group: NAME, claimsId: true })
+  const fence = { group: NAME, generation: (loaded.type === 'Loaded' && loaded.generation) || 0 }
+  const write = { id, epoch: 1, events: [], forgetUpTo: 0, tags: [], fence }
+  const bytes = new TextEncoder().encode('{"troupe":1}')
+  const row = { type: 'Put', key: NAME, bytes: bytes.slice() } as const
+  const state = { bytes, version: 1 }
+  const { type } = await store.write({ ...write, after: 0, state, rows: [row], expiresAt: 1 })
+  if (type !== 'Written') throw new Error(`the outcome of a write was ${type}`)
+  try {
+    if ((await rows.get(id, [NAME]))[0] !== undefined) return PASSED
+    const canPeek = (await store.peek?.(id))?.revision === 1
+    return {
+      rowProbe: { type: 'Failed' },
+      rows: await existingRows(rows, id),
+      ...(!canPeek && { peek: undefined as never }),
+    }
+  } finally {
+    await store.write({ ...write, after: 1, state: null, removes: true }).catch(() => {})
+  }
+}
+
+/** Reads the rows that were written through a wrapper that extends ids. The expiry index shows how it extends them. */
+async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> {
+  const listed = await rows.expiring({ until: 1, limit: 1_000 })
+  const [prefix = '', suffix = ''] =
+    listed.find(({ id }) => id.includes(probeId))?.id.split(probeId) ?? []
+  return {
+    get: (id, keys) => rows.get(prefix + id + suffix, keys),
+    range: (id, range) => rows.range(prefix + id + suffix, range),
+    expiring: async () => [],
+  }
+}
+
+/** By name, because importing the classes would load their drivers. */
+function isBuiltIn(store: PersistenceStore): boolean {
+  const type = store.constructor as { name: string; prototype?: PersistenceStore } | undefined
+  return (
+    /^(Memory|Lmdb|Postgres)Store$/.test(type?.name ?? '') && store.write === type?.prototype?.write
+  )
+}
+
+const NAME = 'troupe-probe'
+const PASSED = { rowProbe: { type: 'Passed' } } as const
+const PROBE_MS = 3_000

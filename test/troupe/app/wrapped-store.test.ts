@@ -1,0 +1,101 @@
+import { defineApp, entity } from 'troupe'
+import { memoryStore, type PersistenceStore, type RowStore } from 'troupe/persistence'
+import { testApp } from 'troupe/test'
+import { expect, it } from 'vitest'
+import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
+
+const show = entity('show', {
+  state: 0,
+  methods: {
+    hold(self) {
+      for (let seat = 0; seat < 100; seat++) self.remind('release', '1m', { key: `${seat}` })
+    },
+    released: (self) => self.state,
+  },
+  reminders: { release: (self) => void self.state++ },
+})
+const list = entity('list', {
+  state: 0,
+  collections: { items: 0 },
+  methods: {
+    set: (self) => self.collection('items').set('a', 1),
+    get: (self) => self.collection('items').get('a'),
+  },
+})
+const shows = defineApp({ name: 'shop', entities: { show } })
+const lists = defineApp({ name: 'shop', entities: { list } })
+
+/** Replaces the methods of release 0.2.0, and passes the others on. */
+function prefixed(store: PersistenceStore): PersistenceStore {
+  return withMethods(store, {
+    load: (id, ...rest) => store.load(`a:${id}`, ...rest),
+    events: (id, ...rest) => store.events(`a:${id}`, ...rest),
+    write: (write) => store.write({ ...write, id: `a:${write.id}` }),
+    ids: async () => [],
+    due: async (query) => (await store.due!(query)).map((due) => ({ ...due, id: due.id.slice(2) })),
+  })
+}
+
+function copying(store: PersistenceStore): PersistenceStore {
+  return withMethods(store, {
+    write: ({ id, epoch, after, events, state, forgetUpTo, tags, dueAt }) =>
+      store.write({ id, epoch, after, events, state, forgetUpTo, tags, dueAt }),
+  })
+}
+
+async function releasedAfterRestart(before: PersistenceStore, after = before): Promise<number> {
+  const first = await testApp(shows, { nodes: 1, store: before })
+  await first.client.show('a').hold()
+  await first.stop()
+  await using second = await testApp(shows, { nodes: 1, store: after })
+  await second.clock.advance('2m')
+  return await second.client.show('a').released()
+}
+
+it.each([prefixed, copying])('keeps all reminders behind the wrapper %o', async (wrap) => {
+  expect(await releasedAfterRestart(wrap(memoryStore()))).toBe(100)
+})
+
+it('reads the rows that were written under a prefix earlier', async () => {
+  const inner = memoryStore()
+  const rows: RowStore = {
+    get: (id, keys) => inner.rows!.get(`a:${id}`, keys),
+    range: (id, range) => inner.rows!.range(`a:${id}`, range),
+    expiring: async () => [],
+  }
+  const complete = withMethods(prefixed(inner), { rows })
+  expect(await releasedAfterRestart(complete, prefixed(inner))).toBe(100)
+})
+
+it('shares no group fence with another app in the store', async () => {
+  const inner = memoryStore()
+  const groups: unknown[] = []
+  const store = withMethods(inner, {
+    load: (id, epoch, fence) => (groups.push(fence), inner.load(id, epoch, fence)),
+  })
+  await using t = await testApp(shows, { nodes: 1, store: prefixed(store) })
+  groups.length = 0
+  await t.client.show('a').released()
+  expect(groups).toEqual([undefined])
+})
+
+it('refuses to start with collections that the wrapper would lose', async () => {
+  await expect(testApp(lists, { nodes: 1, store: prefixed(memoryStore()) })).rejects.toThrow(
+    /collections.items.*does not read back/,
+  )
+})
+
+it.each(['passes on', 'rejects'])('keeps the rows of a wrapper that %s the probe', async (kind) => {
+  const inner = memoryStore()
+  const store = withMethods(inner, {
+    async write(write) {
+      if (kind === 'rejects' && !write.id.startsWith('list|')) throw new Error('unknown type')
+      return await inner.write(write)
+    },
+  })
+  await using t = await testApp(lists, { nodes: 1, store })
+  await t.client.list('a').set()
+  await t.restart()
+  expect(await t.client.list('a').get()).toBe(1)
+  expect(await inner.ids({ limit: 10 })).toEqual(['list|a'])
+})
