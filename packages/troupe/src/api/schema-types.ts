@@ -69,7 +69,7 @@ export type WithSchemaInputs<Methods, Schemas> =
   Definitely<[keyof Schemas] extends [never] ? never : 'yes'> extends true
     ? {
         readonly [K in keyof Methods]: K extends keyof Schemas
-          ? WithInput<Methods[K], Pick<Schemas, K>> & { readonly '~checked'?: Checked<Schemas[K]> }
+          ? WithInput<Methods[K], Pick<Schemas, K>> & Checked<Schemas[K]>
           : Methods[K]
       }
     : Methods
@@ -98,10 +98,12 @@ type WithInput<Method, Schemas> =
       : never
     : Method
 
-/** The positions of the arguments that an entry of `schemas` checks. */
-type Checked<Entry> = Entry extends readonly [unknown, ...unknown[]]
-  ? keyof Entry & `${number}`
-  : string
+/** Carries the positions of the arguments that an entry of `schemas` checks. Undefined at run time. */
+type Checked<Entry> = {
+  readonly '~checked'?: Entry extends readonly [unknown, ...unknown[]]
+    ? keyof Entry & `${number}`
+    : string
+}
 
 /**
  * `Given` if it is wider than `Args`, and only at checked positions. Otherwise `Args`, which compiler errors then name.
