@@ -30,9 +30,13 @@ function write(folder: string, files: Files): string {
 }
 
 /** What the app prints after `SEEN`. It then exits, so that no node has to start. */
-async function seenIn(folder: string, entry = 'app.ts'): Promise<Record<string, unknown>> {
+async function seenIn(
+  folder: string,
+  entry = 'app.ts',
+  NODE_OPTIONS = '',
+): Promise<Record<string, unknown>> {
   // A read-only file system has no temporary folder.
-  const variables = { TMPDIR: join(folder, 'missing') }
+  const variables = { TMPDIR: join(folder, 'missing'), NODE_OPTIONS }
   const { output } = await troupe(folder, ['start', entry], variables).ended
   expect(output).toMatch(/^SEEN .*$/)
   return JSON.parse(output.slice('SEEN '.length))
@@ -319,6 +323,42 @@ it.each(Object.entries(NEEDS_NO_BUNDLE))('does not bundle %s', async (name, file
       ${report('{ mode, resolve: typeof import.meta.resolve }')}`,
   })
   expect(await seenIn(folder)).toEqual({ mode: 'test', resolve: 'function' })
+})
+
+it.each([
+  ['separate files', { 'main.ts': '' }],
+  ['a bundle', NEEDS_BUNDLE['a require cycle with export let']![0]],
+])('shows the names of packages to a monitoring agent, in %s', async (name, files) => {
+  const folder = write(join(scratch, `agent with ${name}`), {
+    ...files,
+    'agent.mjs': `import Module from 'node:module'
+      Module.register('./hooks.mjs', import.meta.url)
+      const { require } = Module.prototype
+      Module.prototype.require = function (id) { return id === 'queue' ? 'traced' : require.call(this, id) }`,
+    'hooks.mjs': `export async function resolve(specifier, context, next) {
+        const result = await next(specifier, context)
+        return specifier === 'mailer' ? { ...result, url: result.url + '?traced' } : result
+      }`,
+    'tsconfig.json': { compilerOptions: { paths: { old: ['./node_modules/new/index.js'] } } },
+    'node_modules/mailer/package.json': { type: 'module', exports: './index.js' },
+    'node_modules/mailer/index.js': `export default import.meta.url.split('?')[1]`,
+    'node_modules/queue/index.js': '',
+    'node_modules/old/index.js': `module.exports = 'old'`,
+    'node_modules/new/index.js': `module.exports = 'new'`,
+    'inner/node_modules/queue/index.js': `module.exports = 'inner'`,
+    'inner/index.ts': `export { default } from 'queue'`,
+    'app.ts': `import './main'
+      import mailer from 'mailer'
+      import alias from 'old'
+      import inner from './inner'
+      ${report(`{ mailer, queue: require('queue'), aliases: [alias, require('old')], inner }`)}`,
+  })
+  expect(await seenIn(folder, 'app.ts', '--no-deprecation --import ./agent.mjs')).toEqual({
+    mailer: 'traced',
+    queue: 'traced',
+    aliases: ['new', 'new'],
+    inner: 'inner',
+  })
 })
 
 it('reloads a bundled app', async () => {

@@ -24,6 +24,7 @@ import {
 } from './snapshot.ts'
 
 type Files = ReadonlyMap<string, Scanned>
+type Packages = Pick<Source, 'imports' | 'requires'>
 
 /** Decides from the sources alone, so no module runs before the decision. */
 export async function needsBundle(main: string, files: Files): Promise<boolean> {
@@ -98,6 +99,7 @@ const SKIP_DYNAMIC_IMPORTS: Plugin = {
 
 /** The app's own files as one ES module that takes the place of `main`. Packages stay where they are. */
 export async function bundle(main: string, files: Files, stamps: Stamps): Promise<Source> {
+  const packages: Packages = { imports: {}, requires: {} }
   const { outputFiles = [] } = await build({
     entryPoints: [main],
     outfile: `${main}.js`,
@@ -107,13 +109,16 @@ export async function bundle(main: string, files: Files, stamps: Stamps): Promis
     define: { 'import.meta': '__troupeMeta' },
     banner: { js: `const require = ${REQUIRE_FOR}(${JSON.stringify(main)});` },
     plugins: [
-      { name: 'packages', setup: externalizePackages },
+      {
+        name: 'packages',
+        setup: (bundler) => externalizePackages(bundler, dirname(main), packages),
+      },
       { name: 'app-files', setup: (bundler) => readFiles(bundler, files, stamps) },
     ],
     ...bundling(),
   })
   const code = outputFiles[0]?.text as string
-  return { format: 'module', code, imports: {}, requires: {}, names: [] }
+  return { format: 'module', code, ...packages, names: [] }
 }
 
 function bundling(): BuildOptions {
@@ -128,7 +133,7 @@ function bundling(): BuildOptions {
   }
 }
 
-function externalizePackages(bundler: PluginBuild): void {
+function externalizePackages(bundler: PluginBuild, folder: string, packages: Packages): void {
   bundler.onResolve({ filter: /^[^./]/ }, async ({ path, kind, resolveDir, pluginData }) => {
     if (pluginData === true || kind === 'entry-point' || isBuiltin(path)) return undefined
     const own = ownEntry(path)
@@ -136,7 +141,12 @@ function externalizePackages(bundler: PluginBuild): void {
     if (found === '') return kind === 'import-statement' ? undefined : { external: true }
     const isAlias = !isInstalled(found) && packageOf(dirname(found)) === packageOf(resolveDir)
     if (!own && (isAlias || isTypeScript(found) || found.endsWith('.json'))) return undefined
-    return { path: kind.startsWith('require') ? found : pathToFileURL(found).href, external: true }
+    const [url, isRequired] = [pathToFileURL(found).href, kind.startsWith('require')]
+    // Monitoring agents need the name. In the bundle it stands for the copy that the entry's folder has.
+    const atEntry = await bundler.resolve(path, { kind, resolveDir: folder, pluginData: true })
+    if (atEntry.path !== found) return { path: isRequired ? found : url, external: true }
+    packages[isRequired ? 'requires' : 'imports'][path] = url
+    return { path, external: true }
   })
 }
 

@@ -10,8 +10,8 @@ import { dirname, extname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { compileFunction } from 'node:vm'
 import { addHook } from 'pirates'
-import { REQUIRE_KEY } from './snapshot.ts'
-import { parseJson, pathOf, Sources, type Version } from './sources.ts'
+import { isInstalled, REQUIRE_KEY } from './snapshot.ts'
+import { agreesWith, parseJson, pathOf, Sources, type Version } from './sources.ts'
 
 /** Makes `import` and `require` in this thread load the app's files from `version`. Resolves with the entry's path. */
 export async function installLoader(version: Version): Promise<string> {
@@ -90,12 +90,14 @@ function registerSyncHooks(sources: Sources): void {
       const [parent, kind] = [context.parentURL, kindOf(context)]
       const known = sources.lookUp(specifier, parent, kind)
       if (known !== undefined && sources.has(known)) return { url: known, shortCircuit: true }
-      if (known !== undefined) return next(kind === 'import' ? known : pathOf(known), context)
       try {
-        return next(specifier, context)
+        const result = next(specifier, context)
+        if (known === undefined || agreesWith(known, result.url)) return result
       } catch (error) {
-        return { url: sources.search(specifier, parent, kind, error), shortCircuit: true }
+        if (known === undefined)
+          return { url: sources.search(specifier, parent, kind, error), shortCircuit: true }
       }
+      return next(kind === 'import' ? known : pathOf(known), context)
     },
     load(url, context, next) {
       if (kindOf(context) === 'import') {
@@ -133,6 +135,9 @@ function requireFor(sources: Sources, from: string, native: NodeJS.Require): Nod
     if (cached && isGone) return cached.exports
     const standIn = isGone ? standIns.get(path) : undefined
     if (standIn !== undefined) return (native(standIn) as { namespace: unknown }).namespace
+    // Monitoring agents that wrap `require` pick packages by name.
+    if (source === undefined && isInstalled(path) && resolvesTo(native, specifier, path))
+      return native(specifier)
     if (source === undefined || source.format === 'module') return native(path)
     if (source.format === 'commonjs' && !isGone) return native(path)
 
@@ -149,4 +154,12 @@ function requireFor(sources: Sources, from: string, native: NodeJS.Require): Nod
     return module.exports
   }
   return Object.assign(require, native, { resolve: Object.assign(resolve, native.resolve) })
+}
+
+function resolvesTo(native: NodeJS.Require, specifier: string, path: string): boolean {
+  try {
+    return native.resolve(specifier) === path
+  } catch {
+    return false
+  }
 }

@@ -1,6 +1,6 @@
 /** The hooks for `module.register`, which run in a thread of their own. */
 import type { InitializeHook, LoadHook, ResolveHook } from 'node:module'
-import { Sources, type Version } from './sources.ts'
+import { agreesWith, Sources, type Version } from './sources.ts'
 
 let sources: Sources
 
@@ -11,16 +11,17 @@ export const initialize: InitializeHook<Version> = (version) => {
 export const resolve: ResolveHook = async (specifier, context, next) => {
   const known = sources.lookUp(specifier, context.parentURL, 'import')
   if (known !== undefined && sources.has(known)) return { url: known, shortCircuit: true }
-  // Other hooks, such as those of OpenTelemetry, still see the packages.
-  if (known !== undefined) return next(known, context)
   try {
-    return await next(specifier, context)
+    const result = await next(specifier, context)
+    if (known === undefined || agreesWith(known, result.url)) return result
   } catch (error) {
-    return {
-      url: sources.search(specifier, context.parentURL, 'import', error),
-      shortCircuit: true,
-    }
+    if (known === undefined)
+      return {
+        url: sources.search(specifier, context.parentURL, 'import', error),
+        shortCircuit: true,
+      }
   }
+  return next(known, context)
 }
 
 export const load: LoadHook = (url, context, next) => {

@@ -183,6 +183,14 @@ export function pathOf(url: string | undefined): string {
   return url?.startsWith('file:') ? fileURLToPath(url) : ''
 }
 
+/**
+ * Monitoring agents pick packages by name, so the other hooks resolve the name first. Their `url` is used unless
+ * it is another file than the compiler has `found`, as for an alias or a second copy of Troupe.
+ */
+export function agreesWith(found: string, url: string): boolean {
+  return !url.startsWith('file:') || pathOf(url) === pathOf(found)
+}
+
 /** An ES module whose exports are the properties of `expression`. */
 function facade(expression: string, { names, unwrapsDefault, hasNamespace }: Interop): string {
   const named = [...new Set(names)].filter((name) => name !== 'default')
