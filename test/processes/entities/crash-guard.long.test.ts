@@ -118,7 +118,11 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
       }
       await node.line('finished')
       expect(await reasonFor(node.call)).toBeUndefined()
-      expect(errorsIn((await node.stop('SIGKILL')).output)).toEqual([])
+      const { output } = await node.stop('SIGKILL')
+      expect(errorsIn(output)).toEqual([])
+      expect(output.match(/while the inspector is open/g) ?? []).toHaveLength(
+        scenario === 'debugged' ? 1 : 0,
+      )
     })
   },
 )

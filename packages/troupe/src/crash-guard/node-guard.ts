@@ -55,6 +55,7 @@ class NodeGuard implements CrashGuard, Watched {
     blamesFor(await this.#limited(this.#list.read()), this.settings.uid, this.#timers.now()),
   )
   #isWithdrawing = false
+  #hasReportedInspector = false
 
   constructor(cluster: Cluster, settings: GuardedNode, list: CulpritList, watchdog: Watchdog) {
     const { system } = cluster
@@ -112,6 +113,15 @@ class NodeGuard implements CrashGuard, Watched {
       // The next heartbeat tries again. The node already reports a store that is unavailable.
       .catch(() => {})
       .finally(() => (this.#isWithdrawing = false))
+  }
+
+  inspected(): void {
+    if (this.#hasReportedInspector) return
+    this.#hasReportedInspector = true
+    this.#system.log.warn(
+      {},
+      'crash guard cannot notice a blocked event loop while the inspector is open. Unless you are debugging, remove --inspect, or the option of the monitoring agent that opens it',
+    )
   }
 
   failed(error: unknown): void {

@@ -21,12 +21,20 @@ export interface Watched {
   written(incident: Incident, at: number, failure: string | undefined): void
   /** The event loop turns. */
   heartbeat(): void
+  /** The inspector is open, so a blocked event loop goes unnoticed. Repeated with each heartbeat. */
+  inspected(): void
   failed(error: unknown): void
 }
 
 export const BLOCKED = 'method or reminder blocked the event loop; move its work to a worker thread'
 
 let shared: Watchdog | undefined
+let isDebuggerExpected = false
+
+/** The user has asked Troupe for an inspector in this process, and needs no warning about it. */
+export function expectDebugger(): void {
+  isDebuggerExpected = true
+}
 
 /** The thread and the process listeners that all nodes of a process share. They end with the last node. */
 export class Watchdog {
@@ -154,6 +162,7 @@ export class Watchdog {
     const isOpen =
       process.features.inspector && process.getBuiltinModule('node:inspector').url() !== undefined
     Atomics.store(this.attribution.cells, CELL.debugged, isOpen ? 1 : 0)
+    if (isOpen && !isDebuggerExpected) for (const node of this.#nodes.values()) node.inspected()
   }
 
   #send(message: ToWatchdog): void {

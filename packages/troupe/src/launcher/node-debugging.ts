@@ -1,6 +1,7 @@
 /** What a node process needs to be debugged: an inspector, and the clock that stops at breakpoints. */
 import { type Clock, nodePlatform, type Platform } from '@troupe/actor'
 import { detached, TimerWheel } from '@troupe/actor/spi'
+import { expectDebugger } from '../crash-guard/watchdog.ts'
 import { TroupeError } from '../errors.ts'
 import { firstGrant, type Grant, timeOf } from './shared-clock.ts'
 
@@ -18,6 +19,7 @@ export function inspectorPort(): number | undefined {
 /** Returns the port. An inspector that an editor has opened in this process stays as it is. */
 export function openInspector(port: number): number {
   const inspector = process.getBuiltinModule('node:inspector')
+  expectDebugger()
   if (inspectorPort() === undefined) inspector.open(port, '127.0.0.1')
   // Node.js waits at exit for the debugger to disconnect, which would stop the cluster's clock.
   process.on('exit', () => inspector.close())
