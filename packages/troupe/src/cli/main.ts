@@ -118,6 +118,14 @@ program
       .default(5_000),
   )
   .addOption(
+    fromEnv(
+      '--keep-alive-ms <ms>',
+      'how long an idle HTTP connection stays open; set it above the idle timeout of the load balancer',
+    )
+      .argParser(wholeNumber(1_000, 86_400_000))
+      .default(75_000),
+  )
+  .addOption(
     fromEnv('--log-level <level>', 'the lowest level to log')
       .choices(['trace', 'debug', 'info', 'warn', 'error'])
       .default('info'),

@@ -24,6 +24,7 @@ interface StartFlags extends TlsFlags {
   readonly advertisedHost?: string
   readonly acceptablePauseMs: number
   readonly drainMs: number
+  readonly keepAliveMs: number
   readonly logLevel: string
   /** Whether a flag that has a default was set, on the command line or in the environment. */
   isGiven(flag: 'clusterPort' | 'acceptablePauseMs' | 'logLevel'): boolean
@@ -31,7 +32,7 @@ interface StartFlags extends TlsFlags {
 
 /** `signal` aborts when the process is told to stop. */
 export async function start(file: string, flags: StartFlags, signal: AbortSignal): Promise<void> {
-  const { store, port, host, drainMs } = flags
+  const { store, port, host, drainMs, keepAliveMs } = flags
   const name = flags.name || `${hostname()}-${port || process.pid}`
   const token = flags.token?.trim() || undefined
   let logger: Logger = pino({ level: flags.logLevel, base: { name } }, process.stdout)
@@ -43,12 +44,13 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
     const own = app.settings?.logger
     if (own !== undefined && 'level' in own && flags.isGiven('logLevel')) own.level = flags.logLevel
     logger = own ?? logger
+    reportUnusedPort(logger, port)
     const cluster = clusterOf(flags, tls, app.settings?.cluster ?? {})
     const allocation = flags.appVersion ? deployAllocation : undefined
     served = await serveNode(
       app,
       { store, name, cluster, logger, signal },
-      { host, port, access: { token }, drainMs, allocation },
+      { host, port, access: { token }, drainMs, keepAliveMs, allocation },
     )
   } catch (error) {
     if (!signal.aborted) throw error
@@ -65,6 +67,16 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
   )
   await node.system.whenTerminated
   exitSoon()
+}
+
+/** Hosting platforms send requests to `PORT`. The node does not take it, because the app may listen there. */
+function reportUnusedPort(logger: Logger, port: number): void {
+  const { PORT } = process.env
+  if (!PORT || Number(PORT) === port) return
+  logger.warn(
+    { PORT, port },
+    'PORT is set, but the node listens on another port. Unless the app listens on PORT itself, set TROUPE_PORT or --port to its value',
+  )
 }
 
 /** A flag that was given beats the app's setting, which beats the default of the flag. */

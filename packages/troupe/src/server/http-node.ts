@@ -28,6 +28,8 @@ export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
   readonly access: Access
   /** How long requests are still served after the shutdown has begun. */
   readonly drainMs: number
+  /** How long an idle connection stays open. */
+  readonly keepAliveMs?: number
   readonly timeline?: TimelineSink
 }
 
@@ -53,6 +55,7 @@ export async function serveNode(
     () => appRoutes,
     http.access,
   )
+  if (http.keepAliveMs !== undefined) server.keepAliveTimeout = http.keepAliveMs
   const port = await listen(server, http.host, http.port)
   let node: RunningNode | undefined
   try {
