@@ -100,6 +100,7 @@ describe('troupe start without seeds', () => {
       expect(output).toMatch(
         /^START_FAILED: the node at \S+ uses the same store.*\(.*authenticat.*same secret/m,
       )
+      if (TROUPE_SECRET === undefined) expect(output).toContain('set a secret (TROUPE_SECRET)')
     }
     await first.sees({ members: 1 })
     expect((await first.stop()).output).not.toMatch(/evicted|expelling/)

@@ -3,8 +3,9 @@ import { livenessMs, timerTask } from '@troupe/actor/spi'
 import { boolean, record } from '@troupe/crdt/wire'
 import type { Protocol } from '../links/protocol.ts'
 import type { LocalNode } from '../local-node.ts'
-import type { UniqueAddress } from '../node-address.ts'
+import { parseAddress, type UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
+import { isLoopback } from '../settings.ts'
 import { type ArbiterEffect, Arbitration, ROUND_MS } from './arbitration.ts'
 import { type Arbiter, decodeRoster, encodeRoster, type Roster, withoutNodes } from './roster.ts'
 import { SharedStore } from './shared-store.ts'
@@ -48,7 +49,13 @@ export class ArbiterDriver {
     if (peer === undefined) return 'it is waiting for the other nodes that use the store'
     const failure =
       this.#remoting.failureOf(peer.address) ?? `it cannot reach ${this.#remoting.self.address}`
-    return `the node at ${peer.address} uses the same store, but the link to it fails (${failure}); check that both have the same secret and TLS settings, and reach each other's advertised address`
+    const isLocal = [peer, this.#remoting.self].some(({ address }) =>
+      isLoopback(parseAddress(address).host),
+    )
+    const advice = isLocal
+      ? '. Without a secret, a node listens only on loopback: to link containers or machines, set a secret (TROUPE_SECRET) and stop the nodes that have none'
+      : ''
+    return `the node at ${peer.address} uses the same store, but the link to it fails (${failure}); check that both have the same secret and TLS settings, and reach each other's advertised address${advice}`
   }
 
   /** `membership` receives the effects of each round. */

@@ -44,7 +44,7 @@ async function reportServer(
   if (server.fsync === 'off') {
     log.warn(
       {},
-      'PostgreSQL runs with fsync = off; a crash of its machine can lose confirmed calls and corrupt the database. Turn fsync on',
+      'PostgreSQL runs with fsync = off. That is safe on a service that makes commits durable by replication instead. Otherwise turn fsync on: a crash of the machine can lose confirmed calls and corrupt the database',
     )
   }
   if (server.skips_standbys) {
