@@ -66,6 +66,8 @@ export class HostGuard {
       for (const key of keys) intercept(owner, key, name === '' ? key : `${name}.${key}`)
     }
     if (this.#virtual !== undefined) {
+      const now = (globalThis as { Temporal?: { Now?: object } }).Temporal?.Now ?? {}
+      for (const key of Object.getOwnPropertyNames(now)) intercept(now, key, `Temporal.Now.${key}`)
       intercept(builtins, 'randomUUID', 'crypto.randomUUID')
       intercept(builtins, 'sleep', 'sleep')
       intercept(AbortSignal, 'timeout', 'AbortSignal.timeout')

@@ -10,6 +10,13 @@ import timersPromises from 'node:timers/promises'
 type Time = Pick<Platform, 'clock' | 'timers'>
 type Callback = (...args: unknown[]) => void
 
+/** The types of Node.js 20 lack `Temporal`. */
+declare const Temporal: { readonly Instant: { fromEpochMilliseconds(ms: number): Instant } }
+interface Instant {
+  toZonedDateTimeISO(zone: unknown): ZonedDateTime
+}
+type ZonedDateTime = Record<'toPlainDateTime' | 'toPlainDate' | 'toPlainTime', () => unknown>
+
 /** The node whose code is running, also after an `await`. */
 const currentNode = new AsyncLocalStorage<Time>()
 
@@ -31,8 +38,17 @@ export class VirtualGlobals {
       args: unknown[],
       repeats = false,
     ): VirtualTimeout => new VirtualTimeout(this.#time.timers, () => callback(...args), ms, repeats)
+    const instant = (): Instant => Temporal.Instant.fromEpochMilliseconds(Math.floor(this.wallMs()))
+    const zoned = (
+      zone: unknown = Intl.DateTimeFormat().resolvedOptions().timeZone,
+    ): ZonedDateTime => instant().toZonedDateTimeISO(zone)
     this.functions = {
       'Date.now': () => this.wallMs(),
+      'Temporal.Now.instant': instant,
+      'Temporal.Now.zonedDateTimeISO': zoned,
+      'Temporal.Now.plainDateTimeISO': (zone: unknown) => zoned(zone).toPlainDateTime(),
+      'Temporal.Now.plainDateISO': (zone: unknown) => zoned(zone).toPlainDate(),
+      'Temporal.Now.plainTimeISO': (zone: unknown) => zoned(zone).toPlainTime(),
       'performance.now': () => this.#time.clock.monotonicMs(),
       'Math.random': () => random.next(),
       'crypto.randomUUID': () => uuidOf(random),
