@@ -95,7 +95,7 @@ async function applyManifests(folder: string) {
 
 /** Runs its RUN and CMD instructions on this machine, without a container. */
 async function runDockerfile(folder: string) {
-  const dockerfile = readFileSync(join(folder, 'Dockerfile'), 'utf8')
+  const dockerfile = readFileSync(join(folder, 'Dockerfile'), 'utf8').replaceAll('\\\n', '')
   const all = (name: string) =>
     Array.from(dockerfile.matchAll(new RegExp(`^${name} (.*)`, 'gm')), ([, rest]) => rest!)
   const env = Object.fromEntries(all('ENV').map((pair) => pair.split('=')))

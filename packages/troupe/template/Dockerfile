@@ -2,7 +2,11 @@ FROM node:22-slim
 WORKDIR /app
 ENV NODE_ENV=production
 COPY . .
-RUN npm ci --omit=dev
+# The lock file selects the package manager: pnpm, Yarn 1, a later Yarn, or npm.
+RUN if [ -f pnpm-lock.yaml ]; then corepack pnpm install --frozen-lockfile --prod; \
+  elif grep -qs 'yarn lockfile v1' yarn.lock; then corepack yarn install --frozen-lockfile --production; \
+  elif [ -f yarn.lock ]; then YARN_NODE_LINKER=node-modules corepack yarn workspaces focus --all --production; \
+  else npm ci --omit=dev; fi
 USER 1000
 EXPOSE 7070 2551
 ENV TROUPE_CLUSTER_PORT=2551

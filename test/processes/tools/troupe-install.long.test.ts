@@ -115,6 +115,13 @@ it('runs testApp under Jest', async () => {
 
 it('installs with pnpm', async () => {
   const folder = project(join(scratch, 'pnpm'))
-  await succeed(folder, [join(scratch, 'tool/node_modules/.bin/pnpm'), 'add', tarball])
+  cpSync(join(shop, 'pnpm-workspace.yaml'), join(folder, 'pnpm-workspace.yaml'))
+  // Later versions fail by default if an install script is neither allowed nor denied.
+  await succeed(folder, [
+    join(scratch, 'tool/node_modules/.bin/pnpm'),
+    'add',
+    '--config.strict-dep-builds=true',
+    tarball,
+  ])
   await expectToWork(folder)
 })

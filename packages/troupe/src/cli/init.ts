@@ -1,12 +1,12 @@
 import { execSync } from 'node:child_process'
 import {
-  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -14,6 +14,7 @@ import { basename, dirname, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { TroupeError } from '../errors.ts'
 import { installation } from './installation.ts'
+import { type PackageManager, packageManagerOf, textOf } from './package-manager.ts'
 
 const TEMPLATE = fileURLToPath(new URL('../../template', import.meta.url))
 const EXAMPLES = fileURLToPath(new URL('../../../../examples', import.meta.url))
@@ -75,19 +76,44 @@ export function init(folder: string, { example }: { readonly example?: string } 
     dependencies: { ...needs.dependencies, troupe: `file:${tarball}` },
     devDependencies: { ...needs.devDependencies, ...TOOLS },
   }
+  const manager = packageManagerOf(folder)
+  const tool = manager.name
+  const [add, run] = tool === 'npm' ? ['npm install', 'npx'] : [`${tool} add`, tool]
   const steps = create('package.json', () => `${JSON.stringify(manifest, null, 2)}\n`)
-    ? ['npm install', 'npm test', 'npm run dev']
+    ? [`${tool} install`, `${tool} test`, `${tool} run dev`]
     : [
-        ...(isInstalled ? [] : [`npm install ./${tarball}`]),
-        'npm install --save-dev vitest@4 typescript@5 @types/node@20',
-        ...installSteps('npm install', needs.dependencies),
-        ...installSteps('npm install --save-dev', needs.devDependencies),
-        'npx vitest run',
-        'npx troupe dev',
+        ...(isInstalled ? [] : [`${add} troupe@file:./${tarball}`]),
+        `${add} -D vitest@4 typescript@5 @types/node@20`,
+        ...installSteps(add, needs.dependencies),
+        ...installSteps(`${add} -D`, needs.devDependencies),
+        `${run} ${SCRIPTS.test}`,
+        `${run} troupe dev`,
       ]
+  configure(manager, folder, create)
   if (!readFileSync(join(folder, '.gitignore'), 'utf8').includes('.troupe'))
     console.log('\nAdd .troupe/ to .gitignore: troupe dev keeps its data there.')
   console.log(`\nNext${folder === '.' ? '' : `, in ${folder}`}:\n  ${steps.join('\n  ')}`)
+}
+
+/** Creates the package manager's settings, or says what to add to those that the project has. */
+function configure(
+  { root, settings }: PackageManager,
+  folder: string,
+  create: (name: string, content: () => string) => void,
+): void {
+  const isRoot = root === resolve(folder)
+  if (settings !== undefined) {
+    const path = join(root, settings.file)
+    // A new file would override the settings in package.json.
+    const hasOwn = /"pnpm"\s*:\s*\{/.test(textOf(join(root, 'package.json')))
+    if (isRoot && !hasOwn) create(settings.file, () => settings.head + settings.text)
+    if (!settings.pattern.test(textOf(path)))
+      console.log(`\nSet this in ${path}:\n${settings.text}`)
+  }
+  if (!isRoot)
+    console.log(
+      `\nThe Dockerfile needs a lock file beside it. If this project uses the one in ${root}, adapt it to build from there.`,
+    )
 }
 
 function exampleFolder(name: string): string {
@@ -110,13 +136,20 @@ function checkNoOtherApp(path: string, example: string): void {
 
 /** The name in the project and the path of each file, without what an install or a run has left. */
 function filesIn(source: string): [name: string, path: string][] {
-  return readdirSync(source, { recursive: true, withFileTypes: true }).flatMap((entry) => {
-    const path = join(entry.parentPath, entry.name)
-    const name = relative(source, path)
-    if (!entry.isFile() || /^(\.|node_modules)/.test(name)) return []
+  return readdirSync(source).flatMap((name) => {
+    if (/^(\.|node_modules)/.test(name)) return []
     // npm does not pack `.gitignore`, so the template writes a leading dot as `_`.
-    return [[name.replace(/^_/, '.'), path]]
+    return pathsUnder(join(source, name)).map((path): [string, string] => [
+      relative(source, path).replace(/^_/, '.'),
+      path,
+    ])
   })
+}
+
+/** Yarn may run this command from a zip file, in which `cpSync` and a recursive `readdirSync` do not work. */
+function pathsUnder(path: string): string[] {
+  if (statSync(path).isFile()) return [path]
+  return readdirSync(path).flatMap((name) => pathsUnder(join(path, name)))
 }
 
 function installSteps(command: string, packages: Needs['dependencies'] = {}): string[] {
@@ -131,8 +164,12 @@ function packInstallation(): Buffer {
     // An installed copy is already built, and lacks what its own scripts need. A checkout packs itself.
     if (existsSync(join(folder, 'lib'))) {
       cwd = join(scratch, 'package')
-      for (const name of ['lib', 'LICENSE', 'README.md', 'CHANGELOG.md', 'SECURITY.md', 'docs'])
-        cpSync(join(folder, name), join(cwd, name), { recursive: true })
+      const names = ['lib', 'LICENSE', 'README.md', 'CHANGELOG.md', 'SECURITY.md', 'docs']
+      for (const path of names.flatMap((name) => pathsUnder(join(folder, name)))) {
+        const copy = join(cwd, relative(folder, path))
+        mkdirSync(dirname(copy), { recursive: true })
+        writeFileSync(copy, readFileSync(path), { mode: statSync(path).mode })
+      }
       const manifest = JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as object
       writeFileSync(
         join(cwd, 'package.json'),
@@ -141,7 +178,12 @@ function packInstallation(): Buffer {
     }
     execSync('npm pack --silent', {
       cwd,
-      env: { ...process.env, npm_config_pack_destination: scratch },
+      // Yarn preloads its hooks through NODE_OPTIONS, which slows npm.
+      env: {
+        ...process.env,
+        ...(process.versions['pnp'] && { NODE_OPTIONS: '' }),
+        npm_config_pack_destination: scratch,
+      },
       stdio: 'pipe',
       timeout: 600_000,
     })

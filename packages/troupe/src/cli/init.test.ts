@@ -1,0 +1,62 @@
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { init } from './init.ts'
+import { installation } from './installation.ts'
+
+function initAmong(files: Record<string, string>, { project = '.', agent = '' } = {}) {
+  const root = mkdtempSync(join(tmpdir(), 'troupe-init-'))
+  const log = vi.spyOn(console, 'log').mockImplementation(() => {})
+  vi.stubEnv('npm_config_user_agent', agent)
+  onTestFinished(() => {
+    log.mockRestore()
+    vi.unstubAllEnvs()
+    rmSync(root, { recursive: true })
+  })
+  const tarball = `${project}/vendor/troupe-${installation().version}.tgz`
+  for (const [name, text] of Object.entries({ ...files, [tarball]: '' })) {
+    mkdirSync(dirname(join(root, name)), { recursive: true })
+    writeFileSync(join(root, name), text)
+  }
+  init(join(root, project))
+  const settings = ['pnpm-workspace.yaml', '.yarnrc.yml'].filter((name) =>
+    existsSync(join(root, project, name)),
+  )
+  return { root, settings, output: log.mock.calls.join('\n') }
+}
+
+it.each<[Record<string, string>, string, string[]]>([
+  [{}, 'npm install', ['pnpm-workspace.yaml']],
+  [{ 'package-lock.json': '' }, 'npm install', []],
+  [{ 'pnpm-lock.yaml': '' }, 'pnpm add', ['pnpm-workspace.yaml']],
+  [{ 'package.json': '{ "packageManager": "pnpm@9.1.0" }' }, 'pnpm add', []],
+  [{ 'package.json': '{ "packageManager": "yarn@4.1.0" }' }, 'yarn add', ['.yarnrc.yml']],
+  [{ 'yarn.lock': '# yarn lockfile v1' }, 'yarn add', []],
+])('with %j, advises %s and creates %j', (files, add, expected) => {
+  const { output, settings } = initAmong({ 'package.json': '{}', ...files })
+  expect(output).toContain(`  ${add} -D vitest`)
+  expect(output).not.toContain('Set this')
+  expect(settings).toEqual(expected)
+})
+
+it('gives a new project the package manager that runs the command', () => {
+  expect(initAmong({}, { agent: 'pnpm/12.0.0 npm/?' }).output).toContain('  pnpm install')
+})
+
+it.each(['.', 'apps/shop'])('leaves the settings of a workspace alone, in %s', (project) => {
+  const text = 'packages: [apps/*]'
+  const { root, output, settings } = initAmong({ 'pnpm-workspace.yaml': text }, { project })
+  const path = join(root, 'pnpm-workspace.yaml')
+  expect(output).toContain(`Set this in ${path}`)
+  expect(output.includes('The Dockerfile needs')).toBe(project !== '.')
+  expect(settings).toHaveLength(project === '.' ? 1 : 0)
+  expect(readFileSync(path, 'utf8')).toBe(text)
+})
+
+it('does not override the settings of pnpm in package.json', () => {
+  expect(initAmong({ 'package.json': '{ "pnpm": {} }', 'pnpm-lock.yaml': '' })).toMatchObject({
+    settings: [],
+    output: expect.stringContaining('lmdb: false'),
+  })
+})

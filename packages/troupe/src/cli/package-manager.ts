@@ -1,0 +1,75 @@
+/** What `troupe init` needs to know about npm, pnpm and Yarn. */
+import { existsSync, readFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+
+export interface PackageManager {
+  readonly name: 'npm' | 'pnpm' | 'yarn'
+  /** The project's folder, or the root of its workspace. */
+  readonly root: string
+  readonly settings: Settings | undefined
+}
+
+/** What Troupe needs in a file at the root. */
+interface Settings {
+  readonly file: string
+  /** What a new file needs before `text`. */
+  readonly head: string
+  readonly text: string
+  /** Matches a file that needs no change. */
+  readonly pattern: RegExp
+}
+
+/** The nearest folder that names a package manager decides, and otherwise the one that runs this command. */
+export function packageManagerOf(folder: string): PackageManager {
+  const agent = process.env['npm_config_user_agent'] ?? ''
+  let root = resolve(folder)
+  while (namedIn(root) === undefined && root !== dirname(root)) root = dirname(root)
+  const named = namedIn(root)
+  if (named === undefined) root = resolve(folder)
+  // A lock file does not tell the version.
+  const [name, major] = (
+    named === undefined || agent.startsWith(`${named}/`) ? agent : named
+  ).split(/[@/.]/)
+  // Up to version 10, pnpm only warns about install scripts.
+  if (name === 'pnpm') return { name, root, settings: Number(major) <= 10 ? undefined : PNPM }
+  if (name === 'yarn') return { name, root, settings: major === '1' ? undefined : YARN }
+  // Without a lock file, the first install may still be one with pnpm.
+  return { name: 'npm', root, settings: named === undefined ? PNPM : undefined }
+}
+
+function namedIn(folder: string): string | undefined {
+  const has = (name: string): boolean => existsSync(join(folder, name))
+  const field = /"packageManager"\s*:\s*"(.+?)"/.exec(textOf(join(folder, 'package.json')))?.[1]
+  if (field !== undefined) return field
+  if (has('pnpm-lock.yaml')) return 'pnpm'
+  if (has('yarn.lock'))
+    return textOf(join(folder, 'yarn.lock')).includes('yarn lockfile v1') ? 'yarn@1' : 'yarn'
+  if (has('package-lock.json')) return 'npm'
+  return /^packages:/m.test(textOf(join(folder, PNPM.file))) ? 'pnpm' : undefined
+}
+
+/** Empty if the file does not exist. */
+export function textOf(path: string): string {
+  return existsSync(path) ? readFileSync(path, 'utf8') : ''
+}
+
+const PNPM: Settings = {
+  file: 'pnpm-workspace.yaml',
+  head: "packages: ['.']\n",
+  text: `# For pnpm: these packages come with binaries, and need no install script.
+allowBuilds:
+  esbuild: false
+  lmdb: false
+  msgpackr-extract: false
+`,
+  pattern: /\blmdb['"]?: (true|false)|- ['"]?lmdb/,
+}
+
+const YARN: Settings = {
+  file: '.yarnrc.yml',
+  head: '',
+  text: `# Troupe does not support Plug'n'Play.
+nodeLinker: node-modules
+`,
+  pattern: /^nodeLinker: ['"]?(node-modules|pnpm)/m,
+}
