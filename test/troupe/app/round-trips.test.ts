@@ -1,6 +1,8 @@
 import { defineApp, entity } from 'troupe'
 import { testApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
+import { formatCallId } from '../../../packages/troupe/src/client/call-ids.ts'
+import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import { range, watchedStore } from './watched-store.ts'
 
 const counter = entity('counter', {
@@ -27,4 +29,29 @@ it('takes one store round trip for a new call on a busy entity, also soon after 
   for (const i of range(20)) await add(3_000 + i)
   expect([reads.mock.calls.length, counts.writes - writesBefore]).toEqual([0, 20])
   expect(await Promise.all(range(1_600).map(add))).toEqual(first)
+})
+
+it('keeps the receipt of a numbered call in the record, and converts it for earlier releases at a stop', async () => {
+  const { store, contentOf } = watchedStore()
+  let node!: RunningNode
+  const app = defineApp({
+    name: 'shop',
+    entities: { counter },
+    setup: (started) => void (node = started as never),
+  })
+  await using t = await testApp(app, { nodes: 1, store })
+  const attempt = {
+    callId: formatCallId({ session: 'a'.repeat(32), sequence: 1, floor: 1 }),
+    isRetry: false,
+  }
+  await Promise.all([
+    node.call({ type: 'counter', id: 'a', method: 'add', args: [], attempt }),
+    t.clock.advance('1s'),
+  ])
+  expect(await contentOf('counter|a')).toMatchObject({ revision: 1, others: 0 })
+
+  await Promise.all([node.system.terminate(), t.clock.advance('1m')])
+  const { text } = await contentOf('counter|a')
+  expect(text).toContain(attempt.callId)
+  expect(text).not.toContain('forgotten')
 })

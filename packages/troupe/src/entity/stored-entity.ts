@@ -277,7 +277,7 @@ export class StoredEntity {
 
   /** Finishes the pending writes. */
   async close(): Promise<void> {
-    if (this.record.isUntidy || this.record.history.needsDowngrade) this.changed()
+    if (this.record.isUntidy || this.record.history.needsDowngrade(this.now())) this.changed()
     await this.durable()
     this.discard({ type: 'Retry', reason: `${this.storeId} has stopped` })
   }

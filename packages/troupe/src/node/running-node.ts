@@ -224,8 +224,11 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.keepsRows && this.cluster.allReadRows
   }
 
+  /** A node that stops may be replaced by one of an earlier release. */
   get mayUseClientSessions(): boolean {
-    return this.cluster.allReadClientSessions
+    return (
+      this.cluster.allReadClientSessions && this.system.coordinatedShutdown.reason === undefined
+    )
   }
 
   /** Whether calls through this node are served. */

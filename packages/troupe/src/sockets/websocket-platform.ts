@@ -68,10 +68,16 @@ function connect(url: string, events: SocketEvents, hint: string, isWeak: boolea
       },
     }
   }
-  // Nodes never accept compression, so `ws` need not offer it.
-  const socket = usesWs ? new Socket(url, { perMessageDeflate: false }) : new Socket(url)
   let stream: Parameters<typeof corkBriefly>[0] | undefined
-  if (usesWs && isWeak) socket.once('upgrade', (response) => (stream = response.socket.unref()))
+  const options: NodeWebSocket.ClientOptions = {
+    // Nodes never accept compression, so `ws` need not offer it.
+    perMessageDeflate: false,
+    finishRequest(request) {
+      if (isWeak) request.once('socket', (dialed) => (stream = dialed.unref()))
+      request.end()
+    },
+  }
+  const socket = usesWs ? new Socket(url, options) : new Socket(url)
   socket.binaryType = 'arraybuffer'
   socket.addEventListener('open', () => events.open())
   socket.addEventListener('message', ({ data }) =>

@@ -348,17 +348,29 @@ describe('the calls of a client that numbers them', () => {
     const entity = new Entity()
     const later = (id: string) => ({
       ...request(id),
-      deadline: START + HOUR,
-      key: clientKey(id, START + HOUR, false),
+      deadline: START + 3 * MINUTE,
+      key: clientKey(id, START + 2 * MINUTE, false),
     })
     entity.runs(request(numberedId(1, 1)))
+    entity.now += 2 * MINUTE
     for (const id of [numberedId(2, 1), numberedId(3, 2)]) entity.runs(later(id))
-    entity.now += 30 * MINUTE
+    entity.now += MINUTE
     entity.failOver()
 
     expect(entity.call(later(numberedId(2, 1)), () => expect.unreachable()).reply).toEqual(
       CHANGE.reply,
     )
+  })
+
+  it('gives a call with a long timeout an ordinary receipt', () => {
+    const entity = new Entity()
+    entity.runs(callOf({ key: clientKey(numberedId(1, 1), START + HOUR, false) }))
+    entity.flush()
+    expect(entity.store.record).toMatchObject({
+      clients: undefined,
+      forgotten: undefined,
+      hasReceipts: true,
+    })
   })
 
   it('runs a call that a later one has overtaken', () => {

@@ -32,7 +32,7 @@ import { isOverdue, Sessions } from './sessions.ts'
 export interface Capacity {
   /** The store has rows, and every member reads them. */
   readonly mayUseRows: boolean
-  /** Every member reads the sessions of clients. */
+  /** The next owner of an entity is expected to read the sessions of clients. */
   readonly mayUseClientSessions?: boolean
   /** The memory for the remembered results of an entity that cannot use rows. */
   readonly resultBytesMax: number
@@ -123,9 +123,10 @@ export class CallHistory {
     return Math.max(this.#sessions.lastExpiry(), this.#clients?.lastExpiry ?? -Infinity)
   }
 
-  /** A member could not read some of the receipts. The next write moves them to the log. */
-  get needsDowngrade(): boolean {
-    return (this.#clients?.bytes ?? 0) > 0 && !this.#capacity.mayUseClientSessions
+  /** The next owner may not read some of the receipts. The next write moves them to the log. */
+  needsDowngrade(now: number): boolean {
+    if (!this.#clients?.bytes || this.#capacity.mayUseClientSessions) return false
+    return this.#clients.lastExpiry >= now
   }
 
   /** The ids of the receipts that the verdict on `call` depends on. */
@@ -194,7 +195,7 @@ export class CallHistory {
       const isIdUsed = isApplied && reach !== undefined && isForUser(call)
       const until = isIdUsed ? Math.max(key.until, now + idRetentionMs(call, reach)) : key.until
       const receipt = receiptOf(isIdUsed ? { ...key, until } : key, value)
-      if (!this.#addToClient(call, receipt)) this.#put(receipt, now)
+      if (!this.#addToClient(call, receipt, now)) this.#put(receipt, now)
     }
     // A user's retry must be told from a new call with the same idempotency key.
     const needsOwn = isApplied && isKeyedByUser(call)
@@ -241,7 +242,7 @@ export class CallHistory {
 
   /** The history's part of the write that follows `revision`. */
   write(revision: number, now: number, rows: RowChange[]): HistoryWrite {
-    if (this.needsDowngrade) this.#downgrade(now)
+    if (this.needsDowngrade(now)) this.#downgrade(now)
     const clients = this.#clients?.stored(now) ?? []
     if (clients.length === 0) this.#clients = undefined
     const log = this.#log?.write(revision, now)
@@ -262,8 +263,9 @@ export class CallHistory {
     this.#rows?.written()
   }
 
-  /** The receipt of a retry lasts for a day, which is too long for a session. */
-  #addToClient(call: Call, receipt: Receipt): boolean {
+  /** Only for first attempts with an ordinary timeout: a session holds its place until its last receipt expires. */
+  #addToClient(call: Call, receipt: Receipt, now: number): boolean {
+    if (receipt.until > now + CLIENT_SESSION_MS) return false
     if (call.isRetry || kindOf(call) !== 'Client' || !this.#capacity.mayUseClientSessions)
       return false
     return (this.#clients ??= new ClientSessions()).add(receipt)
@@ -415,5 +417,7 @@ const SESSION_RESULT_LENGTH = 256
 const READ_LENGTH_MIN = 4_096
 /** For a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
+/** The lifetime of a receipt with the default timeout, from a client whose clock is ahead. */
+const CLIENT_SESSION_MS = CALL_TIMEOUT_MS + 4 * SKEW_MS
 /** A released send can still be accepted until its deadline, on a clock that is behind. */
 const RELEASED_MS = CALL_TIMEOUT_MS + 2 * SKEW_MS
