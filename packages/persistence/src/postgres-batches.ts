@@ -80,7 +80,7 @@ export const WRITES: Operation<Write, WriteOutcome> = {
     const pack = ({ bytes, version }: Encoded): number[] => [data.add(bytes), bytes.length, version]
     const items = writes.map((write) => {
       const { state, events, fence, rows } = write
-      const tags = packTags(write.tags, write.indexes)
+      const tags = packedTags(write)
       const item = {
         id: write.id,
         epoch: write.epoch,
@@ -88,7 +88,7 @@ export const WRITES: Operation<Write, WriteOutcome> = {
         due: write.dueAt,
         expires: write.expiresAt,
         forget: write.forgetUpTo || undefined,
-        tags: tags.length > 0 ? tags.map(wellFormed) : undefined,
+        tags: tags.length > 0 ? tags : undefined,
         deletes: state === null || undefined,
         state: state ? pack(state) : undefined,
         events: events.length > 0 ? events.flatMap(pack) : undefined,
@@ -195,6 +195,10 @@ function groupsToLock(writes: readonly Write[]): string | null {
   return JSON.stringify(
     Array.from(groups, ([name, isExclusive]) => ({ name, is_exclusive: isExclusive })),
   )
+}
+
+export function packedTags({ tags, indexes }: Write): string[] {
+  return packTags(tags, indexes).map(wellFormed)
 }
 
 /** Replaces lone surrogates, as encoding a searched tag in UTF-8 does. */

@@ -29,6 +29,7 @@ import {
 } from './postgres-batches.ts'
 import { packTags, unpackTags } from './postgres-index-tables.ts'
 import { PostgresIndexes } from './postgres-indexes.ts'
+import { HAS_LONE_WRITE, LONE_WRITE, loneWriteValues } from './postgres-lone-write.ts'
 import { ROWS_LAYOUT } from './postgres-rows.ts'
 import { LAYOUT } from './postgres-tables.ts'
 import { checkBounds, refusalOf } from './rows.ts'
@@ -90,6 +91,8 @@ class PostgresStore implements PersistenceStore {
   readonly name = 'postgres'
   readonly place: string
   readonly #database: PostgresDatabase
+  readonly #schema: string
+  #hasLoneWrite = false
   readonly #loads = this.#batcher(LOADS)
   readonly #writes = this.#batcher(WRITES)
   /** Writes of many rows take long, so others share neither their statement nor their queue. */
@@ -114,6 +117,7 @@ class PostgresStore implements PersistenceStore {
       applicationName: 'troupe-persistence',
       Invalid: PersistenceError,
     })
+    this.#schema = options.schema ?? 'troupe'
     this.place = this.#database.place
     this.stateIndexes = new PostgresIndexes(this.#database)
   }
@@ -127,6 +131,7 @@ class PostgresStore implements PersistenceStore {
         'select store_id::text as id from SCHEMA.migrations where version = 3',
       )
       this.identity = row?.id
+      this.#hasLoneWrite = (await database.query(HAS_LONE_WRITE, [this.#schema])).length > 0
     } catch (cause) {
       throw new PersistenceError(
         'STORE_NOT_OPENED',
@@ -230,6 +235,23 @@ class PostgresStore implements PersistenceStore {
     })
   }
 
+  async #send<Item>(
+    operation: Operation<Item, unknown>,
+    items: readonly Item[],
+    locks: Locks,
+  ): Promise<Reply[]> {
+    const isLone = operation.name === WRITES.name && items.length === 1 && locks === 'Brief'
+    const values = isLone && this.#hasLoneWrite && loneWriteValues(items[0] as Write, BRIEF_MS)
+    if (!values)
+      return await this.#database.call(
+        operation.name,
+        operation.values(items, locks),
+        locks === 'Brief' ? BRIEF_MS : undefined,
+      )
+    const [row] = await this.#database.query<{ replies: string }>(LONE_WRITE, values)
+    return JSON.parse(row?.replies as string) as Reply[]
+  }
+
   /**
    * A batch waits briefly for locks. Then it is repeated without the locked entities, which wait alone. One
    * that fails on a value is halved until that value is alone. The server has rolled back in both cases.
@@ -245,11 +267,7 @@ class PostgresStore implements PersistenceStore {
     }
     let replies: Reply[]
     try {
-      replies = await this.#database.call(
-        operation.name,
-        operation.values(items, locks),
-        locks === 'Brief' ? BRIEF_MS : undefined,
-      )
+      replies = await this.#send(operation, items, locks)
     } catch (error) {
       if (locks === 'Brief' && codeOf(error) === LOCK_TIMEOUT)
         return this.#run(operation, items, 'Skip')

@@ -1,4 +1,5 @@
 import { postgresFunction, type PostgresLayout } from '@troupe/actor/spi'
+import { LONE_WRITE_FUNCTION } from './postgres-lone-write.ts'
 
 /**
  * A GIN index cannot return ids in order, so that each page would sort all ids of a tag. A trigger maintains
@@ -151,13 +152,14 @@ const DUE = postgresFunction(
 )
 
 /**
- * Two changes that alter no result, and so have no version: released nodes refuse one that they do not know.
+ * Changes that alter no result, and so have no version: released nodes refuse one that they do not know.
  *
  * Only release 0.1.0 reads `entities_by_tag`, and every change of a tag or due time writes it. The released `read_due`
  * scans a whole page beyond its upper bound, including the dead entries that a long transaction keeps there.
  */
 const TUNING = `
     drop index SCHEMA.entities_by_tag;
+    ${LONE_WRITE_FUNCTION};
     ${postgresFunction(
       'read_due',
       'until_ms bigint, after_ms bigint, after_id text, page bigint',

@@ -1,7 +1,7 @@
 import { type AddressInfo, createServer } from 'node:net'
 import { postgresStore } from '@troupe/persistence/postgres'
 import pg from 'pg'
-import { afterAll, describe, expect, it } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { aPersistenceStore } from '../../persistence/store-conformance.ts'
 import { sized } from '../../repo/sized.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
@@ -133,6 +133,52 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
     const times = `select written_at is not null as "hasTime" from old.events order by revision`
     expect(await query(times)).toEqual([{ hasTime: false }, { hasTime: true }])
   })
+
+  it.each(['lone', 'untuned'])(
+    'checks epoch, revision and generation of a lone write (%s)',
+    async (schema) => {
+      const pooled = new pg.Pool({ connectionString: url })
+      const sent = vi.spyOn(pg.Client.prototype, 'query')
+      onTestFinished(() => (sent.mockRestore(), pooled.end()))
+      await postgresStore({ pool: pooled, schema }).open()
+      if (schema === 'untuned') await query('drop function untuned.write_state')
+      const store = postgresStore({ pool: pooled, schema })
+      await store.open()
+      await store.load('a', 2, { group: 'g', claimsId: true })
+      const state = { bytes: json(1), version: 1 }
+      const fence = { group: 'g', generation: 0 }
+      const write = (after: number, other = {}) =>
+        store.write({
+          id: 'a',
+          epoch: 2,
+          after,
+          events: [],
+          state,
+          forgetUpTo: 0,
+          tags: [],
+          fence,
+          ...other,
+        })
+      await write(0)
+      sent.mockClear()
+
+      const tags = ['NULL', 'a"b\\,{}']
+      expect([await write(1), await write(2, { tags, expiresAt: 5 })]).toEqual([
+        { type: 'Written' },
+        { type: 'Written' },
+      ])
+      expect(sent.mock.calls.map(([text]) => text.includes('write_state'))).toEqual(
+        Array(2).fill(schema === 'lone'),
+      )
+      expect(await store.peek!('a')).toMatchObject({ revision: 3, tags })
+      await write(3, { tags })
+      expect(await store.rows!.expiring({ until: 9, limit: 9 })).toEqual([])
+      expect(await write(3, { tags })).toEqual({ type: 'Conflict', revision: 4 })
+      expect(await write(4, { tags, epoch: 1 })).toEqual({ type: 'Fenced', epoch: 2 })
+      await query(`update ${schema}.entities set generation = 1`)
+      expect(await write(4, { tags })).toMatchObject({ type: 'Conflict' })
+    },
+  )
 
   it('needs a url, and tells where it is without the password', () => {
     const noUrl = process.env['NOT_SET'] as string
