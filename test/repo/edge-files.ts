@@ -52,6 +52,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/server/http-node.ts',
   'packages/troupe/src/server/websocket-app-routes.ts',
   'packages/troupe/src/server/websocket-upgrades.ts',
+  'packages/troupe/src/server/fast-ticks.ts',
   'packages/troupe/src/sockets/cork.ts',
   'packages/troupe/src/sockets/websocket-platform.ts',
   'packages/troupe/src/store/coordination/folder-store.ts',

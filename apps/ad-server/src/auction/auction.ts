@@ -49,7 +49,7 @@ export function runAuction(
         candidate: candidateOf(
           response,
           creative,
-          { ...bid, categoryScore, floorMicros },
+          { categoryScore, floorMicros, ...bid },
           countsOf(creative.creativeId),
         ),
       }))
@@ -86,8 +86,20 @@ export function candidateOf(
   bid: Pick<Candidate, 'category' | 'categoryScore' | 'cpmMicros' | 'floorMicros'>,
   ctrStats: CreativeCounts,
 ): Candidate {
-  const creative = { creativeId, assetUrl, mime, width, height, landingUrl }
-  return { ...creative, ...bid, campaignId, advertiserId, campaignEpoch: epoch, ctrStats }
+  // V8 is slow to add properties after a spread, and every auction makes thousands of these.
+  return {
+    creativeId,
+    assetUrl,
+    mime,
+    width,
+    height,
+    landingUrl,
+    campaignId,
+    advertiserId,
+    campaignEpoch: epoch,
+    ctrStats,
+    ...bid,
+  }
 }
 
 export interface ClearingInput {

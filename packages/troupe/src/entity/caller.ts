@@ -220,7 +220,12 @@ export class Caller {
       for (let leftMs = timeoutMs; leftMs > 0;) {
         let reply: Reply | undefined
         try {
-          const options: OwnAskOptions = { timeoutMs: leftMs, signal, omitsCallSite: isForwarded }
+          // Of a batch's error, only the message is ever shown.
+          const options: OwnAskOptions = {
+            timeoutMs: leftMs,
+            signal,
+            omitsCallSite: isForwarded || isBatch,
+          }
           reply = await ref.ask(create, options)
         } catch (error) {
           signal?.throwIfAborted()

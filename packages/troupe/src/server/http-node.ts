@@ -21,6 +21,9 @@ import {
   shedsRequest,
   STARTING,
 } from './gateway/node-backend.ts'
+import { keepTicksFast } from './fast-ticks.ts'
+
+keepTicksFast()
 
 export interface HttpOptions extends Pick<NodeOptions, 'allocation'> {
   readonly host: string
