@@ -32,7 +32,7 @@ export class Batcher<Item, Result> {
   }
 
   add(item: Item, bytes: number): Promise<Result> {
-    const { now, timeoutMs } = this.#options
+    const { now, timeoutMs, linger } = this.#options
     let batch = this.#waiting.at(-1)
     if (
       batch === undefined ||
@@ -46,8 +46,11 @@ export class Batcher<Item, Result> {
     this.#schedule()
     return new Promise((resolve, reject) => {
       batch.calls.push({ item, expiresAt: now() + timeoutMs(), resolve, reject })
-      // The store can start on a full batch while this turn produces the next one.
-      if (batch.calls.length === ITEMS_MAX) detached(() => this.#flush())
+      // The store can start on a batch while this turn produces the next one. Otherwise callers that wait for their
+      // replies all end up in one batch, and the node and the database take turns being idle.
+      const startsEarly = linger !== undefined && this.#running.size === 0
+      if (batch.calls.length === ITEMS_MAX || (startsEarly && batch.calls.length === EARLY_ITEMS))
+        detached(() => this.#flush())
     })
   }
 
@@ -138,4 +141,5 @@ interface Call<Item, Result> {
 }
 
 const ITEMS_MAX = 256
+const EARLY_ITEMS = 32
 const BYTES_MAX = 4 * 1_024 * 1_024

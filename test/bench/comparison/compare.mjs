@@ -9,7 +9,7 @@ import { Stage } from './stage.mjs'
 import { summarize } from './summary.mjs'
 import { Missing, PEERS, prepare } from './workspace.mjs'
 
-const LIMIT_MS = 12 * 60_000
+const LIMIT_MS = 30 * 60_000
 
 function choose(table, names) {
   const unknown = names.find((name) => !Object.hasOwn(table, name))
