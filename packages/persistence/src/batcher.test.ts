@@ -81,3 +81,12 @@ it('waits for a slow batch only until the timer, a full batch or a drain', async
   expect(batches.map(({ length }) => length)).toEqual([1, 2, 256, 1])
   expect(timers.size).toBe(0)
 })
+
+it('starts an idle store on the first items of a large turn', async () => {
+  const { batches, ends, add } = lingering()
+  await add(...Array.from({ length: 100 }, () => 0))
+  ends[0]?.()
+  await turn()
+
+  expect(batches.map(({ length }) => length)).toEqual([32, 68])
+})

@@ -61,6 +61,24 @@ describe('a stream', () => {
     expect(links[0]?.messages).toEqual(['first', 'lonely', 'close', 'closer'])
   })
 
+  it('waits for the end of the turn under load, until its frames carry single messages again', () => {
+    const { stream: out, links, open, step, turn, advance } = stream()
+    out.tell(target(), 'one')
+    out.tell(target(), 'two')
+    open()
+    turn()
+    const leftAtOnce = Array.from({ length: 10 }, (_, i) => {
+      advance(1)
+      out.tell(target(), i)
+      step()
+      const hasLeft = links[0]?.messages.includes(i)
+      turn()
+      return hasLeft
+    })
+
+    expect(leftAtOnce).toEqual([...Array(8).fill(false), true, true])
+  })
+
   it('says again first what its owner wants said again', () => {
     const again: Post[] = []
     const { stream: out, links, open, turn, post } = stream(() => again)
