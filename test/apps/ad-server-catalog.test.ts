@@ -59,6 +59,20 @@ describe('a node that restarts with a catalog file', () => {
     expect(await listed()).toEqual(['tea Active 7', 'banned Active 7'])
   })
 
+  it('keeps a slot removed that the file moves to another page', async () => {
+    const file = fileOf('tea')
+    const { admin, restart } = await start(file)
+    await admin('DELETE /sites/site-1/slots/top')
+    const sites = file.sites.map((site) => ({
+      ...site,
+      pages: site.pages.map((page) => ({ ...page, url: `${page.url}moved` })),
+    }))
+    await restart(0, { ...file, sites })
+    const site = JSON.stringify((await admin('GET /sites/site-1')).body)
+    expect(site).toContain('moved')
+    expect(site).not.toContain('"top"')
+  })
+
   const paused = { status: 'Paused' }
 
   it('undoes the pause and the removal of an earlier start, on any node', async () => {

@@ -203,6 +203,8 @@ it(
       })
     }
     await using app = await testApp(appOf(), { store: withMethods(inner, { load }) })
+    // The start has probed the wrapper.
+    load.mockClear()
     const { list, work, ask, change } = toolsOf(app)
     const far = app.clock.now() + 1e9
     const recordOf = (at: number, ...more: unknown[]) =>

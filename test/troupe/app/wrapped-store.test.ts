@@ -99,3 +99,14 @@ it.each(['passes on', 'rejects'])('keeps the rows of a wrapper that %s the probe
   expect(await t.client.list('a').get()).toBe(1)
   expect(await inner.ids({ limit: 10 })).toEqual(['list|a'])
 })
+
+it.each([1, 3])(
+  'keeps all reminders if the probe of a lossy wrapper fails %d times',
+  async (failures) => {
+    const inner = copying(memoryStore())
+    const store = withMethods(inner, {
+      load: (...args) => (failures-- > 0 ? Promise.reject(new Error('away')) : inner.load(...args)),
+    })
+    expect(await releasedAfterRestart(store)).toBe(100)
+  },
+)

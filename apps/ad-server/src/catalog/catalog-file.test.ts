@@ -40,16 +40,22 @@ it.each([
   ['comments in YAML', `// Ann's ads\n${YAML.replace('5_000_000', '5_000_000 // $5')}`],
   ['comments in JSON', `/* Our\nads */\n${JSON_TEXT.replaceAll('\n', ' // a "note"\n')}`],
   ['a Markdown fence', fenced(YAML)],
+  ['a fence and CRLF', fenced(YAML).replaceAll('\n', '\r\n')],
 ])('reads a catalog with %s', (_, text) => {
   expect(parseCatalog('c', text)).toEqual(parseCatalog('c', YAML))
 })
 
-it.each(['Tea // Coffee', '"Tea, // 5:\u00A0/* a */"', 'Green\u00A0tea', 'Tea, // Coffee'])(
-  'keeps the name %s beside a comment',
-  (name) => {
-    expect(parseCatalog('c', `// Ads\nname: ${name}\n${YAML}`).name).toBe(name.replaceAll('"', ''))
-  },
-)
+it.each([
+  'Tea // Coffee',
+  'Tea [EU] // Summer',
+  '2026 // Summer',
+  "Kids' // Summer",
+  '"Tea, // 5:\u00A0/* a */"',
+  'Green\u00A0tea',
+  'Tea, // Coffee',
+])('keeps the name %s beside a comment', (name) => {
+  expect(parseCatalog('c', `// Ads\nname: ${name}\n${YAML}`).name).toBe(name.replaceAll('"', ''))
+})
 
 it.each([
   [YAML, fenced(YAML.replace('5_000_000', '-1')), /^c.yaml:5: .*maxCpmMicros/],
@@ -71,4 +77,8 @@ it.each([
   [YAML, 'id,bid\na,1', /^c.yaml:1: expected a JSON or YAML object/],
 ])('refuses a mistake with its line (%#)', (from, to, message) => {
   expect(() => parseCatalog('c.yaml', YAML.replace(from, to))).toThrow(message)
+})
+
+it('changes no value of a valid catalog in a fence', () => {
+  expect(parseCatalog('c', fenced(`name: >-\n  a\n  // b\n${YAML}`)).name).toBe('a // b')
 })

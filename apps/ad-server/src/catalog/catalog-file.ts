@@ -2,7 +2,7 @@ import { isNode, isPair, LineCounter, parseDocument, visit } from 'yaml'
 import { AdServerError } from '../errors.ts'
 import type { Scenario } from '../scenario.ts'
 import { readText } from '../text-file.ts'
-import { pasteHint, withoutPasteMarks } from './pasted-text.ts'
+import { pasteHint, withoutFence, withoutPasteMarks } from './pasted-text.ts'
 import { importSchema, describeIssue } from './schema.ts'
 
 /** Reads JSON or YAML. Throws INVALID_SCENARIO with the file, line and expected form of each problem. */
@@ -23,7 +23,8 @@ export async function readCatalog(file: string): Promise<Scenario> {
   return parseCatalog(file, text)
 }
 
-export function parseCatalog(file: string, text: string): Scenario {
+export function parseCatalog(file: string, pasted: string): Scenario {
+  const text = withoutFence(pasted)
   try {
     return parseExactly(file, text)
   } catch (error) {

@@ -89,6 +89,10 @@ function keepingTakedowns(
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
+  // The merge takes a slot that has moved to another page for a new one.
+  const existing = targetsOf(catalog)
+  for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as Scenario))
+    if (kind === 'slot' && !existing.has(name)) known.delete(name)
   for (const [name, target] of targetsOf(file)) {
     if (known.has(name) && target.kind !== 'campaign') continue
     const item = digest(name)

@@ -1,10 +1,16 @@
 /** What a catalog picks up from web pages, chats and source code, and neither JSON nor YAML allows. */
 
-/** Without a Markdown fence, JavaScript comments, and no-break spaces between tokens. Lines keep their numbers. */
+/** Lines keep their numbers. */
+export function withoutFence(text: string): string {
+  return text.replace(FENCED, '$1$3')
+}
+
+/** Without JavaScript comments and no-break spaces between tokens. Lines keep their numbers. */
 export function withoutPasteMarks(text: string): string {
-  const bare = text
-    .replace(FENCED, '$1$3')
-    .replaceAll(SPACES, (match, quoted?: string) => quoted ?? match.replaceAll(/[^\t]/g, ' '))
+  const bare = text.replaceAll(
+    SPACES,
+    (match, quoted?: string) => quoted ?? match.replaceAll(/[^\t]/g, ' '),
+  )
   const isJson = /^[{[]/.test(withoutComments(bare, YAML_COMMENTS).trimStart())
   return withoutComments(bare, isJson ? JSON_COMMENTS : YAML_COMMENTS)
 }
@@ -24,10 +30,10 @@ function outsideQuotes({ source }: RegExp): RegExp {
   return new RegExp(String.raw`((?<!\w)(?:"(?:[^"\\\n]|\\.)*"|'[^'\n]*'))|${source}`, 'gm')
 }
 
-const FENCED = /^(\s*)(`{3,}|~{3,}).*(\n[^]*\n)[^\S\n]*\2\s*$/
+const FENCED = /^(\s*)(`{3,}|~{3,})[^\n]*(\n[^]*\n)[^\S\n]*\2\s*$/
 const SPACES = outsideQuotes(/(?<=^|[-:,[{])[^\S\n]+|(?<!\s)[^\S\n]+(?=[:,\]}#/]|$)/)
 const JSON_COMMENTS = outsideQuotes(/(?=\/)(?<=^|[\s,"[\]{}]|": *[\d.]+)(?:\/\/.*|\/\*[^]*?\*\/)/)
 /** After unquoted text, `//` may be part of the value. */
 const YAML_COMMENTS = outsideQuotes(
-  /(?=\/)(?<=^ *|["'\]}],? +|: +[\d_.]+,? +|: +(?=\/\/ ))(?:\/\/.*|\/\*[^]*?\*\/)/,
+  /(?=\/)(?<=^ *|(?:^ *|[-:] +)(?:["'[{].*)?["'\]}],? +|(?:Micros|width|height): +[\d_.]+,? +|: +(?=\/\/ ))(?:\/\/.*|\/\*[^]*?\*\/)/,
 )

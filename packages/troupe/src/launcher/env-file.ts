@@ -13,8 +13,9 @@ export function readEnvFile(
   if (path === undefined) return {}
   const variables = variablesIn(path, warn)
   for (const layer of layersOf(path)) {
-    const names = Object.keys(variablesIn(layer, warn)).filter((name) =>
-      Object.hasOwn(variables, name),
+    const overrides = variablesIn(layer, warn)
+    const names = Object.keys(overrides).filter(
+      (name) => Object.hasOwn(variables, name) && variables[name] !== overrides[name],
     )
     for (const name of names) delete variables[name]
     if (names.length > 0)

@@ -182,7 +182,7 @@ export class RunningNode implements AppNode, Environment, Transport {
       system,
       keyStore && keys.length > 0 ? { durable: { keys, store: keyStore } } : {},
     )
-    this.keepsRows = this.persistence.hasRows && store.rowProbe?.type !== 'Failed'
+    this.keepsRows = this.persistence.hasRows && trustsRows(app, store)
     this.hasDueIndex = store.due !== undefined
     this.timers = new Timers(system)
     this.workLimit = new WorkLimit(app.workConcurrency ?? 256)
@@ -418,12 +418,18 @@ export class RunningNode implements AppNode, Environment, Transport {
   }
 }
 
+/** Rows that could not be checked are used only by an app that cannot run without them. */
+function trustsRows(app: App, { rowProbe }: ProbedStore): boolean {
+  if (rowProbe?.type !== 'Inconclusive') return rowProbe?.type !== 'Failed'
+  return [...definitionsOf(app).values()].some(({ rowFeatures }) => rowFeatures.length > 0)
+}
+
 function checkStore({ entities }: App, store: ProbedStore, log: Pick<Logger, 'warn'>): void {
   const { rowProbe } = store
   if (rowProbe?.type === 'Inconclusive')
     log.warn(
       { store: store.name, reason: rowProbe.reason },
-      'the rows of the store could not be checked, and are used. A wrapper that changes ids must also change them in rows, peek and stateIndexes',
+      'the rows of the store could not be checked, and are used only if the app needs them. A wrapper that changes ids must also change them in rows, peek and stateIndexes',
     )
   const losesRows = rowProbe?.type === 'Failed'
   if (losesRows)

@@ -19,8 +19,10 @@ export async function probeRows(store: ProbedStore): Promise<Partial<ProbedStore
   const timeout = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(new Error(`no reply within ${PROBE_MS} ms`)), PROBE_MS)
   })
+  const { rows } = store
+  const attempt = (): Promise<Partial<ProbedStore>> => probe(store, rows)
   try {
-    return await Promise.race([probe(store, store.rows), timeout])
+    return await Promise.race([attempt().catch(attempt).catch(attempt), timeout])
   } catch (error) {
     // A correct store may reject ids that it does not know.
     return { rowProbe: { type: 'Inconclusive', reason: reasonOf(error) } }
@@ -37,9 +39,9 @@ async function probe(store: PersistenceStore, rows: RowStore): Promise<Partial<P
   const bytes = new TextEncoder().encode('{"troupe":1}')
   const row = { type: 'Put', key: NAME, bytes: bytes.slice() } as const
   const state = { bytes, version: 1 }
-  const { type } = await store.write({ ...write, after: 0, state, rows: [row], expiresAt: 1 })
-  if (type !== 'Written') throw new Error(`the outcome of a write was ${type}`)
   try {
+    const { type } = await store.write({ ...write, after: 0, state, rows: [row], expiresAt: 1 })
+    if (type !== 'Written') throw new Error(`the outcome of a write was ${type}`)
     if ((await rows.get(id, [NAME]))[0] !== undefined) return PASSED
     const canPeek = (await store.peek?.(id))?.revision === 1
     return {
