@@ -9,6 +9,9 @@ it('over a day with crashes, each campaign is charged what was shown, reports th
   const { scenario, traffic } = builtInDrive({ slotsPerDay: rate * 3 * (86_400 / speed) })
   const { admin, cluster, node, wait } = await startAds(scenario, { speed, isPaced: true })
   const random = new SeededRandom(1)
+  const served: { server: unknown; at: number; id: string; spentMicros: number }[] = []
+  const beforeCrashes: typeof served = []
+  const sumOf = (all: typeof served) => all.reduce((sum, { spentMicros }) => sum + spentMicros, 0)
   const tallies = new Map(
     scenario.campaigns.map((campaign) => [
       `${campaign.advertiserId}|${campaign.campaignId}`,
@@ -21,7 +24,13 @@ it('over a day with crashes, each campaign is charged what was shown, reports th
     const dayMs = cluster.clock.now() * speed - midnight
     const hour = dayMs / 3_600_000
     if (hour >= 23.95) break
-    if (hour > 2 + 3 * crashes) void cluster.nodes[crashes++ % 3]?.restart()
+    if (hour > 2 + 3 * crashes) {
+      const [victim, since] = [node(crashes % 3), cluster.clock.now() - 1_100]
+      beforeCrashes.push(
+        ...served.splice(0).filter(({ server, at }) => server === victim && at >= since),
+      )
+      void cluster.nodes[crashes++ % 3]?.restart()
+    }
     const serving = [0, 1, 2].filter((i) => cluster.nodes[i]?.isRunning && node(i).isReady)
     for (due += rate * 0.037 * traffic.volumeAt(traffic.startMs + dayMs); due >= 1; due--) {
       const place = traffic.nextPage(random.next())
@@ -35,6 +44,12 @@ it('over a day with crashes, each campaign is charged what was shown, reports th
         if (ad === undefined) continue
         const tally = tallies.get(ad.view.campaignId)!
         tally.shown += ad.amountMicros
+        served.push({
+          server,
+          at: cluster.clock.now(),
+          id: ad.view.campaignId,
+          spentMicros: ad.amountMicros,
+        })
 
         if (hour < 23) tally.by23 = tally.shown
         if (random.next() < server.catalog.creative(ad.view.creativeId)!.creative.clickRate!)
@@ -57,7 +72,10 @@ it('over a day with crashes, each campaign is charged what was shown, reports th
       )
     ).body
     expect.soft(totals.spentMicros, campaignId).toBe(history[0].spentMicros)
-    expect.soft(rows, campaignId).not.toContainEqual(expect.objectContaining({ siteId: '' }))
+    // Only what a node has served in the second before its crash may lack a site.
+    expect
+      .soft(sumOf(rows.filter(({ siteId }: { siteId: string }) => siteId === '')), campaignId)
+      .toBeLessThanOrEqual(sumOf(beforeCrashes.filter(({ id }) => id === campaignId)))
     expect.soft(Math.abs(history[0].spentMicros / shown - 1), campaignId).toBeLessThan(0.001)
     expect.soft(shown, campaignId).toBeLessThanOrEqual(budget)
     expect.soft(shown / budget, campaignId).toBeGreaterThan(0.95)

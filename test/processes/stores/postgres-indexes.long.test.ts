@@ -104,7 +104,7 @@ describe.skipIf(programs === undefined)('indexes in PostgreSQL', () => {
     const pages: number[] = []
     const { client, store, indexes } = await connected('large', async (text, values) => {
       // The first run loads the catalog and plans the queries.
-      for (const isWarm of text.startsWith('select * from') ? [false, true] : []) {
+      for (const isWarm of /^select (\* from|\S+write_state)/.test(text) ? [false, true] : []) {
         await client.query('begin')
         const { rows } = await client.query(
           `explain (analyze, buffers, format json) ${text}`,
