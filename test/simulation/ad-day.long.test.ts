@@ -47,7 +47,7 @@ it('over a day with crashes, each campaign is charged what was shown, reports th
         served.push({
           server,
           at: cluster.clock.now(),
-          id: ad.view.campaignId,
+          id: tally.campaign.campaignId,
           spentMicros: ad.amountMicros,
         })
 
