@@ -125,6 +125,29 @@ describe.each(KINDS)('on a %s store', { timeout: 120_000 }, (kind) => {
   })
 })
 
+it('shows the release in the log and the status', { timeout: 60_000 }, async () => {
+  await using node = await serve(project(), newPath(), { TROUPE_APP_VERSION: 'v2' })
+  const [table, json] = await Promise.all([
+    node.run('status').ended,
+    node.run('status', '--json').ended,
+  ])
+  expect.soft(table.output).toMatch(/SHARDS +RELEASE\n.* v2$/m)
+  expect.soft(JSON.parse(json.output).members).toMatchObject([{ appVersion: 'v2' }])
+  expect((await node.stop()).output).toMatch(/"appVersion":"v2".*node is ready/)
+})
+
+it('explains what a new index would do during a deploy', { timeout: 60_000 }, async () => {
+  const store = newPath()
+  await using node = await serve(project(), store)
+  await node.client.order('a').add(1)
+  const next = project(
+    'state: { cents: 0, notes: [] }, indexes: { byNotes: (state) => [state.notes.length], all: () => [0] }',
+  )
+  const { output } = await troupe(next, ['check', '--store', store]).ended
+  expect.soft(output).toMatch(/INDEX_CHANGED order.byNotes.*\n.*FIELD_MISSING/)
+  expect(output).toMatch(/Note on order.all.*\n.*UNKNOWN_INDEX/)
+})
+
 it('resumes an interrupted backfill, and calls each entity once', { timeout: 60_000 }, async () => {
   await using node = await serve(project(), newPath())
   await Promise.all(IDS.map((id) => node.client.order(id).add(1)))

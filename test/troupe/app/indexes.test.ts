@@ -93,7 +93,9 @@ describe('a new index', () => {
     const find = () => ids(t.nodes[0].client.item.find('byPrice'))
     await deploy(0, indexed)
     const { address } = t.nodes[1].cluster.self
-    await expect(find()).rejects.toMatchObject(incomplete(`finish the deploy on ${address}`))
+    await expect(find()).rejects.toMatchObject(
+      incomplete(`still starting or on another release: ${address}. Wait, or finish the deploy`),
+    )
     await deploy(1, indexed)
     expect(await find()).toEqual(['0', '1', '2'])
 
@@ -104,6 +106,35 @@ describe('a new index', () => {
     await expect(find()).rejects.toMatchObject({ code: 'INDEX_INCOMPLETE' })
     await deploy(1, indexed)
     expect(await find()).toEqual(range(20).map(String).toReversed())
+  })
+
+  it.each([
+    [undefined, /is undefined.*under defaults$/],
+    [NaN, /is NaN.*under defaults$/],
+    [null, /or a Date$/],
+  ])('suggests defaults only for a part that a missing field gives: %s', async (part, message) => {
+    await using t = await testApp(indexed, { nodes: 1 })
+    await expect(t.client.item('a').set(part as number)).rejects.toMatchObject({
+      code: 'INVALID_KEY',
+      message: expect.stringMatching(message),
+    })
+  })
+
+  it('stores a default with its entry, so that both agree after the default changes', async () => {
+    const store = await storeWith(1)
+    for (const size of [99, 1]) {
+      const item = entity('item', {
+        state: { price: 0, size: 0 },
+        defaults: { size },
+        indexes: { bySize: (state) => [state.size] },
+        methods: {},
+      })
+      await using t = await testApp(defineApp({ name: 'items', entities: { item } }), {
+        store,
+        nodes: 1,
+      })
+      expect(await all(t.client.item.find('bySize', [99]))).toMatchObject([{ state: { size: 99 } }])
+    }
   })
 
   it('names the entities that cannot be indexed or loaded, until they are changed or purged', async () => {

@@ -117,11 +117,11 @@ const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string
           'Give the changed function a new name. If migrate changes the entry, remove indexVersion. If a default does, run troupe backfill after the deploy.',
         ]
       : [
-          'The index function fails, so these entities could neither change nor be indexed.',
+          'The index function fails, so these entities could neither change nor be indexed. If it reads a field that is reported as FIELD_MISSING, fix that first.',
           `${detail}.`,
         ],
   INDEX_UNFILLED: () => [
-    'They are not in this index yet. find fails with INDEX_INCOMPLETE until the deploy and a fill have ended.',
+    'They are not in this index yet. find fails with INDEX_INCOMPLETE until the deploy and a fill have ended, or with UNKNOWN_INDEX on a node whose release lacks the index.',
     'Deploy a new index before the code that uses it. If only version has changed, set indexVersion.',
   ],
   STATE_OUTDATED: ({ type }) => [

@@ -103,6 +103,7 @@ export async function status(options: Options): Promise<void> {
     isIsolated,
     address: answer?.address,
     pid: answer?.pid,
+    appVersion: answer?.appVersion,
     isLeader: answer?.isLeader ?? false,
     shards: Object.fromEntries(answer?.types.map((type) => [type.name, type.shards.length]) ?? []),
     entities: answer?.types.reduce((sum, type) => sum + type.entities, 0) ?? 0,
@@ -119,10 +120,29 @@ export async function status(options: Options): Promise<void> {
     )
     return console.log(JSON.stringify({ members, ...Object.fromEntries(lists) }))
   }
+  const hasRelease = members.some(({ appVersion }) => appVersion !== undefined)
   printTable([
-    ['NODE', 'STATE', 'ADDRESS', 'PID', 'ACTIVE ENTITIES', 'SHARDS'],
+    [
+      'NODE',
+      'STATE',
+      'ADDRESS',
+      'PID',
+      'ACTIVE ENTITIES',
+      'SHARDS',
+      ...(hasRelease ? ['RELEASE'] : []),
+    ],
     ...members.map(
-      ({ name, state, isIsolated, isLeader, address = '', pid = '', shards, entities }) => [
+      ({
+        name,
+        state,
+        isIsolated,
+        isLeader,
+        address = '',
+        pid = '',
+        shards,
+        entities,
+        appVersion,
+      }) => [
         name,
         state + (isIsolated ? ', isolated' : '') + (isLeader ? ', leader' : ''),
         address,
@@ -131,6 +151,7 @@ export async function status(options: Options): Promise<void> {
         Object.entries(shards)
           .map(([type, count]) => `${type} ${count}`)
           .join(', '),
+        ...(hasRelease ? [appVersion ?? ''] : []),
       ],
     ),
   ])

@@ -9,6 +9,7 @@ import { deployAllocation } from '../node/deploy-allocation.ts'
 import { unlessAborted } from '../node/start.ts'
 import { followTls, readTls, type TlsFlags } from './certificates.ts'
 import { clusterHosts } from './cluster-hosts.ts'
+import { releaseOf } from '../node/release.ts'
 
 interface StartFlags extends TlsFlags {
   readonly store: string
@@ -62,7 +63,12 @@ export async function start(file: string, flags: StartFlags, signal: AbortSignal
   if (signal.aborted) void node.stop()
   if (tls !== undefined) void followTls(node.cluster, flags, tls)
   logger.info(
-    { port: httpPort, address: node.cluster.self.address, gateway: token !== undefined },
+    {
+      port: httpPort,
+      address: node.cluster.self.address,
+      gateway: token !== undefined,
+      ...releaseOf(node.cluster),
+    },
     'node is ready',
   )
   await node.system.whenTerminated

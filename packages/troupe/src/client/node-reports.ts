@@ -24,6 +24,8 @@ export interface ClusterReport {
 
 export interface NodeReport {
   readonly app: string
+  /** Absent if the release has no name. */
+  readonly appVersion?: string
   readonly pid: number
   readonly uid: string
   readonly address: string

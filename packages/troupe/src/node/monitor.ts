@@ -3,6 +3,7 @@ import { typeOf } from '@troupe/actor/spi'
 import { inspect } from 'node:util'
 import type { RunningNode } from './running-node.ts'
 import type { NodeAnswer, NodeReport, Query } from '../client/node-reports.ts'
+import { releaseOf } from './release.ts'
 
 interface Ask {
   readonly query: Query
@@ -70,6 +71,7 @@ export class Monitor {
     const { members, unreachable, leader } = cluster.state
     return {
       app: app.name,
+      ...releaseOf(cluster),
       pid: process.pid,
       ...cluster.self,
       isLeader: leader?.uid === cluster.self.uid,

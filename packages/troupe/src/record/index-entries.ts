@@ -47,7 +47,11 @@ export function entriesOfState(definition: Definition, state: unknown): readonly
     } catch (error) {
       // An async function is refused, and its rejection must not end the process.
       void Promise.resolve(parts).catch(() => {})
-      return { name, index, error: error as TroupeError }
+      const mayLackField =
+        Array.isArray(parts) && parts.some((part) => part === undefined || Number.isNaN(part))
+      if (!mayLackField) return { name, index, error: error as TroupeError }
+      const message = `${(error as Error).message}. If it comes from a new field, list that field under defaults`
+      return { name, index, error: new TroupeError('INVALID_KEY', message) }
     }
   })
 }

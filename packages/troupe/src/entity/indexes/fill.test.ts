@@ -36,3 +36,11 @@ it('pauses the scan while 1,000 entities fail, and continues where it was', () =
   fill.visited(failing([]))
   expect(fill.next(1_000)).toEqual({ type: 'Scan', after: 't|999' })
 })
+
+it('states a reason once for all entities that share it', () => {
+  const fill = new Fill('round')
+  fill.scanned({ ids: ['t|a', 't|b', 't|c'], next: undefined })
+  fill.visited(new Map(Object.entries({ 't|a': 'NaN', 't|b': 'damaged', 't|c': 'NaN' })))
+  const problem = expect.stringMatching(/entity\. "a", "c": NaN\. "b": damaged$/)
+  expect(fill.next(0)).toEqual({ type: 'Finish', problem })
+})

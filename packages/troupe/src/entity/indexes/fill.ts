@@ -60,7 +60,10 @@ export class Fill {
     const { size } = this.#failed
     if (size === 0) return undefined
     const shown = [...this.#failed].slice(0, SHOWN)
-    const list = shown.map(([id, why]) => `${JSON.stringify(unqualified(id).id)}: ${escaped(why)}`)
+    const idsByReason = new Map<string, string[]>()
+    for (const [id, why] of shown)
+      idsByReason.set(why, [...(idsByReason.get(why) ?? []), JSON.stringify(unqualified(id).id)])
+    const list = Array.from(idsByReason, ([why, ids]) => `${ids.join(', ')}: ${escaped(why)}`)
     const count = `${this.#after === undefined ? '' : 'at least '}${size} ${size === 1 ? 'entity' : 'entities'}`
     return `${count} could not be indexed and will be retried; if the reason lasts, fix the code, or change or purge the entity. ${list.join('. ')}`
   }

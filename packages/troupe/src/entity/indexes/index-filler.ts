@@ -180,7 +180,7 @@ export class IndexFiller {
       .map(({ node }) => node.address)
     state.problem =
       lacking.length > 0
-        ? `it is filled once every member is ready and declares it for this version of the type; finish the deploy on ${lacking.join(', ')}`
+        ? `it is filled once every member is ready and declares it for this version of the type; still starting or on another release: ${lacking.join(', ')}. Wait, or finish the deploy`
         : (round?.problem ?? FILLING)
     return lacking.length === 0
   }
