@@ -8,12 +8,15 @@ import { Ledger, type ReportLine } from '../../apps/ad-server/src/report/ledger.
 import { reportEntity } from '../../apps/ad-server/src/report/report-entity.ts'
 
 export const JOURNAL = LWWMapKey.create<string, number | string>('lease-spend-durable')
+export const TOTALS = LWWMapKey.create<string, number | string>('lease-spend')
 export const LEASE_ID = 'node-1.7'
 /** More lines than one entry of the journal counts. */
 export const SPEND = {
   spentMicros: 99_000,
   lines: Array.from({ length: 33 }, (_, i): Line => [`box-${i}`, 'thé', i + 1, 3_000]),
 }
+/** The total of the lease after one more impression, which its lines do not have yet. */
+export const LATEST_MICROS = 102_000
 export const CHARGES = ['sent', 'waiting'].map((creativeId, i): ReportLine => ({
   day: 20_000 + i,
   creativeId,
@@ -27,13 +30,19 @@ export function startBooks() {
   return testApp(defineApp({ name: 'books', entities: { report: reportEntity } }), { nodes: 1 })
 }
 
-/** The journal's entries for `SPEND`, and a ledger with one of `CHARGES` in its batch and one behind it. */
+/** The journal's entries for `SPEND` and `LATEST_MICROS`, and a ledger with one of `CHARGES` in its batch and one behind it. */
 export async function writeBooks() {
   await using t = await startBooks()
   const { data } = t.nodes[0]
-  new SpendJournal(data).write('durable', new Map([[LEASE_ID, SPEND]]))
+  const journal = new SpendJournal(data)
+  journal.write('durable', new Map([[LEASE_ID, SPEND]]))
+  journal.write('memory', new Map([[LEASE_ID, { ...SPEND, spentMicros: LATEST_MICROS }]]))
   await t.clock.advance('1s')
   const ledger = new Ledger({ batch: undefined, lines: [] })
   const states = CHARGES.map((line) => (ledger.add(line), ledger.state(5)))
-  return { journal: [...data.read(JOURNAL)!.entries()], ledger: states.at(-1) }
+  return {
+    journal: [...data.read(JOURNAL)!.entries()],
+    totals: [...data.read(TOTALS)!.entries()],
+    ledger: states.at(-1),
+  }
 }

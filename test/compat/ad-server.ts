@@ -24,16 +24,31 @@ export async function runAdServer(checkout: string, folder: string, flags: strin
   return { spent, scenarioMs }
 }
 
-/** Runs the built ad server of `checkout` on a `--data` folder, with its admin API and no simulated traffic. */
-export async function startAdServer(checkout: string, folder: string) {
+/**
+ * Runs the built ad server of `checkout` on a `--data` folder, with its admin API and no simulated traffic.
+ * With `node`, it runs as one production node.
+ */
+export async function startAdServer(
+  checkout: string,
+  folder: string,
+  node?: { name: string; catalogFile: string },
+) {
   const probe = createServer().listen(0, '127.0.0.1')
   await once(probe, 'listening')
   const { port } = probe.address() as AddressInfo
   await once(probe.close(), 'close')
-  const flags = `--nodes 1 --rate 0 --speed 1 --admin-token compat --page-port ${port}`.split(' ')
+  const flags = node
+    ? [
+        ...`node --host 127.0.0.1 --advertised-host 127.0.0.1 --port ${port} --drain-ms 0`.split(
+          ' ',
+        ),
+        `--name=${node.name}`,
+        `--catalog=${node.catalogFile}`,
+      ]
+    : `--nodes 1 --rate 0 --speed 1 --page-port ${port}`.split(' ')
   const child = spawn(
     process.execPath,
-    ['apps/ad-server/dist/main.js', ...flags, '--data', folder],
+    ['apps/ad-server/dist/main.js', ...flags, '--admin-token', 'compat', '--data', folder],
     {
       cwd: checkout,
       stdio: 'ignore',

@@ -81,6 +81,24 @@ export const LIVE_TO_CLIENT: {
   error: [{ t: 'error', ref: 1, code: 'SOLD_OUT', message: 'épuisé' }, '{"left":0}'],
 }
 
+/** The frames and fields that 0.4.0 has added. */
+export const NEGOTIATED_TO_NODE: readonly Live.ToNode[] = [
+  { t: 'hello', version: 1, token: 'jeton', isRefusable: true, confirms: true },
+  { t: 'got', length: 70_000 },
+  { t: 'check', ref: 1, token: 'nouveau', isNewer: true },
+]
+
+export const NEGOTIATED_TO_CLIENT: readonly [Live.ToClient, ...string[]][] = [
+  [{ ...LIVE_TO_CLIENT.welcome[0], nodes: 3, confirms: true, checksTokens: true }],
+  [{ t: 'pong', time: 1.75e12, nodes: 3 }],
+  [{ t: 'checked', ref: 1, user: 'zoë' }],
+  [{ t: 'checked', ref: 2 }],
+  [{ t: 'part', ref: 1, isLast: true }, 'thé"'],
+]
+
+/** The sending actor in the context of a message on a link. */
+export const SENDER = { name: 'enchère/1', node: 'node-1', cause: 'a.7', flow: 'a.1' }
+
 /** What the beacon tokens of the fixture were made from. */
 export const BEACON = {
   secret: 'secret of the fixture',

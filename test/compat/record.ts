@@ -22,6 +22,8 @@ import {
   type ClickTarget,
   describeAd,
 } from '../../apps/ad-server/src/http/beacon-token.ts'
+import { addSender } from '../../packages/cluster/src/links/message-context.ts'
+import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
 import {
   frameOf,
@@ -32,12 +34,16 @@ import {
 import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
 import { writeBooks } from './ad-books.ts'
 import { enterCampaigns, runAdServer } from './ad-server.ts'
+import { takeDown } from './ad-takedowns.ts'
 import { fillDepot } from './depot.ts'
 import { contentAfter, type Format, NEXT_STEP, type Place } from './formats.ts'
 import {
   BEACON,
   LIVE_TO_CLIENT,
   LIVE_TO_NODE,
+  NEGOTIATED_TO_CLIENT,
+  NEGOTIATED_TO_NODE,
+  SENDER,
   TARGET_WITH_SITE,
   TO_CLIENT,
   TO_NODE,
@@ -45,6 +51,7 @@ import {
 import { publicApi } from './public-api.ts'
 import { withFaults } from './replayed.ts'
 import { fillShop } from './shop.ts'
+import { fillTill } from './till.ts'
 
 const [checkout, output] = process.argv.slice(2).map((path) => resolve(path))
 const programs = postgresPrograms()
@@ -101,7 +108,7 @@ for (const format of ['persistence', 'durable-keys'] as const) {
   }
 }
 
-const APPS = { app: fillShop, rows: fillDepot }
+const APPS = { app: fillShop, rows: fillDepot, calls: fillTill }
 const recordApp = async (app: keyof typeof APPS, place: Place): Promise<void> => {
   const name = place.url === undefined ? app : `${app}-postgres`
   const { expected, stop } = await APPS[app](place)
@@ -109,7 +116,7 @@ const recordApp = async (app: keyof typeof APPS, place: Place): Promise<void> =>
   saveExpected(name, { recordedAt: Date.now(), ...expected })
   await stop()
 }
-for (const app of ['app', 'rows'] as const) {
+for (const app of ['app', 'rows', 'calls'] as const) {
   await recordApp(app, { folder: newFolder() })
   const server = await startPostgres(programs)
   try {
@@ -130,7 +137,13 @@ saveExpected('live-protocol', {
   constants: [LIVE_VERSION, LIVE_PATH, SERVICE_PATH],
   toNode: Object.values(LIVE_TO_NODE).map(([head, ...values]) => frameOf(head, values)),
   toClient: Object.values(LIVE_TO_CLIENT).map(([head, ...values]) => frameOf(head, values)),
+  negotiated: {
+    toNode: NEGOTIATED_TO_NODE.map((head) => frameOf(head)),
+    toClient: NEGOTIATED_TO_CLIENT.map(([head, ...values]) => frameOf(head, values)),
+  },
 })
+
+saveExpected('links', { features: FEATURES, sender: hex(addSender(undefined, SENDER)!) })
 
 const tokensFor = (target: ClickTarget): object => {
   const ad = describeAd(target)
@@ -165,6 +178,10 @@ const adminFolder = newFolder()
 const entered = await enterCampaigns(checkout, adminFolder)
 save('ad-admin', adminFolder)
 saveExpected('ad-admin', entered)
+
+const takedownFolder = newFolder()
+saveExpected('ad-takedowns', await takeDown(checkout, takedownFolder))
+save('ad-takedowns', takedownFolder)
 
 writeFileSync(join(output, 'api.txt'), `${publicApi(checkout).join('\n')}\n`)
 rmSync(scratch, { recursive: true })

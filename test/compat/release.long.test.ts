@@ -6,6 +6,8 @@ import { describe, expect, it } from 'vitest'
 import { BeaconTokens } from '../../apps/ad-server/src/http/beacon-token.ts'
 import { SpendJournal } from '../../apps/ad-server/src/budget/spend-journal.ts'
 import { Ledger } from '../../apps/ad-server/src/report/ledger.ts'
+import { decodeContext, takeSender } from '../../packages/cluster/src/links/message-context.ts'
+import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
 import { parseRequest } from '../../packages/troupe/src/server/live/parse-request.ts'
 import {
@@ -15,7 +17,7 @@ import {
   SERVICE_PATH,
 } from '../../packages/troupe/src/client/live-protocol.ts'
 import { root } from '../repo/repository.ts'
-import { CHARGES, JOURNAL, LEASE_ID, SPEND, startBooks } from './ad-books.ts'
+import { CHARGES, JOURNAL, LATEST_MICROS, LEASE_ID, SPEND, startBooks, TOTALS } from './ad-books.ts'
 import {
   APP_RELEASES,
   expectCompatible,
@@ -28,6 +30,9 @@ import {
   BEACON,
   LIVE_TO_CLIENT,
   LIVE_TO_NODE,
+  NEGOTIATED_TO_CLIENT,
+  NEGOTIATED_TO_NODE,
+  SENDER,
   TARGET_WITH_SITE,
   TO_CLIENT,
   TO_NODE,
@@ -135,5 +140,42 @@ describe.each(releasesSince('0.3.0'))('release %s', (release) => {
     expect((await report.read(0, 99_999)).lines).toEqual(
       CHARGES.map((line) => ({ ...line, advertiserId: 'acme' })),
     )
+  })
+})
+
+describe.each(releasesSince('0.4.0'))('release %s', (release) => {
+  it('speaks the same negotiated frames of the live protocol', () => {
+    const { negotiated } = unpack(release, 'live-protocol').expected
+    expect(negotiated.toNode.map(parseRequest)).toEqual(
+      NEGOTIATED_TO_NODE.map((head) => ({ head, value: '' })),
+    )
+    expect({
+      toNode: NEGOTIATED_TO_NODE.map((head) => frameOf(head)),
+      toClient: NEGOTIATED_TO_CLIENT.map(([head, ...values]) => frameOf(head, values)),
+    }).toEqual(negotiated)
+  })
+
+  it('sent feature bits and senders that keep their meaning', () => {
+    const { features, sender } = unpack(release, 'links').expected
+    expect(FEATURES).toMatchObject(features)
+    expect(takeSender(decodeContext(Buffer.from(sender, 'hex')))).toMatchObject({ sender: SENDER })
+  })
+
+  it('journaled a total that is charged only when its node is lost', async () => {
+    await using t = await startBooks()
+    const { data } = t.nodes[0]
+    const { journal, totals } = unpack(release, 'ad-books').expected
+    for (const [mapKey, entries] of [
+      [JOURNAL, journal],
+      [TOTALS, totals],
+    ] as const)
+      await t.run(
+        data.update(mapKey, (map) => {
+          for (const [key, entry] of entries) map.put(key, entry)
+        }),
+      )
+    const reader = new SpendJournal(data)
+    expect(reader.spendOf(LEASE_ID, 0)).toEqual(SPEND)
+    expect(reader.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, spentMicros: LATEST_MICROS })
   })
 })

@@ -4,6 +4,7 @@ import { Client } from 'pg'
 import { storeLeases } from 'troupe'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { startAdServer } from '../../compat/ad-server.ts'
+import { ALL_ACTIVE, RELOADING_NODE, startWithFile } from '../../compat/ad-takedowns.ts'
 import { APP_RELEASES, releasesSince, restore, unpack } from '../../compat/fixture.ts'
 import type { Place } from '../../compat/formats.ts'
 import {
@@ -60,6 +61,19 @@ describe.each(APP_RELEASES)('release %s', (release) => {
       'https://tea.example/',
     )
     expect((await server.sell()).creativeId).toBe('compat-tea-box')
+  })
+})
+
+describe.each(releasesSince('0.4.0'))('release %s', (release) => {
+  it.each([
+    [RELOADING_NODE, { 'paused-at-start': 'Active', 'removed-by-reload': 'Active' }],
+    ['other', { 'paused-at-start': 'Active' }],
+  ])('left an ad catalog in which the file of node %s undoes only %o', async (name, undone) => {
+    const { folder, expected } = unpack(release, 'ad-takedowns')
+    expect(expected).toEqual({ 'paused-at-start': 'Paused', 'paused-by-api-too': 'Paused' })
+    const server = await startWithFile(root, folder, name, ALL_ACTIVE)
+    onTestFinished(() => server.stop())
+    expect(await server.statuses()).toEqual({ ...expected, ...undone })
   })
 })
 
