@@ -1,6 +1,9 @@
+import { Behaviors } from '@troupe/actor'
+import type { ClusterEvent } from '@troupe/cluster'
 import { DistributedData, GCounterKey, writeAll } from '@troupe/replicator'
 import { describe, expect, it, vi } from 'vitest'
 import { Arbitration } from '../../packages/cluster/src/arbiter/arbitration.ts'
+import * as eventLog from '../../packages/cluster/src/membership/event-log.ts'
 import { arbiterUnderFaults, arbitrated } from './arbiter.ts'
 
 const seeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
@@ -47,6 +50,43 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? 2)))(
       await first.start()
       await run.cluster.run(first.cluster.whenUp({ timeoutMs: 100 }))
       expect(await first.cluster.slot({ timeoutMs: 1 })).toBe(slot)
+    })
+
+    it('a rolling restart of four nodes downs none', async () => {
+      using run = await arbitrated(4, seed)
+      const events = new Set<string>()
+      const recorder = Behaviors.receive<ClusterEvent>(({ type }) => {
+        events.add(type)
+        return Behaviors.same
+      })
+      for (const node of run.byAge) {
+        for (const { cluster, system } of run.alive())
+          cluster.subscribe(system.systemActorOf(recorder, `stop-of-${node.name}`))
+        await node.stop()
+        await run.formed()
+        await node.start()
+        await run.formed()
+      }
+      expect(events).toContain('MemberRemoved')
+      expect(events).not.toContain('MemberDowned')
+    })
+
+    it('a rolling restart of nine nodes logs no failed member, and a crash does', async () => {
+      using run = await arbitrated(9, seed)
+      using logged = vi.spyOn(eventLog, 'logEvent')
+      const failures = () =>
+        logged.mock.calls.map(([, { type }]) => type).filter((type) => /Downed|Unreach/.test(type))
+      for (const node of run.byAge) {
+        await node.stop()
+        await run.formed()
+        await node.start()
+        await run.formed()
+      }
+      expect(failures()).toEqual([])
+
+      run.byAge[0]!.crash()
+      await run.formed()
+      expect(failures()).toContain('MemberDowned')
     })
 
     it('a 3 s pause or partition moves nothing, and a healthy cluster writes at most twice a second', async () => {

@@ -226,7 +226,9 @@ export class Arbitration {
     )
     if (absent.length === 0) this.#completeAt = now
     // Gossip gets time to finish a graceful leave, which would otherwise be reported as a downing.
-    return absent.filter(({ status }) => status !== 'Exiting' || now - this.#completeAt > SETTLE_MS)
+    // A node that exits tells only its successors, so the other members may still see it as Leaving.
+    if (now - this.#completeAt > SETTLE_MS) return absent
+    return absent.filter(({ status }) => status !== 'Leaving' && status !== 'Exiting')
   }
 
   #observe({ nodes }: Roster, now: number): void {

@@ -1,5 +1,17 @@
 import type { Logger } from '@troupe/actor'
 import type { ClusterEvent } from '../cluster-events.ts'
+import { nodeKey } from '../node-address.ts'
+import type { Gossip } from './gossip.ts'
+
+/**
+ * In a large cluster, a node can finish leaving and release its lease before gossip has removed it. It is then marked
+ * as stopped, which is no failure.
+ */
+export function endsGracefulLeave(event: ClusterEvent, before: Gossip): boolean {
+  if (event.type !== 'MemberDowned' && event.type !== 'UnreachableMember') return false
+  const status = before.members.get(nodeKey(event.member.node))?.status
+  return event.member.isReplaced && (status === 'Leaving' || status === 'Exiting')
+}
 
 /** Writes down what somebody who is paged at night wants to find: who came and went, and why we stop. */
 export function logEvent(log: Logger, event: ClusterEvent): void {

@@ -18,7 +18,7 @@ import { nodeKey, nodeOfKey, sameNode, type UniqueAddress } from '../node-addres
 import type { Remoting } from '../remote/remoting.ts'
 import { type ClusterSettings, joinConfigOf } from '../settings.ts'
 import type { DriverMessage, MembershipEnvironment } from './environment.ts'
-import { logEvent } from './event-log.ts'
+import { endsGracefulLeave, logEvent } from './event-log.ts'
 import { survivorsOf } from './gossip-targets.ts'
 import { emptyGossip, type Gossip, unreachableOf } from './gossip.ts'
 import { JoinGate, type JoinVerdict, USES_A_COPY } from './join-gate.ts'
@@ -427,7 +427,7 @@ class MembershipDriver implements MembershipEnvironment {
     const events = eventsBetween(before, after, self)
     if (isJoining) this.log.info({ members: after.members.size }, 'joined the cluster')
     this.#quarantineRemoved(before, after, events)
-    this.publish(events)
+    this.publish(events, before)
     if (this.membership.isUrgent && !this.#isHasty) this.#gossipLater()
   }
 
@@ -469,9 +469,9 @@ class MembershipDriver implements MembershipEnvironment {
     }
   }
 
-  publish(events: readonly ClusterEvent[]): void {
+  publish(events: readonly ClusterEvent[], before: Gossip = emptyGossip): void {
     for (const event of events) {
-      logEvent(this.log, event)
+      if (!endsGracefulLeave(event, before)) logEvent(this.log, event)
       this.#subscribers.publish(event)
     }
   }
