@@ -7,7 +7,8 @@ import type { Line, Spend } from './budget-protocol.ts'
  *
  * The durable key gets totals with their lines once a second. It covers a crash of all nodes, and a node that is downed
  * during a partition. The in-memory key gets only the latest totals, every 50 ms. Those are charged when their node is
- * lost, without a creative or site. Nodes of release 0.3.0 write totals with lines to both keys.
+ * lost, without a creative or site. Release 0.3.0 reads only totals with lines, so both keys get those while such a
+ * node is a member.
  *
  * | Key | Value |
  * |---|---|
@@ -18,11 +19,13 @@ import type { Line, Spend } from './budget-protocol.ts'
  */
 export class SpendJournal {
   readonly #data: DistributedData
+  readonly #allReadTotals: () => boolean
   /** The entries of each lease. */
   readonly #written = { memory: new Map<string, Entries>(), durable: new Map<string, Entries>() }
   #seenAtLastSweep = new Set<string>()
 
-  constructor(data: DistributedData) {
+  constructor(data: DistributedData, allReadTotals: () => boolean = () => true) {
+    this.#allReadTotals = allReadTotals
     this.#data = data
   }
 
@@ -54,11 +57,12 @@ export class SpendJournal {
   /** Replaces this node's entries. A lease has one holder, so writes never conflict. */
   write(to: keyof typeof KEYS, spends: ReadonlyMap<string, Required<Spend>>): void {
     const written = this.#written[to]
+    const omitsLines = to === 'memory' && this.#allReadTotals()
     const changed: [string, Entry][] = []
     const settled: string[] = []
     for (const [leaseId, { spentMicros, lines }] of spends) {
       const entries: Entries = written.get(leaseId) ?? { values: new Map(), lineCount: 0 }
-      const totalKey = to === 'memory' ? `${leaseId}|` : leaseId
+      const totalKey = omitsLines ? `${leaseId}|` : leaseId
       if (entries.values.get(totalKey) === spentMicros) continue
       written.set(leaseId, entries)
       const put = (key: string, value: Entry): void => {
@@ -66,7 +70,7 @@ export class SpendJournal {
         entries.values.set(key, value)
       }
       put(totalKey, spentMicros)
-      if (to === 'memory') continue
+      if (omitsLines) continue
       for (const [creativeId, siteId] of lines.slice(entries.lineCount))
         put(`${leaseId}|${entries.lineCount++}`, `${creativeId}|${siteId}`)
       for (let i = 0; i < lines.length; i += GROUP)

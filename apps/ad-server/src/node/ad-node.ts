@@ -98,7 +98,8 @@ export class AdNode {
     this.clock = new ScenarioClock(settings.origin)
     this.pacing = new Pacing(settings.pacing)
     const { cluster, data, directory, catalog, flat, pacing } = this
-    this.journal = new SpendJournal(data)
+    // The release that reads client sessions, 0.4.0, is also the first that reads totals without lines.
+    this.journal = new SpendJournal(data, () => cluster.allReadClientSessions)
     this.#records = new CampaignReplica(data, directory)
     this.#records.follow()
     this.#statsReplica = new StatsReplica(data, this.#stats, cluster.self.uid)
