@@ -116,7 +116,9 @@ export class RepairTools {
     const { persistence } = this.#environment
     if (!this.#environment.keepsRows)
       throw refused(
-        'the store cannot remove an entity; implement PersistenceStore.rows, or use a built-in store',
+        persistence.hasRows
+          ? "the store did not pass the probe of its rows, so no entity is removed; see the warning at this node's start"
+          : 'the store cannot remove an entity; implement PersistenceStore.rows, or use a built-in store',
       )
     const stored = await persistence.peek(qualified(entity.type, entity.id))
     if (stored.revision === 0 || stored.generation !== generation) return { isApplied: false }
