@@ -248,8 +248,14 @@ class PostgresStore implements PersistenceStore {
         operation.values(items, locks),
         locks === 'Brief' ? BRIEF_MS : undefined,
       )
-    const [row] = await this.#database.query<{ replies: string }>(LONE_WRITE, values)
-    return JSON.parse(row?.replies as string) as Reply[]
+    try {
+      const [row] = await this.#database.query<{ replies: string }>(LONE_WRITE, values)
+      return JSON.parse(row?.replies as string) as Reply[]
+    } catch (error) {
+      if (!DROPPED_OR_DENIED.test(codeOf(error))) throw error
+      this.#hasLoneWrite = false
+      return await this.#send(operation, items, locks)
+    }
   }
 
   /**
@@ -322,6 +328,8 @@ const PEEK = `select revision, state, version, state_revision, generation,
 const PEEK_HEAD = `select revision, substr(state, 1, $2) as state, version, state_revision, generation,
   '{}'::text[] as tags from SCHEMA.entities where id = $1`
 const LOCK_TIMEOUT = '55P03'
+/** Undefined function, insufficient privilege. */
+const DROPPED_OR_DENIED = /^42(883|501)$/
 const BRIEF_MS = 250
 const LINGER_MS = 4
 /** The bytes that take the server about as long as one row does. */

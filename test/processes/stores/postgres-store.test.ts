@@ -177,6 +177,9 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
       expect(await write(4, { tags, epoch: 1 })).toEqual({ type: 'Fenced', epoch: 2 })
       await query(`update ${schema}.entities set generation = 1`)
       expect(await write(4, { tags })).toMatchObject({ type: 'Conflict' })
+
+      await query(`drop function if exists ${schema}.write_state`)
+      expect(await write(4, { fence: { ...fence, generation: 1 } })).toEqual({ type: 'Written' })
     },
   )
 

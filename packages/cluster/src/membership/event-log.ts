@@ -10,7 +10,7 @@ import type { Gossip } from './gossip.ts'
 export function endsGracefulLeave(event: ClusterEvent, before: Gossip): boolean {
   if (event.type !== 'MemberDowned' && event.type !== 'UnreachableMember') return false
   const status = before.members.get(nodeKey(event.member.node))?.status
-  return event.member.isReplaced && (status === 'Leaving' || status === 'Exiting')
+  return event.member.isReplaced && status === 'Exiting'
 }
 
 /** Writes down what somebody who is paged at night wants to find: who came and went, and why we stop. */
