@@ -1,9 +1,9 @@
 import { Behaviors } from '@troupe/actor'
 import type { ClusterEvent } from '@troupe/cluster'
 import { DistributedData, GCounterKey, writeAll } from '@troupe/replicator'
+import { pino } from 'pino'
 import { describe, expect, it, vi } from 'vitest'
 import { Arbitration } from '../../packages/cluster/src/arbiter/arbitration.ts'
-import * as eventLog from '../../packages/cluster/src/membership/event-log.ts'
 import { arbiterUnderFaults, arbitrated } from './arbiter.ts'
 
 const seeds = (count: number) => Array.from({ length: count }, (_, i) => i + 1)
@@ -72,10 +72,13 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? 2)))(
     })
 
     it('a rolling restart of nine nodes logs no failed member, and a crash does', async () => {
-      using run = await arbitrated(9, seed)
-      using logged = vi.spyOn(eventLog, 'logEvent')
-      const failures = () =>
-        logged.mock.calls.map(([, { type }]) => type).filter((type) => /Downed|Unreach/.test(type))
+      const warnings: string[] = []
+      const logger = pino(
+        { level: 'warn', timestamp: false },
+        { write: (line) => warnings.push(JSON.parse(line).msg) },
+      )
+      using run = await arbitrated(9, seed, 9, undefined, logger)
+      const failures = () => warnings.filter((text) => text.startsWith('member '))
       for (const node of run.byAge) {
         await node.stop()
         await run.formed()
@@ -86,7 +89,7 @@ describe.each(seeds(Number(process.env['TROUPE_SEEDS'] ?? 2)))(
 
       run.byAge[0]!.crash()
       await run.formed()
-      expect(failures()).toContain('MemberDowned')
+      expect(failures()).toContain('member downed')
     })
 
     it('a 3 s pause or partition moves nothing, and a healthy cluster writes at most twice a second', async () => {

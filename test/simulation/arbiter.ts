@@ -1,4 +1,4 @@
-import { type ActorRef, Behaviors } from '@troupe/actor'
+import { type ActorRef, Behaviors, type Logger } from '@troupe/actor'
 import { type Arbiter, ClusterSingleton } from '@troupe/cluster'
 import { DistributedData } from '@troupe/replicator'
 import { ClusterSharding, EntityType, type Shards } from '@troupe/sharding'
@@ -26,6 +26,7 @@ export async function arbitrated(
   seed: number,
   started = nodes,
   acceptablePauseMs?: number,
+  logger?: Logger,
 ) {
   const database: Database = { record: undefined, canCommit: true, latest: new Map() }
   /** The nodes that use another database. */
@@ -91,6 +92,7 @@ export async function arbitrated(
     nodes,
     seed,
     isTraced: process.env['TROUPE_TRACE'] !== undefined,
+    ...(logger && { logger: () => logger }),
     seedNodes: async () => [],
     settings: (node) => ({
       arbiter: arbiterOf(node),
