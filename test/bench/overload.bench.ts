@@ -84,13 +84,10 @@ function costOfWrites(name: string, transport: 'http' | 'websocket', quick: bool
       await database.connect()
       const spent = async () => {
         const { rows } = await database.query(
-          `select pid, pg_current_wal_lsn() - '0/0' as wal from pg_stat_activity`,
-        )
-        const nanoseconds = rows.map(({ pid }) =>
-          Number(readFileSync(`/proc/${pid}/schedstat`, 'utf8').split(' ')[0]),
+          `select pg_backend_pid() as pid, pg_current_wal_lsn() - '0/0' as wal`,
         )
         const node = await nodes.metric('process_cpu_seconds_total')
-        return [node * 1e6, nanoseconds.reduce((a, b) => a + b) / 1e3, Number(rows[0].wal)]
+        return [node * 1e6, serverCpuUs(rows[0].pid), Number(rows[0].wal)]
       }
       const count = quick ? 1_000 : 20_000
       const write = () =>
@@ -110,6 +107,15 @@ function costOfWrites(name: string, transport: 'http' | 'websocket', quick: bool
       return { value: value!, also: { databaseUs: databaseUs!, walBytes: walBytes! } }
     }),
   }
+}
+
+/** The CPU time of a backend's whole server. That of the parent process includes the connections that have closed. */
+function serverCpuUs(backend: string): number {
+  const stat = (pid: string) => readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ')
+  const parent = stat(backend)[1]!
+  const children = readFileSync(`/proc/${parent}/task/${parent}/children`, 'utf8').trim().split(' ')
+  const ticks = [parent, ...children].flatMap((pid) => stat(pid).slice(11, 15))
+  return 10_000 * ticks.reduce((sum, each) => sum + Number(each), 0)
 }
 
 type Client = ReturnType<Nodes['clients']>[number]
