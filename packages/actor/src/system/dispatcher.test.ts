@@ -24,6 +24,34 @@ describe('the dispatcher', () => {
     expect(dispatcher.processed).toBe(1_064)
   })
 
+  it.each([100, 256, 257, 1_000])(
+    'runs an actor of the runtime within 100 ms when %i handlers ahead of it turn out to be slow',
+    (ahead) => {
+      const { dispatcher, turns, log } = world({ messageMs: 5 })
+      const names = Array.from({ length: ahead + 300 }, (_, i) => `a${i}`)
+      for (const [i, name] of names.entries()) {
+        if (i === ahead) new Busy(dispatcher, log, 'heartbeat', 1, GUARDIAN)
+        new Busy(dispatcher, log, name, 1)
+      }
+
+      turns.runAll()
+
+      expect(log.slice(0, 20)).toContain('heartbeat 1')
+      expect(log.toSpliced(log.indexOf('heartbeat 1'), 1)).toEqual(names.map((name) => `${name} 1`))
+    },
+  )
+
+  it('keeps the order of a short backlog, also after an idle time', () => {
+    const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
+    at.now = 60_000
+    for (let i = 0; i < 20; i++) new Busy(dispatcher, log, `a${i}`, 1)
+    new Busy(dispatcher, log, 'heartbeat', 1, GUARDIAN)
+
+    turns.runAll()
+
+    expect(log.indexOf('heartbeat 1')).toBe(20)
+  })
+
   it('gives each actor its share and sends it to the back', () => {
     const { dispatcher, turns, log } = world()
     new Busy(dispatcher, log, 'a', 70)

@@ -39,6 +39,8 @@ export interface Question {
  *
  * While handlers are slow or the queue is long, the actors of the runtime wait in a queue of their own, and each gets a
  * full turn before every other actor. Otherwise an overloaded node would miss its heartbeats and lose its lease.
+ * Handlers can also prove slow only after such an actor was queued behind them. So during a backlog, the actors of the
+ * runtime are moved to their own queue every `PROMOTE_MS`.
  */
 export class Dispatcher {
   readonly system: SystemCore
@@ -73,6 +75,8 @@ export class Dispatcher {
   #strain = 0
   /** Actors were still waiting after that run. Otherwise the time since may have been idle. */
   #hasLeftWork = false
+  /** When to promote the waiting actors of the runtime, if the backlog lasts until then. */
+  #promoteAt = 0
   /** How many messages are handled between two readings of the clock, and how many of them by one actor. */
   #stride = 1
   #turn: number
@@ -94,6 +98,8 @@ export class Dispatcher {
       return this.#executor.afterIo(this.#drainAfterIo)
     this.#ioAt = now
     this.#areQuestionsAlone = true
+    if (!this.#hasLeftWork) this.#promoteAt = now + PROMOTE_MS
+    else if (now >= this.#promoteAt) this.#promote(now)
     const shareMs = this.#hasLeftWork ? Math.min(ioMs, SHARE_MS_MAX) : 0
     this.#run(Math.max(this.#budgetMs, shareMs))
     this.#hasLeftWork = this.#isArmed
@@ -173,10 +179,25 @@ export class Dispatcher {
 
   #isUrgent(actor: Runnable): boolean {
     return (
-      actor.parent === this.system.systemGuardian &&
-      this.#queue.size > (this.#turn < this.#throughput ? 0 : QUEUE_LONG) &&
-      this.#executor.choose === undefined
+      this.#mayOvertake(actor) &&
+      this.#queue.size > (this.#turn < this.#throughput ? 0 : QUEUE_LONG)
     )
+  }
+
+  #mayOvertake(actor: Runnable): boolean {
+    return actor.parent === this.system.systemGuardian && this.#executor.choose === undefined
+  }
+
+  /** Searches only the front of the queue, because `ready` puts no actor of the runtime behind a long one. */
+  #promote(now: number): void {
+    this.#promoteAt = now + PROMOTE_MS
+    const others: Runnable[] = []
+    for (let count = Math.min(this.#queue.size, QUEUE_LONG + 1); count > 0; count--) {
+      const actor = this.#queue.take() as Runnable
+      if (this.#mayOvertake(actor)) this.#urgent.push(actor)
+      else others.push(actor)
+    }
+    while (others.length > 0) this.#queue.pushFront(others.pop())
   }
 
   #runUrgent(): void {
@@ -267,3 +288,4 @@ const SLOW_MS = 1
 const STRAIN_MIN = 8
 const SHARE_MS_MAX = 20
 const QUEUE_LONG = 256
+const PROMOTE_MS = 50
