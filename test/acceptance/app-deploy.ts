@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict'
 import { generateKeyPairSync, randomUUID } from 'node:crypto'
-import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
+import { freePorts } from '../processes/support/real-nodes.ts'
 import { program, succeed } from '../processes/support/troupe-command.ts'
 import { root } from '../repo/repository.ts'
 import { played } from './acceptance-test.ts'
@@ -39,7 +38,7 @@ export const appDeploy = played({
 })
 
 async function applyManifests(folder: string) {
-  const [client, peer, api] = [await freePort(), await freePort(), await freePort()]
+  const [client, peer, api] = await freePorts(3)
   const etcdUrl = `http://127.0.0.1:${client}`
   const token = randomUUID()
   writeFileSync(join(folder, 'tokens.csv'), `${token},admin,1,system:masters\n`)
@@ -105,7 +104,7 @@ async function runDockerfile(folder: string) {
     postgresPrograms() ?? assert.fail('PostgreSQL is not installed'),
   )
   try {
-    const port = await freePort()
+    const [port] = await freePorts(1)
     const url = `http://127.0.0.1:${port}`
     Object.assign(env, {
       TROUPE_STORE: database.url,
@@ -127,10 +126,4 @@ async function runDockerfile(folder: string) {
   } finally {
     await database.stop()
   }
-}
-
-async function freePort() {
-  await using server = createServer().listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  return (server.address() as AddressInfo).port
 }

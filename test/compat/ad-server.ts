@@ -2,10 +2,10 @@ import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { type AddressInfo, createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
+import { freePorts } from '../../apps/ad-server/src/simulator/launcher/http-ports.ts'
 
 /** Runs the built ad server of `checkout` on a `--data` folder; returns the spend by campaign and the time. */
 export async function runAdServer(checkout: string, folder: string, flags: string) {
@@ -33,10 +33,7 @@ export async function startAdServer(
   folder: string,
   node?: { name: string; catalogFile: string },
 ) {
-  const probe = createServer().listen(0, '127.0.0.1')
-  await once(probe, 'listening')
-  const { port } = probe.address() as AddressInfo
-  await once(probe.close(), 'close')
+  const [port] = await freePorts(1)
   const flags = node
     ? [
         ...`node --host 127.0.0.1 --advertised-host 127.0.0.1 --port ${port} --drain-ms 0`.split(

@@ -1,5 +1,3 @@
-import { createServer } from 'node:net'
-import type { AddressInfo } from 'node:net'
 import {
   type ActorRef,
   ActorSystem,
@@ -10,6 +8,7 @@ import {
 } from '@troupe/actor'
 import { internal, type LocalRef } from '@troupe/actor/spi'
 import { Cluster, type ClusterSettings, localClusterSettings } from '@troupe/cluster'
+import { freePorts } from '../../../apps/ad-server/src/simulator/launcher/http-ports.ts'
 import { CapturedLogs } from '@troupe/testkit'
 
 /** A node of this process that talks over real WebSockets. */
@@ -71,17 +70,7 @@ export function upMembers({ cluster }: RealNode): readonly string[] {
     .map(({ node }) => node.address)
 }
 
-/** Ports that nobody uses at the moment. */
-export async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () => createServer())
-  const ports: number[] = []
-  for (const server of servers) {
-    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-    ports.push((server.address() as AddressInfo).port)
-  }
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))))
-  return ports
-}
+export { freePorts }
 
 /** Resolves when `condition()` holds; looks every few milliseconds, because sockets tell nobody. */
 export async function until(condition: () => boolean, withinMs: number): Promise<void> {

@@ -1,3 +1,4 @@
+import { randomInt } from 'node:crypto'
 import { createServer, type Server } from 'node:net'
 import { AdServerError } from '../../errors.ts'
 
@@ -13,16 +14,25 @@ export async function nodePorts(
   host: string,
   base: number | undefined,
 ): Promise<readonly NodePorts[]> {
+  const ports = await freePorts(2 * nodes, host, base)
+  return Array.from({ length: nodes }, (_, i) => ({
+    httpPort: ports[2 * i] ?? 0,
+    clusterPort: ports[2 * i + 1] ?? 0,
+  }))
+}
+
+/** Ports for servers that start later. With `base`, they are consecutive. Throws `PORT_UNUSABLE`. */
+export async function freePorts(
+  count: number,
+  host: string = '127.0.0.1',
+  base?: number,
+): Promise<number[]> {
   const servers: Server[] = []
   try {
-    // All are held until the last is found: otherwise the host might name one twice.
-    for (let i = 0; i < 2 * nodes; i++)
-      servers.push(await listening(host, base === undefined ? 0 : base + i))
-    const ports = servers.map(portOf)
-    return Array.from({ length: nodes }, (_, i) => ({
-      httpPort: ports[2 * i] ?? 0,
-      clusterPort: ports[2 * i + 1] ?? 0,
-    }))
+    // All are held until the last is found, so that none is chosen twice.
+    for (let i = 0; i < count; i++)
+      servers.push(await (base === undefined ? listeningOnAny(host) : listening(host, base + i)))
+    return servers.map(portOf)
   } finally {
     await Promise.all(servers.map(closed))
   }
@@ -42,6 +52,19 @@ export function portError(port: number, flag: string, cause: unknown): AdServerE
     `port ${port} ${why}; choose another one with ${flag}, or stop the program that holds it`,
     { cause },
   )
+}
+
+/**
+ * While a node starts or restarts, the operating system could give an ephemeral port to another socket.
+ * So this prefers lower ports: by default, the ephemeral range starts at 32768 on Linux, and at 49152 on macOS
+ * and Windows.
+ */
+async function listeningOnAny(host: string): Promise<Server> {
+  for (let attempt = 0; attempt < 20; attempt++) {
+    const server = await listening(host, randomInt(12_000, 25_000)).catch(() => undefined)
+    if (server !== undefined) return server
+  }
+  return listening(host, 0)
 }
 
 function listening(host: string, port: number): Promise<Server> {

@@ -1,0 +1,12 @@
+import { expect, it } from 'vitest'
+import { nodePorts } from '../../../apps/ad-server/src/simulator/launcher/http-ports.ts'
+
+it('chooses distinct ports for the nodes, below the ephemeral range', async () => {
+  const nodes = await nodePorts(3, '127.0.0.1', undefined)
+  const ports = nodes.flatMap(({ httpPort, clusterPort }) => [httpPort, clusterPort])
+
+  expect(new Set(ports).size).toBe(6)
+  expect(Math.max(...ports)).toBeLessThan(32_768)
+  // `fetch` refuses some ports up to this one.
+  expect(Math.min(...ports)).toBeGreaterThan(10_080)
+})
