@@ -41,6 +41,19 @@ describe('the dispatcher', () => {
     },
   )
 
+  it('promotes an actor of the runtime from the last place of a short queue', () => {
+    const { dispatcher, turns, log, world: at } = world({ messageMs: 0.1 })
+    for (let i = 0; i < 256; i++) new Busy(dispatcher, log, `a${i}`, 1)
+    turns.runAll(1)
+    for (const name of log.splice(0)) new Busy(dispatcher, log, name, 1)
+    new Busy(dispatcher, log, 'heartbeat', 1, GUARDIAN)
+    at.now += 50
+
+    turns.runAll()
+
+    expect(log[0]).toBe('heartbeat 1')
+  })
+
   it('keeps the order of a short backlog, also after an idle time', () => {
     const { dispatcher, turns, log, world: at } = world({ messageMs: 1 })
     at.now = 60_000
