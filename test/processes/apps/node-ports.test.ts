@@ -7,6 +7,6 @@ it('chooses distinct ports for the nodes, below the ephemeral range', async () =
 
   expect(new Set(ports).size).toBe(6)
   expect(Math.max(...ports)).toBeLessThan(32_768)
-  // `fetch` refuses some ports up to this one.
+  // 10080 is the highest port that `fetch` blocks.
   expect(Math.min(...ports)).toBeGreaterThan(10_080)
 })

@@ -39,8 +39,8 @@ export interface Question {
  *
  * While handlers are slow or the queue is long, the actors of the runtime wait in a queue of their own, and each gets a
  * full turn before every other actor. Otherwise an overloaded node would miss its heartbeats and lose its lease.
- * Handlers can also prove slow only after such an actor was queued behind them. So during a backlog, the actors of the
- * runtime are moved to their own queue every `PROMOTE_MS`.
+ * Such an actor may already be queued when the handlers ahead of it turn out to be slow. So during a backlog it is
+ * promoted to the urgent queue. That happens between runs, at most every `PROMOTE_MS`.
  */
 export class Dispatcher {
   readonly system: SystemCore
@@ -188,7 +188,7 @@ export class Dispatcher {
     return actor.parent === this.system.systemGuardian && this.#executor.choose === undefined
   }
 
-  /** Searches only the front of the queue, because `ready` puts no actor of the runtime behind a long one. */
+  /** Searches only the front: when more than `QUEUE_LONG` actors wait, `ready` already uses the urgent queue. */
   #promote(now: number): void {
     this.#promoteAt = now + PROMOTE_MS
     const others: Runnable[] = []
