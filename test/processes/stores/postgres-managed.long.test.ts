@@ -151,7 +151,7 @@ describe.skipIf(programs === undefined)('synchronous_commit', () => {
       expect(await sql(`select distinct name, setting from ${schema}.seen order by 1`)).toEqual(
         tables.map((name) => ({ name, setting: used })),
       )
-      const other = new pg.Pool({ connectionString: options.url })
+      const other = new pg.Pool({ connectionString: options.url }).on('error', () => {})
       expect((await other.query('show synchronous_commit')).rows).toEqual([
         { synchronous_commit: setting },
       ])
@@ -177,7 +177,7 @@ describe.skipIf(programs === undefined)('a starting node', () => {
   it('warns about fsync, standbys that are skipped, and a low connection limit', async () => {
     const risky = await startPostgres(programs as string, 'off')
     onTestFinished(() => risky.stop())
-    const admin = new pg.Pool({ connectionString: risky.url })
+    const admin = new pg.Pool({ connectionString: risky.url }).on('error', () => {})
     await admin.query(
       'create role shop login connection limit 12; grant create on database postgres to shop',
     )
@@ -265,7 +265,7 @@ it.skipIf(programs === undefined)('TLS problems are named, with a remedy that wo
   const authority = certificateAuthority()
   const file = join(folder, 'ca.crt')
   writeFileSync(file, authority.certificate)
-  const admin = new pg.Pool({ connectionString: secure.url })
+  const admin = new pg.Pool({ connectionString: secure.url }).on('error', () => {})
   await admin.query('create role with_tls login superuser')
   await admin.end()
   const open = async (query: string) => {

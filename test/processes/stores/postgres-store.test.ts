@@ -137,7 +137,8 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
   it.each(['lone', 'untuned'])(
     'checks epoch, revision and generation of a lone write (%s)',
     async (schema) => {
-      const pooled = new pg.Pool({ connectionString: url })
+      // pool.end() resolves before its connections close. If the server stops then, the pool emits an error.
+      const pooled = new pg.Pool({ connectionString: url }).on('error', () => {})
       const sent = vi.spyOn(pg.Client.prototype, 'query')
       onTestFinished(() => (sent.mockRestore(), pooled.end()))
       await postgresStore({ pool: pooled, schema }).open()
