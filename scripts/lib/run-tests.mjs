@@ -22,6 +22,8 @@ export async function runTests(args, options = {}) {
     })
     const { passed, failed, skipped } = tallyIn(file)
     const badEnd = failed === 0 && (code !== 0 || passed === 0)
+    if (badEnd && !options.capture)
+      console.log(`\nFAIL  vitest exited with code ${code} after ${passed} passed tests`)
     return { passed, failed: badEnd ? 1 : failed, skipped, ran: passed + failed, output }
   } finally {
     rmSync(folder, { recursive: true, force: true })
