@@ -44,6 +44,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/client/websocket-client.ts',
   'packages/troupe/src/crash-guard/watchdog-thread.ts',
   'packages/troupe/src/crash-guard/watchdog.ts',
+  'packages/troupe/src/node/heap.ts',
   'packages/troupe/src/server/edge/websocket-server.ts',
   'packages/troupe/src/server/gateway/dashboard-file.ts',
   'packages/troupe/src/server/gateway/http-call.ts',

@@ -7,6 +7,9 @@
  *
  * It is *shedding* from the first dropped call until it has shed none for two seconds. Only then does it act on
  * estimates, and it goes on standing, because a queue that shedding has emptied has not caught up.
+ *
+ * It is *growing* when more calls have arrived than have run in each of three periods of at least a second. A fixed
+ * number of callers that wait for their replies, or one burst, can make it stand but not grow.
  */
 export class Backlog {
   /** The first of the consecutive starts that had to wait. */
@@ -17,9 +20,20 @@ export class Backlog {
   /** The recent calls that ran during the backlog, and the time that they took. Both fade at the same rate. */
   #runs = 0
   #runMs = 0
+  #periodStartedAt = 0
+  #periodArrivals = 0
+  #periodRuns = 0
+  /** The periods in which it grew. Any other period halves this, so that one lull does not end a long overload. */
+  #growth = 0
 
-  arrived(now: number): void {
+  get isGrowing(): boolean {
+    return this.#growth >= GROWING_PERIODS
+  }
+
+  /** A batch of sends is not reported to `started`. */
+  arrived(now: number, isBatch: boolean = false): void {
     this.#lastArrivalAt = now
+    if (!isBatch) this.#periodArrivals++
   }
 
   /** A call has left the queue, to run or to be dropped. */
@@ -33,9 +47,12 @@ export class Backlog {
       this.#runs = this.#runs * weight + Number(runs)
       this.#runMs = this.#runMs * weight + gapMs
       if (!runs) this.#lastShedAt = now
+      else if (++this.#periodRuns >= PERIOD_RUNS && now - this.#periodStartedAt >= PERIOD_MS)
+        this.#endPeriod(now)
     } else {
       this.#since = hasWaited ? now : Infinity
-      this.#runs = this.#runMs = 0
+      this.#runs = this.#runMs = this.#growth = this.#periodArrivals = this.#periodRuns = 0
+      this.#periodStartedAt = now
     }
     this.#lastStartAt = now
   }
@@ -43,6 +60,7 @@ export class Backlog {
   /** A call has run that adds to the rate, but whose wait says nothing about this queue. */
   ran(): void {
     this.#runs++
+    this.#periodRuns++
   }
 
   isStanding(now: number): boolean {
@@ -60,12 +78,20 @@ export class Backlog {
     if (calls === 0 || !this.isShedding(now)) return false
     const waitMs = (calls * this.#runMs) / Math.max(this.#runs, 1)
     if (waitMs + 3 * marginOf(leftMs) < leftMs) return false
-    this.#lastShedAt = this.#lastArrivalAt = now
+    this.#lastShedAt = now
+    this.arrived(now)
     return true
   }
 
   isShedding(now: number): boolean {
     return now - this.#lastShedAt < STANDING_MS && this.isStanding(now)
+  }
+
+  #endPeriod(now: number): void {
+    const hasGrown = this.#periodArrivals - this.#periodRuns >= Math.max(this.#periodRuns / 20, 2)
+    this.#growth = hasGrown ? Math.min(this.#growth + 1, 2 * GROWING_PERIODS) : this.#growth >> 1
+    this.#periodArrivals = this.#periodRuns = 0
+    this.#periodStartedAt = now
   }
 }
 
@@ -78,3 +104,6 @@ export function marginOf(leftMs: number): number {
 export const WAIT_MS_MIN = 50
 const STANDING_MS = 2_000
 const RATE_MS = 4_000
+const PERIOD_MS = 1_000
+const PERIOD_RUNS = 4
+const GROWING_PERIODS = 3

@@ -8,6 +8,7 @@ import type { Timers } from '../timers.ts'
 import { Backlog } from './backlog.ts'
 import type { Total } from './inbox.ts'
 import { ReadQueue } from './read-queue.ts'
+import { DeliveryLimit } from './work/delivery-limit.ts'
 
 /** An entity in a node's memory. */
 export interface Resident extends Holder {
@@ -24,6 +25,8 @@ export type ShedReason = 'budget' | 'deadline' | 'hangup'
 export interface Resources {
   /** The limit of V8's old generation. */
   readonly heapBytes: number
+  /** Measures how much of it is in use. A simulated node returns 0, and goes by its estimates alone. */
+  readonly heapUsed: () => number
   /** The store connections of its entities. */
   readonly connections: number
 }
@@ -40,15 +43,23 @@ export class Budget {
   /** Of all entities together. It stands when the node lacks CPU time or a fast enough store. */
   readonly backlog: Backlog = new Backlog()
   readonly reads: ReadQueue
+  readonly deliveries: DeliveryLimit
   readonly shed: Record<ShedReason, number> = { budget: 0, deadline: 0, hangup: 0 }
   readonly #timers: Timers
+  readonly #resources: Resources
+  /** The app has set `waitingBytesMax`, so that limit holds even while the heap has room. */
+  readonly #isWaitingCapped: boolean
   #isSweeping = false
 
-  constructor(timers: Timers, { heapBytes, connections }: Resources, settings: AppSettings = {}) {
+  constructor(timers: Timers, resources: Resources, settings: AppSettings = {}) {
+    const { heapBytes, connections } = resources
+    this.#resources = resources
+    this.#isWaitingCapped = settings.waitingBytesMax !== undefined
     this.#timers = timers
     this.memory = new Memory(settings.memoryBytesMax ?? Math.floor(0.4 * heapBytes))
     this.waitingBytesMax = settings.waitingBytesMax ?? Math.floor(heapBytes / 8)
     this.reads = new ReadQueue(Math.ceil(connections / 2))
+    this.deliveries = new DeliveryLimit(0.75 * this.waitingBytesMax)
   }
 
   /** The waiting calls are beyond their limit. */
@@ -56,9 +67,20 @@ export class Budget {
     return this.#use >= 1
   }
 
-  /** Whether to refuse a new request. Those for the entities that hold most are refused first. */
-  refuses(holdsMost: boolean): boolean {
-    return this.#use >= (holdsMost ? 1 : REFUSES_ALL)
+  /** Whether to refuse a new request. One that adds to no backlog is refused only when the heap is short. */
+  refuses(addsToBacklog: boolean): boolean {
+    if (addsToBacklog) return this.isFull
+    return this.#use >= REFUSES_ALL && (this.#isWaitingCapped || this.#isHeapShort())
+  }
+
+  /** Whether the open calls of one entity, the oldest of which has waited this long, are a cause of a full budget. */
+  isBacklog(bytes: number, waitedMs: number): boolean {
+    return waitedMs >= BACKLOG_MS || bytes >= this.waitingBytesMax / 16
+  }
+
+  /** Whether to refuse a subscription that would keep one more entity in memory. */
+  refusesSubscription(): boolean {
+    return this.memory.isOverLimit && this.#isHeapShort()
   }
 
   /** For a client's read. Throws OVERLOADED if all requests are refused. */
@@ -70,6 +92,7 @@ export class Budget {
 
   /** Records a use of an entity, and its size after that. */
   use(entity: Resident, hasState: boolean, bytes: number): void {
+    this.memory.lent = Math.max(this.waiting.bytes - this.waitingBytesMax, 0)
     this.memory.use(entity.holding, hasState ? 'Stored' : 'Empty', bytes)
     if (hasState || this.#isSweeping) return
     this.#isSweeping = true
@@ -114,6 +137,13 @@ export class Budget {
     return (waiting.bytes + excess) / this.waitingBytesMax
   }
 
+  /** The estimates miss what the app's code holds, and the measurement misses what is still in the young generation. */
+  #isHeapShort(): boolean {
+    const { heapBytes, heapUsed } = this.#resources
+    const estimate = this.memory.bytes + this.waiting.bytes
+    return estimate >= SHORT_ESTIMATED * heapBytes || heapUsed() >= SHORT_MEASURED * heapBytes
+  }
+
   #turnOf(user: string): Promise<void> {
     return new Promise((resolve, reject) => {
       const expire = (): void => {
@@ -155,6 +185,10 @@ export function refusalText(reason: string): string {
 
 export const NODE_FULL = 'too many calls are waiting on the node'
 const REFUSES_ALL = 1.25
+/** Shares of the heap. */
+const SHORT_ESTIMATED = 0.55
+const SHORT_MEASURED = 0.7
+const BACKLOG_MS = 1_000
 const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024
 /** An entity without a state is passivated after one to two times this. */

@@ -38,6 +38,7 @@ export interface StartedType {
 interface OpenCall {
   readonly sequence: number
   readonly ref: EntityRef<Command>
+  readonly startedAt: number
   attempts: number
   /** Undefined during a pause between attempts. */
   message: Call | undefined
@@ -83,11 +84,12 @@ export class Caller {
     return this.#open.size === 0
   }
 
-  /** The memory of the open calls to this entity, as a multiple of that of the average entity with any. */
-  shareOf(type: string, id: string): number {
+  /** `share` is the memory of the open calls to this entity, as a multiple of that of the average entity with any. */
+  loadOf(type: string, id: string, now: number): { share: number; isBacklog: boolean } {
     const open = this.#open.get(qualified(this.types.get(type)?.definition.name ?? type, id))
-    if (open === undefined) return 0
-    return (open.bytes * this.#open.size) / this.#bytes
+    if (open === undefined) return { share: 0, isBacklog: false }
+    const isBacklog = this.#budget.isBacklog(open.bytes, now - (open[0] as OpenCall).startedAt)
+    return { share: (open.bytes * this.#open.size) / this.#bytes, isBacklog }
   }
 
   /** Throws UNKNOWN_ENTITY. */
@@ -179,6 +181,7 @@ export class Caller {
     const call: OpenCall = {
       sequence,
       ref,
+      startedAt,
       attempts: earlierAttempts,
       message: undefined,
       resendAt: startedAt + RESEND_MS,

@@ -381,14 +381,17 @@ class EntityActor implements TaskHost, Publishing, Resident {
     const isSend = kindOf(call) === 'Send'
     const isFull = inbox.count >= this.#capacity
     // Sends can wait in their outbox. They take at most half of the places, and always get one.
-    const mustWait = isSend && inbox.batches > 0 && (isFull || inbox.batches >= this.#capacity / 2)
+    const mustWait =
+      isSend &&
+      inbox.batches > 0 &&
+      (isFull || inbox.batches >= this.#capacity / 2 || environment.budget.refuses(false))
     if (environment.isInSetup && call.isSetup !== true) call.replyTo.tell(STARTING)
     else if (mustWait || inbox.characters >= MAILBOX_CHARACTERS) call.replyTo.tell(FULL)
     else if (isFull && !isSend) system.deadLetters.drop(call, this.self, 'MailboxFull')
     else {
       this.#isTemporary = false
       inbox.add(call, timers.now(), now)
-      this.#shedder.queued(now)
+      this.#shedder.queued(now, isSend)
       return true
     }
     return false
@@ -397,7 +400,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
   #awaited({ caller, sequences, abandoned }: Command & { readonly type: 'Awaits' }): Reply {
     for (const sequence of abandoned) {
       const arrival = this.inbox.find({ caller, sequence })
-      if (arrival?.call.leftMs !== undefined) arrival.expiresAt = -Infinity
+      if (arrival?.call.leftMs !== undefined) arrival.hasHungUp = true
     }
     const held = sequences.filter((sequence) => this.inbox.find({ caller, sequence }))
     return { type: 'Result', value: JSON.stringify(held) }

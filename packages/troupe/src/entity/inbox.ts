@@ -7,8 +7,9 @@ export interface Arrival {
   readonly arrivedAt: number
   /** `arrivedAt` on the monotonic clock. */
   readonly queuedAt: number
-  /** When its client stops waiting, on that clock. -Infinity once it has hung up. */
+  /** When its client stops waiting, on that clock. */
   expiresAt: number
+  hasHungUp: boolean
   /** The outcome of an asynchronous schema. */
   checked: (() => readonly unknown[]) | undefined
   /** It found no other call here, so it waits only for the node or a load. False once it has started. */
@@ -51,14 +52,23 @@ export class Inbox {
     return this.#oldest === undefined
   }
 
+  /** The memory of the calls that wait. */
+  get bytes(): number {
+    return this.characters + this.count * ARRIVAL_BYTES
+  }
+
+  /** How long the oldest call has been here, if any call waits. */
+  waitedMs(now: number): number {
+    return this.count === 0 ? 0 : now - (this.#oldest as Arrival).queuedAt
+  }
+
   /** False if no other attempt of `repeat` is here. */
   merge(repeat: Call, queuedAt: number): boolean {
     const arrival = repeat.isRetry || this.#retries > 0 ? this.find(repeat) : undefined
     if (arrival === undefined) return false
     // The first attempt can arrive after its retry.
     const { replyTo, deadline } = repeat.isRetry ? repeat : arrival.call
-    if (repeat.isRetry && arrival.expiresAt > -Infinity)
-      arrival.expiresAt = expiryOf(repeat, queuedAt)
+    if (repeat.isRetry) arrival.expiresAt = expiryOf(repeat, queuedAt)
     if (!arrival.call.isRetry) this.#retries++
     arrival.call = { ...arrival.call, replyTo, deadline, isRetry: true }
     return true
@@ -74,6 +84,7 @@ export class Inbox {
       arrivedAt,
       queuedAt,
       expiresAt: expiryOf(call, queuedAt),
+      hasHungUp: false,
       checked: undefined,
       isFirst: previous === undefined,
       bytes: size + ARRIVAL_BYTES,

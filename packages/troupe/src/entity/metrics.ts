@@ -144,6 +144,11 @@ const BUDGET_FIGURES: readonly Figure<Budget>[] = [
     (b) => b.memory.evictions,
   ],
   [
+    'app_sends_postponed_total',
+    'Batches of sends that waited in the store, because too many were in flight.',
+    (b) => b.deliveries.postponed,
+  ],
+  [
     'app_shed_total',
     'Requests that were refused or dropped before they started, by reason.',
     (b) => Object.entries(b.shed),

@@ -31,25 +31,28 @@ export class Shedder {
   refusalOf({ leftMs, caller }: Call, isQuery: boolean, now: number): Reply | undefined {
     if (leftMs === undefined) return undefined
     const { budget, system } = this.#owner.environment
-    const { count } = this.#owner.inbox
+    const { inbox } = this.#owner
     // This node has admitted its own calls at its port. Other nodes do not know how much waits here.
-    if (caller !== system.uid && budget.refuses(count > 0)) {
+    if (
+      caller !== system.uid &&
+      budget.refuses(budget.isBacklog(inbox.bytes, inbox.waitedMs(now)))
+    ) {
       budget.shed.budget++
       return shed(NODE_FULL)
     }
     const isTooLate =
       !isQuery &&
-      (this.#backlog.refuses(count, leftMs, now) ||
+      (this.#backlog.refuses(inbox.count, leftMs, now) ||
         budget.backlog.refuses(budget.waiting.firsts, leftMs, now))
     if (!isTooLate) return undefined
     budget.shed.deadline++
     return TOO_LATE
   }
 
-  /** A call has entered the queue. */
-  queued(now: number): void {
-    this.#backlog.arrived(now)
-    this.#owner.environment.budget.backlog.arrived(now)
+  /** A call or a batch of sends has entered the queue. */
+  queued(now: number, isBatch: boolean): void {
+    this.#backlog.arrived(now, isBatch)
+    this.#owner.environment.budget.backlog.arrived(now, isBatch)
   }
 
   /** A call has been answered or dropped. */
@@ -73,14 +76,19 @@ export class Shedder {
     const readyAt = Math.max(queuedAt, this.#freeAt)
     const mayDrop = own.delays(queuedAt, now) || ofNode.delays(readyAt, now) || budget.isFull
     const marginMs = own.isShedding(now) || ofNode.isShedding(now) ? marginOf(call.leftMs ?? 0) : 0
-    const drops = mayDrop && now + this.#runMs + marginMs >= expiresAt
+    const isAbandoned =
+      arrival.hasHungUp &&
+      ((own.isGrowing && own.delays(queuedAt, now)) ||
+        (ofNode.isGrowing && ofNode.delays(readyAt, now)) ||
+        budget.refuses(budget.isBacklog(this.#owner.inbox.bytes, 0)))
+    const drops = isAbandoned || (mayDrop && now + this.#runMs + marginMs >= expiresAt)
     if (step === 'Load' && !drops) return undefined
     own.started(queuedAt, now, !drops)
     if (isFirst || now - readyAt >= WAIT_MS_MIN) ofNode.started(readyAt, now, !drops)
     else if (!drops) ofNode.ran()
     if (!drops) this.#startedAt = now
     if (!drops) return undefined
-    budget.shed[expiresAt === -Infinity ? 'hangup' : 'deadline']++
+    budget.shed[arrival.hasHungUp ? 'hangup' : 'deadline']++
     return TOO_LATE
   }
 }

@@ -11,7 +11,6 @@ import {
   type Shards,
   type StartOptions,
 } from '@troupe/sharding'
-import { getHeapStatistics } from 'node:v8'
 import {
   type App,
   type AppNode,
@@ -62,6 +61,7 @@ import { AppMetrics } from '../entity/metrics.ts'
 import { Scheduler } from '../entity/work/scheduler.ts'
 import { UnconfirmedWrites } from '../entity/unconfirmed-writes.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
+import { oldGenerationLimit, oldGenerationUsed } from './heap.ts'
 import { RepairTools } from './repair-tools.ts'
 import type { RepairRequest } from '../client/repair-reports.ts'
 import { WorkGauges } from './work-gauges.ts'
@@ -82,9 +82,6 @@ const FINISHING = {
     return (command.type === 'Call' || command.type === 'CallAs') && command.chain !== undefined
   },
 }
-
-/** V8 counts its young generation in the heap limit, and nothing stays there. */
-const YOUNG_BYTES = 48 * 1024 * 1024
 
 const DRAIN_MS = 5_000
 /** The default time of a shutdown phase. */
@@ -150,7 +147,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly budget: Budget
   readonly memory: Memory
   readonly hub: Hub = new Hub(this)
-  readonly resultBytesMax: number = getHeapStatistics().heap_size_limit / 8
+  readonly resultBytesMax: number = oldGenerationLimit() / 8 + 6 * 1024 * 1024
 
   /** Resolves after the app's `setup`. The node may not have joined its cluster yet: see `isReady`. */
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
@@ -186,11 +183,10 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.hasDueIndex = store.due !== undefined
     this.timers = new Timers(system)
     this.workLimit = new WorkLimit(app.workConcurrency ?? 256)
-    const heapLimit = getHeapStatistics().heap_size_limit
-    const heapBytes = Math.max(heapLimit - YOUNG_BYTES, heapLimit / 4)
+    const heapBytes = oldGenerationLimit()
     this.budget = new Budget(
       this.timers,
-      { heapBytes, connections: 10, ...options.resources },
+      { heapBytes, heapUsed: oldGenerationUsed, connections: 10, ...options.resources },
       app.settings,
     )
     this.memory = this.budget.memory
@@ -260,8 +256,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     const { budget, caller } = this
     const now = this.timers.elapsed()
     if (!budget.isFull && !budget.backlog.isShedding(now)) return undefined
-    const share = caller.shareOf(type, id)
-    if (budget.refuses(share >= 1)) return (budget.shed.budget++, NODE_FULL)
+    const { share, isBacklog } = caller.loadOf(type, id, now)
+    if (budget.refuses(share >= 1 && isBacklog)) return (budget.shed.budget++, NODE_FULL)
     // A call to an entity with few others waits only for its turn on the node, and a query not even for that.
     const ahead = share >= 0.5 ? budget.waiting.calls : budget.waiting.firsts
     if (

@@ -31,6 +31,8 @@ export class Memory {
   readonly bytesMax: number
   /** Entities that were released to make room. */
   evictions = 0
+  /** The part of `bytesMax` that waiting calls have taken, beyond their own limit. */
+  lent = 0
   readonly #lists: Readonly<Record<Kind, RecencyList>> = {
     Cache: new RecencyList(),
     Empty: new RecencyList(),
@@ -47,6 +49,10 @@ export class Memory {
     return Cache.bytes + Empty.bytes + Stored.bytes
   }
 
+  get isOverLimit(): boolean {
+    return this.bytes > Math.max(this.bytesMax - this.lent, this.bytesMax / 4)
+  }
+
   /** Records a use and the size after it. This can release any holder, including this one. */
   use(holding: Holding, kind: Kind, bytes: number): void {
     const { Cache, Empty, Stored } = this.#lists
@@ -54,7 +60,7 @@ export class Memory {
     holding.bytes = bytes
     this.#lists[kind].add(holding)
     while (Cache.bytes > this.bytesMax / 4) this.#releaseOldest(Cache)
-    if (this.bytes <= this.bytesMax) return
+    if (!this.isOverLimit) return
     this.evictions += this.#trim(Empty) + this.#trim(Stored)
     this.#trim(Cache)
   }
@@ -71,7 +77,7 @@ export class Memory {
   /** Returns the number of released holders. */
   #trim(list: RecencyList): number {
     let [released, kept] = [0, 0]
-    while (this.bytes > this.bytesMax && list.oldest !== undefined && kept < KEPT_MAX) {
+    while (this.isOverLimit && list.oldest !== undefined && kept < KEPT_MAX) {
       if (this.#releaseOldest(list)) released++
       else kept++
     }

@@ -71,7 +71,7 @@ export async function virtualBackend(
       keyStore,
       timeline: record,
       // Fixed, so that a seed gives the same run on every machine.
-      resources: { heapBytes: 2 ** 31 },
+      resources: { heapBytes: 2 ** 31, heapUsed: () => 0 },
     }
     for (const [id, dueAt] of resting) hold(id, dueAt)
     resting.clear()

@@ -221,6 +221,12 @@ export class Publisher {
     if (member.status === 'New') this.#validate(member)
     if (member.status !== 'Valid') return
     if (!reader.allows(member, committed.state)) return this.#refuse(member)
+    const { budget } = this.#host.environment
+    if (this.#admitted.size === 0 && budget.refusesSubscription()) {
+      budget.shed.budget++
+      const message = `the node of ${this.#storeId} has no memory for another entity with subscribers; retry later, add nodes, or raise the heap limit`
+      return this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
+    }
     member.status = 'Admitted'
     this.#joining.delete(member)
     this.#admitted.add(member)

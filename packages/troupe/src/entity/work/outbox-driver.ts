@@ -16,8 +16,18 @@ export class OutboxDriver {
     // A batch belongs to the traces of its sends, not to that of the caller.
     detached(() => {
       if (outbox.unreadRows !== undefined) void entity.readOutbox()
-      for (const batch of outbox.start(entity.now())) void this.#deliver(entity, batch)
+      for (const batch of outbox.start(entity.now())) this.#start(entity, batch)
     })
+  }
+
+  /** A postponed batch gets a due time in the store, so its sender can be passivated meanwhile. */
+  #start(entity: StoredEntity, batch: Batch): void {
+    const { budget, system, timers } = entity.owner.environment
+    const pauseMs = budget.deliveries.acquire(batch, timers.elapsed())
+    if (pauseMs === 0) return void this.#deliver(entity, batch)
+    const jitter = 0.5 + system.platform.random.next() / 2
+    entity.record.outbox.postpone(batch, Math.ceil(entity.now() + pauseMs * jitter))
+    entity.changed()
   }
 
   /** The next owner may finish these sends and have their receipts erased. No repeat must follow that. */
@@ -26,7 +36,7 @@ export class OutboxDriver {
   }
 
   async #deliver(entity: StoredEntity, batch: Batch): Promise<void> {
-    const { caller, metrics, system, timers } = entity.owner.environment
+    const { budget, caller, metrics, system, timers } = entity.owner.environment
     const { outbox } = entity.record
     const cancel = timers.after(SLOW_BATCH_MS, () => {
       outbox.markSlow(batch)
@@ -36,6 +46,7 @@ export class OutboxDriver {
     this.#deliveries.set(delivery, entity)
     const { delivered, reason } = await caller.deliver(batch, entity.storeId, delivery.signal)
     cancel()
+    budget.deliveries.release(batch)
     this.#deliveries.delete(delivery)
     if (entity.failure !== undefined) return
     const failed = reason === undefined ? reason : { reason, jitter: system.platform.random.next() }

@@ -204,6 +204,16 @@ export class Outbox {
     return batches
   }
 
+  /** The node has no room for a batch that `start` has returned. Its sends wait until `dueAt`, and have not failed. */
+  postpone(batch: Batch, dueAt: number): void {
+    const queue = this.#queueOf(batch)
+    const first = queue.parcels[0] as Parcel
+    this.#inFlight--
+    first.retry = { ...first.retry, dueAt }
+    this.#dirty?.add(first)
+    this.#offer(queue, dueAt)
+  }
+
   /** A batch in flight waits for a busy target, which must not hold up the others. */
   markSlow(batch: Batch): void {
     this.#slow.add(batch)
