@@ -102,6 +102,10 @@ const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string
     'These states lack a field of the initial state. Methods would read undefined, and arithmetic would store NaN.',
     `List it under defaults. If it may be absent, pass --ignore ${type}.${name}.`,
   ],
+  FIELD_LOST: ({ type, name }) => [
+    'migrate returns undefined or NaN for this field. It gets each state as stored, without the defaults of earlier releases.',
+    `Repeat those defaults in migrate, or run troupe backfill ${type} before the deploy. If the field may be undefined, pass --ignore ${type}.${name}.`,
+  ],
   MIGRATE_FAILS: ({ detail }) => [
     `These entities cannot be loaded, so their calls would fail with STATE_UNREADABLE: ${detail}`,
     'Correct migrate or tags. troupe inspect --raw shows what is stored.',

@@ -579,6 +579,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (isRerun && now <= this.#purgedUntil)
       return this.#reply(entity, arrival, { reply: purged(entity.storeId), needsWrite: false }, now)
     const cause = new CallCause(entity, call, verdict?.reply)
+    cause.failureEndedAt = entity.record.history.failureEndedAt(call, now)
     const run = new MethodRun(entity, cause, isRerun)
     // Stored work repeats its nested calls as new calls.
     const mayHaveRun = isRerun || call.key?.holder !== undefined

@@ -1,6 +1,7 @@
 import type { Logger } from '@troupe/actor'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { Definition } from '../api/entity.ts'
+import type { Upgraded } from '../record/loaded-record.ts'
 import { isEntityRecord, unqualified } from '../record/record.ts'
 import { missingFields } from './upgrade.ts'
 
@@ -14,17 +15,28 @@ export class Mismatches {
     this.#log = log
   }
 
-  /** `state` was loaded from the store, migrated, and filled with the defaults. */
-  checkState(definition: Definition, id: string, state: unknown): void {
-    for (const field of missingFields(definition, state)) {
-      const name = `${definition.name}.${field}`
-      if (this.#reported.has(name)) continue
-      this.#reported.add(name)
+  /** The record was loaded from the store, migrated, and filled with the defaults. */
+  checkState(definition: Definition, id: string, { decoded, lost = [] }: Upgraded): void {
+    const entity = definition.name
+    for (const field of missingFields(definition, decoded)) {
+      if (!this.#isNew(entity, field)) continue
       this.#log.warn(
-        { entity: definition.name, id, field },
+        { entity, id, field },
         'a stored state lacks a field of the initial state, so methods read undefined. If the field is new, list it under defaults',
       )
     }
+    for (const field of lost) {
+      if (!this.#isNew(entity, field)) continue
+      this.#log.warn(
+        { entity, id, field },
+        'migrate returned undefined or NaN for a field. It gets the state as stored, without the defaults of earlier releases, so repeat those in migrate',
+      )
+    }
+  }
+
+  #isNew(entity: string, field: string): boolean {
+    const { size } = this.#reported
+    return this.#reported.add(`${entity}.${field}`).size > size
   }
 
   /** Reads the first id of each stored type, and skips its others. `declared` has the names of the app's types. */

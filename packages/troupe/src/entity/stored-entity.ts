@@ -104,7 +104,7 @@ export class StoredEntity {
     const record: Upgraded = state
       ? readable(id, await upgraderOf(guard, definition, state, id))
       : {}
-    environment.mismatches.checkState(definition, owner.id, record.decoded)
+    environment.mismatches.checkState(definition, owner.id, record)
     const events: Stored[] = []
     for (let hasMore = record.hasReceipts ?? revision > (state?.revision ?? 0); hasMore;) {
       const page = await persistence.events(id, events.at(-1)?.revision ?? 0, PAGE)

@@ -14,10 +14,11 @@ import type {
 import { TroupeError } from '../errors.ts'
 import { byName } from '../client/handles.ts'
 import { decode } from '../values.ts'
+import { watchAssignments } from './assignments.ts'
 import { DataDraft } from './data/data-draft.ts'
 import type { Collection, StreamEntry, StreamOptions } from '../api/data-types.ts'
 import { noCaller } from './subscriptions/access.ts'
-import type { Reach } from '../record/history/call-history.ts'
+import type { Reach } from '../record/history/conclusion.ts'
 import { HOLDER_CHECK_MS, SKEW_MS, type Trace } from '../record/protocol.ts'
 import { qualified, type Reminder } from '../record/record.ts'
 import type { StoredEntity } from './stored-entity.ts'
@@ -80,7 +81,11 @@ export class Transaction implements Self<unknown> {
 
   get state(): unknown {
     this.#checkOpen()
-    if (this.#draft === UNREAD) this.#draft = this.#entity.stateCache.decode(this.#base)
+    if (this.#draft !== UNREAD) return this.#draft
+    this.#draft = this.#entity.stateCache.decode(this.#base)
+    // A method that only reads must not store a migrated state, which a rollback could not read.
+    const filled = this.#isDeleted ? undefined : this.#entity.record.unmigrated?.filled
+    if (filled) watchAssignments(this.#draft, filled, () => (this.#isAssigned = true))
     return this.#draft
   }
 
@@ -304,6 +309,11 @@ export class Transaction implements Self<unknown> {
       !!this.#reminders?.size ||
       this.#sends !== undefined
     if (hasChanged) this.#apply(state)
+    else if (record.isUpgraded && record.unmigrated === undefined && this.#draft !== UNREAD) {
+      // The method may have assigned a field its default, which a later release can change.
+      record.storeMigratedState()
+      entity.changed()
+    }
     this.#isOpen = false
     return hasChanged
   }
@@ -407,7 +417,7 @@ export class Transaction implements Self<unknown> {
     const { holder } = this.#cause
     const held = holder && { ...holder, checkAt: this.now() + request.timeoutMs + HOLDER_CHECK_MS }
     const key = request.key ?? {
-      id: `${this.#cause.callId}/${method}/${count}`,
+      id: `${this.#cause.callId}${this.#cause.failureEndedAt ?? ''}/${method}/${count}`,
       until: this.#cause.retriedUntil + request.timeoutMs + SKEW_MS,
       // A reused idempotency key must not get the result of a nested call with other arguments.
       fingerprint: this.#cause.fingerprint,

@@ -35,7 +35,7 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
   const record = decodeRecord(stored, id)
   if (record.state === undefined) return record
   const before = decode(record.state)
-  const decoded = upgradeState(definition, before, stored.version)
+  const { state: decoded, filled, lost } = upgradeState(definition, before, stored.version)
   if (stored.version === definition.version && decoded === before) return { ...record, decoded }
   // A state that its defaults take beyond the limit can still be loaded, so that a method can shrink it.
   const upgraded = {
@@ -45,20 +45,55 @@ function upgrade(definition: Definition, stored: Stored, id: string): Upgraded {
     isUpgraded: true,
   }
   if (stored.version === definition.version) return upgraded
-  return { ...upgraded, unmigrated: { state: record.state, version: stored.version } }
+  return { ...upgraded, lost, unmigrated: { state: record.state, version: stored.version, filled } }
+}
+
+/** Both lists are empty unless `migrate` has run. */
+export interface UpgradedState {
+  readonly state: unknown
+  /** The fields that the defaults have added to the result of `migrate`. */
+  readonly filled: readonly string[]
+  /** The paths of the fields that `migrate` has made `undefined` or `NaN`, most likely from a field that was not stored. */
+  readonly lost: readonly string[]
 }
 
 /** Applies `migrate` and then the defaults to a state that was stored in `version`, which is not too new. */
-export function upgradeState(definition: Definition, state: unknown, version: number): unknown {
+export function upgradeState(
+  definition: Definition,
+  state: unknown,
+  version: number,
+): UpgradedState {
   const { defaults, migrate } = definition
-  if (version === definition.version) return defaults.fill(state)
+  if (version === definition.version) return { state: defaults.fill(state), filled: [], lost: [] }
+  const initial = decode(definition.initialState)
+  // Before `migrate`, which may change its argument.
+  const cleared = valuelessFields(initial, state)
   const migrated = migrate?.(state, version)
   if (migrated === undefined) throw new Error(`migrate returned nothing for version ${version}`)
-  return defaults.fill(decode(encode(migrated, 'migrated state', STATE_BYTES_MAX)))
+  const copy = decode(encode(migrated, 'migrated state', STATE_BYTES_MAX))
+  return {
+    state: defaults.fill(copy),
+    filled: missingFields({ fields: defaults.fields.map(([name]) => name) }, copy),
+    lost: valuelessFields(initial, copy).filter((path) => !cleared.includes(path)),
+  }
+}
+
+/** The paths of the fields of `initial` that `state` has as `NaN`, or as `undefined` although they start with a value. */
+function valuelessFields(initial: unknown, state: unknown): string[] {
+  if (!hasFields(initial) || !hasFields(state)) return []
+  return Object.entries(initial).flatMap(([field, first]) => {
+    if (!Object.hasOwn(state, field) || Object.is(state[field], first)) return []
+    const value = state[field]
+    if (Number.isNaN(value) || (value === undefined && first !== null)) return [field]
+    return valuelessFields(first, value).map((path) => `${field}.${path}`)
+  })
 }
 
 /** The fields of the initial state that an upgraded state lacks. */
-export function missingFields({ fields }: Definition, state: unknown): readonly string[] {
+export function missingFields(
+  { fields }: Pick<Definition, 'fields'>,
+  state: unknown,
+): readonly string[] {
   return hasFields(state) ? fields.filter((field) => !Object.hasOwn(state, field)) : []
 }
 

@@ -28,6 +28,7 @@ export type FindingCode =
   | 'ROWS_UNDECLARED'
   | 'HANDLER_MISSING'
   | 'FIELD_MISSING'
+  | 'FIELD_LOST'
   | 'MIGRATE_FAILS'
   | 'STATE_TOO_NEW'
   | 'INDEX_CHANGED'
@@ -113,11 +114,12 @@ export class StoreCheck {
     this.#checkRecord(definition, entity, record)
     if (!('value' in stored)) return
     if (version > definition.version) throw tooNew(definition, version, id)
-    const state = upgradeState(definition, stored.value, version)
+    const { state, lost } = upgradeState(definition, stored.value, version)
     if (version < definition.version || state !== stored.value)
       this.#report('STATE_OUTDATED', entity)
     for (const field of missingFields(definition, state))
       this.#report('FIELD_MISSING', entity, field)
+    for (const path of lost) this.#report('FIELD_LOST', entity, path)
     if (definition.indexes.size > 0) this.#checkIndexes(definition, entity, item, state)
     tagsOf(definition, state)
   }

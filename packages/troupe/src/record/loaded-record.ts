@@ -6,7 +6,7 @@ import { ERA_LENGTH } from './data/layout.ts'
 import { CallHistory, type Capacity } from './history/call-history.ts'
 import { checkedEntries, entriesOf, type Entry, toWrite } from './index-entries.ts'
 import { heapBytesOf, type Memory } from './memory.ts'
-import { UNTIL_RELEASED } from './protocol.ts'
+import { SKEW_MS, UNTIL_RELEASED } from './protocol.ts'
 import { type DataSummary, encodeRecord, type EntityRecord, hasRows } from './record.ts'
 import { dueListing, FAILING_TAG, tagsOf } from './tags.ts'
 import { Attempts } from './work/attempts.ts'
@@ -27,7 +27,14 @@ export interface Upgraded extends EntityRecord {
   /** `migrate` or the defaults have made `state` differ from the stored state. */
   readonly isUpgraded?: boolean
   /** The stored state, if `state` is the result of `migrate`. */
-  readonly unmigrated?: { readonly state: string; readonly version: number }
+  readonly unmigrated?: {
+    readonly state: string
+    readonly version: number
+    /** The fields that the defaults have added to the result of `migrate`. */
+    readonly filled?: readonly string[]
+  }
+  /** The paths of the fields that `migrate` has made `undefined` or `NaN`. */
+  readonly lost?: readonly string[]
 }
 
 /** What a load has found. */
@@ -140,6 +147,11 @@ export class LoadedRecord {
   /** The state was migrated or filled with defaults at the load, and no change has stored it since. */
   get isUpgraded(): boolean {
     return this.#isUpgraded
+  }
+
+  /** Set while the store holds the state of an earlier version. */
+  get unmigrated(): Upgraded['unmigrated'] {
+    return this.#unmigrated
   }
 
   /** About the memory that the record takes, without its caches. */
@@ -353,7 +365,8 @@ export class LoadedRecord {
   #expiresAt(now: number): number {
     const scrubAt = this.#scrubAt > now ? this.#scrubAt : Infinity
     const eraseAt = this.#data?.garbage === undefined ? Infinity : Math.floor(this.loadedAt)
-    return Math.min(this.sweepAt, scrubAt, eraseAt)
+    const resultsAt = roundUp(this.history.clientResultsEndAt + SKEW_MS, RESULTS_STEP_MS)
+    return Math.min(this.sweepAt, scrubAt, eraseAt, resultsAt)
   }
 
   /** The write of a deleted entity of which nothing has to be remembered. */
@@ -377,5 +390,7 @@ function roundUp(time: number, step: number): number {
 
 /** A reminder, task or tag, besides its texts. */
 const ENTRY_BYTES = 400
+/** The expiry of clients' results is rounded to this, so that most writes leave the store's index as it is. */
+const RESULTS_STEP_MS = 300_000
 /** Removals are due in bursts, because each makes the pending creations of its shard repeat their write. */
 const REMOVAL_BATCH_MS = 5_000

@@ -29,6 +29,8 @@ export interface Cause {
   readonly isForUser?: boolean
   /** The hash of method and arguments, for a call with an idempotency key. */
   readonly fingerprint?: string | undefined
+  /** Set if the call runs again after a kept failure. It is part of the ids of nested calls. */
+  readonly failureEndedAt?: number | undefined
   /** The reminder that a commit removes or repeats. */
   readonly reminder?: Reminder
   /** Begins the run's entry in the call timeline, if the node records one. */

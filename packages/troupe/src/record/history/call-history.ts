@@ -7,9 +7,7 @@ import {
   type CallKey,
   fromStored,
   HOLDER_CHECK_MS,
-  isForUser,
   isKeyed,
-  KEY_RETENTION_MS,
   kindOf,
   NOTHING,
   numberOf,
@@ -23,6 +21,7 @@ import {
 } from '../protocol.ts'
 import type { EntityRecord } from '../record.ts'
 import { ClientSessions } from './client-sessions.ts'
+import { conclusionOf, isKeyedByUser, type Reach } from './conclusion.ts'
 import { bytesOf, ReceiptLog } from './receipt-log.ts'
 import { ReceiptRows } from './receipt-rows.ts'
 import { isLive, type Receipt, receiptOf } from './receipt.ts'
@@ -43,18 +42,6 @@ export interface Run {
   readonly reply: Reply
   readonly hasChanged: boolean
   readonly reach?: Reach | undefined
-}
-
-/** How a run may have had effects outside its entity. */
-export interface Reach {
-  /** It may have passed `self.callId` to another service. */
-  readonly hasReadCallId: boolean
-  /** It used `self.call`. */
-  readonly hasCalled: boolean
-  /** One of those calls may have changed an entity. */
-  readonly hasNestedChange: boolean
-  /** The option of the entity's type. */
-  readonly keepsFailures: boolean
 }
 
 export interface Verdict {
@@ -123,6 +110,11 @@ export class CallHistory {
     return Math.max(this.#sessions.lastExpiry(), this.#clients?.lastExpiry ?? -Infinity)
   }
 
+  /** When the first result in the sessions of clients expires. Any later write erases it. */
+  get clientResultsEndAt(): number {
+    return this.#clients?.firstResultExpiry ?? Infinity
+  }
+
   /** The next owner may not read some of the receipts. The next write moves them to the log. */
   needsDowngrade(now: number): boolean {
     if (!this.#clients?.bytes || this.#capacity.mayUseClientSessions) return false
@@ -182,35 +174,40 @@ export class CallHistory {
   /** Remembers the outcome of a run. */
   conclude(call: Call, { reply, hasChanged, reach }: Run, now: number): Verdict {
     if (reply.type === 'Retry') return { reply, needsWrite: false }
-    const kind = kindOf(call)
-    if (kind === 'Send') return this.#concludeSend(call.key as CallKey, reply, now)
-    const value = toStored(reply)
-    const isSmall = sizeOf(value) <= READ_LENGTH_MIN
-    const isApplied = hasChanged || (reach !== undefined && hasLastingEffect(call, reply, reach))
-    // Another attempt of a retried call may still arrive. It must not succeed after the caller was refused.
-    const isStored = isApplied || (call.isRetry && (reply.type === 'Failure' || isSmall))
-    const key = isApplied || kind === 'Client' ? call.key : call.attemptKey
-    const hasReceipt = isStored && key !== undefined
-    if (hasReceipt) {
-      const isIdUsed = isApplied && reach !== undefined && isForUser(call)
-      const until = isIdUsed ? Math.max(key.until, now + idRetentionMs(call, reach)) : key.until
-      const receipt = receiptOf(isIdUsed ? { ...key, until } : key, value)
-      if (!this.#addToClient(call, receipt, now)) this.#put(receipt, now)
+    if (kindOf(call) === 'Send') return this.#concludeSend(call.key as CallKey, reply, now)
+    const {
+      session,
+      receipt: key,
+      attemptReceipt,
+    } = conclusionOf(call, reply, hasChanged, reach, now)
+    const receipt = key && receiptOf(key, toStored(reply))
+    if (receipt && !this.#addToClient(call, receipt, now)) this.#put(receipt, now)
+    if (attemptReceipt) this.#put(receiptOf(attemptReceipt, toStored(reply)), now)
+    switch (session) {
+      case 'StoredReply':
+        this.#addToSession(call, reply, now)
+        return { reply, needsWrite: true }
+      case 'CoveredByReceipt':
+        this.#sessions.add(call, undefined, now)
+        return { reply, needsWrite: true }
+      case 'Volatile':
+      case 'Forgotten':
+        this.#sessions.add(
+          call,
+          session === 'Volatile' ? { reply, isStored: false } : undefined,
+          now,
+        )
+        return { reply: call.isRetry ? reply : asVolatile(call, reply, reach), needsWrite: false }
     }
-    // A user's retry must be told from a new call with the same idempotency key.
-    const needsOwn = isApplied && isKeyedByUser(call)
-    if (needsOwn && call.attemptKey) this.#put(receiptOf(call.attemptKey, value), now)
-    if (!isStored) this.#sessions.add(call, isSmall ? { reply, isStored } : undefined, now)
-    else if (needsOwn && !call.attemptKey) this.#addToSession(call, reply, now)
-    else if (hasReceipt && key.until >= call.deadline + SKEW_MS)
-      this.#sessions.add(call, undefined, now)
-    else this.#addToSession(call, reply, now)
-    if (isStored || call.isRetry) return { reply, needsWrite: isStored }
-    const unstored =
-      call.chain && (reach?.hasNestedChange || (call.isForUser && reach?.hasReadCallId))
-        ? NESTED_CHANGE
-        : VOLATILE
-    return { reply: { ...unstored, ...reply }, needsWrite: false }
+  }
+
+  /**
+   * For a call that has to run: when the kept failure of its key ended, if stored work still holds that receipt. The
+   * work then also holds the receipts of the failed run's nested calls, so this run needs other ids for its own.
+   */
+  failureEndedAt(call: Call, now: number): number | undefined {
+    const receipt = isKeyed(call) ? this.#find((call.key as CallKey).id, now) : undefined
+    return receipt !== undefined && isKeptFailure(receipt) ? receipt.until : undefined
   }
 
   /** No further attempt will be made under this id, which has been looked up. False if nothing changes. */
@@ -293,6 +290,7 @@ export class CallHistory {
       const isApplied = numberOf(key.id) <= Number(receipt.value)
       return isApplied ? { reply: NOTHING, needsWrite: false } : undefined
     }
+    if (isKeptFailure(receipt) && receipt.until < now) return undefined
     if (receipt.fingerprint !== key.fingerprint) {
       const message = `this idempotency key was already used on ${this.#entity} with another method or other arguments; use a new key for a new call`
       return refusal('IDEMPOTENCY_KEY_REUSED', message)
@@ -300,6 +298,7 @@ export class CallHistory {
     // This attempt may show that the call can be repeated for longer than the first one said.
     const outlives =
       receipt.holder === undefined &&
+      !isKeptFailure(receipt) &&
       kindOf({ key }) !== 'Idempotent' &&
       (key.holder !== undefined || key.until > receipt.until + SKEW_MS)
     // The holder is not asked while a copy of this attempt can still be accepted.
@@ -370,30 +369,16 @@ export class CallHistory {
   }
 }
 
-/** Whether a run that left its entity unchanged must not be repeated under the same id. */
-function hasLastingEffect(call: Call, reply: Outcome, reach: Reach): boolean {
-  const isResult = reply.type === 'Result'
-  if (kindOf(call) === 'Client')
-    return call.user !== undefined && (reach.hasNestedChange || reach.hasReadCallId)
-  if (call.user !== undefined && isResult && reach.hasReadCallId)
-    return kindOf(call) === 'Idempotent'
-  // Nested calls may have changed other entities, and a second run could choose different ones.
-  return (
-    reach.hasCalled &&
-    (isResult ? kindOf(call) === 'Idempotent' : reach.keepsFailures && isKeyed(call))
-  )
+function isKeptFailure({ fingerprint, value }: Receipt): boolean {
+  return fingerprint !== undefined && typeof value !== 'string'
 }
 
-/**
- * A user can send a call id again on purpose, so one that the application has used is remembered for a day. The
- * receipt of the user's own call outlives those of its nested calls, which a second run would otherwise skip.
- */
-function idRetentionMs({ user }: Call, { hasNestedChange }: Reach): number {
-  return KEY_RETENTION_MS + (user !== undefined && hasNestedChange ? NESTED_MARGIN_MS : 0)
-}
-
-function isKeyedByUser(call: Call): boolean {
-  return call.user !== undefined && kindOf(call) === 'Idempotent'
+function asVolatile(call: Call, reply: Outcome, reach: Reach | undefined): Reply {
+  if (call.chain && (reach?.hasNestedChange || (call.isForUser && reach?.hasReadCallId)))
+    return { ...reply, isVolatile: true, hasNestedChange: true }
+  // A spread would take an eighth of the time of a read.
+  if (reply.type === 'Result') return { type: 'Result', value: reply.value, isVolatile: true }
+  return { ...reply, isVolatile: true }
 }
 
 function refusal(code: TroupeErrorCode, message: string): Verdict {
@@ -405,16 +390,10 @@ function resultId({ caller, sequence }: Call): string {
   return `result:${caller}.${sequence}`
 }
 
-const VOLATILE = { isVolatile: true } as const
-const NESTED_CHANGE = { isVolatile: true, hasNestedChange: true } as const
-/** With default timeouts, each level of nested calls is remembered about two minutes longer than its caller. */
-const NESTED_MARGIN_MS = 15 * 60_000
 /** Beyond this, the receipt log and the sessions each overflow into rows. */
 export const INLINE_BYTES_MAX: number = 256 * 1024
 /** A result of this length always stays in its session. */
 const SESSION_RESULT_LENGTH = 256
-/** A longer result without a change is taken for a read, which is not worth storing. */
-const READ_LENGTH_MIN = 4_096
 /** For a log that cannot overflow into rows. */
 const RECEIPTS_MAX = 1_000_000
 /** The lifetime of a receipt with the default timeout, from a client whose clock is ahead. */

@@ -1,5 +1,5 @@
 import { type CallNumber, formatCallId, parseCallId } from '../../client/call-ids.ts'
-import { CLIENT_KEY, sizeOf } from '../protocol.ts'
+import { CLIENT_KEY, NOTHING, sizeOf } from '../protocol.ts'
 import type { StoredClient, StoredResult } from '../record.ts'
 import type { Receipt } from './receipt.ts'
 
@@ -25,6 +25,15 @@ export class ClientSessions {
     let last = -Infinity
     for (const { until } of this.#sessions.values()) last = Math.max(last, until)
     return last
+  }
+
+  /** When the first session expires that holds more than empty results; Infinity if there is none. */
+  get firstResultExpiry(): number {
+    let first = Infinity
+    for (const { until, results } of this.#sessions.values())
+      for (const result of results.values())
+        if (until < first && result[2] !== NOTHING.value) first = until
+    return first
   }
 
   find(id: string): Receipt | undefined {
