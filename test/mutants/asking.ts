@@ -90,8 +90,8 @@ export const askingMutants: readonly Mutant[] = [
   {
     name: 'an answer is not checked',
     file: question,
-    search: 'const reply = tap === null ? message : tap.checked(this, message)',
-    replacement: 'const reply = tap === null ? message : message',
+    search: 'const reply = tap.checked(this, message)',
+    replacement: 'const reply = message',
     tests: ['test/actor/tap'],
   },
   {

@@ -108,7 +108,7 @@ export const callMutants: readonly Mutant[] = [
   ),
   mutant(
     'the refusal of a retry is not stored',
-    'record/history/call-history',
+    'record/history/conclusion',
     "(reply.type === 'Failure' || isSmall)",
     "reply.type !== 'Failure' && isSmall",
   ),
@@ -120,15 +120,15 @@ export const callMutants: readonly Mutant[] = [
   ),
   mutant(
     'an idempotency key forgets a run that only made nested calls',
-    'record/history/call-history',
+    'record/history/conclusion',
     "isResult ? kindOf(call) === 'Idempotent'",
     'isResult ? false',
   ),
   mutant(
     'a reply that is not stored passes for final',
     'record/history/call-history',
-    'if (isStored || call.isRetry) return',
-    'if (true) return',
+    'call.isRetry ? reply :',
+    'true ? reply :',
   ),
   mutant(
     'a full history refuses a first attempt finally',

@@ -121,8 +121,8 @@ export const dataMutants: readonly Mutant[] = [
   mutant(
     'erasure does not go on after a failover',
     'record/loaded-record',
-    'Math.min(this.sweepAt, scrubAt, eraseAt)',
-    'Math.min(this.sweepAt, scrubAt)',
+    'Math.min(this.sweepAt, scrubAt, eraseAt,',
+    'Math.min(this.sweepAt, scrubAt,',
   ),
   mutant(
     'a trim leaves an entry in the store',

@@ -1,6 +1,8 @@
 import type { Mutant } from './mutant.ts'
 
 const BUDGET = 'test/troupe/app/overload.test'
+const NESTED = 'test/troupe/app/nested-shedding.test'
+const OUTCOMES = 'test/troupe/app/expiring-outcomes.test'
 const SIMULATION = 'test/simulation/app-overload'
 
 function mutant(
@@ -78,5 +80,56 @@ export const overloadMutants: readonly Mutant[] = [
     'entity/work/scheduler',
     'timers.elapsed() + FULL_SCAN_MS',
     'Infinity',
+  ),
+  mutant('a hang-up drops a call from a steady queue', 'entity/shedder', 'own.isGrowing &&', ''),
+  mutant('a queue never counts as growing', 'entity/backlog', '>= GROWING_PERIODS', '< 0'),
+  mutant(
+    'a stalled entity takes the share of its type',
+    'entity/work/delivery-limit',
+    'type.bytes + (type.targets.get(batch.id) ?? 0)',
+    'type.bytes',
+  ),
+  mutant('a postponed send is forgotten', 'record/work/outbox', 'this.#offer(queue, dueAt)', ''),
+  mutant(
+    'a run is refused after it has changed another entity',
+    'entity/transaction',
+    'this.#changingCalls === (isQuery ? 0 : 1)',
+    'true',
+    NESTED,
+  ),
+  mutant(
+    'a change during a nested call does not prevent its refusal',
+    'entity/transaction',
+    'if (!mayEnd()) return undefined',
+    '',
+    NESTED,
+  ),
+  mutant(
+    'a refused run can go on calling',
+    'entity/transaction',
+    'this.end(NESTED_SHED)',
+    '',
+    NESTED,
+  ),
+  mutant(
+    'a nested call that has to run is shed again',
+    'entity/caller',
+    'call.expiresAt = undefined',
+    'void 0',
+    NESTED,
+  ),
+  mutant(
+    'the run after a kept failure skips its nested calls',
+    'entity/transaction',
+    "this.#cause.failureEndedAt ?? ''",
+    "''",
+    OUTCOMES,
+  ),
+  mutant(
+    'each repeat prolongs a kept failure',
+    'record/history/call-history',
+    '!isKeptFailure(receipt) &&',
+    '',
+    OUTCOMES,
   ),
 ]

@@ -11,8 +11,8 @@ const TABLE = [
   [
     'a loaded state gets no defaults',
     'entity/upgrade',
-    'return defaults.fill(state)',
-    'return state',
+    'defaults.fill(state)',
+    'state',
     SIMULATION,
   ],
   [
@@ -43,7 +43,7 @@ const TABLE = [
     'false',
     SIMULATION,
   ],
-  ['a migrated state gets no defaults', 'entity/upgrade', 'defaults.fill(decode(', '(decode(', APP],
+  ['a migrated state gets no defaults', 'entity/upgrade', 'defaults.fill(copy)', 'copy', APP],
   ['find fills no defaults', 'entity/indexes/find-reader', 'definition.defaults.fill(', '(', APP],
   [
     'assigning a migrated state stores nothing',

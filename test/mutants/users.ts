@@ -100,8 +100,8 @@ export const userMutants: readonly Mutant[] = [
   ),
   mutant(
     'a used call id is forgotten after minutes',
-    'record/history/call-history',
-    'isApplied && reach !== undefined && isForUser(call)',
+    'record/history/conclusion',
+    'isApplied && reach !== undefined',
     'false as boolean && reach !== undefined',
   ),
   mutant(
@@ -120,7 +120,7 @@ export const userMutants: readonly Mutant[] = [
   ),
   mutant(
     'nested receipts outlive that of their call',
-    'record/history/call-history',
+    'record/history/conclusion',
     '? NESTED_MARGIN_MS : 0',
     '? 0 : 0',
     IDS,

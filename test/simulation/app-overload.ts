@@ -36,6 +36,7 @@ async function sell(self: Self<{ sold: number[]; closed: number[] }>, sale: numb
 }
 
 const till = entity('till', {
+  shedsNestedCalls: true,
   state: { sold: [] as number[], closed: [] as number[] },
   schemas: { buy: [slowly] },
   methods: { sell, buy: sell },
@@ -43,9 +44,20 @@ const till = entity('till', {
   access: { buy: () => true },
 })
 
+/** Sells through a nested call. Every other clerk first changes a ledger, so its call must not be refused. */
+const clerk = entity('clerk', {
+  state: 0,
+  methods: {
+    async sell(self, sale: number, id: string) {
+      if (sale % 2 === 0) await self.call(ledger, 'paid').book(sale)
+      await self.call(till, id).sell(sale)
+    },
+  },
+})
+
 const app = defineApp({
   name: 'overload',
-  entities: { till, ledger },
+  entities: { till, ledger, clerk },
   authenticate: ({ token }) => ({ id: token }),
   settings: { memoryBytesMax: 12_000, waitingBytesMax: 250_000 },
 })
@@ -114,10 +126,10 @@ async function run(simulation: Simulation, count: (name: string, times?: number)
         await wait(atMs)
         const method = from === 1 || from === 2 ? 'buy' : 'sell'
         const outcome = await callFrom(from, {
-          type: 'till',
-          id,
+          ...(method === 'sell' && sale % 7 < 2
+            ? { type: 'clerk', id: `${sale}`, args: [sale, id] }
+            : { type: 'till', id, args: [sale] }),
           method,
-          args: [sale],
           options: { timeout },
         }).then(
           () => 'confirmed',
@@ -146,6 +158,8 @@ async function run(simulation: Simulation, count: (name: string, times?: number)
       'an idle node counts waiting calls',
     )
     for (const [reason, times] of Object.entries(budget.shed)) count(`shed: ${reason}`, times)
+    assert.equal(budget.deliveries.bytes, 0, 'an idle node counts sends in flight')
+    count('postponed sends', budget.deliveries.postponed)
     count('evictions', budget.memory.evictions)
   }
   const statesOf = async <State>(type: string, ids: string[]) =>
@@ -159,6 +173,10 @@ async function run(simulation: Simulation, count: (name: string, times?: number)
     if (/^(confirmed|OVERLOADED|TOO_MANY_REQUESTS)$/.test(outcome))
       assert.equal(sold.includes(sale), outcome === 'confirmed', `sale ${sale} was ${outcome}`)
   }
+  const [paid = []] = await statesOf<number[]>('ledger', ['paid'])
+  assert.equal(new Set(paid).size, paid.length, 'a nested call was applied twice')
+  for (const sale of paid)
+    assert.notEqual(outcomes.get(sale), 'OVERLOADED', `sale ${sale} was paid and refused`)
   const booked = await statesOf<number[]>('ledger', ['0', '1', '2'])
   assert.deepEqual(sorted(booked.flat()), sold, 'a send was lost or repeated')
   assert.deepEqual(

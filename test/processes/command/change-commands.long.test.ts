@@ -97,6 +97,10 @@ describe.each(KINDS)('on a %s store', { timeout: 120_000 }, (kind) => {
       'ROWS_UNDECLARED order lines 2',
       'ROWS_UNDECLARED order log 2',
     ])
+    const renamed = project(
+      `state: { cents: 0, credits: 0 }, version: 2, indexVersion: 1, migrate: ({ cents, points }) => ({ cents, credits: points })`,
+    )
+    expect(await findings(renamed, store)).toEqual(['FIELD_LOST order credits 30'])
     const ignored = ['note', 'order.count', 'HANDLER_MISSING', 'log'].flatMap((name) => [
       '--ignore',
       name,

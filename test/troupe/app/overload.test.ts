@@ -44,6 +44,7 @@ const stock = entity('stock', {
     },
     later: (self) => self.remind('notify', 1),
     queue: (self) => self.send(stock, 'other').fail(),
+    order: (self, id: string, ms: number) => self.send(stock, id).reserve(ms),
     begin: (self) => self.start('upload'),
     fail: (): void => failFetch(),
   },
@@ -202,6 +203,22 @@ describe('waiting calls', () => {
     expect(await t.client.stock('a').count()).toBe(101)
   })
 
+  it('lets sends beyond their share wait in the store, while those to other entities go on', async () => {
+    await using app = await start({ waitingBytesMax: 200_000, memoryBytesMax: 1 })
+    const { t, node } = app
+    for (const i of range(60)) await t.client.stock(`${i}`).order('slow', i === 0 ? 20_000 : 0)
+    await t.client.stock('a').order('quick', 0)
+    await t.clock.advance(100)
+    expect([await t.client.stock('quick').count(), await app.request('b')]).toEqual([1, 'ok'])
+    await t.clock.advance('18s')
+    expect(app.active()).toBeLessThan(30)
+    expect(node.budget.deliveries.postponed).toBeLessThan(60 * 10)
+
+    await t.clock.advance('40s')
+    expect(await t.client.stock('slow').count()).toBe(60)
+    expect([node.budget.deliveries.bytes, node.metrics.sendFailures]).toEqual([0, 0])
+  })
+
   it('writes nothing for a read that has only waited', async () => {
     const { store, counts } = watchedStore()
     await using app = await start({}, { store })
@@ -293,6 +310,19 @@ describe('time', () => {
     await using app = await start()
 
     expect(await loop(18, 5, () => app.request('a', 2_000))).toEqual(new Set(['ok']))
+  })
+
+  it('runs abandoned calls, also a burst of them, in a steady queue', async () => {
+    await using app = await start()
+    const workers = loop(10, 15, () => app.request('a'))
+    const abandoned = []
+    for (const count of [1, 1, 1, 1, 1, 1, 40, 1, 1, 1, 1, 1]) {
+      await app.t.clock.advance(700)
+      abandoned.push(...range(count).map(() => app.request('a', 60_000, () => true)))
+    }
+    await Promise.all([workers, ...abandoned])
+
+    expect(await app.t.client.stock('a').count()).toBe(150 + 51)
   })
 
   it('does not refuse the calls to other entities beside one that does not keep up', async () => {

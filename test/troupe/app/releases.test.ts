@@ -2,7 +2,7 @@ import { defineApp, entity } from 'troupe'
 import { memoryStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { range, sleep } from './watched-store.ts'
+import { complaints, range, sleep } from './watched-store.ts'
 
 async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = []
@@ -87,7 +87,7 @@ afterEach(() => void vi.restoreAllMocks())
 describe.each([{}, { version: 2, indexVersion: 1 }])(
   'a release with defaults and %o',
   (options) => {
-    it('fills states and rows for every reader, and writes nothing', async () => {
+    it('fills states and rows for every reader, and only a method that uses the state writes', async () => {
       await using t = await withBoards()
       const { board } = await t.deploy(second(options))
       const before = await t.stored('a')
@@ -97,13 +97,14 @@ describe.each([{}, { version: 2, indexVersion: 1 }])(
         { text: 'a', by: 'unknown' },
       ]
       expect(await all(board.find('byTitle', ['a']))).toMatchObject([{ state }])
-      expect(await board('a').read()).toEqual(state)
       expect(await board('a', { as: { id: 'ann' } }).members()).toEqual(['ann'])
       expect(await board('a').rows()).toEqual([card, undefined, [['1', card]], entry])
       expect(await all(board.stream('a', 'log'))).toMatchObject([{ entry }])
       const followed = board.stream('a', 'log', { follow: true })[Symbol.asyncIterator]()
       expect((await followed.next()).value).toMatchObject({ entry })
       expect(await t.stored('a')).toEqual(before)
+      expect(await board('a').read()).toEqual(state)
+      expect((await t.stored('a')).version).toBe(1)
       expect(await board('new').members()).toEqual([])
     })
 
@@ -274,4 +275,61 @@ describe('deploy', () => {
       expect(events).toEqual(expected)
     },
   )
+})
+
+describe('a field that only the defaults have supplied', () => {
+  const release = (options: object, state: object = {}) => {
+    const profile = entity('profile', {
+      ...options,
+      state: state as Record<string, any>,
+      methods: {
+        set: (self, field: string, value: unknown) => void (self.state[field] = value),
+        mute: (self) => void (self.state['mail'].isWeekly = false),
+        copy: (self) => structuredClone(self.state),
+      },
+    })
+    return defineApp({ name: 'club', entities: { profile } })
+  }
+
+  it.each([{}, { version: 2, migrate: (old: object) => old }])(
+    'keeps an assigned default when a later release changes it, with %o',
+    async (options) => {
+      const defaultsOf = (value: boolean) => ({ isPublic: value, mail: { isWeekly: value } })
+      await using t = await testApp(release({}), { nodes: 1 })
+      const { profile } = t.client
+      for (const id of ['ann', 'bob', 'eve']) await profile(id).set('name', id)
+      await t.deploy(release({ ...options, defaults: defaultsOf(false) }))
+      await profile('ann').set('isPublic', false)
+      await profile('bob').mute()
+      await t.deploy(release({ ...options, defaults: defaultsOf(true) }))
+
+      expect(await profile('ann').copy()).toMatchObject({ isPublic: false })
+      expect(await profile('bob').copy()).toMatchObject({ mail: { isWeekly: false } })
+      expect(await profile('eve').copy()).toMatchObject(defaultsOf(true))
+    },
+  )
+
+  it('is reported once if migrate turns it into undefined or NaN, unlike a field that was cleared', async () => {
+    const { logger } = complaints()
+    const warn = vi.spyOn(logger, 'warn')
+    await using t = await testApp(release({}), { nodes: 1, logger })
+    for (const id of ['ann', 'bob']) await t.client.profile(id).set('name', undefined)
+    const migrate = ({ points, name, note }: Record<string, number>) => ({
+      name,
+      note,
+      credits: points,
+      wallet: { cents: points! * 100 },
+    })
+    await t.deploy(
+      release({ version: 2, migrate }, { name: '', note: null, credits: 0, wallet: { cents: 0 } }),
+    )
+    for (const id of ['ann', 'bob']) await t.client.profile(id).copy()
+
+    expect(warn.mock.calls).toMatchObject(
+      ['credits', 'wallet.cents'].map((field) => [
+        { id: 'ann', field },
+        expect.stringContaining('migrate returned undefined'),
+      ]),
+    )
+  })
 })

@@ -4,6 +4,7 @@ import { ActorError, type ActorErrorCode, outOfRange } from '../errors.ts'
 import type { TimerTask } from '../platform.ts'
 import type { Question } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
+import type { Tap } from '../system/tap.ts'
 import type { SystemTimer } from '../timers/system-timer.ts'
 import { addCallSite } from './call-sites.ts'
 import {
@@ -116,10 +117,16 @@ export class PromiseRef implements LocalRef, SystemTimer, Question {
       return
     }
     const { tap } = this.system
-    const reply = tap === null ? message : tap.checked(this, message)
+    if (tap === null) this.settle(message)
+    else this.tellTapped(tap, message)
+  }
+
+  /** Apart from `tell`, so that V8 inlines that. */
+  private tellTapped(tap: Tap, message: unknown): void {
+    const reply = tap.checked(this, message)
     if (reply === undefined && message !== undefined) return
-    if (tap?.tracer?.holds(this, reply) === true) return
-    tap?.tracer?.replied(this, reply)
+    if (tap.tracer?.holds(this, reply) === true) return
+    tap.tracer?.replied(this, reply)
     this.settle(reply)
   }
 

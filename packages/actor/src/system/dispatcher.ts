@@ -150,7 +150,7 @@ export class Dispatcher {
 
   /** Queues an actor that has work. The actor sees to it that it is queued at most once. */
   ready(actor: Runnable): void {
-    if (this.#isArmed && this.#isUrgent(actor)) this.#urgent.push(actor)
+    if (!this.#queue.isEmpty && this.#isUrgent(actor)) this.#urgent.push(actor)
     else this.#queue.push(actor)
     if (!this.#isArmed) {
       this.#isArmed = true
@@ -179,8 +179,8 @@ export class Dispatcher {
 
   #isUrgent(actor: Runnable): boolean {
     return (
-      this.#mayOvertake(actor) &&
-      this.#queue.size > (this.#turn < this.#throughput ? 0 : QUEUE_LONG)
+      this.#queue.size > (this.#turn < this.#throughput ? 0 : QUEUE_LONG) &&
+      this.#mayOvertake(actor)
     )
   }
 

@@ -294,6 +294,13 @@ export interface EntityOptions<
    * default is `false` with a warning.
    */
   readonly keepsFailures?: boolean
+  /**
+   * With `true`, an overloaded entity of this type refuses a `self.call` whose reply would come after the timeout of
+   * the outer call. The calling method ends without a commit, and its caller retries or gets `OVERLOADED`. A method
+   * that has changed another entity or read `self.callId` is never refused. The default is `false`, with a warning
+   * when such calls pile up.
+   */
+  readonly shedsNestedCalls?: boolean
 }
 
 /** The `Parts` of a definition. */
@@ -438,6 +445,7 @@ export class Definition implements Entity<never, never, never> {
   readonly mailboxCapacity: number | undefined
   readonly methodTimeoutMs: number
   readonly keepsFailures: boolean | undefined
+  readonly shedsNestedCalls: boolean | undefined
 
   constructor(name: string, options: AnyOptions) {
     checkName(name, 'an entity type')
@@ -483,10 +491,9 @@ export class Definition implements Entity<never, never, never> {
     this.mailboxCapacity = options.mailboxCapacity
     this.methodTimeoutMs = durationMs(options.methodTimeout ?? '30s', 'methodTimeout', 1)
     this.keepsFailures = options.keepsFailures
-    this.#require(
-      typeof (this.keepsFailures ?? false) === 'boolean',
-      'keepsFailures must be true or false',
-    )
+    this.shedsNestedCalls = options.shedsNestedCalls
+    for (const key of ['keepsFailures', 'shedsNestedCalls'] as const)
+      this.#require(typeof (this[key] ?? false) === 'boolean', `${key} must be true or false`)
     for (const key of ['version', 'indexVersion', 'mailboxCapacity'] as const) {
       const value = this[key] ?? 1
       const isValid = Number.isInteger(value) && value >= 1 && value < 2 ** 31
@@ -676,4 +683,5 @@ const OPTIONS: Readonly<Record<keyof AnyOptions, true>> = {
   mailboxCapacity: true,
   methodTimeout: true,
   keepsFailures: true,
+  shedsNestedCalls: true,
 }

@@ -80,7 +80,8 @@ export class Budget {
 
   /** Whether to refuse a subscription that would keep one more entity in memory. */
   refusesSubscription(): boolean {
-    return this.memory.isOverLimit && this.#isHeapShort()
+    const { heapBytes, heapUsed } = this.#resources
+    return this.memory.isOverLimit ? this.#isHeapShort() : heapUsed() >= NEARLY_FULL * heapBytes
   }
 
   /** For a client's read. Throws OVERLOADED if all requests are refused. */
@@ -188,6 +189,8 @@ const REFUSES_ALL = 1.25
 /** Shares of the heap. */
 const SHORT_ESTIMATED = 0.55
 const SHORT_MEASURED = 0.7
+/** V8 collects before garbage takes half of the free heap, so at least 70 % is then live. */
+const NEARLY_FULL = 0.85
 const BACKLOG_MS = 1_000
 const MEMORY_SLACK = 1.25
 const READ_BYTES = 1_024

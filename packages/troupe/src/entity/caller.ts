@@ -46,7 +46,7 @@ interface OpenCall {
   /** The entity has been asked whether it has the call, since `resendAt` was set. */
   isProbed: boolean
   /** When its client stops waiting. Undefined for a call that is never shed. */
-  readonly expiresAt: number | undefined
+  expiresAt: number | undefined
   /** Undefined once the entity has been told. */
   hasHungUp: (() => boolean) | undefined
   readonly bytes: number
@@ -156,7 +156,7 @@ export class Caller {
 
   /**
    * Resolves with the method's result once that is durable; for a batch of sends, with the reply. The result of a
-   * call that is forwarded for a client stays encoded, and its call site is in another process.
+   * call that is forwarded for a client stays encoded.
    */
   async send(request: Request, isForwarded: boolean = false): Promise<unknown> {
     const { type, id, method, args, timeoutMs, signal, key, chain, attemptKey, more, origin } =
@@ -223,11 +223,11 @@ export class Caller {
       for (let leftMs = timeoutMs; leftMs > 0;) {
         let reply: Reply | undefined
         try {
-          // Of a batch's error, only the message is ever shown.
+          // An error of the ask is replaced below, by one with the stack of the code that awaits the call.
           const options: OwnAskOptions = {
             timeoutMs: leftMs,
             signal,
-            omitsCallSite: isForwarded || isBatch,
+            omitsCallSite: true,
           }
           reply = await ref.ask(create, options)
         } catch (error) {
@@ -249,10 +249,13 @@ export class Caller {
         // With only one attempt, which was shed, nothing can still be applied.
         if (isShed && call.attempts === earlierAttempts + 1) {
           call.attempts = earlierAttempts
-          isRefused = origin?.isRefusable === true
-          if (isRefused) throw overloaded(reason as string)
+          const refusal = origin?.isRefusable ? overloaded(reason as string) : request.onShed?.()
+          isRefused = refusal !== undefined
+          if (refusal !== undefined) throw refusal
         }
-        if ((isShed || this.#budget.isFull) && origin?.hasHungUp?.()) break
+        // A nested call that was not refused has to run, because its method may have had effects.
+        if (chain !== undefined) call.expiresAt = undefined
+        else if ((isShed || this.#budget.isFull) && origin?.hasHungUp?.()) break
         if (isShed) pauseMs = PAUSE_MS_MAX * (1 + this.#system.platform.random.next())
         if (isBatch) {
           // A batch waits for a busy target for as long as it takes, but reports a fault that lasts.

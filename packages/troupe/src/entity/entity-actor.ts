@@ -174,7 +174,10 @@ class EntityActor implements TaskHost, Publishing, Resident {
       this.#driver?.isIdle === false ||
       this.hasWork ||
       now <= this.#purgedUntil ||
-      (entity !== undefined && (!entity.isAtRest || entity.record.wakeAt(now) <= now + DUE_SOON_MS))
+      (entity !== undefined &&
+        (!entity.isAtRest ||
+          entity.record.sendAt <= now ||
+          entity.record.remindAt <= now + DUE_SOON_MS))
     if (!isBusy) this.#passivate()
     return !isBusy
   }
@@ -579,6 +582,7 @@ class EntityActor implements TaskHost, Publishing, Resident {
     if (isRerun && now <= this.#purgedUntil)
       return this.#reply(entity, arrival, { reply: purged(entity.storeId), needsWrite: false }, now)
     const cause = new CallCause(entity, call, verdict?.reply)
+    cause.arrival = arrival
     cause.failureEndedAt = entity.record.history.failureEndedAt(call, now)
     const run = new MethodRun(entity, cause, isRerun)
     // Stored work repeats its nested calls as new calls.
@@ -689,7 +693,7 @@ const WAITING_ENTITIES_MAX = 2_000
 const STAYS_MS = 60_000
 /** Waiting calls whose receipts are read together. Each may have a result of 1 MiB. */
 const LOOKAHEAD = 48
-/** An entity with work within this time is not passivated for its memory. */
+/** An entity with a reminder within this time is not passivated for its memory. */
 const DUE_SOON_MS = 1_000
 /** The memory of an entity besides its record. */
 const ACTOR_BYTES = 4_096

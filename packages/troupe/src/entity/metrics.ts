@@ -48,6 +48,8 @@ export class AppMetrics {
   readonly #logger: Logger
   /** The methods of `failedAfterNestedChange`, which has warned of each. */
   readonly #resumable = new Set<string>()
+  /** The types of `nestedCallsWait`, which has warned of each. */
+  readonly #backlogged = new Set<string>()
 
   constructor(
     system: ActorSystem,
@@ -81,6 +83,16 @@ export class AppMetrics {
     this.#logger.warn(
       { entity, id, method },
       'a call with an idempotency key failed after its self.call changed another entity. A repeat skips that change, even if the method undid it. Set keepsFailures on the type: true repeats the failure, false resumes the call',
+    )
+  }
+
+  /** Nested calls wait in a standing backlog, and their type does not say whether it may refuse them. */
+  nestedCallsWait(entity: string, id: string, waitedMs: number): void {
+    if (this.#backlogged.has(entity)) return
+    this.#backlogged.add(entity)
+    this.#logger.warn(
+      { entity, id, waitedMs: Math.round(waitedMs) },
+      'nested calls are piling up at an entity, and run even after their clients have timed out. Set shedsNestedCalls on its type: true refuses those that would be too late, false lets them wait',
     )
   }
 

@@ -7,7 +7,7 @@ import type { Run } from '../record/history/call-history.ts'
 import { busy, NOTHING, type Reply } from '../record/protocol.ts'
 import type { Running, StoredEntity } from './stored-entity.ts'
 import type { Recording } from './timeline/recorder.ts'
-import { Transaction, WAITS_FOR_MEMBERS } from './transaction.ts'
+import { Transaction } from './transaction.ts'
 import type { Cause } from './causes/cause.ts'
 
 /** Commits or discards the changes of a run. Nothing may be awaited between this and remembering the outcome. */
@@ -130,7 +130,7 @@ export class MethodRun implements Execution {
 
   #fail(self: Transaction, error: unknown): Run {
     self.end('the method has failed')
-    if (self.mustWait) return this.#unchanged(busy(WAITS_FOR_MEMBERS))
+    if (self.retry !== undefined) return this.#unchanged(self.retry)
     const reply = toFailure(error)
     if (reply.kind === 'Other') {
       const fields = { method: this.name, callId: this.#cause.callId, err: error }

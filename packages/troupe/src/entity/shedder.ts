@@ -1,3 +1,4 @@
+import type { Definition } from '../api/entity.ts'
 import { type Call, type Reply, shed } from '../record/protocol.ts'
 import { Backlog, marginOf, WAIT_MS_MIN } from './backlog.ts'
 import { NODE_FULL } from './budget.ts'
@@ -7,6 +8,8 @@ import type { Arrival, Inbox } from './inbox.ts'
 /** The entity whose calls are shed. */
 interface Owner {
   readonly environment: Environment
+  readonly definition: Definition
+  readonly id: string
   readonly inbox: Inbox
 }
 
@@ -83,6 +86,7 @@ export class Shedder {
         budget.refuses(budget.isBacklog(this.#owner.inbox.bytes, 0)))
     const drops = isAbandoned || (mayDrop && now + this.#runMs + marginMs >= expiresAt)
     if (step === 'Load' && !drops) return undefined
+    if (call.chain !== undefined && own.delays(queuedAt, now)) this.#warnOfNested(now - queuedAt)
     own.started(queuedAt, now, !drops)
     if (isFirst || now - readyAt >= WAIT_MS_MIN) ofNode.started(readyAt, now, !drops)
     else if (!drops) ofNode.ran()
@@ -91,6 +95,13 @@ export class Shedder {
     budget.shed[arrival.hasHungUp ? 'hangup' : 'deadline']++
     return TOO_LATE
   }
+
+  #warnOfNested(waitedMs: number): void {
+    const { environment, definition, id } = this.#owner
+    if (definition.shedsNestedCalls === undefined && waitedMs >= WARNS_AFTER_MS)
+      environment.metrics.nestedCallsWait(definition.name, id, waitedMs)
+  }
 }
 
+const WARNS_AFTER_MS = 1_000
 const TOO_LATE = shed('the entity has a backlog, and would not have replied in time')

@@ -19,7 +19,15 @@ import { DataDraft } from './data/data-draft.ts'
 import type { Collection, StreamEntry, StreamOptions } from '../api/data-types.ts'
 import { noCaller } from './subscriptions/access.ts'
 import type { Reach } from '../record/history/conclusion.ts'
-import { HOLDER_CHECK_MS, SKEW_MS, type Trace } from '../record/protocol.ts'
+import {
+  busy,
+  HOLDER_CHECK_MS,
+  type Reply,
+  type Request,
+  shed,
+  SKEW_MS,
+  type Trace,
+} from '../record/protocol.ts'
 import { qualified, type Reminder } from '../record/record.ts'
 import type { StoredEntity } from './stored-entity.ts'
 import { TaskDraft } from './tasks/task-draft.ts'
@@ -60,8 +68,8 @@ export class Transaction implements Self<unknown> {
   #hasReadCallId = false
   /** Nested calls without a reply yet. */
   openCalls = 0
-  /** It has used a feature that has to wait until every member reads rows. */
-  mustWait = false
+  /** Set if the run cannot go on now. Its caller gets this reply and tries again, whatever the method does. */
+  retry: Reply | undefined
 
   constructor(
     entity: StoredEntity,
@@ -204,7 +212,8 @@ export class Transaction implements Self<unknown> {
       const result = this.#call(type.name ?? type, id, method, args, options)
       // A call that the method does not await must not end the process when it fails.
       result.catch((err: unknown) => {
-        if (!this.#isOpen) this.log.warn({ err }, 'self.call failed after its method had ended')
+        if (!this.#isOpen && this.retry === undefined)
+          this.log.warn({ err }, 'self.call failed after its method had ended')
       })
       return result
     })
@@ -380,7 +389,7 @@ export class Transaction implements Self<unknown> {
   /** A member on 0.2.0 could not load the entity afterwards, so the call is retried until there is none. */
   #requireRows(): void {
     if (this.#entity.owner.environment.mayUseRows) return
-    this.mustWait = true
+    this.retry = busy(WAITS_FOR_MEMBERS)
     throw (this.#excess ??= new TroupeError('CALL_ENDED', WAITS_FOR_MEMBERS))
   }
 
@@ -422,7 +431,8 @@ export class Transaction implements Self<unknown> {
       // A reused idempotency key must not get the result of a nested call with other arguments.
       fingerprint: this.#cause.fingerprint,
     }
-    const isQuery = caller.type(request.type).definition.queries.has(method)
+    const { queries, shedsNestedCalls } = caller.type(request.type).definition
+    const isQuery = queries.has(method)
     if (!isQuery) this.#changingCalls++
     this.openCalls++
     try {
@@ -431,6 +441,7 @@ export class Transaction implements Self<unknown> {
       }
       return await caller.send({
         ...request,
+        ...(shedsNestedCalls && this.#timeLimitOf(request, isQuery)),
         key: { ...key, ...held },
         chain,
         isSetup: this.#cause.isSetup,
@@ -441,6 +452,33 @@ export class Transaction implements Self<unknown> {
       })
     } finally {
       this.openCalls--
+    }
+  }
+
+  /**
+   * Gives a nested call the time that this run's client has left. A refusal ends the run, so it is allowed only while
+   * neither this run nor an earlier one can have had an effect.
+   */
+  #timeLimitOf({ timeoutMs }: Request, isQuery: boolean): Partial<Request> | undefined {
+    const { arrival } = this.#cause
+    const mayEnd = (): boolean =>
+      this.#isOpen &&
+      !this.#isRerun &&
+      !this.#hasReadCallId &&
+      this.#changingCalls === (isQuery ? 0 : 1)
+    if (arrival === undefined || arrival.expiresAt === Infinity || !mayEnd()) return undefined
+    return {
+      origin: { hasHungUp: () => arrival.hasHungUp },
+      lostMs: timeoutMs - (arrival.expiresAt - this.#entity.owner.environment.timers.elapsed()),
+      onShed: () => {
+        if (!mayEnd()) return undefined
+        this.retry = shed(NESTED_SHED)
+        this.end(NESTED_SHED)
+        return (this.#excess ??= new TroupeError(
+          'CALL_ENDED',
+          `${NESTED_SHED}, so this run has ended`,
+        ))
+      },
     }
   }
 
@@ -463,8 +501,9 @@ export class Transaction implements Self<unknown> {
   }
 }
 
-export const WAITS_FOR_MEMBERS =
+const WAITS_FOR_MEMBERS =
   'collections, streams, indexes and tasks wait until every member of the cluster runs Troupe 0.3 or later'
+const NESTED_SHED = 'an entity that the method calls is overloaded'
 const UNREAD = Symbol('unread')
 /** The year 2001 as a timestamp, and 31 years as a delay. */
 const TIMESTAMP_MIN = 1e12

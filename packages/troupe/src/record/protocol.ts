@@ -67,7 +67,7 @@ export interface Call {
   readonly isRetry: boolean
   /** When the caller stops retrying, on its wall clock. */
   readonly deadline: number
-  /** How long the client still waits. Without it the call is never shed: a send, a nested call, or one from 0.3.0. */
+  /** How long the client still waits. Without it the call is never shed: a send, most nested calls, or one from 0.3.0. */
   readonly leftMs?: number | undefined
   readonly key: CallKey | undefined
   /** The entities that are waiting for this call, outermost first. */
@@ -197,7 +197,7 @@ export interface Request {
   readonly method: string
   readonly args: string
   readonly timeoutMs: number
-  /** Undefined for the calls of entities, which are never shed. */
+  /** Undefined for a call that is never shed. */
   readonly origin?: Origin | undefined
   /** The part of `timeoutMs` that had passed before the request reached this node. */
   readonly lostMs?: number | undefined
@@ -217,6 +217,8 @@ export interface Request {
   readonly more?: readonly Send[] | undefined
   /** Called if the reply shows that the call has changed no entity. */
   readonly onUnchanged?: (() => void) | undefined
+  /** A nested call was shed, and was not applied. Returns its error, or undefined if it has to run after all. */
+  readonly onShed?: (() => Error | undefined) | undefined
   /** Receives the id of the call, for a timeline. */
   readonly onSend?: ((id: string) => void) | undefined
 }

@@ -32,6 +32,7 @@ export class CallCause implements Cause {
   readonly #earlier: Reply | undefined
   /** Must be set before a user's call is invoked. */
   checked: Checked | undefined
+  arrival: Cause['arrival']
   failureEndedAt: number | undefined
 
   /** `earlier` is a stored reply, which takes the place of the method once the access rule has allowed the call. */

@@ -2,6 +2,7 @@ import type { Self } from '../../api/entity.ts'
 import type { Execution } from '../../crash-guard/guard.ts'
 import { type CallKey, digest, SKEW_MS, type Trace } from '../../record/protocol.ts'
 import type { Reminder } from '../../record/record.ts'
+import type { Arrival } from '../inbox.ts'
 import type { StoredEntity } from '../stored-entity.ts'
 import type { Recording } from '../timeline/recorder.ts'
 
@@ -31,6 +32,8 @@ export interface Cause {
   readonly fingerprint?: string | undefined
   /** Set if the call runs again after a kept failure. It is part of the ids of nested calls. */
   readonly failureEndedAt?: number | undefined
+  /** Of a call: how long its client waits. */
+  readonly arrival?: Pick<Arrival, 'expiresAt' | 'hasHungUp'> | undefined
   /** The reminder that a commit removes or repeats. */
   readonly reminder?: Reminder
   /** Begins the run's entry in the call timeline, if the node records one. */

@@ -1,0 +1,24 @@
+import { expect, it } from 'vitest'
+import { oldGenerationLimit } from './heap.ts'
+
+const MB = 2 ** 20
+
+it.each([
+  [20, '', 4_144, 4_096],
+  [24, '', 4_288, 4_096],
+  [20, '--max-old-space-size=128', 176, 128],
+  [24, '--max-old-space-size=128', 320, 128],
+  [24, '--max-old-space-size=64 --max_old_space_size=128', 320, 128],
+  [20, '--max-old-space-size=128 --max-semi-space-size=64', 320, 128],
+  [20, '--max-semi-space-size=40', 4_288, 4_096],
+  [24, '--max-old-space-size=128 --max-old-space-size-percentage=25', 448, 256],
+  // A program can change NODE_OPTIONS for its children.
+  [20, '--max-old-space-size=8192', 4_144, 4_096],
+])(
+  'Node.js %i with "%s" and a heap of %i MB has an old generation of %i MB',
+  (nodeMajor, flags, limit, old) => {
+    expect(
+      oldGenerationLimit({ nodeMajor, flags, limitBytes: limit * MB, machineBytes: 1_024 * MB }),
+    ).toBe(old * MB)
+  },
+)
