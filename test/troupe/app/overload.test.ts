@@ -134,7 +134,10 @@ describe('memory', () => {
 
     expect([app.active(), counts.loads]).toEqual([2, 2])
     expect(await slow).toBe(1)
+    expect(app.node.budget.subscribedBytes).toBeGreaterThan(0)
     await watch.return?.()
+    await app.t.clock.advance(10)
+    expect(app.node.budget.subscribedBytes).toBe(0)
   })
 
   it('forgets ids without a state within seconds, also when there is room', async () => {

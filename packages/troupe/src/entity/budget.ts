@@ -44,6 +44,8 @@ export class Budget {
   readonly backlog: Backlog = new Backlog()
   readonly reads: ReadQueue
   readonly deliveries: DeliveryLimit
+  /** The memory of the entities with subscribers, which cannot be passivated. */
+  subscribedBytes = 0
   readonly shed: Record<ShedReason, number> = { budget: 0, deadline: 0, hangup: 0 }
   readonly #timers: Timers
   readonly #resources: Resources
@@ -81,7 +83,9 @@ export class Budget {
   /** Whether to refuse a subscription that would keep one more entity in memory. */
   refusesSubscription(): boolean {
     const { heapBytes, heapUsed } = this.#resources
-    return this.memory.isOverLimit ? this.#isHeapShort() : heapUsed() >= NEARLY_FULL * heapBytes
+    if (this.subscribedBytes >= this.memory.bytesMax) return this.#isHeapShort()
+    // The readers of results can keep copies, which no estimate sees.
+    return this.subscribedBytes >= heapBytes / 5 && heapUsed() >= NEARLY_FULL * heapBytes
   }
 
   /** For a client's read. Throws OVERLOADED if all requests are refused. */
@@ -188,8 +192,7 @@ export const NODE_FULL = 'too many calls are waiting on the node'
 const REFUSES_ALL = 1.25
 /** Shares of the heap. */
 const SHORT_ESTIMATED = 0.55
-const SHORT_MEASURED = 0.7
-/** V8 collects before garbage takes half of the free heap, so at least 70 % is then live. */
+const SHORT_MEASURED = 0.75
 const NEARLY_FULL = 0.85
 const BACKLOG_MS = 1_000
 const MEMORY_SLACK = 1.25

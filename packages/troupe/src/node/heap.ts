@@ -32,11 +32,11 @@ export function oldGenerationLimit(options: HeapOptions = optionsOfProcess()): n
   return Math.floor(Math.max(limitBytes - youngBytes, limitBytes / 4))
 }
 
-/** Includes the garbage since the last full collection. */
+/** Counts whole pages, as V8's limit does. They include the garbage since the last full collection. */
 export function oldGenerationUsed(): number {
   let bytes = 0
   for (const space of getHeapSpaceStatistics())
-    if (!space.space_name.startsWith('new_')) bytes += space.space_used_size
+    if (!space.space_name.startsWith('new_')) bytes += space.space_size
   return bytes
 }
 

@@ -49,7 +49,7 @@ export class Memory {
     return Cache.bytes + Empty.bytes + Stored.bytes
   }
 
-  get isOverLimit(): boolean {
+  get #isOverLimit(): boolean {
     return this.bytes > Math.max(this.bytesMax - this.lent, this.bytesMax / 4)
   }
 
@@ -60,7 +60,7 @@ export class Memory {
     holding.bytes = bytes
     this.#lists[kind].add(holding)
     while (Cache.bytes > this.bytesMax / 4) this.#releaseOldest(Cache)
-    if (!this.isOverLimit) return
+    if (!this.#isOverLimit) return
     this.evictions += this.#trim(Empty) + this.#trim(Stored)
     this.#trim(Cache)
   }
@@ -77,7 +77,7 @@ export class Memory {
   /** Returns the number of released holders. */
   #trim(list: RecencyList): number {
     let [released, kept] = [0, 0]
-    while (this.isOverLimit && list.oldest !== undefined && kept < KEPT_MAX) {
+    while (this.#isOverLimit && list.oldest !== undefined && kept < KEPT_MAX) {
       if (this.#releaseOldest(list)) released++
       else kept++
     }

@@ -21,6 +21,7 @@ import type { Committed } from '../../record/loaded-record.ts'
 export interface Publishing extends Owner {
   /** Undefined while the entity has to be loaded. */
   readonly loaded: StoredEntity | undefined
+  readonly holding: { readonly bytes: number }
   load(): Promise<StoredEntity>
 }
 
@@ -41,6 +42,8 @@ export class Publisher {
   readonly #joining = new Set<Member>()
   readonly #admitted = new Set<Member>()
   #size = 0
+  /** What the entity adds to the node's `subscribedBytes`. */
+  #subscribedBytes = 0
   /** By user id. */
   readonly #userSizes = new Map<string, number>()
   #published: Committed | undefined
@@ -146,6 +149,7 @@ export class Publisher {
           if (member.readsWatchers) member.feed.invalidate(member)
       }
       source = this.#sourceOf(committed)
+      this.#weigh()
     }
     for (const feed of this.#feeds.values()) {
       const update = feed.update(source)
@@ -294,7 +298,14 @@ export class Publisher {
     member.feed.remove(member, failure)
     if (this.#admitted.delete(member) && member.user !== undefined)
       this.#host.reader.presence.remove(member, member.user.value as User)
+    this.#weigh()
     this.flushSoon()
+  }
+
+  #weigh(): void {
+    const bytes = this.#admitted.size === 0 ? 0 : this.#host.holding.bytes + this.#size
+    this.#host.environment.budget.subscribedBytes += bytes - this.#subscribedBytes
+    this.#subscribedBytes = bytes
   }
 
   #drop(node: string): undefined {
