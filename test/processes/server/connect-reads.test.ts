@@ -3,11 +3,13 @@ import { createServer, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { defineApp, entity } from 'troupe'
 import { connect } from 'troupe/client'
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { all } from '../../troupe/app/conformance/backend.ts'
 
 const card = entity('card', {
   state: '',
   indexes: { byText: (text) => [text] },
+  streams: { edits: '' },
   methods: { get: (self) => self.state },
 })
 const app = defineApp({ name: 'cards', entities: { card } })
@@ -65,4 +67,40 @@ it('ends open, pausing and later requests over HTTP when the client is closed', 
   stop.abort('closed')
 
   expect(await Promise.all([pausing, ...open, call(), find()])).toEqual(Array(5).fill('closed'))
+})
+
+const badGateway = (response: ServerResponse) => response.writeHead(502).end()
+
+it.each([
+  ['replies with 502', Array<typeof badGateway>(1_000).fill(badGateway)],
+  ['does not reply', []],
+])('ends reads at their timeout or signal while the proxy %s', async (_, steps) => {
+  const cards = connect<typeof app>(await gateway(...steps)).card
+  const read = (options: { timeout?: number; signal?: AbortSignal }) =>
+    Promise.all(
+      [
+        cards.list(options),
+        cards.find('byText', [], options),
+        cards.stream('a', 'edits', options),
+        cards.stream('a', 'edits', { ...options, as: { id: 'ann' } }),
+      ].map((each) => all<unknown>(each).catch((error: unknown) => error)),
+    )
+  const signal = AbortSignal.timeout(50)
+
+  const [timedOut, aborted] = await Promise.all([read({ timeout: 50 }), read({ signal })])
+
+  const code = 'UNREACHABLE'
+  expect(timedOut).toMatchObject([{ code }, { code }, { code }, { code: 'CALL_TIMED_OUT' }])
+  expect(aborted).toEqual([signal.reason, signal.reason, [], []])
+})
+
+it('warns once when services pass as: undefined', async () => {
+  const url = await gateway()
+  using warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
+  connect<typeof app>(url).card('a', { timeout: '1s' })
+  expect(warn).not.toHaveBeenCalled()
+
+  for (const id of ['a', 'b']) connect<typeof app>(url).card(id, { as: undefined })
+
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('card: the option as is undefined')]])
 })

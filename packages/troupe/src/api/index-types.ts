@@ -1,4 +1,5 @@
 /** The public types of indexes. */
+import type { Duration } from '../duration.ts'
 
 /** One part of an index entry. */
 export type IndexPart = string | number | boolean | Date
@@ -13,8 +14,16 @@ export type IndexPrefix<Index> = Index extends (state: never) => infer Parts
   ? Readonly<Partial<Exclude<Parts, undefined>>>
   : never
 
+/** Limits the wait of `list` and `find`. */
+export interface ReadOptions {
+  /** How long each page may take. By default, `connect` retries a page for 60 s. */
+  readonly timeout?: Duration | undefined
+  /** Stops waiting and retrying. The loop throws its reason. */
+  readonly signal?: AbortSignal | undefined
+}
+
 /** Options of `find`. */
-export interface FindOptions {
+export interface FindOptions extends ReadOptions {
   /** The lowest value of the part that follows the prefix, inclusive. */
   readonly from?: IndexPart | undefined
   /** The highest value of the part that follows the prefix, exclusive. */

@@ -1,11 +1,12 @@
 /** Reads the result of `find` page by page, over any transport. Runs in browsers too. */
 import { TroupeError } from '../errors.ts'
 import { encode } from '../values.ts'
+import { limitsOf, type ReadLimits } from './read-limits.ts'
 import { checkCount, checkOptionNames } from './stream-client.ts'
 import { encodeParts } from './tuple.ts'
-import type { FindOptions, Found } from '../api/index-types.ts'
+import type { FindOptions, Found, ReadOptions } from '../api/index-types.ts'
 
-export interface FindRequest extends FindOptions {
+export interface FindRequest extends Omit<FindOptions, keyof ReadOptions> {
   readonly kind: 'Find'
   readonly type: string
   readonly index: string
@@ -31,19 +32,24 @@ export interface Bounds {
 }
 
 export async function* foundEntities(
-  read: (request: FindRequest) => Promise<unknown>,
+  read: (request: FindRequest, limits: ReadLimits) => Promise<unknown>,
   { type, index }: Pick<FindRequest, 'type' | 'index'>,
   prefix: readonly unknown[] = [],
   options: FindOptions = {},
 ): AsyncIterable<Found<unknown>> {
-  checkOptionNames(options, ['from', 'to', 'reverse', 'limit', 'after'])
-  let request: FindRequest = { ...options, kind: 'Find', type, index, prefix: copy(prefix) }
+  checkOptionNames(options, ['from', 'to', 'reverse', 'limit', 'after', 'timeout', 'signal'])
+  const { timeout, signal, ...range } = options
+  const limits = limitsOf({ timeout, signal })
+  let request: FindRequest = { ...range, kind: 'Find', type, index, prefix: copy(prefix) }
   // Here too, so that a bad request fails alike on every transport.
   boundsOf(request)
   for (;;) {
-    const { found, hasMore } = (await read(request)) as FindPage
+    const { found, hasMore } = (await read(request, limits)) as FindPage
     const after = found.at(-1)?.cursor
-    for (const each of found) yield 'tooNew' in each ? withoutState(each) : each
+    for (const each of found) {
+      signal?.throwIfAborted()
+      yield 'tooNew' in each ? withoutState(each) : each
+    }
     const limit = request.limit === undefined ? undefined : request.limit - found.length
     if (!hasMore || limit === 0) return
     request = { ...request, limit, after }

@@ -1,6 +1,7 @@
 /** The objects through which callers reach entities, for any transport. Runs in browsers too. */
 import type { EntityClient, ListQuery } from '../api/app.ts'
 import type { CallOptions } from '../api/entity.ts'
+import { TroupeError } from '../errors.ts'
 import { checkOptionNames, streamEntries, type StreamRequest } from './stream-client.ts'
 import { type FindRequest, foundEntities } from './find-client.ts'
 import type { FindOptions } from '../api/index-types.ts'
@@ -12,8 +13,11 @@ import {
   watchedValues,
 } from './live-client.ts'
 import type { FollowOptions, WatchOptions } from '../api/live-types.ts'
+import { limitsOf, type ReadLimits } from './read-limits.ts'
 
 export const CALL_TIMEOUT_MS = 60_000
+export const MISSING_USER =
+  'the option as is undefined, so no access rule applies. Refuse an unknown user first, or leave out as to act as a service'
 
 export interface EntityCall {
   readonly type: string
@@ -30,9 +34,21 @@ export type PageRequest = StreamRequest | FindRequest
 export interface Transport {
   call(call: EntityCall): Promise<unknown>
   /** One page of ids. A page shorter than `limit` is the last. */
-  ids(type: string, query: ListQuery, limit: number): Promise<readonly string[]>
-  page(request: PageRequest): Promise<unknown>
+  ids(
+    type: string,
+    query: ListQuery,
+    limit: number,
+    limits?: ReadLimits,
+  ): Promise<readonly string[]>
+  page(request: PageRequest, limits?: ReadLimits): Promise<unknown>
   subscribe(request: SubscribeRequest): Subscription
+  /** Reports `MISSING_USER` once. A user's client has none, since the rules always apply to it. */
+  warnOfMissingUser?(type: string): void
+}
+
+/** `{ as: request.user }` without a signed-in user. */
+export function lacksUser(options: Pick<CallOptions, 'as'> | undefined): boolean {
+  return !!options && options.as === undefined && Object.hasOwn(options, 'as')
 }
 
 /** An object that has every property, except those that `await` and `JSON.stringify` look for. */
@@ -47,35 +63,50 @@ export function byName<T>(get: (name: string) => unknown): T {
 }
 
 export function entityClient(transport: Transport, type: string): EntityClient<unknown> {
-  const handle = (id: string, options?: CallOptions): object =>
-    byName(
+  const handle = (id: string, options?: CallOptions): object => {
+    if (lacksUser(options)) transport.warnOfMissingUser?.(type)
+    return byName(
       (method) =>
         (...args: unknown[]) =>
           transport.call({ type, id, method, args, options }),
     )
+  }
   const list = (query?: ListQuery): AsyncIterable<string> => listIds(transport, type, query)
-  const read = (request: PageRequest): Promise<unknown> => transport.page(request)
+  const read = (request: PageRequest, limits: ReadLimits): Promise<unknown> =>
+    transport.page(request, limits)
   const subscribe: Subscribe = (request) => transport.subscribe(request)
   async function* stream(
     id: string,
     name: string,
     all: FollowOptions = {},
   ): AsyncIterable<unknown> {
-    checkOptionNames(all, ['after', 'before', 'last', 'follow', 'signal', 'as'])
-    const { follow = false, ...options } = all
+    checkOptionNames(all, ['after', 'before', 'last', 'follow', 'signal', 'as', 'timeout'])
+    if (lacksUser(all)) transport.warnOfMissingUser?.(type)
+    const { follow = false, timeout, ...options } = all
+    if (follow && timeout !== undefined)
+      throw new TroupeError('INVALID_SETTING', 'follow has no timeout; end it with signal')
     if (follow) return yield* followedEntries(subscribe, { type, id, name }, options)
     const { signal, as, ...window } = options
-    for await (const entry of streamEntries(read, { type, id, name, as }, window)) {
+    const limits = limitsOf({ timeout, signal })
+    // As with `follow`, the signal ends the loop without an error.
+    const readPage = (request: PageRequest): Promise<unknown> =>
+      read(request, limits).catch((error: unknown) => {
+        if (signal?.aborted) return { entries: [] }
+        throw error
+      })
+    for await (const entry of streamEntries(readPage, { type, id, name, as }, window)) {
       if (signal?.aborted) return
       yield entry
     }
   }
-  const watch = (id: string, options?: WatchOptions): object =>
-    byName(
+  const watch = (id: string, options?: WatchOptions): object => {
+    if (lacksUser(options)) transport.warnOfMissingUser?.(type)
+    return byName(
       (name) =>
         (...args: unknown[]) =>
           watchedValues(subscribe, { type, id, name }, args, options),
     )
+  }
   const find = (index: string, prefix?: unknown[], options?: FindOptions): AsyncIterable<unknown> =>
     foundEntities(read, { type, index }, prefix, options)
   return Object.assign(handle, { list, stream, find, watch }) as unknown as EntityClient<unknown>
@@ -84,11 +115,16 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
 export async function* listIds(
   transport: Pick<Transport, 'ids'>,
   type: string,
-  query: ListQuery = {},
+  options: ListQuery = {},
 ): AsyncIterable<string> {
+  const { timeout, signal, ...query } = options
+  const limits = limitsOf({ timeout, signal })
   for (let { after } = query; ;) {
-    const page = await transport.ids(type, { ...query, after }, PAGE)
-    yield* page
+    const page = await transport.ids(type, { ...query, after }, PAGE, limits)
+    for (const id of page) {
+      signal?.throwIfAborted()
+      yield id
+    }
     if (page.length < PAGE) return
     after = page.at(-1)
   }

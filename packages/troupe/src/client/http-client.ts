@@ -4,6 +4,8 @@ import { CallIds } from './call-ids.ts'
 import { findPath } from './find-client.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, type EntityCall, type Transport } from './handles.ts'
+import { TIMEOUT_MS_MAX } from './live-protocol.ts'
+import type { ReadLimits } from './read-limits.ts'
 import { refusalPauseMs } from './refusal-pause.ts'
 import { decode, encode } from '../values.ts'
 import { ACCEPT_WITH_PLACEHOLDER, pathWithId } from './http-ids.ts'
@@ -107,40 +109,44 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
     }
   }
 
-  readonly ids: Transport['ids'] = (type, { tag, after }, limit) => {
+  readonly ids: Transport['ids'] = (type, { tag, after }, limit, limits) => {
     const query = new URLSearchParams({
       limit: String(limit),
       ...(tag !== undefined && { tag }),
       ...(after !== undefined && { after }),
     })
-    return this.repeat(`entities/${encodeURIComponent(type)}?${query.toString()}`)
+    return this.repeat(`entities/${encodeURIComponent(type)}?${query.toString()}`, {}, limits)
   }
 
-  readonly page: Transport['page'] = (request) => {
-    if (request.kind === 'Find') return this.repeat(findPath(request))
+  readonly page: Transport['page'] = (request, limits) => {
+    if (request.kind === 'Find') return this.repeat(findPath(request), {}, limits)
     const { type, id, name, after, before, last, era } = request
     const path = pathWithId(['streams', type], id, name)
     const query = new URLSearchParams()
     for (const [option, value] of Object.entries({ after, before, last, era }))
       if (value !== undefined) query.set(option, String(value))
-    return this.repeat(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`)
+    return this.repeat(`${path}${path.includes('?') ? '&' : '?'}${query.toString()}`, {}, limits)
   }
 
   /** Repeats an idempotent request as a call is repeated, while the gateway is unavailable. */
-  async repeat<T>(path: string, init: { method?: string } = {}): Promise<T> {
-    const deadline = performance.now() + CALL_TIMEOUT_MS
+  async repeat<T>(
+    path: string,
+    init: { method?: string } = {},
+    { timeoutMs = CALL_TIMEOUT_MS, signal }: ReadLimits = {},
+  ): Promise<T> {
+    const deadline = performance.now() + Math.min(timeoutMs, TIMEOUT_MS_MAX)
     for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, 500)) {
       try {
-        return await this.request<T>(path, init, Math.max(deadline - performance.now(), 1))
+        return await this.request<T>(path, init, Math.max(deadline - performance.now(), 1), signal)
       } catch (error) {
-        if (isRefusal(error) && (await this.#pauseAfterRefusal(deadline))) continue
-        if (!this.#mayRetry(error, this.#clockOffsetMs)) throw error
+        if (isRefusal(error) && (await this.#pauseAfterRefusal(deadline, signal))) continue
+        if (signal?.aborted || !this.#mayRetry(error, this.#clockOffsetMs)) throw error
         const waitMs = Math.max(
           pauseMs,
           error.cause instanceof ForeignReply ? error.cause.retryAfterMs : 0,
         )
         if (performance.now() + waitMs >= deadline) throw error
-        await this.#sleep(waitMs)
+        await this.#sleep(waitMs, signal)
       }
     }
   }

@@ -20,6 +20,7 @@ import {
   type ToNode,
 } from './live-protocol.ts'
 import { type DeviceClocks, NodeClock } from './node-clock.ts'
+import type { ReadLimits } from './read-limits.ts'
 import { refusalPauseMs } from './refusal-pause.ts'
 import { RemoteSubscription } from './remote-subscription.ts'
 
@@ -187,10 +188,11 @@ export class SocketClient {
     )
   }
 
-  async page(request: StreamRequest): Promise<unknown> {
+  async page(request: StreamRequest, { timeoutMs, signal }: ReadLimits = {}): Promise<unknown> {
     const { type, name, after, before, last, era } = request
     const head = { ...addressOf(request), after, before, last, era }
-    return await this.#request(`${type}.${name}`, '', undefined, undefined, (_, ref) => ({
+    const ms = timeoutMs && Math.min(timeoutMs, TIMEOUT_MS_MAX)
+    return await this.#request(`${type}.${name}`, '', ms, signal, (_, ref) => ({
       t: 'page',
       ref,
       ...head,

@@ -1,7 +1,7 @@
 /** The transports of `connect`, on the platform of a browser or of Node.js. */
 import { TroupeError } from '../errors.ts'
 import { GatewayClient, gatewayUrl } from './http-client.ts'
-import type { Transport } from './handles.ts'
+import { MISSING_USER, type Transport } from './handles.ts'
 import type { TokenSource } from './identities.ts'
 import { hostPlatform } from '../sockets/websocket-platform.ts'
 import { SocketClient, type SocketOptions } from './socket-client.ts'
@@ -25,7 +25,7 @@ export function userTransport(
   return {
     call: (call) => socket.call(call),
     ids: refuse,
-    page: (request) => (request.kind === 'Find' ? refuse() : socket.page(request)),
+    page: (request, limits) => (request.kind === 'Find' ? refuse() : socket.page(request, limits)),
     subscribe: (request) => socket.subscribe(request),
   }
 }
@@ -57,13 +57,20 @@ export function serviceTransport(
     call: async (call) =>
       await (calls === 'http' && call.options?.as === undefined ? gateway : pool).call(call),
     ids: gateway.ids,
-    page: async (request) =>
+    page: async (request, limits) =>
       await (request.kind === 'Find' || request.as === undefined
-        ? gateway.page(request)
-        : socket.page(request)),
+        ? gateway.page(request, limits)
+        : socket.page(request, limits)),
     subscribe: (request) => socket.subscribe(request),
+    warnOfMissingUser(type) {
+      if (!hasWarned) console.warn(`Troupe, entity ${type}: ${MISSING_USER}`)
+      hasWarned = true
+    },
   }
 }
+
+/** Shared by all clients, since a server may create one for each request. */
+let hasWarned = false
 
 function socketAt(url: URL, options: SocketOptions): SocketClient {
   const platform = {

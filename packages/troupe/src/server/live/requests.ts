@@ -120,7 +120,8 @@ export class Requests {
     const { type, id, name: method, callId, isRetry = false, deadline, key: idempotencyKey } = head
     const { timeout } = head
     checkDeadline(deadline, timeout, node.timers.now())
-    const options = { as: this.#callerOf(head), timeout, idempotencyKey }
+    const as = this.#callerOf(head)
+    const options = as === undefined ? { timeout, idempotencyKey } : { as, timeout, idempotencyKey }
     return node.callEncoded({
       type,
       id,

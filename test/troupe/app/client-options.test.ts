@@ -1,0 +1,63 @@
+import { type Client, defineApp, entity } from 'troupe'
+import { memoryStore } from 'troupe/persistence'
+import { testApp } from 'troupe/test'
+import { expect, it } from 'vitest'
+import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
+import { all } from './conformance/backend.ts'
+import { complaints, sleep } from './watched-store.ts'
+
+const card = entity('card', {
+  state: 0,
+  streams: { edits: 0 },
+  indexes: { byCount: (count) => [count] },
+  methods: { edit: (self) => self.append('edits', ++self.state) },
+  queries: { get: (self) => self.state },
+})
+const deck = entity('deck', {
+  state: 0,
+  methods: { edit: (self) => self.call(card, 'a', { as: undefined }).edit() },
+})
+const app = defineApp({ name: 'cards', entities: { card, deck } })
+
+it('ends the reads of a node at their timeout or signal while the store is slow', async () => {
+  const inner = memoryStore()
+  let isSlow = false
+  const slowly = async <T>(read: Promise<T>) => (isSlow && (await sleep(2_000)), read)
+  const store = withMethods(inner, {
+    ids: (query) => slowly(inner.ids(query)),
+    peek: (id) => slowly(inner.peek!(id)),
+  })
+  await using t = await testApp(app, { nodes: 1, store })
+  const cards = t.client.card
+  await cards('a').edit()
+  isSlow = true
+
+  expect(await all(cards.list({ timeout: '3s' }))).toEqual(['a'])
+  for (const read of [cards.list({ timeout: '1s' }), cards.stream('a', 'edits', { timeout: '1s' })])
+    await expect(all<unknown>(read)).rejects.toMatchObject({ code: 'CALL_TIMED_OUT' })
+  const signal = AbortSignal.abort('left')
+  await expect(all(cards.find('byCount', [7], { signal }))).rejects.toBe('left')
+  await expect(all(cards.list({ timeout: 0 }))).rejects.toThrow('timeout must be')
+  await expect(all(cards.list({ signal: {} as never }))).rejects.toThrow('signal must be')
+  await expect(all(cards.stream('a', 'edits', { follow: true, timeout: 1 }))).rejects.toThrow(
+    'follow has no timeout',
+  )
+})
+
+it.each<[string, (client: Client<typeof app.entities>) => unknown]>([
+  ['a call', (client) => client.card('a', { as: undefined }).edit()],
+  ['a nested call', (client) => client.deck('a').edit()],
+  ['a stream', (client) => all(client.card.stream('a', 'edits', { as: undefined }))],
+  ['a watch', (client) => client.card.watch('a', { as: undefined })],
+])('warns once when %s has as: undefined', async (_, use) => {
+  const { logger, phrases } = complaints()
+  await using t = await testApp(app, { nodes: 1, logger })
+  await t.client.card('a', { timeout: '5s' }).edit()
+  await all(t.client.card.stream('a', 'edits'))
+  expect(phrases).toEqual([])
+
+  await use(t.client)
+  await use(t.client)
+
+  expect(phrases).toEqual([expect.stringContaining('as is undefined')])
+})
