@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import { type ServerOptions, WebSocket, WebSocketServer } from 'ws'
 import { TroupeError } from '../errors.ts'
 import { Close } from '../sockets/platform.ts'
+import { intercept } from './intercept.ts'
 
 export interface SocketRoute {
   readonly path: string
@@ -17,8 +18,10 @@ export interface SocketRoute {
 
 /** Until the system terminates. False if the server has this path already. */
 export function addSocketRoute(system: ActorSystem, server: Server, route: SocketRoute): boolean {
-  const routes = routesOf.get(server) ?? listenOn(server)
-  if (routes.upgrades.has(route.path)) return false
+  const routes = routesOf.get(server) ?? routesOn(server)
+  if (routes.open.has(route.path)) return false
+  routes.open.add(route.path)
+  server.off('upgrade', routes.listener).on('upgrade', routes.listener)
   const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
   routes.upgrades.set(route.path, (request, socket, head) =>
     sockets.handleUpgrade(request, socket, head, (accepted) => route.accept(accepted, request)),
@@ -32,10 +35,8 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
     },
   )
   void system.whenTerminated.then(() => {
-    routes.upgrades.delete(route.path)
-    if (routes.upgrades.size > 0) return
-    server.off('upgrade', routes.listener)
-    routesOf.delete(server)
+    routes.open.delete(route.path)
+    if (routes.open.size === 0) server.off('upgrade', routes.listener)
   })
   return true
 }
@@ -43,7 +44,7 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
 /** On a node's own port, `toApp` gets the upgrades for other paths. Those that it declines are served as plain requests. */
 export function markOwnServer(server: Server, toApp: Upgrade<boolean>): void {
   ownServers.set(server, toApp)
-  if (!routesOf.has(server)) listenOn(server)
+  if (!routesOf.has(server)) server.on('upgrade', routesOn(server).listener)
 }
 
 /** `name` is the public function that was given `server`. */
@@ -56,14 +57,19 @@ export function checkServer(server: Server, name: string): void {
 type Upgrade<Result = void> = (request: IncomingMessage, socket: Socket, head: Buffer) => Result
 
 interface Routes {
+  /** The path of a stopped node stays, or its clients would send their tokens to a WebSocket of the app. */
   readonly upgrades: Map<string, Upgrade>
+  /** The paths whose node runs. */
+  readonly open: Set<string>
   readonly listener: Upgrade
 }
 
-function listenOn(server: Server): Routes {
+function routesOn(server: Server): Routes {
   const upgrades = new Map<string, Upgrade>()
+  const upgradeOf = ({ url }: IncomingMessage): Upgrade | undefined =>
+    upgrades.get(url?.split('?')[0] ?? '')
   const listener: Upgrade = (request, socket, head) => {
-    const upgrade = upgrades.get(request.url?.split('?')[0] ?? '')
+    const upgrade = upgradeOf(request)
     if (upgrade !== undefined) return upgrade(request, socket, head)
     const toOthers = ownServers.get(server) ?? toOtherListeners
     if (request.headers.upgrade === 'h2c' || !toOthers(request, socket, head))
@@ -74,9 +80,16 @@ function listenOn(server: Server): Routes {
     closeIfUnanswered(socket)
     return true
   }
-  server.on('upgrade', listener)
-  routesOf.set(server, { upgrades, listener })
-  return { upgrades, listener }
+  // WebSocket libraries accept or refuse every upgrade that they see.
+  const claim: Upgrade<boolean> = (request, socket, head) => {
+    const isClaimed = upgradeOf(request) !== undefined || request.headers.upgrade === 'h2c'
+    if (isClaimed) listener(request, socket, head)
+    return isClaimed
+  }
+  if (!ownServers.has(server)) intercept(server, 'upgrade', claim)
+  const routes = { upgrades, open: new Set<string>(), listener }
+  routesOf.set(server, routes)
+  return routes
 }
 
 /**

@@ -14,6 +14,8 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   refusalOf?: RunningNode['refusalOf']
   /** Adds to the bytes that wait in the node. */
   count?(bytes: number): void
+  /** The node will not serve again, as after an eviction. */
+  hasEnded?(): boolean
   isReady(): boolean
   /** The wall clock that deadlines refer to. */
   now(): number

@@ -34,6 +34,12 @@ export function backendOf(current: () => Served | undefined): Backend {
     return node
   }
   return {
+    hasEnded() {
+      const node = current()?.node
+      return (
+        node !== undefined && (node.timers.isStopped || node.system.coordinatedShutdown.isFailure)
+      )
+    },
     isReady: () => current()?.node.isReady ?? false,
     now: () => current()?.node.timers.now() ?? Date.now(),
     call: (call) => started().node.callEncoded(call),

@@ -1,8 +1,9 @@
 import { checkNames } from '@troupe/actor/spi'
-import type { IncomingMessage, Server, ServerResponse } from 'node:http'
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { NodeContext } from '../../api/app.ts'
 import { TroupeError } from '../../errors.ts'
 import { RunningNode } from '../../node/running-node.ts'
+import { inheritedEmit, intercept } from '../intercept.ts'
 import { acceptServices } from '../live/websocket-server.ts'
 import { checkServer } from '../websocket-upgrades.ts'
 import { gateway, isGatewayPath } from './http-gateway.ts'
@@ -37,15 +38,13 @@ export function serveGateway(
     backendOf(() => served),
     access,
   )
-  // A listener could not keep a request from the other listeners, such as the application's router.
-  const emit = server.emit.bind(server) as (event: string, ...args: unknown[]) => boolean
-  server.emit = (event: string, ...args: unknown[]): boolean => {
-    if (event !== 'request') return emit(event, ...args)
-    const [request, response] = args as [IncomingMessage, ServerResponse]
-    if (isGatewayPath(request)) void routes(request, response)
-    else if (node.timers.isStopped || !shedsRequest(node, response)) return emit(event, ...args)
+  // It never listens. Requests pass through its `emit`, so that tracing agents see them.
+  const inner = createServer((request, response) => void routes(request, response))
+  intercept(server, 'request', (request: IncomingMessage, response: ServerResponse) => {
+    if (!isGatewayPath(request)) return !node.timers.isStopped && shedsRequest(node, response)
+    inheritedEmit(server).call(inner, 'request', request, response)
     return true
-  }
+  })
 }
 
 function invalid(message: string): TroupeError {

@@ -1,0 +1,104 @@
+import { AsyncLocalStorage } from 'node:async_hooks'
+import { once } from 'node:events'
+import { get, type IncomingMessage, Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { defineApp, entity, serveGateway, serveLive, start } from 'troupe'
+import { connect } from 'troupe/client'
+import { memoryStore } from 'troupe/persistence'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { WebSocket, WebSocketServer } from 'ws'
+import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
+import { complaints } from '../../troupe/app/watched-store.ts'
+
+const token = 'the-token-of-this-test'
+const counter = entity('counter', {
+  state: 0,
+  access: { add: () => true },
+  methods: { add: (self) => ++self.state },
+})
+const app = defineApp({
+  name: 'shop',
+  entities: { counter },
+  authenticate: ({ token: id }) => ({ id }),
+})
+
+async function embed(server: Server) {
+  const { logger, phrases } = complaints()
+  const cluster = { host: '127.0.0.1', port: 0, acceptablePauseMs: 30_000 }
+  const node = await start(app, { store: memoryStore(), cluster, logger })
+  serveGateway(node, server, { token })
+  serveLive(node, server)
+  if (!server.listening) await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(async () => {
+    await node.stop()
+    server.close().closeAllConnections()
+  })
+  return { node, phrases, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
+}
+
+it('fails the liveness probe once the node is downed, until another one takes its place', async () => {
+  const server = new Server()
+  const { node, url } = await embed(server)
+  const alive = async () => (await fetch(`${url}/_troupe/alive`)).status
+  expect(await alive()).toBe(200)
+
+  node.cluster.down(node.cluster.self.address)
+  await node.system.whenTerminated
+  expect(await alive()).toBe(503)
+
+  await embed(server)
+  expect(await alive()).toBe(200)
+  expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(1)
+})
+
+it.each([{}, { path: '/chat' }])(
+  'shares its server with a WebSocketServer of %j',
+  async (options) => {
+    const server = new Server()
+    const paths: unknown[] = []
+    new WebSocketServer({ server, ...options }).on('connection', (socket, request) => {
+      paths.push(request.url)
+      socket.close()
+    })
+    const { node, url, phrases } = await embed(server)
+
+    await connect<typeof app>(url, { token, transport: 'websocket' }).counter('a').add()
+    expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(2)
+    await once(new WebSocket(`${url}/chat`), 'close')
+    const offer = get(`${url}/_troupe/alive`, {
+      headers: { connection: 'upgrade', upgrade: 'h2c' },
+    })
+    expect((await once(offer, 'response'))[0].resume().statusCode).toBe(200)
+    expect(phrases.join()).not.toContain('as is undefined')
+
+    await node.stop()
+    await expect(once(new WebSocket(`${url}/_troupe/socket`), 'open')).rejects.toThrow('503')
+    expect(paths).toEqual(['/chat'])
+  },
+)
+
+it('makes a call in the context that a tracing agent sets in emit', async () => {
+  const context = new AsyncLocalStorage<unknown>()
+  onTestFinished(() => context.disable())
+  class TracedServer extends Server {
+    override emit(event: string, ...args: unknown[]): boolean {
+      const parent = (args[0] as IncomingMessage | undefined)?.headers?.['traceparent']
+      return context.run(parent, () => super.emit(event, ...args))
+    }
+  }
+  const ownRoutes = vi.fn<() => void>()
+  const { node, url } = await embed(new TracedServer(ownRoutes))
+  vi.spyOn(node as unknown as RunningNode, 'callEncoded').mockImplementation(async () =>
+    JSON.stringify(context.getStore() ?? null),
+  )
+
+  const headers = { authorization: `Bearer ${token}`, traceparent: 'caller' }
+  const reply = await fetch(`${url}/_troupe/entities/counter/a/add`, {
+    method: 'POST',
+    headers,
+    body: '[]',
+  })
+
+  expect(await reply.json()).toEqual({ result: 'caller' })
+  expect(ownRoutes).not.toHaveBeenCalled()
+})
