@@ -2,6 +2,7 @@ import type { Mutant } from './mutant.ts'
 
 const at = (file: string): string => `packages/troupe/src/${file}.ts`
 const tests = ['test/troupe/app/tasks.test']
+const transitions = ['packages/troupe/src/record/work/stored-task.test']
 const driver = at('entity/tasks/task-driver')
 
 /** Which attempt of a task may run and commit. */
@@ -74,6 +75,41 @@ export const taskMutants: readonly Mutant[] = [
     file: at('record/work/stored-task'),
     search: '(task.attempt ?? 0) + Number(!isExhausted(task, attempts))',
     replacement: '(task.spent ?? 0) + Number(!isExhausted(task, attempts))',
+    tests,
+  },
+  {
+    name: 'a crashing task that lives for 30 s keeps a short pause',
+    file: at('record/work/stored-task'),
+    search: 'spacingMs * share - livedMs',
+    replacement: '0',
+    tests: transitions,
+  },
+  {
+    name: 'a crashing task is not forgiven after an hour',
+    file: at('record/work/stored-task'),
+    search: 'livedMs >= HEALTHY_MS ? 0 : ',
+    replacement: '',
+    tests: transitions,
+  },
+  {
+    name: 'a crashing task is not listed as failing',
+    file: at('record/work/work-items'),
+    search: 'isCrashing ? streakOf(task) : 0',
+    replacement: '0',
+    tests,
+  },
+  {
+    name: 'a crashing task counts as healthy after a minute',
+    file: at('record/work/work-items'),
+    search: 'lastError === CRASHED',
+    replacement: 'false',
+    tests,
+  },
+  {
+    name: 'a failing or crashing task loses its mark at a reload',
+    file: at('record/work/tasks'),
+    search: 'summary?.failingUntil ?? 0',
+    replacement: '0',
     tests,
   },
   {

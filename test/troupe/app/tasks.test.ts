@@ -146,6 +146,36 @@ describe('a run', () => {
     },
   )
 
+  it('is logged and listed from its third crash, until an attempt lasts ten minutes', async () => {
+    const { logger, phrases } = complaints()
+    await using t = await running({ logger }, { attempts: 1 })
+    const warnings = () => phrases.filter((each) => each.includes('repeated node crashes'))
+    for (let crashes = 1; crashes <= 3; crashes++) {
+      await t.clock.advance('30s')
+      expect([await toolsOf(t).list(true), warnings()]).toEqual([[], []])
+      await t.nodes[0]!.restart()
+      await until(t, () => started.length > crashes)
+    }
+    await t.clock.advance('2m')
+    expect(warnings()).toHaveLength(1)
+    expect(await toolsOf(t).list(true)).toMatchObject([
+      { name: 'main', attempts: 3, lastError: 'it was running when its node ended' },
+    ])
+    await t.clock.advance('8m')
+    expect(await toolsOf(t).list(true)).toEqual([])
+  })
+
+  it('counts as failing behind the healthy work of other entities, also after a reload', async () => {
+    const job = jobOf(() => Promise.reject(new Error('down')), { attempts: 1 })
+    await using t = await start(job, { logger: complaints().logger })
+    for (const i of range(10)) await t.client.job(`${i}`).expire(600_000)
+    await t.client.job('a').start()
+    await t.clock.advance('1s')
+    await t.nodes[0]!.restart()
+    await t.client.job('a').push(1)
+    expect(await toolsOf(t).metrics()).toMatchObject({ stored_work_failing: 1 })
+  })
+
   it('is aborted by a leave, which does not wait for it or use an attempt', async () => {
     await using t = await running({ nodes: 2 }, { attempts: 1 })
     const [owner, before] = [await ownerOf(t), t.clock.now()]

@@ -17,6 +17,7 @@ import {
   interrupted,
   isExhausted,
   isSuspect,
+  keepsCrashing,
   type Moment,
   postponed,
   type StoredTask,
@@ -222,10 +223,20 @@ export class TaskDriver implements Supervisor {
       const isOwn = task.node === this.#actor.environment.system.uid
       if (refusal !== undefined) this.#countFailure(entity, task, refusal, undefined)
       else if (isOwn) this.#put(entity, interrupted(task, entity.now()))
-      else this.#put(entity, crashed(task, aliveAt, this.#moment))
+      else this.#countCrash(entity, task, aliveAt)
       this.#refused.delete(task.callId)
     }
     entity.changed()
+  }
+
+  #countCrash(entity: StoredEntity, task: StoredTask, aliveAt: number): void {
+    const next = this.#put(entity, crashed(task, aliveAt, this.#moment))
+    if (!keepsCrashing(next)) return
+    const pauseMs = Math.max(next.dueAt - entity.now(), 0)
+    entity.log.warn(
+      { task: task.name, key: task.key, crashes: next.streak, pauseMs },
+      'task was running during repeated node crashes; it will be retried. Check whether it exhausts memory',
+    )
   }
 
   #postponeUnknown(entity: StoredEntity, task: StoredTask): void {

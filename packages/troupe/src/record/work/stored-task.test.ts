@@ -2,13 +2,23 @@ import { expect, it } from 'vitest'
 import { UserError } from '../../errors.ts'
 import { type Failure, toError, toFailure } from '../failure.ts'
 import { HOUR, MINUTE, START } from '../machines.test-support.ts'
-import { begun, blamed, crashed, failed, isExhausted, type StoredTask } from './stored-task.ts'
+import {
+  begun,
+  blamed,
+  crashed,
+  failed,
+  interrupted,
+  isExhausted,
+  keepsCrashing,
+  type StoredTask,
+} from './stored-task.ts'
 
 const TASK: StoredTask = { name: 'a', key: '', callId: 'id', at: START, dueAt: START }
 
 it.each([
   ['at once', 0, [0, 0, 10, 50, 250, 1_250, 6_250, 21_600]],
-  ['after a minute', MINUTE, [0, 0, 10, 10, 10, 10, 10, 10]],
+  ['after 30 s', 30_000, [0, 0, 10, 10, 15, 50, 95, 150]],
+  ['after ten minutes', 10 * MINUTE, [0, 0, 0, 0, 0, 0, 0, 0]],
   ['after an hour', HOUR, [0, 0, 0, 0, 0, 0, 0, 0]],
 ])('postpones a run whose node keeps ending %s, and uses no attempt', (_, livedMs, seconds) => {
   let [task, now] = [TASK, START]
@@ -22,6 +32,32 @@ it.each([
   })
   expect(pauses).toEqual(seconds)
   expect([task.attempt, isExhausted(task, 1)]).toEqual([8, false])
+})
+
+function afterCrashes(...lives: number[]): StoredTask {
+  return lives.reduce(
+    (task, ms) => crashed(begun(task, 1, 'node', START - ms), START, { now: START, jitter: 0 }),
+    TASK,
+  )
+}
+const times = (count: number, ms: number) => Array<number>(count).fill(ms)
+
+it.each([
+  ['two crashes', times(2, 0), false, 0],
+  ['three late crashes', times(3, 20 * MINUTE), true, 0],
+  ['many late crashes', times(22, 20 * MINUTE), true, 800],
+  ['endless crashes', times(500, MINUTE), true, 21_540],
+  ['one early crash among later ones', [...times(7, MINUTE), 0], true, 180],
+  ['an hour without a crash', [...times(20, MINUTE), HOUR, MINUTE], false, 10],
+])('rates and postpones a run after %s', (_, lives, isFailing, seconds) => {
+  const task = afterCrashes(...lives)
+  expect([keepsCrashing(task), (task.dueAt - START) / 1e3]).toEqual([isFailing, seconds])
+})
+
+it('forgets the crashes when a long attempt ends in a deploy', () => {
+  const running = begun(afterCrashes(...times(5, MINUTE)), 1, 'node', START)
+  expect(keepsCrashing(interrupted(running, START + MINUTE))).toBe(true)
+  expect(keepsCrashing(interrupted(running, START + 10 * MINUTE))).toBe(false)
 })
 
 it('counts a report of the crash guard as a failure, with a long pause unless it was the last', () => {

@@ -2,7 +2,7 @@
 import type { Blame } from '../../crash-guard/guard.ts'
 import type { Failure } from '../failure.ts'
 import type { Reminder } from '../record.ts'
-import { afterFailure, BLAMED_CRASHES, crashPauseMs } from './attempts.ts'
+import { afterFailure, BLAMED_CRASHES, crashPauseMs, PAUSE_MS_MAX } from './attempts.ts'
 
 /**
  * `callId` is the `taskId`, and `at` the time of `self.start`. `failures` counts every kind of failure, and `since` is
@@ -23,6 +23,8 @@ export interface StoredTask extends Reminder {
   readonly node?: string | undefined
   /** How often it was running when its node ended. */
   readonly crashes?: number | undefined
+  /** Like `crashes`, but only an attempt that lasts an hour lowers it. Read it with `streakOf`. */
+  readonly streak?: number | undefined
   /** The time of the last report of the crash guard that was counted. */
   readonly blamedAt?: number | undefined
 }
@@ -77,14 +79,41 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
 /**
  * Its node has ended, and was last known to run at `aliveAt`. That uses no attempt. Repeated crashes postpone the run,
  * but the longer an attempt has lasted, the less likely it is the cause. Jitter separates runs that crashed together.
+ *
+ * A run that exhausts memory slowly looks like a healthy one on failing nodes, even if it commits. So the time between
+ * its starts grows too, but only quadratically, which lets a healthy run finish.
  */
 export function crashed(task: StoredTask, aliveAt: number, { now, jitter }: Moment): StoredTask {
   const livedMs = aliveAt - (task.startedAt ?? aliveAt)
   const most = livedMs >= LONG_MS ? 2 : livedMs >= BRIEF_MS ? 3 : Infinity
   const crashes = Math.min((task.crashes ?? 0) + 1, most)
-  const pauseMs = Math.round(crashPauseMs(crashes - 1) * (1 - jitter / 2))
+  const streak = livedMs >= HEALTHY_MS ? 0 : streakOf(task) + 1
+  const spacingMs = Math.min(5_000 * Math.max(streak - 2, 0) ** 2, PAUSE_MS_MAX)
+  const share = 1 - jitter / 2
+  const pauseMs = Math.round(
+    Math.max(crashPauseMs(crashes - 1) * share, spacingMs * share - livedMs),
+  )
   const dueAt = pauseMs > 0 ? now + pauseMs : Math.min(task.at, now)
-  return { ...stopped(task, now), crashes, dueAt }
+  const next = { ...stopped(task, now), crashes, streak, dueAt }
+  if (!keepsCrashing(next)) return next
+  // An earlier error is no longer why it fails.
+  return { ...next, lastError: undefined, since: (keepsCrashing(task) && task.since) || now }
+}
+
+/** Release 0.4.0 counts and clears only `crashes`. */
+export function streakOf({ crashes, streak }: StoredTask): number {
+  return crashes === undefined ? 0 : (streak ?? crashes)
+}
+
+/** The first crashes most likely had another cause. */
+export function keepsCrashing(task: StoredTask): boolean {
+  return streakOf(task) >= FAILING_STREAK
+}
+
+/** Until when the run has to be found among the failing work, if nothing changes it. 0 for a healthy one. */
+export function failingUntil(task: StoredTask): number {
+  if (task.failures === undefined && !keepsCrashing(task)) return 0
+  return (task.startedAt ?? task.dueAt) + recoveryMs(keepsCrashing(task))
 }
 
 /** The crash guard has named this run as the cause of a crash, which is a failure. */
@@ -115,13 +144,13 @@ export function isSuspect(task: StoredTask, node: string): boolean {
   return task.crashes !== undefined || (task.failures !== undefined && task.node !== node)
 }
 
-/** Whether the running attempt has lasted long enough for earlier failures to be of no concern. */
-export function hasRecovered({ startedAt }: Pick<StoredTask, 'startedAt'>, now: number): boolean {
-  return startedAt !== undefined && now - startedAt >= RECOVERED_MS
+/** How long an attempt has to last for earlier failures to be of no concern. */
+export function recoveryMs(isAfterCrashes: boolean): number {
+  return isAfterCrashes ? LONG_MS : RECOVERED_MS
 }
 
 function stopped(task: StoredTask, now: number): StoredTask {
-  const keepsFailing = task.failures !== undefined && !hasRecovered(task, now)
+  const keepsFailing = task.failures !== undefined && now - (task.startedAt ?? now) < RECOVERED_MS
   return { ...task, startedAt: undefined, since: (keepsFailing && task.since) || now }
 }
 
@@ -141,5 +170,7 @@ const REVISIT_MS = 3_600_000
 const RECOVERED_MS = 60_000
 const BRIEF_MS = 10_000
 const LONG_MS = 600_000
+const HEALTHY_MS = 3_600_000
+const FAILING_STREAK = 3
 const TEXT_MAX = 2_000
 const DETAILS_MAX = 8_000

@@ -2,7 +2,7 @@ import type { RowChange } from '@troupe/persistence'
 import { TroupeError } from '../../errors.ts'
 import { type KeyRange, type ReminderSummary, rowsOf, type TaskSummary } from '../record.ts'
 import { type Page, reminderId, Reminders, REMINDERS_MAX } from './reminders.ts'
-import type { StoredTask } from './stored-task.ts'
+import { failingUntil, type StoredTask } from './stored-task.ts'
 
 /** The changes of one transaction, by task and then by `reminderId`. Undefined cancels a run. */
 export type TaskChanges = ReadonlyMap<string, ReadonlyMap<string, StoredTask | undefined>>
@@ -21,9 +21,11 @@ export class Tasks {
   writes = 0
   #isAnswered = true
   #leaseEndsAt = 0
+  #failingUntil: number
 
   constructor(summary: TaskSummary | undefined) {
     this.aliveAt = summary?.aliveAt ?? 0
+    this.#failingUntil = summary?.failingUntil ?? 0
     for (const [name, rows] of Object.entries(summary?.names ?? {}))
       this.lanes.set(name, new Lane(name, rows))
   }
@@ -37,8 +39,9 @@ export class Tasks {
     return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.loadedCount, 0)
   }
 
+  /** As of the last `write`. It can stay true for a while after the failing run has ended. */
   get mayHaveFailed(): boolean {
-    return [...this.lanes.values()].some(({ runs }) => runs.mayHaveFailed)
+    return this.#failingUntil > 0
   }
 
   get needsLease(): boolean {
@@ -73,6 +76,7 @@ export class Tasks {
 
   /** Stores a run in place of the one with its name and key. */
   put(task: StoredTask): void {
+    this.#failingUntil = Math.max(this.#failingUntil, failingUntil(task))
     this.lane(task.name).set(reminderId(task), task)
   }
 
@@ -102,7 +106,13 @@ export class Tasks {
       if (reminderRows !== undefined) names.push([name, reminderRows])
       if (isInherited) aliveAt = this.aliveAt
     }
-    return names.length > 0 ? { aliveAt, names: Object.fromEntries(names) } : undefined
+    if (names.length === 0 || this.#failingUntil < now) this.#failingUntil = 0
+    if (names.length === 0) return undefined
+    return {
+      aliveAt,
+      names: Object.fromEntries(names),
+      failingUntil: this.#failingUntil || undefined,
+    }
   }
 
   /** The store has said whether it stored the last write. */

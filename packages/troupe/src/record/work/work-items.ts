@@ -10,7 +10,7 @@ import {
   type StoredSend,
   type Target,
 } from '../record.ts'
-import { hasRecovered, type StoredTask } from './stored-task.ts'
+import { keepsCrashing, recoveryMs, type StoredTask, streakOf } from './stored-task.ts'
 import type { WorkItem } from '../../client/repair-reports.ts'
 
 /** A call id may start with `-`, which a command would take for an option. */
@@ -19,8 +19,8 @@ export function workIdOf(callId: string): string {
 }
 
 /** A task whose retry has been running for a while is healthy again. */
-export function isFailing({ attempts, status, dueAt }: WorkItem, now: number): boolean {
-  return attempts > 0 && !(status === 'running' && hasRecovered({ startedAt: dueAt }, now))
+export function isFailing({ attempts, status, dueAt, lastError }: WorkItem, now: number): boolean {
+  return attempts > 0 && !(status === 'running' && now - dueAt >= recoveryMs(lastError === CRASHED))
 }
 
 /** Collects the items of one entity. Each `add` throws if its value is damaged. */
@@ -76,15 +76,14 @@ export class WorkItems {
 
   addTaskRow({ bytes }: Row): void {
     const [, task] = parseBytes(bytes) as [number, StoredTask]
-    const { name, key, callId, at, startedAt, since = at, crashes = 0 } = task
-    // The first crashes do not postpone it, and most likely had another cause.
-    const isPostponed = crashes > 2 && startedAt === undefined
+    const { name, key, callId, at, startedAt, since = at } = task
+    const isCrashing = keepsCrashing(task) && task.lastError === undefined
     this.#add('task', name, key, {
       callId,
       dueAt: startedAt ?? task.dueAt,
       since,
-      failures: Math.max(task.failures ?? 0, isPostponed ? 1 : 0),
-      lastError: task.lastError ?? (isPostponed ? CRASHED : undefined),
+      failures: Math.max(task.failures ?? 0, isCrashing ? streakOf(task) : 0),
+      lastError: isCrashing ? CRASHED : task.lastError,
       status: startedAt === undefined ? task.isFailed && 'failed' : 'running',
     })
   }
