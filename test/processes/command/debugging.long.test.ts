@@ -162,7 +162,7 @@ describe('troupe dev', () => {
     expect((await cluster.stop()).output).not.toMatch(/[^\P{Cc}\n]/u)
   })
 
-  it('withholds what a file that overrides .env also sets, and reads Latin-1', async () => {
+  it('withholds what a file that overrides .env also sets from an app with a loader, and reads Latin-1', async () => {
     const folder = project()
     const write = (name: string, text: string) => writeFileSync(join(folder, name), text, 'latin1')
     write('.env', 'MAIL=live\nPAY=live\nCITY=Köln\n')
@@ -171,6 +171,10 @@ describe('troupe dev', () => {
     await using cluster = await dev(folder, ['--nodes', '1'], { NODE_ENV: 'staging' })
     const read = () =>
       Promise.all(['MAIL', 'PAY', 'CITY'].map((name) => cluster.client.stock('a').variable(name)))
+    expect(await read()).toEqual(['live', 'live', 'Köln'])
+
+    write('app.ts', `${source}\nexport const load = () => process.loadEnvFile()`)
+    await cluster.ready()
     expect(await read()).toEqual([undefined, 'live', 'Köln'])
 
     write('.env.staging.local', 'PAY=sandbox\n')

@@ -3,11 +3,12 @@ import { isUtf8 } from 'node:buffer'
 import { readFileSync, statSync, unwatchFile, watchFile } from 'node:fs'
 
 /**
- * The variables of a `.env` file, without those that a file such as `.env.local` also sets. The app loads such a file
- * itself, and loaders do not replace a variable that is already set.
+ * The variables of a `.env` file. An app that may load a file such as `.env.local` does not get those that this file
+ * also sets, because loaders do not replace a variable that is already set.
  */
 export function readEnvFile(
   path: string | undefined,
+  mayLoadFiles: () => boolean,
   warn: (message: string) => void,
 ): Record<string, string> {
   if (path === undefined) return {}
@@ -17,11 +18,13 @@ export function readEnvFile(
     const names = Object.keys(overrides).filter(
       (name) => Object.hasOwn(variables, name) && variables[name] !== overrides[name],
     )
-    for (const name of names) delete variables[name]
-    if (names.length > 0)
-      warn(
-        `${layer} also sets ${names.join(', ')}, so the nodes get neither value. Load both files in the app, or set each variable in ${path} only`,
-      )
+    if (names.length === 0) continue
+    const isWithheld = mayLoadFiles()
+    if (isWithheld) for (const name of names) delete variables[name]
+    const outcome = isWithheld
+      ? `so the nodes get neither value. Load both files in the app, or set each variable in ${path} only`
+      : `but the nodes get the value in ${path}, since the app does not seem to load env files. If it does, pass --no-dotenv`
+    warn(`${layer} also sets ${names.join(', ')}, ${outcome}`)
   }
   return variables
 }

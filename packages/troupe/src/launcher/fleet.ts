@@ -4,9 +4,11 @@ import { isDeepStrictEqual } from 'node:util'
 import { Timeline } from '../entity/timeline/timeline.ts'
 import { TroupeError } from '../errors.ts'
 import type { Fault } from '../client/node-reports.ts'
+import { readAdditions } from '../loader/snapshot.ts'
 import { Child } from './child.ts'
 import { Debugging } from './debugging.ts'
 import { readEnvFile } from './env-file.ts'
+import { mayLoadEnvFile } from './env-loaders.ts'
 import type { LaunchOptions, LocalNode } from './types.ts'
 
 /** A named node, across its processes. */
@@ -77,7 +79,10 @@ export class Fleet {
   }
 
   /** Replaces all nodes with ones that run `version`, and ends all faults. If that fails, the previous version runs. */
-  async deploy(version: string, variables: Variables = this.#readVariables()): Promise<void> {
+  async deploy(
+    version: string,
+    variables: Variables = this.#readVariables(version),
+  ): Promise<void> {
     const hasNewVariables = !isDeepStrictEqual(variables, this.#variables)
     const fresh = this.slots.map((slot) => ({
       slot,
@@ -225,8 +230,10 @@ export class Fleet {
     return spare !== undefined && this.#children.has(spare) ? spare : this.#fork(slot)
   }
 
-  #readVariables(): Variables {
-    return readEnvFile(this.#options.envFile, (warning) => {
+  #readVariables(version: string): Variables {
+    const mayLoadFiles = (): boolean =>
+      readAdditions(version).some(({ snapshot }) => mayLoadEnvFile(snapshot))
+    return readEnvFile(this.#options.envFile, mayLoadFiles, (warning) => {
       if (this.#warnings.has(warning)) return
       this.#warnings.add(warning)
       this.#options.onEvent?.({ event: 'log', node: 'launcher', line: `WARN ${warning}` })

@@ -10,7 +10,7 @@ export interface LaunchOptions {
   readonly data?: string
   /** A PostgreSQL URL or a folder, in place of `data`. One cluster uses it at a time. */
   readonly store?: string
-  /** A `.env` file with variables for the nodes; it may be missing. The real environment wins, and variables that a file such as `.env.local` also sets are left to the app. Default: none. */
+  /** A `.env` file with variables for the nodes; it may be missing. The real environment wins, and variables that a file such as `.env.local` also sets are left to an app that could load it. Default: none. */
   readonly envFile?: string
   /**
    * Opens an inspector on each node, on loopback ports that count up from this one; 0 for any. The cluster's
