@@ -145,6 +145,12 @@ class PostgresStore implements PersistenceStore {
     return this.#loads.add({ id, epoch, fence }, 0)
   }
 
+  /** If `peek` is still this function, no wrapper decodes its result, and a node may pass `headBytes`. */
+  get unwrappedPeek(): unknown {
+    // oxlint-disable-next-line typescript/unbound-method -- it is only compared
+    return PostgresStore.prototype.peek
+  }
+
   async peek(id: string, headBytes?: number): Promise<Peeked> {
     const [sql, values] = headBytes === undefined ? [PEEK, [id]] : [PEEK_HEAD, [id, headBytes]]
     const [row] = await this.#database

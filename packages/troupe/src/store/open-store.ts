@@ -28,7 +28,10 @@ export async function openStore(
     throw notOpened(store.place ?? store.name, cause)
   }
   let closing: Promise<void> | undefined
+  // A wrapper that decrypts or decompresses states cannot decode a part of one.
+  const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
+    ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),
     ...(await probeRows(store)),
     open: async () => {},
     close: () => (closing ??= store.close()),
