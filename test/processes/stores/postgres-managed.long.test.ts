@@ -7,7 +7,9 @@ import { postgresStore as keyStore } from '@troupe/replicator/postgres'
 import { CapturedLogs } from '@troupe/testkit'
 import pg from 'pg'
 import { defineApp, entity, start } from 'troupe'
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { migrate } from '../../../packages/troupe/src/cli/migrate.ts'
+import { openStore, withMethods } from '../../../packages/troupe/src/store/open-store.ts'
 import { pgBouncer, postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { freePorts } from '../support/real-nodes.ts'
 import { certificateAuthority } from '../support/test-certificates.ts'
@@ -195,6 +197,14 @@ describe.skipIf(programs === undefined)('a starting node', () => {
     )
   })
 
+  it('warns when all nodes together can exceed the connection limit', async () => {
+    await sql('create role pair login connection limit 25', 'create database pair owner pair')
+    expect((await started(urlOf('pair', 'pair'))).warnings).toEqual([])
+    expect((await started(urlOf('pair', 'pair'))).warnings).toEqual([
+      expect.stringContaining('fewer connections'),
+    ])
+  })
+
   it.each(['LATIN1', 'SQL_ASCII'])('serves what a database in %s can store', async (encoding) => {
     await sql(`create database "${encoding}" encoding '${encoding}' template template0`)
     const { client, warnings } = await started(urlOf(encoding))
@@ -297,3 +307,39 @@ it.skipIf(programs === undefined)('TLS problems are named, with a remedy that wo
   await secure.useTls(authority.issue(['127.0.0.1'], { from: 2_000, to: 2_001 }))
   await fails(VERIFIED, "renew the server's TLS certificate")
 })
+
+it.skipIf(programs === undefined)(
+  'troupe migrate says when a lock or its role made it skip a step',
+  async () => {
+    await sql('create database skipped', 'create role guest login')
+    const report = new pg.Client(urlOf('skipped'))
+    await report.connect()
+    onTestFinished(() => report.end())
+    const output = async (user: string, flags = {}) => {
+      using print = vi.spyOn(process.stdout, 'write').mockReturnValue(true)
+      await migrate({ store: urlOf('skipped', user), ...flags })
+      return print.mock.calls.join()
+    }
+    expect(await output('postgres')).toContain('is up to date')
+    await report.query('create index entities_by_tag on troupe.entities using gin (tags)')
+
+    await report.query('begin; select from troupe.entities')
+    expect(await output('postgres', { role: 'guest' })).toContain('was skipped')
+    await report.query('commit')
+    expect(await output('guest')).toContain('was skipped')
+    expect(await output('postgres')).toContain('is up to date')
+  },
+)
+
+it.skipIf(programs === undefined)(
+  'a node reads part of a state only from an unwrapped store',
+  async () => {
+    const inner = await opened({ url, schema: 'heads' })
+    await inner.load('a', 0)
+    await inner.write({ ...write, id: 'a', state: { bytes: new Uint8Array(100), version: 1 } })
+    const wrapper = withMethods(inner, { peek: (...args) => inner.peek!(...args) })
+
+    expect((await (await openStore(inner)).peek!('a', 16)).state?.bytes).toHaveLength(16)
+    expect((await (await openStore(wrapper)).peek!('a', 16)).state?.bytes).toHaveLength(100)
+  },
+)

@@ -115,7 +115,10 @@ it('runs testApp under Jest', async () => {
 
 it('installs with pnpm', async () => {
   const folder = project(join(scratch, 'pnpm'))
-  cpSync(join(shop, 'pnpm-workspace.yaml'), join(folder, 'pnpm-workspace.yaml'))
+  const template = project(join(scratch, 'pnpm-template'))
+  writeFileSync(join(template, 'pnpm-lock.yaml'), '')
+  await succeed(join(scratch, 'tool'), ['node_modules/.bin/troupe', 'init', template])
+  cpSync(join(template, 'pnpm-workspace.yaml'), join(folder, 'pnpm-workspace.yaml'))
   // Later versions fail by default if an install script is neither allowed nor denied.
   await succeed(folder, [
     join(scratch, 'tool/node_modules/.bin/pnpm'),

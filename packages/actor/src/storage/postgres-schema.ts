@@ -105,7 +105,7 @@ export function tuningBlock(
       set local lock_timeout = '5s';
     end if;
   exception when insufficient_privilege or lock_not_available or deadlock_detected or undefined_object then
-    null;
+    raise notice 'skipped an optional step that makes writes cheaper: %', sqlerrm;
   end;`
 }
 

@@ -27,7 +27,7 @@ function initAmong(files: Record<string, string>, { project = '.', agent = '' } 
 }
 
 it.each<[Record<string, string>, string, string[]]>([
-  [{}, 'npm install', ['pnpm-workspace.yaml']],
+  [{}, 'npm install', []],
   [{ 'package-lock.json': '' }, 'npm install', []],
   [{ 'pnpm-lock.yaml': '' }, 'pnpm add', ['pnpm-workspace.yaml']],
   [{ 'package.json': '{ "packageManager": "pnpm@9.1.0" }' }, 'pnpm add', []],
@@ -41,7 +41,9 @@ it.each<[Record<string, string>, string, string[]]>([
 })
 
 it('gives a new project the package manager that runs the command', () => {
-  expect(initAmong({}, { agent: 'pnpm/12.0.0 npm/?' }).output).toContain('  pnpm install')
+  const { output, settings } = initAmong({}, { agent: 'pnpm/12.0.0 npm/?' })
+  expect(output).toContain('  pnpm install')
+  expect(settings).toEqual(['pnpm-workspace.yaml'])
 })
 
 it.each(['.', 'apps/shop'])('leaves the settings of a workspace alone, in %s', (project) => {

@@ -26,10 +26,14 @@ export async function migrate({ store, role, print, renameApp: app }: MigrateFla
     if (!isPostgres(store)) await (await openStore(store)).close()
     await records.open(role)
     if (app !== undefined) await renameApp(records, app)
+    const outcome = (await records.hasSkippedTuning?.()) ? SKIPPED : 'is up to date.'
+    process.stdout.write(`The store (${records.place}) ${outcome}\n`)
   } catch (cause) {
     throw notOpened(records.place, cause)
   } finally {
     await records.close()
   }
-  process.stdout.write(`The store (${records.place}) is up to date.\n`)
 }
+
+const SKIPPED = `can be used, but a step that makes writes cheaper was skipped.
+Either a report, dump or vacuum had a lock on the table entities, or this role does not own the schema and its objects. Run troupe migrate again as their owner, when the table is free.`

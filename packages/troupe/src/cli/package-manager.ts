@@ -33,8 +33,7 @@ export function packageManagerOf(folder: string): PackageManager {
   // Up to version 10, pnpm only warns about install scripts.
   if (name === 'pnpm') return { name, root, settings: Number(major) <= 10 ? undefined : PNPM }
   if (name === 'yarn') return { name, root, settings: major === '1' ? undefined : YARN }
-  // Without a lock file, the first install may still be one with pnpm.
-  return { name: 'npm', root, settings: named === undefined ? PNPM : undefined }
+  return { name: 'npm', root, settings: undefined }
 }
 
 function namedIn(folder: string): string | undefined {

@@ -8,7 +8,7 @@ import { type App, type AppNode, checkApp, definitionsOf } from '../api/app.ts'
 import type { Records } from '../store/coordination/records.ts'
 import { StoreWatch } from '../store/store-watch.ts'
 import { lockFolder } from '../store/coordination/lock-file.ts'
-import { reportStore } from '../store/store-report.ts'
+import { reportConnections, reportStore } from '../store/store-report.ts'
 import { startGuard } from '../crash-guard/node-guard.ts'
 import { MessageRecorder } from '../entity/timeline/message-recorder.ts'
 import { TroupeError } from '../errors.ts'
@@ -108,7 +108,8 @@ export async function startNode(
   try {
     const opened = await step(opening)
     records = opened.records
-    await step(reportStore(system.log, setting, records, isDev, total))
+    const limit = await step(reportStore(system.log, setting, records, isDev))
+    const hasWarned = reportConnections(system.log, limit, 1, total)
     if (records?.database !== undefined && !isDev) {
       const { refuseLockedDatabase } = await import('../store/coordination/postgres-lock.ts')
       await step(refuseLockedDatabase(records.database))
@@ -142,6 +143,7 @@ export async function startNode(
       }),
     )
     await step(whenReady(node))
+    if (!hasWarned) reportConnections(system.log, limit, member.state.members.length, total)
     return node
   } catch (error) {
     const { isFailure, reason } = system.coordinatedShutdown

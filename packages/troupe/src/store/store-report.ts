@@ -6,14 +6,13 @@ import { resolve } from 'node:path'
 import { isPostgres } from './open-store.ts'
 import type { Records } from './coordination/records.ts'
 
-/** Names the store, without credentials, and warns about settings that put data or calls at risk. */
+/** Names the store, without credentials, and warns about settings that put data or calls at risk. Returns its connection limit. */
 export async function reportStore(
   log: Logger,
   setting: string | PersistenceStore,
   records: Records | undefined,
   isDev: boolean,
-  connections: number = CONNECTIONS_PER_NODE,
-): Promise<void> {
+): Promise<number> {
   const store =
     typeof setting === 'object' ? setting.name : isPostgres(setting) ? 'postgres' : 'folder'
   const place =
@@ -29,17 +28,13 @@ export async function reportStore(
       'DATABASE_URL is set, but the store is a local folder. To use the database, set TROUPE_STORE or the store option to its URL',
     )
   }
-  if (records?.database !== undefined) await reportServer(log, records.database, connections)
+  return records?.database === undefined ? Infinity : await reportServer(log, records.database)
 }
 
-async function reportServer(
-  log: Logger,
-  database: PostgresDatabase,
-  connections: number,
-): Promise<void> {
+async function reportServer(log: Logger, database: PostgresDatabase): Promise<number> {
   // A failure here must not fail the start: the node's next use of the store reports it.
   const [server] = await database.query<Server>(SERVER).catch(() => [])
-  if (server === undefined) return
+  if (server === undefined) return Infinity
   const { encoding, connection_limit: limit } = server
   if (server.fsync === 'off') {
     log.warn(
@@ -60,12 +55,22 @@ async function reportServer(
       'the database is not in UTF8; ids and tags outside its encoding are refused. Dump it, and restore it into a database with the encoding UTF8',
     )
   }
-  if (limit < connections) {
-    log.warn(
-      { limit, neededPerNode: connections },
-      'PostgreSQL allows fewer connections than one node opens under load. Raise max_connections or the CONNECTION LIMIT of the role or database, or use PgBouncer in transaction mode',
-    )
-  }
+  return limit
+}
+
+/** Warns, and returns true, if `nodes` nodes with this node's settings can exceed the database's `limit`. */
+export function reportConnections(
+  log: Logger,
+  limit: number,
+  nodes: number,
+  neededPerNode: number = CONNECTIONS_PER_NODE,
+): boolean {
+  if (nodes * neededPerNode <= limit) return false
+  log.warn(
+    { limit, nodes, neededPerNode },
+    'PostgreSQL allows fewer connections than the nodes open under load. Unless they use PgBouncer in transaction mode, lower databaseConnections, or raise max_connections or the CONNECTION LIMIT of the role or database',
+  )
+  return true
 }
 
 interface Server {

@@ -42,6 +42,12 @@ export class PostgresRecords implements Records {
     this.#database.timeoutMs = 2_500
   }
 
+  async hasSkippedTuning(): Promise<boolean> {
+    const indexes = this.#layouts.flatMap(({ tuning }) => tuning?.index ?? [])
+    const sql = "select from pg_indexes where schemaname = 'troupe' and indexname = any($1)"
+    return (await this.#database.query(sql, [indexes])).length > 0
+  }
+
   async read(name: string): Promise<StoredRecord | undefined> {
     const [row] = await this.#database.call<Row>('read_record', [name])
     return row && { version: Number(row.version), value: row.value, ageMs: row.age_ms }

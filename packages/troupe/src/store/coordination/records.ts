@@ -11,6 +11,8 @@ export interface Records {
   check(): Promise<boolean>
   /** Creates or migrates what is missing. A PostgreSQL `role` is granted what a node needs. */
   open(role?: string): Promise<void>
+  /** Whether `open` has left out a step that only saves time. */
+  hasSkippedTuning?(): Promise<boolean>
   read(name: string): Promise<StoredRecord | undefined>
   /** Stores `version + 1` if the record is at `version` (0: absent). */
   swap(name: string, version: number, value: string): Promise<boolean>
