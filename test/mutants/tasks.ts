@@ -113,6 +113,13 @@ export const taskMutants: readonly Mutant[] = [
     tests,
   },
   {
+    name: 'the commits of a crashing task do not shorten its pause',
+    file: driver,
+    search: ', lane.committedAt)',
+    replacement: ')',
+    tests,
+  },
+  {
     name: 'a running task leaves no lease for the next owner',
     file: at('record/work/tasks'),
     search: 'this.needsLease ? this.#leaseEndsAt : Infinity)',

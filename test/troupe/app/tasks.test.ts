@@ -165,6 +165,26 @@ describe('a run', () => {
     expect(await toolsOf(t).list(true)).toEqual([])
   })
 
+  it(
+    'finishes on a node that crashes every minute, if it commits its progress',
+    { tags: 'long' },
+    async () => {
+      const job = jobOf(async (task) => {
+        for (let step = task.state.length; step < 50; step++) {
+          await sleep(10_000)
+          await task.commit(push(step))
+        }
+      })
+      await using t = await start(job, { logger: complaints().logger })
+      await t.client.job('a').start()
+      for (let minutes = 0; minutes < 16; minutes++) {
+        await t.clock.advance('1m')
+        await t.nodes[0]!.restart()
+      }
+      expect(await t.client.job('a').get()).toEqual(range(50))
+    },
+  )
+
   it('counts as failing behind the healthy work of other entities, also after a reload', async () => {
     const job = jobOf(() => Promise.reject(new Error('down')), { attempts: 1 })
     await using t = await start(job, { logger: complaints().logger })

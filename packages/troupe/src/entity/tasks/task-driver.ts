@@ -223,18 +223,18 @@ export class TaskDriver implements Supervisor {
       const isOwn = task.node === this.#actor.environment.system.uid
       if (refusal !== undefined) this.#countFailure(entity, task, refusal, undefined)
       else if (isOwn) this.#put(entity, interrupted(task, entity.now()))
-      else this.#countCrash(entity, task, aliveAt)
+      else this.#countCrash(entity, crashed(task, aliveAt, this.#moment, lane.committedAt))
       this.#refused.delete(task.callId)
     }
     entity.changed()
   }
 
-  #countCrash(entity: StoredEntity, task: StoredTask, aliveAt: number): void {
-    const next = this.#put(entity, crashed(task, aliveAt, this.#moment))
-    if (!keepsCrashing(next)) return
-    const pauseMs = Math.max(next.dueAt - entity.now(), 0)
+  #countCrash(entity: StoredEntity, task: StoredTask): void {
+    this.#put(entity, task)
+    if (!keepsCrashing(task)) return
+    const pauseMs = Math.max(task.dueAt - entity.now(), 0)
     entity.log.warn(
-      { task: task.name, key: task.key, crashes: next.streak, pauseMs },
+      { task: task.name, key: task.key, crashes: task.streak, pauseMs },
       'task was running during repeated node crashes; it will be retried. Check whether it exhausts memory',
     )
   }
@@ -457,6 +457,9 @@ export class TaskDriver implements Supervisor {
     this.#committing = attempt
     const settle = await runCommit(commit)
     this.#committing = undefined
+    const tasks = entity.record.tasks as Tasks
+    // Before the change is applied, so that one write stores both.
+    tasks.lane(task.name).committedAt = entity.now()
     const applied = settle()
     attempt.pending--
     if (applied.type === 'Ended') {
@@ -464,7 +467,6 @@ export class TaskDriver implements Supervisor {
       commit.reject(attempt.refusal)
       return this.#actor.plan()
     }
-    const tasks = entity.record.tasks as Tasks
     const { writes } = tasks
     entity.whenDurable((failure) => {
       if (failure === undefined)

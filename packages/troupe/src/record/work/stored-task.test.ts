@@ -54,6 +54,23 @@ it.each([
   expect([keepsCrashing(task), (task.dueAt - START) / 1e3]).toEqual([isFailing, seconds])
 })
 
+it.each([
+  ['only at its start', 1_000, 30, 3_890],
+  ['as it goes', 20_000, 30, 10],
+  ['as it goes, but never ends', 20_000, 200, 1_590],
+])('postpones a crashing run that commits %s', (_, afterMs, crashes, seconds) => {
+  const startedAt = START - 30_000
+  let task = TASK
+  for (let i = 0; i < crashes; i++)
+    task = crashed(
+      begun(task, 1, 'node', startedAt),
+      START,
+      { now: START, jitter: 0 },
+      startedAt + afterMs,
+    )
+  expect([keepsCrashing(task), (task.dueAt - START) / 1e3]).toEqual([true, seconds])
+})
+
 it('forgets the crashes when a long attempt ends in a deploy', () => {
   const running = begun(afterCrashes(...times(5, MINUTE)), 1, 'node', START)
   expect(keepsCrashing(interrupted(running, START + MINUTE))).toBe(true)

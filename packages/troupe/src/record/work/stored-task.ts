@@ -25,6 +25,8 @@ export interface StoredTask extends Reminder {
   readonly crashes?: number | undefined
   /** Like `crashes`, but only an attempt that lasts an hour lowers it. Read it with `streakOf`. */
   readonly streak?: number | undefined
+  /** The crashes of `streak`, of which those after commits count a tenth. */
+  readonly suspicion?: number | undefined
   /** The time of the last report of the crash guard that was counted. */
   readonly blamedAt?: number | undefined
 }
@@ -80,21 +82,28 @@ export function interrupted(task: StoredTask, now: number): StoredTask {
  * Its node has ended, and was last known to run at `aliveAt`. That uses no attempt. Repeated crashes postpone the run,
  * but the longer an attempt has lasted, the less likely it is the cause. Jitter separates runs that crashed together.
  *
- * A run that exhausts memory slowly looks like a healthy one on failing nodes, even if it commits. So the time between
- * its starts grows too, but only quadratically, which lets a healthy run finish.
+ * A run that exhausts memory slowly looks like a healthy one on failing nodes, so the time between its starts grows only
+ * quadratically. If it was committing, it is probably nearer its end, but may only have been reporting its progress.
  */
-export function crashed(task: StoredTask, aliveAt: number, { now, jitter }: Moment): StoredTask {
+export function crashed(
+  task: StoredTask,
+  aliveAt: number,
+  { now, jitter }: Moment,
+  committedAt: number = 0,
+): StoredTask {
   const livedMs = aliveAt - (task.startedAt ?? aliveAt)
   const most = livedMs >= LONG_MS ? 2 : livedMs >= BRIEF_MS ? 3 : Infinity
   const crashes = Math.min((task.crashes ?? 0) + 1, most)
   const streak = livedMs >= HEALTHY_MS ? 0 : streakOf(task) + 1
-  const spacingMs = Math.min(5_000 * Math.max(streak - 2, 0) ** 2, PAUSE_MS_MAX)
+  const wasCommitting = committedAt - (task.startedAt ?? aliveAt) >= OPENING_MS
+  const suspicion = (streak > 1 ? (task.suspicion ?? 0) : 0) + (wasCommitting ? 0.1 : 1)
+  const spacingMs = Math.min(5_000 * Math.max(suspicion - 2, 0) ** 2, PAUSE_MS_MAX)
   const share = 1 - jitter / 2
   const pauseMs = Math.round(
     Math.max(crashPauseMs(crashes - 1) * share, spacingMs * share - livedMs),
   )
   const dueAt = pauseMs > 0 ? now + pauseMs : Math.min(task.at, now)
-  const next = { ...stopped(task, now), crashes, streak, dueAt }
+  const next = { ...stopped(task, now), crashes, streak, suspicion, dueAt }
   if (!keepsCrashing(next)) return next
   // An earlier error is no longer why it fails.
   return { ...next, lastError: undefined, since: (keepsCrashing(task) && task.since) || now }
@@ -170,6 +179,8 @@ const REVISIT_MS = 3_600_000
 const RECOVERED_MS = 60_000
 const BRIEF_MS = 10_000
 const LONG_MS = 600_000
+/** An earlier commit may only say that the attempt has begun. */
+const OPENING_MS = 5_000
 const HEALTHY_MS = 3_600_000
 const FAILING_STREAK = 3
 const TEXT_MAX = 2_000

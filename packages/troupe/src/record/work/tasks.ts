@@ -28,6 +28,8 @@ export class Tasks {
     this.#failingUntil = summary?.failingUntil ?? 0
     for (const [name, rows] of Object.entries(summary?.names ?? {}))
       this.lanes.set(name, new Lane(name, rows))
+    for (const [name, at] of Object.entries(summary?.committedAt ?? {}))
+      this.lane(name).committedAt = at
   }
 
   /** An upper bound until the rows are read. */
@@ -100,10 +102,12 @@ export class Tasks {
     if (this.needsLease && this.#leaseEndsAt - now < LEASE_MS / 2)
       this.#leaseEndsAt = now + LEASE_MS
     const names: [string, ReminderSummary][] = []
+    const commits: [string, number][] = []
     let aliveAt = now
-    for (const [name, { runs, isInherited }] of this.lanes) {
+    for (const [name, { runs, isInherited, committedAt }] of this.lanes) {
       const { reminderRows } = runs.write(true, rows)
       if (reminderRows !== undefined) names.push([name, reminderRows])
+      if (reminderRows !== undefined && committedAt > 0) commits.push([name, committedAt])
       if (isInherited) aliveAt = this.aliveAt
     }
     if (names.length === 0 || this.#failingUntil < now) this.#failingUntil = 0
@@ -111,6 +115,7 @@ export class Tasks {
     return {
       aliveAt,
       names: Object.fromEntries(names),
+      committedAt: commits.length > 0 ? Object.fromEntries(commits) : undefined,
       failingUntil: this.#failingUntil || undefined,
     }
   }
@@ -139,6 +144,8 @@ export class Lane {
   isWaiting = false
   /** That queue was full, so nothing is tried before this time. */
   deferredUntil = 0
+  /** When one of its runs last committed, also under an earlier owner. */
+  committedAt = 0
   /** The attempts that a change has ended, until the driver takes them. */
   readonly ended: StoredTask[] = []
 
