@@ -43,6 +43,7 @@ export type {
   IndexPrefix,
   IndexTable,
   InspectedIndex,
+  ReadOptions,
 } from './api/index-types.ts'
 export type {
   FollowOptions,

@@ -14,7 +14,7 @@ import {
   type Shape,
 } from './entity.ts'
 import type { StreamEntry } from './data-types.ts'
-import type { FindOptions, Found, IndexPrefix } from './index-types.ts'
+import type { FindOptions, Found, IndexPrefix, ReadOptions } from './index-types.ts'
 import type { FollowOptions, User, Watched, WatchOptions } from './live-types.ts'
 import { type AppSettings, checkSettings } from './settings.ts'
 import { TroupeError } from '../errors.ts'
@@ -51,7 +51,7 @@ export interface EntityClient<Methods, S extends Shape = Shape> {
 }
 
 /** Filters `list`. */
-export interface ListQuery {
+export interface ListQuery extends ReadOptions {
   /** One of the strings that the type's `tags` function returns. */
   readonly tag?: string | undefined
   /** Starts after this id. */

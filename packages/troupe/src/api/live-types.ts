@@ -1,4 +1,5 @@
 /** The public types of queries, access rules and subscriptions. */
+import type { Duration } from '../duration.ts'
 import type { StreamOptions } from './data-types.ts'
 
 /** The user on whose behalf a call is made. Add what your rules need; it has at most 8 KiB, encoded. */
@@ -41,6 +42,8 @@ export interface WatchOptions<Caller = User> {
 export interface FollowOptions<Caller = User> extends StreamOptions, WatchOptions<Caller> {
   /** Goes on with each new entry, across reconnects and failover. Default false. */
   readonly follow?: boolean | undefined
+  /** How long each page may take, without `follow`. By default, `connect` retries a page for 60 s. */
+  readonly timeout?: Duration | undefined
 }
 
 /** The queries of one entity as `watch` offers them. */

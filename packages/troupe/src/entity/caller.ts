@@ -23,7 +23,7 @@ import { streamOf } from '../record/feed-protocol.ts'
 import { type Failure, toError } from '../record/failure.ts'
 import { qualified, type Target } from '../record/record.ts'
 import { TroupeError, UserError } from '../errors.ts'
-import { CALL_TIMEOUT_MS } from '../client/handles.ts'
+import { CALL_TIMEOUT_MS, lacksUser, MISSING_USER } from '../client/handles.ts'
 import { decode, encode } from '../values.ts'
 import { type Budget, overloaded } from './budget.ts'
 import type { AppMetrics } from './metrics.ts'
@@ -70,6 +70,7 @@ export class Caller {
   /** Of all open calls. */
   #bytes = 0
   #isResending = false
+  #hasWarnedOfUser = false
   #sequence = 0
 
   constructor(system: ActorSystem, timers: Timers, metrics: AppMetrics, budget: Budget) {
@@ -112,6 +113,11 @@ export class Caller {
     }
   }
 
+  warnOfMissingUser(entity: string): void {
+    if (!this.#hasWarnedOfUser) this.#system.log.warn({ entity }, MISSING_USER)
+    this.#hasWarnedOfUser = true
+  }
+
   /** Checks a call and copies its arguments. */
   prepare(
     type: string,
@@ -122,6 +128,7 @@ export class Caller {
     origin?: Origin,
   ): Request {
     const args = encode(values, 'arguments')
+    if (lacksUser(options)) this.warnOfMissingUser(type)
     const as = options?.as
     const user =
       as === undefined

@@ -55,6 +55,7 @@ import {
   type PageRequest,
   type Transport,
 } from '../client/handles.ts'
+import { type ReadLimits, withinLimits } from '../client/read-limits.ts'
 import { decode, VALUE_BYTES_MAX } from '../values.ts'
 import { Caller } from '../entity/caller.ts'
 import { AppMetrics } from '../entity/metrics.ts'
@@ -283,8 +284,13 @@ export class RunningNode implements AppNode, Environment, Transport {
     }
   }
 
-  async ids(type: string, query: ListQuery, limit: number): Promise<readonly string[]> {
-    checkNames(query, { tag: true, after: true }, TroupeError)
+  async ids(
+    type: string,
+    query: ListQuery,
+    limit: number,
+    limits: ReadLimits = {},
+  ): Promise<readonly string[]> {
+    checkNames(query, { tag: true, after: true, timeout: true, signal: true }, TroupeError)
     const { name } = this.caller.type(type).definition
     const { tag, after = '' } = query
     if (tag !== undefined && !isTag(tag)) {
@@ -300,16 +306,21 @@ export class RunningNode implements AppNode, Environment, Transport {
       ...(after !== '' && { after: qualified(name, after) }),
       limit,
     }
-    const ids = await this.budget
-      .read(undefined, () => this.persistence.ids(page))
-      .catch(listFailed)
+    const reading = this.budget.read(undefined, () => this.persistence.ids(page)).catch(listFailed)
+    const ids = await withinLimits(reading, limits, this.timers)
     return ids.map((id) => id.slice(name.length + 1))
   }
 
-  async page(request: PageRequest): Promise<unknown> {
-    if (request.kind === 'Find')
-      return await readFindPage(this, this.filler, request).catch(readFailed)
-    return await readStreamPage(this, request)
+  async page(request: PageRequest, limits: ReadLimits = {}): Promise<unknown> {
+    const reading =
+      request.kind === 'Find'
+        ? readFindPage(this, this.filler, request).catch(readFailed)
+        : readStreamPage(this, request)
+    return await withinLimits<unknown>(reading, limits, this.timers)
+  }
+
+  warnOfMissingUser(type: string): void {
+    this.caller.warnOfMissingUser(type)
   }
 
   subscribe(request: SubscribeRequest): Subscription {

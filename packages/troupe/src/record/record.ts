@@ -115,6 +115,10 @@ export interface ReminderSummary {
 }
 
 export interface TaskSummary {
+  /** By task: when one of its runs last committed. */
+  readonly committedAt?: Readonly<Record<string, number>> | undefined
+  /** Until then a run may be failing, so writes mark the entity without reading its runs. */
+  readonly failingUntil?: number | undefined
   /** When the owner of the running tasks last wrote. */
   readonly aliveAt: number
   readonly names: Readonly<Record<string, ReminderSummary>>

@@ -213,7 +213,11 @@ class Router implements Transport {
     }
   }
 
-  readonly page: Transport['page'] = (request) => this.on((node) => node.page(request))
+  readonly page: Transport['page'] = (...args) => this.on((node) => node.page(...args))
+
+  warnOfMissingUser(type: string): void {
+    this.machine.node?.warnOfMissingUser(type)
+  }
 
   readonly subscribe: Transport['subscribe'] = (request) => {
     const isUp = (): boolean => this.#subscriptions.isStopped || this.machine.node !== undefined
@@ -224,8 +228,7 @@ class Router implements Transport {
     }, request)
   }
 
-  readonly ids: Transport['ids'] = (type, query, limit) =>
-    this.on((node) => node.ids(type, query, limit))
+  readonly ids: Transport['ids'] = (...args) => this.on((node) => node.ids(...args))
 
   async on<T>(work: (node: RunningNode) => Promise<T>): Promise<T> {
     const { machine } = this

@@ -2,7 +2,7 @@ import type { RowChange } from '@troupe/persistence'
 import { TroupeError } from '../../errors.ts'
 import { type KeyRange, type ReminderSummary, rowsOf, type TaskSummary } from '../record.ts'
 import { type Page, reminderId, Reminders, REMINDERS_MAX } from './reminders.ts'
-import type { StoredTask } from './stored-task.ts'
+import { failingUntil, type StoredTask } from './stored-task.ts'
 
 /** The changes of one transaction, by task and then by `reminderId`. Undefined cancels a run. */
 export type TaskChanges = ReadonlyMap<string, ReadonlyMap<string, StoredTask | undefined>>
@@ -21,11 +21,15 @@ export class Tasks {
   writes = 0
   #isAnswered = true
   #leaseEndsAt = 0
+  #failingUntil: number
 
   constructor(summary: TaskSummary | undefined) {
     this.aliveAt = summary?.aliveAt ?? 0
+    this.#failingUntil = summary?.failingUntil ?? 0
     for (const [name, rows] of Object.entries(summary?.names ?? {}))
       this.lanes.set(name, new Lane(name, rows))
+    for (const [name, at] of Object.entries(summary?.committedAt ?? {}))
+      this.lane(name).committedAt = at
   }
 
   /** An upper bound until the rows are read. */
@@ -37,8 +41,9 @@ export class Tasks {
     return [...this.lanes.values()].reduce((sum, { runs }) => sum + runs.loadedCount, 0)
   }
 
+  /** As of the last `write`. It can stay true for a while after the failing run has ended. */
   get mayHaveFailed(): boolean {
-    return [...this.lanes.values()].some(({ runs }) => runs.mayHaveFailed)
+    return this.#failingUntil > 0
   }
 
   get needsLease(): boolean {
@@ -73,6 +78,7 @@ export class Tasks {
 
   /** Stores a run in place of the one with its name and key. */
   put(task: StoredTask): void {
+    this.#failingUntil = Math.max(this.#failingUntil, failingUntil(task))
     this.lane(task.name).set(reminderId(task), task)
   }
 
@@ -96,13 +102,22 @@ export class Tasks {
     if (this.needsLease && this.#leaseEndsAt - now < LEASE_MS / 2)
       this.#leaseEndsAt = now + LEASE_MS
     const names: [string, ReminderSummary][] = []
+    const commits: [string, number][] = []
     let aliveAt = now
-    for (const [name, { runs, isInherited }] of this.lanes) {
+    for (const [name, { runs, isInherited, committedAt }] of this.lanes) {
       const { reminderRows } = runs.write(true, rows)
       if (reminderRows !== undefined) names.push([name, reminderRows])
+      if (reminderRows !== undefined && committedAt > 0) commits.push([name, committedAt])
       if (isInherited) aliveAt = this.aliveAt
     }
-    return names.length > 0 ? { aliveAt, names: Object.fromEntries(names) } : undefined
+    if (names.length === 0 || this.#failingUntil < now) this.#failingUntil = 0
+    if (names.length === 0) return undefined
+    return {
+      aliveAt,
+      names: Object.fromEntries(names),
+      committedAt: commits.length > 0 ? Object.fromEntries(commits) : undefined,
+      failingUntil: this.#failingUntil || undefined,
+    }
   }
 
   /** The store has said whether it stored the last write. */
@@ -129,6 +144,8 @@ export class Lane {
   isWaiting = false
   /** That queue was full, so nothing is tried before this time. */
   deferredUntil = 0
+  /** When one of its runs last committed, also under an earlier owner. */
+  committedAt = 0
   /** The attempts that a change has ended, until the driver takes them. */
   readonly ended: StoredTask[] = []
 
