@@ -165,21 +165,25 @@ export class Requests {
   async #deliver(head: Request<'watch' | 'follow'>, open: Open): Promise<void> {
     const { ref } = head
     try {
-      for (;;) {
-        const event = await open.subscription.next()
-        if (event === undefined) return
-        if (event.type === 'Lost') throw new TroupeError('NODE_STOPPED', 'the node has stopped')
-        if (this.#open.get(ref) !== open) return
-        // Until the event has been written, a watch skips results and a follower falls behind.
-        await this.#channel.downlink.event(ref, eventFrame(ref, event))
-        if (this.#open.get(ref) !== open) return
-        if (event.type === 'Entries' && --open.credit === 0)
-          await new Promise<void>((resolve) => (open.resume = resolve))
-      }
+      for (let isOpen = true; isOpen;) isOpen = await this.#deliverNext(ref, open)
     } catch (error) {
       this.#close(ref, open)
       this.#refuse(head, error)
     }
+  }
+
+  /** Apart from the loop, which would keep each event in memory until the next one. False if the subscription has ended. */
+  async #deliverNext(ref: number, open: Open): Promise<boolean> {
+    const event = await open.subscription.next()
+    if (event === undefined) return false
+    if (event.type === 'Lost') throw new TroupeError('NODE_STOPPED', 'the node has stopped')
+    if (this.#open.get(ref) !== open) return false
+    // Until the event has been written, a watch skips results and a follower falls behind.
+    await this.#channel.downlink.event(ref, eventFrame(ref, event))
+    if (this.#open.get(ref) !== open) return false
+    if (event.type === 'Entries' && --open.credit === 0)
+      await new Promise<void>((resolve) => (open.resume = resolve))
+    return true
   }
 
   #openOf(head: Request<'watch' | 'follow'>, value: string): Open {
