@@ -476,6 +476,8 @@ describe('the store', () => {
   async function spied() {
     const store = memoryStore()
     const [due, peek] = [vi.spyOn(store, 'due'), vi.spyOn(store, 'peek')]
+    // The spy decodes nothing, like the PostgreSQL store's own function.
+    Object.assign(store, { unwrappedPeek: peek })
     const app = defineApp({ name: 'timers', entities: { timer } })
     const t = await testApp(app, { nodes: 1, store, logger: complaints().logger })
     return { t, store, due, peek, [Symbol.asyncDispose]: () => t.stop() }
