@@ -56,8 +56,8 @@ it.each([
 
 it.each([
   ['only at its start', 1_000, 30, 3_890],
-  ['as it goes', 20_000, 30, 10],
-  ['as it goes, but never ends', 20_000, 200, 1_590],
+  ['as it goes', 20_000, 16, 10],
+  ['as it goes, but never ends', 20_000, 40, 290],
 ])('postpones a crashing run that commits %s', (_, afterMs, crashes, seconds) => {
   const startedAt = START - 30_000
   let task = TASK

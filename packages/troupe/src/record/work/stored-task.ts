@@ -25,7 +25,7 @@ export interface StoredTask extends Reminder {
   readonly crashes?: number | undefined
   /** Like `crashes`, but only an attempt that lasts an hour lowers it. Read it with `streakOf`. */
   readonly streak?: number | undefined
-  /** The crashes of `streak`, of which those after commits count a tenth. */
+  /** The crashes of `streak`, of which those after commits count a quarter. */
   readonly suspicion?: number | undefined
   /** The time of the last report of the crash guard that was counted. */
   readonly blamedAt?: number | undefined
@@ -96,7 +96,7 @@ export function crashed(
   const crashes = Math.min((task.crashes ?? 0) + 1, most)
   const streak = livedMs >= HEALTHY_MS ? 0 : streakOf(task) + 1
   const wasCommitting = committedAt - (task.startedAt ?? aliveAt) >= OPENING_MS
-  const suspicion = (streak > 1 ? (task.suspicion ?? 0) : 0) + (wasCommitting ? 0.1 : 1)
+  const suspicion = (streak > 1 ? (task.suspicion ?? 0) : 0) + (wasCommitting ? 0.25 : 1)
   const spacingMs = Math.min(5_000 * Math.max(suspicion - 2, 0) ** 2, PAUSE_MS_MAX)
   const share = 1 - jitter / 2
   const pauseMs = Math.round(
