@@ -85,13 +85,28 @@ it.each([
         cards.stream('a', 'edits', { ...options, as: { id: 'ann' } }),
       ].map((each) => all<unknown>(each).catch((error: unknown) => error)),
     )
-  const signal = AbortSignal.timeout(50)
+  const stop = new AbortController()
+  const { signal } = stop
+  setTimeout(() => stop.abort(), 50)
 
   const [timedOut, aborted] = await Promise.all([read({ timeout: 50 }), read({ signal })])
 
   const code = 'UNREACHABLE'
   expect(timedOut).toMatchObject([{ code }, { code }, { code }, { code: 'CALL_TIMED_OUT' }])
   expect(aborted).toEqual([signal.reason, signal.reason, [], []])
+})
+
+it('reports an outage, not an empty stream, when the signal times out', async () => {
+  const stop = new AbortController()
+  const url = await gateway(badGateway, () => stop.abort(new DOMException('', 'TimeoutError')))
+  const edits = connect<typeof app>(url).card.stream('a', 'edits', { signal: stop.signal })
+  await expect(all(edits)).rejects.toMatchObject({ code: 'UNREACHABLE' })
+})
+
+it('reads a stream with a polyfilled signal', async () => {
+  const url = await gateway((response) => response.end('{ "result": { "entries": [] } }'))
+  const signal = Object.assign(new EventTarget(), { aborted: false }) as AbortSignal
+  expect(await all(connect<typeof app>(url).card.stream('a', 'edits', { signal }))).toEqual([])
 })
 
 it('warns once when services pass as: undefined', async () => {

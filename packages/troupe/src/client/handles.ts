@@ -87,13 +87,19 @@ export function entityClient(transport: Transport, type: string): EntityClient<u
       throw new TroupeError('INVALID_SETTING', 'follow has no timeout; end it with signal')
     if (follow) return yield* followedEntries(subscribe, { type, id, name }, options)
     const { signal, as, ...window } = options
-    const limits = limitsOf({ timeout, signal })
-    // As with `follow`, the signal ends the loop without an error.
-    const readPage = (request: PageRequest): Promise<unknown> =>
-      read(request, limits).catch((error: unknown) => {
-        if (signal?.aborted) return { entries: [] }
-        throw error
-      })
+    // A polyfill without this method is checked only between entries.
+    const limits = limitsOf({ timeout, signal: signal?.throwIfAborted && signal })
+    const readPage = (request: PageRequest): Promise<unknown> => {
+      let outage: Error | undefined
+      return read(request, { ...limits, onRetry: (error) => (outage = error) }).catch(
+        (error: unknown) => {
+          if (!signal?.aborted) throw error
+          // As with `follow`, the signal ends the loop without an error, but an outage must not look like an empty stream.
+          if (outage && (signal.reason as Error | null)?.name === 'TimeoutError') throw outage
+          return { entries: [] }
+        },
+      )
+    }
     for await (const entry of streamEntries(readPage, { type, id, name, as }, window)) {
       if (signal?.aborted) return
       yield entry

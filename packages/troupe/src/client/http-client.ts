@@ -132,13 +132,14 @@ export class GatewayClient implements Omit<Transport, 'subscribe'> {
   async repeat<T>(
     path: string,
     init: { method?: string } = {},
-    { timeoutMs = CALL_TIMEOUT_MS, signal }: ReadLimits = {},
+    { timeoutMs = CALL_TIMEOUT_MS, signal, onRetry }: ReadLimits = {},
   ): Promise<T> {
     const deadline = performance.now() + Math.min(timeoutMs, TIMEOUT_MS_MAX)
     for (let pauseMs = 25; ; pauseMs = Math.min(2 * pauseMs, 500)) {
       try {
         return await this.request<T>(path, init, Math.max(deadline - performance.now(), 1), signal)
       } catch (error) {
+        if (!signal?.aborted) onRetry?.(error as Error)
         if (isRefusal(error) && (await this.#pauseAfterRefusal(deadline, signal))) continue
         if (signal?.aborted || !this.#mayRetry(error, this.#clockOffsetMs)) throw error
         const waitMs = Math.max(

@@ -7,6 +7,7 @@ import { TroupeError } from '../errors.ts'
 export interface ReadLimits {
   readonly timeoutMs?: number | undefined
   readonly signal?: AbortSignal | undefined
+  readonly onRetry?: (error: Error) => void
 }
 
 export function limitsOf({ timeout, signal }: ReadOptions): ReadLimits {
