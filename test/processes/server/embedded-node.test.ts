@@ -2,6 +2,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { get, type IncomingMessage, Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { defineApp, entity, serveGateway, serveLive, start } from 'troupe'
 import { connect } from 'troupe/client'
 import { memoryStore } from 'troupe/persistence'
@@ -49,6 +50,37 @@ it('fails the liveness probe once the node is downed, until another one takes it
   await embed(server)
   expect(await alive()).toBe(200)
   expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(1)
+})
+
+it('passes the liveness probe after a deliberate stop', async () => {
+  const { node, url } = await embed(new Server())
+  await node.stop()
+  expect((await fetch(`${url}/_troupe/alive`)).status).toBe(200)
+})
+
+it.each([
+  ['hang up', (socket: Duplex) => socket.destroy()],
+  ['403', (socket: Duplex) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n')],
+])('lets a listener of the app refuse an upgrade with a %s', async (error, refuse) => {
+  const chat = new WebSocketServer({ noServer: true })
+  const onChat = vi.fn<() => void>()
+  const server = new Server().on('upgrade', (request, socket, head) => {
+    if (request.headers.origin !== undefined) refuse(socket)
+    else setImmediate(() => chat.handleUpgrade(request, socket, head, onChat))
+  })
+  const { url } = await embed(server)
+
+  const foreign = new WebSocket(`${url}/_troupe/socket`, { origin: 'https://other.example' })
+  await expect(once(foreign, 'open')).rejects.toThrow(error)
+  expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(1)
+  expect(onChat).not.toHaveBeenCalled()
+})
+
+it('refuses a handshake with an invalid key', async () => {
+  const { url } = await embed(new Server())
+  const headers = { connection: 'upgrade', upgrade: 'websocket', 'sec-websocket-key': 'short' }
+  const [response] = await once(get(`${url}/_troupe/socket`, { headers }), 'response')
+  expect(response.resume().statusCode).toBe(400)
 })
 
 it.each([{}, { path: '/chat' }])(

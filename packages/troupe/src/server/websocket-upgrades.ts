@@ -20,12 +20,15 @@ export interface SocketRoute {
 export function addSocketRoute(system: ActorSystem, server: Server, route: SocketRoute): boolean {
   const routes = routesOf.get(server) ?? routesOn(server)
   if (routes.open.has(route.path)) return false
+  if (routes.open.size === 0) server.off('upgrade', routes.listener).on('upgrade', routes.listener)
   routes.open.add(route.path)
-  server.off('upgrade', routes.listener).on('upgrade', routes.listener)
   const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
-  routes.upgrades.set(route.path, (request, socket, head) =>
-    sockets.handleUpgrade(request, socket, head, (accepted) => route.accept(accepted, request)),
-  )
+  routes.upgrades.set(route.path, (request, socket, head) => {
+    const { headers } = request
+    request.headers = { ...headers, [KEY]: request.headersDistinct[KEY]?.join() }
+    sockets.handleUpgrade(request, socket, head, (accepted) => route.accept(accepted, request))
+    request.headers = headers
+  })
   system.coordinatedShutdown.addTask(
     'service-unbind',
     `close the connections of ${route.path}`,
@@ -66,10 +69,10 @@ interface Routes {
 
 function routesOn(server: Server): Routes {
   const upgrades = new Map<string, Upgrade>()
-  const upgradeOf = ({ url }: IncomingMessage): Upgrade | undefined =>
-    upgrades.get(url?.split('?')[0] ?? '')
+  const open = new Set<string>()
+  const pathOf = ({ url }: IncomingMessage): string => url?.split('?')[0] ?? ''
   const listener: Upgrade = (request, socket, head) => {
-    const upgrade = upgradeOf(request)
+    const upgrade = upgrades.get(pathOf(request))
     if (upgrade !== undefined) return upgrade(request, socket, head)
     const toOthers = ownServers.get(server) ?? toOtherListeners
     if (request.headers.upgrade === 'h2c' || !toOthers(request, socket, head))
@@ -80,16 +83,30 @@ function routesOn(server: Server): Routes {
     closeIfUnanswered(socket)
     return true
   }
-  // WebSocket libraries accept or refuse every upgrade that they see.
   const claim: Upgrade<boolean> = (request, socket, head) => {
-    const isClaimed = upgradeOf(request) !== undefined || request.headers.upgrade === 'h2c'
+    const path = pathOf(request)
+    if (open.has(path)) hideHandshake(request, socket)
+    const isClaimed = !open.has(path) && (upgrades.has(path) || request.headers.upgrade === 'h2c')
     if (isClaimed) listener(request, socket, head)
     return isClaimed
   }
   if (!ownServers.has(server)) intercept(server, 'upgrade', claim)
-  const routes = { upgrades, open: new Set<string>(), listener }
+  const routes = { upgrades, open, listener }
   routesOf.set(server, routes)
   return routes
+}
+
+/**
+ * Lets the app's listeners log or refuse an upgrade, but not accept it. A `ws` server answers every upgrade that it
+ * sees. It checks the key before its path and its hooks, so without the key it only sends a 400, which is dropped.
+ */
+function hideHandshake(request: IncomingMessage, socket: Socket): void {
+  // An invalid key has to get that same reply.
+  if (!/^[+/\dA-Za-z]{22}==$/.test(request.headers[KEY] ?? '')) return
+  delete request.headers[KEY]
+  const end = socket.end.bind(socket) as (...args: unknown[]) => Socket
+  socket.end = (...args: unknown[]): Socket =>
+    String(args[0]).endsWith('invalid Sec-WebSocket-Key header') ? socket : end(...args)
 }
 
 /**
@@ -144,5 +161,6 @@ function optionsOf(
   }
 }
 
+const KEY = 'sec-websocket-key'
 const ownServers = new WeakMap<Server, Upgrade<boolean>>()
 const routesOf = new WeakMap<Server, Routes>()

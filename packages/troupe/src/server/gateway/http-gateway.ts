@@ -49,7 +49,7 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   })
   if (access === 'local') routes.use((c, next) => (checkLocal(c), next()))
   routes.get('/alive', (c) =>
-    backend.hasEnded?.() ? c.json({ alive: false }, 503) : c.json({ alive: true }),
+    backend.hasFailed?.() ? c.json({ alive: false }, 503) : c.json({ alive: true }),
   )
   routes.get('/ready', (c) =>
     backend.isReady() ? c.json({ ready: true }) : c.json({ ready: false }, 503),

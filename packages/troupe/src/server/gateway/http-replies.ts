@@ -14,8 +14,8 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   refusalOf?: RunningNode['refusalOf']
   /** Adds to the bytes that wait in the node. */
   count?(bytes: number): void
-  /** The node will not serve again, as after an eviction. */
-  hasEnded?(): boolean
+  /** A failure, such as an eviction, has stopped the node. */
+  hasFailed?(): boolean
   isReady(): boolean
   /** The wall clock that deadlines refer to. */
   now(): number

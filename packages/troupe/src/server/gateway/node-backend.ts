@@ -34,12 +34,7 @@ export function backendOf(current: () => Served | undefined): Backend {
     return node
   }
   return {
-    hasEnded() {
-      const node = current()?.node
-      return (
-        node !== undefined && (node.timers.isStopped || node.system.coordinatedShutdown.isFailure)
-      )
-    },
+    hasFailed: () => current()?.node.system.coordinatedShutdown.isFailure ?? false,
     isReady: () => current()?.node.isReady ?? false,
     now: () => current()?.node.timers.now() ?? Date.now(),
     call: (call) => started().node.callEncoded(call),
