@@ -73,6 +73,7 @@ describe.each([process.execPath, ...node24])('%s', (node) => {
       rmSync(folder, { recursive: true })
     })
     const url = `http://127.0.0.1:${JSON.parse(await server.line('node is ready')).port}`
+    // oxlint-disable-next-line typescript/no-explicit-any -- the app is text
     const { doc } = connect(url, { token }) as any
     const unrelated = async () => [
       (await fetch(url)).status,
@@ -108,6 +109,29 @@ describe.each([process.execPath, ...node24])('%s', (node) => {
     expect(new Set(outcomes)).toEqual(new Set(['watched', 'TOO_MANY_SUBSCRIPTIONS']))
     expect(outcomes.indexOf('TOO_MANY_SUBSCRIPTIONS')).toBeGreaterThan(200)
     expect([await watch('0'), ...(await unrelated())]).toEqual(['watched', 200, 'pong'])
+  })
+
+  it('ends the watches of states that grow beyond the heap', async () => {
+    const { doc, unrelated, survives } = await serve()
+    const stop = new AbortController()
+    onTestFinished(() => stop.abort())
+    const outcomes: Promise<unknown>[] = []
+    await inParallel(1_200, async (id) => {
+      const values = doc.watch(id, { signal: stop.signal }).text()[Symbol.asyncIterator]()
+      await values.next()
+      outcomes.push(
+        values.next().then(
+          () => 'watched',
+          ({ code }: { code: string }) => code,
+        ),
+      )
+    })
+    await survives(inParallel(1_200, (id) => doc(id).fill()))
+
+    expect(new Set(await Promise.all(outcomes))).toEqual(
+      new Set(['watched', 'TOO_MANY_SUBSCRIPTIONS']),
+    )
+    expect(await unrelated()).toEqual([200, 'pong'])
   })
 
   it('serves other requests beside one long queue, and refuses them before the heap is full', async () => {

@@ -281,6 +281,7 @@ describe('a field that only the defaults have supplied', () => {
   const release = (options: object, state: object = {}) => {
     const profile = entity('profile', {
       ...options,
+      // oxlint-disable-next-line typescript/no-explicit-any -- each release has other fields
       state: state as Record<string, any>,
       methods: {
         set: (self, field: string, value: unknown) => void (self.state[field] = value),

@@ -44,6 +44,8 @@ export class Publisher {
   #size = 0
   /** What the entity adds to the node's `subscribedBytes`. */
   #subscribedBytes = 0
+  /** The size of the entity when the node last had room for it. It outlasts a lost feed, whose subscribers come back. */
+  #grantedBytes = 0
   /** By user id. */
   readonly #userSizes = new Map<string, number>()
   #published: Committed | undefined
@@ -137,7 +139,8 @@ export class Publisher {
     this.#isFlushing = false
     const { environment, reader, loaded: entity } = this.#host
     const committed = environment.cluster.isFenced ? undefined : entity?.committed
-    if (entity === undefined) this.#load()
+    this.#checkMemory()
+    if (entity === undefined && this.#joining.size + this.#admitted.size > 0) this.#load()
     let source: Source<Member> | undefined
     if (entity === undefined || committed === undefined) this.#published = undefined
     else {
@@ -154,6 +157,18 @@ export class Publisher {
     for (const feed of this.#feeds.values()) {
       const update = feed.update(source)
       if (update !== undefined) this.#tell(feed, update)
+    }
+  }
+
+  /** Ends the subscriptions of an entity that is new or has grown, if the node cannot keep it in memory. */
+  #checkMemory(): void {
+    const { environment, holding } = this.#host
+    if (holding.bytes <= GROWTH_MAX * this.#grantedBytes) return
+    if (!environment.budget.refusesSubscription()) return void (this.#grantedBytes = holding.bytes)
+    const message = `the node of ${this.#storeId} lacks the memory to keep it loaded for subscribers; retry later, add nodes, or raise the heap limit`
+    for (const member of [...this.#joining, ...this.#admitted]) {
+      environment.budget.shed.budget++
+      this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
     }
   }
 
@@ -225,12 +240,6 @@ export class Publisher {
     if (member.status === 'New') this.#validate(member)
     if (member.status !== 'Valid') return
     if (!reader.allows(member, committed.state)) return this.#refuse(member)
-    const { budget } = this.#host.environment
-    if (this.#admitted.size === 0 && budget.refusesSubscription()) {
-      budget.shed.budget++
-      const message = `the node of ${this.#storeId} has no memory for another entity with subscribers; retry later, add nodes, or raise the heap limit`
-      return this.#remove(member, toFailure(new TroupeError('TOO_MANY_SUBSCRIPTIONS', message)))
-    }
     member.status = 'Admitted'
     this.#joining.delete(member)
     this.#admitted.add(member)
@@ -350,6 +359,7 @@ function lastEntries(rows: Changes | undefined, stream: string, last: number): s
 }
 
 const LOST = { number: 0, seen: 0 }
+const GROWTH_MAX = 1.25
 const SHARED_MAX = 64
 const MEMBER_BYTES = 600
 /** About 100,000 subscribers with short arguments. */

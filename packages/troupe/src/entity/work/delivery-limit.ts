@@ -21,21 +21,26 @@ export class DeliveryLimit {
   acquire(batch: Batch, now: number): number {
     let type = this.#types.get(batch.type)
     if (type === undefined)
-      this.#types.set(batch.type, (type = { bytes: 0, targets: new Map(), startedAt: new Map() }))
+      this.#types.set(
+        batch.type,
+        (type = { bytes: 0, targets: new Map(), startedAt: new Map(), startsSum: 0 }),
+      )
     const held = type.bytes + (type.targets.get(batch.id) ?? 0)
     if (held > 0 && held >= this.#bytesMax - this.bytes) {
       this.postponed++
-      // The age of the oldest batch is about the time in which those in flight are replaced.
-      const [oldest = now] = type.startedAt.values()
-      return Math.min(Math.max(now - oldest, PAUSE_MS_MIN), PAUSE_MS_MAX)
+      // The mean age tells how fast batches end. The oldest may wait for one busy entity among many idle ones.
+      const ageMs = now - type.startsSum / type.startedAt.size
+      return Math.min(Math.max(ageMs, PAUSE_MS_MIN), PAUSE_MS_MAX)
     }
-    type.startedAt.set(batch, now)
+    type.startedAt.set(batch, Math.floor(now))
+    type.startsSum += Math.floor(now)
     this.#count(type, batch.id, bytesOf(batch))
     return 0
   }
 
   release(batch: Batch): void {
     const type = this.#types.get(batch.type) as InFlight
+    type.startsSum -= type.startedAt.get(batch) as number
     type.startedAt.delete(batch)
     this.#count(type, batch.id, -bytesOf(batch))
   }
@@ -54,8 +59,8 @@ interface InFlight {
   bytes: number
   /** The bytes by entity id. */
   readonly targets: Map<string, number>
-  /** Oldest first. */
   readonly startedAt: Map<Batch, number>
+  startsSum: number
 }
 
 /** At least what the batch adds to the waiting calls of its sender and its target. */

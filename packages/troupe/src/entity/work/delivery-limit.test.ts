@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest'
+import type { Batch } from '../../record/work/outbox.ts'
+import { DeliveryLimit } from './delivery-limit.ts'
+
+const batch = (type: string, id: string): Batch => ({
+  type,
+  id,
+  sends: [{ callId: 'c', method: 'put', args: '[]' }],
+  isInherited: false,
+  isSetup: false,
+})
+
+it('gives a stalled type half of the limit and growing pauses, and lets other types start', () => {
+  const limit = new DeliveryLimit(1e7)
+  for (let id = 0; limit.acquire(batch('sink', `${id}`), 0) === 0;) id++
+
+  expect(limit.bytes / 1e7).toBeCloseTo(0.5)
+  expect([0, 30_000, 600_000].map((now) => limit.acquire(batch('sink', 'a'), now))).toEqual([
+    1_000, 30_000, 120_000,
+  ])
+  expect(['a', 'b'].map((id) => limit.acquire(batch('mail', id), 0))).toEqual([0, 0])
+})
+
+it('pauses a fan-out only briefly beside one busy entity of its type', () => {
+  const limit = new DeliveryLimit(1e7)
+  limit.acquire(batch('inbox', 'busy'), 0)
+  for (let id = 0; limit.acquire(batch('inbox', `${id}`), 120_000) === 0;) id++
+
+  expect(limit.acquire(batch('inbox', 'a'), 120_000)).toBe(1_000)
+})
