@@ -57,6 +57,7 @@ export class Node implements TimerService {
       below: () => 0,
       post: (to, message) => void this.sent.push({ to, message }),
       hasRoom: () => true,
+      sharesAges: () => true,
       soon: () => void (this.wantsFlush = true),
       next: (act) => void this.#next.push(act),
       settings: replicatorSettings(settings),

@@ -97,7 +97,7 @@ it('a durable counter does not grow with every restart of the whole cluster', as
     for (const node of cluster.nodes) {
       await cluster.run(dataOf(node).update(Views, (counter) => counter.increment(100)))
     }
-    await cluster.clock.advance('2m')
+    await cluster.clock.advance('4m')
     expect(dataOf(cluster.nodes[0]).read(Views)?.value).toBe(i * 200)
     sizes.push(encodeState(dataOf(cluster.nodes[0]).read(Views) as GCounter).length)
     for (const node of cluster.nodes) node.crash()

@@ -1,4 +1,4 @@
-import type { Crdt, Digest, Replica } from './crdt.ts'
+import type { Crdt, Digest, RecordSample, Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import { ChangeIndex, type Tracked } from './internal/change-index.ts'
 import { ReplicaNamesReader, ReplicaNamesWriter } from './internal/stamp-wire.ts'
@@ -179,10 +179,29 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
    * whose changes have spread: what it took away unseen would be taken away twice.
    */
   prune(gone: string, into: string): boolean {
-    const rights = this.rightsOf(gone)
-    if (into !== this.#replica || gone === into || rights === 0) return false
-    this.#write(GIVEN, gone, into, rights)
-    return true
+    if (into !== this.#replica || gone === into) return false
+    const before = this.changes
+    // A replica is overdrawn if a stored copy returns with a sale or transfer that its takeover had missed.
+    // The surplus goes back to it, so that the rights add up to the value again.
+    for (const [debtor, balance] of this.#rights) {
+      const payer = debtor === gone ? into : gone
+      if (balance < 0) this.#write(GIVEN, payer, debtor, Math.min(-balance, this.rightsOf(payer)))
+    }
+    this.#write(GIVEN, gone, into, this.rightsOf(gone))
+    return this.changes > before
+  }
+
+  /** The replicas that hold or owe rights, or may still be granted some. */
+  activeReplicas(): readonly string[] {
+    const active = new Set<string>()
+    for (const [replica, balance] of this.#rights) if (balance !== 0) active.add(replica)
+    for (const { kind, replica, other } of this.#cells.values())
+      if (kind === ASKED && this.#outstanding(replica, other) > 0) active.add(replica)
+    return [...active]
+  }
+
+  sample(): RecordSample {
+    return this.#index.sample(700, 200)
   }
 
   toJSON(): number {

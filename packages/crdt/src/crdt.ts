@@ -113,6 +113,11 @@ export interface Crdt {
    */
   prune?(gone: string, into: string): boolean
   /**
+   * The replicas on which the value still depends: they have counts or rights that were not taken over, or elements
+   * that were not removed. The replicator forgets no such replica.
+   */
+  activeReplicas?(): readonly string[]
+  /**
    * Drops the name of a replica from which everything was taken over. To be called on every replica once
    * all have acknowledged what `prune` changed. False when there is nothing to drop, or not yet.
    */
@@ -147,8 +152,20 @@ export interface Crdt {
   changedSince(since: number): Iterable<unknown>
   /** Whether this has everything `other`, of the same type, has: what a threshold read waits for. */
   includes(other: this): boolean
+  /** Types with many records: a few of them, from which the replicator estimates memory. Default: `toJSON` is measured. */
+  sample?(): RecordSample
   /** The value as plain data for people. */
   toJSON(): unknown
+}
+
+/** What a value keeps in memory, approximately. */
+export interface RecordSample {
+  /** The number of records, including remembered removals. */
+  readonly count: number
+  /** The application's data in a few of them. */
+  readonly values: readonly unknown[]
+  /** The memory of the whole value without that data. */
+  readonly overheadBytes: number
 }
 
 /** A kind of value; each class is one. */

@@ -1,4 +1,4 @@
-import type { Replica } from './crdt.ts'
+import type { RecordSample, Replica } from './crdt.ts'
 import { Dotted, type DottedPart, type DottedType, partOf, Place } from './dotted.ts'
 import type { Path } from './internal/dot-wire.ts'
 import { checkMapKey } from './internal/map-key.ts'
@@ -62,6 +62,10 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
   /** Whether the key has a value, and has not had one all the time since change number `since`. */
   addedSince(key: K, since: number): boolean {
     return (this.#parts.get(key)?.addedAt ?? 0) > since
+  }
+
+  override sample(): RecordSample {
+    return this.store.sample(this.size)
   }
 
   protected child(key: K): V | undefined {

@@ -1,4 +1,4 @@
-import type { Crdt, CrdtType, Digest, Digests, Replica } from './crdt.ts'
+import type { Crdt, CrdtType, Digest, Digests, RecordSample, Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import type { Dot } from './internal/author.ts'
 import { DotStore } from './internal/dot-store.ts'
@@ -80,6 +80,14 @@ export abstract class Dotted implements Crdt {
 
   includes(other: this): boolean {
     return this.store.includes(other.store)
+  }
+
+  sample(): RecordSample {
+    return this.store.sample(0)
+  }
+
+  activeReplicas(): readonly string[] {
+    return this.store.activeReplicas()
   }
 
   prune(gone: string, into: string): boolean {

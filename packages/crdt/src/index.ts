@@ -9,6 +9,7 @@ export {
   formatDigest,
   isSameDigest,
   mergeState,
+  type RecordSample,
   type Replica,
   type Stamp,
   VALUE_BYTES_LIMIT,

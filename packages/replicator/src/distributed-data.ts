@@ -204,13 +204,13 @@ export class DistributedData {
   }
 
   /**
-   * `replica` will never write again, and was no member of the cluster: a client that counted on its own
-   * and has merged all it had. Counters keep what it counted and, after two times `pruneAfterMs`, forget its
-   * name. (Members need no call: the cluster knows when they are gone.) This node sees to it; should it end
-   * before, call it on another one.
+   * Declares that `replica` will never write again: a client that has synced and is gone, or a node whose departure
+   * only an earlier release saw. After `pruneAfterMs` a member takes over its counts and rights. The id of a
+   * current member is ignored.
    */
   retire(replica: string): void {
-    this.#replicator.retire(replica)
+    // No replica has a longer id, and the other members could not decode it.
+    if (typeof replica === 'string' && replica.length <= 64) this.#replicator.retire(replica)
   }
 
   // ---- listening ----

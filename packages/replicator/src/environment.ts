@@ -27,6 +27,8 @@ export interface Environment {
   post(to: UniqueAddress, message: ReplicatorMessage): void
   /** Backpressure: false while the link to the node is filling up. */
   hasRoom(to: UniqueAddress): boolean
+  /** Whether this node and that one both have the feature `ReplicaAges`. False before their first handshake. */
+  sharesAges(node: UniqueAddress): boolean
   /** Requests one `Replicator.flush` at the end of the turn, however often it is called until then. */
   soon(): void
   /** Calls `act` right after the running code, before the event loop polls sockets and timers. */

@@ -1,5 +1,6 @@
 import type { Figure } from '@troupe/actor/spi'
 import type { PeerMetrics } from './exchange/peer.ts'
+import { heapLimitBytes, heapUsageOf } from './heap-usage.ts'
 import { Replicator } from './replicator.ts'
 
 /** What a replicator holds and has counted since it started. */
@@ -10,6 +11,8 @@ export interface ReplicatorMetrics {
   readonly entries: number
   /** How many bytes all values take when they are written down, estimated from a hundred of them. */
   readonly bytes: number
+  /** The memory of all keys on this node, estimated from a sample. Always set by `DistributedData`. */
+  readonly heapBytes?: number
   /** Updates that were made here. */
   readonly updates: number
   /** Messages with changes, to one node each. */
@@ -61,6 +64,7 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
     keys,
     entries,
     bytes,
+    heapBytes: heapUsageOf(table).bytes,
     updates: counters.updates,
     deltasSent: counters.deltasSent,
     deltasReceived: counters.deltasReceived,
@@ -99,6 +103,12 @@ export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorH
   ['replicator_keys', 'Keys that are not deleted.', ({ keys }) => keys],
   ['replicator_entries', 'Entries of all values.', ({ entries }) => entries],
   ['replicator_value_bytes', 'Bytes of all values, estimated.', ({ bytes }) => bytes],
+  ['replicator_heap_bytes', 'Memory of all keys, estimated.', ({ heapBytes }) => heapBytes],
+  [
+    'replicator_heap_limit_bytes',
+    'The heap limit of the process, without the young generation.',
+    heapLimitBytes,
+  ],
   ['replicator_updates_total', 'Updates that were made on this node.', ({ updates }) => updates],
   [
     'replicator_sent_bytes_total',

@@ -16,6 +16,7 @@ import {
   union,
 } from '@troupe/crdt/wire'
 import { type CommonSettingsSaid, TELLS } from './exchange/common-settings.ts'
+import { type Age, AGE_KINDS } from './housekeeping/ages.ts'
 import { KEY_LENGTH_MAX } from './key.ts'
 import { REFUSAL_REASONS, type RefusalReason } from './replica-table.ts'
 import { MESSAGE_BYTES_LIMIT } from './settings.ts'
@@ -23,9 +24,18 @@ import { MESSAGE_BYTES_LIMIT } from './settings.ts'
 /** `NotStored`: it is taken, but its key is durable and the disk refused. It will be asked for again. */
 export type NotTakenReason = RefusalReason | 'NotStored'
 
-/** See `Housekeeping`. */
+/** See `Housekeeping`. The last three need the feature `ReplicaAges`. */
 export type HousekeepingStep = (typeof STEPS)[number]
-const STEPS = ['Ask', 'Retire', 'Release', 'Idle', 'Expire'] as const
+const STEPS = [
+  'Ask',
+  'Retire',
+  'Release',
+  'Idle',
+  'Expire',
+  'Inactive',
+  'Forget',
+  'Forgotten',
+] as const
 
 /** What replicators say to each other. The sender is known from the link. */
 export type ReplicatorMessage =
@@ -130,6 +140,9 @@ export type ReplicatorMessage =
       readonly id: number
       readonly answer: 'Same' | 'Nothing' | 'Deleted'
     }
+  /** Facts for housekeeping; needs the feature `ReplicaAges`. Repeated until acknowledged, unless `number` is 0. */
+  | { readonly type: 'Ages'; readonly number: number; readonly ages: readonly Age[] }
+  | { readonly type: 'AgesTaken'; readonly number: number }
 
 /** The messages with this `type`. */
 export type MessageOf<Type extends ReplicatorMessage['type']> = Extract<
@@ -218,6 +231,12 @@ const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
     id: uint(),
     answer: oneOf(['Same', 'Nothing', 'Deleted']),
   }),
+  Ages: record({
+    type: literal('Ages'),
+    number: uint(),
+    ages: list(record<Age>({ kind: oneOf(AGE_KINDS), name, ageMs: uint() }), { max: 100_000 }),
+  }),
+  AgesTaken: record({ type: literal('AgesTaken'), number: uint() }),
 })
 
 /** The layout of a state is the rest of its message. */

@@ -10,7 +10,7 @@ import {
 } from '@troupe/actor'
 import { internal, SparingLog, tracerOf, ValueAudit } from '@troupe/actor/spi'
 import { Cluster, type ClusterEvent } from '@troupe/cluster'
-import { sameNode } from '@troupe/cluster/spi'
+import { FEATURES, sameNode } from '@troupe/cluster/spi'
 import { type Crdt, HybridClock } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
 import { Counters } from './environment.ts'
@@ -68,6 +68,8 @@ export class ReplicatorActor {
   /** Set when the actor starts, and used only in its turns. */
   #context!: ActorContext<Message>
   #isFlushDue = false
+  /** The node shuts down as the only member of its cluster. */
+  #isLast = false
   /** The first attempt to load durable keys, which calls wait for. */
   #firstLoad: Promise<void> = Promise.resolve()
   /** Why the last attempt has failed. */
@@ -95,6 +97,7 @@ export class ReplicatorActor {
       below: (bound) => random.below(bound),
       post: (to, message) => cluster.remoting.post(to, replicatorProtocol, message),
       hasRoom: (to) => cluster.remoting.hasRoom(to.address, replicatorProtocol.stream),
+      sharesAges: (node) => ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.ReplicaAges) !== 0,
       soon: () => {
         if (this.#isFlushDue) return
         this.#isFlushDue = true
@@ -130,8 +133,11 @@ export class ReplicatorActor {
     system.coordinatedShutdown.addTask('before-cluster-shutdown', 'send the last changes', () =>
       this.#drained(),
     )
+    system.coordinatedShutdown.addTask('cluster-exiting', 'hand over replicated data', () =>
+      this.#handOver(),
+    )
     system.coordinatedShutdown.addTask('before-actor-system-terminate', 'close the store', () =>
-      replicator.close(),
+      replicator.close(this.#isLast),
     )
   }
 
@@ -205,6 +211,24 @@ export class ReplicatorActor {
           'NOT_COMPLETE',
           'shutting down before all nodes acknowledged the last updates; updates that reached no other node may be lost',
         ),
+    )
+  }
+
+  /** Runs after the shards have left, since their entities use keys and rights until then. */
+  async #handOver(): Promise<void> {
+    const { state, self, isShutDown } = this.#cluster
+    if (isShutDown || this.loading !== undefined) return
+    this.#isLast = state.members.length === 1
+    const away = [self, ...state.unreachable.map(({ node }) => node)]
+    // In a deploy, the youngest member stays longest.
+    const staying = state.members
+      .filter(({ node, status }) => status === 'Up' && !away.some((each) => sameNode(each, node)))
+      .toSorted((a, b) => b.upNumber - a.upNumber)
+    const isDone = this.replicator.handOver(staying.map(({ node }) => node))
+    await this.when(
+      isDone,
+      { timeoutMs: HANDOVER_MS },
+      () => new ReplicatorError('NOT_COMPLETE', NOT_HANDED_OVER),
     )
   }
 
@@ -457,3 +481,6 @@ const FLUSH = { type: 'Flush' } as const
 const NOT_LOADED =
   'durable keys failed to load; replicated data is unavailable on this node until a retry succeeds. Check the store'
 const DRAIN_MS = 2_000
+const HANDOVER_MS = 4_000
+const NOT_HANDED_OVER =
+  'shutting down before all nodes acknowledged the handover; keys may expire later, and rights pass on after pruneAfterMs'

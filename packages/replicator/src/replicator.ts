@@ -13,8 +13,9 @@ import { ConvergenceProbe } from './exchange/convergence-probe.ts'
 import { Dissemination, Pieces } from './exchange/dissemination.ts'
 import { WriteMerging } from './exchange/write-merging.ts'
 import { MemberView } from './exchange/member-view.ts'
-import { type PeerMetrics, REST_MS } from './exchange/peer.ts'
+import { type Peer, type PeerMetrics, REST_MS } from './exchange/peer.ts'
 import { Repair } from './exchange/repair.ts'
+import { HeapWatch } from './heap-usage.ts'
 import { Housekeeping, type Standing } from './housekeeping/housekeeping.ts'
 import { RemovalMemory } from './housekeeping/removal-memory.ts'
 import { type AnyKey, LWWRegisterKey } from './key.ts'
@@ -25,7 +26,7 @@ import { WatchedWrites } from './quorum/watched-writes.ts'
 import { PendingWrites } from './quorum/pending-writes.ts'
 import { type Entry, isRefusal, type MergeOutcome, ReplicaTable } from './replica-table.ts'
 import { type ReadResult, resultOf, type WriteResult } from './replies.ts'
-import { MESSAGE_BYTES_LIMIT } from './settings.ts'
+import { isRuntimeKey, MESSAGE_BYTES_LIMIT } from './settings.ts'
 import { type Hear, heardOf, Subscriptions } from './subscriptions/subscriptions.ts'
 
 /**
@@ -60,6 +61,7 @@ export class Replicator {
   readonly #uncompacted = new Set<Crdt>()
   readonly #recovery: Recovery | undefined
   readonly #housekeeping: Housekeeping
+  readonly #heapWatch: HeapWatch
   readonly #catchUp: CatchUp
   readonly #pieces = new Pieces(MESSAGE_BYTES_LIMIT)
   readonly #removals: RemovalMemory
@@ -89,7 +91,9 @@ export class Replicator {
       (entry, since) => this.#changed(entry, since),
       env.audit,
     )
-    const dissemination = new Dissemination(env, table, removals)
+    const dissemination = new Dissemination(env, table, removals, (node) =>
+      this.#housekeeping.caughtUp(node),
+    )
     const durable = settings.durable && new DurableKeys(env, table, settings.durable)
     this.table = table
     this.subscriptions = subscriptions
@@ -105,7 +109,8 @@ export class Replicator {
     this.#readReplies = new ReadReplies(env, table)
     this.#repair = new Repair(env, table, members, dissemination, removals)
     this.#catchUp = new CatchUp(env, table, members, this.#repair)
-    this.#housekeeping = new Housekeeping(env, table, members, dissemination, durable)
+    this.#housekeeping = new Housekeeping(env, table, members, dissemination, removals, durable)
+    this.#heapWatch = new HeapWatch(env, table)
     this.#derivations = new Derivations({
       find: (key) => this.find(key),
       subscriptions,
@@ -131,7 +136,7 @@ export class Replicator {
   find(key: AnyKey): Entry | undefined {
     try {
       const entry = this.table.entryOf(key)
-      if (entry !== undefined) entry.wasRead = true
+      if (entry !== undefined) this.#housekeeping.read(entry)
       return entry
     } catch (error) {
       this.counters.refuse('OtherType')
@@ -181,10 +186,9 @@ export class Replicator {
     consistency: WriteConsistency,
     done: (result: WriteResult) => void,
   ): void {
-    this.find(key)
+    const known = this.find(key)
     this.counters.updates++
-    const known = this.table.find(key.name)
-    if (known === undefined && this.table.isFull) {
+    if (known === undefined && this.table.isFull && !isRuntimeKey(key.name)) {
       this.counters.refuse('TooManyKeys')
       done({ type: 'Threw', cause: tooManyKeys(key.name, this.table.size) })
       return
@@ -203,7 +207,7 @@ export class Replicator {
       // The reply says it too, and is easily ignored.
       this.functionFailed(cause)
     }
-    const entry = this.table.find(key.name)
+    const entry = known ?? this.table.find(key.name)
     const hasChanged = entry !== undefined && entry.changes > from
     if (hasChanged) this.#written(entry, from)
     if (returned instanceof Promise) throw asyncUpdate(key.name)
@@ -253,6 +257,7 @@ export class Replicator {
   }
 
   #written(entry: Entry, from: number): void {
+    this.#housekeeping.written(entry)
     this.#dissemination.written(entry, from)
     this.#env.soon()
   }
@@ -323,7 +328,8 @@ export class Replicator {
   #changed(entry: Entry, since: number): void {
     this.durable?.changed(entry)
     if (entry.value?.compactRemovals !== undefined) this.#uncompacted.add(entry.value)
-    this.#housekeeping.changed(entry)
+    this.#heapWatch.changed()
+    if (since === 0) this.#housekeeping.added(entry)
     if (this.subscriptions.changed(entry, since)) this.#env.soon()
   }
 
@@ -419,6 +425,12 @@ export class Replicator {
         return
       case 'Forget':
         this.#housekeeping.forgetReplicas(message.replicas)
+        return
+      case 'Ages':
+        this.#housekeeping.agesReceived(from, message)
+        return
+      case 'AgesTaken':
+        this.#housekeeping.inheritance.acknowledged(node, message.number)
         return
       case 'Root':
         if (message.isNew) this.#dissemination.peer(node)?.startOver()
@@ -553,20 +565,20 @@ export class Replicator {
    */
   async load(): Promise<void> {
     const recovery = this.#recovery
-    const before = await recovery?.load()
+    const before = await recovery?.load((name) => this.#housekeeping.expiry.afterMs(name))
     if (recovery === undefined || before === undefined) return
-    this.#housekeeping.pruning.removed(before.replica, true)
+    this.#housekeeping.loaded(before)
     this.#removals.inheritFromStore(before.aliveAt)
     this.members.hasRecovered = false
     this.when(
       () => this.members.hasAllOfOthers,
-      () => void this.#recover(recovery),
+      () => void this.#recover(recovery, this.#housekeeping.rejoined(before)),
     )
   }
 
   /** What the others have is here; now it can be said what the store of this node is still good for. */
-  async #recover(recovery: Recovery): Promise<void> {
-    const outcome = await recovery.decide(this.#forgottenBefore)
+  async #recover(recovery: Recovery, hasRun: boolean): Promise<void> {
+    const outcome = await recovery.decide(this.#forgottenBefore, hasRun)
     this.members.hasRecovered = true
     this.#env.soon()
     if (outcome === undefined) return
@@ -587,6 +599,7 @@ export class Replicator {
   /** One round of repair with one random node; not with those that much is on its way to anyway. */
   gossipTick(): void {
     this.#repair.tick()
+    this.#housekeeping.inheritance.resend()
     this.#catchUp.goOn()
     if (this.#catchUp.isBusy) return
     const again = this.members.nextToAskAgain(this.#env.now())
@@ -614,14 +627,14 @@ export class Replicator {
 
   #writeProbe(done: (isEverywhere: boolean) => void): void {
     const count = (register: LWWRegister<number>): void => register.set((register.value ?? 0) + 1)
-    // `keysMax` bounds the keys of users: where they have used it up, this one is wanted most.
-    if (this.table.isFull) this.table.update(Probe, count, this.#env.now())
     this.update(Probe, count, PROBED, ({ type }) => done(type === 'Success'))
   }
 
   /** Forgets what all have to forget together. */
   housekeepingTick(standing: Standing): void {
     this.#housekeeping.tick(standing)
+    if (this.#housekeeping.expiry.isEnabled && this.isComplete) this.durable?.alive()
+    this.#heapWatch.check()
     for (const value of this.#uncompacted) {
       if (value.compactRemovals?.() !== true) this.#uncompacted.delete(value)
     }
@@ -629,7 +642,7 @@ export class Replicator {
 
   /** See `DistributedData`. */
   retire(replica: string): void {
-    this.#housekeeping.pruning.removed(replica, true)
+    this.#housekeeping.retire(replica)
   }
 
   // ---- the cluster ----
@@ -637,6 +650,7 @@ export class Replicator {
   membersChanged(members: readonly Member[], unreachable: readonly Member[] = []): void {
     if (!this.members.hasAllOfOthers) this.#recovery?.meetOthers()
     for (const change of this.members.update(members, unreachable, this.#env.now())) {
+      this.#housekeeping.memberChanged(change)
       if (change.type === 'Joined') {
         this.#dissemination.add(change.node, change.isNeighbour)
         // It may have asked before it was known here.
@@ -645,7 +659,6 @@ export class Replicator {
         this.#dissemination.remove(change.node)
         this.#writes.nodeRemoved(change.node)
         this.#reads.nodeRemoved(change.node)
-        this.#housekeeping.pruning.removed(change.uid)
         this.#repair.nodeRemoved(change.node)
         this.#pieces.nodeRemoved(change.node)
       }
@@ -670,6 +683,24 @@ export class Replicator {
     return this.#dissemination.isDone
   }
 
+  /**
+   * This node is leaving: passes on its facts, and its rights to the first of `staying`. Returns a test of whether
+   * those nodes have everything.
+   */
+  handOver(staying: readonly UniqueAddress[]): () => boolean {
+    const housekeeping = this.#housekeeping
+    const nodes = staying.map(nodeKey)
+    const peerOf = (node: string): Peer | undefined => this.#dissemination.peer(node)
+    const isDone = (): boolean =>
+      nodes.every((node) => !housekeeping.inheritance.isSendingTo(node) && !peerOf(node)?.behind)
+    housekeeping.handOver(staying[0]?.uid)
+    this.when(
+      () => isDone() && nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour),
+      () => housekeeping.superseded(),
+    )
+    return isDone
+  }
+
   /** Calls `resolve` at the end of the turn in which `isReached` holds; returns how to give up. */
   when(isReached: () => boolean, resolve: () => void): () => void {
     this.#env.soon()
@@ -681,7 +712,8 @@ export class Replicator {
   }
 
   /** Resolves when what changed until now is on disk, as far as it has to be, and the store is closed. */
-  async close(): Promise<void> {
+  async close(isLast: boolean): Promise<void> {
+    this.#housekeeping.close(isLast)
     this.#recovery?.stop()
     await this.durable?.drain()
     await this.durable?.close()

@@ -43,7 +43,7 @@ export interface ReplicatorSettings {
   /**
    * Keys that go when no node has read or written them for so many milliseconds, by name or, with a `*`
    * at the end, by how their names begin. Default: none. The same on all nodes; who meets one with others
-   * logs a warning.
+   * logs a warning. After a member has crashed, the time starts again for all keys.
    */
   readonly expireAfterMs: Readonly<Record<string, number>>
   /**
@@ -131,6 +131,13 @@ const VALUE_BYTES_LEAST = 1_024
 
 /** A message larger than this is never sent: the frame around it would break the link. */
 export const MESSAGE_BYTES_LIMIT: number = 1_024 * 1_024
+
+/** Whether Troupe itself owns the key: shard homes, remembered entities, the probe. Expiry and `keysMax` spare these. */
+export function isRuntimeKey(name: string): boolean {
+  return RUNTIME_KEY.test(name)
+}
+
+const RUNTIME_KEY = /^(sharding(-locations)?\||shard-\|daemon\||shard-.+\|\d+\|\d+$|troupe\/probe$)/
 
 /**
  * What was said about keys, by name, or by pattern: one that ends with `*` means all keys that begin

@@ -11,6 +11,7 @@ describe('what nodes must agree on', () => {
       ValueLayouts: 8,
       EntityRows: 16,
       ClientSessions: 32,
+      ReplicaAges: 64,
     })
   })
 

@@ -53,6 +53,7 @@ export type FeatureName =
   | 'ValueLayouts'
   | 'EntityRows'
   | 'ClientSessions'
+  | 'ReplicaAges'
 export const FEATURES: Readonly<Record<FeatureName, number>> = {
   /** Frames may carry context (of tracing) beside a message. */
   MessageContext: 0b1,
@@ -66,6 +67,8 @@ export const FEATURES: Readonly<Record<FeatureName, number>> = {
   EntityRows: 0b1_0000,
   /** The node reads the sessions of clients in an entity's record. Changes nothing on the link. */
   ClientSessions: 0b10_0000,
+  /** The replicator passes on the ages of uses, deletions and departures. */
+  ReplicaAges: 0b100_0000,
 }
 
 /** All that this version can do, but those. */

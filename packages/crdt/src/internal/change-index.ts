@@ -1,4 +1,4 @@
-import type { Digest, Digests } from '../crdt.ts'
+import type { Digest, Digests, RecordSample } from '../crdt.ts'
 import { DigestTree, type Hashed } from '../digest-tree.ts'
 import type { ByteWriter } from '../wire/byte-writer.ts'
 import { EntryHash } from './hash.ts'
@@ -26,6 +26,7 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
   #oldest: T | undefined
   #newest: T | undefined
   #changes = 0
+  #count = 0
   /** Entries that changed later are hashed when somebody asks. */
   #hashedUpTo = 0
   #resume: T | undefined
@@ -50,8 +51,10 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
   /** The entry is new, or has changed. */
   touch(entry: T): void {
     if (entry !== this.#newest) {
-      if (entry.change === 0) this.add(entry)
-      else this.#unlink(entry)
+      if (entry.change === 0) {
+        this.#count++
+        this.add(entry)
+      } else this.#unlink(entry)
       this.#link(entry)
     }
     entry.change = ++this.#changes
@@ -64,6 +67,7 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
 
   /** The entry is gone without a trace. */
   drop(entry: T): void {
+    this.#count--
     this.remove(entry)
     this.#unlink(entry)
     entry.change = 0
@@ -78,6 +82,17 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
       else this.touch(entry)
     }
     return areAllHere
+  }
+
+  /** The oldest and the newest entries. `baseBytes` and `entryBytes`: the measured overhead of the value and of an entry. */
+  sample(baseBytes: number, entryBytes: number): RecordSample {
+    const values: unknown[] = []
+    let [old, young] = [this.#oldest, this.#newest]
+    for (; old && young && values.length < SAMPLE_SIZE; old = old.newer, young = young.older) {
+      for (const { key, value } of [old, young] as { key?: string; value?: unknown }[])
+        values.push([key, value])
+    }
+    return { count: this.#count, values, overheadBytes: baseBytes + this.#count * entryBytes }
   }
 
   /** The number for a change that belongs to no entry. */
@@ -183,6 +198,8 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     if (this.#resume === entry) this.#resume = undefined
   }
 }
+
+const SAMPLE_SIZE = 16
 
 // Space to hash in for the moment, not state.
 const entryHash = new EntryHash()

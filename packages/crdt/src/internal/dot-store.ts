@@ -1,5 +1,11 @@
 import { CausalContext } from '../causal-context.ts'
-import { type Digest, type Digests, type Replica, VALUE_BYTES_MAX } from '../crdt.ts'
+import {
+  type Digest,
+  type Digests,
+  type RecordSample,
+  type Replica,
+  VALUE_BYTES_MAX,
+} from '../crdt.ts'
 import type { ByteReader } from '../wire/byte-reader.ts'
 import type { ByteWriter } from '../wire/byte-writer.ts'
 import { malformed } from '../wire/wire-error.ts'
@@ -83,6 +89,11 @@ export class DotStore {
     return this.#index.digests
   }
 
+  /** See `Crdt.sample`. `parts`: the number of nested values. */
+  sample(parts: number): RecordSample {
+    return this.#index.sample(1_400 + 400 * (this.#authors.size + parts), 120)
+  }
+
   /** See `Crdt.renew`. */
   renew(ids: readonly Digest[]): void {
     // A dot that is not here may have been removed long ago.
@@ -144,6 +155,11 @@ export class DotStore {
   /** What a replica has added and nobody has removed. */
   liveOf(replica: string): readonly Dot[] {
     return this.#authors.get(replica)?.live() ?? []
+  }
+
+  /** See `Crdt.activeReplicas`. */
+  activeReplicas(): readonly string[] {
+    return [...this.#authors.values()].flatMap(({ hasLive, replica }) => (hasLive ? replica : []))
   }
 
   /** Whether the dot is of this replica. */

@@ -1,4 +1,4 @@
-import type { Digest, Digests } from '../crdt.ts'
+import type { Digest, Digests, RecordSample } from '../crdt.ts'
 import type { ChangeIndex, Tracked } from './change-index.ts'
 
 /** What every value with many entries says of its index of changes. */
@@ -18,6 +18,11 @@ export abstract class Indexed<T extends Tracked<T>> {
   /** Digests by which two replicas find the entries that differ. */
   get entryDigests(): Digests {
     return this.index.digests
+  }
+
+  /** See `Crdt.sample`. */
+  sample(): RecordSample {
+    return this.index.sample(650, 100)
   }
 
   /** Marks entries as changed again, so that anti-entropy resends them. */

@@ -144,6 +144,16 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     return this.value
   }
 
+  /** See `Crdt.activeReplicas`. */
+  activeReplicas(): readonly string[] {
+    const active: string[] = []
+    for (const slot of this.slots.values()) {
+      const { up, down } = this.#left(slot)
+      if (up + down > 0) active.push(slot.replica)
+    }
+    return active
+  }
+
   /** See `Crdt.prune`. */
   prune(gone: string, into: string): boolean {
     const slot = this.slots.get(gone)
@@ -158,7 +168,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** See `Crdt.forget`. */
   forget(gone: string): boolean {
-    return this.#forget(gone, [])
+    return this.#transfers.length > 0 && this.#forget(gone, [])
   }
 
   #forget(gone: string, after: readonly string[]): boolean {

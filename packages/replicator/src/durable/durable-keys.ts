@@ -3,7 +3,13 @@ import { timerTask } from '@troupe/actor/spi'
 import { type Environment, notEncodable } from '../environment.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { KeyPatterns } from '../settings.ts'
-import { type DurableRecord, encodeHeader, encodeRecord, HEADER_ID } from './durable-record.ts'
+import {
+  type DurableRecord,
+  encodeHeader,
+  encodeRecord,
+  HEADER_ID,
+  type HeaderNotes,
+} from './durable-record.ts'
 import type { DurableSettings, DurableStore } from './durable-store.ts'
 
 /**
@@ -40,7 +46,10 @@ export class DurableKeys {
    * keys, and remove the records that it does not overwrite.
    */
   #inDoubt: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
+  #notes: HeaderNotes = {}
+  /** The current header is stored, or being written. */
   #hasHeader = false
+  #onSettled: (() => void) | undefined
   #isWriting = false
   #isTimerRunning = false
   /** The store has just refused. */
@@ -64,6 +73,7 @@ export class DurableKeys {
     this.#patience = timerTask(() => {
       this.#refused(new Error(`the store has not responded for ${STORE_TIMEOUT_MS} ms`))
       this.#giveUp(() => true)
+      this.#onSettled?.()
     })
   }
 
@@ -124,9 +134,14 @@ export class DurableKeys {
   /** Notes now and then that the node runs, and knows what the others know: so old is the store at most. */
   alive(): void {
     this.#aliveAt = this.#env.wallMs()
-    if (this.#kept.size === 0) return
+    this.note(this.#notes)
+  }
+
+  /** Stores `notes` for the next process, in place of the earlier ones. */
+  note(notes: HeaderNotes): void {
+    this.#notes = notes
     this.#hasHeader = false
-    this.#writeSoon()
+    if (this.#kept.size > 0) this.#writeSoon()
   }
 
   // ---- writing ----
@@ -175,6 +190,11 @@ export class DurableKeys {
           new Promise<void>((resolve) => this.#whenStored(entry, entry.changes, () => resolve())),
       ),
     )
+    // The header and removals may have to wait for one write before their own.
+    for (let writes = 0; writes < 2 && this.trouble === undefined; writes++) {
+      this.#write()
+      if (this.#isWriting) await new Promise<void>((resolve) => (this.#onSettled = resolve))
+    }
   }
 
   async close(): Promise<void> {
@@ -212,7 +232,9 @@ export class DurableKeys {
     this.#env.timers.start(this.#patience, STORE_TIMEOUT_MS)
     const changes = new Map<number, Uint8Array | undefined>()
     const replica = this.#env.self.uid
-    if (!this.#hasHeader) changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt }))
+    if (!this.#hasHeader)
+      changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt, ...this.#notes }))
+    this.#hasHeader = true
     for (const id of this.#obsolete) changes.set(id, undefined)
     for (let id = this.#inDoubt?.lastId ?? 0; id > this.#lastId; id--) changes.set(id, undefined)
     for (const { written, replaced } of pages) {
@@ -297,9 +319,7 @@ export class DurableKeys {
     this.#settled()
     this.trouble = undefined
     this.#inDoubt = undefined
-    this.#hasHeader = true
     for (const { entry, isWhole, upTo, written, replaced, bytes } of pages) {
-      const kept = this.#keptOf(entry.name)
       const ids = written.map(([id]) => id)
       this.#lastId = Math.max(this.#lastId, ...ids)
       if (this.#table.find(entry.name) !== entry) {
@@ -307,6 +327,7 @@ export class DurableKeys {
         for (const id of ids) this.#obsolete.add(id)
         continue
       }
+      const kept = this.#keptOf(entry.name)
       // Some may have come back while it was written.
       const isGone = new Set(replaced)
       kept.ids = [...kept.ids.filter((id) => !isGone.has(id)), ...ids]
@@ -328,6 +349,7 @@ export class DurableKeys {
   #failed(pages: readonly Page[], error: unknown): void {
     this.#settled()
     this.#refused(error)
+    this.#hasHeader = false
     for (const { entry, isWhole } of pages) if (isWhole) this.#keptOf(entry.name).isOutdated = true
     const tried = new Set(pages.map(({ entry }) => entry))
     const lastId = pages.reduce((id, { written }) => id + written.length, this.#lastId)
@@ -349,6 +371,7 @@ export class DurableKeys {
   #settled(): void {
     this.#isWriting = false
     this.#env.timers.cancel(this.#patience)
+    this.#onSettled?.()
   }
 
   #giveUp(isMeant: (entry: Entry) => boolean): void {

@@ -1,4 +1,5 @@
 import { ByteReader, ByteWriter } from '@troupe/crdt/wire'
+import type { Age } from '../housekeeping/ages.ts'
 import { KEY_LENGTH_MAX } from '../key.ts'
 
 /** One record of a durable key: some of its changes, or that it was deleted. */
@@ -26,15 +27,23 @@ export type DurableRecord =
 /** The record that says how to read the others, and who wrote them; its number is used for nothing else. */
 export const HEADER_ID = 0
 
+/** JSON at the end of the header. Releases up to 0.4 ignore and drop it, so it needs no new version. */
+export interface HeaderNotes {
+  readonly ages?: readonly Age[]
+  /** The node left gracefully, and the remaining members had all its keys that expire. */
+  readonly isSuperseded?: boolean
+}
+
 /** Who wrote last, and when it was last known to run, on its wall clock. */
-export interface Header {
+export interface Header extends HeaderNotes {
   /** An incarnation of the node. */
   readonly replica: string
   readonly aliveAt: number
 }
 
-export function encodeHeader({ replica, aliveAt }: Header): Uint8Array {
-  return new TextEncoder().encode(`${FORMAT}${VERSION} ${aliveAt} ${replica}`)
+export function encodeHeader({ replica, aliveAt, ...notes }: Header): Uint8Array {
+  const rest = notes.ages === undefined ? '' : ` ${JSON.stringify(notes)}`
+  return new TextEncoder().encode(`${FORMAT}${VERSION} ${aliveAt} ${replica}${rest}`)
 }
 
 /** Undefined for what a later version wrote, or something else. */
@@ -43,7 +52,9 @@ export function decodeHeader(header: Uint8Array): Header | undefined {
   if (!text.startsWith(FORMAT)) return undefined
   const [version = '', aliveAt = '', replica = ''] = text.slice(FORMAT.length).split(' ', 3)
   const isKnown = /^\d+$/.test(version) && Number(version) <= VERSION
-  return isKnown && /^\d+$/.test(aliveAt) ? { replica, aliveAt: Number(aliveAt) } : undefined
+  if (!isKnown || !/^\d+$/.test(aliveAt)) return undefined
+  const rest = text.slice(`${FORMAT}${version} ${aliveAt} ${replica} `.length)
+  return { ...(JSON.parse(rest || '{}') as HeaderNotes), replica, aliveAt: Number(aliveAt) }
 }
 
 export function encodeRecord(record: DurableRecord): Uint8Array {

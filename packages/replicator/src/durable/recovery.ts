@@ -31,7 +31,7 @@ export interface Return {
  * old that the others may have forgotten removals: it would bring back what they removed. And a deletion
  * may be forgotten by the others while the store remembers it: it would take with it what has been written
  * under the same name since. Both are set aside until the others have sent what they have and said how far
- * back they remember.
+ * back they remember. So is a key that the others may have expired meanwhile.
  */
 export class Recovery {
   readonly #env: Environment
@@ -41,6 +41,9 @@ export class Recovery {
   /** When the node that wrote the store was last known to run, on its wall clock; Infinity: nobody has. */
   #aliveAt = Infinity
   #isOld = false
+  #isSuperseded = false
+  /** Keys that were set aside because they may have expired. */
+  readonly #mayBeExpired = new Set<string>()
   #aside: Iterable<SetAside> = []
   #resting: TimerTask | undefined
   #hasFailed = false
@@ -62,7 +65,7 @@ export class Recovery {
    * Returns who wrote the store, if anybody did. STORE_NOT_LOADED when any of it cannot be read or used; called
    * again, it waits for a while and begins anew.
    */
-  async load(): Promise<Header | undefined> {
+  async load(expiryMsOf: (name: string) => number = () => Infinity): Promise<Header | undefined> {
     if (this.#hasFailed) await this.#pause(LOAD_PAUSE_MS)
     try {
       const records = new Map(await this.#read())
@@ -76,9 +79,14 @@ export class Recovery {
       this.#isOld = this.#awayMs > this.#usableMs
       this.#keys.opened(records.keys(), written?.aliveAt ?? this.#env.wallMs())
       const aside: SetAside[] = []
+      this.#isSuperseded = written?.isSuperseded === true
+      // After a crash, the others expire nothing for a whole period.
+      const unusedMs = this.#isSuperseded ? Infinity : this.#awayMs - ALIVE_MS
       await this.#inTurns(records, ([id, bytes]) => {
         const record = decodeRecord(bytes)
-        if (this.#isOld || record.type === 'Deletion') aside.push({ ids: [id], record })
+        if (expiryMsOf(record.name) < unusedMs) this.#mayBeExpired.add(record.name)
+        if (this.#isOld || record.type === 'Deletion' || this.#mayBeExpired.has(record.name))
+          aside.push({ ids: [id], record })
         else {
           this.#restore([id], record)
           this.#keys.isOnDisk(record.name)
@@ -149,8 +157,9 @@ export class Recovery {
   /**
    * The node has everything the others have, and they may have forgotten what was removed before
    * `forgottenBefore`: decides about what was set aside. Undefined when that was only deletions.
+   * `hasRun`: the cluster has run since the store was written, so an expiring key that it lacks has expired.
    */
-  async decide(forgottenBefore: number): Promise<Return | undefined> {
+  async decide(forgottenBefore: number, hasRun: boolean = false): Promise<Return | undefined> {
     const awayMs = this.#awayMs
     const isTakenBack = forgottenBefore <= this.#aliveAt
     const names = new Set<string>()
@@ -158,10 +167,14 @@ export class Recovery {
     const lost = new Set<string>()
     await this.#inTurns(this.#aside, ({ ids, record }) => {
       names.add(record.name)
+      if (hasRun && record.type === 'State' && this.#isObsolete(record.name)) {
+        this.#keys.drop(ids)
+        return
+      }
       const isOfUse =
         record.type === 'Deletion'
           ? forgottenBefore + this.#reserveMs <= record.deletedAt
-          : isTakenBack
+          : isTakenBack || !this.#isOld
       if (isOfUse && this.#isRestored(ids, record)) restored.add(record.name)
       else {
         this.#keys.drop(ids)
@@ -172,8 +185,13 @@ export class Recovery {
     })
     for (const name of restored) this.#keys.rewrite(name)
     this.#aside = []
+    this.#mayBeExpired.clear()
     this.#keys.alive()
     return this.#isOld ? { awayMs, isTakenBack, keys: names.size, lost: [...lost] } : undefined
+  }
+
+  #isObsolete(name: string): boolean {
+    return this.#mayBeExpired.has(name) && (this.#isSuperseded || !this.#table.find(name))
   }
 
   /** False when the others have come to use the name for something else. */
@@ -245,6 +263,8 @@ function* recordsOf(
   }
 }
 
+/** Where keys expire, `aliveAt` is stored at every housekeeping tick. */
+const ALIVE_MS = 10_000
 const TURN_MS = 10
 const READS_MAX = 10
 const READ_PAUSE_MS = 1_000

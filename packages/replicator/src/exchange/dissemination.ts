@@ -25,10 +25,18 @@ export class Dissemination {
   readonly #removals: RemovalMemory
   readonly #common: CommonSettings
   readonly #env: Environment
+  /** Called right before a node is told that it has everything. */
+  readonly #caughtUp: (node: UniqueAddress) => void
   readonly #peers = new Map<string, Peer>()
   #acks = new Map<string, { readonly to: UniqueAddress; readonly numbers: number[] }>()
 
-  constructor(env: Environment, table: ReplicaTable, removals: RemovalMemory) {
+  constructor(
+    env: Environment,
+    table: ReplicaTable,
+    removals: RemovalMemory,
+    caughtUp: (node: UniqueAddress) => void = () => {},
+  ) {
+    this.#caughtUp = caughtUp
     this.#env = env
     this.#table = table
     this.#removals = removals
@@ -199,6 +207,7 @@ export class Dissemination {
       if (peer.wantsAnnouncement && peer.hasRoom) {
         const forgottenBefore = Math.floor(this.#removals.forgottenBefore(this.#env.wallMs()))
         const said = this.#common.said(peer.isNeighbour)
+        this.#caughtUp(peer.node)
         const number = peer.announced(now)
         this.#env.post(peer.node, { type: 'Complete', number, forgottenBefore, ...said })
       }

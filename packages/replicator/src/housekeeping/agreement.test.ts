@@ -1,66 +1,64 @@
-import { describe, expect, it } from 'vitest'
-import { Agreement } from './agreement.ts'
+import { expect, it } from 'vitest'
+import { Agreement, type StepTaken } from './agreement.ts'
 
 const others = ['b', 'c']
 
-function agreement(): Agreement<string> {
+function agreement(pace: 'AtOnce' | 'AtNextTick' = 'AtNextTick'): Agreement<string> {
   let rounds = 0
-  return new Agreement(['Ask', 'Retire', 'Release'], () => ++rounds)
+  return new Agreement(['Ask', 'Retire', 'Release'], () => ++rounds, pace)
 }
 
-/** Lets the leader take a step that everybody answers. */
-function step(steps: Agreement<string>, names: readonly string[], refused: readonly string[] = []) {
-  const taken = steps.next(others, names)
-  for (const node of others) {
-    steps.answered(node, { round: taken?.round ?? 0, refused, leftOver: [] })
+/** The steps of one tick, in which all members give the same reply. */
+function tick(steps: Agreement<string>, names: readonly string[], reply: Partial<StepTaken> = {}) {
+  const sent: string[] = []
+  steps.tick(others, names)
+  for (let step = steps.next(); step !== undefined; step = steps.next()) {
+    sent.push([step.step, ...step.names].join(' '))
+    for (const node of others)
+      steps.answered(node, { round: step.round, refused: [], leftOver: [], ...reply })
   }
-  return taken && [taken.step, ...taken.names]
+  return sent
 }
 
-describe('names on which all have to agree', () => {
-  it('go through all steps, each when all have answered', () => {
-    const steps = agreement()
+it('takes one step at each tick, and starts new names meanwhile', () => {
+  const steps = agreement()
 
-    expect([1, 2, 3].map(() => step(steps, ['x', 'y']))).toEqual([
-      ['Ask', 'x', 'y'],
-      ['Retire', 'x', 'y'],
-      ['Release', 'x', 'y'],
-    ])
-    expect(step(steps, [])).toBeUndefined()
-  })
+  expect([['x'], ['x', 'y'], ['y'], [], []].map((names) => tick(steps, names))).toEqual([
+    ['Ask x'],
+    ['Retire x', 'Ask y'],
+    ['Release x', 'Retire y'],
+    ['Release y'],
+    [],
+  ])
+})
 
-  it('are left alone when somebody refuses', () => {
-    const steps = agreement()
-    step(steps, ['x', 'y'], ['y'])
+it('leaves out a refused name', () => {
+  expect(tick(agreement('AtOnce'), ['x', 'y'], { refused: ['y'] })).toEqual([
+    'Ask x y',
+    'Retire x',
+    'Release x',
+  ])
+})
 
-    expect(step(steps, ['x', 'y'])).toEqual(['Retire', 'x'])
-  })
+it('sends many names in one tick, in messages of bounded size', () => {
+  const names = Array.from({ length: 20_000 }, (_, i) => `session-${i}`)
+  const sent = tick(agreement(), names)
 
-  it('are asked for again when somebody is silent, comes or goes', () => {
-    const steps = agreement()
-    const first = steps.next(others, ['x'])
-    steps.answered('b', { round: first?.round ?? 0, refused: [], leftOver: [] })
-    expect(step(steps, ['x'])).toEqual(['Ask', 'x'])
-    expect(steps.next(['b'], ['x'])?.step).toBe('Ask')
-  })
+  expect(sent.flatMap((line) => line.split(' ').slice(1))).toEqual(names)
+  expect(Math.max(...sent.map(({ length }) => length))).toBeLessThan(60_000)
+})
 
-  it('that another leader has left over are taken care of', () => {
-    const steps = agreement()
-    const first = steps.next(others, ['x'])
-    steps.answered('b', { round: first?.round ?? 0, refused: ['x'], leftOver: ['old'] })
-    steps.answered('c', { round: first?.round ?? 0, refused: [], leftOver: [] })
+it('starts over when a member is silent, and ignores replies to an earlier round', () => {
+  const steps = agreement()
+  steps.tick(others, ['x'])
+  const round = steps.next()?.round ?? 0
+  steps.answered('b', { round, refused: [], leftOver: [] })
 
-    expect(step(steps, ['x'])).toEqual(['Ask', 'x', 'old'])
-  })
+  expect([tick(steps, ['x'], { round }), tick(steps, ['x'])]).toEqual([['Ask x'], ['Ask x']])
+})
 
-  it('are not touched by answers to an earlier round', () => {
-    const steps = agreement()
-    const first = steps.next(others, ['x'])
-    steps.next(others, ['x'])
-    for (const node of others) {
-      steps.answered(node, { round: first?.round ?? 0, refused: [], leftOver: [] })
-    }
+it('finishes the names of an earlier leader, even if it has none of its own', () => {
+  const steps = agreement()
 
-    expect(step(steps, ['x'])).toEqual(['Ask', 'x'])
-  })
+  expect([tick(steps, [], { leftOver: ['old'] }), tick(steps, [])]).toEqual([['Ask'], ['Ask old']])
 })

@@ -1,3 +1,5 @@
+import { pagesOf } from './ages.ts'
+
 /** What the one who leads has to send to all other members, and to do itself. */
 export interface AgreedStep<Step extends string> {
   readonly round: number
@@ -14,69 +16,104 @@ export interface StepTaken {
   readonly leftOver: readonly string[]
 }
 
+interface Batch {
+  /** The index of its next step. */
+  readonly index: number
+  names: readonly string[]
+}
+
 /**
- * Goes through several steps together with all other members: each step when everybody has answered
- * the one before. For whoever leads the cluster.
+ * The leader's side of taking names through several steps together with all members. Names go in batches, one
+ * message at a time, and a batch moves on when all members have replied. A refused name is left out.
  *
- * A name that somebody refuses is left out. When a member comes, goes or stays silent it begins again,
- * and so does another leader: each step can be repeated.
+ * When a member joins, leaves or stays silent, all batches start over, as they do under a new leader: each step
+ * can be repeated.
  */
 export class Agreement<Step extends string> {
-  readonly #steps: readonly [Step, ...Step[]]
+  readonly #steps: readonly Step[]
   readonly #nextRound: () => number
-  #last: AgreedStep<Step> | undefined
-  #asked: readonly string[] = []
-  readonly #awaited = new Set<string>()
+  readonly #pace: 'AtOnce' | 'AtNextTick'
+  #others: readonly string[] = []
+  #ready: Batch[] = []
+  #paused: Batch[] = []
+  #sent:
+    | { readonly round: number; readonly batch: Batch; readonly awaited: Set<string> }
+    | undefined
+  #hasProgressed = false
   readonly #leftOver = new Set<string>()
+  readonly #inProgress = new Set<string>()
+  /** Members may hold names that an earlier attempt has not brought to the end. */
+  #mayHaveLeftOver = true
 
-  /** `nextRound`: a number that no other agreement uses. */
-  constructor(steps: readonly [Step, ...Step[]], nextRound: () => number) {
+  /** `nextRound`: a number that no other agreement uses. `pace`: when a batch takes its next step. */
+  constructor(steps: readonly Step[], nextRound: () => number, pace: 'AtOnce' | 'AtNextTick') {
     this.#steps = steps
     this.#nextRound = nextRound
+    this.#pace = pace
   }
 
-  /**
-   * Time for the next step. `others`: all other members; `names`: what it would begin with. Undefined
-   * when there is nothing to do.
-   */
-  next(others: readonly string[], names: readonly string[]): AgreedStep<Step> | undefined {
-    const step = this.#following(others)
-    const isFirst = step === this.#steps[0]
-    const all = isFirst ? [...new Set([...names, ...this.#leftOver])] : (this.#last?.names ?? [])
-    if (isFirst) this.#leftOver.clear()
-    this.#asked = others
-    this.#awaited.clear()
-    this.#last = undefined
-    if (all.length === 0) return undefined
-    for (const node of others) this.#awaited.add(node)
-    this.#last = { round: this.#nextRound(), step, names: all }
-    return this.#last
+  /** Resumes paused batches, and proposes `names`. Call `stop` first if `others` have changed. */
+  tick(others: readonly string[], names: Iterable<string>): void {
+    if (this.#sent !== undefined && !this.#hasProgressed) this.stop()
+    this.#hasProgressed = false
+    this.#others = others
+    this.#ready.push(...this.#paused.splice(0))
+    const proposed = [...pagesOf(this.#admit([this.#leftOver, names]), String)]
+    this.#leftOver.clear()
+    // Only the reply to `Ask` reports what is left over.
+    if (this.#mayHaveLeftOver && proposed.length === 0 && this.#steps[0] === 'Ask')
+      proposed.push([])
+    this.#mayHaveLeftOver = false
+    for (const page of proposed) this.#ready.push({ index: 0, names: page })
   }
 
-  #following(others: readonly string[]): Step {
-    const [first] = this.#steps
-    const last = this.#last
-    const isAnswered = this.#awaited.size === 0 && isSame(others, this.#asked)
-    if (last === undefined || last.names.length === 0 || !isAnswered) return first
-    return this.#steps[this.#steps.indexOf(last.step) + 1] ?? first
+  /** The step to send now, if any. The leader takes it too, and passes its own result to `answered`. */
+  next(): AgreedStep<Step> | undefined {
+    const batch = this.#sent === undefined ? this.#ready.shift() : undefined
+    if (batch === undefined) return undefined
+    const round = this.#nextRound()
+    this.#sent = { round, batch, awaited: new Set(this.#others) }
+    return { round, step: this.#steps[batch.index] as Step, names: batch.names }
   }
 
   answered(node: string, { round, refused, leftOver }: StepTaken): void {
-    if (this.#last?.round !== round) return
-    this.#awaited.delete(node)
-    const isRefused = new Set(refused)
-    this.#last = { ...this.#last, names: this.#last.names.filter((name) => !isRefused.has(name)) }
-    for (const name of leftOver) this.#leftOver.add(name)
+    if (this.#sent?.round !== round) return
+    const { batch, awaited } = this.#sent
+    this.#mayHaveLeftOver ||= leftOver.length > 0
+    for (const name of leftOver) if (!this.#inProgress.has(name)) this.#leftOver.add(name)
+    for (const name of refused) this.#inProgress.delete(name)
+    if (refused.length > 0) batch.names = batch.names.filter((name) => this.#inProgress.has(name))
+    awaited.delete(node)
+    if (awaited.size > 0) return
+    this.#sent = undefined
+    this.#hasProgressed = true
+    const next = { index: batch.index + 1, names: batch.names }
+    if (next.index === this.#steps.length || next.names.length === 0)
+      for (const name of next.names) this.#inProgress.delete(name)
+    else if (this.#pace === 'AtOnce') this.#ready.unshift(next)
+    else this.#paused.push(next)
   }
 
-  /** Somebody else leads. */
+  /** Another node leads, or the members have changed. */
   stop(): void {
-    this.#last = undefined
-    this.#awaited.clear()
+    this.#sent = undefined
+    this.#ready = []
+    this.#paused = []
+    this.#inProgress.clear()
     this.#leftOver.clear()
+    this.#mayHaveLeftOver = true
+  }
+
+  *#admit(lists: readonly Iterable<string>[]): Generator<string> {
+    for (const names of lists) {
+      for (const name of names) {
+        if (this.#inProgress.size >= IN_PROGRESS_MAX) return
+        if (this.#inProgress.has(name)) continue
+        this.#inProgress.add(name)
+        yield name
+      }
+    }
   }
 }
 
-function isSame(a: readonly string[], b: readonly string[]): boolean {
-  return a.length === b.length && a.every((node) => b.includes(node))
-}
+const IN_PROGRESS_MAX = 100_000

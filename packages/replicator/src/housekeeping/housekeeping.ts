@@ -1,14 +1,20 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import type { DurableKeys } from '../durable/durable-keys.ts'
+import type { Header } from '../durable/durable-record.ts'
 import type { Environment } from '../environment.ts'
+import { CommonSettings } from '../exchange/common-settings.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
-import type { MemberView } from '../exchange/member-view.ts'
+import type { MemberView, MemberViewChange } from '../exchange/member-view.ts'
 import type { HousekeepingStep, MessageOf } from '../protocol.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
-import { KeyPatterns } from '../settings.ts'
+import { type Age, ageOf, type Fact, pagesOf } from './ages.ts'
 import { Agreement, type StepTaken } from './agreement.ts'
-import { Pruning } from './pruning.ts'
+import { Expiry } from './expiry.ts'
+import { Inheritance } from './inheritance.ts'
+import { PrunedValues } from './pruned-values.ts'
+import { Pruning, replicasByType } from './pruning.ts'
+import type { RemovalMemory } from './removal-memory.ts'
 
 /** How this node stands in the cluster. */
 export interface Standing {
@@ -21,107 +27,324 @@ export interface Standing {
 type Step = Pick<MessageOf<'Step'>, 'round' | 'step' | 'names'>
 
 /**
- * What has to be forgotten by all or by nobody, and so needs one who leads: deletions, keys that nobody
- * uses any more, and replicas that are gone.
+ * Forgets what all members must forget together. The leader proposes, and any member can refuse.
  *
- * A name that was deleted may be used again when no old value is left anywhere, and nobody would take
- * a new one for an old one. So the leader asks who still has a value (`Ask`); then all forget the
- * deletion, take new values from others, and make none (`Retire`); then all may make new ones
- * (`Release`). A key that has to expire goes when nobody has used it (`Idle`), nor has since (`Expire`).
+ * - A deleted name is free when no member has a value (`Ask`), all have dropped the deletion (`Retire`), and
+ *   all know that (`Release`).
+ * - A key expires when no member has used it (`Idle`), nor has since (`Expire`).
+ * - A departed replica is forgotten when no value depends on it (`Inactive`). That is done twice (`Forget`,
+ *   `Forgotten`), because a delta in flight can bring its name back.
+ *
+ * The facts behind these decisions outlive the process: it passes them to joiners, to the remaining members
+ * when it leaves, and to its successor through the durable store.
  */
 export class Housekeeping {
+  readonly inheritance: Inheritance
+  readonly expiry: Expiry
   readonly #env: Environment
   readonly #table: ReplicaTable
   readonly #members: MemberView
   readonly #dissemination: Dissemination
+  readonly #removals: RemovalMemory
   readonly #durable: DurableKeys | undefined
-  readonly #expiry: Expiry
+  readonly #pruning: Pruning
+  readonly #values: PrunedValues
   readonly #retirement: Agreement<HousekeepingStep>
   readonly #expiration: Agreement<HousekeepingStep>
-  readonly pruning: Pruning
+  readonly #forgetting: Agreement<HousekeepingStep>
+  /** A node with other expiry settings has tracked other keys, so its handover is incomplete. */
+  readonly #expiryId: string
+  readonly #handedOver = new Set<string>()
+  #isLeaving = false
+  /** The remaining members have all that this node has of the keys that expire. */
+  #isSuperseded = false
+  #runningSince = Infinity
+  /** Since when this node has led the same, reachable members. */
+  #settledSince = Infinity
+  #scannedAt = -Infinity
+  #tickedAt: number
 
   constructor(
     env: Environment,
     table: ReplicaTable,
     members: MemberView,
     dissemination: Dissemination,
+    removals: RemovalMemory,
     durable: DurableKeys | undefined,
   ) {
+    const { settings, counters } = env
     this.#env = env
     this.#table = table
     this.#members = members
     this.#dissemination = dissemination
+    this.#removals = removals
     this.#durable = durable
-    const { settings } = env
-    this.#expiry = new Expiry(new KeyPatterns(Object.entries(settings.expireAfterMs)))
+    this.#tickedAt = env.now()
+    this.inheritance = new Inheritance(env)
+    this.expiry = new Expiry(settings.expireAfterMs, (name) => table.find(name))
+    this.#expiryId = String(new CommonSettings(settings).said(true).expiry)
+    this.#pruning = new Pruning(settings.pruneAfterMs, () => counters.refuse('TooManyDeparted'))
+    this.#values = new PrunedValues(env, table, dissemination, durable)
     let rounds = 0
-    this.#retirement = new Agreement(['Ask', 'Retire', 'Release'], () => ++rounds)
-    this.#expiration = new Agreement(['Idle', 'Expire'], () => ++rounds)
-    const { pruneAfterMs, tombstoneMs } = settings
-    this.pruning = new Pruning(
-      {
-        takeOver: (gone) => this.#takeOver(gone),
-        hasArrived: (name, upTo) =>
-          members.others.every((node) => dissemination.hasArrived(nodeKey(node), name, upTo)),
-        forget: (replicas) => {
-          this.forgetReplicas(replicas)
-          for (const to of members.others) env.post(to, { type: 'Forget', replicas })
-        },
-      },
-      // A store may still hold what a replica wrote, and not know that it was taken over.
-      { pruneAfterMs, forgetAfterMs: durable === undefined ? 0 : tombstoneMs },
-    )
+    const next = (): number => ++rounds
+    this.#retirement = new Agreement(['Ask', 'Retire', 'Release'], next, 'AtNextTick')
+    this.#expiration = new Agreement(['Idle', 'Expire'], next, 'AtOnce')
+    this.#forgetting = new Agreement(['Inactive', 'Forget', 'Forgotten'], next, 'AtNextTick')
   }
 
-  /** An entry of the table has changed. */
-  changed(entry: Entry): void {
-    const { isMember, isComplete } = this.#members
-    this.#expiry.changed(entry, isComplete || !isMember)
+  // ---- uses of keys ----
+
+  /** A key is new on this node. Later merges are no use: they may come from pruning, and a writer has its own veto. */
+  added({ name, changedAt }: Entry): void {
+    this.expiry.used(name, this.#members.isComplete ? changedAt : -Infinity)
   }
 
-  tick(standing: Standing): void {
-    const now = this.#env.now()
-    this.pruning.tick(now, standing)
-    this.#expiry.look(now)
-    if (!standing.leads || !this.#members.isComplete) {
-      this.#retirement.stop()
-      this.#expiration.stop()
-      return
+  read(entry: Entry): void {
+    if (entry.wasRead) return
+    entry.wasRead = true
+    if (!this.#isLeaving || this.expiry.afterMs(entry.name) === Infinity) return
+    // The process may end before an acknowledgement, so this does not queue behind the handover.
+    const ages: Age[] = [{ kind: 'Used', name: entry.name, ageMs: 0 }]
+    for (const to of this.#members.others)
+      if (this.#env.sharesAges(to)) this.#env.post(to, { type: 'Ages', number: 0, ages })
+  }
+
+  written(entry: Entry): void {
+    this.read(entry)
+    if (this.#isSuperseded) this.#isSuperseded = this.expiry.afterMs(entry.name) === Infinity
+  }
+
+  // ---- what outlives the process ----
+
+  memberChanged(change: MemberViewChange): void {
+    if (change.type === 'Joined') this.#pruning.joined(change.node.uid)
+    else {
+      this.#pruning.departed(change.uid)
+      this.inheritance.nodeRemoved(change.node)
+      if (!this.#handedOver.delete(change.node)) this.expiry.used('', this.#env.now())
     }
-    this.#next(this.#retirement, this.#retirable(now))
-    this.#next(this.#expiration, this.#expiry.idle(now))
+    this.#stopLeading()
+    this.#store()
   }
 
-  #next(agreement: Agreement<HousekeepingStep>, names: Iterable<string>): void {
-    const { others } = this.#members
-    const step = agreement.next(others.map(nodeKey), firstOf(names))
-    if (step === undefined) return
-    this.#take(step)
-    for (const to of others) this.#env.post(to, { type: 'Step', ...step })
+  retire(replica: string): void {
+    const facts: Fact[] = [{ kind: 'Departed', name: replica, at: this.#env.now() }]
+    for (const fact of facts) this.#learn(fact)
+    for (const to of this.#members.others) this.inheritance.send(to, facts)
+    this.#store()
+  }
+
+  /** `node` has received all data of this node. */
+  caughtUp(node: UniqueAddress): void {
+    const now = this.#env.now()
+    // An earlier release does not know the uses of members that left before.
+    if (!this.#env.sharesAges(node)) this.expiry.used('', now)
+    if (this.inheritance.isSendingTo(nodeKey(node))) return
+    const at = this.#runningSince
+    const running: Fact[] = at === Infinity ? [] : [{ kind: 'Running', name: '', at }]
+    this.inheritance.send(node, [...running, ...this.#replicas(now), ...this.#deletions()])
+  }
+
+  /** This node is leaving. `heir` gets its rights in bounded counters. */
+  handOver(heir: string | undefined): void {
+    const now = this.#env.now()
+    this.#isLeaving = true
+    this.#stopLeading()
+    if (heir !== undefined) this.#values.giveRightsTo(heir)
+    const facts = [...this.#replicas(now), ...this.#uses(now)]
+    for (const to of this.#members.others) this.inheritance.send(to, facts)
+  }
+
+  /** The remaining members have acknowledged the handover and all writes. */
+  superseded(): void {
+    this.#isSuperseded = true
+  }
+
+  agesReceived(from: UniqueAddress, { number, ages }: MessageOf<'Ages'>): void {
+    const now = this.#env.now()
+    for (const { kind, name, ageMs } of ages) {
+      if (kind === 'HandedOver' && name === this.#expiryId) this.#handedOver.add(nodeKey(from))
+      else this.#learn({ kind, name, at: now - ageMs })
+    }
+    if (ages.some(({ kind }) => kind === 'Departed')) this.#store()
+    this.#env.post(from, { type: 'AgesTaken', number })
+  }
+
+  /** Takes the facts that the previous process has stored. */
+  loaded({ replica, aliveAt, ages = [] }: Header): void {
+    const now = this.#env.now()
+    const awayMs = Math.max(0, this.#env.wallMs() - aliveAt)
+    this.#pruning.departed(replica)
+    // Downtime counts only where `RemovalMemory` decides as well.
+    for (const { kind, name, ageMs } of ages)
+      this.#learn({ kind, name, at: now - ageMs - (kind === 'Inactive' ? awayMs : 0) })
+    this.#store()
+  }
+
+  /** This node has the others' data. Returns whether their cluster has run ever since the store was written. */
+  rejoined({ aliveAt, ages = [] }: Header): boolean {
+    const now = this.#env.now()
+    const awayMs = Math.max(0, this.#env.wallMs() - aliveAt)
+    const hasRun = now - this.#runningSince > awayMs + CLOCK_SKEW_MS
+    const hasUses = ages.some(({ kind, name }) => kind === 'HandedOver' && name === this.#expiryId)
+    if (!hasRun && !hasUses) this.expiry.used('', now)
+    return hasRun
+  }
+
+  /** The process ends. The last member of a cluster hands its uses over to the store. */
+  close(isLast: boolean): void {
+    if (!this.expiry.isEnabled || !this.#members.isComplete) return
+    this.#store(isLast ? this.#uses(this.#env.now()) : [], this.#isSuperseded)
+  }
+
+  #store(uses: readonly Fact[] = [], isSuperseded: boolean = false): void {
+    if (this.#durable === undefined) return
+    const now = this.#env.now()
+    const ages = [...this.#replicas(now), ...uses].map((fact) => ageOf(fact, now))
+    this.#durable.note({ ages, isSuperseded })
+  }
+
+  #learn({ kind, name, at }: Fact): void {
+    const ageMs = this.#env.now() - at
+    if (kind === 'Used') this.expiry.used(name, at)
+    else if (kind === 'Active') this.#pruning.inherit(name, Infinity)
+    else if (kind === 'Inactive') this.#pruning.inherit(name, at)
+    else if (kind === 'Departed') {
+      const isMember = [this.#env.self, ...this.#members.others].some(({ uid }) => uid === name)
+      if (!isMember) this.#pruning.departed(name, ageMs)
+    } else if (kind === 'Running') {
+      this.#runningSince = Math.min(this.#runningSince, at)
+      this.#removals.inheritStart(this.#env.wallMs() - ageMs)
+    } else if (kind === 'Deleted') {
+      const entry = this.#table.find(name)
+      if (entry?.isDeleted === true) entry.changedAt = Math.min(entry.changedAt, at)
+    }
+  }
+
+  /** Includes the members, which may be gone before the receiver has seen them. */
+  *#replicas(now: number): Generator<Fact> {
+    for (const { uid } of this.#members.others) yield { kind: 'Departed', name: uid, at: now }
+    yield* this.#pruning.facts(now)
+  }
+
+  *#deletions(): Generator<Fact> {
+    for (const { name, changedAt } of this.#table.deleted)
+      yield { kind: 'Deleted', name, at: changedAt }
+  }
+
+  #uses(now: number): readonly Fact[] {
+    this.expiry.look(now)
+    return [...this.expiry.facts(now), { kind: 'HandedOver', name: this.#expiryId, at: now }]
+  }
+
+  // ---- agreements ----
+
+  tick({ leads, isQuiet }: Standing): void {
+    const now = this.#env.now()
+    if (isQuiet) this.#pruning.waited(now - this.#tickedAt)
+    this.#tickedAt = now
+    this.expiry.look(now)
+    if (!this.#members.isComplete || this.#isLeaving) return
+    this.#runningSince = Math.min(this.#runningSince, now)
+    if (leads && isQuiet) this.#settledSince = Math.min(this.#settledSince, now)
+    else this.#stopLeading()
+    const inactive = this.#prune(now)
+    if (!leads || !isQuiet) return
+    const others = this.#members.others.map(nodeKey)
+    this.#retirement.tick(others, this.#retirable(now))
+    this.#expiration.tick(others, this.expiry.idle(now))
+    this.#forgetting.tick(others, inactive)
+    this.#lead()
+  }
+
+  /** Returns the remnants that the leader can propose to forget. */
+  #prune(now: number): readonly string[] {
+    const { pruneAfterMs } = this.#env.settings
+    const pruning = this.#pruning
+    if (!pruning.hasWork || now - this.#scannedAt < pruneAfterMs / SCANS) return []
+    this.#scannedAt = now
+    pruning.scanned(this.#values.activeReplicas(), now)
+    this.#store()
+    // Rights must be taken over only once: an earlier leader's takeover may be in flight, or on a starting node's disk.
+    if (now - this.#settledSince < SETTLE_MS || now - this.#runningSince < pruneAfterMs) return []
+    this.#values.takeOver(replicasByType(pruning.remnants))
+    if (!this.#members.others.every((node) => this.#env.sharesAges(node))) return []
+    return pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
+  }
+
+  get #agreements(): readonly Agreement<HousekeepingStep>[] {
+    return [this.#retirement, this.#expiration, this.#forgetting]
+  }
+
+  #stopLeading(): void {
+    this.#settledSince = Infinity
+    for (const agreement of this.#agreements) agreement.stop()
+  }
+
+  #lead(): void {
+    for (const agreement of this.#agreements) {
+      for (let step = agreement.next(); step !== undefined; step = agreement.next()) {
+        const taken = this.#take(step)
+        const refused = new Set(taken.refused)
+        const names = step.names.filter((name) => !refused.has(name))
+        for (const to of this.#members.others) this.#env.post(to, { type: 'Step', ...step, names })
+        agreement.answered(nodeKey(this.#env.self), taken)
+      }
+    }
   }
 
   /** The leader has taken a step: this node takes it too, and says so. */
   stepReceived(from: UniqueAddress, step: Step): void {
-    this.#env.post(from, { type: 'StepTaken', ...this.#take(step) })
+    const taken = this.#take(step)
+    const { refused } = taken
+    this.#env.post(from, { type: 'StepTaken', ...taken })
+    if (refused.length === 0) return
+    if (step.step === 'Idle' && this.#env.sharesAges(from)) {
+      // The leader then leaves these keys alone until they are due.
+      const now = this.#env.now()
+      const ages = Array.from(this.expiry.facts(now, refused), (fact) => ageOf(fact, now))
+      this.#env.post(from, { type: 'Ages', number: 0, ages })
+    } else if (step.step === 'Expire') {
+      // These keys were used between the two steps, and the other members have dropped them.
+      const entries = refused.flatMap((name) => this.#table.find(name) ?? [])
+      for (const node of this.#dissemination.nodeKeys) this.#dissemination.push(node, entries)
+      this.#env.soon()
+    }
   }
 
   stepTaken(node: string, taken: StepTaken): void {
-    this.#retirement.answered(node, taken)
-    this.#expiration.answered(node, taken)
+    for (const agreement of this.#agreements) agreement.answered(node, taken)
+    this.#lead()
+  }
+
+  /** The leader is of an earlier release. */
+  forgetReplicas(replicas: readonly string[]): void {
+    this.#values.forget(() => replicas)
   }
 
   #take({ round, step, names }: Step): StepTaken {
-    const refused = names.filter((name) => !this.#goesAlong(step, name))
-    const isFirst = step === 'Ask'
-    return { round, refused, leftOver: isFirst ? firstOf(this.#table.retired) : [] }
+    const now = this.#env.now()
+    if (step === 'Forget' || step === 'Forgotten') {
+      const replicas = replicasByType(names)
+      this.#values.forget((type) => replicas.get(type))
+      if (step === 'Forgotten') for (const name of names) this.#pruning.forgotten(name)
+      this.#store()
+      return { round, refused: [], leftOver: [] }
+    }
+    const refused = names.filter((name) => !this.#goesAlong(step, name, now))
+    const [leftOver = []] = step === 'Ask' ? pagesOf(this.#table.retired, String) : []
+    return { round, refused, leftOver }
   }
 
   /** Does what the step says with one name, unless this node has a reason to keep it. */
-  #goesAlong(step: HousekeepingStep, name: string): boolean {
+  #goesAlong(step: HousekeepingStep, name: string, now: number): boolean {
+    const { isComplete } = this.#members
+    if (step === 'Inactive')
+      return isComplete && this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
     const entry = this.#table.find(name)
     if (step === 'Idle' || step === 'Expire') {
-      if (entry === undefined) return true
-      if (entry.isDeleted || this.#expiry.isInUse(entry, this.#env.now())) return false
+      if (entry === undefined) return isComplete
+      if (!isComplete || !this.expiry.isIdle(entry, now)) return false
       if (step === 'Expire') {
         this.#table.expire(entry)
         this.#forgetKey(name)
@@ -134,6 +357,13 @@ export class Housekeeping {
       this.#forgetKey(name)
     } else if (step === 'Release') this.#table.release(name)
     return true
+  }
+
+  /** A stored copy from before a takeover or removal must be too old to be restored. */
+  get #inactiveMinMs(): number {
+    if (this.#durable === undefined) return SETTLE_MS
+    const wallMs = this.#env.wallMs()
+    return Math.max(this.#env.settings.tombstoneMs, wallMs - this.#removals.forgottenBefore(wallMs))
   }
 
   #forgetKey(name: string): void {
@@ -150,95 +380,12 @@ export class Housekeeping {
       if (now - changedAt >= ageMs) yield name
     }
   }
-
-  // ---- replicas that are gone ----
-
-  /** All of them were taken over by somebody, and everybody knows. */
-  forgetReplicas(replicas: readonly string[]): void {
-    for (const entry of this.#table.entries) {
-      const { value } = entry
-      if (value?.forget === undefined) continue
-      let hasForgotten = false
-      for (const replica of replicas) hasForgotten = value.forget(replica) || hasForgotten
-      if (!hasForgotten) continue
-      this.#table.hasForgotten(entry)
-      this.#durable?.rewrite(entry.name)
-    }
-  }
-
-  #takeOver(gone: string): ReadonlyMap<string, number> {
-    const changes = new Map<string, number>()
-    for (const entry of this.#table.entries) {
-      const { name, type, value } = entry
-      if (value?.prune === undefined || type === undefined) continue
-      const from = entry.changes
-      this.#table.update(
-        { name, type },
-        () => value.prune?.(gone, this.#env.self.uid),
-        this.#env.now(),
-      )
-      if (entry.changes === from) continue
-      this.#dissemination.written(entry, from)
-      changes.set(name, entry.changes)
-    }
-    this.#env.soon()
-    return changes
-  }
-}
-
-function firstOf(names: Iterable<string>): readonly string[] {
-  const first: string[] = []
-  for (const name of names) {
-    if (first.length === NAMES_MAX) break
-    first.push(name)
-  }
-  return first
 }
 
 /** So long a deletion is remembered at least, in memory: nothing that was sent before is under way any more. */
 const DELETED_MIN_MS = 30_000
-/** Names in one message. */
-const NAMES_MAX = 500
-
-/**
- * Which keys nobody has used for so long that they may go.
- *
- * A read only leaves a mark, which costs nothing; `look` turns marks into times, every now and then.
- */
-export class Expiry {
-  readonly #afterMs: KeyPatterns<number>
-  readonly #usedAt = new Map<Entry, number>()
-
-  constructor(afterMs: KeyPatterns<number>) {
-    this.#afterMs = afterMs
-  }
-
-  /** An entry has changed. `isUse`: not only because this node gets what the others had before. */
-  changed(entry: Entry, isUse: boolean): void {
-    if (entry.isDeleted) this.#usedAt.delete(entry)
-    else if (this.#afterMs.find(entry.name) !== undefined) {
-      this.#usedAt.set(entry, isUse ? entry.changedAt : (this.#usedAt.get(entry) ?? -Infinity))
-    }
-  }
-
-  /** Time to note what was read since the last time. */
-  look(now: number): void {
-    for (const entry of this.#usedAt.keys()) {
-      if (!entry.wasRead) continue
-      entry.wasRead = false
-      this.#usedAt.set(entry, now)
-    }
-  }
-
-  /** True unless it expires some day and was not used for long enough. */
-  isInUse(entry: Entry, now: number): boolean {
-    const usedAt = this.#usedAt.get(entry)
-    if (usedAt === undefined || entry.wasRead) return true
-    return now - usedAt < (this.#afterMs.find(entry.name) ?? Infinity)
-  }
-
-  /** Names of keys that nobody here has used for long enough. */
-  *idle(now: number): Generator<string> {
-    for (const entry of this.#usedAt.keys()) if (!this.isInUse(entry, now)) yield entry.name
-  }
-}
+/** Long enough for a write to reach all members, or for one of them to be found unreachable. */
+const SETTLE_MS = 20_000
+const CLOCK_SKEW_MS = 60_000
+/** Passes over all values in each `pruneAfterMs`, while there is something to prune. */
+const SCANS = 10

@@ -1,68 +1,60 @@
 import { expect, it, vi } from 'vitest'
-import { Pruning, type PruningHost } from './pruning.ts'
+import { Pruning, replicasByType } from './pruning.ts'
 
-const LEADS = { leads: true, isQuiet: true }
+const COUNTER = '["GCounter","old"]'
+const SET = '["ORSet","old"]'
 
-function fixture(forgetAfterMs = 0) {
-  const arrived = { is: false }
-  const host = {
-    takeOver: vi.fn<PruningHost['takeOver']>(() => new Map([['views', 7]])),
-    hasArrived: vi.fn<PruningHost['hasArrived']>(() => arrived.is),
-    forget: vi.fn<PruningHost['forget']>(),
-  }
-  const pruning = new Pruning(host, { pruneAfterMs: 300, forgetAfterMs })
-  pruning.tick(0, LEADS)
-  pruning.removed('old')
-  return { pruning, host, arrived }
+function activeIn(...types: string[]) {
+  return new Map(
+    ['GCounter', 'ORSet'].map((type) => [type, new Set(types.includes(type) ? ['old'] : [])]),
+  )
 }
 
-it('takes over what a removed replica wrote once that has spread, and drops its name once all know', () => {
-  const { pruning, host, arrived } = fixture()
-  pruning.tick(299, LEADS)
-  expect(host.takeOver).not.toHaveBeenCalled()
-  pruning.tick(300, LEADS)
-  pruning.tick(301, LEADS)
-  expect(host.takeOver.mock.calls).toEqual([['old']])
-  expect(host.forget).not.toHaveBeenCalled()
-  arrived.is = true
-  pruning.tick(302, LEADS)
+function departed(waitedMs: number): Pruning {
+  const pruning = new Pruning(300, () => {})
+  pruning.departed('old', waitedMs)
+  return pruning
+}
 
-  expect(host.forget.mock.calls).toEqual([[['old']]])
+it('waits for pruneAfterMs, including the time that other members have waited', () => {
+  const pruning = departed(200)
+  pruning.departed('old')
+  pruning.waited(99)
+  pruning.scanned(activeIn(), 0)
+  expect([pruning.hasWork, pruning.remnants, pruning.isInactiveSince(SET, 0)]).toEqual([
+    false,
+    [],
+    false,
+  ])
+  pruning.waited(1)
+  pruning.scanned(activeIn(), 0)
+
+  expect(replicasByType(pruning.remnants)).toEqual(activeIn('GCounter', 'ORSet'))
 })
 
-it('counts only the time in which all could be reached', () => {
-  const { pruning, host } = fixture()
-  pruning.tick(200, { leads: true, isQuiet: false })
-  pruning.tick(499, LEADS)
-  expect(host.takeOver).not.toHaveBeenCalled()
-  pruning.tick(500, LEADS)
+it('tracks each type apart, and starts over when a replica is active again', () => {
+  const pruning = departed(300)
+  pruning.scanned(activeIn('ORSet'), 10)
+  pruning.scanned(activeIn('ORSet'), 20)
+  expect([COUNTER, SET].map((each) => pruning.isInactiveSince(each, 10))).toEqual([true, false])
+  pruning.scanned(activeIn('GCounter'), 30)
+  pruning.scanned(activeIn(), 40)
 
-  expect(host.takeOver).toHaveBeenCalledOnce()
+  expect([COUNTER, SET].map((each) => pruning.isInactiveSince(each, 30))).toEqual([false, true])
 })
 
-it('is the business of whoever leads, who may have changed', () => {
-  const { pruning, host } = fixture()
-  pruning.tick(300, { leads: false, isQuiet: true })
-  expect(host.takeOver).not.toHaveBeenCalled()
-  pruning.tick(310, LEADS)
+it('does not prune a replica that turns out to be a member', () => {
+  const pruning = departed(300)
+  pruning.joined('old')
 
-  expect(host.takeOver).toHaveBeenCalledOnce()
+  expect(pruning.hasWork).toBe(false)
 })
 
-it('keeps names as long as a store may bring them back', () => {
-  const { pruning, host, arrived } = fixture(1_000)
-  arrived.is = true
-  for (const now of [300, 600, 999]) pruning.tick(now, LEADS)
-  expect(host.forget).not.toHaveBeenCalled()
-  pruning.tick(1_000, LEADS)
+it('drops and counts the oldest departure beyond its bound', () => {
+  const dropped = vi.fn<() => void>()
+  const pruning = new Pruning(300, dropped)
+  for (let i = 0; i <= 10_000; i++) pruning.departed(`node-${i}`)
 
-  expect(host.forget).toHaveBeenCalledOnce()
-})
-
-it('tells a few times, and then has forgotten itself', () => {
-  const { pruning, host, arrived } = fixture()
-  arrived.is = true
-  for (let now = 300; now < 400; now += 10) pruning.tick(now, LEADS)
-
-  expect(host.forget).toHaveBeenCalledTimes(5)
+  expect(dropped).toHaveBeenCalledOnce()
+  expect([...pruning.facts(0)][0]?.name).toBe('node-1')
 })

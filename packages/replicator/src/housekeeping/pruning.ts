@@ -1,97 +1,104 @@
-export interface PruningHost {
-  /** Has this node take over what `gone` wrote; returns the changes of each key that this made. */
-  takeOver(gone: string): ReadonlyMap<string, number>
-  /** True when all other members have the key's changes up to `upTo`. */
-  hasArrived(name: string, upTo: number): boolean
-  /** Has all members, this one included, drop the names of replicas that were taken over. */
-  forget(gone: readonly string[]): void
-}
+import type { Fact } from './ages.ts'
 
-export interface PruningSettings {
-  /** How long nobody may have been unreachable before what a removed member wrote has spread, in milliseconds. */
-  readonly pruneAfterMs: number
-  /** How long after the removal its name is dropped at the earliest, in milliseconds. */
-  readonly forgetAfterMs: number
-}
+/** The active replicas (see `Crdt.activeReplicas`) of each type of value that can be pruned. */
+export type ActiveReplicas = ReadonlyMap<string, ReadonlySet<string>>
 
 /**
- * Forgets members that are gone: values that keep something for every replica that ever wrote (counters
- * keep a number) would grow with each restart of each node.
+ * Tracks departed replicas until no value mentions them. Every member does so, since any may come to lead.
  *
- * The leader takes over what such a replica has written, which spreads like any change; once everybody
- * has that, everybody drops the name, and is told so a few times. The clock runs only while all members
- * can be reached, so that nobody still has something that the others have not heard of. Every member
- * keeps count, since any of them may come to lead.
+ * A replica first waits for `pruneAfterMs`, so that its writes spread. Then it has a *remnant* in each type of
+ * value. The remnant is active until the leader has taken over its counts, or its last element is removed, and
+ * is forgotten some time later. Types are tracked apart, so that an old element of a set holds up no counter.
  */
 export class Pruning {
-  readonly #host: PruningHost
-  readonly #settings: PruningSettings
-  readonly #gone = new Map<string, Gone>()
-  #tickedAt: number | undefined
+  readonly #pruneAfterMs: number
+  readonly #dropped: () => void
+  /** The time since each departure during which all members were reachable. */
+  readonly #waitedMs = new Map<string, number>()
+  /** Since when each remnant is inactive; Infinity while it is active. */
+  readonly #inactiveAt = new Map<string, number>()
 
-  constructor(host: PruningHost, settings: PruningSettings) {
-    this.#host = host
-    this.#settings = settings
+  /** `dropped` is called for each record that exceeds the bound. */
+  constructor(pruneAfterMs: number, dropped: () => void) {
+    this.#pruneAfterMs = pruneAfterMs
+    this.#dropped = dropped
   }
 
-  /**
-   * `replica` will never write again. `isOwn`: perhaps only this node knows, because it was this node
-   * before it started again, as all may have done at once, or a client that was no member. So this one
-   * acts itself, unless the leader has.
-   */
-  removed(replica: string, isOwn: boolean = false): void {
-    if (this.#gone.has(replica)) return
-    this.#gone.set(replica, { isOwn, ageMs: 0, changes: undefined, told: 0 })
-    const [oldest] = this.#gone.keys()
-    if (this.#gone.size > GONE_MAX && oldest !== undefined) this.#gone.delete(oldest)
+  departed(replica: string, waitedMs: number = 0): void {
+    this.#set(this.#waitedMs, replica, Math.max(this.#waitedMs.get(replica) ?? 0, waitedMs))
   }
 
-  /** `leads`: this node acts for all; `isQuiet`: all members can be reached. */
-  tick(
-    now: number,
-    { leads, isQuiet }: { readonly leads: boolean; readonly isQuiet: boolean },
-  ): void {
-    const elapsedMs = now - (this.#tickedAt ?? now)
-    this.#tickedAt = now
-    if (!isQuiet) return
-    const forgettable: string[] = []
-    for (const [replica, gone] of this.#gone) {
-      gone.ageMs += elapsedMs
-      if (gone.ageMs > 4 * Math.max(this.#settings.forgetAfterMs, this.#settings.pruneAfterMs)) {
-        // Whoever leads has seen to it.
-        this.#gone.delete(replica)
-      } else if ((leads || gone.isOwn) && this.#isTakenOver(replica, gone)) {
-        forgettable.push(replica)
-        if (++gone.told === TOLD_MAX) this.#gone.delete(replica)
-      }
-    }
-    if (forgettable.length > 0) this.#host.forget(forgettable)
+  /** Another node had listed this member before it was known here. */
+  joined(replica: string): void {
+    this.#waitedMs.delete(replica)
   }
 
-  #isTakenOver(replica: string, gone: Gone): boolean {
-    const { pruneAfterMs, forgetAfterMs } = this.#settings
-    if (gone.ageMs < (gone.isOwn ? 2 * pruneAfterMs : pruneAfterMs)) return false
-    if (gone.changes === undefined) {
-      gone.changes = this.#host.takeOver(replica)
-      return false
+  inherit(remnant: string, inactiveAt: number): void {
+    const known = this.#inactiveAt.get(remnant) ?? Infinity
+    this.#set(this.#inactiveAt, remnant, Math.min(known, inactiveAt))
+  }
+
+  /** All members were reachable for this long. */
+  waited(elapsedMs: number): void {
+    for (const [replica, ms] of this.#waitedMs) this.#waitedMs.set(replica, ms + elapsedMs)
+  }
+
+  get hasWork(): boolean {
+    return this.#inactiveAt.size > 0 || Math.max(...this.#waitedMs.values()) >= this.#pruneAfterMs
+  }
+
+  /** Takes the result of a pass over all values. */
+  scanned(active: ActiveReplicas, now: number): void {
+    for (const [replica, ms] of this.#waitedMs) {
+      if (ms < this.#pruneAfterMs) continue
+      this.#waitedMs.delete(replica)
+      for (const type of active.keys()) this.inherit(JSON.stringify([type, replica]), Infinity)
     }
-    if (gone.ageMs < forgetAfterMs) return false
-    for (const [name, upTo] of gone.changes) {
-      if (!this.#host.hasArrived(name, upTo)) return false
+    for (const [remnant, at] of this.#inactiveAt) {
+      const [type, replica] = partsOf(remnant)
+      const isActive = active.get(type)?.has(replica) === true
+      this.#inactiveAt.set(remnant, isActive ? Infinity : Math.min(at, now))
     }
-    return true
+  }
+
+  get remnants(): readonly string[] {
+    return [...this.#inactiveAt.keys()]
+  }
+
+  /** Whether the remnant has been inactive since `at`, as far as this node knows of it. */
+  isInactiveSince(remnant: string, at: number): boolean {
+    const inactiveAt = this.#inactiveAt.get(remnant)
+    return inactiveAt === undefined ? !this.#waitedMs.has(partsOf(remnant)[1]) : inactiveAt <= at
+  }
+
+  forgotten(remnant: string): void {
+    this.#inactiveAt.delete(remnant)
+  }
+
+  *facts(now: number): Generator<Fact> {
+    for (const [name, ms] of this.#waitedMs) yield { kind: 'Departed', name, at: now - ms }
+    for (const [name, at] of this.#inactiveAt)
+      yield { kind: at === Infinity ? 'Active' : 'Inactive', name, at }
+  }
+
+  #set(records: Map<string, number>, name: string, value: number): void {
+    if (records.set(name, value).size <= RECORDS_MAX) return
+    const [oldest = ''] = records.keys()
+    records.delete(oldest)
+    this.#dropped()
   }
 }
 
-interface Gone {
-  readonly isOwn: boolean
-  /** Time since the removal in which all members could be reached. */
-  ageMs: number
-  /** What taking over has changed here; undefined before. */
-  changes: ReadonlyMap<string, number> | undefined
-  /** How often the others were told to forget it. */
-  told: number
+/** The replicas of these remnants, by type of value. */
+export function replicasByType(remnants: readonly string[]): ActiveReplicas {
+  const byType = new Map<string, Set<string>>()
+  for (const [type, replica] of remnants.map(partsOf))
+    byType.set(type, (byType.get(type) ?? new Set<string>()).add(replica))
+  return byType
 }
 
-const GONE_MAX = 1_000
-const TOLD_MAX = 5
+function partsOf(remnant: string): readonly [type: string, replica: string] {
+  return JSON.parse(remnant) as [string, string]
+}
+
+const RECORDS_MAX = 10_000

@@ -7,7 +7,7 @@
  */
 export class RemovalMemory {
   readonly tombstoneMs: number
-  readonly #startedAt: number
+  #startedAt: number
   #inherited = 0
 
   constructor(tombstoneMs: number, startedAt: number) {
@@ -28,6 +28,11 @@ export class RemovalMemory {
   comparedSince(now: number): number {
     const stepMs = this.tombstoneMs / STEPS
     return (Math.floor(now / stepMs) - STEPS + 2) * stepMs
+  }
+
+  /** The cluster has run since this time, so its removals have aged although this process is new. */
+  inheritStart(startedAt: number): void {
+    this.#startedAt = Math.min(this.#startedAt, startedAt)
   }
 
   /** What is here came from somebody who had forgotten removals before this time. */

@@ -1,6 +1,11 @@
 import type { ActorSystemOptions } from '@troupe/actor'
 import { checkNames } from '@troupe/actor/spi'
 import type { ClusterSettings } from '@troupe/cluster'
+import {
+  defaultReplicatorSettings,
+  type DurableSettings,
+  type ReplicatorSettings,
+} from '@troupe/replicator'
 import type { ShardingSettings } from '@troupe/sharding'
 import { TroupeError } from '../errors.ts'
 
@@ -10,6 +15,10 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   readonly cluster?: Partial<ClusterSettings> | undefined
   /** Sharding settings for all entity types. */
   readonly sharding?: Partial<ShardingSettings> | undefined
+  /** Settings of replicated data, such as `expireAfterMs` and `keysMax`. `writeBehindMs` applies to the durable keys. */
+  readonly replicator?:
+    | (Partial<Omit<ReplicatorSettings, 'durable'>> & Pick<DurableSettings, 'writeBehindMs'>)
+    | undefined
   /** The most PostgreSQL connections of one node, at least 4. Default 13. */
   readonly databaseConnections?: number | undefined
   /** The memory for the `entity()` types and their caches on one node. Default: 40 % of the heap limit. */
@@ -20,7 +29,7 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   readonly slowCallMs?: number | undefined
 }
 
-/** Throws INVALID_SETTING. The cluster and sharding check their own settings when a node starts. */
+/** Throws INVALID_SETTING. The cluster, sharding and the replicator check their own settings when a node starts. */
 export function checkSettings(settings: AppSettings): void {
   if (!isObject(settings)) throw invalid('settings', 'an object', settings)
   checkNames(settings, { ...OBJECTS, ...MINIMUMS }, TroupeError)
@@ -30,6 +39,58 @@ export function checkSettings(settings: AppSettings): void {
     if (min === undefined ? isObject(value) : Number.isSafeInteger(value) && value >= min) continue
     const expected = min === undefined ? 'an object' : `a whole number of at least ${min}`
     throw invalid(`settings.${name}`, expected, value)
+  }
+  checkReplicator(settings.replicator ?? {})
+}
+
+/** The settings for `DistributedData.start`. `durable`: undefined for an app without durable keys. */
+export function replicatorSettingsOf(
+  settings: AppSettings | undefined,
+  durable: DurableSettings | undefined,
+): Partial<ReplicatorSettings> {
+  const { writeBehindMs = 0, ...rest } = settings?.replicator ?? {}
+  const given = Object.fromEntries(Object.entries(rest).filter(([, value]) => value !== undefined))
+  return durable === undefined ? given : { ...given, durable: { ...durable, writeBehindMs } }
+}
+
+function checkReplicator(settings: NonNullable<AppSettings['replicator']>): void {
+  const check = (name: string, value: unknown, isValid: boolean, expected: string): void => {
+    if (!isValid) throw invalid(`settings.replicator.${name}`, expected, value)
+  }
+  const checkPositive = (name: string, value: unknown): void =>
+    check(name, value, typeof value === 'number' && value > 0, 'a number above 0')
+  const optional = { writeBehindMs: true, probeIntervalMs: true, areNeighbours: true }
+  checkNames(settings, { ...defaultReplicatorSettings, ...optional }, TroupeError)
+  const {
+    expireAfterMs = {},
+    types = [],
+    areNeighbours = () => true,
+    writeBehindMs = 0,
+    ...numbers
+  } = settings
+  check(
+    'expireAfterMs',
+    expireAfterMs,
+    isObject(expireAfterMs),
+    "an object such as { 'session-*': 60_000 }",
+  )
+  check('types', types, Array.isArray(types), 'an array of CRDT types')
+  check('areNeighbours', areNeighbours, typeof areNeighbours === 'function', 'a function')
+  check(
+    'writeBehindMs',
+    writeBehindMs,
+    Number.isFinite(writeBehindMs) && writeBehindMs >= 0,
+    'a number of at least 0',
+  )
+  for (const [name, value] of Object.entries(numbers))
+    if (value !== undefined) checkPositive(name, value)
+  for (const [pattern, ms] of Object.entries(expireAfterMs)) {
+    checkPositive(`expireAfterMs['${pattern}']`, ms)
+    if (!pattern.slice(0, -1).includes('*')) continue
+    throw new TroupeError(
+      'INVALID_SETTING',
+      `settings.replicator.expireAfterMs: a pattern may have * only at its end, got '${pattern}'`,
+    )
   }
 }
 
@@ -48,7 +109,7 @@ function invalid(name: string, expected: string, value: unknown): TroupeError {
   return new TroupeError('INVALID_SETTING', `${name} must be ${expected}, got ${got}`)
 }
 
-const OBJECTS = { logger: true, observer: true, cluster: true, sharding: true }
+const OBJECTS = { logger: true, observer: true, cluster: true, sharding: true, replicator: true }
 const MINIMUMS: Readonly<Record<string, number>> = {
   databaseConnections: 4,
   memoryBytesMax: 1,

@@ -1,0 +1,109 @@
+import { getHeapStatistics } from 'node:v8'
+import type { Crdt } from '@troupe/crdt'
+import type { Environment } from './environment.ts'
+import type { ReplicaTable } from './replica-table.ts'
+
+/** The heap limit without V8's young generation, where nothing stays. */
+export function heapLimitBytes(): number {
+  const limit = getHeapStatistics().heap_size_limit
+  return Math.max(limit - 48 * 2 ** 20, limit / 4)
+}
+
+export interface HeapUsage {
+  readonly bytes: number
+  /** By group of keys, such as `session-*`. */
+  readonly groups: ReadonlyMap<string, number>
+}
+
+/** Estimates the memory of all keys from a sample. Keys with many changes may be large, and are sampled more often. */
+export function heapUsageOf(table: ReplicaTable): HeapUsage {
+  const groups = new Map<string, number>()
+  let bytes = 0
+  let allChanges = 0
+  for (const { changes } of table.entries) allChanges += changes
+  for (const { name, id, changes, value } of table.entries) {
+    const chance = Math.min(1, SAMPLED_KEYS * (1 / table.size + changes / allChanges))
+    if (id.low >= chance * 2 ** 32) continue
+    const share = Math.round((KEY_BYTES + name.length + (value ? crdtBytes(value) : 0)) / chance)
+    const group = name.replace(/(?<=[-:/|_.]).+|\d.*/s, '*')
+    groups.set(group, (groups.get(group) ?? 0) + share)
+    bytes += share
+  }
+  return { bytes, groups }
+}
+
+/** Warns when replicated data takes a quarter of the heap, and again as it grows. */
+export class HeapWatch {
+  readonly #env: Environment
+  readonly #table: ReplicaTable
+  readonly #limitBytes = heapLimitBytes()
+  #warnedBytes = 0
+  #checkedChanges = 0
+  #changes = 0
+  #dueKeys = KEYS_MIN
+
+  constructor(env: Environment, table: ReplicaTable) {
+    this.#env = env
+    this.#table = table
+  }
+
+  /** New keys can fill the heap between two ticks. */
+  changed(): void {
+    this.#changes++
+    if (this.#table.size >= this.#dueKeys) this.check()
+  }
+
+  check(): void {
+    if (this.#changes === this.#checkedChanges) return
+    this.#checkedChanges = this.#changes
+    const keys = this.#table.size
+    const { bytes, groups } = heapUsageOf(this.#table)
+    const warnsAt = Math.max(this.#limitBytes / 4, this.#warnedBytes * GROWTH)
+    this.#dueKeys = Math.max(KEYS_MIN, keys * (bytes * 4 < warnsAt ? 2 : GROWTH))
+    if (bytes < this.#limitBytes / 5) this.#warnedBytes = 0
+    if (bytes < warnsAt) return
+    this.#warnedBytes = bytes
+    const largest = Object.fromEntries([...groups].toSorted((a, b) => b[1] - a[1]).slice(0, 5))
+    this.#env.log.warn(
+      { keys, heapBytes: bytes, heapLimitBytes: this.#limitBytes, largest },
+      'replicated data takes much of the heap on every node. Delete keys, set expireAfterMs or keysMax, or raise the heap limit',
+    )
+  }
+}
+
+function crdtBytes(value: Crdt): number {
+  const sample = value.sample?.()
+  if (sample !== undefined) return sample.overheadBytes + scaled(sample.values, sample.count, 0)
+  try {
+    return REGISTER_BYTES + dataBytes(value.toJSON(), 0)
+  } catch {
+    // An application's own type must not fail a write or a scrape.
+    return REGISTER_BYTES
+  }
+}
+
+function dataBytes(data: unknown, depth: number): number {
+  if (typeof data === 'string') return 24 + data.length
+  if (typeof data !== 'object' || data === null || depth > DEPTH_MAX) return 8
+  if (ArrayBuffer.isView(data)) return 200 + data.byteLength
+  const isCollection = data instanceof Map || data instanceof Set
+  const items: unknown[] = Array.isArray(data)
+    ? data
+    : isCollection
+      ? [...data]
+      : Object.values(data)
+  return 48 + scaled(items.slice(0, Array.isArray(data) ? 4 : 32), items.length, depth + 1)
+}
+
+/** The size of `count` values that are like those in `sample`. */
+function scaled(sample: readonly unknown[], count: number, depth: number): number {
+  const bytes = sample.reduce<number>((sum, data) => sum + dataBytes(data, depth), 0)
+  return (bytes * count) / Math.max(1, sample.length)
+}
+
+const SAMPLED_KEYS = 128
+const KEY_BYTES = 250
+const REGISTER_BYTES = 400
+const DEPTH_MAX = 8
+const KEYS_MIN = 64
+const GROWTH = 1.25

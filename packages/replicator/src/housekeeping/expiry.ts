@@ -1,0 +1,74 @@
+import type { Entry } from '../replica-table.ts'
+import { isRuntimeKey, KeyPatterns } from '../settings.ts'
+import type { Fact } from './ages.ts'
+
+/**
+ * The last known use of each key that expires. A read only marks its entry; `look` turns marks into times.
+ *
+ * Invariant: for every use, some member knows a time that is no earlier. A node that leaves hands its times
+ * over, and if it does not, the others assume that it used every key. Each member can veto an expiry.
+ */
+export class Expiry {
+  readonly #afterMs: KeyPatterns<number>
+  readonly #find: (name: string) => Entry | undefined
+  /** By name, because a time can arrive before its key. */
+  readonly #usedAt = new Map<string, number>()
+  #allUsedAt = -Infinity
+  readonly isEnabled: boolean
+
+  constructor(
+    afterMs: Readonly<Record<string, number>>,
+    find: (name: string) => Entry | undefined,
+  ) {
+    this.#afterMs = new KeyPatterns(Object.entries(afterMs))
+    this.#find = find
+    this.isEnabled = Object.keys(afterMs).length > 0
+  }
+
+  /** Infinity for a key that does not expire. */
+  afterMs(name: string): number {
+    const afterMs = this.isEnabled ? this.#afterMs.find(name) : undefined
+    return afterMs === undefined || isRuntimeKey(name) ? Infinity : afterMs
+  }
+
+  /** An empty name stands for all keys. */
+  used(name: string, at: number): void {
+    if (name === '') this.#allUsedAt = Math.max(this.#allUsedAt, at)
+    else if (this.afterMs(name) < Infinity)
+      this.#usedAt.set(name, Math.max(this.#usedAt.get(name) ?? at, at))
+  }
+
+  look(now: number): void {
+    for (const name of this.#usedAt.keys()) {
+      const entry = this.#find(name)
+      if (entry?.isDeleted === true || (entry === undefined && this.#isDue(name, now)))
+        this.#usedAt.delete(name)
+      else if (entry?.wasRead === true) {
+        entry.wasRead = false
+        this.#usedAt.set(name, now)
+      }
+    }
+  }
+
+  isIdle(entry: Entry, now: number): boolean {
+    return !entry.isDeleted && !entry.wasRead && this.#isDue(entry.name, now)
+  }
+
+  *idle(now: number): Generator<string> {
+    for (const name of this.#usedAt.keys()) if (this.#isDue(name, now)) yield name
+  }
+
+  /** The uses that still keep these keys. Default: all keys. */
+  *facts(now: number, names: Iterable<string> = this.#usedAt.keys()): Generator<Fact> {
+    if (this.#allUsedAt > -Infinity) yield { kind: 'Used', name: '', at: this.#allUsedAt }
+    for (const name of names) {
+      const at = this.#find(name)?.wasRead === true ? now : (this.#usedAt.get(name) ?? -Infinity)
+      if (at > this.#allUsedAt && now - at < this.afterMs(name)) yield { kind: 'Used', name, at }
+    }
+  }
+
+  #isDue(name: string, now: number): boolean {
+    const usedAt = this.#usedAt.get(name)
+    return usedAt !== undefined && now - Math.max(usedAt, this.#allUsedAt) >= this.afterMs(name)
+  }
+}

@@ -1,0 +1,64 @@
+import type { UniqueAddress } from '@troupe/cluster'
+import { nodeKey } from '@troupe/cluster/spi'
+import type { Environment } from '../environment.ts'
+import { ageOf, type Fact, pagesOf } from './ages.ts'
+
+interface Outbox {
+  readonly to: UniqueAddress
+  readonly pages: Fact[][]
+  /** The number of the first page, which is the only one in flight. */
+  number: number
+}
+
+/** Delivers facts to other members in order, and repeats each page until it is acknowledged. */
+export class Inheritance {
+  readonly #env: Environment
+  readonly #outboxes = new Map<string, Outbox>()
+  #numbers = 0
+
+  constructor(env: Environment) {
+    this.#env = env
+  }
+
+  /** A node of an earlier release gets nothing. */
+  send(to: UniqueAddress, facts: Iterable<Fact>): void {
+    if (!this.#env.sharesAges(to)) return
+    const pages = [...pagesOf(facts, ({ name }) => name)]
+    const outbox = this.#outboxes.get(nodeKey(to))
+    if (outbox === undefined) this.#sendNext({ to, pages, number: 0 })
+    else outbox.pages.push(...pages)
+  }
+
+  isSendingTo(node: string): boolean {
+    return this.#outboxes.has(node)
+  }
+
+  acknowledged(node: string, number: number): void {
+    const outbox = this.#outboxes.get(node)
+    if (outbox?.number !== number) return
+    outbox.pages.shift()
+    this.#outboxes.delete(node)
+    this.#sendNext(outbox)
+    this.#env.soon()
+  }
+
+  resend(): void {
+    for (const outbox of this.#outboxes.values()) this.#post(outbox)
+  }
+
+  nodeRemoved(node: string): void {
+    this.#outboxes.delete(node)
+  }
+
+  #sendNext(outbox: Outbox): void {
+    if (outbox.pages.length === 0) return
+    outbox.number = ++this.#numbers
+    this.#outboxes.set(nodeKey(outbox.to), outbox)
+    this.#post(outbox)
+  }
+
+  #post({ to, number, pages: [page = []] }: Outbox): void {
+    const now = this.#env.now()
+    this.#env.post(to, { type: 'Ages', number, ages: page.map((fact) => ageOf(fact, now)) })
+  }
+}

@@ -1,0 +1,77 @@
+import { BoundedCounter } from '@troupe/crdt'
+import type { DurableKeys } from '../durable/durable-keys.ts'
+import type { Environment } from '../environment.ts'
+import type { Dissemination } from '../exchange/dissemination.ts'
+import type { Entry, ReplicaTable } from '../replica-table.ts'
+import type { ActiveReplicas } from './pruning.ts'
+
+/** The passes over all values that pruning needs. None of them counts as a use of a key. */
+export class PrunedValues {
+  readonly #env: Environment
+  readonly #table: ReplicaTable
+  readonly #dissemination: Dissemination
+  readonly #durable: DurableKeys | undefined
+
+  constructor(
+    env: Environment,
+    table: ReplicaTable,
+    dissemination: Dissemination,
+    durable: DurableKeys | undefined,
+  ) {
+    this.#env = env
+    this.#table = table
+    this.#dissemination = dissemination
+    this.#durable = durable
+  }
+
+  activeReplicas(): ActiveReplicas {
+    const byType = new Map<string, Set<string>>()
+    for (const { value } of this.#table.entries) {
+      if (value?.prune === undefined && value?.forget === undefined) continue
+      let active = byType.get(value.typeName)
+      if (active === undefined) byType.set(value.typeName, (active = new Set()))
+      for (const replica of value.activeReplicas?.() ?? []) active.add(replica)
+    }
+    return byType
+  }
+
+  /** Moves the counts and rights of departed replicas to this node. */
+  takeOver(departed: ActiveReplicas): void {
+    for (const entry of this.#table.entries) {
+      const { value } = entry
+      const replicas = value && departed.get(value.typeName)
+      if (value?.prune === undefined || replicas === undefined) continue
+      for (const gone of value.activeReplicas?.() ?? replicas)
+        if (replicas.has(gone)) this.#write(entry, () => value.prune?.(gone, this.#env.self.uid))
+    }
+  }
+
+  giveRightsTo(heir: string): void {
+    for (const entry of this.#table.entries) {
+      const { value } = entry
+      if (value instanceof BoundedCounter)
+        this.#write(entry, () => value.transfer(heir, value.rights))
+    }
+  }
+
+  forget(replicasOf: (typeName: string) => Iterable<string> | undefined): void {
+    for (const entry of this.#table.entries) {
+      const { value } = entry
+      if (value?.forget === undefined) continue
+      let hasForgotten = false
+      for (const replica of replicasOf(value.typeName) ?? [])
+        hasForgotten = value.forget(replica) || hasForgotten
+      if (!hasForgotten) continue
+      this.#table.hasForgotten(entry)
+      this.#durable?.rewrite(entry.name)
+    }
+  }
+
+  #write(entry: Entry, modify: () => unknown): void {
+    const { name, type, changes } = entry
+    if (type !== undefined) this.#table.update({ name, type }, modify, this.#env.now())
+    if (entry.changes === changes) return
+    this.#dissemination.written(entry, changes)
+    this.#env.soon()
+  }
+}
