@@ -580,6 +580,7 @@ export class Replicator {
   async #recover(recovery: Recovery, hasRun: boolean): Promise<void> {
     const outcome = await recovery.decide(this.#forgottenBefore, hasRun)
     this.members.hasRecovered = true
+    this.#housekeeping.recovered()
     this.#env.soon()
     if (outcome === undefined) return
     for (const _ of outcome.lost) this.counters.refuse('AwayTooLong')

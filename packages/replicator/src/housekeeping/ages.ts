@@ -1,6 +1,6 @@
 /** The order is part of the protocol. */
 export const AGE_KINDS = [
-  /** The cluster has held its data without interruption since then. */
+  /** The cluster has held its data without interruption since then. The name identifies this run of it. */
   'Running',
   /** The named key was read or written. Without a name: any key may have been. */
   'Used',

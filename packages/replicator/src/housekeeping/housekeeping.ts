@@ -59,6 +59,10 @@ export class Housekeeping {
   /** The remaining members have all that this node has of the keys that expire. */
   #isSuperseded = false
   #runningSince = Infinity
+  /** The names of the cluster's current run: one for each node that began it. */
+  readonly #run = new Set<string>()
+  /** The members that have received all data of this node. */
+  readonly #caughtUp = new Map<string, UniqueAddress>()
   /** Since when this node has led the same, reachable members. */
   #settledSince = Infinity
   #scannedAt = -Infinity
@@ -121,6 +125,7 @@ export class Housekeeping {
     else {
       this.#pruning.departed(change.uid)
       this.inheritance.nodeRemoved(change.node)
+      this.#caughtUp.delete(change.node)
       if (!this.#handedOver.delete(change.node)) this.expiry.used('', this.#env.now())
     }
     this.#stopLeading()
@@ -139,16 +144,24 @@ export class Housekeeping {
     const now = this.#env.now()
     // An earlier release does not know the uses of members that left before.
     if (!this.#env.sharesAges(node)) this.expiry.used('', now)
-    if (this.inheritance.isSendingTo(nodeKey(node))) return
-    const at = this.#runningSince
-    const running: Fact[] = at === Infinity ? [] : [{ kind: 'Running', name: '', at }]
-    this.inheritance.send(node, [...running, ...this.#replicas(now), ...this.#deletions()])
+    if (this.#caughtUp.has(nodeKey(node))) return
+    this.#caughtUp.set(nodeKey(node), node)
+    this.inheritance.send(node, [...this.#running(), ...this.#replicas(now), ...this.#deletions()])
+  }
+
+  /** Begins a run of the cluster, unless this node has inherited one. */
+  #beginRun(now: number): void {
+    if (this.#run.size > 0 || !this.#members.isComplete) return
+    this.#learn({ kind: 'Running', name: this.#env.self.uid, at: now })
+    for (const to of this.#caughtUp.values()) this.inheritance.send(to, this.#running())
+    this.#store()
   }
 
   /** This node is leaving. `heir` gets its rights in bounded counters. */
   handOver(heir: string | undefined): void {
     const now = this.#env.now()
     this.#isLeaving = true
+    this.#beginRun(now)
     this.#stopLeading()
     if (heir !== undefined) this.#values.giveRightsTo(heir)
     const facts = [...this.#replicas(now), ...this.#uses(now)]
@@ -182,13 +195,15 @@ export class Housekeeping {
   }
 
   /** This node has the others' data. Returns whether their cluster has run ever since the store was written. */
-  rejoined({ aliveAt, ages = [] }: Header): boolean {
-    const now = this.#env.now()
-    const awayMs = Math.max(0, this.#env.wallMs() - aliveAt)
-    const hasRun = now - this.#runningSince > awayMs + CLOCK_SKEW_MS
+  rejoined({ run = '', ages = [] }: Header): boolean {
+    const hasRun = this.#run.has(run)
     const hasUses = ages.some(({ kind, name }) => kind === 'HandedOver' && name === this.#expiryId)
-    if (!hasRun && !hasUses) this.expiry.used('', now)
+    if (!hasRun && !hasUses) this.expiry.used('', this.#env.now())
     return hasRun
+  }
+
+  recovered(): void {
+    this.#store()
   }
 
   /** The process ends. The last member of a cluster hands its uses over to the store. */
@@ -201,7 +216,9 @@ export class Housekeeping {
     if (this.#durable === undefined) return
     const now = this.#env.now()
     const ages = [...this.#replicas(now), ...uses].map((fact) => ageOf(fact, now))
-    this.#durable.note({ ages, isSuperseded })
+    // Until recovery ends, the store still holds the keys of an earlier run.
+    const [run] = this.#members.hasRecovered ? this.#run : []
+    this.#durable.note({ ages, run, isSuperseded })
   }
 
   #learn({ kind, name, at }: Fact): void {
@@ -214,11 +231,16 @@ export class Housekeeping {
       if (!isMember) this.#pruning.departed(name, ageMs)
     } else if (kind === 'Running') {
       this.#runningSince = Math.min(this.#runningSince, at)
+      this.#run.add(name)
       this.#removals.inheritStart(this.#env.wallMs() - ageMs)
     } else if (kind === 'Deleted') {
       const entry = this.#table.find(name)
       if (entry?.isDeleted === true) entry.changedAt = Math.min(entry.changedAt, at)
     }
+  }
+
+  *#running(): Generator<Fact> {
+    for (const name of this.#run) yield { kind: 'Running', name, at: this.#runningSince }
   }
 
   /** Includes the members, which may be gone before the receiver has seen them. */
@@ -245,7 +267,7 @@ export class Housekeeping {
     this.#tickedAt = now
     this.expiry.look(now)
     if (!this.#members.isComplete || this.#isLeaving) return
-    this.#runningSince = Math.min(this.#runningSince, now)
+    this.#beginRun(now)
     if (leads && isQuiet) this.#settledSince = Math.min(this.#settledSince, now)
     else this.#stopLeading()
     const inactive = this.#prune(now)
@@ -386,6 +408,5 @@ export class Housekeeping {
 const DELETED_MIN_MS = 30_000
 /** Long enough for a write to reach all members, or for one of them to be found unreachable. */
 const SETTLE_MS = 20_000
-const CLOCK_SKEW_MS = 60_000
 /** Passes over all values in each `pruneAfterMs`, while there is something to prune. */
 const SCANS = 10

@@ -1,0 +1,161 @@
+import { DistributedData, grantOnDemand } from '@troupe/replicator'
+import { MemoryStore } from '@troupe/testkit'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
+import { type Simulation, simulation } from '@troupe/testkit/simulation'
+import { dataOf, EXPIRY_MS, ShopModel, Stock } from './replicator-deploys-model.ts'
+import { seeds } from './seeds.ts'
+
+/** Nodes that neither send nor get ages, like those of release 0.4. */
+const withoutAges = new WeakSet<SimulatedNode>()
+
+simulation(
+  'replicated data outlives every process',
+  {
+    nodes: 6,
+    seeds: seeds(8),
+    virtualTimeMax: '60m',
+    settings: (node) => ({
+      disabledFeatures: withoutAges.has(node) ? ['FrameMac', 'ReplicaAges'] : ['FrameMac'],
+    }),
+  },
+  replaceProcesses,
+)
+
+/** Three of six machines run. With an even seed, all keys are durable, and machines return with their disks. */
+async function replaceProcesses(world: Simulation): Promise<void> {
+  const { cluster, clock, nodes, network } = world
+  const random = world.random('operations')
+  const isDurable = world.seed % 2 === 0
+  const model = new ShopModel(cluster)
+  const processes: string[] = []
+  let hasExpiry = true
+  let calmSince = 0
+
+  const pick = <T>(items: readonly T[]): T => items[random.below(items.length)] as T
+  const running = () => nodes.filter(({ isRunning }) => isRunning)
+  const spare = () => nodes.filter(({ isRunning }) => !isRunning)
+  const isFormed = () =>
+    cluster.isFormed(running().map(({ name }) => name)) &&
+    running().every((node) => dataOf(node).isComplete)
+  const formed = () => clock.until(isFormed, '3m')
+  const start = async (...joiners: SimulatedNode[]) => {
+    await Promise.all(joiners.map((node) => node.start()))
+    await formed()
+  }
+  const stop = async (...leavers: SimulatedNode[]) => {
+    for (const node of leavers) model.browse(node)
+    await Promise.all(leavers.map((node) => node.stop()))
+    await formed()
+  }
+  const deploy = async () => {
+    for (const old of running()) {
+      await start(pick(spare()))
+      await stop(old)
+      await model.work()
+    }
+  }
+  const graceful = {
+    deploy,
+    async restartInTurn() {
+      for (const node of running()) {
+        await stop(node)
+        await clock.advance(random.below(15_000))
+        await start(node)
+      }
+    },
+    async switchFleet() {
+      const old = running()
+      await start(...spare())
+      await stop(...old)
+    },
+    async scaleDown() {
+      await stop(...running().slice(1))
+      await model.work()
+      await clock.advance(random.below(EXPIRY_MS))
+      await start(...spare().slice(-2))
+    },
+  }
+  const operations: Record<string, () => Promise<void>> = {
+    ...graceful,
+    async rollBackRelease() {
+      const canaries = spare().slice(1)
+      const old = running().slice(1)
+      for (const node of canaries) withoutAges.add(node)
+      await start(...canaries)
+      await stop(...old)
+      await model.work()
+      await clock.advance(random.below(EXPIRY_MS))
+      for (const node of canaries) withoutAges.delete(node)
+      await deploy()
+    },
+    async rollBackSettings() {
+      hasExpiry = false
+      // Without the setting, a stored session is an ordinary key.
+      for (const node of spare()) node.crash({ losesDisk: true })
+      await graceful.switchFleet()
+      await clock.advance(random.below(EXPIRY_MS))
+      hasExpiry = true
+      await deploy()
+    },
+    async crash() {
+      const node = pick(running())
+      model.browse(node)
+      node.crash()
+      await start(pick(spare()))
+    },
+    async partition() {
+      const node = pick(running())
+      network.isolate(node, nodes)
+      model.browse(node)
+      await clock.advance(pick([3_000, 12_000, 60_000]))
+      network.heal()
+      await formed()
+      if (!node.isRunning) await start(node)
+    },
+    async restartAll() {
+      if (!isDurable) return
+      // Only the first seed can form a cluster.
+      if (!nodes[0].isRunning) await graceful.switchFleet()
+      await model.work()
+      const all = running()
+      for (const node of all) model.browse(node)
+      const kept = all.slice(0, 2)
+      for (const node of nodes) node.crash({ losesDisk: !kept.includes(node) })
+      await clock.advance(random.below(30_000))
+      await start(...nodes)
+      await stop(...nodes.slice(3))
+    },
+  }
+
+  await Promise.all(nodes.slice(3).map((node) => node.stop()))
+  await world.onStart(({ system, disk }) => {
+    const data = DistributedData.start(system, {
+      expireAfterMs: hasExpiry ? { 'session-*': EXPIRY_MS } : {},
+      pruneAfterMs: 30_000,
+      tombstoneMs: 150_000,
+      ...(isDurable && { durable: { keys: ['*'], store: new MemoryStore(disk) } }),
+    })
+    processes.push(data.self)
+    model.watch(data)
+    grantOnDemand(data, Stock)
+  })
+  await formed()
+  await clock.advance('80s')
+  await model.open()
+  await model.work()
+  const plan = Array.from({ length: 6 }, () => ({
+    name: pick(Object.keys(operations)),
+    waitMs: random.below(pick([10_000, 60_000, 200_000])),
+  }))
+  for (const { name, waitMs } of world.workload('operations', plan)) {
+    await operations[name]?.()
+    if (!(name in graceful)) calmSince = clock.now
+    await model.work()
+    await clock.advance(waitMs)
+    model.check()
+    model.checkExpired(calmSince)
+  }
+  await clock.advance('5m')
+  const members = running().map((node) => dataOf(node).self)
+  await model.checkAtRest(processes.filter((id) => !members.includes(id)))
+}
