@@ -154,6 +154,7 @@ const name = string({ maxBytes: KEY_LENGTH_MAX * 4 })
 const names = list(name, { max: 100_000 })
 const valueType = string({ maxBytes: 200 })
 const state = bytes({ maxBytes: MESSAGE_BYTES_LIMIT })
+const pieces = uint({ max: 1_000 })
 const word = uint({ max: 0xffff_ffff })
 const digest: Codec<Digest> = record<Digest>({ high: word, low: word })
 /** A key's name, or '' for all keys. */
@@ -175,15 +176,41 @@ const words: Codec<readonly number[]> = {
   },
 }
 
+/** Written out, because nearly all messages are deltas. Its reader also takes the layout. */
+const delta: Codec<MessageOf<'Delta'>> = {
+  write: (writer, message) => {
+    writer.uint(message.number)
+    name.write(writer, message.name)
+    valueType.write(writer, message.valueType)
+    pieces.write(writer, message.pieces)
+    state.write(writer, message.state)
+  },
+  read: (reader) => {
+    const message = {
+      type: 'Delta' as const,
+      number: reader.uint(),
+      name: name.read(reader),
+      valueType: valueType.read(reader),
+      pieces: pieces.read(reader),
+      state: reader.view(MESSAGE_BYTES_LIMIT),
+      layout:
+        reader.remaining === 0
+          ? undefined
+          : reader.skipIf(ZERO)
+            ? NO_BYTES
+            : new Uint8Array(reader.view()),
+    }
+    // A copy, since the message may outlive its frame. Without a layout, bytes in values keep the frame's class.
+    const view = message.state
+    message.state = message.layout ? new Uint8Array(view) : Uint8Array.prototype.slice.call(view)
+    return message
+  },
+}
+const ZERO = Uint8Array.of(0)
+const NO_BYTES = new Uint8Array()
+
 const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
-  Delta: record({
-    type: literal('Delta'),
-    number: uint(),
-    name,
-    valueType,
-    pieces: uint({ max: 1_000 }),
-    state,
-  }),
+  Delta: delta,
   Piece: record({ type: literal('Piece'), number: uint(), state }),
   Deletion: record({ type: literal('Deletion'), number: uint(), name, deletedAt: uint() }),
   Complete: record({
@@ -247,7 +274,7 @@ const messageCodec: Codec<ReplicatorMessage> = {
   },
   read: (reader) => {
     const message = withoutLayout.read(reader)
-    const hasLayout = reader.remaining > 0 && 'valueType' in message
+    const hasLayout = reader.remaining > 0 && message.type === 'ReadPart'
     return hasLayout ? Object.assign(message, { layout: reader.bytes() }) : message
   },
 }

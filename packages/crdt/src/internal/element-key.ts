@@ -10,9 +10,10 @@ import { checkUserValue, valueCodec } from './stamped.ts'
 export function elementKey(element: unknown, bytesMax: number = VALUE_BYTES_LIMIT): string {
   if (typeof element === 'string' && !element.startsWith(MARK)) return element
   checkUserValue(element, bytesMax)
-  let key = MARK
-  for (const byte of encode(valueCodec, element)) key += String.fromCharCode(byte)
-  return key
+  // Appending each character would keep a chain of strings, thirty times the size.
+  const characters = [MARK]
+  for (const byte of encode(valueCodec, element)) characters.push(String.fromCharCode(byte))
+  return characters.join('')
 }
 
 const MARK = '\u0000'

@@ -25,16 +25,13 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   readonly #isSigned: boolean
   protected readonly slots: Map<string, Slot> = new Map()
   #mine: Slot | undefined
-  protected readonly index: ChangeIndex<Slot> = new ChangeIndex(
-    (slot, hash) => {
-      const left = this.#left(slot)
-      // What has been taken over completely is as good as forgotten.
-      if (left.up === 0 && left.down === 0 && this.#hasTransfersFrom(slot.replica)) return false
-      hash.text(slot.replica).number(slot.up).number(slot.down)
-      return true
-    },
-    ({ replica }) => replica,
-  )
+  protected readonly index: ChangeIndex<Slot> = new ChangeIndex((slot, hash) => {
+    const left = this.#left(slot)
+    // What has been taken over completely is as good as forgotten.
+    if (left.up === 0 && left.down === 0 && this.#hasTransfersFrom(slot.replica)) return false
+    hash.text(slot.replica).number(slot.up).number(slot.down)
+    return true
+  }, replicaOf)
   #transfers: Transfer[] = []
   #sum = 0
   /** What transfers make count twice. */
@@ -347,6 +344,10 @@ class Slot implements Tracked<Slot> {
   constructor(replica: string) {
     this.replica = replica
   }
+}
+
+function replicaOf({ replica }: Slot): string {
+  return replica
 }
 
 function larger(a: Counts, b: Counts): Counts {

@@ -37,10 +37,18 @@ export class ReplicaNamesReader {
 }
 
 export function readReplicaId(reader: ByteReader): string {
+  // Most values name the same few replicas. They then share one string, which is decoded and hashed once.
+  for (const { id, bytes } of recentIds) if (reader.skipIf(bytes)) return id
+  const start = reader.position
   const id = reader.string(REPLICA_ID_BYTES_MAX)
   if (id === '') throw malformed('an empty replica id')
+  if (recentIds.length === RECENT_IDS_MAX) recentIds.shift()
+  recentIds.push({ id, bytes: new Uint8Array(reader.since(start)) })
   return id
 }
+
+const recentIds: { readonly id: string; readonly bytes: Uint8Array }[] = []
+const RECENT_IDS_MAX = 16
 
 /** Stamps within one delta: times as differences. */
 export class StampWriter {

@@ -63,8 +63,9 @@ export class LayoutReader extends ByteReader {
   /** A damaged `layout` throws `MALFORMED` while reading, or is ignored; it never changes the content. */
   constructor(bytes: Uint8Array, layout: Uint8Array | undefined) {
     // With a layout, only its notes decide what is a Buffer.
-    super(layout ? new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length) : bytes)
-    this.#notes = layout && new ByteReader(layout)
+    const isKept = layout === undefined || bytes.constructor === Uint8Array
+    super(isKept ? bytes : new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length))
+    this.#notes = layout?.length ? new ByteReader(layout) : undefined
   }
 
   /** Called by the value codec, with rising positions, for an object of `count` entries. */

@@ -128,7 +128,8 @@ function decodeNames(reader: ByteReader, count: number): readonly string[] {
     const name = reader.string()
     const last = names[index - 1]
     if (last !== undefined && last >= name) throw malformed('names out of order')
-    names.push(name)
+    // As a property key the name is interned, so that comparing it with others takes no pass over its text.
+    names.push(Object.keys({ [name]: 0 })[0] as string)
   }
   if (reader.position - start <= REMEMBERED_BYTES_MAX) {
     if (read.length === KINDS_MAX) read.shift()

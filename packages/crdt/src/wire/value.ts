@@ -339,8 +339,12 @@ function readProperties(
     for (const name of names) define(data, name, readValue(reader, depth + 1, before))
     return data
   }
-  const items = names.map(() => readValue(reader, depth + 1, before))
-  for (const each of order) {
+  // A copy of the names has the right length, and keeps its kind of elements whatever is put into it.
+  const items: unknown[] = names.slice()
+  for (let place = 0; place < items.length; place++)
+    items[place] = readValue(reader, depth + 1, before)
+  for (let index = 0; index < order.length; index++) {
+    const each = order[index] as Order[number]
     if (typeof each === 'number') define(data, names[each] as string, items[each])
     else if (each === null) Object.setPrototypeOf(data, null)
     else if (!Object.hasOwn(data, each)) define(data, each, undefined)

@@ -123,6 +123,7 @@ export class Dissemination {
   /** `node` needs all removals that are remembered here. */
   repairRemovals(node: string): void {
     for (const entry of this.#table.entries) {
+      if (entry.value?.renewRemovals === undefined) continue
       this.#renew(node, entry, () => entry.value?.renewRemovals?.())
     }
   }
@@ -231,7 +232,7 @@ export class Dissemination {
           peer.forget(name)
           return
         }
-        encoded.set(name, changes)
+        if (!peer.isCatchingUp) encoded.set(name, changes)
       }
       this.#send(peer, entry, changes, now)
     }
@@ -264,7 +265,7 @@ export class Dissemination {
       const changes = this.#table.changesOf(entry, from)
       const { length } = changes.state
       if (length > MESSAGE_BYTES_LIMIT) throw new RangeError(tooLarge(length))
-      return { from, ...changes }
+      return { from, upTo: changes.upTo, state: changes.state, layout: changes.layout }
     } catch (error) {
       notEncodable(this.#env, entry.name, error)
       return undefined
@@ -310,7 +311,7 @@ export class Dissemination {
 
   /** What `to` sent under `number` has been taken; it is told at the end of the turn. */
   acknowledge(to: UniqueAddress, number: number): void {
-    const key = nodeKey(to)
+    const key = to.uid
     const acks = this.#acks.get(key)
     if (acks === undefined) this.#acks.set(key, { to, numbers: [number] })
     else acks.numbers.push(number)
