@@ -91,3 +91,30 @@ tests:
           - { labels: '{alertname="TroupeCallsSlow",system="slow"}', value: 1 }
           - { labels: '{alertname="TroupeCallsFailing",system="failing"}', value: 1 }
           - { labels: '{alertname="TroupeShedding",system="full"}', value: 1 }
+  - name: replicated data
+    interval: 1m
+    input_series:
+      - { series: 'troupe_replicator_healthy{system="skewed"}', values: '0x30' }
+      - { series: 'troupe_replicator_healthy{system="fine"}', values: '1x30' }
+      - { series: 'troupe_replicator_peer_behind_seconds{system="slow",peer="b"}', values: '30x30' }
+      - { series: 'troupe_replicator_peer_behind_seconds{system="fine",peer="b"}', values: '1x30' }
+      - { series: 'troupe_replicator_heap_bytes{system="large"}', values: '30x30' }
+      - { series: 'troupe_replicator_heap_limit_bytes{system="large"}', values: '100x30' }
+      - { series: 'troupe_replicator_heap_bytes{system="fine"}', values: '20x30' }
+      - { series: 'troupe_replicator_heap_limit_bytes{system="fine"}', values: '100x30' }
+      - {
+          series: 'troupe_replicator_refused_total{system="full",reason="TooManyKeys"}',
+          values: '0+9x30',
+        }
+      - {
+          series: 'troupe_replicator_refused_total{system="fine",reason="UnknownNode"}',
+          values: '0+9x30',
+        }
+    promql_expr_test:
+      - expr: count by (alertname, system) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="TroupeReplicatorUnhealthy",system="skewed"}', value: 1 }
+          - { labels: '{alertname="TroupeReplicationLagging",system="slow"}', value: 1 }
+          - { labels: '{alertname="TroupeReplicatedDataLarge",system="large"}', value: 1 }
+          - { labels: '{alertname="TroupeReplicatorRefusing",system="full"}', value: 1 }

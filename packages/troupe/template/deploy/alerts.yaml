@@ -63,3 +63,35 @@ groups:
         annotations:
           summary: Nodes have been refusing or dropping calls for five minutes.
           description: If troupe status shows one long queue, split that entity. Otherwise check the store, and add nodes.
+      - alert: TroupeReplicatorUnhealthy
+        expr: min by (job, system) (troupe_replicator_healthy) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node cannot store its durable keys, or its clock is wrong.
+          description: Search its log for "durable keys" and "clock skew".
+      - alert: TroupeReplicationLagging
+        expr: max by (job, system) (troupe_replicator_peer_behind_seconds) > 10
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node has not acknowledged replicated writes for ten seconds.
+          description: The label peer of troupe_replicator_peer_behind_seconds names it. Check its load and its links.
+      - alert: TroupeReplicatedDataLarge
+        expr: max by (job, system) (troupe_replicator_heap_bytes / troupe_replicator_heap_limit_bytes) > 0.25
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Replicated data takes over a quarter of the heap. More nodes do not help.
+          description: The log line "replicated data takes much of the heap" names the keys. Expire them, or raise the heap limit.
+      - alert: TroupeReplicatorRefusing
+        expr: sum by (job, system, reason) (rate(troupe_replicator_refused_total{reason!~"UnknownNode|FunctionFailed"}[2m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Replicated writes have been refused for five minutes.
+          description: For TooManyKeys, raise keysMax or expire keys. Otherwise search the logs for "replicated".
