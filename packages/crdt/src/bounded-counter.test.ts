@@ -67,3 +67,29 @@ describe('a counter that never goes below 0', () => {
     expect(a.rights).toBe(1)
   })
 })
+
+it.each([
+  ['a', 'b'],
+  ['b', 'a'],
+])('pruning %s and then %s undoes a takeover that was made twice', (...order) => {
+  const [a, b, c] = three()
+  a.increment(10)
+  spread(a, b, c)
+  b.prune('a', 'b')
+  c.prune('a', 'c')
+  spread(b, c)
+  for (const gone of order) c.prune(gone, 'c')
+
+  expect([c.value, c.rights, c.activeReplicas()]).toEqual([10, 10, ['c']])
+})
+
+it('a replica stays active while it can still be granted rights', () => {
+  const [a, b] = three()
+  a.increment(10)
+  spread(a, b)
+  b.request(5)
+  a.decrement(10)
+  spread(a, b)
+
+  expect(a.activeReplicas()).toEqual(['b'])
+})

@@ -19,11 +19,14 @@ export interface HeapUsage {
 export function heapUsageOf(table: ReplicaTable): HeapUsage {
   const groups = new Map<string, number>()
   let bytes = 0
-  let allChanges = 0
-  for (const { changes } of table.entries) allChanges += changes
-  for (const { name, id, changes, value } of table.entries) {
-    const chance = Math.min(1, SAMPLED_KEYS * (1 / table.size + changes / allChanges))
-    if (id.low >= chance * 2 ** 32) continue
+  let weights = 0
+  let draw = 0
+  for (const { weight } of table.entries) weights += weight
+  for (const { name, weight, value } of table.entries) {
+    const chance = Math.min(1, SAMPLED_KEYS * (1 / table.size + weight / weights))
+    // Steps of the golden ratio spread evenly, whatever pattern the keys were created in.
+    draw += draw < 1 - GOLDEN ? GOLDEN : GOLDEN - 1
+    if (draw >= chance) continue
     const share = Math.round((KEY_BYTES + name.length + (value ? crdtBytes(value) : 0)) / chance)
     const group = name.replace(/(?<=[-:/|_.]).+|\d.*/s, '*')
     groups.set(group, (groups.get(group) ?? 0) + share)
@@ -36,13 +39,14 @@ export function heapUsageOf(table: ReplicaTable): HeapUsage {
 export class HeapWatch {
   readonly #env: Environment
   readonly #table: ReplicaTable
-  readonly #limitBytes = heapLimitBytes()
+  readonly #limitBytes: number
   #warnedBytes = 0
   #checkedChanges = 0
   #changes = 0
   #dueKeys = KEYS_MIN
 
-  constructor(env: Environment, table: ReplicaTable) {
+  constructor(env: Environment, table: ReplicaTable, limitBytes: number = heapLimitBytes()) {
+    this.#limitBytes = limitBytes
     this.#env = env
     this.#table = table
   }
@@ -59,7 +63,7 @@ export class HeapWatch {
     const keys = this.#table.size
     const { bytes, groups } = heapUsageOf(this.#table)
     const warnsAt = Math.max(this.#limitBytes / 4, this.#warnedBytes * GROWTH)
-    this.#dueKeys = Math.max(KEYS_MIN, keys * (bytes * 4 < warnsAt ? 2 : GROWTH))
+    this.#dueKeys = Math.max(KEYS_MIN, keys * Math.max(GROWTH, Math.min(4, warnsAt / (2 * bytes))))
     if (bytes < this.#limitBytes / 5) this.#warnedBytes = 0
     if (bytes < warnsAt) return
     this.#warnedBytes = bytes
@@ -102,8 +106,9 @@ function scaled(sample: readonly unknown[], count: number, depth: number): numbe
 }
 
 const SAMPLED_KEYS = 128
+const GOLDEN = (Math.sqrt(5) - 1) / 2
 const KEY_BYTES = 250
-const REGISTER_BYTES = 400
+const REGISTER_BYTES = 320
 const DEPTH_MAX = 8
 const KEYS_MIN = 64
 const GROWTH = 1.25

@@ -10,6 +10,7 @@ import {
   type Replica,
 } from '@troupe/crdt'
 import { ByteReader, LayoutReader, LayoutWriter } from '@troupe/crdt/wire'
+import { AuditBudget } from './audit-budget.ts'
 import { ReplicatorError } from './errors.ts'
 import type { AnyKey } from './key.ts'
 
@@ -26,12 +27,16 @@ export class Entry implements Hashed {
   toldUpTo = 0
   /** When it last changed, whoever changed it; on the monotonic clock. */
   changedAt = 0
+  /** See `AuditBudget`. */
+  auditedAt: number | undefined
+  /** `changes` as of the last write or merge, for passes over all keys that must not touch each value. */
+  weight = 0
   hashHigh = 0
   hashLow = 0
   /** When somebody deleted it, on the wall clock of his node; 0: not known, so long ago. */
   deletedAt = 0
-  /** Somebody here has asked for it since `Expiry` last looked. */
-  wasRead = false
+  /** `Expiry` tracks its uses. */
+  canExpire = false
   /** It went because nobody used it, not because somebody deleted it. */
   isExpired = false
   #deletedAs = 0
@@ -116,8 +121,10 @@ export class ReplicaTable {
   /** When changes from elsewhere last came in, on the monotonic clock. */
   mergedAt: number = -Infinity
   readonly #audit: ValueAudit | undefined
-  /** The key of the latest update. */
-  #updating = ''
+  readonly #auditBudget = new AuditBudget()
+  /** The key and the time of the latest update. */
+  #updating: Entry | undefined
+  #updatingAt = 0
   #refusedStamps = 0
   #comparedSinceWallMs = 0
 
@@ -132,7 +139,11 @@ export class ReplicaTable {
     this.#replica = {
       id: replica.id,
       valueBytesMax: settings.valueBytesMax,
-      written: (value) => audit?.check('replicated', this.#updating, value),
+      written: (value) => {
+        const entry = this.#updating
+        if (entry !== undefined && this.#auditBudget.admits(entry, this.#updatingAt))
+          audit?.check('replicated', entry.name, value)
+      },
       stamp: () => replica.stamp(),
       observe: (stamp) => {
         const isFine = replica.observe(stamp)
@@ -201,7 +212,8 @@ export class ReplicaTable {
     entry ??= this.#newEntry(key.name, key.type)
     const { value } = entry
     const from = entry.changes
-    this.#updating = key.name
+    this.#updating = entry
+    this.#updatingAt = now
     try {
       modify(value as never)
     } finally {
@@ -384,6 +396,7 @@ export class ReplicaTable {
 
   #changed(entry: Entry, since: number, now: number): void {
     entry.changedAt = now
+    entry.weight = entry.changes
     this.#unhashed.add(entry)
     this.#onChange(entry, since)
   }

@@ -78,6 +78,7 @@ export class Replicator {
   #isResendRunning = false
   #isGoingOn = false
   #isHurrying = false
+  #sender: { readonly from: UniqueAddress; readonly node: string } | undefined
   #waiters: { readonly isReached: () => boolean; readonly resolve: () => void }[] = []
 
   constructor(env: Environment) {
@@ -380,7 +381,9 @@ export class Replicator {
   // ---- messages from other replicas ----
 
   receive(from: UniqueAddress, message: ReplicatorMessage): void {
-    const node = nodeKey(from)
+    // Messages come in runs from one link, and a new key would be hashed for each of them.
+    if (from !== this.#sender?.from) this.#sender = { from, node: nodeKey(from) }
+    const { node } = this.#sender
     if (!this.members.accepts(node)) {
       this.counters.refuse('UnknownNode')
       return
@@ -435,7 +438,8 @@ export class Replicator {
       case 'Root':
         if (message.isNew) this.#dissemination.peer(node)?.startOver()
         else this.#catchUp.invitedBy(node)
-        if (message.isNew || !this.#catchUp.isBusy) this.#repair.rootReceived(node, message.digest)
+        if (message.isNew || this.#catchUp.mayCompareWith(node))
+          this.#repair.rootReceived(node, message.digest)
         return
       case 'Look':
         this.#repair.lookReceived(node, message)

@@ -91,7 +91,7 @@ export class DotStore {
 
   /** See `Crdt.sample`. `parts`: the number of nested values. */
   sample(parts: number): RecordSample {
-    return this.#index.sample(1_400 + 400 * (this.#authors.size + parts), 120)
+    return this.#index.sample(1_400 + 400 * (this.#authors.size + parts), 200)
   }
 
   /** See `Crdt.renew`. */

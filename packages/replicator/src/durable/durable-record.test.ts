@@ -10,6 +10,12 @@ describe('the file of durable keys', () => {
     const deletion = { type: 'Deletion', name: 'prices', deletedAt: 1_750_000_000_000 } as const
 
     expect(decodeHeader(encodeHeader(header))).toEqual(header)
+    const noted = {
+      ...header,
+      run: 'x',
+      ages: [{ kind: 'Used', name: 'a "b" é', ageMs: 7 }],
+    } as const
+    expect(decodeHeader(encodeHeader(noted))).toEqual(noted)
     expect(decodeRecord(encodeRecord(deletion))).toEqual(deletion)
   })
 

@@ -30,6 +30,11 @@ export class CatchUp {
     return !this.#members.isComplete && this.#env.now() - this.#table.mergedAt < PATIENCE_MS
   }
 
+  /** Whether to compare with `node` now. Before it has sent its state, that would only list all its keys. */
+  mayCompareWith(node: string): boolean {
+    return !this.isBusy && (this.#members.hasAllOfOthers || this.#members.hasAllOf(node))
+  }
+
   /** Asks whoever is next, if it is time to. */
   goOn(): void {
     const { awaited } = this.#members

@@ -3,7 +3,7 @@ import { isRuntimeKey, KeyPatterns } from '../settings.ts'
 import type { Fact } from './ages.ts'
 
 /**
- * The last known use of each key that expires. A read only marks its entry; `look` turns marks into times.
+ * The last known use of each key that expires.
  *
  * Invariant: for every use, some member knows a time that is no earlier. A node that leaves hands its times
  * over, and if it does not, the others assume that it used every key. Each member can veto an expiry.
@@ -38,20 +38,23 @@ export class Expiry {
       this.#usedAt.set(name, Math.max(this.#usedAt.get(name) ?? at, at))
   }
 
-  look(now: number): void {
-    for (const name of this.#usedAt.keys()) {
-      const entry = this.#find(name)
-      if (entry?.isDeleted === true || (entry === undefined && this.#isDue(name, now)))
-        this.#usedAt.delete(name)
-      else if (entry?.wasRead === true) {
-        entry.wasRead = false
-        this.#usedAt.set(name, now)
-      }
-    }
+  /** A use on this node, of a key that expires. */
+  usedNow(name: string, now: number): void {
+    this.#usedAt.set(name, now)
+  }
+
+  forget(name: string): void {
+    this.#usedAt.delete(name)
+  }
+
+  /** Drops the times of keys that were deleted, or never arrived. */
+  sweep(now: number): void {
+    for (const name of this.#usedAt.keys())
+      if (this.#find(name)?.isDeleted ?? this.#isDue(name, now)) this.#usedAt.delete(name)
   }
 
   isIdle(entry: Entry, now: number): boolean {
-    return !entry.isDeleted && !entry.wasRead && this.#isDue(entry.name, now)
+    return !entry.isDeleted && this.#isDue(entry.name, now)
   }
 
   *idle(now: number): Generator<string> {
@@ -62,7 +65,7 @@ export class Expiry {
   *facts(now: number, names: Iterable<string> = this.#usedAt.keys()): Generator<Fact> {
     if (this.#allUsedAt > -Infinity) yield { kind: 'Used', name: '', at: this.#allUsedAt }
     for (const name of names) {
-      const at = this.#find(name)?.wasRead === true ? now : (this.#usedAt.get(name) ?? -Infinity)
+      const at = this.#usedAt.get(name) ?? -Infinity
       if (at > this.#allUsedAt && now - at < this.afterMs(name)) yield { kind: 'Used', name, at }
     }
   }

@@ -99,14 +99,15 @@ export class Housekeeping {
   // ---- uses of keys ----
 
   /** A key is new on this node. Later merges are no use: they may come from pruning, and a writer has its own veto. */
-  added({ name, changedAt }: Entry): void {
-    this.expiry.used(name, this.#members.isComplete ? changedAt : -Infinity)
+  added(entry: Entry): void {
+    entry.canExpire = this.expiry.afterMs(entry.name) < Infinity
+    this.expiry.used(entry.name, this.#members.isComplete ? entry.changedAt : -Infinity)
   }
 
   read(entry: Entry): void {
-    if (entry.wasRead) return
-    entry.wasRead = true
-    if (!this.#isLeaving || this.expiry.afterMs(entry.name) === Infinity) return
+    if (!entry.canExpire) return
+    this.expiry.usedNow(entry.name, this.#env.now())
+    if (!this.#isLeaving) return
     // The process may end before an acknowledgement, so this does not queue behind the handover.
     const ages: Age[] = [{ kind: 'Used', name: entry.name, ageMs: 0 }]
     for (const to of this.#members.others)
@@ -115,7 +116,7 @@ export class Housekeeping {
 
   written(entry: Entry): void {
     this.read(entry)
-    if (this.#isSuperseded) this.#isSuperseded = this.expiry.afterMs(entry.name) === Infinity
+    if (entry.canExpire) this.#isSuperseded = false
   }
 
   // ---- what outlives the process ----
@@ -255,7 +256,6 @@ export class Housekeeping {
   }
 
   #uses(now: number): readonly Fact[] {
-    this.expiry.look(now)
     return [...this.expiry.facts(now), { kind: 'HandedOver', name: this.#expiryId, at: now }]
   }
 
@@ -265,7 +265,7 @@ export class Housekeeping {
     const now = this.#env.now()
     if (isQuiet) this.#pruning.waited(now - this.#tickedAt)
     this.#tickedAt = now
-    this.expiry.look(now)
+    this.expiry.sweep(now)
     if (!this.#members.isComplete || this.#isLeaving) return
     this.#beginRun(now)
     if (leads && isQuiet) this.#settledSince = Math.min(this.#settledSince, now)
@@ -369,6 +369,7 @@ export class Housekeeping {
       if (!isComplete || !this.expiry.isIdle(entry, now)) return false
       if (step === 'Expire') {
         this.#table.expire(entry)
+        this.expiry.forget(name)
         this.#forgetKey(name)
       }
       return true
