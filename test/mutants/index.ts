@@ -8,6 +8,7 @@ import { deliveryMutants } from './deliveries.ts'
 import { deployMutants } from './deploys.ts'
 import { downingMutants } from './downing.ts'
 import { entityMutants } from './entities.ts'
+import { housekeepingMutants } from './housekeeping.ts'
 import { indexMutants } from './indexes.ts'
 import { linkMutants } from './links.ts'
 import { liveMutants } from './live.ts'
@@ -43,6 +44,7 @@ export const mutants: readonly Mutant[] = [
   ...deployMutants,
   ...downingMutants,
   ...entityMutants,
+  ...housekeepingMutants,
   ...indexMutants,
   ...linkMutants,
   ...liveMutants,

@@ -81,12 +81,16 @@ async function replaceProcesses(world: Simulation): Promise<void> {
       const canaries = spare().slice(1)
       const old = running().slice(1)
       for (const node of canaries) withoutAges.add(node)
+      // Such a node cannot tell that a stored key has expired.
+      for (const node of canaries) node.crash({ losesDisk: true })
       await start(...canaries)
       await stop(...old)
       await model.work()
       await clock.advance(random.below(EXPIRY_MS))
+      await start(...old)
+      await stop(...canaries)
       for (const node of canaries) withoutAges.delete(node)
-      await deploy()
+      for (const node of canaries) node.crash({ losesDisk: true })
     },
     async rollBackSettings() {
       hasExpiry = false

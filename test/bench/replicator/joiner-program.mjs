@@ -32,6 +32,8 @@ for (let i = 0; i < keys; i++) {
 }
 do await sleep(500)
 while (members.some((data) => data.digest() !== members[0].digest()))
+// Comparisons that began during the writes must end first.
+await sleep(keys / 20)
 globalThis.gc()
 const before = process.cpuUsage()
 const { data, catchUpMs } = await join()

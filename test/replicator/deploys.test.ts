@@ -1,0 +1,202 @@
+import {
+  BoundedCounterKey,
+  GCounterKey,
+  LWWMapKey,
+  ORSetKey,
+  type ReplicatorSettings,
+} from '@troupe/replicator'
+import type { LWWMap } from '@troupe/crdt'
+import { MemoryStore } from '@troupe/testkit'
+import type { SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import { describe, expect, it } from 'vitest'
+import { dataOf, replicatedCluster } from './fixture.ts'
+
+const Session = GCounterKey.create('session-1')
+const Stock = BoundedCounterKey.create('stock')
+const expiring = { expireAfterMs: { 's*': 60_000 } }
+const keysOf = (node: SimulatedNode) => [...dataOf(node).keys()]
+const durable =
+  (settings: Partial<ReplicatorSettings>) =>
+  ({ disk }: SimulatedNode) => ({
+    ...settings,
+    durable: { keys: ['*'], store: new MemoryStore(disk) },
+  })
+
+async function start(cluster: TestCluster, node: SimulatedNode): Promise<void> {
+  await node.start()
+  await cluster.clock.until(() => dataOf(node).isComplete)
+}
+
+async function deploy(cluster: TestCluster, losesDisk = false): Promise<void> {
+  for (const node of cluster.nodes) {
+    await node.stop()
+    node.crash({ losesDisk })
+    await start(cluster, node)
+  }
+}
+
+describe('expiry', () => {
+  it.each([
+    ['two nodes', 2, expiring],
+    ['one node with a store', 1, durable(expiring)],
+  ])('is on time on %s, deployed more often than keys expire', async (_, nodes, replicator) => {
+    await using cluster = await replicatedCluster({ nodes, replicator })
+    const { clock } = cluster
+    const [a] = cluster.nodes
+    await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
+    const writtenAt = clock.now
+    while (keysOf(a).length > 0 && clock.now < 200_000) {
+      await deploy(cluster)
+      await clock.advance('12s')
+    }
+
+    expect(clock.now - writtenAt).toBeGreaterThan(60_000)
+    expect(clock.now - writtenAt).toBeLessThan(100_000)
+  })
+
+  it('counts a read that a leaving node makes after its handover', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: expiring })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
+    await cluster.clock.advance('50s')
+    b.system.coordinatedShutdown.addTask(
+      'cluster-exiting',
+      'read',
+      () => void dataOf(b).read(Session),
+    )
+    await b.stop()
+    await cluster.clock.advance('50s')
+
+    expect(keysOf(a)).toEqual([Session.name])
+  })
+
+  it(
+    'removes thousands of keys at once, behind thousands that another node uses',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({ nodes: 2, replicator: expiring })
+      const [a, b] = cluster.nodes
+      const keys = Array.from({ length: 6_000 }, (_, i) => GCounterKey.create(`session-${i}`))
+      const used = keys.slice(0, 3_000)
+      for (const key of keys) void dataOf(a).update(key, (hits) => hits.increment())
+      await cluster.clock.advance('40s')
+      for (const key of used) dataOf(b).read(key)
+      await cluster.clock.advance('45s')
+
+      expect(keysOf(a)).toEqual(used.map(({ name }) => name))
+    },
+  )
+
+  it('and keysMax spare the keys of sharding', async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 1,
+      replicator: { ...expiring, keysMax: 1 },
+    })
+    const [a] = cluster.nodes
+    const names = [
+      'sharding|cart',
+      'sharding-locations|cart',
+      'shard-cart|100|7',
+      'shard-|daemon|x',
+    ]
+    for (const name of ['shard-of-glass', ...names])
+      void dataOf(a).update(GCounterKey.create(name), (hits) => hits.increment())
+    await cluster.clock.advance('90s')
+
+    expect(keysOf(a)).toEqual(names)
+  })
+
+  it('is not undone by the store of a node that had left', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
+    await cluster.clock.advance('50s')
+    await b.stop()
+    await cluster.clock.until(() => keysOf(a).length === 0)
+    await start(cluster, b)
+
+    expect(keysOf(b)).toEqual([])
+  })
+
+  it('keeps a stored key that a new cluster lacks', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
+    await b.stop()
+    a.crash({ losesDisk: true })
+    await cluster.form()
+    await cluster.clock.advance('30s')
+
+    expect(keysOf(a)).toEqual([Session.name])
+  })
+})
+
+describe('the rights of a bounded counter', () => {
+  it('are available right after a deploy', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2 })
+    await cluster.run(dataOf(cluster.nodes[0]).update(Stock, (stock) => stock.increment(100)))
+    await deploy(cluster)
+
+    expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([100, 0])
+  })
+
+  it('that were stranded are freed once, on however many nodes their holders are retired', async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 2,
+      replicator: { pruneAfterMs: 20_000 },
+    })
+    const [a, b] = cluster.nodes
+    let holders: readonly string[] = []
+    await cluster.run(
+      dataOf(b).update(Stock, (stock) => {
+        stock.increment(100)
+        stock.transfer('a node of last year', 70)
+        holders = stock.activeReplicas()
+      }),
+    )
+    for (const node of [a, b]) for (const id of holders) dataOf(node).retire(id)
+    await cluster.clock.advance('1m')
+
+    expect([a, b].map((node) => dataOf(node).read(Stock)?.rights)).toEqual([70, 30])
+  })
+})
+
+describe('removals', { tags: 'long' }, () => {
+  it('age although no process or store lasts for tombstoneMs', async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 2,
+      replicator: durable({ tombstoneMs: 100_000 }),
+    })
+    const [a] = cluster.nodes
+    const Prices = LWWMapKey.create<string, number>('prices')
+    await cluster.run(dataOf(a).update(Prices, (map) => [map.put('fig', 1), map.remove('pear')]))
+    await cluster.run(dataOf(a).delete(Session))
+    const seen: string[] = []
+    for (let i = 0; i < 3; i++) {
+      await deploy(cluster, true)
+      await cluster.clock.advance('45s')
+      const { type } = await cluster.run(dataOf(a).update(Session, () => {}))
+      seen.push(`${(dataOf(a).read(Prices) as LWWMap<string, number>).tombstones} ${type}`)
+    }
+
+    expect([seen[0], seen[2]]).toEqual(['1 DataDeleted', '0 UpdateSuccess'])
+  })
+
+  it('from a set hold against a stored copy, long after the author of the element has left', async () => {
+    await using cluster = await replicatedCluster({
+      replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 150_000 }),
+    })
+    const [a, b, c] = cluster.nodes
+    const Tags = ORSetKey.create<string>('tags')
+    await cluster.run(dataOf(c).update(Tags, (tags) => tags.add('old')))
+    await c.stop()
+    await cluster.clock.advance('130s')
+    await b.stop()
+    await cluster.run(dataOf(a).update(Tags, (tags) => tags.remove('old')))
+    await cluster.clock.advance('90s')
+    await start(cluster, b)
+    await cluster.clock.advance('5s')
+
+    expect([a, b].map((node) => dataOf(node).read(Tags)?.size)).toEqual([0, 0])
+  })
+})

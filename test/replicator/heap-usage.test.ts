@@ -1,0 +1,48 @@
+import { LWWMapKey, LWWRegisterKey } from '@troupe/replicator'
+import { CapturedLogs } from '@troupe/testkit'
+import { expect, it } from 'vitest'
+import type { Environment } from '../../packages/replicator/src/environment.ts'
+import { heapUsageOf, HeapWatch } from '../../packages/replicator/src/heap-usage.ts'
+import { Node } from './machines.ts'
+
+const TEXT = 'x'.repeat(10_000)
+
+it('finds one large map among many small keys', () => {
+  const node = new Node('a')
+  for (let i = 0; i < 2_000; i++) {
+    node.update(LWWRegisterKey.create<number>(`session-${i}`), (user) => user.set(i))
+    if (i >= 1_000)
+      node.update(LWWMapKey.create<string, string>('pages'), (map) => map.put(`${i}`, TEXT))
+  }
+  const { groups } = heapUsageOf(node.replicator.table)
+
+  expect([...groups.keys()]).toEqual(['session-*', 'pages'])
+  expect((groups.get('pages') ?? 0) / 10_000_000).toBeCloseTo(1, 1)
+})
+
+it('warns from a quarter of the heap, without a tick, and names the largest group', () => {
+  const node = new Node('a')
+  const logs = new CapturedLogs()
+  const watch = new HeapWatch(
+    { log: logs.logger } as Environment,
+    node.replicator.table,
+    10_000_000,
+  )
+  const warnings = () =>
+    logs.withPhrase(
+      'replicated data takes much of the heap on every node. Delete keys, set expireAfterMs or keysMax, or raise the heap limit',
+    )
+  let keys = 0
+  while (warnings().length === 0 && keys < 1_000) {
+    node.update(LWWRegisterKey.create<string>(`page:${keys++}`), (page) => page.set(TEXT))
+    watch.changed()
+  }
+  watch.changed()
+  watch.check()
+
+  expect(keys).toBeGreaterThan(200)
+  expect(keys).toBeLessThan(330)
+  expect(warnings()).toMatchObject([
+    { fields: { keys, largest: { 'page:*': expect.any(Number) } } },
+  ])
+})
