@@ -210,7 +210,9 @@ export class DistributedData {
    */
   retire(replica: string): void {
     // No replica has a longer id, and the other members could not decode it.
-    if (typeof replica === 'string' && replica.length <= 64) this.#replicator.retire(replica)
+    if (typeof replica !== 'string' || replica.length > 64) return
+    if (this.loading === undefined) this.#replicator.retire(replica)
+    else void this.loading.then(() => this.retire(replica))
   }
 
   // ---- listening ----

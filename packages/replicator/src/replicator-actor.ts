@@ -278,7 +278,9 @@ export class ReplicatorActor {
     timers.startTimerWithFixedDelay('gossip', { type: 'GossipTick' }, gossipIntervalMs)
     const sweepMs = Math.min(Math.max(tombstoneMs / 10, SWEEP_MIN_MS), SWEEP_MAX_MS)
     timers.startTimerWithFixedDelay('sweep', { type: 'SweepTick' }, sweepMs)
-    timers.startTimerWithFixedDelay('housekeeping', { type: 'HousekeepingTick' }, HOUSEKEEPING_MS)
+    // The test kit tells the two apart when it skips time.
+    const key = Object.keys(this.#settings.expireAfterMs).length > 0 ? 'expiry' : 'housekeeping'
+    timers.startTimerWithFixedDelay(key, { type: 'HousekeepingTick' }, HOUSEKEEPING_MS)
     timers.startTimerWithFixedDelay('complete', { type: 'CompleteTick' }, INCOMPLETE_WARN_MS)
     if (probeIntervalMs !== undefined) {
       const tickMs = Math.min(probeIntervalMs, PROBE_TICK_MS)

@@ -190,6 +190,8 @@ export class DurableKeys {
           new Promise<void>((resolve) => this.#whenStored(entry, entry.changes, () => resolve())),
       ),
     )
+    // A store that failed to load has no notes, and must stay as it is.
+    if (this.#notes.ages === undefined) return
     // The header and removals may have to wait for one write before their own.
     for (let writes = 0; writes < 2 && this.trouble === undefined; writes++) {
       this.#write()

@@ -30,6 +30,8 @@ export const HEADER_ID = 0
 /** JSON at the end of the header. Releases up to 0.4 ignore and drop it, so it needs no new version. */
 export interface HeaderNotes {
   readonly ages?: readonly Age[]
+  /** When the ages were taken, on the wall clock. */
+  readonly notedAt?: number
   /** Identifies the run of the cluster, which ends when all nodes are down. */
   readonly run?: string | undefined
   /** The node left gracefully, and the remaining members had all its keys that expire. */

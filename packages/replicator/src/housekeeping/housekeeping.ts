@@ -185,9 +185,9 @@ export class Housekeeping {
   }
 
   /** Takes the facts that the previous process has stored. */
-  loaded({ replica, aliveAt, ages = [] }: Header): void {
+  loaded({ replica, notedAt = Infinity, ages = [] }: Header): void {
     const now = this.#env.now()
-    const awayMs = Math.max(0, this.#env.wallMs() - aliveAt)
+    const awayMs = Math.max(0, this.#env.wallMs() - notedAt)
     this.#pruning.departed(replica)
     // Downtime counts only where `RemovalMemory` decides as well.
     for (const { kind, name, ageMs } of ages)
@@ -219,7 +219,7 @@ export class Housekeeping {
     const ages = [...this.#replicas(now), ...uses].map((fact) => ageOf(fact, now))
     // Until recovery ends, the store still holds the keys of an earlier run.
     const [run] = this.#members.hasRecovered ? this.#run : []
-    this.#durable.note({ ages, run, isSuperseded })
+    this.#durable.note({ ages, notedAt: this.#env.wallMs(), run, isSuperseded })
   }
 
   #learn({ kind, name, at }: Fact): void {
@@ -285,8 +285,7 @@ export class Housekeeping {
     const pruning = this.#pruning
     if (!pruning.hasWork || now - this.#scannedAt < pruneAfterMs / SCANS) return []
     this.#scannedAt = now
-    pruning.scanned(this.#values.activeReplicas(), now)
-    this.#store()
+    if (pruning.scanned(this.#values.activeReplicas(), now)) this.#store()
     // Rights must be taken over only once: an earlier leader's takeover may be in flight, or on a starting node's disk.
     if (now - this.#settledSince < SETTLE_MS || now - this.#runningSince < pruneAfterMs) return []
     this.#values.takeOver(replicasByType(pruning.remnants))

@@ -47,18 +47,22 @@ export class Pruning {
     return this.#inactiveAt.size > 0 || Math.max(...this.#waitedMs.values()) >= this.#pruneAfterMs
   }
 
-  /** Takes the result of a pass over all values. */
-  scanned(active: ActiveReplicas, now: number): void {
+  /** Takes the result of a pass over all values. Returns whether a remnant has changed. */
+  scanned(active: ActiveReplicas, now: number): boolean {
+    let hasChanged = false
     for (const [replica, ms] of this.#waitedMs) {
       if (ms < this.#pruneAfterMs) continue
       this.#waitedMs.delete(replica)
+      hasChanged = true
       for (const type of active.keys()) this.inherit(JSON.stringify([type, replica]), Infinity)
     }
     for (const [remnant, at] of this.#inactiveAt) {
       const [type, replica] = partsOf(remnant)
       const isActive = active.get(type)?.has(replica) === true
       this.#inactiveAt.set(remnant, isActive ? Infinity : Math.min(at, now))
+      hasChanged ||= isActive !== (at === Infinity)
     }
+    return hasChanged
   }
 
   get remnants(): readonly string[] {

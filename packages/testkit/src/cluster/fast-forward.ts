@@ -22,9 +22,11 @@ export class FastForward {
     const run = (forMs: number): Promise<void> =>
       world.sleep(Math.max(0, Math.min(forMs, end - world.now)))
     await run(Math.min(ms * SHARE_RUN, LEAD_IN_MS_MAX))
+    // Keys expire two round trips after the tick that ends a skip.
+    const skipsUntil = this.#hasTimer(isExpiryTick) ? end - STEP_MS : end
     while (world.now < end && isDone?.() !== true) {
-      if (this.#isStable() && !this.#hasPendingWork()) {
-        const skippedMs = world.skip(end, whenSkipped)
+      if (this.#isStable() && world.now < skipsUntil && !this.#hasPendingWork()) {
+        const skippedMs = world.skip(skipsUntil, whenSkipped)
         await run(Math.min(skippedMs * SHARE_RUN, LEAD_IN_MS_MAX))
       } else await run(STEP_MS)
     }
@@ -47,12 +49,18 @@ export class FastForward {
 
   /** An ask or async handler may be waiting for a retry; skipping would run into its timeout. */
   #hasPendingWork(): boolean {
+    return this.#hasTimer((task) => task.whenSkipped === 'Forbid')
+  }
+
+  #hasTimer(matches: (task: TimerTask) => boolean): boolean {
     return this.#nodes.some(
-      (node) =>
-        node.isRunning &&
-        node.system.platform.timers.running().some((task) => task.whenSkipped === 'Forbid'),
+      (node) => node.isRunning && node.system.platform.timers.running().some(matches),
     )
   }
+}
+
+function isExpiryTick(task: TimerTask): boolean {
+  return task instanceof ActorTimer && task.key === 'expiry' && RUNTIME_ACTORS.test(task.cell.path)
 }
 
 function seesExactly(node: SimulatedNode, running: readonly SimulatedNode[]): boolean {
@@ -89,6 +97,7 @@ const RUNTIME_TIMERS = new Map<string, TimerTask['whenSkipped']>([
   ['retry', 'Postpone'],
   ['tick', 'Postpone'],
   ['housekeeping', 'FireOnce'],
+  ['expiry', 'FireOnce'],
   ['idle', 'FireOnce'],
   ['start remembered', 'FireOnce'],
   ['sweep', 'FireOnce'],
