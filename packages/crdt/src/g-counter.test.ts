@@ -3,6 +3,7 @@ import { encodeState } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import { GCounter } from './g-counter.ts'
 import { HybridClock } from './hybrid-clock.ts'
+import { ByteWriter } from './wire/byte-writer.ts'
 import { ByteReader, ByteWriter, WireError } from './wire/index.ts'
 
 const counter = (id: string) => GCounter.create(new HybridClock(id, { wallMs: () => 1 }))
@@ -63,4 +64,19 @@ describe('a counter', () => {
     expect(() => a.merge(new ByteReader(twice))).toThrow(WireError)
     expect(a.value).toBe(0)
   })
+})
+
+it('forgets a pruned replica whose last count it has seen only in the takeover', () => {
+  const create = (id: string) => GCounter.create(new HybridClock(id, { wallMs: () => 1 }))
+  const [gone, heir, stale] = [create('gone'), create('heir'), create('stale')]
+  gone.increment()
+  mergeState(stale, encodeState(gone))
+  gone.increment()
+  mergeState(heir, encodeState(gone))
+  heir.prune('gone', 'heir')
+  const delta = new ByteWriter()
+  heir.writeChanges(delta, heir.changes - 1, Infinity)
+  mergeState(stale, delta.finish())
+
+  expect([stale.countsOf('gone').up, stale.forget('gone'), stale.value]).toEqual([1, true, 2])
 })

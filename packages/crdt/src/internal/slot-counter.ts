@@ -180,7 +180,8 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     if (gone === this.#replica || only === undefined || taken.length > 1) return false
     // Somebody who forgets later may have told of the transfer once more: then there is no slot.
     const { up, down } = slot ?? only
-    if (only.up !== up || only.down !== down) return false
+    // A slot that is behind the transfer is not in the digest, so no repair would bring it up to date.
+    if (only.up < up || only.down < down) return false
     this.#transfers = this.#transfers.filter((transfer) => transfer !== only)
     if (slot !== undefined) {
       this.slots.delete(gone)
