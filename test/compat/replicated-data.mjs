@@ -53,7 +53,8 @@ async function serve(checkout, path, ...seeds) {
     stop: () => system.terminate(),
   }
   await data.whenComplete(patient)
-  process.on('message', async ([name, argument]) => process.send([await commands[name](argument)]))
+  const reply = async ([name, argument]) => process.send([await commands[name](argument)])
+  process.on('message', (command) => void reply(command))
   process.send([cluster.self.address])
 }
 
