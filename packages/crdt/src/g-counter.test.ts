@@ -1,9 +1,8 @@
 import { describe, expect, it } from 'vitest'
-import { encodeState } from './crdt.ts'
+import { encodeState, mergeState } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import { GCounter } from './g-counter.ts'
 import { HybridClock } from './hybrid-clock.ts'
-import { ByteWriter } from './wire/byte-writer.ts'
 import { ByteReader, ByteWriter, WireError } from './wire/index.ts'
 
 const counter = (id: string) => GCounter.create(new HybridClock(id, { wallMs: () => 1 }))
