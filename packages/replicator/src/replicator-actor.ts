@@ -70,6 +70,8 @@ export class ReplicatorActor {
   #isFlushDue = false
   /** The node shuts down as the only member of its cluster. */
   #isLast = false
+  /** If the first wait for the last writes has timed out, the handover does not wait for them again. */
+  #hasDrained = false
   /** The first attempt to load durable keys, which calls wait for. */
   #firstLoad: Promise<void> = Promise.resolve()
   /** Why the last attempt has failed. */
@@ -212,6 +214,7 @@ export class ReplicatorActor {
           'shutting down before all nodes acknowledged the last updates; updates that reached no other node may be lost',
         ),
     )
+    this.#hasDrained = true
   }
 
   /** Runs after the shards have left, since their entities use keys and rights until then. */
@@ -224,7 +227,10 @@ export class ReplicatorActor {
     const staying = state.members
       .filter(({ node, status }) => status === 'Up' && !away.some((each) => sameNode(each, node)))
       .toSorted((a, b) => b.upNumber - a.upNumber)
-    const isDone = this.replicator.handOver(staying.map(({ node }) => node))
+    const isDone = this.replicator.handOver(
+      staying.map(({ node }) => node),
+      this.#hasDrained,
+    )
     await this.when(
       isDone,
       { timeoutMs: HANDOVER_MS },

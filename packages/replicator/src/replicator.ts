@@ -690,9 +690,9 @@ export class Replicator {
 
   /**
    * This node is leaving: passes on its facts, and its rights to the first of `staying`. Returns a test of whether
-   * those nodes have everything.
+   * the node can go. It does not wait for a member without a replicator.
    */
-  handOver(staying: readonly UniqueAddress[]): () => boolean {
+  handOver(staying: readonly UniqueAddress[], awaitsWrites: boolean): () => boolean {
     const housekeeping = this.#housekeeping
     const nodes = staying.map(nodeKey)
     const peerOf = (node: string): Peer | undefined => this.#dissemination.peer(node)
@@ -703,7 +703,12 @@ export class Replicator {
       () => isDone() && nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour),
       () => housekeeping.superseded(),
     )
-    return isDone
+    return () =>
+      nodes.every((node) => {
+        const peer = peerOf(node)
+        if (peer === undefined || peer.isNew) return true
+        return !housekeeping.inheritance.isSendingTo(node) && (peer.behind === 0 || !awaitsWrites)
+      })
   }
 
   /** Calls `resolve` at the end of the turn in which `isReached` holds; returns how to give up. */
