@@ -64,6 +64,7 @@ export abstract class DottedMap<K extends string, V extends Dotted> extends Dott
     return (this.#parts.get(key)?.addedAt ?? 0) > since
   }
 
+  /** See `Crdt.sample`. */
   override sample(): RecordSample {
     return this.store.sample(this.size)
   }
