@@ -16,6 +16,7 @@ import {
   union,
 } from '@troupe/crdt/wire'
 import { type CommonSettingsSaid, TELLS } from './exchange/common-settings.ts'
+import { type Age, AGE_KINDS } from './housekeeping/ages.ts'
 import { KEY_LENGTH_MAX } from './key.ts'
 import { REFUSAL_REASONS, type RefusalReason } from './replica-table.ts'
 import { MESSAGE_BYTES_LIMIT } from './settings.ts'
@@ -23,9 +24,18 @@ import { MESSAGE_BYTES_LIMIT } from './settings.ts'
 /** `NotStored`: it is taken, but its key is durable and the disk refused. It will be asked for again. */
 export type NotTakenReason = RefusalReason | 'NotStored'
 
-/** See `Housekeeping`. */
+/** See `Housekeeping`. The last three need the feature `ReplicaAges`. */
 export type HousekeepingStep = (typeof STEPS)[number]
-const STEPS = ['Ask', 'Retire', 'Release', 'Idle', 'Expire'] as const
+const STEPS = [
+  'Ask',
+  'Retire',
+  'Release',
+  'Idle',
+  'Expire',
+  'Inactive',
+  'Forget',
+  'Forgotten',
+] as const
 
 /** What replicators say to each other. The sender is known from the link. */
 export type ReplicatorMessage =
@@ -130,6 +140,9 @@ export type ReplicatorMessage =
       readonly id: number
       readonly answer: 'Same' | 'Nothing' | 'Deleted'
     }
+  /** Facts for housekeeping; needs the feature `ReplicaAges`. Repeated until acknowledged, unless `number` is 0. */
+  | { readonly type: 'Ages'; readonly number: number; readonly ages: readonly Age[] }
+  | { readonly type: 'AgesTaken'; readonly number: number }
 
 /** The messages with this `type`. */
 export type MessageOf<Type extends ReplicatorMessage['type']> = Extract<
@@ -141,6 +154,7 @@ const name = string({ maxBytes: KEY_LENGTH_MAX * 4 })
 const names = list(name, { max: 100_000 })
 const valueType = string({ maxBytes: 200 })
 const state = bytes({ maxBytes: MESSAGE_BYTES_LIMIT })
+const pieces = uint({ max: 1_000 })
 const word = uint({ max: 0xffff_ffff })
 const digest: Codec<Digest> = record<Digest>({ high: word, low: word })
 /** A key's name, or '' for all keys. */
@@ -162,15 +176,41 @@ const words: Codec<readonly number[]> = {
   },
 }
 
+/** Written out, because nearly all messages are deltas. Its reader also takes the layout. */
+const delta: Codec<MessageOf<'Delta'>> = {
+  write: (writer, message) => {
+    writer.uint(message.number)
+    name.write(writer, message.name)
+    valueType.write(writer, message.valueType)
+    pieces.write(writer, message.pieces)
+    state.write(writer, message.state)
+  },
+  read: (reader) => {
+    const message = {
+      type: 'Delta' as const,
+      number: reader.uint(),
+      name: name.read(reader),
+      valueType: valueType.read(reader),
+      pieces: pieces.read(reader),
+      state: reader.view(MESSAGE_BYTES_LIMIT),
+      layout:
+        reader.remaining === 0
+          ? undefined
+          : reader.skipIf(ZERO)
+            ? NO_BYTES
+            : new Uint8Array(reader.view()),
+    }
+    // A copy, since the message may outlive its frame. Without a layout, bytes in values keep the frame's class.
+    const view = message.state
+    message.state = message.layout ? new Uint8Array(view) : Uint8Array.prototype.slice.call(view)
+    return message
+  },
+}
+const ZERO = Uint8Array.of(0)
+const NO_BYTES = new Uint8Array()
+
 const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
-  Delta: record({
-    type: literal('Delta'),
-    number: uint(),
-    name,
-    valueType,
-    pieces: uint({ max: 1_000 }),
-    state,
-  }),
+  Delta: delta,
   Piece: record({ type: literal('Piece'), number: uint(), state }),
   Deletion: record({ type: literal('Deletion'), number: uint(), name, deletedAt: uint() }),
   Complete: record({
@@ -218,6 +258,12 @@ const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
     id: uint(),
     answer: oneOf(['Same', 'Nothing', 'Deleted']),
   }),
+  Ages: record({
+    type: literal('Ages'),
+    number: uint(),
+    ages: list(record<Age>({ kind: oneOf(AGE_KINDS), name, ageMs: uint() }), { max: 100_000 }),
+  }),
+  AgesTaken: record({ type: literal('AgesTaken'), number: uint() }),
 })
 
 /** The layout of a state is the rest of its message. */
@@ -228,7 +274,7 @@ const messageCodec: Codec<ReplicatorMessage> = {
   },
   read: (reader) => {
     const message = withoutLayout.read(reader)
-    const hasLayout = reader.remaining > 0 && 'valueType' in message
+    const hasLayout = reader.remaining > 0 && message.type === 'ReadPart'
     return hasLayout ? Object.assign(message, { layout: reader.bytes() }) : message
   },
 }

@@ -25,16 +25,13 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   readonly #isSigned: boolean
   protected readonly slots: Map<string, Slot> = new Map()
   #mine: Slot | undefined
-  protected readonly index: ChangeIndex<Slot> = new ChangeIndex(
-    (slot, hash) => {
-      const left = this.#left(slot)
-      // What has been taken over completely is as good as forgotten.
-      if (left.up === 0 && left.down === 0 && this.#hasTransfersFrom(slot.replica)) return false
-      hash.text(slot.replica).number(slot.up).number(slot.down)
-      return true
-    },
-    ({ replica }) => replica,
-  )
+  protected readonly index: ChangeIndex<Slot> = new ChangeIndex((slot, hash) => {
+    const left = this.#left(slot)
+    // What has been taken over completely is as good as forgotten.
+    if (left.up === 0 && left.down === 0 && this.#hasTransfersFrom(slot.replica)) return false
+    hash.text(slot.replica).number(slot.up).number(slot.down)
+    return true
+  }, replicaOf)
   #transfers: Transfer[] = []
   #sum = 0
   /** What transfers make count twice. */
@@ -144,6 +141,16 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     return this.value
   }
 
+  /** See `Crdt.activeReplicas`. */
+  activeReplicas(): readonly string[] {
+    const active: string[] = []
+    for (const slot of this.slots.values()) {
+      const { up, down } = this.#left(slot)
+      if (up + down > 0) active.push(slot.replica)
+    }
+    return active
+  }
+
   /** See `Crdt.prune`. */
   prune(gone: string, into: string): boolean {
     const slot = this.slots.get(gone)
@@ -158,7 +165,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** See `Crdt.forget`. */
   forget(gone: string): boolean {
-    return this.#forget(gone, [])
+    return this.#transfers.length > 0 && this.#forget(gone, [])
   }
 
   #forget(gone: string, after: readonly string[]): boolean {
@@ -173,7 +180,8 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     if (gone === this.#replica || only === undefined || taken.length > 1) return false
     // Somebody who forgets later may have told of the transfer once more: then there is no slot.
     const { up, down } = slot ?? only
-    if (only.up !== up || only.down !== down) return false
+    // A slot that is behind the transfer is not in the digest, so no repair would bring it up to date.
+    if (only.up < up || only.down < down) return false
     this.#transfers = this.#transfers.filter((transfer) => transfer !== only)
     if (slot !== undefined) {
       this.slots.delete(gone)
@@ -337,6 +345,10 @@ class Slot implements Tracked<Slot> {
   constructor(replica: string) {
     this.replica = replica
   }
+}
+
+function replicaOf({ replica }: Slot): string {
+  return replica
 }
 
 function larger(a: Counts, b: Counts): Counts {

@@ -25,10 +25,18 @@ export class Dissemination {
   readonly #removals: RemovalMemory
   readonly #common: CommonSettings
   readonly #env: Environment
+  /** Called right before a node is told that it has everything. */
+  readonly #caughtUp: (node: UniqueAddress) => void
   readonly #peers = new Map<string, Peer>()
   #acks = new Map<string, { readonly to: UniqueAddress; readonly numbers: number[] }>()
 
-  constructor(env: Environment, table: ReplicaTable, removals: RemovalMemory) {
+  constructor(
+    env: Environment,
+    table: ReplicaTable,
+    removals: RemovalMemory,
+    caughtUp: (node: UniqueAddress) => void = () => {},
+  ) {
+    this.#caughtUp = caughtUp
     this.#env = env
     this.#table = table
     this.#removals = removals
@@ -115,6 +123,7 @@ export class Dissemination {
   /** `node` needs all removals that are remembered here. */
   repairRemovals(node: string): void {
     for (const entry of this.#table.entries) {
+      if (entry.value?.renewRemovals === undefined) continue
       this.#renew(node, entry, () => entry.value?.renewRemovals?.())
     }
   }
@@ -199,6 +208,7 @@ export class Dissemination {
       if (peer.wantsAnnouncement && peer.hasRoom) {
         const forgottenBefore = Math.floor(this.#removals.forgottenBefore(this.#env.wallMs()))
         const said = this.#common.said(peer.isNeighbour)
+        this.#caughtUp(peer.node)
         const number = peer.announced(now)
         this.#env.post(peer.node, { type: 'Complete', number, forgottenBefore, ...said })
       }
@@ -222,7 +232,7 @@ export class Dissemination {
           peer.forget(name)
           return
         }
-        encoded.set(name, changes)
+        if (!peer.isCatchingUp) encoded.set(name, changes)
       }
       this.#send(peer, entry, changes, now)
     }
@@ -255,7 +265,7 @@ export class Dissemination {
       const changes = this.#table.changesOf(entry, from)
       const { length } = changes.state
       if (length > MESSAGE_BYTES_LIMIT) throw new RangeError(tooLarge(length))
-      return { from, ...changes }
+      return { from, upTo: changes.upTo, state: changes.state, layout: changes.layout }
     } catch (error) {
       notEncodable(this.#env, entry.name, error)
       return undefined
@@ -301,7 +311,7 @@ export class Dissemination {
 
   /** What `to` sent under `number` has been taken; it is told at the end of the turn. */
   acknowledge(to: UniqueAddress, number: number): void {
-    const key = nodeKey(to)
+    const key = to.uid
     const acks = this.#acks.get(key)
     if (acks === undefined) this.#acks.set(key, { to, numbers: [number] })
     else acks.numbers.push(number)

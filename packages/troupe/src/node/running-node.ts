@@ -21,6 +21,7 @@ import {
   type NodeContext,
   type ShardedType,
 } from '../api/app.ts'
+import { replicatorSettingsOf } from '../api/settings.ts'
 import { type NodeCall, withAttempt } from './attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
 import { depsBySystem } from '../api/deps.ts'
@@ -178,7 +179,10 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.persistence = Persistence.start(system, { store, recoveriesMax: 500 })
     this.data = DistributedData.start(
       system,
-      keyStore && keys.length > 0 ? { durable: { keys, store: keyStore } } : {},
+      replicatorSettingsOf(
+        app.settings,
+        keyStore && keys.length > 0 ? { keys, store: keyStore } : undefined,
+      ),
     )
     this.keepsRows = this.persistence.hasRows && trustsRows(app, store)
     this.hasDueIndex = store.due !== undefined

@@ -1,0 +1,54 @@
+import { GCounterKey } from '@troupe/replicator'
+import { defineApp } from 'troupe'
+import { testApp } from 'troupe/test'
+import { expect, it } from 'vitest'
+
+const appWith = (replicator: object) =>
+  defineApp({ name: 'cache', entities: {}, durableKeys: ['cache-*'], settings: { replicator } })
+
+it('an app limits and expires its replicated keys', async () => {
+  await using t = await testApp(
+    appWith({
+      expireAfterMs: { 'cache-*': 10_000 },
+      keysMax: 1,
+      writeBehindMs: 50,
+      resendMs: undefined,
+    }),
+  )
+  const { data } = t.nodes[0]
+  const count = async (name: string) =>
+    (await t.run(data.update(GCounterKey.create(name), (hits) => hits.increment()))).type
+
+  expect([await count('cache-1'), await count('cache-2')]).toEqual([
+    'UpdateSuccess',
+    'ModifyFailure',
+  ])
+  await t.clock.advance('40s')
+  expect([...data.keys()]).toEqual([])
+})
+
+it('skipped time expires keys too', async () => {
+  await using t = await testApp(appWith({ expireAfterMs: { 'cache-*': 3_600_000 } }))
+  const { data } = t.nodes[0]
+  await t.clock.advance('2m')
+  await t.run(data.update(GCounterKey.create('cache-1'), (hits) => hits.increment()))
+  await t.clock.advance('59m')
+  expect([...data.keys()]).toEqual(['cache-1'])
+  await t.clock.advance('5m')
+
+  expect([...data.keys()]).toEqual([])
+})
+
+it.each([
+  [{ expiresAfterMs: {} }, 'expireAfterMs?'],
+  [{ durable: {} }, 'durable'],
+  [{ expireAfterMs: 60_000 }, 'settings.replicator.expireAfterMs must be an object'],
+  [{ expireAfterMs: { 'a*': '1h' } }, "settings.replicator.expireAfterMs['a*'] must be a number"],
+  [{ expireAfterMs: { '*-a': 1 } }, "* only at its end, got '*-a'"],
+  [{ keysMax: 0 }, 'settings.replicator.keysMax'],
+  [{ writeBehindMs: -1 }, 'settings.replicator.writeBehindMs'],
+  [{ types: {} }, 'settings.replicator.types'],
+  [{ areNeighbours: true }, 'settings.replicator.areNeighbours'],
+])('refuses %j by name', (replicator, text) => {
+  expect(() => appWith(replicator)).toThrow(text)
+})
