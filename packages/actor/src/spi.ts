@@ -73,3 +73,4 @@ export {
   untraced,
   type WriteListener,
 } from './telemetry/traced.ts'
+export { oldGenerationLimit, oldGenerationUsed } from './node/old-generation.ts'

@@ -1,13 +1,7 @@
-import { getHeapStatistics } from 'node:v8'
+import { oldGenerationLimit } from '@troupe/actor/spi'
 import type { Crdt } from '@troupe/crdt'
 import type { Environment } from './environment.ts'
 import type { ReplicaTable } from './replica-table.ts'
-
-/** The heap limit without V8's young generation, where nothing stays. */
-export function heapLimitBytes(): number {
-  const limit = getHeapStatistics().heap_size_limit
-  return Math.max(limit - 48 * 2 ** 20, limit / 4)
-}
 
 export interface HeapUsage {
   readonly bytes: number
@@ -45,7 +39,7 @@ export class HeapWatch {
   #changes = 0
   #dueKeys = KEYS_MIN
 
-  constructor(env: Environment, table: ReplicaTable, limitBytes: number = heapLimitBytes()) {
+  constructor(env: Environment, table: ReplicaTable, limitBytes: number = oldGenerationLimit()) {
     this.#limitBytes = limitBytes
     this.#env = env
     this.#table = table

@@ -1,6 +1,6 @@
-import type { Figure } from '@troupe/actor/spi'
+import { type Figure, oldGenerationLimit } from '@troupe/actor/spi'
 import type { PeerMetrics } from './exchange/peer.ts'
-import { heapLimitBytes, heapUsageOf } from './heap-usage.ts'
+import { heapUsageOf } from './heap-usage.ts'
 import { Replicator } from './replicator.ts'
 
 /** What a replicator holds and has counted since it started. */
@@ -107,7 +107,7 @@ export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorH
   [
     'replicator_heap_limit_bytes',
     'The heap limit of the process, without the young generation.',
-    heapLimitBytes,
+    () => oldGenerationLimit(),
   ],
   ['replicator_updates_total', 'Updates that were made on this node.', ({ updates }) => updates],
   [

@@ -128,6 +128,21 @@ it.each(['http', 'websocket'] as const)(
   },
 )
 
+it('exports a series of the failures panel before the first failure, so that rate() sees it rise', async () => {
+  const { url } = await serve()
+  const { panels } = JSON.parse(
+    readFileSync(join(root, 'packages/troupe/template/deploy/grafana.json'), 'utf8'),
+  )
+  const panel = JSON.stringify(
+    panels.find(({ title }: { title: string }) => title.startsWith('Failures')),
+  )
+  const metrics = await (await fetch(`${url}/_troupe/metrics`)).text()
+
+  expect(metrics).toMatch(
+    new RegExp(`^(${panel.match(/troupe_\w+/g)!.join('|')})\\{.*"refuse".*\\} 0$`, 'm'),
+  )
+})
+
 const hasHistory = spawnSync('git', ['cat-file', '-e', '26f12ded'], { cwd: root }).status === 0
 
 it.skipIf(!hasHistory).each([

@@ -175,7 +175,7 @@ class CoordinatorDriver {
     const { system } = cluster
     if (system.coordinatedShutdown.reason !== undefined) return
     system.log.error({ entityType: type.name }, 'shard coordinator failed; the node leaves')
-    void system.terminate('a shard coordinator failed')
+    void system.coordinatedShutdown.fail('a shard coordinator failed')
   }
 
   // ---- becoming the coordinator ----

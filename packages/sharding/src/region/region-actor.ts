@@ -371,7 +371,7 @@ class RegionDriver<M> {
     if (isExpected) return
     // Without its region the node is of no use, but its shards would stay here as long as it is a member.
     system.log.error({ entityType: this.#env.type.name }, 'shard region failed; the node leaves')
-    void system.terminate('a shard region failed')
+    void system.coordinatedShutdown.fail('a shard region failed')
   }
 
   // ---- asks for shards that are being handed off ----

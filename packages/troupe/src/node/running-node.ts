@@ -1,5 +1,11 @@
 import { type ActorSystem, askAgain, type Logger } from '@troupe/actor'
-import { checkNames, type MessageTracer, tracerOf } from '@troupe/actor/spi'
+import {
+  checkNames,
+  type MessageTracer,
+  oldGenerationLimit,
+  oldGenerationUsed,
+  tracerOf,
+} from '@troupe/actor/spi'
 import type { Cluster, ClusterSettings } from '@troupe/cluster'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
@@ -63,7 +69,6 @@ import { AppMetrics } from '../entity/metrics.ts'
 import { Scheduler } from '../entity/work/scheduler.ts'
 import { UnconfirmedWrites } from '../entity/unconfirmed-writes.ts'
 import { WorkLimit } from '../entity/work/work-limit.ts'
-import { oldGenerationLimit, oldGenerationUsed } from './heap.ts'
 import { RepairTools } from './repair-tools.ts'
 import type { RepairRequest } from '../client/repair-reports.ts'
 import { WorkGauges } from './work-gauges.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { oldGenerationLimit } from './heap.ts'
+import { oldGenerationLimit } from './old-generation.ts'
 
 const MB = 2 ** 20
 
