@@ -318,7 +318,7 @@ export class DistributedData {
 
   /** Names of all keys that are not deleted. */
   keys(): IterableIterator<string> {
-    return this.#replicator.table.names()
+    return this.#replicator.names()
   }
 
   /** How many replicas majorities are counted among, this one included; 0 until this node is a member. */

@@ -135,6 +135,7 @@ export class Replicator {
    * The entry of `key`, for readers. KEY_HAS_OTHER_TYPE is counted and thrown. Undefined: never heard of.
    */
   find(key: AnyKey): Entry | undefined {
+    if (!this.members.hasRecovered) this.#recovery?.use(key.name)
     try {
       const entry = this.table.entryOf(key)
       if (entry !== undefined) this.#housekeeping.read(entry)
@@ -143,6 +144,12 @@ export class Replicator {
       this.counters.refuse('OtherType')
       throw error
     }
+  }
+
+  /** See `DistributedData.keys`. */
+  names(): IterableIterator<string> {
+    const stored = [...(this.#recovery?.unusedNames ?? [])].filter((name) => !this.table.find(name))
+    return stored.length === 0 ? this.table.names() : [...this.table.names(), ...stored].values()
   }
 
   /** Calls `hear` at once if there is a value or was one, and from then on whenever it changed. */

@@ -31,7 +31,7 @@ export interface Return {
  * old that the others may have forgotten removals: it would bring back what they removed. And a deletion
  * may be forgotten by the others while the store remembers it: it would take with it what has been written
  * under the same name since. Both are set aside until the others have sent what they have and said how far
- * back they remember. So is a key that the others may have expired meanwhile.
+ * back they remember. So is a key that the others may have expired meanwhile, unless the program uses it.
  */
 export class Recovery {
   readonly #env: Environment
@@ -44,6 +44,8 @@ export class Recovery {
   #isSuperseded = false
   /** Keys that were set aside because they may have expired. */
   readonly #mayBeExpired = new Set<string>()
+  /** Their records, until the key is used or decided on. */
+  #unused = new Map<string, SetAside[]>()
   #aside: Iterable<SetAside> = []
   #resting: TimerTask | undefined
   #hasFailed = false
@@ -79,20 +81,24 @@ export class Recovery {
       this.#isOld = this.#awayMs > this.#usableMs
       this.#keys.opened(records.keys(), written?.aliveAt ?? this.#env.wallMs())
       const aside: SetAside[] = []
+      const unused = new Map<string, SetAside[]>()
       this.#isSuperseded = written?.isSuperseded === true
       // After a crash, the others expire nothing for a whole period.
       const unusedMs = this.#isSuperseded ? Infinity : this.#awayMs - ALIVE_MS
       await this.#inTurns(records, ([id, bytes]) => {
         const record = decodeRecord(bytes)
         if (expiryMsOf(record.name) < unusedMs) this.#mayBeExpired.add(record.name)
-        if (this.#isOld || record.type === 'Deletion' || this.#mayBeExpired.has(record.name))
-          aside.push({ ids: [id], record })
-        else {
+        if (this.#isOld || record.type === 'Deletion') aside.push({ ids: [id], record })
+        else if (this.#mayBeExpired.has(record.name)) {
+          if (!unused.has(record.name)) unused.set(record.name, [])
+          unused.get(record.name)?.push({ ids: [id], record })
+        } else {
           this.#restore([id], record)
           this.#keys.isOnDisk(record.name)
         }
       })
       this.#aside = aside
+      this.#unused = unused
       return written
     } catch (cause) {
       this.#hasFailed = true
@@ -102,6 +108,28 @@ export class Recovery {
           'if the store is damaged and other members are up, stop this node, remove its store and restart it',
         { cause },
       )
+    }
+  }
+
+  /** The keys that `use` would restore. */
+  get unusedNames(): Iterable<string> {
+    return this.#isOld ? [] : this.#unused.keys()
+  }
+
+  /** Restores a key that may have expired, so that a read or an update sees its stored value. */
+  use(name: string): void {
+    const records = this.#unused.get(name)
+    if (records === undefined || this.#isOld) return
+    this.#unused.delete(name)
+    for (const { ids, record } of records) if (!this.#isRestored(ids, record)) this.#keys.drop(ids)
+    this.#keys.rewrite(name)
+  }
+
+  *#undecided(): Generator<SetAside> {
+    yield* this.#aside
+    for (const [name, records] of this.#unused) {
+      this.#unused.delete(name)
+      yield* records
     }
   }
 
@@ -165,7 +193,7 @@ export class Recovery {
     const names = new Set<string>()
     const restored = new Set<string>()
     const lost = new Set<string>()
-    await this.#inTurns(this.#aside, ({ ids, record }) => {
+    await this.#inTurns(this.#undecided(), ({ ids, record }) => {
       names.add(record.name)
       if (hasRun && record.type === 'State' && this.#isObsolete(record.name)) {
         this.#keys.drop(ids)
