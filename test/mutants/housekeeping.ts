@@ -89,8 +89,15 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a leaving node keeps its rights',
     file: replicator('housekeeping/housekeeping'),
-    search: 'this.#values.giveRightsTo(heir)',
+    search: 'this.#values.giveRightsTo(heir.uid)',
     replacement: 'void heir',
+    ...tested,
+  },
+  {
+    name: 'housekeeping: rights go to a member without a replicator',
+    file: replicator('replicator'),
+    search: '?.isNew === false',
+    replacement: '?.isNew !== undefined',
     ...tested,
   },
   {

@@ -7,7 +7,7 @@ import {
 } from '@troupe/replicator'
 import type { LWWMap } from '@troupe/crdt'
 import { MemoryStore } from '@troupe/testkit'
-import type { SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { dataOf, replicatedCluster } from './fixture.ts'
 
@@ -118,6 +118,24 @@ describe('expiry', () => {
     expect(keysOf(b)).toEqual([])
   })
 
+  it('hides no stored key from a program that uses it right at start', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+    const [a, b] = cluster.nodes
+    const Roles = ORSetKey.create<string>('session-roles')
+    await cluster.run(dataOf(b).update(Roles, (roles) => [roles.add('admin'), roles.add('user')]))
+    await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+    await b.stop()
+    cluster.network.partition([a], [b])
+    await b.start()
+    await cluster.run(dataOf(b).update(Roles, (roles) => roles.remove('admin')))
+    const atStart = [keysOf(b), dataOf(b).read(Session)?.value]
+    cluster.network.heal()
+    await cluster.clock.advance('20s')
+
+    expect(dataOf(a).read(Roles)?.toJSON()).toEqual(['user'])
+    expect(atStart).toEqual([[Roles.name, Session.name], 1])
+  })
+
   it('keeps a stored key that a new cluster lacks', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
@@ -138,6 +156,56 @@ describe('the rights of a bounded counter', () => {
     await deploy(cluster)
 
     expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([100, 0])
+  })
+
+  it('are not doubled by a node that was stopped while cut off', async () => {
+    await using cluster = await replicatedCluster({ replicator: durable({ pruneAfterMs: 10_000 }) })
+    const [a, b, c] = cluster.nodes
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+    await cluster.clock.advance('1s')
+    b.system.coordinatedShutdown.addTask('cluster-exiting', 'cut', () =>
+      cluster.network.partition([a, c], [b]),
+    )
+    await b.stop()
+    await cluster.clock.advance('90s')
+    await cluster.run(dataOf(a).update(Stock, (stock) => stock.decrement(100)))
+    cluster.network.heal()
+    await start(cluster, b)
+    await cluster.clock.advance('5s')
+
+    expect(dataOf(a).read(Stock)?.value).toBe(0)
+    expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([0, 0, 0])
+  })
+
+  it('are not taken from the copy of a node that left before they were spent', async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 2,
+      replicator: durable({ pruneAfterMs: 10_000 }),
+    })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+    await a.stop()
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.decrement(100)))
+    await b.stop()
+    b.crash({ losesDisk: true })
+    await cluster.form()
+    await cluster.clock.advance('1m')
+
+    expect(dataOf(a).read(Stock)?.value).toBe(100)
+    expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([0, 0])
+  })
+
+  it('do not go to a member without a replicator', async () => {
+    await using cluster = await TestCluster.start({ nodes: 3 })
+    const [a, b, c] = cluster.nodes
+    await c.stop()
+    await cluster.clock.until(() => [a, b].map(dataOf).every((data) => data.isComplete))
+    await c.start()
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+    await cluster.clock.advance('10s')
+    await b.stop()
+
+    expect(dataOf(a).read(Stock)?.rights).toBe(100)
   })
 
   it('that were stranded are freed once, on however many nodes their holders are retired', async () => {

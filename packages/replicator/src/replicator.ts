@@ -697,7 +697,7 @@ export class Replicator {
 
   /**
    * This node is leaving: passes on its facts, and its rights to the first of `staying`. Returns a test of whether
-   * the node can go. It does not wait for a member without a replicator.
+   * the node can go. It skips members without a replicator.
    */
   handOver(staying: readonly UniqueAddress[], awaitsWrites: boolean): () => boolean {
     const housekeeping = this.#housekeeping
@@ -705,7 +705,14 @@ export class Replicator {
     const peerOf = (node: string): Peer | undefined => this.#dissemination.peer(node)
     const isDone = (): boolean =>
       nodes.every((node) => !housekeeping.inheritance.isSendingTo(node) && !peerOf(node)?.behind)
-    housekeeping.handOver(staying[0]?.uid)
+    housekeeping.handOver()
+    const heir = staying.find((node) => peerOf(nodeKey(node))?.isNew === false)
+    // The heir must reply first: a transfer that reached only this node's store would double the rights.
+    if (heir !== undefined) {
+      const hasReplied = (): boolean => !housekeeping.inheritance.isSendingTo(nodeKey(heir))
+      if (hasReplied()) housekeeping.giveRightsTo(heir)
+      else this.when(hasReplied, () => housekeeping.giveRightsTo(heir))
+    }
     this.when(
       () => isDone() && nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour),
       () => housekeeping.superseded(),

@@ -58,6 +58,8 @@ export class Housekeeping {
   #isLeaving = false
   /** The remaining members have all that this node has of the keys that expire. */
   #isSuperseded = false
+  /** Other members have taken the handover, and go on without this node. */
+  #hasSuccessors = false
   #runningSince = Infinity
   /** The names of the cluster's current run: one for each node that began it. */
   readonly #run = new Set<string>()
@@ -158,20 +160,26 @@ export class Housekeeping {
     this.#store()
   }
 
-  /** This node is leaving. `heir` gets its rights in bounded counters. */
-  handOver(heir: string | undefined): void {
+  /** This node is leaving. */
+  handOver(): void {
     const now = this.#env.now()
     this.#isLeaving = true
     this.#beginRun(now)
     this.#stopLeading()
-    if (heir !== undefined) this.#values.giveRightsTo(heir)
     const facts = [...this.#replicas(now), ...this.#uses(now)]
     for (const to of this.#members.others) this.inheritance.send(to, facts)
+  }
+
+  /** Transfers this node's rights in bounded counters, if `heir` is still a member. */
+  giveRightsTo(heir: UniqueAddress): void {
+    if (this.#members.accepts(nodeKey(heir))) this.#values.giveRightsTo(heir.uid)
   }
 
   /** The remaining members have acknowledged the handover and all writes. */
   superseded(): void {
     this.#isSuperseded = true
+    this.#hasSuccessors = true
+    this.#store()
   }
 
   agesReceived(from: UniqueAddress, { number, ages }: MessageOf<'Ages'>): void {
@@ -216,7 +224,9 @@ export class Housekeeping {
   #store(uses: readonly Fact[] = [], isSuperseded: boolean = false): void {
     if (this.#durable === undefined) return
     const now = this.#env.now()
-    const ages = [...this.#replicas(now), ...uses].map((fact) => ageOf(fact, now))
+    // This copy will miss what the successors spend, so it is no basis for taking over their rights.
+    const replicas = this.#hasSuccessors ? this.#pruning.facts(now) : this.#replicas(now)
+    const ages = [...replicas, ...uses].map((fact) => ageOf(fact, now))
     // Until recovery ends, the store still holds the keys of an earlier run.
     const [run] = this.#members.hasRecovered ? this.#run : []
     this.#durable.note({ ages, notedAt: this.#env.wallMs(), run, isSuperseded })
