@@ -163,8 +163,10 @@ describe('the rights of a bounded counter', () => {
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
     await cluster.clock.advance('1s')
-    b.system.coordinatedShutdown.addTask('cluster-exiting', 'cut', () =>
-      cluster.network.partition([a, c], [b]),
+    b.system.coordinatedShutdown.addTask(
+      'cluster-exiting',
+      'cut',
+      () => void cluster.network.partition([a, c], [b]),
     )
     await b.stop()
     await cluster.clock.advance('90s')
