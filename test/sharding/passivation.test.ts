@@ -36,7 +36,7 @@ describe('passivation', { timeout: 30_000 }, () => {
     await using sharded = await ShardedCluster.start()
     await sharded.where('a', '42')
     const senders = ['a', 'b', 'c'] as const
-    for (let n = 1; n <= 60; n++) {
+    for (let n = 1; n <= 120; n++) {
       for (const name of senders) sharded.ref(name, '42').tell({ type: 'Note', from: name, n })
       if (n % 5 === 0) {
         sharded.ref('b', '42').tell({ type: 'Rest' })
@@ -47,7 +47,7 @@ describe('passivation', { timeout: 30_000 }, () => {
     }
     await sharded.cluster.clock.advance('1s')
 
-    const inOrder = Array.from({ length: 60 }, (_, i) => i + 1)
+    const inOrder = Array.from({ length: 120 }, (_, i) => i + 1)
     for (const name of senders) expect(sharded.books.of('42', name)).toEqual(inOrder)
     expect(sharded.log.instances.length).toBeGreaterThan(4)
     expect(sharded.log.violations).toEqual([])

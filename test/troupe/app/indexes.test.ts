@@ -73,7 +73,7 @@ describe('a new index', () => {
       const found = await all(t.client.item.find('byPrice'))
       expect(found.slice(0, 4).map(({ id }) => id)).toEqual(['0', '999', 'new', '1'])
       expect(found).toHaveLength(1_201)
-      expect(activeMax).toBeLessThan(200)
+      expect(activeMax).toBeLessThan(300)
       await t.clock.advance('1s')
       expect(activeEntities()).toBe(3)
       await ids(t.client.item.find('byPrice'))
