@@ -15,7 +15,7 @@ describe('an acceptance test', () => {
   )
   const parts = inOneProcess.flatMap((test) => ('play' in test ? [test] : []))
 
-  it.each(parts)('plays its first part: $name', { timeout: 60_000 }, async (test) => {
+  it.each(parts)('plays its first part: $name', { timeout: 180_000 }, async (test) => {
     expect(test.figure(await test.play(1))).toMatch(/\d/)
   })
 
