@@ -7,6 +7,7 @@ type Method = 'place' | 'catches' | 'paysFirst' | 'paysMeanwhile' | 'readsCallId
 
 /** Offers 60 orders in 10 s, each with a timeout of 3 s, to a stock that serves two calls a second. */
 async function flood(method: Method, options: { shedsNestedCalls?: boolean }) {
+  let unawaited = 0
   const wallet = entity('wallet', { state: 0, methods: { pay: (self) => ++self.state } })
   const stock = entity('stock', {
     ...options,
@@ -36,6 +37,7 @@ async function flood(method: Method, options: { shedsNestedCalls?: boolean }) {
       readsCallId: async (self) =>
         (self.state = [self.callId, await self.call(stock, 'tea').reserve()]),
       async doesNotWait(self) {
+        unawaited++
         void self.call(stock, 'tea').reserve()
         await sleep(5)
         self.state = 1
@@ -62,7 +64,10 @@ async function flood(method: Method, options: { shedsNestedCalls?: boolean }) {
     (await t.inspect('stock', 'tea')).state,
     (await t.inspect('wallet', 'ann')).state,
   ]
+  const metrics = await (await t.fetch('/_troupe/metrics')).text()
   return {
+    unawaited,
+    shed: Number(/^troupe_app_shed_total.*"deadline".* (\d+)$/m.exec(metrics)?.[1]),
     replies,
     placed,
     reserved,
@@ -98,6 +103,14 @@ it.each(['paysMeanwhile', 'doesNotWait'] as const)(
     expect([reserved, paid]).toEqual([placed, method === 'paysMeanwhile' ? placed : 0])
   },
 )
+
+it('sheds a nested call that has to run at most once', async () => {
+  const { shed, unawaited, placed } = await flood('doesNotWait', { shedsNestedCalls: true })
+
+  // Each other run was ended by one refusal, and the first calls met no backlog.
+  expect(shed - (unawaited - placed)).toBeGreaterThan(0)
+  expect(shed - (unawaited - placed)).toBeLessThan(placed)
+})
 
 it('names the option once when nested calls pile up, unless it is false', async () => {
   expect(await flood('place', {})).toMatchObject({
