@@ -107,7 +107,7 @@ describe.each([process.execPath, ...node24])('%s', (node) => {
     await survives(inParallel(1_200, async (id) => outcomes.push(await watch(id))))
 
     expect(new Set(outcomes)).toEqual(new Set(['watched', 'TOO_MANY_SUBSCRIPTIONS']))
-    expect(outcomes.indexOf('TOO_MANY_SUBSCRIPTIONS')).toBeGreaterThan(200)
+    expect(outcomes.indexOf('TOO_MANY_SUBSCRIPTIONS')).toBeGreaterThan(400)
     expect([await watch('0'), ...(await unrelated())]).toEqual(['watched', 200, 'pong'])
   })
 

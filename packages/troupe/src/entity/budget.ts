@@ -85,7 +85,7 @@ export class Budget {
     const { heapBytes, heapUsed } = this.#resources
     if (this.subscribedBytes >= this.memory.bytesMax) return this.#isHeapShort()
     // The readers of results can keep copies, which no estimate sees.
-    return this.subscribedBytes >= heapBytes / 5 && heapUsed() >= NEARLY_FULL * heapBytes
+    return this.subscribedBytes >= heapBytes / 3 && heapUsed() >= NEARLY_FULL * heapBytes
   }
 
   /** For a client's read. Throws OVERLOADED if all requests are refused. */
