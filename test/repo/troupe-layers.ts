@@ -8,7 +8,7 @@ export const TROUPE_LAYERS: readonly (readonly string[])[] = [
   ['loader'],
   ['server'],
   ['node'],
-  ['entity'],
+  ['actors', 'entity'],
   ['record'],
   ['crash-guard'],
   ['store'],

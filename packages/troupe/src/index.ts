@@ -12,6 +12,9 @@ export {
   type RequiredDeps,
   type ShardedType,
 } from './api/app.ts'
+export { actor, type ActorDefinition, type ActorOptions } from './api/actor.ts'
+export { refOf } from './actors/ref-of.ts'
+export { type StoreArbiter, storeArbiter } from './store/coordination/store-arbiter.ts'
 export { type StoreLeases, storeLeases } from './store/coordination/lease-store.ts'
 export { depsOf } from './api/deps.ts'
 export type { Duration } from './duration.ts'

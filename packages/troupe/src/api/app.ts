@@ -1,7 +1,4 @@
-import type { ActorSystem } from '@troupe/actor'
 import { checkNames } from '@troupe/actor/spi'
-import type { Cluster } from '@troupe/cluster'
-import type { DistributedData } from '@troupe/replicator'
 import type { EntityRef, EntityType, StartOptions } from '@troupe/sharding'
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import { checkEdgeOptions, type EdgeOptions } from '../edge/options.ts'
@@ -16,8 +13,12 @@ import {
 import type { StreamEntry } from './data-types.ts'
 import type { FindOptions, Found, IndexPrefix, ReadOptions } from './index-types.ts'
 import type { FollowOptions, User, Watched, WatchOptions } from './live-types.ts'
+import { type ActorDefinition, checkActors } from './actor.ts'
+import type { NodeContext } from './node-context.ts'
 import { type AppSettings, checkSettings } from './settings.ts'
 import { TroupeError } from '../errors.ts'
+
+export type { NodeContext }
 
 /** A behavior-based entity type with its sharding options. */
 export interface ShardedType<M> extends StartOptions {
@@ -67,18 +68,6 @@ export type Client<E> = {
       : never
 }
 
-/** The parts of a node that exist before its dependencies and entities. */
-export interface NodeContext {
-  /** Identifies the node in logs, and its copy of the durable keys in the store. */
-  readonly name: string
-  /** The actor system, for behaviors of your own. */
-  readonly system: ActorSystem
-  /** Cluster membership. */
-  readonly cluster: Cluster
-  /** Replicated data. */
-  readonly data: DistributedData
-}
-
 /** One running node of an app. */
 export interface AppNode<E = Entities, Deps = unknown> extends NodeContext, AsyncDisposable {
   /** Calls entities anywhere in the cluster. */
@@ -98,6 +87,8 @@ export interface App<E = Entities, Deps = unknown> {
   readonly name: string
   /** Types from `entity`, and behavior-based `EntityType`s. One type may be listed under several keys. */
   readonly entities: E
+  /** Actors from `actor`. A node stops them in reverse order, after its shards have left. */
+  readonly actors?: readonly ActorDefinition<never>[]
   /** Creates each dependency once on each node. Disposable ones are disposed when the node stops. */
   readonly deps?: { readonly [K in keyof Deps]: (node: NodeContext) => Deps[K] | Promise<Deps[K]> }
   /** Replicated keys that survive a restart of all nodes. A trailing `*` matches any suffix. */
@@ -113,7 +104,7 @@ export interface App<E = Entities, Deps = unknown> {
     credentials: { readonly token: string },
     node: AppNode<NoInfer<E>, NoInfer<Deps>>,
   ): CallerOf<NoInfer<E>> | undefined | Promise<CallerOf<NoInfer<E>> | undefined>
-  /** Runs on each node when it starts: spawn other actors here. */
+  /** Runs on each node after its actors have started, and before it takes its share of the shards. */
   setup?(node: AppNode<NoInfer<E>, NoInfer<Deps>>): unknown
   /**
    * Returns the app's own routes, which `troupe dev` and `troupe start` serve. Both pass `server`, for a
@@ -166,9 +157,11 @@ export function checkApp(value: unknown): asserts value is App {
   checkName(app.name, 'an app')
   const taken = new Map<string, unknown>()
   for (const [key, entry] of Object.entries(app.entities)) {
-    const type = (entry as ShardedType<never> | undefined)?.type ?? (entry as EntityType<never>)
+    const type = typeOfEntry(entry) as EntityType<never>
     if (!(entry instanceof Definition) && typeof type?.behavior !== 'function') {
-      throw invalid(`entities.${key} must come from entity() or EntityType.create() of this Troupe`)
+      throw invalid(
+        `entities.${key} must come from entity() or EntityType.create() of this Troupe; list an actor() in actors`,
+      )
     }
     for (const name of new Set([key, type.name])) {
       if ((taken.get(name) ?? entry) !== entry)
@@ -178,6 +171,7 @@ export function checkApp(value: unknown): asserts value is App {
       taken.set(name, entry)
     }
   }
+  checkActors(app.actors ?? [], [...taken.keys()])
   const { deps = {}, durableKeys = [], workConcurrency = 1 } = app
   if (!Number.isSafeInteger(workConcurrency) || workConcurrency < 1) {
     throw invalid(`workConcurrency must be a whole number of at least 1, got ${workConcurrency}`)
@@ -194,6 +188,11 @@ export function checkApp(value: unknown): asserts value is App {
   if (app.edge !== undefined) checkEdgeOptions(app.edge)
 }
 
+/** An entry of `entities` without its sharding options. */
+export function typeOfEntry(entry: Entities[string]): Entity | EntityType<never> {
+  return (entry as ShardedType<never> | undefined)?.type ?? (entry as Entity)
+}
+
 /** The `entity()` types of an app, by the name under which they are stored. */
 export function definitionsOf({ entities }: App): ReadonlyMap<string, Definition> {
   const definitions = Object.values(entities).filter((entry) => entry instanceof Definition)
@@ -207,6 +206,7 @@ function invalid(message: string): TroupeError {
 const OPTIONS: Readonly<Record<keyof App, true>> = {
   name: true,
   entities: true,
+  actors: true,
   deps: true,
   durableKeys: true,
   edge: true,

@@ -1,4 +1,4 @@
-import { type ActorSystem, askAgain, type Logger } from '@troupe/actor'
+import { type ActorRef, type ActorSystem, askAgain, type Logger } from '@troupe/actor'
 import {
   checkNames,
   type MessageTracer,
@@ -24,9 +24,11 @@ import {
   definitionsOf,
   type Entities,
   type ListQuery,
-  type NodeContext,
   type ShardedType,
 } from '../api/app.ts'
+import { startActors } from '../actors/app-actors.ts'
+import { directories, directoryOf } from '../actors/ref-of.ts'
+import type { NodeContext } from '../api/node-context.ts'
 import { replicatorSettingsOf } from '../api/settings.ts'
 import { type NodeCall, withAttempt } from './attempt.ts'
 import { type CrashGuard, NO_GUARD } from '../crash-guard/guard.ts'
@@ -146,6 +148,8 @@ export class RunningNode implements AppNode, Environment, Transport {
   readonly client: Client<Entities> = {}
   /** Every entity type, by its key in `entities`. */
   readonly shards: Map<string, Shards<never>> = new Map()
+  /** The refs of the app's `actors`, by name. */
+  actors: ReadonlyMap<string, ActorRef<never>> = new Map()
   readonly workLimit: WorkLimit
   readonly suspectLimit: WorkLimit = new WorkLimit(1)
   readonly eraseLimit: WorkLimit = new WorkLimit(16)
@@ -162,6 +166,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     const node = new RunningNode(app, cluster, options)
     await node.#createDeps(options.deps ?? {})
     node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
+    node.actors = startActors(node, app.actors ?? [], node.timers)
+    directories.set(node.system, directoryOf(node, app.entities, node.actors))
     node.#drainTasks(options.drainMs ?? DRAIN_MS)
     // Only a warning depends on it, so its failure must not count against the health of the store.
     node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})

@@ -59,6 +59,16 @@ export async function openAppStore(
   }
 }
 
+/** The coordination records alone, for a program without an app. */
+export async function openRecords(store: string): Promise<Records> {
+  const records = await recordsOf(store, false)
+  await records.open().catch(async (cause: unknown) => {
+    await records.close()
+    throw notOpened(records.place, cause)
+  })
+  return records
+}
+
 export async function recordsOf(setting: string, isApp: boolean): Promise<Records> {
   if (!isPostgres(setting)) return new FolderRecords(setting)
   return new (await import('./coordination/postgres-records.ts')).PostgresRecords(setting, isApp)

@@ -1,4 +1,5 @@
 import type { EntityRef } from '@troupe/sharding'
+import { directories, type Directory } from '../actors/ref-of.ts'
 import type { App } from '../api/app.ts'
 import { durationMs } from '../duration.ts'
 import { Definition } from '../api/entity.ts'
@@ -58,6 +59,11 @@ export function harness(app: App, backend: Backend): TestHarness {
       await waitFor(backend, () => machine.node?.isReady === true, 10_000)
     },
   })
+  const nodes = machines.map((machine) => {
+    const node = nodeOf(machine)
+    directories.set(node, testDirectory(new Router(backend, subscriptions, [machine])))
+    return node
+  })
   return {
     ...backend.messages.tools(
       () => running(machines.find(({ node }) => node) ?? any.machine).system,
@@ -67,7 +73,7 @@ export function harness(app: App, backend: Backend): TestHarness {
       await deploys.deploy(release, options)
       return clientFor(release as unknown as App) as never
     },
-    nodes: machines.map(nodeOf) as unknown as TestHarness['nodes'],
+    nodes: nodes as unknown as TestHarness['nodes'],
     network: {
       partition(...groups) {
         const all = machines.map(({ name }) => name)
@@ -265,6 +271,35 @@ function clientOf(app: App, router: Router): object {
       entry instanceof Definition ? entityClient(router, key) : behaviorClient(key),
     ]),
   )
+}
+
+/** `refOf` for a test's node: awaiting a reply runs virtual time, and a ref still works after the node has restarted. */
+function testDirectory(router: Router): Directory {
+  return (definition, id, options) => {
+    const refOn = ({ system }: RunningNode): EntityRef<never> =>
+      directories.get(system)?.(definition, id) as EntityRef<never>
+    let ref = refOn(running(router.machine))
+    if (definition instanceof Definition)
+      return entityClient(router, definition.name)(id as string, options)
+    const senders: Pick<EntityRef<never>, 'tell' | 'ask' | 'start'> = {
+      tell: (message) => refOn(running(router.machine)).tell(message),
+      ask: (...args) => router.on((node) => refOn(node).ask(...args)),
+      start: (...args) => router.on((node) => refOn(node).start(...args)),
+    }
+    const current = (): EntityRef<never> => {
+      const { node } = router.machine
+      return node === undefined ? ref : (ref = refOn(node))
+    }
+    // A test may put the ref into a message, so it has to pass as the real one. `internal` unwraps `guardianRef`.
+    return new Proxy(ref, {
+      get(target, key) {
+        if (key === 'guardianRef') return current()
+        const owner = Object.hasOwn(senders, key) && key in target ? senders : current()
+        const value: unknown = Reflect.get(owner, key)
+        return typeof value === 'function' && key !== 'constructor' ? value.bind(owner) : value
+      },
+    })
+  }
 }
 
 function running(machine: Machine): RunningNode {

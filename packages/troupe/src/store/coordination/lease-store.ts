@@ -1,6 +1,6 @@
 import type { Lease, UniqueAddress } from '@troupe/cluster'
 import { TroupeError } from '../../errors.ts'
-import { notOpened, recordsOf } from '../open-store.ts'
+import { openRecords } from '../open-store.ts'
 import { RecordLease, RENEW_MS } from './record-lease.ts'
 
 /** The leases of one store. */
@@ -17,11 +17,7 @@ export interface StoreLeases {
  * Rejects with START_FAILED if the store cannot be used.
  */
 export async function storeLeases(store: string): Promise<StoreLeases> {
-  const records = await recordsOf(store, false)
-  await records.open().catch(async (cause: unknown) => {
-    await records.close()
-    throw notOpened(records.place, cause)
-  })
+  const records = await openRecords(store)
   const held = new Set<RecordLease>()
   const host = { held, records, now: () => performance.now() }
   const timer = setInterval(() => held.forEach((lease) => void lease.renew()), RENEW_MS).unref()

@@ -1,0 +1,63 @@
+import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
+import {
+  type ActorCell,
+  internal,
+  isBusy,
+  stopAfterMailbox,
+  SystemMessage,
+} from '@troupe/actor/spi'
+import { ClusterSingleton } from '@troupe/cluster'
+import type { ActorDefinition } from '../api/actor.ts'
+import type { NodeContext } from '../api/node-context.ts'
+import type { Timers } from '../timers.ts'
+
+const RESTART = SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 })
+/** How long all actors of a stopping node have for their messages and pending results. */
+const DRAIN_MS = 5_000
+/** How long an actor then has for the messages that the actors stopped before it have sent. */
+const MAILBOX_MS = 1_000
+const POLL_MS = 5
+
+/** Starts the `actors` of an app on one node, and returns their refs by name. That of a singleton is its proxy. */
+export function startActors(
+  node: NodeContext,
+  definitions: readonly ActorDefinition<never>[],
+  timers: Timers,
+): ReadonlyMap<string, ActorRef<never>> {
+  const { system } = node
+  const refs = new Map<string, ActorRef<never>>()
+  const local: ActorCell[] = []
+  for (const { name, create, isSingleton } of definitions) {
+    const behavior = (): Behavior<never> =>
+      Behaviors.supervise(Behaviors.setup<never>(() => create(node))).onFailure(RESTART)
+    const ref = isSingleton
+      ? ClusterSingleton.get(system).init({ name, behavior })
+      : system.systemActorOf(behavior(), name)
+    refs.set(name, ref)
+    if (!isSingleton) local.push(internal(ref) as ActorCell)
+  }
+  if (local.length > 0)
+    system.coordinatedShutdown.addTask('cluster-exiting', 'stop the actors of the app', () =>
+      stopInReverse(local, timers),
+    )
+  return refs
+}
+
+/** Stops one actor at a time, so that each can use the actors listed before it until its end. */
+async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Promise<void> {
+  const until = async (isDone: () => boolean, timeoutMs: number): Promise<void> => {
+    const deadline = timers.elapsed() + timeoutMs
+    while (!isDone() && !timers.isStopped && timers.elapsed() < deadline)
+      await timers.sleep(POLL_MS)
+  }
+  const drainedAt = timers.elapsed() + DRAIN_MS
+  for (const actor of actors.toReversed()) {
+    await until(() => !actors.some(isBusy), drainedAt - timers.elapsed())
+    if (actor.isTerminated) continue
+    stopAfterMailbox(actor)
+    await until(() => actor.isTerminated, MAILBOX_MS)
+    actor.tellSystem(new SystemMessage('Stop'))
+    // Closing a resource has its own time limit.
+    await until(() => actor.isTerminated, Infinity)
+  }
+}

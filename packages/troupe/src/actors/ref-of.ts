@@ -1,0 +1,115 @@
+import type { ActorRef, ActorSystem } from '@troupe/actor'
+import type { EntityRef, EntityType } from '@troupe/sharding'
+import { type ActorDefinition, isActorDefinition } from '../api/actor.ts'
+import { type AppNode, type Entities, typeOfEntry } from '../api/app.ts'
+import {
+  type CallOptions,
+  Definition,
+  type Entity,
+  type Handle,
+  type Shape,
+} from '../api/entity.ts'
+import { TroupeError } from '../errors.ts'
+
+/**
+ * The ref of an `actor()` of the app: this node's instance, or the singleton wherever it runs.
+ * `where` is an actor's context, a node, or a test's node.
+ *
+ * @example
+ * ```ts
+ * refOf(context, Mailer).tell({ type: 'Send', to })
+ * ```
+ */
+export function refOf<M>(
+  where: { readonly system: ActorSystem },
+  definition: ActorDefinition<M>,
+): ActorRef<M>
+/**
+ * The ref of a sharded actor of the app. Its first message starts it, on the node that has its shard.
+ *
+ * @example
+ * ```ts
+ * const bid = await request(refOf(context, CampaignEntity, 'tea'), { type: 'RequestBid', slot })
+ * ```
+ */
+export function refOf<M>(
+  where: { readonly system: ActorSystem },
+  definition: EntityType<M>,
+  id: string,
+): EntityRef<M>
+/**
+ * The methods of an `entity()` of the app.
+ *
+ * @example
+ * ```ts
+ * await refOf(context, account, 'savings', { timeout: '10s' }).deposit(5)
+ * ```
+ */
+export function refOf<Methods, Deps, S extends Shape>(
+  where: { readonly system: ActorSystem },
+  definition: Entity<Methods, Deps, S> & { readonly isSingleton?: never },
+  id: string,
+  options?: CallOptions<S['caller']>,
+): Handle<Methods>
+export function refOf(
+  where: { readonly system: ActorSystem },
+  definition: Named,
+  id?: string,
+  options?: CallOptions,
+): unknown {
+  const find = directories.get(where) ?? directories.get(where?.system)
+  if (find !== undefined) return find(definition, id, options)
+  throw new TroupeError(
+    'INVALID_SETTING',
+    "the first argument of refOf must be an actor's context or a node of a running app, such as t.nodes[0] in a test. Dependencies are created before the actors: call refOf when a dependency is used, not in its factory",
+  )
+}
+
+interface Named {
+  readonly name: string
+}
+
+/** Does the work of `refOf` for one node. */
+export type Directory = (definition: Named, id?: string, options?: CallOptions) => object
+
+/** By actor system, and by the node object of a test. */
+export const directories: WeakMap<object, Directory> = new WeakMap()
+
+/** Finds a definition by its name and kind, so that the definition of another release works too. */
+export function directoryOf(
+  { name: node, client }: AppNode,
+  entities: Entities,
+  actors: ReadonlyMap<string, ActorRef<never>>,
+): Directory {
+  type ById = (id: string, options?: CallOptions) => object
+  const [stored, sharded] = [new Map<string, ById>(), new Map<string, ById>()]
+  for (const [key, entry] of Object.entries(entities)) {
+    const types = entry instanceof Definition ? stored : sharded
+    types.set(typeOfEntry(entry).name, client[key] as unknown as ById)
+  }
+  const find = <T>(listed: ReadonlyMap<string, T>, name: string, kind: string): T => {
+    const found = listed.get(name)
+    if (found !== undefined) return found
+    const list = listed === actors ? 'actors' : 'entities'
+    throw new TroupeError(
+      'UNKNOWN_ENTITY',
+      `the app on node ${node} lists no ${kind} named ${name}; add it to ${list} in defineApp. Listed: ${[...listed.keys()].join(', ') || 'none'}`,
+    )
+  }
+  return (definition, id, options) => {
+    const name = definition?.name
+    if (typeof name !== 'string') {
+      const message =
+        'the second argument of refOf must come from actor(), EntityType.create() or entity()'
+      throw new TroupeError('INVALID_DEFINITION', message)
+    }
+    if (isActorDefinition(definition) !== (id === undefined)) {
+      const problem = id === undefined ? 'is an entity type; pass an' : 'is an actor(); pass no'
+      throw new TroupeError('INVALID_ENTITY_ID', `${name} ${problem} id to refOf`)
+    }
+    if (id === undefined) return find(actors, name, 'actor()')
+    return definition instanceof Definition
+      ? find(stored, name, 'entity()')(id, options)
+      : find(sharded, name, 'EntityType')(id)
+  }
+}

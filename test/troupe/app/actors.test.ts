@@ -1,0 +1,154 @@
+import { actor, defineApp, depsOf, entity, refOf } from 'troupe'
+import { type ActorRef, Behaviors } from 'troupe/actor'
+import { type EntityRef, EntityType } from 'troupe/sharding'
+import { testApp } from 'troupe/test'
+import { describe, expect, expectTypeOf, it } from 'vitest'
+
+type Command = { type: 'Count'; replyTo: ActorRef<string> } | { type: 'Fail' }
+
+/** Replies with its label and the number of requests so far. */
+function counting(label: string) {
+  let count = 0
+  return Behaviors.receive<Command>((message) => {
+    if (message.type === 'Fail') throw new Error('bad message')
+    message.replyTo.tell(`${label}${++count}`)
+    return Behaviors.same
+  })
+}
+
+const count = (ref: Pick<EntityRef<Command>, 'ask'>) =>
+  ref.ask<string>((replyTo) => ({ type: 'Count', replyTo }), { timeoutMs: 60_000 })
+
+const Local = actor('local', ({ name }) => counting(name))
+const Single = actor('single', ({ name }) => counting(name), { singleton: true })
+const Sharded = EntityType.create('sharded', ({ id }) => counting(id))
+const stored = entity('stored', { state: 0, methods: { add: (self) => ++self.state } })
+const app = defineApp({
+  name: 'shop',
+  entities: { byKey: Sharded, stored },
+  actors: [Local, Single],
+})
+
+describe('actor()', () => {
+  it('runs on each node, or once in the cluster', async () => {
+    await using t = await testApp(app)
+    const replies = []
+    for (const definition of [Local, Single])
+      for (const node of t.nodes) replies.push(await count(refOf(node, definition)))
+    expect(replies).toEqual(['a1', 'b1', 'c1', 'a1', 'a2', 'a3'])
+  })
+
+  it.each([Local, Single])('restarts $name with new state, and keeps its mailbox', async (each) => {
+    await using t = await testApp(app, { nodes: 1 })
+    const ref = refOf({ system: t.nodes[0].system }, each)
+    await t.run(count(ref))
+    const failedAt = t.clock.now()
+    ref.tell({ type: 'Fail' })
+    expect(await t.run(count(ref))).toBe('a1')
+    expect(t.clock.now() - failedAt).toBeGreaterThanOrEqual(100)
+  })
+
+  it('starts after the dependencies, and replies to setup', async () => {
+    const Labelled = actor('labelled', ({ system }) =>
+      counting(depsOf<{ label: string }>(system).label),
+    )
+    const replies: string[] = []
+    await using _ = await testApp(
+      defineApp({
+        name: 'shop',
+        entities: {},
+        actors: [Labelled, Single],
+        deps: { label: () => Promise.resolve('x') },
+        async setup(node) {
+          replies.push(await count(refOf(node, Labelled)), await count(refOf(node, Single)))
+        },
+      }),
+    )
+    expect(replies.sort()).toEqual(['a1', 'a2', 'a3', 'x1', 'x1', 'x1'])
+  })
+
+  it.each<[string, () => unknown]>([
+    ['two actors are named local', () => defineApp({ ...app, actors: [Local, Local] })],
+    [
+      'an actor and an entity type are named byKey',
+      () => defineApp({ ...app, actors: [actor('byKey', () => Behaviors.ignore)] }),
+    ],
+    ['actors[0] must come from actor()', () => defineApp({ ...app, actors: [Sharded as never] })],
+    ['actors must be an array', () => defineApp({ ...app, actors: { Local } as never })],
+    ['list an actor() in actors', () => defineApp({ name: 'shop', entities: { Local } })],
+    ['the name of an actor', () => actor('a/b', () => Behaviors.ignore)],
+    ['needs a synchronous function', () => actor('x', Behaviors.ignore as never)],
+    ['Behaviors.withResource', () => actor('x', (async () => {}) as never)],
+    ['singelton', () => actor('x', () => Behaviors.ignore, { singelton: true } as never)],
+  ])('refuses a wrong definition: %s', (message, define) => {
+    expect(define).toThrow(message)
+  })
+})
+
+describe('refOf', () => {
+  it('reaches every kind of definition from an actor', async () => {
+    const Caller = actor('caller', () =>
+      Behaviors.receive<{ replyTo: ActorRef<unknown[]> }>(async ({ replyTo }, context) => {
+        const refs = [refOf(context, Local), refOf(context, Single), refOf(context, Sharded, 'x')]
+        replyTo.tell(await Promise.all([...refs.map(count), refOf(context, stored, 'x').add()]))
+        return Behaviors.same
+      }),
+    )
+    await using t = await testApp({ ...app, actors: [Caller, Local, Single] })
+    const reply = refOf(t.nodes[1], Caller).ask((replyTo) => ({ replyTo }), { timeoutMs: 10_000 })
+    expect(await reply).toEqual(['b1', 'a1', 'x1', 1])
+  })
+
+  it('works across a deploy, with the definitions of the earlier release', async () => {
+    await using t = await testApp(app, { nodes: 2 })
+    const [a] = t.nodes
+    const [local, sharded, handle] = [
+      refOf(a, Local),
+      refOf(a, Sharded, 'x'),
+      refOf(a, stored, 'x'),
+    ]
+    expectTypeOf(local).toEqualTypeOf<ActorRef<Command>>()
+    expectTypeOf(sharded).toEqualTypeOf<EntityRef<Command>>()
+    expectTypeOf(await handle.add()).toEqualTypeOf<number>()
+    await t.deploy({ ...app, actors: [actor('local', () => counting('next')), Single] })
+    expect([await count(local), await count(sharded), await handle.add()]).toEqual([
+      'next1',
+      'x1',
+      2,
+    ])
+  })
+
+  it('gives a test refs that cross a link inside a message', async () => {
+    type Target = Pick<EntityRef<Command>, 'tell'>
+    const Forwarder = actor(
+      'forwarder',
+      () =>
+        Behaviors.receive<{ to: Target; replyTo: ActorRef<string> }>(({ to, replyTo }) => {
+          to.tell({ type: 'Count', replyTo })
+          return Behaviors.same
+        }),
+      { singleton: true },
+    )
+    await using t = await testApp({ ...app, actors: [Local, Forwarder] })
+    const [, b] = t.nodes
+    const via = (to: Target) =>
+      refOf(b, Forwarder).ask((replyTo) => ({ to, replyTo }), { timeoutMs: 10_000 })
+    expect([await via(refOf(b, Local)), await via(refOf(b, Sharded, 'x'))]).toEqual(['b1', 'x1'])
+    const real = refOf({ system: b.system }, Local)
+    expect([real.equals(refOf(b, Local)), refOf(b, Local).equals(real)]).toEqual([true, true])
+  })
+
+  it('names what is wrong with its arguments', async () => {
+    await using t = await testApp({ ...app, actors: [Single] }, { nodes: 1 })
+    const [a] = t.nodes
+    expect(() => refOf(a, Local)).toThrow(/no actor\(\) named local; add it to actors.*: single/)
+    const Other = EntityType.create('stored', () => Behaviors.ignore)
+    expect(() => refOf(a, Other, 'x')).toThrow(/no EntityType named stored.*: sharded/)
+    // @ts-expect-error An entity type needs an id.
+    expect(() => refOf(a, Sharded)).toThrow('pass an id')
+    // @ts-expect-error An actor has no id.
+    expect(() => refOf(a, Single, 'x')).toThrow('pass no id')
+    expect(() => refOf(t as never, Single)).toThrow('such as t.nodes[0]')
+    expect(() => refOf(a, 'single' as never)).toThrow('must come from actor()')
+  })
+})
