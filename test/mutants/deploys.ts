@@ -7,6 +7,41 @@ const gracefulStop = ['test/troupe/app/graceful-stop']
 /** Nodes that start and stop in a deploy. */
 export const deployMutants: readonly Mutant[] = [
   {
+    name: 'a joining host gets shards before its replica is complete',
+    file: at('region-actor'),
+    search: 'data.isComplete ||',
+    replacement: 'true ||',
+    tests: ['test/sharding/joining-host'],
+  },
+  {
+    name: 'a joining host waits for a member without a replicator',
+    file: at('region-actor'),
+    search: ' || standby.awaitsNoHost(awaited)',
+    replacement: '',
+    tests: ['test/sharding/joining-host'],
+  },
+  {
+    name: 'a joining host gives back the shards of behaviors',
+    file: at('region-actor'),
+    search: 'givesBackShards && (',
+    replacement: '(',
+    tests: ['test/sharding/joining-host'],
+  },
+  {
+    name: 'a joining host is passed over at a cold start',
+    file: 'packages/sharding/src/coordinator/coordinator.ts',
+    search: 'isBusy || this.#awaitsStandby',
+    replacement: 'isBusy',
+    tests: ['test/sharding/joining-host'],
+  },
+  {
+    name: 'a joining host is not awaited by the last ready node',
+    file: 'packages/sharding/src/coordinator/coordinator.ts',
+    search: 'TAKEOVER_MS = 3_000',
+    replacement: 'TAKEOVER_MS = 0',
+    tests: ['test/sharding/joining-host'],
+  },
+  {
     name: 'a node on standby hosts before its peers have answered',
     file: at('standby'),
     search: 'else if (ready + awaited < needed)',
@@ -37,7 +72,8 @@ export const deployMutants: readonly Mutant[] = [
   {
     name: 'a node on standby keeps its shards beside a ready node',
     file: at('region-actor'),
-    search: '    if (hasChanged || isRetry) this.#perform(this.#region.giveBackShards())\n',
+    search:
+      '    if (givesBackShards && (hasChanged || isRetry)) this.#perform(this.#region.giveBackShards())\n',
     replacement: '',
     tests: standby,
   },

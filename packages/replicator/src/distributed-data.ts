@@ -109,6 +109,11 @@ export class DistributedData {
     return this.#replicator.durable?.isDurable(name) ?? false
   }
 
+  /** @internal Whether this node is incomplete because it lacks the data of the member with this node key. */
+  awaitsStateOf(node: string): boolean {
+    return this.#replicator.members.awaited.includes(node)
+  }
+
   /** @internal Stores the keys with this prefix too, if the node has a durable store. */
   makeDurable(prefix: string): void {
     this.#replicator.durable?.addPrefix(prefix)

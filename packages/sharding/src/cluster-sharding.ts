@@ -62,6 +62,7 @@ export interface StartOptions {
 export class ClusterSharding {
   readonly #cluster: Cluster
   readonly #started = new Map<string, Started>()
+  #isInSetup = false
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster
@@ -95,11 +96,22 @@ export class ClusterSharding {
   }
 
   /**
+   * Until `endStandby`, this node gets shards only while no other node is ready. It keeps those shards, because a
+   * handoff would erase the memory of their entities. Call it before starting a type.
+   *
+   * @internal
+   */
+  beginStandby(): void {
+    this.#isInSetup = true
+  }
+
+  /**
    * From now on this node takes its share of the types that were started on standby.
    *
    * @internal
    */
   endStandby(): void {
+    this.#isInSetup = false
     for (const started of this.#started.values()) started.endStandby()
   }
 
@@ -162,7 +174,8 @@ export class ClusterSharding {
       settings,
       role,
       isHosting,
-      standby: isHosting && options.standby === true,
+      awaitsSetup: this.#isInSetup || options.standby === true,
+      givesBackShards: options.standby === true,
       finishing: options.finishing,
       coordinatorRole,
       options: common,

@@ -20,8 +20,10 @@ export interface Environment<M = never> {
   readonly role: string | undefined
   /** False: this node routes to entities but hosts none. */
   readonly isHosting: boolean
-  /** The type was started on standby: see `StartOptions`. */
-  readonly standby: boolean
+  /** The region stays on standby until `endStandby`. Every region does so until its replica is complete. */
+  readonly awaitsSetup: boolean
+  /** On standby, the region hands its shards to a node that has become ready. */
+  readonly givesBackShards: boolean
   /** Undefined: handlers get no time beyond `leaveTimeoutMs`. */
   readonly finishing: Finishing | undefined
   /** Of the nodes that coordinate. Undefined: any does. */

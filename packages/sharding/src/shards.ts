@@ -73,7 +73,7 @@ export class StartedShards<M> implements Shards<M> {
     const { system, self } = cluster
     const needsLeases = env.leases !== undefined
     const region = new Region({ self, shards: settings.shards, isHosting, needsLeases })
-    if (env.standby) region.standBy(false)
+    if (isHosting && (env.awaitsSetup || !env.data.isComplete)) region.standBy(false)
     this.#env = env
     this.#region = region
     this.#router = new EnvelopeRouter(env, region, (route) => this.#actor.tell(route))
@@ -101,7 +101,7 @@ export class StartedShards<M> implements Shards<M> {
   }
 
   endStandby(): void {
-    if (this.#env.standby) this.#actor.tell({ type: 'EndStandby' })
+    if (this.#env.awaitsSetup) this.#actor.tell({ type: 'SetupEnded' })
   }
 
   /** Before the node leaves the cluster, it hands off its shards and then the coordinator. */

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
 import { pino } from 'pino'
-import { defineApp, entity, start } from 'troupe'
-import { Behaviors } from 'troupe/actor'
-import { ClusterSingleton } from 'troupe/cluster'
+import { defineApp, entity, start, storeArbiter } from 'troupe'
+import { ActorSystem, Behaviors } from 'troupe/actor'
+import { Cluster, ClusterSingleton } from 'troupe/cluster'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { storeLeases } from '../../../packages/troupe/src/store/coordination/lease-store.ts'
 import { recordsOf } from '../../../packages/troupe/src/store/open-store.ts'
@@ -58,6 +58,27 @@ describe.each(programs ? ['a folder', 'PostgreSQL'] : ['a folder'])(
   'coordination through %s',
   (kind) => {
     const newStore = async () => (kind === 'a folder' ? join(folder, `${++stores}`) : newDatabase())
+
+    it('forms a cluster without an app through storeArbiter, and removes a silent node of two', async () => {
+      const store = await newStore()
+      async function member() {
+        const arbiter = await storeArbiter(store)
+        const system = ActorSystem.create(Behaviors.empty, 'shop', { logger })
+        const cluster = await Cluster.start(system, { host: '127.0.0.1', arbiter })
+        await cluster.whenUp({ timeoutMs: 30_000 })
+        return { arbiter, system, cluster }
+      }
+      const [first, second] = [await member(), await member()]
+      expect(second.cluster.state.members).toHaveLength(2)
+      first.arbiter.read = () => Promise.reject(new Error('unreachable'))
+      await first.cluster.remoting.shutdown()
+      await vi.waitFor(() => expect(second.cluster.state.members).toHaveLength(1), 30_000)
+      expect(second.cluster.selfMember?.status).toBe('Up')
+      for (const { system, arbiter } of [second, first]) {
+        await system.coordinatedShutdown.run('test ended', 'cluster-shutdown')
+        await arbiter.close()
+      }
+    })
 
     it('lets exactly one of several concurrent swaps succeed', async () => {
       const store = await newStore()

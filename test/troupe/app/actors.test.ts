@@ -95,7 +95,9 @@ describe('refOf', () => {
       }),
     )
     await using t = await testApp({ ...app, actors: [Caller, Local, Single] })
-    const reply = refOf(t.nodes[1], Caller).ask((replyTo) => ({ replyTo }), { timeoutMs: 10_000 })
+    const reply = refOf(t.nodes[1], Caller).ask<unknown[]>((replyTo) => ({ replyTo }), {
+      timeoutMs: 10_000,
+    })
     expect(await reply).toEqual(['b1', 'a1', 'x1', 1])
   })
 
@@ -132,7 +134,7 @@ describe('refOf', () => {
     await using t = await testApp({ ...app, actors: [Local, Forwarder] })
     const [, b] = t.nodes
     const via = (to: Target) =>
-      refOf(b, Forwarder).ask((replyTo) => ({ to, replyTo }), { timeoutMs: 10_000 })
+      refOf(b, Forwarder).ask<string>((replyTo) => ({ to, replyTo }), { timeoutMs: 10_000 })
     expect([await via(refOf(b, Local)), await via(refOf(b, Sharded, 'x'))]).toEqual(['b1', 'x1'])
     const real = refOf({ system: b.system }, Local)
     expect([real.equals(refOf(b, Local)), refOf(b, Local).equals(real)]).toEqual([true, true])

@@ -76,3 +76,12 @@ describe('shards to move', () => {
     expect(Math.max(...sizes) - Math.min(...sizes)).toBeLessThanOrEqual(1)
   })
 })
+
+it('gives a canary at most a quarter more than an even share of the shards', () => {
+  const hosts = hostsWith({ a: 10, b: 10, c: 10, d: 10, e: 10, f: 10, g: 10 }, { g: '2.0.0' })
+  for (let shard = 70; shard < 100; shard++) {
+    const chosen = leastShards({ shards: 100 }).allocate(shard, hosts)
+    hosts.find((host) => host === chosen)?.shards.push(shard)
+  }
+  expect(hosts.map(({ shards }) => shards.length)).toEqual([14, 14, 14, 14, 13, 13, 18])
+})

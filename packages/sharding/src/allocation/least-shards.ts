@@ -1,14 +1,20 @@
 import type { ShardId } from '../shard-id.ts'
-import type { ShardAllocation, ShardHost } from './shard-allocation.ts'
+import type { AllocationContext, ShardAllocation, ShardHost } from './shard-allocation.ts'
 
 /**
  * Every node gets as many shards as any other: a new home is the node with the fewest. During a rolling
  * update it is one that runs the newest version already, so that shards move once and not with every
- * node that is replaced. The default.
+ * node that is replaced. Such a node gets at most a quarter more than an even share, so that a canary does not
+ * take all the shards of crashed nodes. The default.
  */
-export function leastShards(): ShardAllocation {
-  return { allocate: (_shard, hosts) => leastLoaded(hosts), rebalance: surplus }
+export function leastShards(context?: Pick<AllocationContext, 'shards'>): ShardAllocation {
+  const total = context?.shards ?? Infinity
+  const withRoom = (hosts: readonly ShardHost[]): readonly ShardHost[] =>
+    hosts.filter(({ shards }) => shards.length < (SHARE_MAX * total) / hosts.length)
+  return { allocate: (_shard, hosts) => leastLoaded(withRoom(hosts)), rebalance: surplus }
 }
+
+const SHARE_MAX = 1.25
 
 /** The node with the fewest shards among those of the newest version; the first among equals. */
 export function leastLoaded(hosts: readonly ShardHost[]): ShardHost | undefined {

@@ -68,6 +68,12 @@ export class Coordinator {
   #isOpen = false
   /** Rebalance rounds that may still follow each other without a pause. */
   #eagerRounds = 0
+  /** By node key: when its region was first seen on standby. */
+  #standbySince: ReadonlyMap<string, number> = new Map()
+  /** During a cold start, new shards wait briefly for a region on standby. They would otherwise move to it at once. */
+  #awaitsStandby = false
+  /** Since when leaving regions have had no host to hand their shards to. */
+  #hostlessSince: number | undefined
 
   /** `stored`: what predecessors have stored. */
   constructor(
@@ -220,7 +226,7 @@ export class Coordinator {
   /** Gives a shard without a home one, if that is possible now. */
   #allocate(shard: ShardId): readonly CoordinatorEffect[] {
     const isBusy = this.#homes.isTaken(shard) || this.#lost.has(shard)
-    const home = isBusy ? undefined : this.#nextHome(shard)
+    const home = isBusy || this.#awaitsStandby ? undefined : this.#nextHome(shard)
     return home === undefined ? [] : this.#homes.store(shard, { home, isRunning: false })
   }
 
@@ -259,6 +265,7 @@ export class Coordinator {
   /** Time has passed: lost homes may have stopped, moves may need a reminder or have taken too long. */
   tick(now: number): readonly CoordinatorEffect[] {
     this.#openIfReady(now)
+    this.#reviewStandby(now)
     const ended = this.#lost.tick(now)
     const effects: CoordinatorEffect[] = []
     // Shards that nobody asks for get a home when somebody does.
@@ -286,6 +293,13 @@ export class Coordinator {
       effects.push(...this.#allocate(shard))
     }
     return effects
+  }
+
+  #reviewStandby(now: number): void {
+    const before = this.#standbySince
+    const keys = now < (this.#start.coldStartUntil ?? -Infinity) ? this.#regions.onStandby : []
+    this.#standbySince = new Map(keys.map((key) => [key, before.get(key) ?? now]))
+    this.#awaitsStandby = now - Math.max(...this.#standbySince.values()) < COLD_STANDBY_MS
   }
 
   #openIfReady(now: number): void {
@@ -322,8 +336,12 @@ export class Coordinator {
 
   #moveFromLeaving(now: number): readonly CoordinatorEffect[] {
     const { leaving } = this.#regions
+    const isHostless = this.#isOpen && leaving.length > 0 && this.#choice().length === 0
+    this.#hostlessSince = isHostless ? (this.#hostlessSince ?? now) : undefined
     if (!this.#isOpen || leaving.length === 0) return []
-    if (this.#choice().length === 0) {
+    if (this.#hostlessSince !== undefined) {
+      // A region on standby takes shards as soon as it notices that no host is ready.
+      if (this.#regions.onStandby.length > 0 && now - this.#hostlessSince < TAKEOVER_MS) return []
       return leaving.map((node) => send(node, { type: 'NobodyTakesOver' }))
     }
     const effects: CoordinatorEffect[] = []
@@ -402,3 +420,5 @@ const WAITING =
   'shards of a removed node are reallocated after the removal margin; their messages are buffered until then'
 /** Homes found in one turn for shards that nobody has asked for. */
 const BATCH = 200
+const COLD_STANDBY_MS = 500
+const TAKEOVER_MS = 3_000

@@ -55,6 +55,14 @@ export class Regions {
     return this.#hosts.isForming === true || !this.isComplete
   }
 
+  /** The keys of the reachable members that could host, but take no shards yet. */
+  get onStandby(): readonly string[] {
+    return [...this.#hosts.reachable.keys()].filter((key) => {
+      const region = this.#regions.get(key)
+      return region?.isHosting === false && !region.isLeaving
+    })
+  }
+
   has(node: UniqueAddress): boolean {
     return this.#regions.has(nodeKey(node))
   }

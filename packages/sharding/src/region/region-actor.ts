@@ -9,7 +9,7 @@ import {
 } from '@troupe/actor'
 import { type EpochRefused, EpochRefusedEvents, SparingLog } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import { type Isolated, Isolation, type LeaseAnswered } from '@troupe/cluster/spi'
+import { type Isolated, Isolation, type LeaseAnswered, nodeKey } from '@troupe/cluster/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
 import type { Environment } from '../environment.ts'
 import { hasSuccessor, hostingMembers, reachableByAge } from '../hosting-members.ts'
@@ -41,7 +41,8 @@ export type RegionCommand =
   | HostCommand
   | StopShardsCommand
   | HostAnswered
-  | { readonly type: 'EndStandby' }
+  | { readonly type: 'SetupEnded' }
+  | { readonly type: 'ReplicaTick' }
   /** Hand over all shards, and stop what is left after the timeout; answered when none is left. */
   | { readonly type: 'HandOverAll'; readonly replyTo: ActorRef<'Done'> }
 
@@ -142,6 +143,8 @@ class RegionDriver<M> {
   readonly #asks: HandOffAsks
   /** Undefined unless the region is on standby. */
   #standby: Standby | undefined
+  #awaitsSetup: boolean
+  #replicaPolls = 0
   #isPollDue = false
   /** Retry ticks for which asks are still tracked for the handoff of another node. */
   #trackingTicks = 0
@@ -184,7 +187,9 @@ class RegionDriver<M> {
     this.#leaveTimes = leaveTimes(settings, env.finishing)
     this.#isolation = new Isolation(context, cluster)
     const { hostsMin, retryMs } = settings
-    if (env.standby) this.#standby = new Standby({ hostsMin, answerMs: ANSWER_RETRIES * retryMs })
+    this.#awaitsSetup = env.awaitsSetup
+    if (region.isOnStandby)
+      this.#standby = new Standby({ hostsMin, answerMs: ANSWER_RETRIES * retryMs })
     const acquired = (shard: ShardId): void => this.#leaseAcquired(shard)
     const reached = (isReached: boolean): void => {
       region.leasesReached(isReached)
@@ -325,10 +330,12 @@ class RegionDriver<M> {
         if (message.hasShards) this.#standby?.shardSeen()
         this.#reviewStandby(false)
         return
-      case 'EndStandby':
-        this.#standby = undefined
-        this.#region.endStandby()
-        this.#coordinator.register()
+      case 'SetupEnded':
+        this.#awaitsSetup = false
+        this.#reviewStandby(false)
+        return
+      case 'ReplicaTick':
+        this.#reviewStandby(false)
         return
       case 'HandOverAll':
         this.#beginHandOver(message.replyTo)
@@ -654,9 +661,24 @@ class RegionDriver<M> {
   /** Looks for ready hosts, and tells the coordinator whether this region takes shards. */
   #reviewStandby(isRetry: boolean): void {
     const standby = this.#standby
-    const { cluster, role, links } = this.#env
+    const { cluster, role, links, data, givesBackShards } = this.#env
     // A node that has not joined does not know the other members.
     if (standby === undefined || cluster.selfMember === undefined) return
+    const awaited = cluster.state.members
+      .map(({ node }) => node)
+      .filter((node) => data.awaitsStateOf(nodeKey(node)))
+    if (!this.#awaitsSetup && (data.isComplete || standby.awaitsNoHost(awaited))) {
+      this.#standby = undefined
+      this.#region.endStandby()
+      this.#coordinator.register()
+      return
+    }
+    if (
+      !this.#awaitsSetup &&
+      cluster.selfMember.status === 'Up' &&
+      this.#replicaPolls++ < REPLICA_POLLS
+    )
+      this.#context.timers.startSingleTimer('replica', { type: 'ReplicaTick' }, REPLICA_POLL_MS)
     const now = this.#now()
     const peers = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
     const added = standby.peersChanged(peers, now)
@@ -665,7 +687,7 @@ class RegionDriver<M> {
     const hasChanged = standby.decide(now)
     this.#region.standBy(standby.isHosting)
     if (hasChanged) this.#coordinator.register()
-    if (hasChanged || isRetry) this.#perform(this.#region.giveBackShards())
+    if (givesBackShards && (hasChanged || isRetry)) this.#perform(this.#region.giveBackShards())
   }
 
   // ---- stopping shards on request: repeated until the coordinator reports none left ----
@@ -882,6 +904,9 @@ const regionsOfNode: Extension<{ readonly isWorking: boolean; readonly isFinishi
 const STOP_TICKS_PER_RETRY = 10
 /** How long a region on standby waits for the first answer of a peer. */
 const ANSWER_RETRIES = 2
+/** A small replica is complete soon after the node is Up. The retry timer notices a large one. */
+const REPLICA_POLLS = 100
+const REPLICA_POLL_MS = 10
 const TRACKING_TICKS = 5
 const STOPPING_POLL_MS = 20
 /** An entity is idle after this many checks without a message; more checks, more exact. */

@@ -408,6 +408,10 @@ export class Region {
     this.#standby = isHosting ? 'Hosting' : 'NotHosting'
   }
 
+  get isOnStandby(): boolean {
+    return this.#standby !== undefined
+  }
+
   endStandby(): void {
     this.#standby = undefined
   }

@@ -42,6 +42,18 @@ export class Standby {
     this.#isAllocating = true
   }
 
+  /**
+   * Beside a member that runs no replicator, a replica never becomes complete. It is then enough that a host is
+   * ready, and that no host is among the `awaited` members, whose data has not arrived.
+   */
+  awaitsNoHost(awaited: readonly UniqueAddress[]): boolean {
+    return (
+      awaited.length > 0 &&
+      awaited.every(({ uid }) => this.#peers.get(uid)?.isReady === undefined) &&
+      [...this.#peers.values()].some(({ isReady }) => isReady)
+    )
+  }
+
   /** Updates `isHosting`. Returns true if it has changed. */
   decide(now: number): boolean {
     const { hostsMin, answerMs } = this.#settings

@@ -7,11 +7,17 @@ import { type AllocationStrategy, leastShards, type ShardHost } from '@troupe/sh
  * Like `leastShards`, but prefers the version that has entered the cluster last, and not the highest one. So a version
  * may be a commit hash, and a rollback moves shards to the nodes that will stay.
  */
-export const deployAllocation: AllocationStrategy = ({ system }) => {
-  const even = leastShards()
+export const deployAllocation: AllocationStrategy = ({ system, shards }) => {
+  const even = leastShards({ shards })
   return {
-    allocate: (shard, hosts) =>
-      even.allocate(shard, stayingHosts(hosts, Cluster.get(system).state.members)),
+    allocate(shard, hosts) {
+      const staying = stayingHosts(hosts, Cluster.get(system).state.members)
+      const rank = (host: ShardHost): string => (staying.includes(host) ? '1' : '0')
+      return even.allocate(
+        shard,
+        hosts.map((host) => ({ ...host, appVersion: rank(host) })),
+      )
+    },
     rebalance: (hosts) => even.rebalance(hosts),
   }
 }

@@ -164,6 +164,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
     checkStore(app, options.store, options.mismatchLog ?? cluster.system.log)
     const node = new RunningNode(app, cluster, options)
+    ClusterSharding.get(node.system).beginStandby()
     await node.#createDeps(options.deps ?? {})
     node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
     node.actors = startActors(node, app.actors ?? [], node.timers)
@@ -227,7 +228,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     ClusterSharding.get(this.system).endStandby()
   }
 
-  /** Until `open`. Meanwhile the node hosts shards of `entity()` types only if no other node is ready. */
+  /** Until `open`. Meanwhile the node gets shards only if no other node is ready. */
   get isInSetup(): boolean {
     return this.caller.isInSetup
   }
