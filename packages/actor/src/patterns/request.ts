@@ -1,0 +1,58 @@
+import type { Askable } from '../actor-context.ts'
+import type { ActorRef } from '../actor-ref.ts'
+import { wrongType } from '../errors.ts'
+
+/** How long `request` waits for the reply, such as `{ timeoutMs: 2_000 }`. */
+export interface RequestOptions {
+  /** In milliseconds, > 0. Default: 10,000. */
+  readonly timeoutMs?: number | undefined
+  /** Ends the wait early, with the signal's reason. The actor may still handle the message. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The messages of `M` that have a `replyTo`, without it. Each field also accepts `Other`. */
+type Requests<M, Other = never> = M extends unknown
+  ? 'replyTo' extends keyof M
+    ? { [K in keyof M as Exclude<K, 'replyTo'>]: M[K] | Other }
+    : never
+  : never
+
+/** The messages of `M` that `Sent` can stand for. Only primitives decide: its arrays are inferred as readonly. */
+type Matching<M, Sent> = M extends unknown ? (Sent extends Requests<M, object> ? M : never) : never
+
+/** Infers `Sent`, but checks the argument against the declared messages, so that a misspelled field is an error. */
+type Checked<M, Sent> = [Requests<M>] extends [never]
+  ? 'request needs a message with a replyTo, and this actor has none; use tell'
+  : [Sent] extends [never]
+    ? Sent
+    : Requests<M>
+
+type ReplyTo<M> = M extends { readonly replyTo?: ActorRef<infer R> | undefined } ? R : unknown
+
+/**
+ * Sends an actor a copy of `message` with `replyTo` filled in, and resolves with the reply. The reply's
+ * type is inferred from the message's `replyTo`; a message without one does not compile.
+ *
+ * Rejects as `ref.ask` does: with ASK_TIMED_OUT after `timeoutMs` (default 10 s), or sooner if the
+ * message is known to be lost. It does not retry.
+ *
+ * @example
+ * type Command = { type: 'GetBalance'; currency: string; replyTo: ActorRef<number> }
+ * const balance = await request(account, { type: 'GetBalance', currency: 'EUR' }) // number
+ */
+export function request<M, const Sent extends Requests<M, object>>(
+  ref: Askable<M>,
+  message: Checked<M, Sent>,
+  options?: RequestOptions,
+): Promise<ReplyTo<Matching<M, Sent>>>
+export function request(
+  ref: Askable<unknown>,
+  message: unknown,
+  options: RequestOptions = {},
+): Promise<unknown> {
+  if (typeof message !== 'object' || message === null || Array.isArray(message)) {
+    return Promise.reject(wrongType("request needs a message object, such as { type: 'Get' }"))
+  }
+  const { timeoutMs = 10_000, signal } = options
+  return ref.ask((replyTo) => ({ ...message, replyTo }), { timeoutMs, signal })
+}

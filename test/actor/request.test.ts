@@ -1,0 +1,76 @@
+import { type ActorRef, type ActorSystem, request } from '@troupe/actor'
+import type { EntityRef } from '@troupe/sharding'
+import { ActorTestKit } from '@troupe/testkit'
+import { expect, expectTypeOf, test } from 'vitest'
+
+type Command =
+  | { readonly type: 'Get'; readonly currency?: string; readonly replyTo: ActorRef<number> }
+  | { readonly type: 'Tag'; readonly tags: string[]; readonly replyTo: ActorRef<'Ok' | 'Full'> }
+  | { readonly type: 'Close'; readonly replyTo?: ActorRef<boolean> }
+  | { readonly type: 'Add'; readonly amount: number }
+  | 'Tick'
+
+test('fills in replyTo on a copy of the message, and resolves with the reply', async () => {
+  const probe = ActorTestKit.create().createProbe<Extract<Command, { type: 'Get' }>>()
+  const reply = request(probe.ref, Object.freeze({ type: 'Get', currency: 'EUR' }))
+  const { replyTo, ...fields } = await probe.receiveMessage()
+  replyTo.tell(7)
+  expect([fields, await reply]).toEqual([{ type: 'Get', currency: 'EUR' }, 7])
+})
+
+test.each([
+  [undefined, 10_000],
+  [{ timeoutMs: 50 }, 50],
+])('with options %j, times out after %i ms', async (options, timeoutMs) => {
+  const kit = ActorTestKit.create()
+  let error: unknown
+  request(kit.createProbe<Command>().ref, { type: 'Get' }, options).catch((each) => (error = each))
+  await kit.clock.advance(timeoutMs - 1)
+  expect(error).toBeUndefined()
+  await kit.clock.advance(2)
+  expect(error).toMatchObject({ code: 'ASK_TIMED_OUT' })
+})
+
+test('rejects when it is aborted, or the message is not an object', async () => {
+  const { ref } = ActorTestKit.create().createProbe<Command>()
+  const signal = AbortSignal.abort('cancelled')
+  await expect(request(ref, { type: 'Get' }, { signal })).rejects.toBe('cancelled')
+  for (const message of ['Get', null, [], () => ({ type: 'Get' })]) {
+    await expect(request(ref, message as never)).rejects.toThrow('needs a message object')
+  }
+})
+
+declare const actor: ActorRef<Command>
+declare const system: ActorSystem<Command>
+declare const entity: EntityRef<Command>
+declare const client: Pick<EntityRef<Command>, 'tell' | 'ask'>
+declare const untagged: ActorRef<{ text: string; replyTo: ActorRef<Date> }>
+declare const byKind: ActorRef<
+  | { kind: 'Map'; map: (n: number) => number; replyTo: ActorRef<number> }
+  | { kind: 'Name'; replyTo: ActorRef<string> }
+>
+declare const sink: ActorRef<{ type: 'Add' }>
+declare const either: { type: 'Get' } | { type: 'Close' }
+
+/** Checked by the compiler, and never run. */
+export async function types(): Promise<void> {
+  expectTypeOf(await request(actor, { type: 'Get' })).toEqualTypeOf<number>()
+  expectTypeOf(await request(system, { type: 'Get', currency: 'EUR' })).toEqualTypeOf<number>()
+  expectTypeOf(await request(entity, { type: 'Tag', tags: ['a'] })).toEqualTypeOf<'Ok' | 'Full'>()
+  expectTypeOf(await request(client, { type: 'Close' })).toEqualTypeOf<boolean>()
+  expectTypeOf(await request(untagged, { text: 'today' })).toEqualTypeOf<Date>()
+  expectTypeOf(await request(actor, either)).toEqualTypeOf<number | boolean>()
+  expectTypeOf(await request(byKind, { kind: 'Map', map: (n) => n + 1 })).toEqualTypeOf<number>()
+  // @ts-expect-error The message has no replyTo.
+  await request(actor, { type: 'Add', amount: 1 })
+  // @ts-expect-error No message has a replyTo.
+  await request(sink, { type: 'Add' })
+  // @ts-expect-error A field is missing.
+  await request(entity, { type: 'Tag' })
+  // @ts-expect-error A field has the wrong type.
+  await request(entity, { type: 'Tag', tags: 'a' })
+  // @ts-expect-error An optional field is misspelled.
+  await request(client, { type: 'Get', curency: 'EUR' })
+  // @ts-expect-error The caller does not pass replyTo.
+  await request(actor, { type: 'Get', replyTo: system.ignoreRef })
+}
