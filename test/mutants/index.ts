@@ -10,6 +10,7 @@ import { downingMutants } from './downing.ts'
 import { entityMutants } from './entities.ts'
 import { housekeepingMutants } from './housekeeping.ts'
 import { indexMutants } from './indexes.ts'
+import { lifecycleMutants } from './lifecycle.ts'
 import { linkMutants } from './links.ts'
 import { liveMutants } from './live.ts'
 import { mailboxMutants } from './mailbox.ts'
@@ -46,6 +47,7 @@ export const mutants: readonly Mutant[] = [
   ...entityMutants,
   ...housekeepingMutants,
   ...indexMutants,
+  ...lifecycleMutants,
   ...linkMutants,
   ...liveMutants,
   ...mailboxMutants,

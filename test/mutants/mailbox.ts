@@ -36,15 +36,15 @@ export const mailboxMutants: readonly Mutant[] = [
   {
     name: 'a full mailbox drops what the runtime put there',
     file: 'packages/actor/src/mailbox/bounded-queue.ts',
-    search: '|| !isTold(entry) || this.#makeRoom()',
-    replacement: '|| this.#makeRoom()',
+    search: '!isTold(entry) ||',
+    replacement: '',
     tests: ['test/actor/regressions', ...mailbox],
   },
   {
     name: 'a full mailbox drops the runtime’s oldest entry',
     file: 'packages/actor/src/mailbox/bounded-queue.ts',
-    search: 'if (isTold(oldest)) this.#drop(oldest)',
-    replacement: 'if (oldest !== undefined) this.#drop(oldest)',
+    search: 'if (!isTold(oldest)) kept.push(oldest)',
+    replacement: '',
     tests: mailbox,
   },
   {

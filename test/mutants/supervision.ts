@@ -141,7 +141,7 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'a restart does not wait for its pause',
     file: lifecycle,
-    search: '!extras.pausing && ',
+    search: '    if (extras.pausing) return\n',
     replacement: '',
     tests: supervision,
   },

@@ -25,7 +25,7 @@ export interface ActorContext<in M> {
    * without a name it gets one (`$a`, `$b`, …).
    */
   spawn<C>(behavior: Behavior<C>, name?: string, options?: SpawnOptions<NoInfer<C>>): ActorRef<C>
-  /** Stops a child after its current message. Other actors cannot be stopped from outside (NOT_A_CHILD). */
+  /** Stops a child before its next message, without waiting for an async handler. Other actors cannot be stopped from outside (NOT_A_CHILD). */
   stop(child: ActorRef<never>): void
   /** The children, those still stopping included. */
   readonly children: readonly ActorRef<never>[]
@@ -58,7 +58,8 @@ export interface ActorContext<in M> {
 
   /**
    * An address for foreign replies: `adapt` turns each into a message of ours, in our own turn.
-   * Make one per foreign protocol and keep it; it lives as long as the actor.
+   * Make one per foreign protocol and keep it; it lives as long as the actor. When an adapter from a
+   * restarted `setup` subscribes to a topic, key or service, that replaces its predecessor's subscription.
    */
   messageAdapter<R>(adapt: (reply: R) => M): ActorRef<R>
   /**

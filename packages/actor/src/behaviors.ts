@@ -3,6 +3,7 @@ import type { ActorRef } from './actor-ref.ts'
 import type { Behavior, Next } from './behavior.ts'
 import { asBehavior, type ErrorClass, type Kind, kindOf } from './cell/behavior-kind.ts'
 import { logFields, logMessages, monitor, transform } from './cell/interceptors.ts'
+import { wrongType } from './errors.ts'
 import type { Interceptor } from './interceptor.ts'
 import type { Signal } from './signal.ts'
 import type { SupervisorStrategy } from './supervision.ts'
@@ -44,6 +45,33 @@ export const Behaviors: {
   receiveSignal<M>(onSignal: OnSignal<M>): Behavior<M>
   /** Runs `factory` when the actor starts, and again each time it is restarted. */
   setup<M>(factory: (context: ActorContext<M>) => Behavior<M>): Behavior<M>
+  /**
+   * Opens a resource, such as a connection, and then runs `factory` with it. Messages wait in order until
+   * `open` has resolved; a rejection fails the actor.
+   *
+   * `close` runs once for each opened resource: when the actor stops, passivates or moves, when a supervisor
+   * around this behavior restarts it, or when `open` resolves too late. The actor's next `open` and a
+   * graceful stop of the node wait for it. Each function may be async, and has `handlerTimeoutMs` (30 s).
+   *
+   * @example
+   * const audit = Behaviors.withResource(
+   *   { open: () => open('audit.log', 'a'), close: (file) => file.close() },
+   *   (file) =>
+   *     Behaviors.receive<string>(async (line) => {
+   *       await file.write(line)
+   *       return Behaviors.same
+   *     }),
+   * )
+   */
+  withResource<M, R>(
+    resource: {
+      /** Acquires the resource. If it fails, `close` is not called. */
+      readonly open: () => R | PromiseLike<R>
+      /** Releases the resource. If it fails, that is logged and the stop or restart continues. */
+      readonly close: (resource: R) => unknown
+    },
+    factory: (resource: R, context: ActorContext<M>) => Behavior<M>,
+  ): Behavior<M>
   /** Supervises `behavior`: what to do when it fails follows in `onFailure`. */
   supervise<M>(behavior: Behavior<M>): Supervise<M>
   /**
@@ -93,6 +121,12 @@ export const Behaviors: {
       onSignal,
     } as unknown as Kind),
   setup: (factory) => asBehavior({ tag: 'setup', factory } as unknown as Kind),
+  withResource: (resource, factory) => {
+    if ([resource?.open, resource?.close, factory].some((each) => typeof each !== 'function'))
+      throw wrongType('Behaviors.withResource needs three functions: ({ open, close }, factory)')
+    const [open, close] = [resource.open.bind(resource), resource.close.bind(resource)]
+    return asBehavior({ tag: 'resource', open, close, factory } as unknown as Kind)
+  },
   supervise: (behavior) => ({
     onFailure: (strategy, errorClass) =>
       asBehavior({ tag: 'supervised', inner: kindOf(behavior), strategy, errorClass }),

@@ -67,6 +67,7 @@ export class CoordinatedShutdown {
   readonly #timeoutsMin = new Map<ShutdownPhase, number>()
   readonly #aborting = new Set<ShutdownPhase>()
   readonly #reports: PhaseReport[] = []
+  readonly #delays = new Set<Promise<void>>()
   #run: Promise<void> | undefined
   #reason: ShutdownReason | undefined
   #isAborted = false
@@ -171,6 +172,18 @@ export class CoordinatedShutdown {
   }
 
   /**
+   * Keeps the phases that stop actors from ending until the returned function is called. The caller must
+   * have a time limit of its own. @internal
+   */
+  delay(): () => void {
+    let end!: () => void
+    const delay = new Promise<void>((resolve) => (end = resolve))
+    this.#delays.add(delay)
+    void delay.then(() => this.#delays.delete(delay))
+    return end
+  }
+
+  /**
    * Whether the shutdown goes on after a task of this phase has failed or its time was up. Default
    * true. Otherwise it ends there: what follows is not run, the actors stay, and `run` rejects with
    * SHUTDOWN_ABORTED.
@@ -208,6 +221,7 @@ export class CoordinatedShutdown {
       if (tasks === undefined || tasks.length === 0) continue
       const report = await this.#runPhase(phase, tasks, reason)
       this.#reports.push(report)
+      if (this.#delays.size > 0 && LONG_PHASES.has(phase)) await Promise.all(this.#delays)
       if (!this.#aborting.has(phase) || report.failed.length + report.unfinished.length === 0)
         continue
       const { failed, unfinished } = report

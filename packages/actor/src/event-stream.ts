@@ -2,6 +2,7 @@ import type { ActorRef } from './actor-ref.ts'
 import { onRejection } from './errors.ts'
 import type { Logger } from './logger.ts'
 import { internal, type InternalRef, SystemMessage } from './refs/internal-ref.ts'
+import { predecessorsOf } from './refs/succession.ts'
 import { TerminationListener } from './refs/temp-ref.ts'
 
 declare const madeByEventKind: unique symbol
@@ -63,6 +64,7 @@ export class EventStream {
     const isNew = !all.has(identity)
     all.set(identity, { ref, filter: filter as Subscription['filter'] })
     if (isNew) this.#watch(ref, identity, kind.name)
+    for (const old of predecessorsOf(ref)) this.unsubscribe(kind, old)
   }
 
   /** Afterwards no further event is sent; those in the mailbox still arrive. */

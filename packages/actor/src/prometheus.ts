@@ -7,6 +7,7 @@ import { Counter, Gauge, type Metric, type Registry } from 'prom-client'
 import type { ActorSystem } from './actor-system.ts'
 import type { CircuitBreaker } from './patterns/circuit-breaker.ts'
 import { type Figure, type MetricSource, MetricSources } from './metrics.ts'
+import type { SystemCore } from './system/system-core.ts'
 
 /** What is exposed, and under which names. */
 export interface ActorMetricsOptions {
@@ -193,6 +194,11 @@ const OF_SYSTEM: readonly Figure<ActorSystem>[] = [
     'mailbox_high_water',
     'Largest mailbox size seen at the start of a turn.',
     ({ metrics }) => metrics.mailboxHighWater,
+  ],
+  [
+    'mailbox_backlogs',
+    'Actors whose mailbox has a standing backlog.',
+    (system) => (system as Partial<SystemCore>).backlogs?.standing,
   ],
   [
     'dead_letters_total',

@@ -8,7 +8,7 @@ import {
   SupervisorStrategy,
   type TimerService,
 } from '@troupe/actor'
-import { internal, SparingLog, tracerOf, ValueAudit } from '@troupe/actor/spi'
+import { internal, predecessorsOf, SparingLog, tracerOf, ValueAudit } from '@troupe/actor/spi'
 import { Cluster, type ClusterEvent } from '@troupe/cluster'
 import { FEATURES, sameNode } from '@troupe/cluster/spi'
 import { type Crdt, HybridClock } from '@troupe/crdt'
@@ -64,7 +64,7 @@ export class ReplicatorActor {
   readonly #cluster: Cluster
   readonly #settings: ReplicatorSettings
   /** How to end each subscription, by subscriber and by key or prefix. */
-  readonly #endings = new Map<unknown, Map<string, () => void>>()
+  readonly #endings = new Map<unknown, Map<string, { end(): void; restarts: number }>>()
   /** Set when the actor starts, and used only in its turns. */
   #context!: ActorContext<Message>
   #isFlushDue = false
@@ -436,24 +436,27 @@ export class ReplicatorActor {
     )
   }
 
-  /** Calls `begin`, which returns how to end it, unless `subscriber` has subscribed to `what` before. */
+  /** Calls `begin`, which returns how to end it, unless `subscriber` has subscribed to `what` since it last restarted. */
   #addSubscription(subscriber: ActorRef<never>, what: string, begin: () => () => void): void {
     const { identity } = internal(subscriber)
     const endings = this.#endings.get(identity)
-    if (endings?.has(what) === true) return
-    const end = begin()
+    const restarts = internal(subscriber).restartCount ?? 0
+    if (endings?.get(what)?.restarts === restarts) return
+    const ending = { end: begin(), restarts }
+    for (const old of predecessorsOf(subscriber)) this.#unsubscribe(old, what)
     if (endings !== undefined) {
-      endings.set(what, end)
+      endings.get(what)?.end()
+      endings.set(what, ending)
       return
     }
-    this.#endings.set(identity, new Map([[what, end]]))
+    this.#endings.set(identity, new Map([[what, ending]]))
     this.#context.watch(subscriber)
   }
 
   #unsubscribe(subscriber: ActorRef<never>, what: string): void {
     const { identity } = internal(subscriber)
     const endings = this.#endings.get(identity)
-    endings?.get(what)?.()
+    endings?.get(what)?.end()
     endings?.delete(what)
     if (endings?.size !== 0) return
     this.#endings.delete(identity)
@@ -462,7 +465,7 @@ export class ReplicatorActor {
 
   #subscriberStopped(subscriber: ActorRef<never>): void {
     const { identity } = internal(subscriber)
-    for (const end of this.#endings.get(identity)?.values() ?? []) end()
+    for (const each of this.#endings.get(identity)?.values() ?? []) each.end()
     this.#endings.delete(identity)
   }
 }

@@ -5,11 +5,12 @@ import { ActorError, outOfRange, wrongType } from '../errors.ts'
 import type { Logger } from '../logger.ts'
 import { putBack } from '../mailbox/mailbox.ts'
 import { type MailboxQueue, Ring } from '../mailbox/ring.ts'
-import { type Gate, isTold, Special } from '../mailbox/special.ts'
+import { type Gate, isTold, OwnResult, Special } from '../mailbox/special.ts'
 import { checkName } from '../refs/actor-path.ts'
 import { FunctionRef } from '../refs/function-ref.ts'
 import { internal, type LocalRef, printAsText, type SystemMessage } from '../refs/internal-ref.ts'
 import { PromiseRef } from '../refs/promise-ref.ts'
+import { adapterName } from '../refs/succession.ts'
 import { CellStash, type StashBuffer } from '../stash.ts'
 import type { Dispatcher, Runnable } from '../system/dispatcher.ts'
 import type { SystemCore } from '../system/system-core.ts'
@@ -192,6 +193,10 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     return this.status === DEAD
   }
 
+  get restartCount(): number {
+    return this.system.restartsByActor.get(this) ?? 0
+  }
+
   /** Cells are found by walking the tree; nothing has to be registered. */
   publish(): void {
     if (this.status !== DEAD) this.extra().isPublished = true
@@ -364,11 +369,10 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
 
   messageAdapter<R>(adapt: (reply: R) => unknown): ActorRef<R> {
     this.inTurn('messageAdapter')
-    return new FunctionRef(
-      this,
-      `$${this.extra().nameless++}`,
-      adapt as (value: unknown) => unknown,
-    )
+    const layers = this.system.inSetup === this ? this.extras?.layers : undefined
+    const depth = layers?.filter(({ type }) => type === 'Supervision').length ?? 0
+    const name = adapterName(this.extra().nameless++, depth, this.restartCount)
+    return new FunctionRef(this, name, adapt as (value: unknown) => unknown)
   }
 
   delegate(behavior: Behavior<unknown>, message: unknown): Next<unknown> {
@@ -385,11 +389,10 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     const extras = this.extra()
     const sender = this.dispatcher.tap?.sender
     const tell = <V>(adapt: (value: V) => unknown, value: V): void => {
-      extras.pendingPipes--
       if (this.isTerminated) this.system.deadLetters.drop(value, this, 'ActorStopped')
       else {
         const carried = this.dispatcher.tap?.told(this, value, sender)
-        this.tellSpecial(new Special('Adapted', adapt, value, carried))
+        this.tellSpecial(new OwnResult('Adapted', adapt, value, carried))
       }
     }
     promise.then(

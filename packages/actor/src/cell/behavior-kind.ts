@@ -17,6 +17,7 @@ export type Kind =
 /** What is left when all factories have run. */
 export type StartedKind =
   | ReceiveKind
+  | ResourceKind
   | StoppedKind
   | { readonly tag: 'same' }
   | { readonly tag: 'unhandled' }
@@ -36,7 +37,14 @@ export interface StoppedKind {
   readonly afterwards: (() => void) | undefined
 }
 
-interface SetupKind {
+export interface ResourceKind {
+  readonly tag: 'resource'
+  readonly open: () => unknown
+  readonly close: (resource: unknown) => unknown
+  readonly factory: (resource: unknown, context: ActorContext<unknown>) => Behavior<unknown>
+}
+
+export interface SetupKind {
   readonly tag: 'setup'
   readonly factory: (context: ActorContext<unknown>) => Behavior<unknown>
 }
@@ -92,6 +100,7 @@ const TAGS: Readonly<Record<Kind['tag'], true>> = {
   intercepted: true,
   orElse: true,
   receive: true,
+  resource: true,
   same: true,
   setup: true,
   stopped: true,
@@ -108,7 +117,7 @@ export function kindOf(behavior: unknown): Kind {
     behavior.catch(() => {})
     throw new ActorError(
       'INVALID_BEHAVIOR',
-      'expected a behavior, got a promise; setup and signal handlers must be synchronous. Use context.pipeToSelf for async work',
+      'expected a behavior, got a promise; setup and signal handlers must be synchronous. Use context.pipeToSelf for async work, or Behaviors.withResource',
     )
   }
   throw new ActorError(

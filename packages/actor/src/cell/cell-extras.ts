@@ -4,6 +4,7 @@ import type { CellStash } from '../stash.ts'
 import type { Interceptor } from '../interceptor.ts'
 import type { ErrorClass, Gatekeeper, Handler, Kind, SignalHandler } from './behavior-kind.ts'
 import type { ChildTable } from './child-table.ts'
+import type { ResourceLayer } from './resource.ts'
 import type { FunctionRef } from '../refs/function-ref.ts'
 import type { InternalRef } from '../refs/internal-ref.ts'
 import type { RestartDecision } from '../fault-tolerance/restart-decision.ts'
@@ -13,8 +14,8 @@ import type { Timers } from '../timers/actor-timers.ts'
 /** Why an actor takes no messages of users for the moment. */
 export type Held = 'Awaiting' | 'Restarting' | 'Stopping'
 
-/** What stands around the current behavior, one `supervise` or `intercept` each. */
-export type Layer = SupervisionLayer | InterceptorLayer
+/** What stands around the current behavior, one `supervise`, `intercept` or `withResource` each. */
+export type Layer = SupervisionLayer | InterceptorLayer | ResourceLayer
 
 export interface SupervisionLayer {
   readonly type: 'Supervision'
@@ -72,7 +73,7 @@ export class CellExtras {
   wait = 0
   /** The message whose async handler is under way. */
   awaited: unknown = undefined
-  /** Promises given to `pipeToSelf` that have not settled. */
+  /** Promises given to `pipeToSelf` whose outcome the actor has not taken from its mailbox. */
   pendingPipes = 0
   /** Messages inherited from an earlier incarnation. A mailbox bound that is set later keeps them. */
   inherited = 0
@@ -85,7 +86,7 @@ export class CellExtras {
   failure: unknown = undefined
   timers: Timers | undefined = undefined
   stash: CellStash | undefined = undefined
-  adapters: FunctionRef[] | undefined = undefined
+  adapters: Set<FunctionRef> | undefined = undefined
   log: Logger | undefined = undefined
   loggerName: string | undefined = undefined
   /** What `withLogFields` adds for the moment. */

@@ -110,7 +110,7 @@ function cannotStart({ path, system }: ActorCell): ActorError {
       )
 }
 
-/** Stops a child of `parent` after its current message. One that has stopped already is left alone. */
+/** Stops a child of `parent` before its next message. One that has stopped already is left alone. */
 export function stopChild(parent: ActorCell, child: ActorRef<never>): void {
   const cell = child as unknown as ActorCell
   if (cell.parent !== parent) {

@@ -2,18 +2,19 @@ import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { typeOf, UnhandledMessageEvents } from '../dead-letters.ts'
 import { ActorError } from '../errors.ts'
-import type { Gate, Special } from '../mailbox/special.ts'
+import { type Gate, OwnResult, type Special } from '../mailbox/special.ts'
 import type { Signal } from '../signal.ts'
 import { type ActorTimer, takeTimer } from '../timers/actor-timers.ts'
 import type { Silence } from '../timers/silence.ts'
 import type { ActorCell } from './actor-cell.ts'
 import { addInterceptor, fromInnermost, surround } from './around.ts'
-import { asBehavior, type Kind, kindOf, type StartedKind } from './behavior-kind.ts'
+import { asBehavior, type Kind, kindOf, type SetupKind, type StartedKind } from './behavior-kind.ts'
 import type { Watched } from './cell-extras.ts'
 import { NOT_STARTED } from './cell-status.ts'
 import { deliverTermination } from './death-watch.ts'
-import { adaptionFailed, addLayer, beginStop, logQuietly } from './lifecycle.ts'
+import { adaptionFailed, addLayer, beginHold, beginStop, logQuietly } from './lifecycle.ts'
 import { orElse } from './or-else.ts'
+import { ResourceLayer } from './resource.ts'
 
 /**
  * What a behavior means for its cell. The cell itself knows only the handler of messages; here is
@@ -26,6 +27,9 @@ export function install(cell: ActorCell, kind: Kind, isRestart = false): void {
   switch (started.tag) {
     case 'receive':
       surround(cell, started.onMessage, started.onSignal)
+      return
+    case 'resource':
+      new ResourceLayer(cell, started).open(beginHold(cell, 'Awaiting'))
       return
     case 'stopped':
       if (started.afterwards !== undefined) cell.extra().afterwards = started.afterwards
@@ -50,7 +54,7 @@ export function start(cell: ActorCell, kind: Kind): StartedKind {
   for (;;) {
     switch (kind.tag) {
       case 'setup':
-        kind = kindOf(kind.factory(cell))
+        kind = runSetup(cell, kind)
         break
       case 'supervised':
         refuseWrapped(cell, kind.inner, 'supervise')
@@ -76,6 +80,7 @@ export function start(cell: ActorCell, kind: Kind): StartedKind {
           half(cell, next),
         )
       case 'receive':
+      case 'resource':
       case 'same':
       case 'stopped':
       case 'unhandled':
@@ -83,6 +88,15 @@ export function start(cell: ActorCell, kind: Kind): StartedKind {
       default:
         return kind satisfies never
     }
+  }
+}
+
+function runSetup(cell: ActorCell, kind: SetupKind): Kind {
+  cell.system.inSetup = cell
+  try {
+    return kindOf(kind.factory(cell))
+  } finally {
+    cell.system.inSetup = undefined
   }
 }
 
@@ -111,7 +125,11 @@ function startAgain(cell: ActorCell, kind: Kind): StartedKind {
 
 /** One of the two behaviors of an `orElse`: what stands around it would stand around the other as well. */
 function half(cell: ActorCell, kind: Kind): StartedKind {
-  while (kind.tag === 'setup') kind = kindOf(kind.factory(cell))
+  while (kind.tag === 'setup') kind = runSetup(cell, kind)
+  if (kind.tag === 'resource') {
+    const text = `${cell.path}: put Behaviors.withResource around an orElse or delegate, not inside it`
+    throw new ActorError('INVALID_BEHAVIOR', text)
+  }
   if (kind.tag === 'supervised' || kind.tag === 'intercepted') {
     throw new ActorError(
       'INVALID_BEHAVIOR',
@@ -157,6 +175,7 @@ export function open(cell: ActorCell, special: Special): unknown {
       }
       return deliverTermination(cell, special, (message) => deliver(cell, special, message))
     case 'Adapted': {
+      if (special instanceof OwnResult) cell.extra().pendingPipes--
       const adapt = special.subject as (value: unknown) => unknown
       let message: unknown
       try {

@@ -15,6 +15,7 @@ import { type Kind, kindOf, type SupervisedKind } from './behavior-kind.ts'
 import type { CellExtras, Layer, SupervisionLayer } from './cell-extras.ts'
 import { DEAD, HELD_READY, NOT_STARTED, READY } from './cell-status.ts'
 import { childTerminated, notifyWatchers, onDeathNotice, unwatchAll } from './death-watch.ts'
+import { lastResource } from './resource.ts'
 
 /**
  * How a cell starts, waits, fails, restarts and stops: everything that is rare.
@@ -70,6 +71,9 @@ export function handleSystemMessage(cell: ActorCell, message: SystemMessage): vo
       cell.extras.pausing = false
       goOn(cell)
       return
+    case 'ResourceEnded':
+      goOn(cell)
+      return
     default:
       return message.type satisfies never
   }
@@ -122,7 +126,7 @@ function reportLateFailure(cell: ActorCell, error: unknown): void {
   )
 }
 
-function beginHold(cell: ActorCell, why: 'Awaiting' | 'Restarting' | 'Stopping'): number {
+export function beginHold(cell: ActorCell, why: 'Awaiting' | 'Restarting' | 'Stopping'): number {
   const extras = cell.extra()
   endWaitTimer(cell, extras)
   extras.held = why
@@ -212,7 +216,7 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
       beginStop(cell, new Failure(error, messageIn(message)))
       return
     case 'Restart':
-      extras.layers = layers.slice(0, index + 1)
+      extras.layers = layers.filter((each, at) => at <= index || each.type === 'Resource')
       beginRestart(cell, layer as SupervisionLayer, decision)
       return
     default:
@@ -275,6 +279,7 @@ function beginRestart(
   const extras = cell.extra()
   if (isStarted(cell)) signalQuietly(cell, { type: 'PreRestart' })
   cell.system.restarts++
+  cell.system.restartsByActor.set(cell, cell.restartCount + 1)
   const wait = beginHold(cell, 'Restarting')
   endAllTimers(cell, extras)
   forgetBehavior(cell)
@@ -301,7 +306,10 @@ function goOn(cell: ActorCell): void {
   if (extras === null) return
   const alone = extras.children === undefined || extras.children.size === 0
   if (extras.held === 'Stopping' && alone) finishStop(cell, extras)
-  else if (extras.held === 'Restarting' && !extras.pausing && (alone || extras.keepsChildren)) {
+  else if (extras.held === 'Restarting' && (alone || extras.keepsChildren)) {
+    const resource = lastResource(cell, extras.restarting)
+    if (resource !== undefined) return resource.close()
+    if (extras.pausing) return
     const initial = extras.restarting?.initial
     extras.restarting = undefined
     release(cell, extras)
@@ -314,7 +322,7 @@ function goOn(cell: ActorCell): void {
 
 // ---- stopping ----
 
-/** Children first, then the signal, then the end. `failure`: why, if the actor failed. */
+/** Children first, then the signal, then its resources. `failure`: why, if the actor failed. */
 export function beginStop(cell: ActorCell, failure: Failure | undefined): void {
   if (cell.status === DEAD || cell.extras?.held === 'Stopping') return
   // Nobody to wait for, nobody to tell but the parent: most actors end this way.
@@ -333,6 +341,12 @@ export function beginStop(cell: ActorCell, failure: Failure | undefined): void {
 
 function finishStop(cell: ActorCell, extras: CellExtras): void {
   if (isStarted(cell)) signalQuietly(cell, { type: 'PostStop' })
+  const resource = lastResource(cell)
+  if (resource !== undefined) {
+    // This function runs again when the resource has closed, and must not repeat the signal.
+    forgetBehavior(cell)
+    return resource.close()
+  }
   if (extras.afterwards !== undefined) quietly(cell, 'stopped', extras.afterwards)
   cell.status = DEAD
   // Those that the last signal started.

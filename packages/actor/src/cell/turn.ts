@@ -1,4 +1,5 @@
 import { Behaviors } from '../behaviors.ts'
+import { BACKLOG_MIN } from '../mailbox/backlogs.ts'
 import { mailboxSize } from '../mailbox/mailbox.ts'
 import { messageIn, Special } from '../mailbox/special.ts'
 import { oldestFirst, type SystemMessage } from '../refs/internal-ref.ts'
@@ -15,7 +16,8 @@ import { fail, handleSystemMessage, hold } from './lifecycle.ts'
 export function runTurn(cell: ActorCell, throughput: number): void {
   let left = throughput
   let message: unknown
-  if (cell.queue !== null && cell.queue.size > cell.dispatcher.mailboxHighWater) {
+  const queued = cell.queue === null ? 0 : cell.queue.size
+  if (queued > cell.dispatcher.mailboxHighWater) {
     cell.dispatcher.mailboxHighWater = mailboxSize(cell)
   }
   try {
@@ -42,6 +44,7 @@ export function runTurn(cell: ActorCell, throughput: number): void {
     fail(cell, error, message)
   }
   cell.dispatcher.processed += throughput - left
+  if (queued >= BACKLOG_MIN) cell.system.backlogs.turnEnded(cell, throughput - left)
   endTurn(cell)
 }
 

@@ -1,4 +1,4 @@
-import { isTold } from './special.ts'
+import { isTold, OwnResult } from './special.ts'
 import type { SpawnOptions } from '../behavior.ts'
 import type { MailboxQueue } from './ring.ts'
 
@@ -35,7 +35,13 @@ export class BoundedQueue implements MailboxQueue {
   }
 
   push(entry: unknown): void {
-    if (this.size < this.#capacity || !isTold(entry) || this.#makeRoom()) this.#queue.push(entry)
+    if (
+      this.size < this.#capacity ||
+      entry instanceof OwnResult ||
+      !isTold(entry) ||
+      this.#makeRoom()
+    )
+      this.#queue.push(entry)
     else this.#drop(entry)
   }
 
@@ -52,10 +58,14 @@ export class BoundedQueue implements MailboxQueue {
 
   #makeRoom(): boolean {
     if (this.#overflow !== 'DropOldest') return false
-    const oldest = this.#queue.take()
-    if (isTold(oldest)) this.#drop(oldest)
+    const kept: unknown[] = []
+    let oldest = this.#queue.take()
+    for (; oldest instanceof OwnResult; oldest = this.#queue.take()) kept.push(oldest)
     // What the runtime needs stays where it was.
-    else this.#queue.pushFront(oldest)
+    if (!isTold(oldest)) kept.push(oldest)
+    while (kept.length > 0) this.#queue.pushFront(kept.pop())
+    // With only results queued, the new message is kept, and is the next one to be dropped.
+    if (oldest !== undefined && isTold(oldest)) this.#drop(oldest)
     return isTold(oldest)
   }
 

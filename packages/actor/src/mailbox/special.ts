@@ -28,7 +28,7 @@ export interface Gate {
 export class Special {
   readonly type: SpecialType
   /** The timer; the watched ref; the function that makes our message; the gate, if there is one. */
-  readonly subject: unknown
+  subject: unknown
   /** The signal; the foreign value; the message. */
   readonly value: unknown
   /** What an observer sent along. */
@@ -43,6 +43,9 @@ export class Special {
     this.carried = carried
   }
 }
+
+/** The outcome of a `pipeToSelf` or `context.ask`. A full mailbox takes it, because the actor waits for it. */
+export class OwnResult extends Special {}
 
 /** The message that came out of `taken`, which may be one or contain one. */
 export function messageIn(taken: unknown): unknown {

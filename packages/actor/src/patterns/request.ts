@@ -1,14 +1,6 @@
 import type { Askable } from '../actor-context.ts'
-import type { ActorRef } from '../actor-ref.ts'
+import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import { wrongType } from '../errors.ts'
-
-/** How long `request` waits for the reply, such as `{ timeoutMs: 2_000 }`. */
-export interface RequestOptions {
-  /** In milliseconds, > 0. Default: 10,000. */
-  readonly timeoutMs?: number | undefined
-  /** Ends the wait early, with the signal's reason. The actor may still handle the message. */
-  readonly signal?: AbortSignal | undefined
-}
 
 /** The messages of `M` that have a `replyTo`, without it. Each field also accepts `Other`. */
 type Requests<M, Other = never> = M extends unknown
@@ -43,12 +35,12 @@ type ReplyTo<M> = M extends { readonly replyTo?: ActorRef<infer R> | undefined }
 export function request<M, const Sent extends Requests<M, object>>(
   ref: Askable<M>,
   message: Checked<M, Sent>,
-  options?: RequestOptions,
+  options?: Partial<AskOptions>,
 ): Promise<ReplyTo<Matching<M, Sent>>>
 export function request(
   ref: Askable<unknown>,
   message: unknown,
-  options: RequestOptions = {},
+  options: Partial<AskOptions> = {},
 ): Promise<unknown> {
   if (typeof message !== 'object' || message === null || Array.isArray(message)) {
     return Promise.reject(wrongType("request needs a message object, such as { type: 'Get' }"))

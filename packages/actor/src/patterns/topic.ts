@@ -5,6 +5,7 @@ import { Behaviors } from '../behaviors.ts'
 import { Receptionist } from '../receptionist.ts'
 import { type Listing, ServiceKey } from '../receptionist/messages.ts'
 import { internal } from '../refs/internal-ref.ts'
+import { predecessorsOf } from '../refs/succession.ts'
 
 /** What a topic understands. */
 export type TopicCommand<M> =
@@ -115,8 +116,7 @@ class TopicInstance<M> {
             this.#subscribe(message.subscriber)
             return Behaviors.same
           case 'Unsubscribe':
-            this.#context.unwatch(message.subscriber)
-            this.#forget(message.subscriber)
+            this.#unsubscribe(message.subscriber)
             return Behaviors.same
           case 'InstancesChanged':
             this.#instances = message.instances
@@ -161,6 +161,12 @@ class TopicInstance<M> {
     this.#context.watch(subscriber)
     this.#subscribers.set(internal(subscriber).identity, subscriber)
     if (this.#subscribers.size === 1) this.#receptionist.register(this.#key, this.#context.self)
+    for (const old of predecessorsOf(subscriber, this.#subscribers.values())) this.#unsubscribe(old)
+  }
+
+  #unsubscribe(subscriber: ActorRef<never>): void {
+    this.#context.unwatch(subscriber)
+    this.#forget(subscriber)
   }
 
   #forget(subscriber: ActorRef<never>): void {
@@ -171,10 +177,7 @@ class TopicInstance<M> {
 
   /** The fresh behavior begins without subscribers, and with an adapter of its own. */
   #forgetAll(): void {
-    for (const subscriber of this.#subscribers.values()) {
-      this.#context.unwatch(subscriber)
-      this.#forget(subscriber)
-    }
+    for (const subscriber of this.#subscribers.values()) this.#unsubscribe(subscriber)
     this.#receptionist.unsubscribe(this.#key, this.#listings)
   }
 }

@@ -3,6 +3,7 @@ import type { ActorRef } from '../actor-ref.ts'
 import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { internal } from '../refs/internal-ref.ts'
+import { predecessorsOf } from '../refs/succession.ts'
 import { SupervisorStrategy } from '../supervision.ts'
 import type { Listing, ReceptionistCommand } from './messages.ts'
 import { type Change, type RemoteInstance, ServiceRegistry } from './service-registry.ts'
@@ -73,6 +74,11 @@ class Driver {
         tell(message.replyTo, registry.listing(message.key.name, true))
         return
       case 'Subscribe':
+        for (const old of predecessorsOf(
+          message.subscriber,
+          registry.subscribers(message.key.name),
+        ))
+          this.receive({ ...message, type: 'Unsubscribe', subscriber: old })
         registry.subscribe(message.key.name, message.subscriber)
         this.#context.watch(message.subscriber)
         tell(message.subscriber, registry.listing(message.key.name, true))
@@ -116,6 +122,9 @@ class Driver {
     }
     const isNew = this.#registry.register(key.name, service)
     this.#context.watch(service)
+    for (const old of isNew ? predecessorsOf(service) : []) {
+      if (this.#registry.deregister(key.name, old)) this.#unwatchUnused(old)
+    }
     tell(replyTo, { type: 'Registered', key, service })
     if (isNew) this.#localChange(key.name)
   }

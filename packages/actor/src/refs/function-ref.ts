@@ -12,7 +12,6 @@ export class FunctionRef extends TempRef implements LocalRef {
   readonly #adapt: (value: unknown) => unknown
   #watchers: Map<unknown, InternalRef> | undefined
   #published = false
-  #registered = false
 
   constructor(owner: ActorCell, name: string, adapt: (value: unknown) => unknown) {
     super()
@@ -20,6 +19,14 @@ export class FunctionRef extends TempRef implements LocalRef {
     this.#name = name
     this.#adapt = adapt
     owner.dispatcher.tap?.tracer?.created(this)
+  }
+
+  get restartCount(): number {
+    return this.#owner.restartCount
+  }
+
+  get watchedSiblings(): Iterable<InternalRef> {
+    return this.#owner.extras?.adapters ?? []
   }
 
   tell(message: unknown): void {
@@ -40,8 +47,10 @@ export class FunctionRef extends TempRef implements LocalRef {
   tellSystem(message: SystemMessage): void {
     const watcher = message.ref
     if (watcher === undefined) return
-    if (message.type === 'Unwatch') this.#watchers?.delete(watcher.identity)
-    else if (message.type === 'Watch') {
+    if (message.type === 'Unwatch') {
+      this.#watchers?.delete(watcher.identity)
+      if (!this.#published && this.#watchers?.size === 0) this.#owner.extras?.adapters?.delete(this)
+    } else if (message.type === 'Watch') {
       if (this.isTerminated) watcher.tellSystem(new SystemMessage('DeathNotice', this))
       else {
         ;(this.#watchers ??= new Map()).set(watcher.identity, watcher)
@@ -52,9 +61,7 @@ export class FunctionRef extends TempRef implements LocalRef {
 
   /** The owner keeps those whose end somebody waits for; the others end with it by themselves. */
   #register(): void {
-    if (this.#registered) return
-    this.#registered = true
-    ;(this.#owner.extra().adapters ??= []).push(this)
+    ;(this.#owner.extra().adapters ??= new Set()).add(this)
   }
 
   /** The owner has stopped. */

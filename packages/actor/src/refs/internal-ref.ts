@@ -13,6 +13,10 @@ export interface InternalRef extends ActorRef<unknown> {
   readonly isTerminated: boolean
   /** True of the address of a question, here or on another node. */
   readonly isQuestion?: boolean
+  /** How often a local actor, or the owner of a local adapter, has restarted. */
+  readonly restartCount?: number
+  /** For a local adapter: the adapters of its owner that are watched or published. */
+  readonly watchedSiblings?: Iterable<InternalRef>
   /** Decides when what this actor has said may be handled; its end must not come before that. */
   readonly gate?: Gate | undefined
   /** Hands over a message of the runtime itself; these overtake messages of users. */
@@ -59,6 +63,8 @@ export type SystemMessageType =
   | 'SettledWithError'
   /** The pause before a restart is over. */
   | 'RestartDue'
+  /** A stop or restart no longer has to wait for a resource. */
+  | 'ResourceEnded'
 
 /** A message of the runtime to one of its cells; a link in the cell's signal lane as well. */
 export class SystemMessage {

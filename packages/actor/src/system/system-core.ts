@@ -10,6 +10,7 @@ import { DeadLetters } from '../dead-letters.ts'
 import { ActorError, reasonOf } from '../errors.ts'
 import { EventStream } from '../event-stream.ts'
 import { guardedLogger, type Logger } from '../logger.ts'
+import { Backlogs } from '../mailbox/backlogs.ts'
 import type { Platform } from '../platform.ts'
 import { CallSites } from '../refs/call-sites.ts'
 import { type LocalRef, printAsText, SystemMessage } from '../refs/internal-ref.ts'
@@ -55,6 +56,11 @@ export class SystemCore implements ActorSystem<unknown> {
   actorsStopped = 0
   failures = 0
   restarts = 0
+  /** Has only the actors that have restarted, so that the others need no field for it. */
+  readonly restartsByActor: WeakMap<object, number> = new WeakMap()
+  /** The actor whose `setup` is running. */
+  inSetup: ActorCell | undefined = undefined
+  readonly backlogs: Backlogs
   unhandled = 0
   /** Types of unhandled messages that the log has named. */
   readonly unhandledTypes: Set<string> = new Set()
@@ -81,6 +87,7 @@ export class SystemCore implements ActorSystem<unknown> {
     this.platform = platform
     this.settings = settings
     this.log = logger
+    this.backlogs = new Backlogs(logger, platform.clock)
     this.eventStream = new EventStream(logger)
     this.coordinatedShutdown = new CoordinatedShutdown(
       platform,

@@ -1,5 +1,5 @@
 import type { ActorContext, ActorRef } from '@troupe/actor'
-import { internal } from '@troupe/actor/spi'
+import { internal, predecessorsOf } from '@troupe/actor/spi'
 import { type ClusterEvent, type ClusterState, eventsUntil, stateOf } from '../cluster-events.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import type { Gossip } from './gossip.ts'
@@ -23,6 +23,7 @@ export class Subscribers {
   }
 
   add(subscriber: ActorRef<ClusterEvent>, initial: InitialState, gossip: Gossip): void {
+    for (const old of predecessorsOf(subscriber, this.#refs.values())) this.remove(old)
     this.#refs.set(keyOf(subscriber), subscriber)
     this.#context.watch(subscriber)
     if (initial === 'events') {

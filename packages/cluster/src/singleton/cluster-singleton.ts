@@ -24,7 +24,10 @@ export interface SingletonOptions<M> {
   readonly role?: string
   /** What the instance is told when it has to stop; it stops itself then. Default: it stops after its mailbox. */
   readonly stopMessage?: M
-  /** How long it has for its mailbox and `stopMessage` before it is stopped by force, in milliseconds. Default 10 s. */
+  /**
+   * How long it has for its mailbox and `stopMessage` before it is stopped by force, in milliseconds. Default 10 s.
+   * Without a `stopMessage`, it waits up to half of that for the results of `pipeToSelf` and `context.ask`.
+   */
   readonly stopTimeoutMs?: number
   /**
    * A lease that only one node at a time can hold, for example a row of a database; one for each

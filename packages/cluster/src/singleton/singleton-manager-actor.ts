@@ -5,7 +5,7 @@ import {
   gated,
   internal,
   isBusy,
-  type LocalRef,
+  lastResource,
   mailboxSize,
   stopAfterMailbox,
 } from '@troupe/actor/spi'
@@ -45,6 +45,7 @@ type Message =
   | Isolated
   | { readonly type: 'ClusterChanged'; readonly event: ClusterEvent }
   | { readonly type: 'Tick' }
+  | { readonly type: 'RetryStop' }
   | { readonly type: 'StopTimedOut' }
   | LeaseAnswered
 
@@ -82,8 +83,10 @@ class Driver<M> {
   readonly #held: HeldMessages<M>
   #isRefused = false
   #instance: { readonly ref: ActorRef<M>; readonly epoch: number } | undefined
-  /** The stop waits for messages that are stashed behind a piped result. */
-  #awaitsStash = false
+  /** The stop waits for piped results, or for messages that are stashed behind one. */
+  #isStopPostponed = false
+  /** When to stop waiting for results: an instance may pipe in an endless loop. */
+  #resultsDeadline = 0
   #isStopping = false
   #waiting: ActorRef<'HandedOver'>[] = []
 
@@ -122,12 +125,14 @@ class Driver<M> {
         break
       case 'Tick':
         this.#checkLease()
-        if (this.#isStopping && this.#awaitsStash) this.#stopAfterMailbox()
         if (this.#isViewStale) this.#look()
         if (!this.#cluster.isFenced) this.#perform(this.#manager.tick(this.#now()))
         break
       case 'LeaseAnswered':
         message.resume()
+        break
+      case 'RetryStop':
+        if (this.#isStopPostponed) this.#stopAfterMailbox()
         break
       case 'StopTimedOut':
         this.#context.log.warn(
@@ -153,6 +158,7 @@ class Driver<M> {
     const { log, timers } = this.#context
     const epoch = this.#instance?.epoch
     timers.cancel('stop')
+    timers.cancel('retry stop')
     this.#held.allEnded()
     if (this.#isStopping) log.info({ epoch }, 'singleton stopped')
     else log.warn({ epoch }, 'singleton stopped unexpectedly; restarting it')
@@ -237,7 +243,11 @@ class Driver<M> {
     log.info({ epoch, singleton: this.#singleton.name }, 'singleton started')
     // Inside the instance, so that a factory that throws does not stop the manager.
     const instance = Behaviors.setup<M>(() => this.#singleton.behavior({ epoch }))
-    const behavior = gated(instance, this.#held.gatekeeper)
+    // While a failed instance closes its resource, proxies buffer for the next one.
+    const stopping = ({ self }: ActorContext<M>): void => {
+      if (lastResource(self as ActorCell) !== undefined) this.#announceGone()
+    }
+    const behavior = gated(instance, { ...this.#held.gatekeeper, stopping })
     const ref = this.#context.spawn(behavior, `instance-${epoch}`)
     this.#context.watch(ref)
     this.#instance = { ref, epoch }
@@ -292,6 +302,8 @@ class Driver<M> {
     }
     this.#announceGone()
     this.#isStopping = true
+    this.#resultsDeadline = this.#now() + stopTimeoutMs / 2
+    this.#context.timers.startTimerWithFixedDelay('retry stop', { type: 'RetryStop' }, STOP_POLL_MS)
     if (stopMessage === undefined) this.#stopAfterMailbox()
     else this.#instance.ref.tell(stopMessage)
     this.#context.timers.startSingleTimer('stop', { type: 'StopTimedOut' }, stopTimeoutMs)
@@ -305,11 +317,13 @@ class Driver<M> {
       // Messages that were in flight are queued behind the stop. Only once: timers can refill a mailbox endlessly.
       const requeues = isFirst && mailboxSize(cell) > 0
       isFirst = false
+      const awaitsResults = cell.extra().pendingPipes > 0 && this.#now() < this.#resultsDeadline
       if (requeues) stopAfterMailbox(cell, { keeps })
-      else this.#awaitsStash = isBusy(cell) && cell.extras?.stash !== undefined
-      return requeues || this.#awaitsStash
+      else
+        this.#isStopPostponed = awaitsResults || (isBusy(cell) && cell.extras?.stash !== undefined)
+      return requeues || this.#isStopPostponed
     }
-    this.#awaitsStash = false
+    this.#isStopPostponed = false
     stopAfterMailbox(cell, { keeps })
   }
 
@@ -337,7 +351,8 @@ class Driver<M> {
 
   #location(): LocationMessage | undefined {
     if (this.#instance === undefined || this.#isStopping) return undefined
-    const local = internal(this.#instance.ref) as LocalRef
+    const local = internal(this.#instance.ref) as ActorCell
+    if (local.extras?.held === 'Stopping') return undefined
     local.publish()
     return {
       type: 'InstanceAt',
@@ -363,5 +378,6 @@ class Driver<M> {
 }
 
 const RETRY_MS = 1_000
+const STOP_POLL_MS = 100
 const RETRIES_MIN = 15
 const RESTART_AFTER_MS = 1_000

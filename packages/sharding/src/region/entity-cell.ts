@@ -28,10 +28,11 @@ export class EntityCell extends ActorCell {
   }
 
   override tellSpecial(special: Special): void {
-    const { type, subject, value, carried } = special
-    if (type !== 'Adapted') return super.tellSpecial(special)
-    const adapt = (reply: unknown): unknown => (this.direct = (subject as typeof adapt)(reply))
-    super.tellSpecial(new Special(type, adapt, value, carried))
+    if (special.type === 'Adapted') {
+      const adapt = special.subject as (reply: unknown) => unknown
+      special.subject = (reply: unknown): unknown => (this.direct = adapt(reply))
+    }
+    super.tellSpecial(special)
   }
 
   override stashEntry(message: unknown): unknown {

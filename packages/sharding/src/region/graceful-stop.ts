@@ -1,4 +1,12 @@
-import { type Gate, isBusy, Special, stopAfterMailbox, tellLast, untold } from '@troupe/actor/spi'
+import {
+  type Gate,
+  isBusy,
+  lastResource,
+  Special,
+  stopAfterMailbox,
+  tellLast,
+  untold,
+} from '@troupe/actor/spi'
 import type { EntityType } from '../entity-type.ts'
 import { type EntityCell, isRouted } from './entity-cell.ts'
 
@@ -69,6 +77,9 @@ export class GracefulStop implements Gate {
     const isWorking = extras?.held !== 'Restarting' && extras?.held !== 'Stopping'
     const stashed = hasBacklog ? Infinity : (extras?.stash?.size ?? 0)
     if ((hasBacklog && isWorking) || stashed < this.#stashedMin) this.#progressAt = now
+    // Closing a resource has a time limit of its own.
+    if (extras?.held === 'Stopping' && lastResource(this.#cell) !== undefined)
+      this.#progressAt = now
     this.#stashedMin = Math.min(stashed, this.#stashedMin)
     // These may pipe in an endless loop, which must not hold up their successor.
     const isUrgent = this.#type.isDaemon === true || (this.cause === 'Wish' && isAwaited)

@@ -1,0 +1,103 @@
+import { ActorError } from '../errors.ts'
+import { timerTask } from '../platform.ts'
+import { SystemMessage } from '../refs/internal-ref.ts'
+import type { ActorCell } from './actor-cell.ts'
+import type { Kind, ResourceKind } from './behavior-kind.ts'
+import type { Layer } from './cell-extras.ts'
+
+/**
+ * One resource of `Behaviors.withResource`. It is among the layers of its cell exactly while a stop or
+ * restart has to wait for it. Its position there says which supervisors close it: those before it.
+ */
+export class ResourceLayer {
+  readonly type = 'Resource'
+  readonly #cell: ActorCell
+  readonly #kind: ResourceKind
+  readonly #timeoutMs: number
+  #state: 'Opening' | 'Open' | 'Closing' | 'Ended' = 'Opening'
+  #value: unknown
+  /** Set once the resource is no longer wanted. Lets a shutdown continue. */
+  #onEnded: (() => void) | undefined
+
+  constructor(cell: ActorCell, kind: ResourceKind) {
+    this.#cell = cell
+    this.#kind = kind
+    this.#timeoutMs = cell.extras?.handlerTimeoutMs ?? cell.system.settings.handlerTimeoutMs
+  }
+
+  /** Opens the resource, and ends the cell's wait number `wait` with the behavior or the failure. */
+  open(wait: number): void {
+    const cell = this.#cell
+    const opened = (value: unknown): void => {
+      const isLate = this.#state === 'Ended'
+      this.#state = 'Open'
+      this.#value = value
+      if (isLate) this.#attach()
+      if (isLate || this.#onEnded !== undefined) return this.close()
+      const next: Kind = { tag: 'setup', factory: () => this.#kind.factory(value, cell) }
+      cell.tellSystem(new SystemMessage('Settled', undefined, next, wait))
+    }
+    this.#attach()
+    this.#run('open', this.#kind.open, opened, (error) => {
+      cell.tellSystem(new SystemMessage('SettledWithError', undefined, error, wait))
+      this.#end()
+    })
+  }
+
+  /** Closes the resource, now or when it has opened. Idempotent. */
+  close(): void {
+    const { system, path } = this.#cell
+    this.#onEnded ??= system.coordinatedShutdown.delay()
+    if (this.#state !== 'Open') return
+    this.#state = 'Closing'
+    const close = (): unknown => this.#kind.close(this.#value)
+    const end = (): void => this.#end()
+    this.#run('close', close, end, (err) => {
+      system.log.error({ actor: path, err }, 'resource failed to close, and may still be open')
+      end()
+    })
+  }
+
+  /** Calls `failed` at the time limit. A later outcome is still reported. */
+  #run(name: string, work: () => unknown, succeeded: Callback, failed: Callback): void {
+    const { system, path } = this.#cell
+    const timer = timerTask(() => {
+      const text = `the resource of ${path} did not ${name} within ${this.#timeoutMs} ms; check what it waits for, or raise handlerTimeoutMs`
+      failed(new ActorError('HANDLER_TIMED_OUT', text))
+    }, 'Forbid')
+    let result: unknown
+    try {
+      result = work()
+    } catch (error) {
+      return failed(error)
+    }
+    if (typeof (result as PromiseLike<unknown> | null)?.then !== 'function')
+      return succeeded(result)
+    system.platform.timers.start(timer, this.#timeoutMs)
+    Promise.resolve(result)
+      .finally(() => system.platform.timers.cancel(timer))
+      .then(succeeded, failed)
+  }
+
+  #attach(): void {
+    const { extras } = this.#cell
+    if (extras !== null) extras.layers = [...(extras.layers ?? []), this]
+  }
+
+  #end(): void {
+    const { extras } = this.#cell
+    if (extras !== null) extras.layers = extras.layers?.filter((layer) => layer !== this)
+    this.#state = 'Ended'
+    this.#cell.tellSystem(new SystemMessage('ResourceEnded'))
+    this.#onEnded?.()
+    this.#onEnded = undefined
+  }
+}
+
+type Callback = (outcome: unknown) => void
+
+/** The innermost resource of a cell. With `supervisor`, only one inside that layer. */
+export function lastResource({ extras }: ActorCell, supervisor?: Layer): ResourceLayer | undefined {
+  const last = extras?.layers?.findLast((each) => each.type === 'Resource' || each === supervisor)
+  return last?.type === 'Resource' ? last : undefined
+}

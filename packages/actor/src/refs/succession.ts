@@ -1,0 +1,35 @@
+/**
+ * Lets a publisher replace the subscription of a `setup` that has restarted.
+ *
+ * The name of an adapter from a supervised `setup` says how many supervisors surround that setup, and how
+ * often the actor had restarted. So a publisher keeps no state for this, and may be on another node.
+ */
+import type { ActorRef } from '../actor-ref.ts'
+import { internal } from './internal-ref.ts'
+
+export function adapterName(number: number, depth: number, restarts: number): string {
+  return depth === 0 ? `$${number}` : `$s${depth}r${restarts}n${number}`
+}
+
+/**
+ * The watched adapters that earlier runs of the setup of `subscriber` created. The caller ends their
+ * subscriptions to the same subject, if they have any. For a remote subscriber, `known` is searched.
+ */
+export function predecessorsOf(
+  subscriber: ActorRef<never>,
+  known: Iterable<ActorRef<never>> = [],
+): ActorRef<unknown>[] {
+  const [, prefix, restarts] = RESTARTED.exec(idOf(subscriber)) ?? []
+  if (prefix === undefined) return []
+  return Array.from(internal(subscriber).watchedSiblings ?? known, internal).filter((each) => {
+    const id = idOf(each)
+    return id.startsWith(prefix) && parseInt(id.slice(prefix.length)) < Number(restarts)
+  })
+}
+
+function idOf(ref: ActorRef<never>): string {
+  const { identity } = internal(ref)
+  return typeof identity === 'string' ? identity : ref.path
+}
+
+const RESTARTED = /^(.*\/temp\/a\d+\$s\d+r)([1-9]\d*)n/

@@ -1,0 +1,64 @@
+import { Behaviors } from '@troupe/actor'
+import { registerActorMetrics } from '@troupe/actor/prometheus'
+import { ActorTestKit } from '@troupe/testkit'
+import { Registry } from 'prom-client'
+import { expect, it } from 'vitest'
+import { sleep } from './sleep.ts'
+
+/** An actor that handles `perSecond` messages a second. */
+function fixture(perSecond: number) {
+  const kit = ActorTestKit.create()
+  const registry = new Registry()
+  registerActorMetrics(registry, kit.system)
+  let handled = 0
+  const slow = Behaviors.receive<string>(() =>
+    ++handled % perSecond === 0
+      ? sleep(kit.system, 1_000).then(() => Behaviors.same)
+      : Behaviors.same,
+  )
+  const ref = kit.spawn(slow, 'slow')
+  return {
+    stop: () => kit.stop(ref),
+    load: async (rate: number, seconds: number) => {
+      for (let second = 0; second < seconds; second++) {
+        for (let i = 0; i < rate; i++) ref.tell('work')
+        await kit.clock.advance('1s')
+      }
+    },
+    warnings: () => kit.logs.matching({ pattern: /standing backlog/ }).map(({ fields }) => fields),
+    gauge: async () =>
+      (await registry.getSingleMetric('troupe_mailbox_backlogs')!.get()).values[0]?.value,
+  }
+}
+
+it('logs a standing backlog every five minutes, and counts it until it drains', async () => {
+  const { load, warnings, gauge } = fixture(10)
+  await load(30, 30)
+  expect([warnings(), await gauge()]).toEqual([[], 0])
+  await load(10, 270)
+  expect([warnings(), await gauge()]).toMatchObject([
+    [{ actor: '/user/slow', handledPerSecond: 10 }],
+    1,
+  ])
+  await load(10, 60)
+  await load(0, 25)
+  expect([warnings().length, await gauge()]).toEqual([2, 0])
+})
+
+it('forgets the backlog of a stopped actor', async () => {
+  const { load, stop, gauge } = fixture(10)
+  await load(30, 60)
+  await stop()
+  expect(await gauge()).toBe(0)
+})
+
+it.each([
+  { name: 'a burst that drains for minutes', perSecond: 10, burst: 2_000, rate: 5 },
+  { name: 'a long mailbox with short waits', perSecond: 1_000, burst: 1_200, rate: 1_000 },
+  { name: 'a short mailbox', perSecond: 10, burst: 60, rate: 10 },
+])('does not log $name', async ({ perSecond, burst, rate }) => {
+  const { load, warnings } = fixture(perSecond)
+  await load(burst, 1)
+  await load(rate, 90)
+  expect(warnings()).toEqual([])
+})

@@ -1,0 +1,110 @@
+import { type ActorRef, type ActorSystemBase, Behaviors, request } from '@troupe/actor'
+import { ClusterSingleton } from '@troupe/cluster'
+import { ClusterSharding, EntityType } from '@troupe/sharding'
+import { CapturedLogs } from '@troupe/testkit'
+import { TestCluster } from '@troupe/testkit/cluster'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { sleep } from '../actor/sleep.ts'
+
+type Command =
+  | { readonly type: 'Fail' }
+  | { readonly type: 'Get'; readonly workMs?: number; readonly replyTo: ActorRef<string> }
+
+async function fixture(kind: string, closeMs: number, passivateAfterMs = 600_000) {
+  const notes: string[] = []
+  const logs = new CapturedLogs()
+  const refs = new Map<string, Pick<ActorRef<Command>, 'tell' | 'ask'>>()
+  const holder = (name: string, system: ActorSystemBase) =>
+    Behaviors.withResource(
+      {
+        open: () => (notes.push('open'), sleep(system, 100)),
+        close: () => (
+          notes.push('closing'),
+          sleep(system, closeMs).then(() => notes.push('closed'))
+        ),
+      },
+      () =>
+        Behaviors.receive<Command>((message, context) => {
+          if (message.type === 'Fail') throw new Error('bad message')
+          const { workMs, ...done } = message
+          if (workMs === undefined) message.replyTo.tell(name)
+          else
+            context.pipeToSelf(
+              sleep(system, workMs),
+              () => done,
+              () => done,
+            )
+          return Behaviors.same
+        }),
+    )
+  const t = await TestCluster.start({
+    nodes: 2,
+    logger: () => logs.logger,
+    start({ name, system }) {
+      const behavior = () => holder(name, system)
+      if (kind === 'singleton')
+        refs.set(name, ClusterSingleton.get(system).init({ name: 'device', behavior }))
+      else {
+        const type = EntityType.create('device', behavior)
+        const sharding = ClusterSharding.get(system)
+        sharding.start(type, { settings: { passivateAfterMs } })
+        refs.set(name, sharding.entityRef(type, 'a'))
+      }
+    },
+  })
+  onTestFinished(() => t.stop())
+  const at = await t.run(request(refs.get('a')!, { type: 'Get' }))
+  const other = at === 'a' ? 'b' : 'a'
+  const ref = refs.get(other)!
+  const getWhileClosing = async () => {
+    await t.clock.until(() => notes.includes('closing'), '1m')
+    await t.clock.advance(100)
+    return t.run(request(ref, { type: 'Get' }, { timeoutMs: 60_000 }))
+  }
+  return {
+    t,
+    logs,
+    notes,
+    ref,
+    owner: t.nodes.find(({ name }) => name === at)!,
+    other,
+    getWhileClosing,
+  }
+}
+
+const IN_TURN = ['open', 'closing', 'closed', 'open']
+
+describe.each(['entity', 'singleton'])('%s', (kind) => {
+  it.each([2_000, 28_000])(
+    'opens on the next node only after a close of %i ms',
+    async (closeMs) => {
+      const { notes, owner, other, getWhileClosing } = await fixture(kind, closeMs)
+      const stopped = owner.stop()
+      expect([await getWhileClosing(), notes]).toEqual([other, IN_TURN])
+      await stopped
+    },
+  )
+
+  it('keeps the messages that arrive while it closes after a failure', async () => {
+    const { notes, ref, owner, getWhileClosing } = await fixture(kind, 3_000)
+    ref.tell({ type: 'Fail' })
+    expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
+  })
+})
+
+it('a passivating entity is not stopped by force while it closes', async () => {
+  const { logs, notes, owner, getWhileClosing } = await fixture('entity', 8_000, 2_000)
+  expect([await getWhileClosing(), notes]).toEqual([owner.name, IN_TURN])
+  expect(logs.matching({ pattern: /by force/ })).toEqual([])
+})
+
+it('a singleton waits a bounded time for its piped results before a handover', async () => {
+  const { t, logs, ref, owner } = await fixture('singleton', 1)
+  const replies = [4_000, 600_000].map((workMs) =>
+    request(ref, { type: 'Get', workMs }).catch(() => 'lost'),
+  )
+  await t.clock.advance(100)
+  await owner.stop()
+  expect(await t.run(Promise.all(replies))).toEqual([owner.name, 'lost'])
+  expect(logs.matching({ pattern: /by force/ })).toEqual([])
+})
