@@ -118,3 +118,26 @@ tests:
           - { labels: '{alertname="TroupeReplicationLagging",system="slow"}', value: 1 }
           - { labels: '{alertname="TroupeReplicatedDataLarge",system="large"}', value: 1 }
           - { labels: '{alertname="TroupeReplicatorRefusing",system="full"}', value: 1 }
+  - name: actors that keep failing, lagging or losing messages, but not brief incidents
+    interval: 1m
+    input_series:
+      - { series: 'troupe_actor_failures_total{system="failing"}', values: '0+1x30' }
+      - { series: 'troupe_actor_failures_total{system="fine"}', values: '0x5 40x25' }
+      - { series: 'troupe_mailbox_backlogs{system="slow"}', values: '1x30' }
+      - { series: 'troupe_mailbox_backlogs{system="fine"}', values: '0x5 1 0x24' }
+      - {
+          series: 'troupe_dead_letters_total{system="full",reason="MailboxFull"}',
+          values: '0+9x30',
+        }
+      - {
+          series: 'troupe_dead_letters_total{system="fine",reason="NodeRemoved"}',
+          values: '0x5 900x25',
+        }
+      - { series: 'troupe_dead_letters_total{system="fine",reason="LateReply"}', values: '0+9x30' }
+    promql_expr_test:
+      - expr: count by (alertname, system) (count_over_time(ALERTS{alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="TroupeActorsFailing",system="failing"}', value: 1 }
+          - { labels: '{alertname="TroupeMailboxBacklog",system="slow"}', value: 1 }
+          - { labels: '{alertname="TroupeDeadLetters",system="full"}', value: 1 }

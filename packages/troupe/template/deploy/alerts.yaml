@@ -95,3 +95,29 @@ groups:
         annotations:
           summary: Replicated writes have been refused for five minutes.
           description: For TooManyKeys, raise keysMax or expire keys. Otherwise search the logs for "replicated".
+      # A single failure raises none. An actor that keeps restarting with backoff does.
+      - alert: TroupeActorsFailing
+        expr: sum by (job, system) (rate(troupe_actor_failures_total[5m])) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Actors have been failing for 15 minutes.
+          description: The log line "actor failed" names the actor, the message type and the error.
+      - alert: TroupeMailboxBacklog
+        expr: sum by (job, system) (troupe_mailbox_backlogs) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: An actor does not keep up with its messages.
+          description: The log line "mailbox has a standing backlog" names it. Spread its work, or set mailboxCapacity.
+      # A crash or deploy loses messages only briefly. The caller of a late reply has seen a timeout.
+      - alert: TroupeDeadLetters
+        expr: sum by (job, system, reason) (rate(troupe_dead_letters_total{reason!="LateReply"}[2m])) > 0
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: Messages have been dropped for ten minutes.
+          description: The log line "dead letter" names the recipient and the message type.
