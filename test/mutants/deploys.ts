@@ -7,6 +7,34 @@ const gracefulStop = ['test/troupe/app/graceful-stop']
 /** Nodes that start and stop in a deploy. */
 export const deployMutants: readonly Mutant[] = [
   {
+    name: 'app actors: a node declines a singleton during its setup',
+    file: 'packages/cluster/src/singleton/cluster-singleton.ts',
+    search: 'else if (this.#hasEndedSetup)',
+    replacement: 'else',
+    tests: ['test/simulation/app-singletons'],
+  },
+  {
+    name: 'app actors: a singleton is handed to a release without it',
+    file: 'packages/cluster/src/singleton/singleton-manager.ts',
+    search: 'if (this.#done.has(nodeKey(node))) return false',
+    replacement: '',
+    tests: ['test/troupe/app/actors'],
+  },
+  {
+    name: 'app actors: they stop beside the singletons',
+    file: 'packages/troupe/src/actors/app-actors.ts',
+    search: "'cluster-exiting', 1",
+    replacement: "'cluster-exiting', 0",
+    tests: ['test/troupe/app/actors'],
+  },
+  {
+    name: 'app actors: behaviors do not wait for setup',
+    file: 'packages/sharding/src/cluster-sharding.ts',
+    search: 'this.#isInSetup = true',
+    replacement: '',
+    tests: ['test/troupe/app/actors'],
+  },
+  {
     name: 'a joining host gets shards before its replica is complete',
     file: at('region-actor'),
     search: 'data.isComplete ||',

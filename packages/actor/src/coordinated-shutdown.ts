@@ -112,6 +112,11 @@ export class CoordinatedShutdown {
    * true when it was still waiting to be run. A task for a phase that has begun is not run any more.
    */
   addTask(phase: ShutdownPhase, name: string, work: ShutdownTask): () => boolean {
+    return this.addStep(phase, 0, name, work)
+  }
+
+  /** Adds a task that runs after the phase's tasks of lower steps. Each step has the whole time of the phase. @internal */
+  addStep(phase: ShutdownPhase, step: number, name: string, work: ShutdownTask): () => boolean {
     if (SHUTDOWN_PHASES.indexOf(phase) <= this.#at) {
       this.#log.warn(
         { phase, task: name },
@@ -119,7 +124,7 @@ export class CoordinatedShutdown {
       )
       return () => false
     }
-    const task: Task = { name, work }
+    const task: Task = { name, step, work }
     const tasks = this.#tasks.get(phase) ?? []
     this.#tasks.set(phase, tasks)
     tasks.push(task)
@@ -221,7 +226,6 @@ export class CoordinatedShutdown {
       if (tasks === undefined || tasks.length === 0) continue
       const report = await this.#runPhase(phase, tasks, reason)
       this.#reports.push(report)
-      if (this.#delays.size > 0 && LONG_PHASES.has(phase)) await Promise.all(this.#delays)
       if (!this.#aborting.has(phase) || report.failed.length + report.unfinished.length === 0)
         continue
       const { failed, unfinished } = report
@@ -247,7 +251,7 @@ export class CoordinatedShutdown {
     const startedAt = this.#platform.clock.monotonicMs()
     const unfinished = new Set(tasks)
     const failed: string[] = []
-    const work = tasks.map(async (task) => {
+    const run = async (task: Task): Promise<void> => {
       try {
         await task.work({ reason, timeoutMs })
       } catch (error) {
@@ -255,11 +259,17 @@ export class CoordinatedShutdown {
         this.#log.warn({ phase, task: task.name, reason: reasonOf(error) }, 'shutdown task failed')
       }
       unfinished.delete(task)
-    })
-    const isInTime = await this.#within(timeoutMs, Promise.all(work))
-    const names = [...unfinished].map(({ name }) => name)
-    if (!isInTime)
-      this.#log.warn({ phase, timeoutMs, unfinished: names }, 'shutdown phase timed out')
+    }
+    const names: string[] = []
+    for (const step of new Set(tasks.map((task) => task.step).sort((a, b) => a - b))) {
+      const due = tasks.filter((task) => task.step === step)
+      if (!(await this.#within(timeoutMs, Promise.all(due.map(run))))) {
+        const late = due.filter((task) => unfinished.has(task)).map(({ name }) => name)
+        this.#log.warn({ phase, timeoutMs, unfinished: late }, 'shutdown phase timed out')
+        names.push(...late)
+      }
+      if (this.#delays.size > 0 && LONG_PHASES.has(phase)) await Promise.all(this.#delays)
+    }
     const tookMs = this.#platform.clock.monotonicMs() - startedAt
     return { phase, tookMs, failed: [...failed], unfinished: names }
   }
@@ -278,6 +288,7 @@ export class CoordinatedShutdown {
 
 interface Task {
   readonly name: string
+  readonly step: number
   readonly work: ShutdownTask
 }
 

@@ -135,7 +135,8 @@ export class ReplicatorActor {
     system.coordinatedShutdown.addTask('before-cluster-shutdown', 'send the last changes', () =>
       this.#drained(),
     )
-    system.coordinatedShutdown.addTask('cluster-exiting', 'hand over replicated data', () =>
+    // Singletons and the actors of an app can write until they stop, in steps 0 and 1.
+    system.coordinatedShutdown.addStep('cluster-exiting', 2, 'hand over replicated data', () =>
       this.#handOver(),
     )
     system.coordinatedShutdown.addTask('before-actor-system-terminate', 'close the store', () =>

@@ -1,5 +1,6 @@
 import { actor, defineApp, depsOf, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
+import { GCounterKey } from 'troupe/replicator'
 import { type EntityRef, EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { describe, expect, expectTypeOf, it } from 'vitest'
@@ -36,6 +37,7 @@ describe('actor()', () => {
     for (const definition of [Local, Single])
       for (const node of t.nodes) replies.push(await count(refOf(node, definition)))
     expect(replies).toEqual(['a1', 'b1', 'c1', 'a1', 'a2', 'a3'])
+    expect(new Set(t.messages().map(({ to }) => to))).toEqual(new Set(['local', 'single']))
   })
 
   it.each([Local, Single])('restarts $name with new state, and keeps its mailbox', async (each) => {
@@ -67,6 +69,75 @@ describe('actor()', () => {
     expect(replies.sort()).toEqual(['a1', 'a2', 'a3', 'x1', 'x1', 'x1'])
   })
 
+  it('stops after shards and singletons, in reverse order, before the last writes and the dependencies', async () => {
+    const events: string[] = []
+    const Closes = GCounterKey.create('closes')
+    const closing = (name: string, afterMs: number, last = () => {}) =>
+      Behaviors.withResource(
+        {
+          open: () => name,
+          async close() {
+            await new Promise((resolve) => setTimeout(resolve, afterMs))
+            events.push(name)
+            last()
+          },
+        },
+        () => counting(name),
+      )
+    const First = actor('first', ({ data }) =>
+      closing('first', 4_000, () => void data.update(Closes, (n) => n.increment())),
+    )
+    const Stuck = actor<'Hang'>('stuck', () => Behaviors.receive(() => new Promise(() => {})))
+    await using t = await testApp(
+      defineApp({
+        name: 'shop',
+        entities: { shard: EntityType.create('shard', () => closing('shard', 4_000)) },
+        actors: [
+          First,
+          Stuck,
+          actor('single', () => closing('single', 8_000), { singleton: true }),
+          actor('last', () => closing('last', 1_000)),
+        ],
+        deps: { file: () => ({ [Symbol.dispose]: () => void events.push('file') }) },
+      }),
+      { nodes: 2 },
+    )
+    await count(t.client.shard('x'))
+    refOf(t.nodes[0], Stuck).tell('Hang')
+    await t.nodes[0].leave()
+    expect(events).toEqual(['shard', 'single', 'last', 'first', 'file'])
+    expect(t.nodes[1].data.read(Closes)?.value).toBe(1)
+  })
+
+  it('runs a singleton that a release adds before all nodes have it, and rolls it back without delay', async () => {
+    const before = { ...app, actors: [] }
+    await using t = await testApp(before)
+    const replies: string[] = []
+    const next = defineApp({
+      ...app,
+      setup: async (node) => replies.push(await count(refOf(node, Single))),
+    })
+    await t.deploy(next, { nodes: ['b', 'c'] })
+    expect(replies).toEqual(['b1', 'b2'])
+    const startedAt = t.clock.now()
+    await t.deploy(before, { nodes: ['b'] })
+    expect(await count(refOf(t.nodes[2], Single))).toBe('c1')
+    await t.nodes[2].leave()
+    expect(t.clock.now() - startedAt).toBeLessThan(15_000)
+  })
+
+  it('gives no shard to a release that fails in setup', async () => {
+    await using t = await testApp(app)
+    const ids = [...'uvwxyz']
+    const countAll = () => Promise.all(ids.map((id) => count(t.client.byKey(id))))
+    await t.nodes[2].leave()
+    await countAll()
+    const setup = () =>
+      new Promise((_, reject) => setTimeout(reject, 20_000, new Error('no prices')))
+    await expect(t.deploy({ ...app, setup }, { nodes: ['c'] })).rejects.toThrow('no prices')
+    expect(await countAll()).toEqual(ids.map((id) => `${id}2`))
+  })
+
   it.each<[string, () => unknown]>([
     ['two actors are named local', () => defineApp({ ...app, actors: [Local, Local] })],
     [
@@ -76,6 +147,7 @@ describe('actor()', () => {
     ['actors[0] must come from actor()', () => defineApp({ ...app, actors: [Sharded as never] })],
     ['actors must be an array', () => defineApp({ ...app, actors: { Local } as never })],
     ['list an actor() in actors', () => defineApp({ name: 'shop', entities: { Local } })],
+    ['replicator is reserved', () => actor('replicator', () => Behaviors.ignore)],
     ['the name of an actor', () => actor('a/b', () => Behaviors.ignore)],
     ['needs a synchronous function', () => actor('x', Behaviors.ignore as never)],
     ['Behaviors.withResource', () => actor('x', (async () => {}) as never)],

@@ -2,7 +2,7 @@
 import { unescape } from 'node:querystring'
 import type { ActorRef } from '../actor-ref.ts'
 
-/** `TYPE/ID` for a sharded entity, and otherwise the path below the guardian. Undefined for the runtime's own actors. */
+/** `TYPE/ID` for a sharded entity, the name of an `actor()`, and otherwise the path below the guardian. Undefined for the runtime's own actors. */
 export function actorName(ref: ActorRef<never>): string | undefined {
   let name = names.get(ref)
   if (name === undefined) names.set(ref, (name = nameOfPath(ref.path) ?? ''))
@@ -20,11 +20,18 @@ export function familyOf(name: string): string {
   return slash < 0 ? name : name.slice(0, slash)
 }
 
+/** Whether a top-level actor or singleton of this name would be taken for one of the runtime. */
+export function isRuntimeName(name: string, isSingleton: boolean): boolean {
+  return name === 'user' || RUNTIME.test(name) || (isSingleton && /^(?:proxy|daemon)-/.test(name))
+}
+
 function nameOfPath(path: string): string | undefined {
   if (path.startsWith(ENTITY)) return path.slice(ENTITY.length)
   const [, guardian, top, rest] = PATH.exec(path) ?? []
   if (top === undefined) return guardian === 'user' ? guardian : undefined
   if (rest === undefined) return guardian === 'system' && RUNTIME.test(top) ? undefined : top
+  const [, singleton, child] = APP_SINGLETON.exec(`${guardian}/${top}/${rest}`) ?? []
+  if (singleton !== undefined) return `${singleton}${child}`
   if (guardian === 'user' || !top.startsWith(REGION)) return `${top}/${rest}`
   // `nameFor` has escaped the id. The names of the entity's children stay as they are.
   const id = rest.replace(/^[^/]+/, (name) => unescape(name))
@@ -35,5 +42,6 @@ const names = new WeakMap<object, string>()
 const ENTITY = 'entity://'
 const REGION = 'sharding-'
 const PATH = /^(?:troupe:\/\/[^/]*)?\/(user|system)(?:\/([^/]+)(?:\/(.+))?)?$/
+const APP_SINGLETON = /^system\/singleton-([^/]+)\/actor-\d+(.*)$/
 const RUNTIME =
   /^(?:cluster|cluster-receptionist|receptionist|replicator|(?:sharding|singleton|troupe|persistence-store)-.+)$/

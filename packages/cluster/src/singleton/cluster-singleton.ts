@@ -5,7 +5,7 @@ import { differingOptions } from '../differing-options.ts'
 import { clusterError, ClusterError } from '../errors.ts'
 import type { Lease } from '../lease.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
-import { type SingletonMessage, singletonProtocol } from './messages.ts'
+import { searchProtocol, type SingletonMessage, singletonProtocol } from './messages.ts'
 import { SingletonLocation } from './singleton-location.ts'
 import { type ManagerCommand, singletonManagerActor } from './singleton-manager-actor.ts'
 import { ProxyNews, singletonProxyActor } from './singleton-proxy-actor.ts'
@@ -40,6 +40,8 @@ export interface SingletonOptions<M> {
    * (dead letter, SingletonBufferFull). 0 to 10,000; default 1,000.
    */
   readonly bufferSize?: number
+  /** It comes from `actor()`, and runs on the oldest member whose release has it. @internal */
+  readonly isAppActor?: boolean
 }
 
 /**
@@ -52,9 +54,20 @@ export class ClusterSingleton {
   /** Others were promised that these never run here. */
   readonly #promised = new Set<string>()
   #exitMs = 0
+  #hasEndedSetup = false
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster
+    cluster.remoting.register(searchProtocol, (from, name) => {
+      if (this.#singletons.get(name)?.manager !== undefined)
+        this.#dispatch(from, { name, message: { type: 'WhereIs' } })
+      else if (this.#hasEndedSetup) this.#decline(from, name)
+    })
+  }
+
+  /** The app on this node has started its singletons, so those of other releases need not wait for it. @internal */
+  endSetup(): void {
+    this.#hasEndedSetup = true
   }
 
   /** The singletons of a system that was started with `Cluster.start`, else CLUSTER_NOT_STARTED. */
@@ -89,7 +102,7 @@ export class ClusterSingleton {
       refuseOthers(options.name, known.options, options)
       return known.proxy as ActorRef<M>
     }
-    const { name, role, behavior, stopMessage } = options
+    const { name, role, behavior, stopMessage, isAppActor = false } = options
     const { stopTimeoutMs = DEFAULTS.stopTimeoutMs, bufferSize = DEFAULTS.bufferSize } = options
     checkName(name)
     check('bufferSize', bufferSize, BUFFER_MAX)
@@ -101,8 +114,12 @@ export class ClusterSingleton {
       cluster.remoting.register(singletonProtocol, (from, message) => this.#dispatch(from, message))
     }
     const location = new SingletonLocation(role)
-    const say = (to: UniqueAddress, message: SingletonMessage['message']): void =>
+    const say = (to: UniqueAddress, message: SingletonMessage['message']): void => {
       this.#say(to, { name, message })
+      if (!isAppActor || message.type !== 'WhereIs') return
+      for (const { node } of cluster.state.members)
+        if (!sameNode(node, cluster.self)) cluster.remoting.post(node, searchProtocol, name)
+    }
     const proxy = system.systemActorOf(
       singletonProxyActor<M>(cluster, { role, location, bufferSize, say }),
       `singleton-proxy-${name}`,
@@ -116,6 +133,7 @@ export class ClusterSingleton {
               behavior,
               role,
               lease: options.lease?.(cluster.self),
+              instanceName: isAppActor ? 'actor' : 'instance',
               stopMessage,
               stopTimeoutMs,
               say,
@@ -164,11 +182,13 @@ export class ClusterSingleton {
     }
     if (known?.manager !== undefined) {
       known.manager.tell({ type: 'FromManager', from, message })
-    } else if (message.type === 'HandOverToMe') {
-      // It does not run here, and others build on that.
-      this.#promised.add(name)
-      this.#say(from, { name, message: { type: 'HandOverDone', epoch: 0 } })
-    }
+    } else if (message.type === 'HandOverToMe') this.#decline(from, name)
+  }
+
+  /** Promises that the singleton never runs on this node. */
+  #decline(to: UniqueAddress, name: string): void {
+    this.#promised.add(name)
+    this.#say(to, { name, message: { type: 'HandOverDone', epoch: 0 } })
   }
 }
 
@@ -218,4 +238,5 @@ const OPTIONS: Readonly<Record<keyof SingletonOptions<never>, true>> = {
   stopTimeoutMs: true,
   lease: true,
   bufferSize: true,
+  isAppActor: true,
 }

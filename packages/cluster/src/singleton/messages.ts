@@ -52,6 +52,18 @@ const spokenCodec: Codec<Spoken> = union<Spoken>({
   InstanceGone: record({ type: literal('InstanceGone'), epoch }),
 })
 
+/**
+ * Asks every member for the singleton of this name, which a release may have added or removed. Its host replies with
+ * `InstanceAt`. An app's node that has ended its setup without it replies with `HandOverDone`.
+ */
+export const searchProtocol: Protocol<string> = {
+  name: 'singleton-search',
+  stream: 'control',
+  codec: () => string({ maxBytes: TEXT_BYTES_MAX }),
+  expiresAfterMs: 5_000,
+  isRepeated: true,
+}
+
 export const singletonProtocol: Protocol<SingletonMessage> = {
   name: 'singleton',
   stream: 'control',

@@ -23,6 +23,8 @@ import { type ManagerEffect, SingletonManager } from './singleton-manager.ts'
 export interface ManagedSingleton<M> {
   readonly name: string
   readonly behavior: (turn: { readonly epoch: number }) => Behavior<M>
+  /** Begins the name of each instance. Tests show an `actor` under the singleton's name alone. */
+  readonly instanceName: 'instance' | 'actor'
   readonly role: string | undefined
   readonly lease: Lease | undefined
   readonly stopMessage: M | undefined
@@ -248,7 +250,7 @@ class Driver<M> {
       if (lastResource(self as ActorCell) !== undefined) this.#announceGone()
     }
     const behavior = gated(instance, { ...this.#held.gatekeeper, stopping })
-    const ref = this.#context.spawn(behavior, `instance-${epoch}`)
+    const ref = this.#context.spawn(behavior, `${this.#singleton.instanceName}-${epoch}`)
     this.#context.watch(ref)
     this.#instance = { ref, epoch }
     const at = this.#location()

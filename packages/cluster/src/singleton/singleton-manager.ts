@@ -248,7 +248,12 @@ export class SingletonManager {
     // It has left in order, and somebody even older has been in charge all the time.
     const isInnocent =
       status === 'Exiting' &&
-      older.some((each) => compareAge(each, member) < 0 && !isLeavingForGood(each))
+      older.some(
+        (each) =>
+          compareAge(each, member) < 0 &&
+          !isLeavingForGood(each) &&
+          !this.#done.has(nodeKey(each.node)),
+      )
     const untilMs = this.#margin.stoppedAt(node, now)
     if (!isInnocent) this.#margins.set(key, { member, untilMs })
   }
@@ -300,6 +305,7 @@ export class SingletonManager {
     if (this.#isFullShutdown) return undefined
     const [next] = this.#members
       .filter(({ node, status }) => {
+        if (this.#done.has(nodeKey(node))) return false
         return (status === 'Up' || status === 'Leaving') && !sameNode(node, this.#self)
       })
       .sort(compareAge)

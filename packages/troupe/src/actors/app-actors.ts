@@ -31,14 +31,16 @@ export function startActors(
     const behavior = (): Behavior<never> =>
       Behaviors.supervise(Behaviors.setup<never>(() => create(node))).onFailure(RESTART)
     const ref = isSingleton
-      ? ClusterSingleton.get(system).init({ name, behavior })
+      ? ClusterSingleton.get(system).init({ name, behavior, isAppActor: true })
       : system.systemActorOf(behavior(), name)
     refs.set(name, ref)
     if (!isSingleton) local.push(internal(ref) as ActorCell)
   }
+  const { coordinatedShutdown: shutdown } = system
+  // Singletons stop in step 0, and the replicator sends its last writes in step 2.
   if (local.length > 0)
-    system.coordinatedShutdown.addTask('cluster-exiting', 'stop the actors of the app', () =>
-      stopInReverse(local, timers),
+    shutdown.addStep('cluster-exiting', 1, 'stop the actors of the app', () =>
+      stopInReverse(local, timers).finally(shutdown.delay()),
     )
   return refs
 }

@@ -1,5 +1,5 @@
 import type { Behavior } from '@troupe/actor'
-import { checkNames } from '@troupe/actor/spi'
+import { checkNames, isRuntimeName } from '@troupe/actor/spi'
 import { TroupeError } from '../errors.ts'
 import { checkName } from './entity.ts'
 import type { NodeContext } from './node-context.ts'
@@ -45,6 +45,8 @@ export function actor<M>(
     )
   if (typeof singleton !== 'boolean')
     throw invalid(`singleton of actor ${name} must be true or false, got ${String(singleton)}`)
+  if (isRuntimeName(name, singleton))
+    throw invalid(`the name ${name} is reserved for the runtime's own actors; rename the actor`)
   return { name, create, isSingleton: singleton }
 }
 

@@ -6,7 +6,7 @@ import {
   oldGenerationUsed,
   tracerOf,
 } from '@troupe/actor/spi'
-import type { Cluster, ClusterSettings } from '@troupe/cluster'
+import { type Cluster, type ClusterSettings, ClusterSingleton } from '@troupe/cluster'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
 import {
@@ -226,6 +226,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     if (this.caller.types.size > 0) new Scheduler(this).start()
     this.filler.start()
     ClusterSharding.get(this.system).endStandby()
+    ClusterSingleton.get(this.system).endSetup()
   }
 
   /** Until `open`. Meanwhile the node gets shards only if no other node is ready. */
