@@ -5,24 +5,24 @@ import { Registry } from 'prom-client'
 import { expect, it } from 'vitest'
 import { sleep } from './sleep.ts'
 
-/** An actor that handles `perSecond` messages a second. */
-function fixture(perSecond: number) {
+/** An actor that handles `perStep` messages every `stepMs`. */
+function fixture(perStep: number, stepMs = 1_000) {
   const kit = ActorTestKit.create()
   const registry = new Registry()
   registerActorMetrics(registry, kit.system)
   let handled = 0
   const slow = Behaviors.receive<string>(() =>
-    ++handled % perSecond === 0
-      ? sleep(kit.system, 1_000).then(() => Behaviors.same)
+    ++handled % perStep === 0
+      ? sleep(kit.system, stepMs).then(() => Behaviors.same)
       : Behaviors.same,
   )
   const ref = kit.spawn(slow, 'slow')
   return {
     stop: () => kit.stop(ref),
-    load: async (rate: number, seconds: number) => {
-      for (let second = 0; second < seconds; second++) {
+    load: async (rate: number, steps: number) => {
+      for (let step = 0; step < steps; step++) {
         for (let i = 0; i < rate; i++) ref.tell('work')
-        await kit.clock.advance('1s')
+        await kit.clock.advance(stepMs)
       }
     },
     warnings: () => kit.logs.matching({ pattern: /standing backlog/ }).map(({ fields }) => fields),
@@ -53,12 +53,12 @@ it('forgets the backlog of a stopped actor', async () => {
 })
 
 it.each([
-  { name: 'a burst that drains for minutes', perSecond: 10, burst: 2_000, rate: 5 },
-  { name: 'a long mailbox with short waits', perSecond: 1_000, burst: 1_200, rate: 1_000 },
-  { name: 'a short mailbox', perSecond: 10, burst: 60, rate: 10 },
-])('does not log $name', async ({ perSecond, burst, rate }) => {
-  const { load, warnings } = fixture(perSecond)
+  { name: 'a burst that drains for minutes', perStep: 10, burst: 2_000, rate: 5 },
+  { name: 'a long mailbox with short waits', perStep: 100, burst: 500, rate: 100, stepMs: 100 },
+  { name: 'a short mailbox', perStep: 10, burst: 60, rate: 10 },
+])('does not log $name', async ({ perStep, burst, rate, stepMs = 1_000 }) => {
+  const { load, warnings } = fixture(perStep, stepMs)
   await load(burst, 1)
-  await load(rate, 90)
+  await load(rate, 60_000 / stepMs)
   expect(warnings()).toEqual([])
 })

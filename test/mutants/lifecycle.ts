@@ -49,7 +49,7 @@ export const lifecycleMutants: readonly Mutant[] = [
     file: 'packages/actor/src/coordinated-shutdown.ts',
     search: 'await Promise.all(this.#delays)',
     replacement: 'void 0',
-    tests: ['test/sharding/resources'],
+    tests: ['test/actor/resources'],
   },
   {
     name: 'lifecycle: a failed entity takes messages while it closes',
