@@ -8,8 +8,8 @@ import { Converter, ReferenceType, ReflectionKind } from 'typedoc'
 
 /** Parts of unions and base types, shown where they are used; and what only the runtime hands over. `typeof` needs no page. */
 const NOT_EXPORTED = new Set(
-  `ByteReader ByteWriter ClassOf Codec FindCommand Lasting Machine NetworkHost Numbered PlatformHost
-  PostgresPool RegistrationCommand Remoting SimulatedPlatform SubscriptionCommand Timeout Trace TypedState Widened`.split(
+  `ByteReader ByteWriter Checked ClassOf Codec FindCommand Lasting Machine Matching NetworkHost Numbered PlatformHost
+  PostgresPool RegistrationCommand Remoting ReplyTo SimulatedPlatform SubscriptionCommand Timeout Trace TypedState Widened`.split(
     /\s+/,
   ),
 )
