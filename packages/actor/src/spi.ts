@@ -63,6 +63,7 @@ export { Heap } from './mailbox/heap.ts'
 export { familyOf } from './telemetry/actor-names.ts'
 export { followAwaits, type MessageTracer, outsideActors } from './telemetry/message-tracer.ts'
 export {
+  type Arrival,
   type CallsIn,
   messageBytes,
   messageText,

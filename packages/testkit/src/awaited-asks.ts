@@ -10,6 +10,8 @@ export interface StillTime {
   readonly moves: () => number
   /** Ends an ask that waits in vain. */
   readonly end: (ask: PromiseRef) => void
+  /** Reports a wait of the replicator that the test has begun, and that cannot end. */
+  readonly stuck?: () => void
   /** How long it may wait, in milliseconds of real time. Default 3000. */
   readonly waitMs?: number
 }
@@ -21,16 +23,23 @@ export interface StillTime {
 export class AwaitedAsks {
   readonly #time: StillTime
   #isLooking = false
+  /** The timers of the replicator's waits that have not been reported. */
+  readonly #waits = new WeakSet<TimerTask>()
 
   constructor(time: StillTime) {
     this.#time = time
   }
 
-  /** To be called with each timer that is started. */
-  started(task: TimerTask): void {
-    if (this.#isLooking || !(task instanceof PromiseRef)) return
+  /** To be called with each timer that is started. `isByTest`: no actor is running. */
+  started(task: TimerTask, isByTest = false): void {
+    if (isByTest && 'isAwaited' in task) this.#waits.add(task)
+    if (this.#isLooking || !this.#isWatched(task)) return
     this.#isLooking = true
     this.#lookLater(this.#time.moves(), LOOKS)
+  }
+
+  #isWatched(task: TimerTask): boolean {
+    return task instanceof PromiseRef || this.#waits.has(task)
   }
 
   #lookLater(before: number, looks: number): void {
@@ -44,18 +53,21 @@ export class AwaitedAsks {
   }
 
   #look(before: number, looksLeft: number): void {
-    const { moves, timers, end } = this.#time
+    const { moves, timers, end, stuck } = this.#time
     const hasMoved = moves() !== before
     if (!hasMoved && looksLeft > 0) {
       this.#lookLater(before, looksLeft)
       return
     }
     this.#isLooking = false
+    let isStuck = false
     for (const task of timers.running()) {
-      if (!(task instanceof PromiseRef)) continue
+      if (!this.#isWatched(task)) continue
       if (hasMoved) this.started(task)
-      else end(task)
+      else if (task instanceof PromiseRef) end(task)
+      else isStuck = this.#waits.delete(task)
     }
+    if (isStuck) stuck?.()
   }
 }
 

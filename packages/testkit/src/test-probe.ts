@@ -36,6 +36,8 @@ interface ProbedCluster {
   readonly wait: ((work: Promise<unknown>, timeoutMs: number) => Promise<boolean>) | undefined
   /** Adds the cluster's failed actors and last messages to a failure. */
   explain(error: Error): void
+  /** What has happened to the probe's node, if it has gone down. */
+  ended(): string | undefined
 }
 
 /**
@@ -204,12 +206,19 @@ export class TestProbe<in out M> {
 
   /**
    * Takes messages until `look` returns `Complete`, and returns all for which it did not return `Ignore`. `within`
-   * limits the whole search.
+   * limits the whole search. Without it, the search ends after an hour, or when no message arrives in the default time.
    */
   async fishForMessage(look: (message: M) => Fishing, within?: Duration): Promise<M[]> {
     const limit = this.#limit(within)
+    const isUnlimited = within === undefined && this.remaining === Infinity
+    const endsAt = isUnlimited ? this.#nowMs + FISHING_MS : Infinity
     const caught: M[] = []
     for (;;) {
+      if (this.#nowMs > endsAt)
+        throw this.#failure(
+          'a message that completes fishForMessage',
+          'only others arrived for an hour; pass `within` for another limit',
+        )
       const message = await this.#next('a message that completes fishForMessage', limit())
       const outcome = look(message)
       if (typeof outcome === 'object') {
@@ -396,6 +405,9 @@ export class TestProbe<in out M> {
 
   #failure(wanted: string, instead: string): TestKitError {
     const { path: who } = this.ref
+    const ended = this.#cluster?.ended()
+    if (ended !== undefined)
+      instead += `. The probe ended when ${ended}; create it on a node that stays up, with t.nodes[i].createProbe()`
     const text = expectationText({
       who,
       wanted,
@@ -433,5 +445,6 @@ export class WatchRequest {
 const BY_HAND = 'A probe from the constructor does not run virtual time; use node.createProbe().'
 const WAIT_MS = 3_000
 const VIRTUAL_WAIT_MS = 60_000
+const FISHING_MS = 3_600_000
 const NO_MESSAGE_MS = 100
 const POLL_MS = 100

@@ -205,6 +205,14 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
           !isStarted(cell),
         )
   report(cell, error, messageIn(message), decision)
+  if (layer?.decision.isDefault !== false && reportedOf(error) === undefined) {
+    const parent = cell.parent as ActorCell | undefined
+    system.tap?.tracer?.failed(
+      cell,
+      error,
+      parent?.extras?.watching?.has(cell) ? parent : undefined,
+    )
+  }
   switch (decision.type) {
     case 'Resume':
       return

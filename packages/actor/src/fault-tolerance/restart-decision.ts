@@ -24,6 +24,11 @@ export class RestartDecision {
     this.#strategy = strategy
   }
 
+  /** Whether the runtime has added the strategy, as it does for an `actor()`. */
+  get isDefault(): boolean {
+    return 'isDefault' in this.#strategy
+  }
+
   /** True when it was made for the same strategy, or for one with the same settings. */
   isFor(strategy: SupervisorStrategy): boolean {
     return JSON.stringify(this.#strategy) === JSON.stringify(strategy)

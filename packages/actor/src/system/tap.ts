@@ -58,6 +58,7 @@ export class Tap {
     message: unknown,
     sender: Sender | undefined = this.tracer?.sender,
   ): unknown {
+    this.tracer?.listener.sent?.(recipient, sender)
     if (this.forwarding !== undefined) return this.forwarding.carried
     const carried = this.#observed(recipient, message)
     return sender === undefined ? carried : new Traced(sender, carried)

@@ -3,6 +3,7 @@ import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
 import { actorName, familyOf, isProxy } from './actor-names.ts'
 import {
+  type Arrival,
   type CallsIn,
   type Sender,
   Traced,
@@ -49,6 +50,8 @@ export class MessageTracer {
     Ref,
     { readonly owner: Sender; readonly asked?: string | undefined }
   >()
+  /** By reply address: the caller and the target of an `entity()` call. */
+  readonly #calls = new WeakMap<Ref, { readonly owner: Sender; readonly asked: string }>()
   /** The replies that were reported, which `context.ask` may pass on unchanged. */
   readonly #replies = new WeakMap<object, TracedMessage>()
   #count = 0
@@ -134,6 +137,15 @@ export class MessageTracer {
     const asked = target && this.#behaviorName(target)
     if (target === undefined || asked !== undefined || isProxy(target))
       this.#owners.set(ref, { owner, asked })
+    else if (this.listener.isIntercepting && target.path.startsWith('entity:'))
+      this.#calls.set(ref, { owner, asked: actorName(target) as string })
+  }
+
+  /** `actor` has thrown, and no supervisor of the app handles that. A parent that watches it gets a signal. */
+  failed(actor: Ref, error: unknown, watchingParent: Ref | undefined): void {
+    const name = this.#behaviorName(actor)
+    if (name === undefined || (watchingParent && this.#behaviorName(watchingParent))) return
+    this.listener.failed?.(name, error)
   }
 
   /** The runtime will reply to this ask, and not the actor that was asked. */
@@ -175,6 +187,10 @@ export class MessageTracer {
     message: unknown,
     via: { tell(message: never): void } = recipient,
   ): boolean {
+    const running = this.#host.dispatcher.current as Ref | null
+    const isRouted = via !== recipient || (running !== null && isProxy(running))
+    const routedTo = isRouted ? this.#behaviorName(recipient) : undefined
+    if (routedTo !== undefined) this.listener.routed?.(routedTo, message, via !== recipient)
     if (!this.listener.isIntercepting) return false
     const carried = this.#host.told(recipient, message)
     const {
@@ -185,7 +201,12 @@ export class MessageTracer {
     if (isReleased) return false
     const released = Object.assign(new Traced(sender, observed), { isReleased: true })
     const deliver = (): void => this.#host.withCarried(released, () => via.tell(message as never))
-    return this.listener.holds?.(this.#arriving(recipient, message), deliver) === true
+    const call = this.#calls.get(recipient)
+    const batch = call
+      ? [this.#traced(call.owner.name, 'Reply', { name: call.asked, node: '' })]
+      : this.#arriving(recipient, message)
+    const arrival: Arrival = { recipient, via: call ? 'CallReply' : isRouted ? 'Routed' : 'Direct' }
+    return this.listener.holds?.(batch, deliver, arrival) === true
   }
 
   /** Describes a message that is being told to `recipient`. Empty for one of the runtime. */
@@ -205,6 +226,7 @@ export class MessageTracer {
         from === undefined || from === sender?.name ? sender : { name: from, node: '' },
       ),
       id,
+      call: { replyTo: (message as { readonly replyTo?: unknown }).replyTo },
     }))
   }
 

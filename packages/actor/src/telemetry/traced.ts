@@ -1,5 +1,6 @@
 /** What a `MessageTracer` reports, and to whom. */
 import { inspect } from 'node:util'
+import type { ActorRef } from '../actor-ref.ts'
 
 /** The actor whose code is running. */
 export interface Sender {
@@ -24,6 +25,15 @@ export interface TracedMessage {
   outcome: 'Handled' | 'Unhandled' | 'Failed' | 'Dropped'
   /** What the handler threw, or why the message was dropped. */
   problem?: unknown
+  /** For an `entity()` call: the reply address. */
+  readonly call?: { readonly replyTo: unknown }
+}
+
+/** How a message has reached its mailbox or ask. */
+export interface Arrival {
+  readonly recipient: ActorRef<never>
+  /** `Routed`: through a shard region or a singleton's proxy. `CallReply`: the runtime's reply to an `entity()` call. */
+  readonly via: 'Direct' | 'Routed' | 'CallReply'
 }
 
 /** Follows one write of replicated data. */
@@ -42,7 +52,15 @@ export interface TraceListener {
   /** Whether `holds` has to see the next message. */
   readonly isIntercepting: boolean
   /** True if the listener keeps the message from its mailbox. A batch of sends has several entries. */
-  holds?(traced: readonly TracedMessage[], deliver: () => void): boolean
+  holds?(traced: readonly TracedMessage[], deliver: () => void, arrival: Arrival): boolean
+  /** A message has reached a sharded behavior or singleton, which could have been on another node. */
+  routed?(to: string, message: unknown, isSharded: boolean): void
+  /** A message is being told to `recipient`. It can be called more than once for a message. */
+  sent?(recipient: ActorRef<never>, sender: Sender | undefined): void
+  /** An actor has thrown, and neither a supervisor of the app nor its parent handles that. */
+  failed?(actor: string, error: unknown): void
+  /** True if the runtime's messages from the node with this uid are to be lost. */
+  isMuted?(uid: string): boolean
   /** An `entity()` call has not succeeded. A listener without this method gets no such calls. */
   callEnded?(id: string, outcome: 'Failed' | 'Dropped', problem: unknown): void
   /** The running actor has made the `entity()` call `id`. */

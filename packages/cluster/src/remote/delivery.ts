@@ -142,7 +142,9 @@ export class Delivery {
   ): Deliver {
     let codec: Codec<never> | undefined
     let isWarned = false
+    const listener = tracerOf(this.#system)?.listener
     return (frame, start, end, context) => {
+      if (listener?.isMuted?.(peer.uid) === true) return
       // Looked up each time: a service may start later than the link, and start again.
       const service = this.#services.get(name)
       if (service === undefined) {

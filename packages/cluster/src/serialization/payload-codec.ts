@@ -48,6 +48,8 @@ interface PayloadOptions {
   readonly validator?: Validator | undefined
   /** For round trips within a process: collects values of the framework, which come back as themselves. */
   readonly kept?: object[]
+  /** The bytes are never sent, so refs are not published. */
+  readonly isDryRun?: boolean
 }
 
 /**
@@ -84,7 +86,7 @@ export class PayloadCodec implements Codec<unknown> {
     const isSimulated = refs.system?.platform.clock.skippedMs !== undefined
     this.#context = {
       records: new RecordTable(options.isSelfContained !== true),
-      tagged: (value) => this.#tagged(value),
+      tagged: (value) => this.#tagged(value, isSimulated),
       omitted: (field, cause) => refs.omitted?.(field, cause),
       stackOf: ({ stack }) =>
         !isSimulated && typeof stack === 'string' && this.#takesExtra() ? stack : undefined,
@@ -170,10 +172,11 @@ export class PayloadCodec implements Codec<unknown> {
     return this.unpack(reader.view())
   }
 
-  #tagged(value: object): Tagged | undefined {
+  #tagged(value: object, isSimulated: boolean): Tagged | undefined {
     const ref = internal(value as never)
-    // Also true for a ref that another copy of @troupe/actor has made.
-    if (typeof ref.tellSystem === 'function') return taggedRef(wireRefOf(ref, this.#refs))
+    // Also true for a ref that another copy of @troupe/actor has made. A test's own refs can be wire values.
+    if (typeof ref.tellSystem === 'function' && !(isSimulated && isWireValue(value)))
+      return this.#options.isDryRun ? [REF, []] : taggedRef(wireRefOf(ref, this.#refs))
     if (value instanceof CodedMessage) return [CODED_MESSAGE, [value.type, value.bytes]]
     const kind = wireValueOf(value)
     if (kind === undefined) {

@@ -1,7 +1,10 @@
 import type { ActorRef } from '@troupe/actor'
 import { internal, type LocalRef } from '@troupe/actor/spi'
+import { FRAME_BYTES_MAX, ROOM_FOR_NAMES } from '../links/protocol.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
-import { PayloadCodec } from './payload-codec.ts'
+import type { ClusterSettings } from '../settings.ts'
+import { MessageTypes } from './message-types.ts'
+import { PayloadCodec, type RefTranslator } from './payload-codec.ts'
 import type { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
 
 /**
@@ -44,6 +47,19 @@ export function payloadRoundTrip(): (message: unknown, refs: Iterable<ActorRef<n
       kept.length = 0
     }
   }
+}
+
+/** Returns a function that throws for a message which a node with these settings could not send. It has no other effect. */
+export function sendCheck({
+  messageTypes,
+  messageBytesMax,
+  batchBytes,
+}: ClusterSettings): (message: unknown, isSharded: boolean) => void {
+  const refs = { self: HERE, peer: HERE, messageTypes: new MessageTypes(messageTypes) }
+  const codec = new PayloadCodec(refs as RefTranslator, { isDryRun: true })
+  const shardedBytesMax = FRAME_BYTES_MAX - batchBytes - ROOM_FOR_NAMES
+  return (message, isSharded) =>
+    void codec.pack(message, isSharded ? shardedBytesMax : messageBytesMax)
 }
 
 function keyOfRef(ref: ActorRef<never>): string {

@@ -101,6 +101,8 @@ export interface QuorumPlan {
 
 /** Gives a quorum its time: asks again after each fifth of it, and gives up at the end. */
 export class PendingQuorum implements TimerTask {
+  /** A test kit reports this timer if a test awaits the result without running time. */
+  readonly isAwaited = true
   deadlineMs = 0
   previous: TimerTask | null = null
   next: TimerTask | null = null

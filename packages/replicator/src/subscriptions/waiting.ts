@@ -33,7 +33,8 @@ export function waiting<T>(
       act()
     }
     const onAbort = (): void => settle(() => reject(signal?.reason as Error))
-    const timer = timerTask(() => settle(() => reject(late())))
+    // With `isAwaited`, a test kit reports a test that awaits the result without running time.
+    const timer = { ...timerTask(() => settle(() => reject(late()))), isAwaited: true }
     end = begin(
       (value) => settle(() => resolve(value)),
       (error) => settle(() => reject(error as Error)),

@@ -190,4 +190,11 @@ export class Entities {
     }
     return idle
   }
+
+  /** Whether an entity has been used within the last `checks` checks. */
+  hasRecent(checks: number): boolean {
+    for (const { usedAt } of this.#byId.values())
+      if (this.#checks - Math.max(usedAt, ~usedAt) <= checks) return true
+    return false
+  }
 }

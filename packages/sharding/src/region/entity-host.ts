@@ -306,6 +306,12 @@ export class EntityHost<M> {
     }
   }
 
+  /** Whether a behavior is becoming idle. Its passivation erases its memory, so a test must not skip the checks. */
+  needsIdleChecks(checks: number): boolean {
+    const isVisible = this.#remembering === undefined && this.#env.type.intake === undefined
+    return isVisible && this.#entities.hasRecent(checks)
+  }
+
   /** A timer that an idle entity starts again is periodic in effect, and does not keep it active. */
   #awaitsTimer(entity: Entity): boolean {
     const timers = singleTimers(entity.ref)

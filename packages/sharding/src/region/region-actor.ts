@@ -65,7 +65,7 @@ type RegionActorMessage =
   /** Who has to be remembered can be read from now on. */
   | { readonly type: 'MemoryLoaded' }
   | { readonly type: 'RetryTick' }
-  | { readonly type: 'IdleTick' }
+  | { readonly type: 'IdleTick'; readonly mustRun: () => boolean }
   /** Frequent, but only while entities or shards are stopping. */
   | { readonly type: 'StoppingTick' }
   /** The backlog for a peer has been sent. */
@@ -228,7 +228,8 @@ class RegionDriver<M> {
     timers.startTimerWithFixedDelay('retry', { type: 'RetryTick' }, settings.retryMs)
     if (settings.passivateAfterMs > 0) {
       const everyMs = settings.passivateAfterMs / IDLE_CHECKS
-      timers.startTimerWithFixedDelay('idle', { type: 'IdleTick' }, everyMs)
+      const mustRun = (): boolean => this.entities.needsIdleChecks(IDLE_CHECKS)
+      timers.startTimerWithFixedDelay('idle', { type: 'IdleTick', mustRun }, everyMs)
     }
   }
 

@@ -78,7 +78,8 @@ function seesExactly(node: SimulatedNode, running: readonly SimulatedNode[]): bo
 function whenSkipped(task: TimerTask): TimerTask['whenSkipped'] {
   if (!(task instanceof ActorTimer)) return task.whenSkipped
   const rule = RUNTIME_TIMERS.get(task.key)
-  return rule !== undefined && RUNTIME_ACTORS.test(task.cell.path) ? rule : undefined
+  if (rule === undefined || !RUNTIME_ACTORS.test(task.cell.path)) return undefined
+  return (task.message as { mustRun?(): boolean }).mustRun?.() === true ? undefined : rule
 }
 
 /** Entities and singleton instances are children of these actors, and do not match. */

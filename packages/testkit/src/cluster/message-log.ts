@@ -1,20 +1,24 @@
 import { type ActorSystem, reasonOf } from '@troupe/actor'
 import {
+  type Arrival,
   checkNames,
   followAwaits,
   messageBytes,
   outOfRange,
   type TracedMessage,
   traceMessages,
+  typeOf,
   wrongType,
 } from '@troupe/actor/spi'
+import { Cluster } from '@troupe/cluster'
+import { sendCheck } from '@troupe/cluster/spi'
 import { TestKitError } from '../errors.ts'
 import { section } from '../expectation-text.ts'
 import { FailedActors } from '../failed-actors.ts'
 import { showShort } from '../matching.ts'
 import { isDoneWithin } from '../real-time.ts'
 import { TestProbe, WatchRequest } from '../test-probe.ts'
-import { type Entry, lastLines, sequenceDiagram } from './message-text.ts'
+import { ago, type Entry, lastLines, sequenceDiagram } from './message-text.ts'
 import type {
   HeldMessage,
   MessageFilter,
@@ -22,6 +26,8 @@ import type {
   ReceivedMessage,
   SentMessage,
 } from './message-types.ts'
+import type { SingleFaults } from './single-faults.ts'
+import { WriteLog } from './write-log.ts'
 
 /** Runs virtual time until `work` has resolved, or for `timeoutMs`. Resolves with whether it has. */
 type VirtualWait = (work: Promise<unknown>, timeoutMs: number) => Promise<boolean>
@@ -37,6 +43,25 @@ type Interceptor = (traced: TracedMessage, held: () => HeldMessage) => boolean
 export class MessageLog {
   /** The test's clock. */
   now: () => number
+  /** Gets the exceptions that no supervisor handles, and the messages that could not cross a link. */
+  onMistake: ((actor: string, error: unknown) => void) | undefined
+  /** Set by `exploreApp`, like the next two. */
+  faults: SingleFaults | undefined
+  /** The uid of a crashing node whose replicated writes and calls are lost. */
+  mutedNode: string | undefined
+  afterWait: <T>(wait: Promise<T>) => Promise<T> = (wait) => wait
+  /** The names of the probes. */
+  readonly probes: Set<string> = new Set()
+  /** For each system that has ended: what has happened to its node. */
+  readonly #ended = new WeakMap<ActorSystem, string>()
+  /** The latest ends of nodes. */
+  #ends: { readonly at: number; readonly text: string }[] = []
+  readonly #writes = new WriteLog(
+    (traced) => ({ at: this.now(), order: this.#count + 0.5, traced }),
+    (address) => this.nodeNames.get(address) ?? address,
+  )
+  /** By address. */
+  readonly nodeNames: Map<string, string> = new Map()
   readonly #virtualWait: VirtualWait | undefined
   readonly #failed = new FailedActors()
   readonly #interceptors = new Set<Interceptor>()
@@ -51,18 +76,43 @@ export class MessageLog {
   /** Without `virtualWait`, the nodes run on real time. */
   constructor(now: () => number, virtualWait?: VirtualWait) {
     this.now = now
-    this.#virtualWait = virtualWait
+    this.#virtualWait = virtualWait && ((...args) => this.afterWait(virtualWait(...args)))
   }
 
   /** Records one incarnation of a node. Its system was created with an observer. Call the result when the node has ended. */
   follow(system: ActorSystem, node: string, isRunning: () => boolean): () => void {
-    const interceptors = this.#interceptors
+    const isIntercepting = (): boolean => this.#interceptors.size > 0 || this.faults !== undefined
+    let check: ReturnType<typeof sendCheck> | undefined
+    const routed = (to: string, message: unknown, isSharded = false): void => {
+      if (this.onMistake === undefined) return
+      try {
+        ;(check ??= sendCheck(Cluster.get(system).settings))(message, isSharded)
+      } catch (cause) {
+        const text = `its message ${typeOf(message)} cannot be serialized, so it is dropped whenever the sender is on another node: ${reasonOf(cause)}`
+        this.onMistake(to, new TestKitError('NOT_SERIALIZABLE', text, { cause }))
+      }
+    }
     const tracer = traceMessages(system, node, {
-      received: (traced) => void (isRunning() && this.#add(traced)),
-      get isIntercepting() {
-        return interceptors.size > 0 && isRunning()
+      received: (traced) => {
+        if (!isRunning()) return undefined
+        const { outcome, problem, to, message } = traced
+        if (
+          outcome === 'Dropped' &&
+          (problem === 'NotSerializable' || problem === 'MessageTooLarge')
+        )
+          routed(to, message)
+        this.#add(traced)
+        return this.faults?.received(traced)
       },
-      holds: (batch, deliver) => this.#holds(batch, deliver, isRunning),
+      routed,
+      sent: (recipient, sender) => this.faults?.sent(recipient, sender?.name),
+      failed: (actor, error) => isRunning() && this.onMistake?.(actor, error),
+      isMuted: (uid) => uid === this.mutedNode,
+      wrote: (...args) => this.#writes.wrote(node, ...args),
+      get isIntercepting() {
+        return isIntercepting() && isRunning()
+      },
+      holds: (...args) => this.#holds(isRunning, ...args),
       callEnded: (id, outcome, problem) => {
         const entry = this.#entries.findLast(
           ({ traced }) => traced.id === id && traced.outcome === 'Handled',
@@ -74,6 +124,11 @@ export class MessageLog {
     this.#failed.watch(system, node)
     recordedNodes++
     return () => {
+      const { reason, isFailure: isDowned } = system.coordinatedShutdown
+      const how = isDowned ? `was downed: ${reason}` : reason === undefined ? 'crashed' : 'stopped'
+      const text = `node ${node} ${how}`
+      this.#ended.set(system, text)
+      this.#ends = [...this.#ends.slice(1 - ENDS_MAX), { at: this.now(), text }]
       if (--recordedNodes > 0) return
       // Promises are fast again until a later test has an actor of its own.
       followAwaits(false)
@@ -88,10 +143,10 @@ export class MessageLog {
       messages: (filter = {}) => this.#select(filter).map(receivedOf) as never,
       intercept: (filter) => this.#intercept(filter) as never,
       diagram: (given = {}) => {
-        const { last = 50, ...filter } = typeof given === 'function' ? {} : given
+        const { last = 50, writes = false, ...filter } = typeof given === 'function' ? {} : given
         if (!(last >= 1)) throw outOfRange(`last must be at least 1, got ${last}`)
         return sequenceDiagram(
-          this.#select(typeof given === 'function' ? given : filter).slice(-last),
+          this.#select(typeof given === 'function' ? given : filter, writes).slice(-last),
         )
       },
     }
@@ -99,7 +154,9 @@ export class MessageLog {
 
   createProbe<M>(system: ActorSystem, name: string = `probe-${++this.#probes}`): TestProbe<M> {
     const explain = (error: Error): void => this.explain(error)
-    return new TestProbe<M>(system, name, { cluster: { explain, wait: this.#virtualWait } })
+    const ended = (): string | undefined => this.#ended.get(system)
+    this.probes.add(name)
+    return new TestProbe<M>(system, name, { cluster: { explain, ended, wait: this.#virtualWait } })
   }
 
   /** If `promise` is an ask that fails, its error gets the report of `explain`. */
@@ -122,10 +179,21 @@ export class MessageLog {
     const report = [
       message,
       ...section('actors that have failed:', this.#failed.lines),
+      ...section(
+        'nodes that have gone down:',
+        this.#ends.map(({ at, text }) => `${ago(at, this.now())}  ${text}`),
+      ),
       ...section('last messages, oldest first:', lastLines(entries, this.now())),
     ].join('\n')
     Object.assign(error, { message: report, stack: stack?.replace(message, () => report) })
     if (hasCause && error.cause === undefined) Object.assign(error, this.#failed.options)
+  }
+
+  /** The text of what a test has thrown, with the report of `explain`. */
+  reportOf(thrown: unknown): string {
+    const error = new Error(reasonOf(thrown))
+    if (!this.#explained.has(thrown as Error)) this.explain(error)
+    return error.message
   }
 
   #add(traced: TracedMessage): void {
@@ -133,8 +201,7 @@ export class MessageLog {
     // One huge message must not displace the whole record.
     const bytes = Math.min(messageBytes(traced.message), BYTES_MAX / 4)
     const entries = this.#entries
-    entries.push({ at: this.now(), traced, bytes })
-    this.#count++
+    entries.push({ at: this.now(), order: ++this.#count, traced, bytes })
     this.#bytes += bytes
     while (entries.length - this.#first > ENTRIES_MAX || this.#bytes > BYTES_MAX) {
       this.#bytes -= entries[this.#first]?.bytes ?? 0
@@ -146,18 +213,20 @@ export class MessageLog {
     this.#first = 0
   }
 
-  #select(filter: MessageFilter | ((received: ReceivedMessage) => boolean)): Entry[] {
-    const entries = this.#entries.slice(this.#first)
+  #select(
+    filter: MessageFilter | ((received: ReceivedMessage) => boolean),
+    withWrites = false,
+  ): Entry[] {
+    let entries: Entry[] = this.#entries.slice(this.#first)
+    if (withWrites)
+      entries = [...entries, ...this.#writes.entries].sort((a, b) => a.order - b.order)
     if (typeof filter === 'function') return entries.filter((entry) => filter(receivedOf(entry)))
     const matches = matcherOf(filter)
     return entries.filter(({ traced }) => matches(traced))
   }
 
   #intercept(filter: MessageFilter | ((sent: SentMessage) => boolean)): Promise<HeldMessage> {
-    const matches =
-      typeof filter === 'function'
-        ? (traced: TracedMessage) => filter(sentOf(traced))
-        : matcherOf(filter)
+    const matches = matcherOf(filter)
     const wanted = typeof filter === 'function' ? String(filter) : showShort(filter)
     // Created here, so that its stack shows the line of the test.
     const timeout = new TestKitError(
@@ -194,7 +263,12 @@ export class MessageLog {
     })
   }
 
-  #holds(batch: readonly TracedMessage[], deliver: () => void, isRunning: () => boolean): boolean {
+  #holds(
+    isRunning: () => boolean,
+    batch: readonly TracedMessage[],
+    deliver: () => void,
+    arrival: Arrival,
+  ): boolean {
     const drop = (problem: string): void => {
       for (const traced of batch) this.#add({ ...traced, outcome: 'Dropped', problem })
     }
@@ -205,7 +279,9 @@ export class MessageLog {
         deliver: () => (isRunning() ? deliver() : drop('its node has gone down')),
       })
       if (traced.message instanceof WatchRequest) return false
-      return [...this.#interceptors].some((interceptor) => interceptor(traced, held))
+      const interceptors = arrival.via === 'CallReply' ? [] : [...this.#interceptors]
+      if (interceptors.some((interceptor) => interceptor(traced, held))) return true
+      return this.faults?.holds(traced, arrival, held()) === true
     })
   }
 }
@@ -233,7 +309,10 @@ class LazyPromise<T> extends Promise<T> {
     (this.#started ??= this.#start()).then(resolved, rejected)
 }
 
-function matcherOf(filter: MessageFilter): (traced: TracedMessage) => boolean {
+export function matcherOf(
+  filter: MessageFilter | ((sent: SentMessage) => boolean),
+): (traced: TracedMessage) => boolean {
+  if (typeof filter === 'function') return (traced) => filter(sentOf(traced))
   const isText = (value: unknown): boolean => value === undefined || typeof value === 'string'
   if (typeof filter !== 'object' || filter === null || !Object.values(filter).every(isText))
     throw wrongType(
@@ -262,7 +341,8 @@ function receivedOf({ at, traced }: Entry): ReceivedMessage {
 
 /** Counts the running nodes of all tests in this process. */
 let recordedNodes = 0
-const FORGOTTEN = { at: 0, traced: {} as TracedMessage, bytes: 0 }
+const FORGOTTEN = { at: 0, order: 0, traced: {} as TracedMessage, bytes: 0 }
 const ENTRIES_MAX = 10_000
 const BYTES_MAX = 64 * 1024 * 1024
+const ENDS_MAX = 10
 const INTERCEPT_MS = 60_000

@@ -4,6 +4,8 @@ import { messageText, type TracedMessage } from '@troupe/actor/spi'
 
 export interface Entry {
   readonly at: number
+  /** Sorts messages and writes into one sequence. */
+  readonly order: number
   readonly traced: TracedMessage
 }
 
@@ -21,14 +23,17 @@ export function lastLines(entries: readonly Entry[], now: number): string[] {
       ? recent
       : recent.reverse().filter(isRare).slice(0, LINES_MAX).reverse()
   const lines = shown.map(({ at, traced }) => {
-    const ago = `${((now - at) / 1_000).toFixed(3)} s ago`
     const route = `${traced.sender?.name ?? OUTSIDE} → ${traced.to} on ${traced.node}`
-    return oneLine(`${ago}  ${route}: ${labelOf(traced, 300)}`)
+    return oneLine(`${ago(at, now)}  ${route}: ${labelOf(traced, 300)}`)
   })
   const omitted = entries.length - shown.length
   return omitted === 0
     ? lines
     : [`(${omitted} older or repeated ones are left out; messages() has them)`, ...lines]
+}
+
+export function ago(at: number, now: number): string {
+  return `${((now - at) / 1_000).toFixed(3)} s ago`
 }
 
 /** A column for each actor, in a box for each node. */

@@ -44,6 +44,8 @@ export interface MessageFilter {
 export interface DiagramFilter extends MessageFilter {
   /** Only this many of the latest. Default 50. */
   readonly last?: number
+  /** Includes the writes of replicated data, to `replicator/KEY`, and their acknowledgements. Default false. */
+  readonly writes?: boolean
 }
 
 /* oxlint-disable typescript/no-explicit-any -- a test reads the fields of a message without naming its type */

@@ -49,6 +49,7 @@ export class SimulatedNode implements Machine {
     this.#world = world
     this.name = name
     this.address = addressOf(name)
+    world.messages.nodeNames.set(this.address, name)
     this.disk = new SimulatedDisk(world, name)
     this.wall = new WallClock(WALL_START_MS, options.wallQuantumMs)
     this.#seeds = seeds

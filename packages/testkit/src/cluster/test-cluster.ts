@@ -155,7 +155,7 @@ export class TestCluster implements MessageTools, AsyncDisposable {
    * days pass quickly. Timers of actors and entities fire on time, and all clocks advance by `duration`.
    *
    * Nothing is skipped while an ask or async handler is pending, during a fault, or for a minute after
-   * a fault or membership change. Passivation, key expiry and the restart of a remembered entity
+   * a fault or membership change. Key expiry and the restart of a remembered entity
    * can happen later than with `advance`. It ends early once `isDone` returns true.
    */
   fastForward(duration: Duration, isDone?: () => boolean): Promise<void> {

@@ -81,7 +81,7 @@ export class World implements PlatformHost {
     this.drawsTurns = options.drawsTurns ?? false
     this.#turnDraws = this.random.fork('turns')
     const clock: Clock = { monotonicMs: () => this.#now, wallMs: () => this.#now }
-    this.#timers = new HeapTimers(clock, (task) => this.#asks.started(task))
+    this.#timers = new HeapTimers(clock, (task) => this.#asks.started(task, !this.isRunning))
     this.trace = new Trace(clock, options.isTraced ?? false)
     this.network = new SimulatedNetwork(this)
     const time = {
@@ -108,6 +108,7 @@ export class World implements PlatformHost {
       timers: this.#timers,
       moves: () => this.#steps,
       end: (ask) => ask.settle(Promise.reject(nobodyRunsIt())),
+      stuck: () => globalThis.console.error(STUCK_WAIT),
       ...(options.waitMs === undefined ? {} : { waitMs: options.waitMs }),
     })
   }
@@ -365,6 +366,8 @@ function nobodyRunsIt(): TestKitError {
   )
 }
 
+const STUCK_WAIT =
+  'A call to `data` is waiting, but virtual time has stood still for seconds. If the test awaits it, use `await t.run(data.update(…))`'
 const CRASHED_ASK =
   'An ask made on a node that then crashed never settles: wrap it in node.whileRunning(…)'
 const SLEEPS_MAX = 200_000

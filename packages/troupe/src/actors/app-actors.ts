@@ -11,7 +11,11 @@ import type { ActorDefinition } from '../api/actor.ts'
 import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
-const RESTART = SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 })
+/** With `isDefault`, a test reports the failures that this strategy handles. */
+const RESTART = {
+  ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
+  isDefault: true,
+}
 /** How long all actors of a stopping node have for their messages and pending results. */
 const DRAIN_MS = 5_000
 /** How long an actor then has for the messages that the actors stopped before it have sent. */

@@ -1,3 +1,4 @@
+import type { ActorSystem } from '@troupe/actor'
 import type { MessageLog } from '@troupe/testkit/cluster'
 import type { App } from '../api/app.ts'
 import { TroupeError } from '../errors.ts'
@@ -11,6 +12,8 @@ export interface Backend {
   readonly store: TestStore
   readonly record: TestRecord
   readonly messages: MessageLog
+  /** Under `exploreApp`: the system of the test's probes and asks, which no crash ends. */
+  readonly outside?: ActorSystem
   /** The wall clock. */
   now(): number
   sleep(ms: number): Promise<void>
@@ -61,11 +64,11 @@ export function machineNamed({ machines }: Backend, node: string | Pick<Machine,
 /** Runs the cluster until the condition holds. Resolves with false after `timeoutMs`. */
 export function waitFor(
   backend: Backend,
-  condition: () => boolean,
+  condition: () => boolean | Promise<boolean>,
   timeoutMs: number,
 ): Promise<boolean> {
   const poll = async (): Promise<boolean> => {
-    for (let waited = 0; !condition();) {
+    for (let waited = 0; !(await condition());) {
       if (waited >= timeoutMs) return false
       const pauseMs = Math.max(10, waited / 20)
       await backend.sleep(pauseMs)

@@ -1,3 +1,6 @@
+import type { ActorRef, AskOptions } from '@troupe/actor'
+import { PromiseRef, type SystemCore } from '@troupe/actor/spi'
+import { TestKitError } from '@troupe/testkit'
 import type { EntityRef } from '@troupe/sharding'
 import { directories, type Directory } from '../actors/ref-of.ts'
 import type { App } from '../api/app.ts'
@@ -12,10 +15,10 @@ import { Deploys } from './deploy.ts'
 import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
-import type { HarnessNode, TestHarness } from './types.ts'
+import type { HarnessNode, TestHarness, Waiting } from './types.ts'
 
 /** What a test sees of a backend. */
-export function harness(app: App, backend: Backend): TestHarness {
+export function harness(app: App, backend: Backend): TestHarness & Waiting {
   const { machines, store, record } = backend
   const subscriptions = new TestSubscriptions(backend)
   const deploys = new Deploys(app, backend)
@@ -66,7 +69,7 @@ export function harness(app: App, backend: Backend): TestHarness {
   })
   return {
     ...backend.messages.tools(
-      () => running(machines.find(({ node }) => node) ?? any.machine).system,
+      () => backend.outside ?? running(machines.find(({ node }) => node) ?? any.machine).system,
     ),
     client: clientFor(app),
     async deploy(release, options = {}) {
@@ -101,6 +104,13 @@ export function harness(app: App, backend: Backend): TestHarness {
         await backend.skip(durationMs(duration, 'the duration of clock.advance'))
         const until = backend.now()
         await waitFor(backend, () => !store.hasDue(until), 2_000)
+      },
+      async until(condition, timeout = '60s', what = String(condition)) {
+        const timeoutMs = durationMs(timeout, 'the timeout of clock.until')
+        if (await waitFor(backend, condition, timeoutMs)) return
+        const error = new TestKitError('EXPECTATION_FAILED', `not within ${timeoutMs} ms: ${what}`)
+        backend.messages.explain(error)
+        throw error
       },
     },
     inspect: (type, id) => any.on((node) => node.inspect(type, id) as Promise<never>),
@@ -178,7 +188,7 @@ class Router implements Transport {
     this.#backend = backend
     this.#subscriptions = subscriptions
     this.#machines = machines
-    this.#failsOver = preferred !== undefined
+    this.#failsOver = preferred !== undefined || backend.outside !== undefined
     this.#preferred = preferred
   }
 
@@ -236,6 +246,17 @@ class Router implements Transport {
 
   readonly ids: Transport['ids'] = (...args) => this.on((node) => node.ids(...args))
 
+  async ask<Reply>(
+    refOn: (node: RunningNode) => EntityRef<never>,
+    create: (replyTo: ActorRef<Reply>) => never,
+    options: AskOptions,
+  ): Promise<Reply> {
+    const { outside } = this.#backend
+    if (outside === undefined) return await this.on((node) => refOn(node).ask(create, options))
+    const target = refOn(running(this.machine)) as ActorRef<never>
+    return await this.#backend.run(PromiseRef.ask(outside as SystemCore, target, create, options))
+  }
+
   async on<T>(work: (node: RunningNode) => Promise<T>): Promise<T> {
     const { machine } = this
     const node = running(machine)
@@ -262,7 +283,7 @@ function clientOf(app: App, router: Router): object {
         node.shards.get(key)?.entityRef(id) as EntityRef<never>
       return {
         tell: (message) => ref(running(router.machine)).tell(message),
-        ask: (create, options) => router.on((node) => ref(node).ask(create, options)),
+        ask: (create, options) => router.ask(ref, create, options),
       }
     }
   return Object.fromEntries(
@@ -283,7 +304,7 @@ function testDirectory(router: Router): Directory {
       return entityClient(router, definition.name)(id as string, options)
     const senders: Pick<EntityRef<never>, 'tell' | 'ask' | 'start'> = {
       tell: (message) => refOn(running(router.machine)).tell(message),
-      ask: (...args) => router.on((node) => refOn(node).ask(...args)),
+      ask: (...args) => router.ask(refOn, ...args),
       start: (...args) => router.on((node) => refOn(node).start(...args)),
     }
     const current = (): EntityRef<never> => {

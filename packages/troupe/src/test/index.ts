@@ -11,6 +11,7 @@ import { type App, checkApp } from '../api/app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../store/open-store.ts'
+import { explore, type ExploreAppOptions } from './explore.ts'
 import { harness, startOrStop, whenAllReady } from './harness.ts'
 import { injectFaults } from './inject-faults.ts'
 import { RealBackend } from './real-time.ts'
@@ -21,6 +22,7 @@ import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
 export type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
 export type { TimelineChange, TimelineEntry, TimelineError } from '../entity/timeline/types.ts'
+export type { ExploreAppOptions, ExploredFault } from './explore.ts'
 export type {
   AppFaultOptions,
   DeployOptions,
@@ -159,6 +161,43 @@ export async function simulateApp<E, Deps>(
     if (last !== undefined) addTimeline(error as Error, last.record.lines(last.origin))
     throw error
   }
+}
+
+/**
+ * Runs `scenario` without a fault, and then again for each of its messages and each fault: the message is lost or
+ * delayed, or its recipient's node crashes. Resolves with the number of runs with a fault. Rejects at the first failing
+ * run, with its `id` on the error. Assert only what must hold even when a request fails.
+ *
+ * @example
+ * ```ts
+ * await exploreApp(app, {}, async (t) => {
+ *   t.client.gate('north').tell({ type: 'Pass', trip: 'x' })
+ *   await t.clock.advance('1m')
+ *   expect(await t.client.account('x').charges()).toBeLessThanOrEqual(1)
+ * })
+ * ```
+ */
+export async function exploreApp<E, Deps>(
+  app: App<E, Deps>,
+  given: ExploreAppOptions<NoInfer<TestDeps<E, Deps>>>,
+  scenario: (t: TestHarness<E, Deps>) => Promise<void>,
+): Promise<{ readonly runs: number }> {
+  const names = {
+    seed: true,
+    faults: true,
+    messages: true,
+    delayMs: true,
+    only: true,
+    runsMax: true,
+  }
+  const definition = checked(app, given, { ...names, real: true, store: true })
+  const { real, store } = given as TestAppOptions
+  if (real === true || store !== undefined) {
+    const message =
+      'exploreApp repeats each run exactly, on virtual time and a new store; leave out real and store'
+    throw new TroupeError('INVALID_SETTING', message)
+  }
+  return { runs: await explore(definition, withLogger(definition, given), scenario as never) }
 }
 
 /** Puts the lines in front of the runtime's trace. */

@@ -30,6 +30,7 @@ export class RealBackend implements Backend {
 
   constructor(app: App, opened: PersistenceStore, options: TestAppOptions, record: TestRecord) {
     this.record = record
+    record.watch(this.messages)
     this.options = options
     this.store = new TestStore(opened, nodePlatform().random)
     this.machines = Array.from(
@@ -195,11 +196,12 @@ class RealMachine implements Machine {
         ...settings,
         seeds,
       })
+      backend.messages.nodeNames.set(cluster.self.address, name)
       this.port = Number(cluster.self.address.split(':').at(-1))
       const travel = async (): Promise<void> => {
         if (incarnation.hasCrashed) throw nodeStopped(this)
       }
-      backend.record.follow(this, () => backend.now())
+      backend.record.follow(this, system, () => backend.now())
       this.node = await RunningNode.start(app, cluster, {
         name,
         store: backend.store.viewOf(travel),

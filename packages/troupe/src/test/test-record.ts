@@ -1,4 +1,7 @@
 /** What a test app has run, and the errors that reached no caller. */
+import type { ActorSystem } from '@troupe/actor'
+import { familyOf } from '@troupe/actor/spi'
+import type { MessageLog } from '@troupe/testkit/cluster'
 import { inspect } from 'node:util'
 import { printable, printableLines } from '../terminal.ts'
 import { timelineLines } from '../entity/timeline/text.ts'
@@ -24,17 +27,18 @@ export class TestRecord implements TimelineSink {
   readonly #reports = new WeakMap<Error, string>()
   /** Work is retried, and its error is listed once. */
   readonly #seen = new Set<string>()
+  readonly #downings: { readonly at: number; readonly text: string }[] = []
   readonly #started = new Set<string>()
   readonly #printed: Set<string> | undefined
   readonly #logger: TestAppOptions['logger']
-  readonly #isStrict: boolean
+  readonly #strict: TestAppOptions['strict']
   #isClosed = false
   #hasThrown = false
 
-  /** `printed` holds the faults that have been printed, which the seeds of a simulation share. */
-  constructor({ logger, strict }: TestAppOptions, printed: Set<string>) {
+  /** `printed` holds the faults that have been printed, which the seeds of a simulation share. Without it, none is. */
+  constructor({ logger, strict }: TestAppOptions, printed: Set<string> | undefined) {
     this.#logger = logger
-    this.#isStrict = strict === true
+    this.#strict = strict
     this.#printed = logger === undefined ? printed : undefined
   }
 
@@ -55,6 +59,24 @@ export class TestRecord implements TimelineSink {
     const report = printableLines(`${kind} ${name} of ${type}/${id} failed: ${stack}`)
     this.#reports.set(error, report)
     this.#print([type, name, ...stack.split('\n', 2)].join('\0'), report)
+  }
+
+  /** Prints the mistakes of actors. Under `strict: 'all'` it also lists them, once for each actor and text. */
+  watch(messages: MessageLog): void {
+    messages.onMistake = (actor, thrown) => {
+      if (this.#isClosed) return
+      const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
+      const stack = stackOf(error)
+      const report = printableLines(`actor ${actor}: ${stack}`)
+      this.#print([familyOf(actor), error.message].join('\0'), report)
+      const isListed = (each: Error): boolean =>
+        each.message === error.message &&
+        this.#reports.get(each)?.startsWith(`actor ${actor}: `) === true
+      if (this.#strict !== 'all' || this.errors.length >= ERRORS_MAX || this.errors.some(isListed))
+        return
+      this.errors.push(error)
+      this.#reports.set(error, report)
+    }
   }
 
   /** The test gets a 500 that refers to the log, so the error is printed but not listed. */
@@ -81,7 +103,7 @@ export class TestRecord implements TimelineSink {
   }
 
   /** Records the start of a node, unless it is the first, and its end. */
-  follow(machine: Followed, now: () => number): void {
+  follow(machine: Followed, system: ActorSystem, now: () => number): void {
     const { name } = machine
     if (this.#started.has(name)) this.timeline.note(now(), name, 'started')
     this.#started.add(name)
@@ -90,15 +112,24 @@ export class TestRecord implements TimelineSink {
       this.hasFaults = true
       this.timeline.interrupt(name)
       this.timeline.note(now(), name, 'stopped')
+      const { isFailure, reason } = system.coordinatedShutdown
+      if (isFailure) this.#downings.push({ at: now(), text: `node ${name} was downed: ${reason}` })
     })
   }
 
   /** The end of the timeline, for the report of a failure. */
   lines(origin: number): string[] {
     const { entries, count } = this.timeline.select({ last: ENTRIES_SHOWN })
-    if (entries.every(({ kind }) => kind === 'node')) return []
+    const downings = this.#downings
+      .slice(-ENTRIES_SHOWN)
+      .map(({ at, text }) => `at ${((at - origin) / 1_000).toFixed(3)} s, ${text}`)
+    if (entries.every(({ kind }) => kind === 'node')) return downings
     const head = `timeline${count > entries.length ? `, the last ${entries.length} of ${count} entries` : ''}:`
-    return [head, ...timelineLines(entries, origin).map((line) => `  ${printable(line)}`)]
+    return [
+      ...downings,
+      head,
+      ...timelineLines(entries, origin).map((line) => `  ${printable(line)}`),
+    ]
   }
 
   /** The test is over. What follows is only the consequence of stopping the nodes. */
@@ -109,7 +140,8 @@ export class TestRecord implements TimelineSink {
   /** Under `strict`, throws for the errors that are left, once. */
   check(): void {
     const { errors } = this
-    if (!this.#isStrict || errors.length === 0 || this.#hasThrown) return
+    if ((this.#strict !== true && this.#strict !== 'all') || errors.length === 0 || this.#hasThrown)
+      return
     this.#hasThrown = true
     const reports = errors.slice(0, 5).map((error) => this.#reports.get(error) ?? String(error))
     const head = `the app had ${errors.length} unexpected error${errors.length > 1 ? 's' : ''}; fix the cause, or remove those that the test expects from \`errors\``

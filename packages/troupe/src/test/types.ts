@@ -23,8 +23,11 @@ export interface TestAppOptions<Deps = unknown> {
   readonly deps?: Partial<Deps>
   /** A store object, or with `real` also a folder or PostgreSQL URL. Default: a new store in memory. */
   readonly store?: string | PersistenceStore
-  /** `stop` rejects if `errors` is not empty. Default false. */
-  readonly strict?: boolean
+  /**
+   * `stop` rejects if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of actors, and
+   * the messages to sharded actors and singletons that could not cross a link. Default false.
+   */
+  readonly strict?: boolean | 'all'
   /** Receives the logs of all nodes. Default: only `errors` are printed. */
   readonly logger?: Logger
   /** Cluster settings for all nodes. */
@@ -170,6 +173,19 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
   /** What reminders, sends and tasks have thrown, other than a `UserError`. Remove those that the test expects. */
   readonly errors: Error[]
+}
+
+/** The clock of a test app. */
+export interface Waiting {
+  /** The time that actors and entities see. */
+  readonly clock: TestApp['clock'] & {
+    /** Runs time until `condition` is true. After `timeout` (default 60 s) it fails, with `what` and the last messages. */
+    until(
+      condition: () => boolean | Promise<boolean>,
+      timeout?: Duration,
+      what?: string,
+    ): Promise<void>
+  }
 }
 
 /** An app in one seed of `simulateApp`. */

@@ -44,6 +44,7 @@ export async function virtualBackend(
   const origin = cluster.nodes[0].wall.at(world.now) - world.now
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
+  record?.watch(world.messages)
   // These timers do nothing. They keep fastForward from skipping past work that is due.
   // While all nodes are down they rest, so that an outage of days takes no steps.
   const resting = new Map<string, number>()
@@ -76,7 +77,7 @@ export async function virtualBackend(
     for (const [id, dueAt] of resting) hold(id, dueAt)
     resting.clear()
     node.supervise()
-    record?.follow(node, now)
+    record?.follow(node, system, now)
     started.set(system, await RunningNode.start(options.app, node.cluster, options))
   })
   const machineOf = (node: SimulatedNode): Machine => ({
@@ -129,6 +130,6 @@ export async function virtualBackend(
 }
 
 /** A fault that crashes a node during its deploy also starts it again. */
-function unlessCrashed(error: unknown): void {
+export function unlessCrashed(error: unknown): void {
   if (!(error instanceof TestKitError && error.code === 'NODE_IS_DOWN')) throw error
 }

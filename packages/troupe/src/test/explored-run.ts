@@ -1,0 +1,127 @@
+import { memoryStore } from '@troupe/persistence'
+import { TestKitError } from '@troupe/testkit'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import {
+  type FaultPoint,
+  type Injection,
+  SingleFaults,
+  startOutsideSystem,
+} from '@troupe/testkit/spi'
+import type { App } from '../api/app.ts'
+import type { RunningNode } from '../node/running-node.ts'
+import { type Backend, waitFor } from './backend.ts'
+import { harness, startOrStop } from './harness.ts'
+import type { TestRecord } from './test-record.ts'
+import type { TestAppOptions, TestHarness } from './types.ts'
+import { clusterOptions, unlessCrashed, virtualBackend } from './virtual-backend.ts'
+
+export interface RunPlan {
+  readonly record: TestRecord
+  readonly delayMs: number
+  /** The virtual time after which the scenario fails as stuck. */
+  readonly limitMs: number
+  /** Sees every message, and returns the fault for at most one. */
+  choose(point: FaultPoint): Injection | undefined
+}
+
+export interface RunResult {
+  readonly tookMs: number
+  /** What the scenario threw, and its text with the failed actors and last messages. */
+  readonly failure?: { readonly cause: unknown; readonly text: string }
+}
+
+/** Runs a scenario of `exploreApp` once, on a new cluster and store. */
+export async function runScenario(
+  app: App,
+  options: TestAppOptions,
+  scenario: (t: TestHarness) => unknown,
+  plan: RunPlan,
+): Promise<RunResult> {
+  const { record, delayMs, limitMs } = plan
+  const cluster = new TestCluster({ ...clusterOptions(options, app), seed: options.seed ?? 1 })
+  const { world } = cluster
+  const { messages } = world
+  const outside = await startOutsideSystem(cluster)
+  try {
+    const backend = await virtualBackend(app, cluster, memoryStore(), options, record)
+    await startOrStop(backend, () => {})
+    let restart: Promise<void> | undefined
+    // The scenario resumes only after the restart, so that it never finds one of `t.nodes` down.
+    const afterRestart = <T>(wait: Promise<T>): Promise<T> =>
+      wait.finally(() => restart && cluster.run(restart))
+    messages.afterWait = afterRestart
+    messages.faults = new SingleFaults(
+      {
+        delayMs,
+        isProbe: (name) => messages.probes.has(name),
+        after: (ms, happen) => world.after(ms, happen),
+        crash(name, hasReplied) {
+          const node = cluster.nodes.find((each) => each.name === name) as SimulatedNode
+          restart = crashAndRestart(backend, node, hasReplied).finally(() => (restart = undefined))
+          world.background(restart)
+        },
+      },
+      (point) => plan.choose(point),
+    )
+    const t = harness(app, {
+      ...backend,
+      outside: outside.system,
+      run: (promise) => afterRestart(backend.run(promise)),
+    })
+    if (limitMs < Infinity)
+      world.after(limitMs, () =>
+        world.background(Promise.reject(new TestKitError('NEVER_SETTLES', STUCK))),
+      )
+    const startedAt = world.now
+    try {
+      await scenario(t)
+      record.check()
+      return { tookMs: world.now - startedAt }
+    } catch (cause) {
+      return { tookMs: world.now - startedAt, failure: { cause, text: messages.reportOf(cause) } }
+    } finally {
+      messages.faults = undefined
+      // The errors that `stop` would throw have been reported, or would hide the scenario's own.
+      await t.stop().catch(() => {})
+    }
+  } finally {
+    outside.stop()
+    await world.end()
+  }
+}
+
+/**
+ * The node stops working at once, and its links last until what it has sent has arrived. After a reply, only its messages
+ * to actor refs arrive: its replicated writes and its calls have not left yet.
+ */
+async function crashAndRestart(
+  backend: Backend,
+  node: SimulatedNode,
+  hasReplied: boolean,
+): Promise<void> {
+  const { incarnation } = node
+  const isSameProcess = (): boolean => node.isRunning && node.incarnation === incarnation
+  if (hasReplied && isSameProcess()) backend.messages.mutedNode = node.cluster.self.uid
+  await backend.sleep(0)
+  if (isSameProcess()) node.pause()
+  await backend.sleep(IN_FLIGHT_MS)
+  // The scenario may have ended the node itself.
+  if (!isSameProcess()) return
+  await node.restart().catch(unlessCrashed)
+  const isUp = (seenBy: RunningNode): boolean =>
+    seenBy.cluster.state.members.some(
+      (each) => each.node.uid === node.system.uid && each.status === 'Up',
+    )
+  const isBack = (): boolean =>
+    !node.isRunning ||
+    backend.machines.every(({ name, node: each }) =>
+      each === undefined ? name !== node.name : each.isReady && isUp(each),
+    )
+  await waitFor(backend, isBack, REJOIN_MS)
+}
+
+const IN_FLIGHT_MS = 20
+/** A node cannot join during a partition that the scenario has made. */
+const REJOIN_MS = 60_000
+const STUCK =
+  "the scenario is stuck: it has taken ten minutes of virtual time longer than without a fault. Give each wait a timeout. A promise of a node's `system` or `data` never settles if that node crashes"

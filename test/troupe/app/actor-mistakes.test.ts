@@ -1,0 +1,150 @@
+import { pino } from 'pino'
+import { actor, defineApp, refOf } from 'troupe'
+import { type ActorRef, Behaviors, request, SupervisorStrategy } from 'troupe/actor'
+import { GCounterKey, readMajority, writeMajority } from 'troupe/replicator'
+import { EntityType } from 'troupe/sharding'
+import { simulateApp, testApp } from 'troupe/test'
+import { beforeEach, describe, expect, it, vi } from 'vitest'
+
+type Command = { type: 'Fail' } | { type: 'Count'; replyTo: ActorRef<number>; extra?: unknown }
+function counting() {
+  let count = 0
+  return Behaviors.receive<Command>((message) => {
+    if (message.type === 'Fail') throw new Error('no unit')
+    message.replyTo.tell(++count)
+    return Behaviors.same
+  })
+}
+const Gauge = EntityType.create('gauge', counting)
+const Local = actor('local', counting)
+const Single = actor('single', counting, { singleton: true })
+const Supervised = actor('supervised', () =>
+  Behaviors.supervise(counting()).onFailure(SupervisorStrategy.restart()),
+)
+const Parent = actor('parent', () =>
+  Behaviors.setup<Command>((context) => {
+    const child = context.spawn(counting(), 'child')
+    context.watch(child)
+    return Behaviors.receive(
+      (message) => (child.tell(message), Behaviors.same),
+      () => Behaviors.same,
+    )
+  }),
+)
+const app = defineApp({
+  name: 'gauges',
+  entities: { gauge: Gauge },
+  actors: [Local, Single, Supervised, Parent],
+})
+const Votes = GCounterKey.create('votes')
+
+let printed: string[]
+beforeEach(() => {
+  printed = []
+  const spy = vi.spyOn(console, 'error').mockImplementation((text) => void printed.push(text))
+  return () => spy.mockRestore()
+})
+
+describe('a test app', () => {
+  it('prints an unsupervised exception once for each kind of actor', async () => {
+    await using t = await testApp(app, { nodes: 1, strict: true })
+    for (const id of ['1', '2']) {
+      t.client.gauge(id).tell({ type: 'Fail' })
+      for (const each of [Local, Single, Supervised, Parent])
+        refOf(t.nodes[0], each).tell({ type: 'Fail' })
+    }
+    await t.clock.advance('3s')
+    expect(printed.map((text) => /actor (\w+).*no unit/.exec(text)?.[1] ?? text).sort()).toEqual([
+      'gauge',
+      'local',
+      'single',
+    ])
+    expect(t.errors).toEqual([])
+  })
+
+  it("lists exceptions under strict: 'all', and prints none with a logger", async () => {
+    const t = await testApp(app, { nodes: 1, strict: 'all', logger: pino({ level: 'silent' }) })
+    t.client.gauge('1').tell({ type: 'Fail' })
+    await t.clock.until(() => t.errors.length > 0)
+    await expect(t.stop()).rejects.toThrow('actor gauge/1: Error: no unit')
+    expect(printed).toEqual([])
+  })
+
+  it.each([
+    ['a function', () => 1],
+    ['5 MB', 'x'.repeat(5e6)],
+  ])('reports a message with %s that did not have to cross a link', async (_, extra) => {
+    await using t = await testApp(app, { nodes: 1, strict: 'all' })
+    const [a] = t.nodes
+    for (const ref of [refOf(a, Gauge, '1'), refOf(a, Single), refOf(a, Local)])
+      expect(await request(ref, { type: 'Count', extra })).toBe(1)
+    expect(
+      printed.map((text) => /actor (\w+).*Count cannot be serialized/.exec(text)?.[1]),
+    ).toEqual(['gauge', 'single'])
+    expect(t.errors.splice(0)).toHaveLength(2)
+  })
+
+  it('passivates an idle behavior in skipped time, and not earlier', async () => {
+    await using t = await testApp(app, { nodes: 1 })
+    const counts = []
+    for (const pause of ['2m', '119s', '151s', '1d'] as const) {
+      await t.clock.advance(pause)
+      counts.push(await request(t.client.gauge('1'), { type: 'Count' }))
+    }
+    expect(counts).toEqual([1, 2, 1, 1])
+  })
+
+  it('says that a probe has ended with its node', async () => {
+    await using t = await testApp(app, { nodes: 1 })
+    const probe = t.createProbe()
+    t.nodes[0].crash()
+    await expect(probe.receiveMessage()).rejects.toThrow('The probe ended when node a crashed')
+  })
+
+  it('ends a search among endless messages', async () => {
+    await using t = await testApp(app, { nodes: 1 })
+    const probe = t.createProbe<string>()
+    const ticking = Behaviors.setup<string>(({ timers }) => {
+      timers.startTimerWithFixedDelay('tick', 'Progress', 50_000)
+      return Behaviors.monitor(probe.ref, Behaviors.ignore)
+    })
+    t.nodes[0].system.systemActorOf(ticking, 'job')
+    await expect(probe.fishForMessage(() => 'Ignore')).rejects.toThrow(
+      'only others arrived for an hour',
+    )
+  })
+
+  it('says in a failure that a node was downed', async () => {
+    const simulation = simulateApp(app, { seeds: 1, shrinkRunsMax: 0 }, async (t) => {
+      t.network.partition(['c'])
+      await t.clock.until(() => false, '50s', 'the impossible')
+    })
+    await expect(simulation).rejects.toThrow(
+      /the impossible[^]*s ago {2}node c was downed[^]*at [\d.]+ s, node c was downed/,
+    )
+  })
+
+  it('draws replicated writes and their acknowledgements on request', async () => {
+    await using t = await testApp(app)
+    await request(t.client.gauge('1'), { type: 'Count' })
+    const consistency = writeMajority({ timeoutMs: 1_000 })
+    await t.run(t.nodes[0].data.update(Votes, (votes) => votes.increment(), { consistency }))
+    await t.clock.advance('1s')
+    const diagram = t.diagram({ writes: true })
+    expect(diagram.match(/(?<=p\d: )\w+/g)).toEqual([
+      'Count',
+      'WriteMajority',
+      'Acknowledged',
+      'Acknowledged',
+    ])
+    expect(diagram).toMatch(/box node c\n +participant p\d as replicator\/votes/)
+    expect(t.diagram()).not.toContain('votes')
+  })
+
+  it('names t.run when a quorum is awaited without it', { tags: 'long' }, async () => {
+    await using t = await testApp(app)
+    const read = t.nodes[0].data.get(Votes, { consistency: readMajority({ timeoutMs: 1_000 }) })
+    await vi.waitFor(() => expect(printed.join()).toContain('t.run'), 20_000)
+    expect((await t.run(read)).type).toBe('NotFound')
+  })
+})

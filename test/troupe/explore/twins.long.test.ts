@@ -1,0 +1,15 @@
+import { exploreApp } from 'troupe/test'
+import { describe, expect, it } from 'vitest'
+import { storageTwins } from './storage-twins.ts'
+
+describe.each([...storageTwins])('exploreApp on $bug', (twins) => {
+  it('finds the bug', async () => {
+    const { app, scenario } = twins.create(false)
+    await expect(exploreApp(app, {}, scenario)).rejects.toThrow(twins.foundBy)
+  })
+
+  it('passes the corrected app', async () => {
+    const { app, scenario } = twins.create(true)
+    expect((await exploreApp(app, {}, scenario)).runs).toBeGreaterThan(1)
+  })
+})
