@@ -16,6 +16,8 @@ export {
   type Kind,
   kindOf,
 } from './cell/behavior-kind.ts'
+export { lastResource } from './cell/resource.ts'
+export { predecessorsOf } from './refs/succession.ts'
 export { FunctionRef } from './refs/function-ref.ts'
 export { internal, type InternalRef, type LocalRef, printAsText } from './refs/internal-ref.ts'
 export { limitHandlers, limitMailbox, renewHandlerLimit } from './cell/control.ts'
@@ -60,7 +62,7 @@ export { mailboxSize } from './mailbox/mailbox.ts'
 export { lossIn, ValueAudit } from './telemetry/value-audit.ts'
 export { BoundedQueue } from './mailbox/bounded-queue.ts'
 export { Heap } from './mailbox/heap.ts'
-export { familyOf } from './telemetry/actor-names.ts'
+export { familyOf, isRuntimeName } from './telemetry/actor-names.ts'
 export { followAwaits, type MessageTracer, outsideActors } from './telemetry/message-tracer.ts'
 export {
   type Arrival,
