@@ -15,10 +15,10 @@ import { Deploys } from './deploy.ts'
 import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
-import type { HarnessNode, TestHarness, Waiting } from './types.ts'
+import type { AppHarness, HarnessNode, TestHarness } from './types.ts'
 
 /** What a test sees of a backend. */
-export function harness(app: App, backend: Backend): TestHarness & Waiting {
+export function harness(app: App, backend: Backend): AppHarness {
   const { machines, store, record } = backend
   const subscriptions = new TestSubscriptions(backend)
   const deploys = new Deploys(app, backend)

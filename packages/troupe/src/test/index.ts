@@ -16,7 +16,7 @@ import { harness, startOrStop, whenAllReady } from './harness.ts'
 import { injectFaults } from './inject-faults.ts'
 import { RealBackend } from './real-time.ts'
 import { TestRecord } from './test-record.ts'
-import type { SimulatedApp, TestAppOptions, TestDeps, TestHarness } from './types.ts'
+import type { AppHarness, SimulatedApp, TestAppOptions, TestDeps } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
@@ -25,6 +25,7 @@ export type { TimelineChange, TimelineEntry, TimelineError } from '../entity/tim
 export type { ExploreAppOptions, ExploredFault } from './explore.ts'
 export type {
   AppFaultOptions,
+  AppHarness,
   DeployOptions,
   HarnessNode,
   SimulatedApp,
@@ -50,7 +51,7 @@ export type {
 export async function testApp<E, Deps>(
   app: App<E, Deps>,
   given: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
-): Promise<TestHarness<E, Deps>> {
+): Promise<AppHarness<E, Deps>> {
   const definition = checked(app, given, { seed: true, real: true, store: true })
   const options = withLogger(definition, given)
   const { real = false, store = memoryStore() } = options
@@ -69,7 +70,7 @@ export async function testApp<E, Deps>(
         record,
       )
   await startOrStop(backend, () => real && backend.store.readDueTimes())
-  return harness(definition, backend) as TestHarness<E, Deps>
+  return harness(definition, backend) as AppHarness<E, Deps>
 }
 
 /** A second test app on one store continues the clock of the first, and must not repeat its call ids. */
@@ -107,7 +108,7 @@ export interface SimulateAppOptions<Deps = unknown>
 export async function simulateApp<E, Deps>(
   app: App<E, Deps>,
   given: SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>,
-  scenario: (app: TestHarness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
+  scenario: (app: AppHarness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
 ): Promise<void> {
   const definition = checked(app, given, {
     name: true,
@@ -130,7 +131,7 @@ export async function simulateApp<E, Deps>(
     let rounds = 0
     try {
       await scenario({
-        ...(harness(definition, backend) as TestHarness<E, Deps>),
+        ...(harness(definition, backend) as AppHarness<E, Deps>),
         seed: simulation.seed,
         random: simulation.random('scenario'),
         workload: simulation.workload,
@@ -180,7 +181,7 @@ export async function simulateApp<E, Deps>(
 export async function exploreApp<E, Deps>(
   app: App<E, Deps>,
   given: ExploreAppOptions<NoInfer<TestDeps<E, Deps>>>,
-  scenario: (t: TestHarness<E, Deps>) => Promise<void>,
+  scenario: (t: AppHarness<E, Deps>) => Promise<void>,
 ): Promise<{ readonly runs: number }> {
   const names = {
     seed: true,

@@ -141,7 +141,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   stop(): Promise<void>
 }
 
-/** What `testApp` returns. */
+/** Most of `AppHarness`, which has more members, so that objects written to this type stay valid. */
 export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Deps>, MessageTools {
   /** All nodes, including those that are down. */
   readonly nodes: readonly HarnessNode<E, Deps>[] &
@@ -175,8 +175,8 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   readonly errors: Error[]
 }
 
-/** The clock of a test app. */
-export interface Waiting {
+/** What `testApp` returns, and what a scenario gets. */
+export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, Deps> {
   /** The time that actors and entities see. */
   readonly clock: TestApp['clock'] & {
     /** Runs time until `condition` is true. After `timeout` (default 60 s) it fails, with `what` and the last messages. */
