@@ -8,6 +8,7 @@ import { deliveryMutants } from './deliveries.ts'
 import { deployMutants } from './deploys.ts'
 import { downingMutants } from './downing.ts'
 import { entityMutants } from './entities.ts'
+import { exploringMutants } from './exploring.ts'
 import { housekeepingMutants } from './housekeeping.ts'
 import { indexMutants } from './indexes.ts'
 import { lifecycleMutants } from './lifecycle.ts'
@@ -45,6 +46,7 @@ export const mutants: readonly Mutant[] = [
   ...deployMutants,
   ...downingMutants,
   ...entityMutants,
+  ...exploringMutants,
   ...housekeepingMutants,
   ...indexMutants,
   ...lifecycleMutants,

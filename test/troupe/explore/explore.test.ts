@@ -137,6 +137,14 @@ describe('exploreApp', () => {
     [{ only: 'lose-99' }, /no run "lose-99".*crash-1/],
     [{ messages: { to: 'boook' } }, /no message matched.*Note to book\/x \(2\)/],
     [{ runsMax: 2 }, /needs 12 runs, and runsMax is 2. Narrow.*Note \(7\)/],
+    [
+      {
+        runsMax: 2,
+        messages: (m: { isDefault: boolean; to: string }) => m.isDefault && m.to !== 'book/x',
+      },
+      /needs 6 runs/,
+    ],
+    [{ messages: () => JSON.parse('') }, /`messages` failed for Write to writer/],
     [{ delayMs: '1s' }, /delayMs must be a number/],
     [{ real: true }, /leave out real/],
     [{ fault: ['lose'] }, /fault/],

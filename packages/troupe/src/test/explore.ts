@@ -1,3 +1,4 @@
+import { reasonOf } from '@troupe/actor'
 import { TestKitError } from '@troupe/testkit'
 import type { MessageFilter, SentMessage } from '@troupe/testkit/cluster'
 import { type FaultPoint, matcherOf } from '@troupe/testkit/spi'
@@ -20,10 +21,12 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
   readonly faults?: readonly ExploredFault[]
   /**
    * The messages that get the faults, as for `intercept`. By default `crash` applies to every message, and the other
-   * faults to the messages between actors that could cross a link.
+   * faults to the messages between actors that could cross a link. To narrow that, let a predicate require `isDefault`.
    */
   // oxlint-disable-next-line typescript/no-explicit-any -- a test reads the fields of a message without naming its type
-  readonly messages?: MessageFilter | ((sent: SentMessage<any>) => boolean)
+  readonly messages?:
+    | MessageFilter
+    | ((sent: SentMessage<any> & { readonly isDefault: boolean }) => boolean)
   /** How long `delay` holds a message. Default 15,000 ms. */
   readonly delayMs?: number
   /** Repeats one run, by the `id` that its failure has printed, such as `lose-3`. */
@@ -103,28 +106,38 @@ async function planRuns(
       throw invalid(`${name} must be a number of at least 1, got ${value}`)
   if (typeof scenario !== 'function')
     throw invalid('expected exploreApp(app, options, async (t) => …)')
-  const matches = messages === undefined ? undefined : matcherOf(messages)
+  const isSelected = ({ traced, isRealistic: isDefault }: FaultPoint): boolean => {
+    if (typeof messages === 'function')
+      return matcherOf((sent) => messages({ ...sent, isDefault }))(traced)
+    return messages === undefined ? isDefault : matcherOf(messages)(traced)
+  }
 
   const points: FaultPoint[] = []
+  const received: string[] = []
+  let filterProblem: string | undefined
   const { failure, tookMs } = await runScenario(app, options, scenario, {
     record: new TestRecord(options, new Set()),
     delayMs,
     limitMs: Infinity,
-    choose: (point) => void points.push(point),
+    choose(point) {
+      const name = `${point.traced.type} to ${point.traced.to}`
+      if (point.stage === 'Received') received.push(name)
+      try {
+        if (isSelected(point)) points.push(point)
+      } catch (error) {
+        filterProblem ??= `\`messages\` failed for ${name}: ${reasonOf(error)}`
+      }
+    },
   })
+  if (filterProblem !== undefined) throw invalid(filterProblem)
   if (failure !== undefined) throw failed('the scenario fails without any fault', failure)
 
-  const all = points
-    .filter(({ traced, isRealistic }) => (matches ? matches(traced) : isRealistic))
-    .flatMap((point) =>
-      FAULTS.filter(
-        (fault) => faults.includes(fault) && (fault === 'crash') === (point.stage === 'Received'),
-      ).map((fault) => runOf(fault, point)),
-    )
+  const all = points.flatMap((point) =>
+    FAULTS.filter(
+      (fault) => faults.includes(fault) && (fault === 'crash') === (point.stage === 'Received'),
+    ).map((fault) => runOf(fault, point)),
+  )
   if (all.length === 0) {
-    const received = points
-      .filter(({ stage }) => stage === 'Received')
-      .map(({ traced }) => `${traced.type} to ${traced.to}`)
     throw invalid(
       `no message matched, so no fault was tried. Check \`messages\` and \`faults\`, and await a reply or t.clock.advance after a tell. The actors received: ${mostFrequent(received) || 'nothing'}`,
     )
@@ -139,7 +152,7 @@ async function planRuns(
     )
   if (runs.length > runsMax)
     throw invalid(
-      `the scenario needs ${runs.length} runs, and runsMax is ${runsMax}. Narrow \`messages\` or \`faults\`, shorten the scenario, or raise runsMax. Runs by message type: ${mostFrequent(runs.map(({ type }) => type))}`,
+      `the scenario needs ${runs.length} runs, and runsMax is ${runsMax}. Narrow it, as with messages: ({ isDefault, message }) => isDefault && message.type !== 'Tick'. Or list fewer faults, shorten the scenario, or raise runsMax. Runs by message type: ${mostFrequent(runs.map(({ type }) => type))}`,
     )
   return { runs, tookMs }
 }

@@ -1,0 +1,118 @@
+/** The ad server under every single fault. */
+import { request } from 'troupe/actor'
+import { type AppHarness, exploreApp } from 'troupe/test'
+import { expect, it, vi } from 'vitest'
+import app from '../../apps/ad-server/src/app.ts'
+import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
+import { campaignOf, scenarioOf, SHOES, shown } from './ad-server-cluster.ts'
+
+type Ads = AppHarness<typeof app.entities, { ads: AdNode }>
+/** The CI run of a commit that is not a release tries a sample of the messages. */
+const EVERY = process.env['TROUPE_FEWER_SEEDS'] === '1' ? 17 : 1
+vi.setConfig({ testTimeout: 600_000 })
+const START_MS = Date.UTC(2026, 0, 1)
+const settings = {
+  origin: { realStartMs: START_MS, scenarioStartMs: START_MS, speed: 1 },
+  pacing: { lead: 0.02, fixedThrottle: 0 },
+}
+
+const serve = (t: Ads) =>
+  t.nodes.map(({ deps }) => shown(deps.ads.decide({ site: 'site-1', slots: ['top'] })))
+
+/** Injects faults into the messages of `act`. Then it runs the check that `act` returns. */
+async function explore(catalog: Scenario, act: (t: Ads) => Promise<() => Promise<void>>) {
+  let isActing = false
+  let count = 0
+  const { runs } = await exploreApp(
+    app,
+    {
+      deps: { settings },
+      strict: 'all',
+      delayMs: 6_000,
+      messages: ({ isDefault, message }) =>
+        isActing && isDefault && message.type !== 'Tick' && ++count % EVERY === 0,
+    },
+    async (t) => {
+      await t.run(t.nodes[0].deps.ads.sync.import(catalog))
+      await t.clock.advance('3s')
+      isActing = true
+      const check = await act(t)
+      isActing = false
+      await check()
+    },
+  )
+  expect(runs).toBeGreaterThan(3)
+}
+
+it('serves the winner of an auction on every node', async () => {
+  await explore(
+    scenarioOf(campaignOf('shoes', { status: 'Paused' })),
+
+    async (t) => {
+      const resume = () => t.nodes[0].deps.ads.sync.import(scenarioOf(campaignOf('shoes')))
+      let isConfirmed = false
+      resume().then(
+        () => (isConfirmed = true),
+        () => {},
+      )
+      await t.clock.advance('1s')
+      return async () => {
+        if (!isConfirmed) await t.run(resume())
+        await t.clock.until(() => serve(t).every((ad) => ad === 'shoes-1'), '20s')
+      }
+    },
+  )
+})
+
+it('leases and charges no more than the budget', async () => {
+  // At $5 for a thousand ads, the budget buys 40.
+  const catalog = scenarioOf(campaignOf('shoes', { dailyBudgetMicros: 200_000 }))
+  const [site] = catalog.sites
+  await explore(
+    { ...catalog, sites: [{ ...site!, floorCpmMicros: 5_000_000 }] },
+
+    async (t) => {
+      let served = 0
+      async function traffic(rounds: number) {
+        for (let round = 0; round < rounds; round++, await t.clock.advance('200ms'))
+          served += serve(t).filter(Boolean).length
+      }
+      await traffic(5)
+      return async () => {
+        await traffic(60)
+        const { spentMicros } = await request(t.client.campaign(SHOES), { type: 'GetSpendInfo' })
+        expect(served).toBeGreaterThan(20)
+        expect(Math.max(served * 5_000, spentMicros)).toBeLessThanOrEqual(200_000)
+      }
+    },
+  )
+})
+
+it('never serves an ad again after a confirmed takedown', async () => {
+  await explore(scenarioOf(campaignOf('shoes')), async (t) => {
+    await t.clock.until(() => serve(t).every(Boolean))
+    let isConfirmed = false
+    // The bid of this auction can arrive after the takedown.
+    t.client.auctioneer('site-1').tell({ type: 'RunAuction', replyTo: t.createProbe().ref })
+    t.nodes[1].deps.ads.sync
+      .takeDown({
+        op: 'update',
+        kind: 'campaign',
+        parent: '',
+        id: 'shoes',
+        value: { status: 'Paused' },
+      })
+      .then(
+        () => (isConfirmed = true),
+        () => {},
+      )
+    await t.clock.advance('1s')
+    return async () => {
+      for (let step = 0; step < 40; step++, await t.clock.advance('250ms'))
+        if (isConfirmed) expect(serve(t).filter(Boolean)).toEqual([])
+      // Without a confirmation, the nodes still have to agree.
+      expect(new Set(serve(t)).size).toBe(1)
+    }
+  })
+})

@@ -1,0 +1,59 @@
+import type { Mutant } from './mutant.ts'
+
+const faults = 'packages/testkit/src/cluster/single-faults.ts'
+const run = 'packages/troupe/src/test/explored-run.ts'
+const explore = ['test/troupe/explore/explore.test']
+const twins = ['test/troupe/explore/twins']
+
+/** `exploreApp`, and a bug that it must find in the ad server. */
+export const exploringMutants: readonly Mutant[] = [
+  {
+    name: 'exploring: later messages overtake a delayed one',
+    file: faults,
+    search: 'route === this.#delayed?.route',
+    replacement: 'false',
+    tests: explore,
+  },
+  {
+    name: 'exploring: local messages are lost',
+    file: faults,
+    search: "(via === 'Direct' && !isReply)",
+    replacement: 'false',
+    tests: explore,
+  },
+  {
+    name: 'exploring: a reply on the same node gets no fault',
+    file: faults,
+    search: ' && !isReply',
+    replacement: '',
+    tests: explore,
+  },
+  {
+    name: 'exploring: the scenario resumes during a crash',
+    file: run,
+    search: 'restart && cluster.run(restart)',
+    replacement: 'undefined',
+    tests: explore,
+  },
+  {
+    name: 'exploring: a crash ends the asks of the test',
+    file: 'packages/troupe/src/test/harness.ts',
+    search: 'if (outside === undefined)',
+    replacement: 'if (true)',
+    tests: explore,
+  },
+  {
+    name: 'exploring: a local write survives the crash',
+    file: run,
+    search: 'hasReplied && isSameProcess()',
+    replacement: 'false',
+    tests: twins,
+  },
+  {
+    name: 'exploring: an auction is not repeated after a lost bid',
+    file: 'apps/ad-server/src/auction/auctioneer-entity.ts',
+    search: 'message.bids.silent.size > 0',
+    replacement: 'false',
+    tests: ['test/apps/ad-server-explored'],
+  },
+]
