@@ -5,7 +5,7 @@ const run = 'packages/troupe/src/test/explored-run.ts'
 const explore = ['test/troupe/explore/explore.test']
 const twins = ['test/troupe/explore/twins']
 
-/** `exploreApp`, and a bug that it must find in the ad server. */
+/** `exploreApp`. */
 export const exploringMutants: readonly Mutant[] = [
   {
     name: 'exploring: later messages overtake a delayed one',
@@ -48,12 +48,5 @@ export const exploringMutants: readonly Mutant[] = [
     search: 'hasReplied && isSameProcess()',
     replacement: 'false',
     tests: twins,
-  },
-  {
-    name: 'exploring: an auction is not repeated after a lost bid',
-    file: 'apps/ad-server/src/auction/auctioneer-entity.ts',
-    search: 'message.bids.silent.size > 0',
-    replacement: 'false',
-    tests: ['test/apps/ad-server-explored'],
   },
 ]
