@@ -10,6 +10,27 @@ const simulated = ['test/simulation/split-brain.test']
 /** The split brain resolver: who is where, who stays, when, and who decides. */
 export const downingMutants: readonly Mutant[] = [
   {
+    name: 'a held partition counts as stable time',
+    file: 'packages/cluster/src/downing/driver.ts',
+    search: 'return this.#downing.postpone(gossip, now)',
+    replacement: 'return',
+    tests: ['test/sharding/held-partition'],
+  },
+  {
+    name: 'a held partition stops the entities of the minority',
+    file: 'packages/cluster/src/fencing/isolation.ts',
+    search: 'downingSuspended.has(this.#cluster.remoting)',
+    replacement: 'false',
+    tests: ['test/sharding/held-partition'],
+  },
+  {
+    name: 'a pause fences a node in a held partition',
+    file: 'packages/cluster/src/fencing/stall-driver.ts',
+    search: 'downingSuspended.has(env.remoting)',
+    replacement: 'false',
+    tests: ['test/sharding/held-partition'],
+  },
+  {
     name: 'both halves of a split stay',
     file: at('strategies'),
     search: "    isHere ? 'Stay' : 'Go',\n    'LowestAddress',",

@@ -19,7 +19,7 @@ import type { Gossip } from '../membership/gossip.ts'
 export class Downing {
   readonly #self: UniqueAddress
   readonly #rules: DowningRules
-  readonly #stability = new Stability()
+  #stability = new Stability()
 
   constructor(self: UniqueAddress, rules: DowningRules) {
     this.#self = self
@@ -29,6 +29,12 @@ export class Downing {
   /** Every view should be shown, or looked at by `tick`, when it becomes the present one. */
   viewed(gossip: Gossip, now: number): void {
     this.#stability.viewed(gossip, now)
+  }
+
+  /** In place of `tick`: decides nothing, and counts the view as new. */
+  postpone(gossip: Gossip, now: number): void {
+    this.#stability = new Stability()
+    this.viewed(gossip, now)
   }
 
   /**

@@ -1,5 +1,6 @@
 import type { ActorContext } from '@troupe/actor'
 import type { Cluster } from '../cluster.ts'
+import { downingSuspended } from '../downing/suspension.ts'
 
 /** To be handed to `Isolation.timeIsUp` by the actor that has it. */
 export interface Isolated {
@@ -47,6 +48,11 @@ export class Isolation {
 
   /** `Isolated` has come. It may have turned out meanwhile that only a link between others is broken. */
   timeIsUp(): void {
+    if (downingSuspended.has(this.#cluster.remoting)) {
+      // Starts the timer again, because the partition may outlast the suspension.
+      this.#isIsolated = false
+      return this.membersChanged()
+    }
     this.#isIsolated = this.#isGoing
     this.#mustPause = this.#isIsolated
   }

@@ -1,4 +1,5 @@
 import { downingRules } from '../downing/settings.ts'
+import { downingSuspended } from '../downing/suspension.ts'
 import type { HeartbeatsDriver } from '../failure-detection/heartbeats-driver.ts'
 import type { MembershipEnvironment } from '../membership/environment.ts'
 import type { Gossip } from '../membership/gossip.ts'
@@ -21,6 +22,7 @@ export class StallDriver {
     this.#env = env
     this.#majorityDecides = strategy === 'KeepMajority' && role === undefined
     this.#guard = new StallGuard(env.self, stallLimitMs, env.now(), pauses)
+    this.#guard.isSuspended = () => downingSuspended.has(env.remoting)
     env.node.guard(this.#guard)
   }
 

@@ -14,6 +14,8 @@ import type { ShortPauses } from './short-pauses.ts'
  * Pure. Membership messages pass the fence, since they are what lifts it.
  */
 export class StallGuard {
+  /** While no member can be downed, a pause does not fence the node. */
+  isSuspended: () => boolean = () => false
   readonly #self: UniqueAddress
   readonly #limitMs: number
   readonly #shortPauses: ShortPauses | undefined
@@ -58,6 +60,7 @@ export class StallGuard {
     const isOutOfContact = this.#shortPauses?.isOutOfContact(now) === true
     if ((stoodStillMs > this.#limitMs || isOutOfContact) && !this.#isAlone) {
       this.#shortPauses?.reset()
+      if (this.isSuspended()) return this.#confirmedBy !== undefined
       this.#askedBy.clear()
       this.#ticksFenced = 0
       this.#stalls++

@@ -1,0 +1,54 @@
+import { Cluster } from '@troupe/cluster'
+import { downingSuspended } from '@troupe/cluster/spi'
+import { describe, expect, it } from 'vitest'
+import { ShardedCluster } from './sharded-cluster.ts'
+
+const ids = Array.from({ length: 12 }, (_, i) => `account-${i}`)
+
+/** Three nodes, of which `isolated` has been cut off for 15 s, long enough to be downed. */
+async function held(isolated: string) {
+  const sharded = await ShardedCluster.start({})
+  const { cluster } = sharded
+  await Promise.all(ids.map((id) => sharded.where('a', id)))
+  const members = cluster.nodes.map(({ system }) => Cluster.get(system))
+  for (const { remoting } of members) downingSuspended.add(remoting)
+  cluster.network.partition(
+    [isolated],
+    ['a', 'b', 'c'].filter((name) => name !== isolated),
+  )
+  await cluster.clock.advance('15s')
+  const resume = (...nodes: Cluster[]) =>
+    nodes.forEach(({ remoting }) => downingSuspended.delete(remoting))
+  const hosts = () => ids.flatMap((id) => sharded.log.liveOf(id).map(({ node }) => node))
+  return {
+    sharded,
+    cluster,
+    members,
+    resume,
+    hosts,
+    [Symbol.asyncDispose]: () => sharded[Symbol.asyncDispose](),
+  }
+}
+
+describe('a partition while downing is suspended', () => {
+  it('does not fence the isolated node after a process pause', async () => {
+    await using t = await held('c')
+    const undo = t.sharded.node('c').pause()
+    await t.cluster.clock.advance('10s')
+    undo()
+    await t.cluster.clock.advance('2s')
+    expect(t.members[2]!.isFenced).toBe(false)
+  })
+
+  it('is resolved as usual if it outlasts the suspension, after a full stable period', async () => {
+    await using t = await held('c')
+    t.resume(...t.members)
+    await t.cluster.clock.advance(t.members[0]!.settings.stableAfterMs / 2)
+    expect(t.members[0]!.state.members.map(({ status }) => status)).toEqual(['Up', 'Up', 'Up'])
+    expect(t.hosts()).toContain('c')
+    await t.cluster.clock.advance('12s')
+    await Promise.all(ids.map((id) => t.sharded.where('a', id)))
+    expect(t.hosts()).not.toContain('c')
+    expect(t.sharded.log.violations).toEqual([])
+  })
+})
