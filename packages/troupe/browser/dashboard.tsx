@@ -1,6 +1,7 @@
 import { type JSX, render } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
 import type { ClusterReport } from '../src/client/node-reports.ts'
+import { Actors } from './actors.tsx'
 import { TOKEN, usePolled } from './api.ts'
 import { Calls, countsOf, useCallHistory } from './calls.tsx'
 import { DeadLetters } from './dead-letters.tsx'
@@ -14,6 +15,7 @@ import { StuckWork } from './work.tsx'
 
 const PAGES = {
   '#cluster': 'Cluster',
+  '#actors': 'Actors',
   '#entities': 'Entities',
   '#timeline': 'Timeline',
   '#work': 'Stuck work',
@@ -37,6 +39,7 @@ function Dashboard(): JSX.Element {
   const pages = Object.entries(PAGES).filter(([href]) => href !== '#timeline' || cluster?.isDev)
   const page = pages.some(([href]) => href === name) ? name : '#cluster'
   const types = report?.types.filter(({ methods }) => methods) ?? []
+  const held = cluster?.nodes.filter(({ isHeld }) => isHeld).map((node) => node.name) ?? []
   const logIn = withFields(({ token = '' }) => {
     sessionStorage.setItem(TOKEN, token.trim())
     setLogins(logins + 1)
@@ -73,6 +76,13 @@ function Dashboard(): JSX.Element {
       ) : (
         <main class={page.slice(1)}>
           <Problem error={error} />
+          {held.length > 0 && (
+            <p class="notice" role="status">
+              A held partition isolates {held.join(', ')}. No node is downed until you run{' '}
+              <code>troupe node heal</code>.
+            </p>
+          )}
+          {page === '#actors' && <Actors />}
           {cluster && page === '#cluster' && (
             <>
               <Nodes cluster={cluster} />

@@ -27,7 +27,9 @@ export function Entities({
   if (type === undefined)
     return (
       <Card title="Entities">
-        <p class="muted">Only types made with entity() can be browsed, and this app has none.</p>
+        <p class="muted">
+          This app has no entity() types. See <a href="#actors">its actors</a>.
+        </p>
       </Card>
     )
   return (

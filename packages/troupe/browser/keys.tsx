@@ -1,7 +1,8 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { NodeAnswer } from '../src/client/node-reports.ts'
-import { usePolled } from './api.ts'
+import { type KeyReport, verdictOf } from '../src/client/actor-reports.ts'
+import { KEYS_MAX, type NodeAnswer } from '../src/client/node-reports.ts'
+import { asJson, usePolled } from './api.ts'
 import { Card, Choices, Problem, Table } from './parts.tsx'
 
 export function Keys(): JSX.Element {
@@ -20,8 +21,8 @@ export function Keys(): JSX.Element {
           <input value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
         </label>
         <p class="muted">
-          {names.length >= 200
-            ? 'The first 200 keys; narrow the search for others.'
+          {names.length >= KEYS_MAX
+            ? `The first ${KEYS_MAX} keys; narrow the search for others.`
             : `Keys: ${names.length}`}
         </p>
         <Problem error={error} />
@@ -39,18 +40,24 @@ export function Keys(): JSX.Element {
 }
 
 function Replicas({ name }: { name: string }): JSX.Element {
-  const { value: nodes = [], error } = usePolled<NodeAnswer<string>[]>(
-    `keys?name=${encodeURIComponent(name)}`,
+  const { value: latest, error } = usePolled<KeyReport>(
+    `data?key=${encodeURIComponent(name)}`,
     1_000,
   )
-  const rows = nodes.map((node) => [
-    node.name,
-    <pre tabIndex={0}>{node.answer ?? `No reply: the node is ${node.state}.`}</pre>,
+  const report = error ? undefined : latest
+  const rows = (report?.nodes ?? []).map(({ node, value, problem }) => [
+    node,
+    <pre tabIndex={0}>{value === null ? (problem ?? '(no value)') : asJson(value)}</pre>,
   ])
   return (
     <Card title={name}>
       <Problem error={error} />
-      <Table head={['Node', 'Value']} rows={rows} empty="Loading…" />
+      {report && (
+        <p class={report.agree ? 'notice agree' : 'notice'} role="status">
+          {verdictOf(report)}
+        </p>
+      )}
+      <Table head={['Node', 'Value']} rows={rows} empty={error ? '' : 'Loading…'} />
     </Card>
   )
 }

@@ -11,11 +11,12 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
   const types = [
     ...new Set(nodes.flatMap(({ answer }) => answer?.types.map(({ name }) => name) ?? [])),
   ]
-  const button = (fault: Fault, node?: string, label: string = fault): JSX.Element => {
+  const button = (fault: Fault | 'hold', node?: string, label: string = fault): JSX.Element => {
     const inject = (): void => {
       setError(undefined)
+      const path = fault === 'hold' ? 'isolate?hold=true&' : `${fault}?`
       api()
-        .request(`nodes/${fault}${node ? `?node=${encodeURIComponent(node)}` : ''}`, {
+        .request(`nodes/${path}${node ? `node=${encodeURIComponent(node)}` : ''}`, {
           method: 'POST',
         })
         .catch(setError)
@@ -33,12 +34,14 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
         {button(state === 'down' ? 'restart' : 'kill', name)}
         {state !== 'down' && button(state === 'paused' ? 'resume' : 'pause', name)}
         {button(isIsolated ? 'heal' : 'isolate', name)}
+        {state === 'up' && !isIsolated && button('hold', name)}
       </div>
     )
     return [
       <span title={answer && `${answer.address}, pid ${answer.pid}`}>{name}</span>,
       [
         stateOf(node),
+        node.isHeld && 'held',
         answer?.isLeader && 'leader',
         answer?.storeProblem && `store: ${answer.storeProblem}`,
       ]

@@ -96,6 +96,7 @@ function describe(event: LaunchEvent, hasStarted: boolean, isVerbose: boolean): 
         `Ready with ${event.nodes.length} node${event.nodes.length > 1 ? 's' : ''}. Save a file to reload; Ctrl-C stops.`,
         `  App        ${event.url}`,
         `  Dashboard  ${event.url}/_troupe/`,
+        ...event.nodes.map(({ name, url }) => `  ${name.padEnd(9)}  ${url}`),
         ...debuggerLines(event.nodes),
       ].join('\n')
     case 'error':
@@ -122,6 +123,8 @@ function readable(line: string, isVerbose: boolean): string | undefined {
 function recordText(record: LogRecord, isVerbose: boolean): string | undefined {
   const { level, msg = '', err, time: _time, system: _system, ...fields } = record
   if (level < 40 && !isVerbose && isFromRuntime(fields)) return undefined
+  // An isolated node dials several times a second.
+  if (!isVerbose && msg === 'link refused' && fields['reason'] === 'partition') return undefined
   const pairs = Object.entries(fields).map(([name, value]) => ` ${name}=${JSON.stringify(value)}`)
   const stack = err === undefined ? '' : `\n${appStack(err?.stack ?? JSON.stringify(err))}`
   return `${LEVELS[level / 10 - 1] ?? 'ERROR'} ${msg}${pairs.join('')}${stack}`

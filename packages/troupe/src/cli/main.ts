@@ -2,8 +2,9 @@
 import { Argument, Command, InvalidArgumentError, Option } from 'commander'
 import { FAULTS } from '../client/node-reports.ts'
 import { explain } from '../launcher/explain.ts'
+import { data, inspectAny, send } from './actors.ts'
 import { installation } from './installation.ts'
-import { call, fault, inspect, status, watch } from './remote.ts'
+import { call, fault, status, watch } from './remote.ts'
 import { changeWork, inspectRaw, listWork, purge } from './repair.ts'
 import { printableLines, withoutPasswords } from '../terminal.ts'
 
@@ -209,10 +210,23 @@ remote('watch', 'print the result of a query as JSON, and each different one')
   .option('--as <json>', `watch as this user: '{"id":"ann"}'`)
   .action(watch)
 
+messaging('tell', 'send a message to an actor of a troupe dev cluster')
+messaging('ask', 'like tell, but add replyTo and print the reply as JSON').option(
+  '--timeout <duration>',
+  'how long to wait for the reply',
+  '10s',
+)
+
+remote('data', 'list the replicated keys, or show one on each node and whether they agree')
+  .argument('[key]', 'the name of the key')
+  .option('--search <text>', 'list only keys whose names contain this text')
+  .option('--json', 'print JSON')
+  .action(data)
+
 remote('status', 'show the members and their shards').option('--json', 'print JSON').action(status)
 
-remote('inspect', "list the ids of a type, or show one entity's node, state and stored work")
-  .argument('<type>', 'the entity type')
+remote('inspect', 'list the ids of a type, or show one entity or running actor')
+  .argument('<type>', 'the entity type, or the name of a top-level actor')
   .argument('[id]', 'the entity id')
   .option('--tag <tag>', 'list only ids with this tag')
   .option('--json', 'print JSON')
@@ -222,7 +236,7 @@ remote('inspect', "list the ids of a type, or show one entity's node, state and 
     ),
   )
   .action((type: string, id: string | undefined, options, command: Command) => {
-    if (!options.raw) return inspect(type, id, options)
+    if (!options.raw) return inspectAny(type, id, options)
     return id === undefined
       ? command.error('error: --raw needs an id')
       : inspectRaw(type, id, options)
@@ -258,7 +272,16 @@ remote('purge', 'erase everything that is stored for one entity')
 remote('node', 'inject a fault into a troupe dev cluster')
   .addArgument(new Argument('<fault>', 'what to do').choices(FAULTS))
   .argument('[node]', 'a node name or number (default: the last one that the fault applies to)')
+  .option('--hold', 'with isolate: down and fence no node until heal')
   .action(fault)
+
+function messaging(name: string, description: string): Command {
+  return remote(name, description)
+    .argument('<target>', 'TYPE/ID, or the name of a top-level actor or singleton')
+    .argument('<json>', `the message: '{"type":"Add"}'`)
+    .option('--node <node>', 'send from this node (default: the first that is up and not isolated)')
+    .action(send)
+}
 
 function remote(name: string, description: string): Command {
   return program

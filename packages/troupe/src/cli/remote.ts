@@ -20,6 +20,7 @@ export interface Connection {
 interface Options extends Connection, Omit<CallOptions, 'as'> {
   readonly as?: string
   readonly json?: boolean
+  readonly hold?: boolean
   readonly tag?: string
 }
 
@@ -86,7 +87,7 @@ export function parseArguments(texts: readonly string[]): unknown[] {
   return texts.map((text, i) => parsed(text, `argument ${i + 1}`))
 }
 
-function parsed(text: string, name: string): unknown {
+export function parsed(text: string, name: string): unknown {
   try {
     return decode(text)
   } catch (cause) {
@@ -97,10 +98,12 @@ function parsed(text: string, name: string): unknown {
 
 export async function status(options: Options): Promise<void> {
   const { nodes } = await clientOf(options).request<ClusterReport>('status')
-  const members = nodes.map(({ name, state, isIsolated = false, answer }) => ({
+  const members = nodes.map(({ name, state, isIsolated = false, isHeld, url, answer }) => ({
     name,
     state,
     isIsolated,
+    isHeld,
+    url,
     address: answer?.address,
     pid: answer?.pid,
     appVersion: answer?.appVersion,
@@ -120,6 +123,7 @@ export async function status(options: Options): Promise<void> {
     )
     return console.log(JSON.stringify({ members, ...Object.fromEntries(lists) }))
   }
+  const hasUrl = members.some(({ url }) => url !== undefined)
   const hasRelease = members.some(({ appVersion }) => appVersion !== undefined)
   printTable([
     [
@@ -130,12 +134,15 @@ export async function status(options: Options): Promise<void> {
       'ACTIVE ENTITIES',
       'SHARDS',
       ...(hasRelease ? ['RELEASE'] : []),
+      ...(hasUrl ? ['URL'] : []),
     ],
     ...members.map(
       ({
         name,
         state,
         isIsolated,
+        isHeld,
+        url = '',
         isLeader,
         address = '',
         pid = '',
@@ -144,7 +151,10 @@ export async function status(options: Options): Promise<void> {
         appVersion,
       }) => [
         name,
-        state + (isIsolated ? ', isolated' : '') + (isLeader ? ', leader' : ''),
+        state +
+          (isIsolated ? ', isolated' : '') +
+          (isHeld ? ', held' : '') +
+          (isLeader ? ', leader' : ''),
         address,
         String(pid),
         String(entities),
@@ -152,6 +162,7 @@ export async function status(options: Options): Promise<void> {
           .map(([type, count]) => `${type} ${count}`)
           .join(', '),
         ...(hasRelease ? [appVersion ?? ''] : []),
+        ...(hasUrl ? [url] : []),
       ],
     ),
   ])
@@ -228,11 +239,20 @@ export async function fault(
   node: string | undefined,
   options: Options,
 ): Promise<void> {
-  const query = node === undefined ? '' : `?node=${encodeURIComponent(node)}`
-  const target = await clientOf(options).request<string | null>(`nodes/${name}${query}`, {
-    method: 'POST',
-  })
+  const path = withQuery(`nodes/${name}`, { node, hold: options.hold })
+  const target = await clientOf(options).request<string | null>(path, { method: 'POST' })
   console.log(`${name.replace(/e?$/, 'ed')} ${target ?? 'all nodes'}`)
+  if (options.hold) console.log('No node is downed or fenced until you run: troupe node heal')
+}
+
+export function withQuery(
+  path: string,
+  query: Record<string, string | number | boolean | undefined>,
+): string {
+  const pairs = Object.entries(query).flatMap(([name, value]) =>
+    value === undefined ? [] : `${name}=${encodeURIComponent(value)}`,
+  )
+  return `${path}?${pairs.join('&')}`
 }
 
 function sampleRows({ collections = [], streams = [] }: Inspection): string[][] {
@@ -282,10 +302,10 @@ function endWithPipe(): void {
   process.stdout.on('error', () => process.exit())
 }
 
-function printJson(value: unknown): void {
+export function printJson(value: unknown): void {
   console.log(printable(encode(value, 'result', Infinity)))
 }
 
-function printTable(rows: readonly (readonly string[])[]): void {
+export function printTable(rows: readonly (readonly string[])[]): void {
   console.log(tableLines(rows.map((row) => row.map(printableLines))).join('\n'))
 }

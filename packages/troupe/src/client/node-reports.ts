@@ -4,12 +4,30 @@ export type Query =
   | { readonly type: 'Status' }
   /** The first replicated keys whose names contain `search`. */
   | { readonly type: 'Keys'; readonly search: string }
-  | { readonly type: 'Key'; readonly name: string }
+  /** The value as text, or a `Replica`. Releases up to 0.4.0 always reply with text. */
+  | { readonly type: 'Key'; readonly name: string; readonly asReplica?: boolean }
+  | ({ readonly type: 'Actors' } & ActorQuery)
+
+export interface ActorQuery {
+  readonly name?: string | undefined
+  readonly id?: string | undefined
+}
+
+export interface Replica {
+  /** Undefined if the node has no value. */
+  readonly json: string | undefined
+  readonly digest: string
+}
+
+export const KEYS_MAX = 200
 
 export interface NodeAnswer<T = unknown> {
   readonly name: string
   readonly state: NodeState
+  /** These three exist only under `troupe dev`. */
   readonly isIsolated?: boolean
+  readonly isHeld?: boolean
+  readonly url?: string | undefined
   /** Missing when the node did not reply. */
   readonly answer?: T | undefined
 }

@@ -6,6 +6,7 @@ import { type Failure, toError } from '../record/failure.ts'
 import { TroupeError } from '../errors.ts'
 import type { Query } from '../client/node-reports.ts'
 import type { Collected } from '../entity/timeline/message-recorder.ts'
+import type { ActorMessage } from '../node/actor-tools.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { withoutInspectFlags } from './inspect-flags.ts'
 import type { Grant } from './shared-clock.ts'
@@ -24,6 +25,8 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   /** The process of the member at `address` has ended. */
   stopped(address: string): void
   cut(ports: readonly number[] | 'all'): void
+  suspendDowning(isSuspended: boolean): void
+  send(message: ActorMessage): Promise<string>
   /** Returns the port. From now on the node runs on granted time. */
   openInspector(port: number): number
   /** Returns whether the node has no open calls. */

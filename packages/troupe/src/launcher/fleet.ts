@@ -1,14 +1,17 @@
 import { randomBytes } from 'node:crypto'
+import { createServer } from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { Timeline } from '../entity/timeline/timeline.ts'
 import { TroupeError } from '../errors.ts'
 import type { Fault } from '../client/node-reports.ts'
 import { readAdditions } from '../loader/snapshot.ts'
+import { listen } from '../server/http-listen.ts'
 import { Child } from './child.ts'
 import { Debugging } from './debugging.ts'
 import { readEnvFile } from './env-file.ts'
 import { mayLoadEnvFile } from './env-loaders.ts'
+import { setSuspended } from './hold.ts'
 import type { LaunchOptions, LocalNode } from './types.ts'
 
 /** A named node, across its processes. */
@@ -17,6 +20,8 @@ export interface Slot {
   state: LocalNode['state']
   child: Child | undefined
   url: string | undefined
+  /** The HTTP port of its latest process. The next one reuses it, so that a printed URL stays valid. */
+  httpPort?: number
   isIsolated: boolean
   /** The processes that it joins through; none for a founder. Undefined until it has been told. */
   seeds: readonly Child[] | undefined
@@ -60,6 +65,9 @@ export class Fleet {
   #variables: Variables = {}
   readonly #warnings = new Set<string>()
   #isStopped = false
+  /** The processes whose downing is suspended for a held partition. */
+  #held: Child[] = []
+  #released: Promise<void> | undefined
 
   constructor(source: string, store: string, options: LaunchOptions) {
     this.#source = source
@@ -76,6 +84,10 @@ export class Fleet {
   /** The clock of timeouts. It stops while a node is at a breakpoint. */
   now(): number {
     return this.debugging?.now() ?? performance.now()
+  }
+
+  get isHolding(): boolean {
+    return this.#held.length > 0
   }
 
   /** Replaces all nodes with ones that run `version`, and ends all faults. If that fails, the previous version runs. */
@@ -100,6 +112,7 @@ export class Fleet {
     if (this.#version !== undefined) this.timeline.note(Date.now(), '', 'The app was reloaded')
     try {
       await Promise.all(this.slots.map((slot) => this.#kill(slot)))
+      await this.#release()
       this.#ended.clear()
       for (const { slot, child } of fresh) {
         slot.isIsolated = false
@@ -125,7 +138,9 @@ export class Fleet {
     for (const slot of this.slots) this.#spares.set(slot, this.#takeSpare(slot))
   }
 
-  async fault(fault: Fault, name: string | undefined): Promise<string | undefined> {
+  async fault(fault: Fault, name: string | undefined, hold = false): Promise<string | undefined> {
+    if (hold && fault !== 'isolate')
+      throw new TroupeError('BAD_REQUEST', `--hold applies only to isolate, not to ${fault}`)
     const slot =
       fault === 'add'
         ? this.#addSlot()
@@ -133,15 +148,17 @@ export class Fleet {
           ? undefined
           : this.#find(fault, name)
     if (slot === undefined) for (const each of this.slots) each.isIsolated = false
-    else await this.#apply(fault, slot)
+    else await this.#apply(fault, slot, hold)
     if (slot === undefined) this.timeline.note(Date.now(), '', 'The network was healed')
     this.#applyCuts()
+    if (!this.slots.some(({ isIsolated }) => isIsolated)) await this.#release()
     this.#options.onEvent?.({ event: 'node', node: slot?.name ?? 'all', message: fault })
     return slot?.name
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true
+    void this.#release()
     // No node can leave gracefully while the clock waits for one.
     const isStuck = this.slots.some(({ child }) => this.debugging?.isStopped(child, 1_000))
     const leaving = this.slots.map(async (slot) => {
@@ -154,10 +171,12 @@ export class Fleet {
     this.debugging?.stop()
   }
 
-  async #apply(fault: Fault, slot: Slot): Promise<void> {
-    const expected = fault === 'pause' ? 'up' : fault === 'resume' ? 'paused' : slot.state
+  async #apply(fault: Fault, slot: Slot, hold: boolean): Promise<void> {
+    const expected = fault === 'pause' || hold ? 'up' : fault === 'resume' ? 'paused' : slot.state
     if (slot.state !== expected)
       throw new TroupeError('BAD_REQUEST', `cannot ${fault} ${slot.name}: it is ${slot.state}`)
+    if (hold) await this.#hold()
+    else if (fault !== 'heal') await this.#release()
     this.timeline.note(Date.now(), slot.name, FAULT_EVENTS[fault])
     switch (fault) {
       case 'kill':
@@ -185,15 +204,52 @@ export class Fleet {
     }
   }
 
-  /** By name or number. Without either, the last node that the fault applies to. */
+  async #hold(): Promise<void> {
+    await this.#released
+    if (this.isHolding) return
+    const faulty = this.slots.find(
+      ({ state, child, isIsolated }) => isIsolated || (child && state !== 'up'),
+    )
+    if (faulty !== undefined) {
+      const message = `cannot hold a partition while ${faulty.name} is ${faulty.isIsolated ? 'isolated' : faulty.state}; heal or resume it, and wait until it is up`
+      throw new TroupeError('BAD_REQUEST', message)
+    }
+    const nodes = (this.#held = this.slots.flatMap(({ child }) => child ?? []))
+    try {
+      await setSuspended(nodes, true)
+      if (!this.isHolding) throw new TroupeError('NODE_STOPPED', 'a node has restarted; try again')
+    } catch (error) {
+      this.#held = nodes
+      await this.#release()
+      throw error
+    }
+  }
+
+  /** Heals a held partition, if there is one. Every other fault needs downing. */
+  async #release(): Promise<void> {
+    if (this.isHolding) {
+      for (const slot of this.slots.filter(({ isIsolated }) => isIsolated)) {
+        slot.isIsolated = false
+        this.#report(slot, 'was reconnected: the held partition has ended')
+      }
+      this.#applyCuts()
+      // A node that does not reply has ended, or gets the request later.
+      this.#released = setSuspended(this.#held, false).catch(() => {})
+      this.#held = []
+    }
+    await this.#released
+  }
+
+  /** Without a name, the last node that the fault applies to. */
   #find(fault: Fault, name: string | undefined): Slot {
-    const last = (state: Slot['state']): Slot | undefined =>
-      this.slots.findLast((slot) => slot.state === state)
-    const slot =
-      name === undefined
-        ? (last(fault === 'resume' ? 'paused' : fault === 'restart' ? 'down' : 'up') ??
-          this.slots.at(-1))
-        : this.slots.find((each) => each.name === name || each.name === `node-${name}`)
+    if (name !== undefined) return this.named(name)
+    const state = fault === 'resume' ? 'paused' : fault === 'restart' ? 'down' : 'up'
+    return this.slots.findLast((slot) => slot.state === state) ?? (this.slots.at(-1) as Slot)
+  }
+
+  /** By name or number. */
+  named(name: string): Slot {
+    const slot = this.slots.find((each) => each.name === name || each.name === `node-${name}`)
     if (slot !== undefined) return slot
     throw new TroupeError(
       'NOT_FOUND',
@@ -258,6 +314,8 @@ export class Fleet {
 
   /** A failure is reported, and leads to another attempt. */
   async #start(slot: Slot): Promise<void> {
+    // After a crash. The new process would not suspend downing.
+    void this.#release()
     const child = this.#fork(slot)
     this.#adopt(slot, child)
     try {
@@ -322,7 +380,10 @@ export class Fleet {
       this.#ended.delete(addressOf(child))
       this.#applyCuts()
     })
-    const [httpPort, clusterPort] = this.#options.nodePorts?.(this.slots.indexOf(slot)) ?? [0, 0]
+    const [httpPort, clusterPort] = this.#options.nodePorts?.(this.slots.indexOf(slot)) ?? [
+      await portIfFree(slot.httpPort),
+      0,
+    ]
     const config = {
       name: slot.name,
       store: this.#store,
@@ -334,6 +395,7 @@ export class Fleet {
     const port = await child.request(START_MS, 'start', config)
     if (slot.child !== child) return
     slot.state = 'up'
+    slot.httpPort = port
     slot.url = `http://127.0.0.1:${port}`
     for (const address of this.#ended) child.tell('stopped', address)
   }
@@ -378,6 +440,16 @@ function vacate(slot: Slot): void {
   clearTimeout(slot.restart)
   slot.state = 'down'
   slot.child = slot.url = slot.seeds = undefined
+}
+
+/** Otherwise 0, for any port. */
+async function portIfFree(port: number | undefined): Promise<number> {
+  if (port === undefined) return 0
+  const probe = createServer()
+  return listen(probe, '127.0.0.1', port).then(
+    () => (probe.close(), port),
+    () => 0,
+  )
 }
 
 function addressOf({ clusterPort }: Child): string {

@@ -79,7 +79,7 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
     gather: (query) =>
       Promise.all(
         fleet.slots.map(async (slot) => {
-          const { name, state, isIsolated, child } = slot
+          const { name, state, isIsolated, child, url } = slot
           const answer = isRunning(slot)
             ? await Promise.race([
                 child?.request(2_000, 'answer', query).catch(() => undefined),
@@ -87,10 +87,22 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
                 sleep(2_000, undefined, { ref: false }),
               ])
             : undefined
-          return { name, state, isIsolated, answer }
+          // Among other reports, a node that is up without an answer would pass for an earlier release.
+          const isSilent = state === 'up' && answer === undefined && query.type !== 'Status'
+          const isHeld = isIsolated && fleet.isHolding
+          return { name, state: isSilent ? 'unreachable' : state, isIsolated, isHeld, url, answer }
         }),
       ),
     fault,
+    async send(message, node) {
+      const named = node === undefined ? undefined : fleet.named(node)
+      await pick()
+      // Always the same node, so that a tell and the next ask reach the same local actor.
+      const { name, state, child } = named ?? (usable()[0] as Slot)
+      if (state !== 'up' || child === undefined)
+        throw new TroupeError('NODE_STOPPED', `${name} is ${state}; choose another node`)
+      return child.request((message.timeoutMs ?? 0) + 5_000, 'send', message)
+    },
     timeline: fleet.timeline,
     collectMessages: () =>
       Promise.race([

@@ -14,7 +14,7 @@ import type { LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 import { Versions } from './versions.ts'
 
 export type { Fault } from '../client/node-reports.ts'
-export type { LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './types.ts'
+export type { FaultOptions, LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 
 /** Starts the app that `file` exports by default. Resolves when all nodes serve calls. No node outlives this process. */
 export async function launch(file: string, options: LaunchOptions = {}): Promise<LocalCluster> {
@@ -43,7 +43,8 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
     queue = done.catch(() => {})
     return done
   }
-  const fault: LocalCluster['fault'] = (name, node) => inTurn(() => fleet.fault(name, node))
+  const fault: LocalCluster['fault'] = (name, node, how) =>
+    inTurn(() => fleet.fault(name, node, how?.hold))
   const server = frontServer(fleet, fault)
   const url = `http://127.0.0.1:${await listen(server, '127.0.0.1', port)}`
 

@@ -2,6 +2,7 @@
 import { nodePlatform } from '@troupe/actor'
 import { followAwaits } from '@troupe/actor/spi'
 import { localClusterSettings } from '@troupe/cluster'
+import { downingSuspended } from '@troupe/cluster/spi'
 import { readSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import { pino } from 'pino'
@@ -9,6 +10,7 @@ import type { App } from '../api/app.ts'
 import { portableCluster } from '../api/settings.ts'
 import { toFailure } from '../record/failure.ts'
 import { TroupeError } from '../errors.ts'
+import { sendMessage } from '../node/actor-tools.ts'
 import { type ServedNode, serveNode } from '../server/http-node.ts'
 import { CuttableNetwork } from './cuttable-network.ts'
 import type { FromNode, NodeApi, ToNode } from './child.ts'
@@ -35,6 +37,8 @@ const api: NodeApi = {
       gossipIntervalMs: 100,
       leaderIntervalMs: 50,
       joinRetryMs: 100,
+      // Otherwise the sides of a partition that is held overnight would down each other.
+      watchGiveUpMs: 2 ** 31 - 1,
       ...portableCluster(app.settings),
       seeds,
       secret,
@@ -78,6 +82,9 @@ const api: NodeApi = {
   answer: (query) => served.monitor.answer(query),
   stopped: (address) => served.node.cluster.down(address, { hasStopped: true }),
   cut: (ports) => network.cut((port) => ports === 'all' || ports.includes(port)),
+  suspendDowning: (isSuspended) =>
+    void downingSuspended[isSuspended ? 'add' : 'delete'](served.node.cluster.remoting),
+  send: (message) => sendMessage(served.node, message),
   openInspector(port) {
     platform = () => clock.platform()
     return openInspector(port)

@@ -1,9 +1,25 @@
-import { type ActorRef, Behaviors, DeadLetterEvents, Receptionist, ServiceKey } from '@troupe/actor'
+import {
+  type ActorRef,
+  Behaviors,
+  DeadLetterEvents,
+  Receptionist,
+  ServiceKey,
+  SupervisorStrategy,
+} from '@troupe/actor'
 import { typeOf } from '@troupe/actor/spi'
+import type { Crdt } from '@troupe/crdt'
 import { inspect } from 'node:util'
 import type { RunningNode } from './running-node.ts'
-import type { NodeAnswer, NodeReport, Query } from '../client/node-reports.ts'
+import {
+  KEYS_MAX,
+  type NodeAnswer,
+  type NodeReport,
+  type Query,
+  type Replica,
+} from '../client/node-reports.ts'
+import { actorGroups } from './actor-tools.ts'
 import { releaseOf } from './release.ts'
+import { shownJson } from './shown-json.ts'
 
 interface Ask {
   readonly query: Query
@@ -22,7 +38,9 @@ export class Monitor {
       replyTo.tell({ name, address: cluster.self.address, state: 'up', answer: this.answer(query) })
       return Behaviors.same
     })
-    Receptionist.get(system).register(MONITORS, system.systemActorOf(behavior, 'troupe-monitor'))
+    // A custom CRDT's `toJSON` may throw.
+    const resumed = Behaviors.supervise(behavior).onFailure(SupervisorStrategy.resume)
+    Receptionist.get(system).register(MONITORS, system.systemActorOf(resumed, 'troupe-monitor'))
     // Recorded in the filter, so that a flood of dead letters fills no mailbox.
     system.eventStream.subscribe(
       DeadLetterEvents,
@@ -42,9 +60,11 @@ export class Monitor {
         return [...this.#node.data.keys()]
           .filter((name) => name.includes(query.search))
           .sort()
-          .slice(0, 200)
+          .slice(0, KEYS_MAX)
       case 'Key':
-        return this.#value(query.name)
+        return (query.asReplica ? replicaOf : textOf)(this.#value(query.name))
+      case 'Actors':
+        return actorGroups(this.#node, query)
     }
   }
 
@@ -120,15 +140,26 @@ export class Monitor {
     }
   }
 
-  #value(name: string): string {
-    let text = '(no value)'
-    // A subscription reports the current values at once, and needs no typed key.
-    const unsubscribe = this.#node.data.subscribePrefix(name, (change) => {
-      if (change.name === name) text = inspect(change.value, { depth: 5, sorted: true })
+  #value(name: string): Crdt | undefined {
+    let value: Crdt | undefined
+    // A subscription reports the current values at once, needs no typed key, and does not delay expiry.
+    const unsubscribe = this.#node.data.subscribePrefix<Crdt>(name, (change) => {
+      if (change.name === name) value = change.value
     })
     unsubscribe()
-    return text.length > 20_000 ? `${text.slice(0, 20_000)}\n(truncated)` : text
+    return value
   }
+}
+
+function textOf(value: Crdt | undefined): string {
+  const text = value === undefined ? '(no value)' : inspect(value, { depth: 5, sorted: true })
+  return text.length > 20_000 ? `${text.slice(0, 20_000)}\n(truncated)` : text
+}
+
+function replicaOf(value: Crdt | undefined): Replica {
+  // A value without updates has the digest zero, and is not replicated.
+  const { high = 0, low = 0 } = value?.digest ?? {}
+  return { json: value && shownJson(value.toJSON()), digest: `${high}:${low}` }
 }
 
 const MONITORS = ServiceKey.create<Ask>('troupe-monitor')

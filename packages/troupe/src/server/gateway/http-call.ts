@@ -113,7 +113,7 @@ function attemptOf(headers: IncomingHttpHeaders): Attempt | undefined {
 }
 
 /** The body counts in the node's budget while it arrives. */
-async function bodyOf(request: IncomingMessage, backend: Backend): Promise<Buffer> {
+export async function bodyOf(request: IncomingMessage, backend: Backend): Promise<Buffer> {
   const chunks: Buffer[] = []
   let length = 0
   try {

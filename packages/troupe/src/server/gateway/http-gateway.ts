@@ -3,6 +3,7 @@ import { getRequestListener } from '@hono/node-server'
 import { type Context, Hono } from 'hono'
 import type { IncomingMessage } from 'node:http'
 import type { HttpListener } from '../../api/app.ts'
+import { addActorRoutes } from './actor-routes.ts'
 import { findRequestOf } from './find-route.ts'
 import { shown, type TimelinePage } from '../../entity/timeline/text.ts'
 import { TroupeError } from '../../errors.ts'
@@ -91,6 +92,7 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   })
   addEntityRoutes(routes, backend)
   addClusterRoutes(routes, backend)
+  addActorRoutes(routes, backend, reply)
   addRepairRoutes(routes, async (c, request) => reply(c, await backend.repair(request)))
   const listener = getRequestListener(routes.fetch, { overrideGlobalObjects: false })
   return (request, response) =>
@@ -177,7 +179,8 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
         `fault controls (${FAULTS.join(', ')}) exist only under troupe dev`,
       )
     }
-    return reply(c, (await fault(name, c.req.query('node'))) ?? null)
+    const { node, hold } = c.req.query()
+    return reply(c, (await fault(name, node, { hold: hold === 'true' })) ?? null)
   })
 }
 

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import type { Timeline } from '../../entity/timeline/timeline.ts'
 import { TroupeError, type TroupeErrorCode, UserError } from '../../errors.ts'
+import type { ActorMessage } from '../../node/actor-tools.ts'
 import type { RunningNode } from '../../node/running-node.ts'
 import { encode } from '../../values.ts'
 import type { Access } from '../access.ts'
@@ -22,7 +23,13 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   metrics(): Promise<string>
   gather(query: Query): Promise<readonly NodeAnswer[]>
   /** Resolves with the name of the node. */
-  fault?: (fault: Fault, node: string | undefined) => Promise<string | undefined>
+  fault?: (
+    fault: Fault,
+    node: string | undefined,
+    options: { hold: boolean },
+  ) => Promise<string | undefined>
+  /** Only under `troupe dev`. Resolves with the encoded reply. */
+  send?(message: ActorMessage, node: string | undefined): Promise<string>
   /** Only under `troupe dev`. */
   readonly timeline?: Timeline
   /** Brings the timeline's messages and writes up to date. */

@@ -1,0 +1,76 @@
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { type ActorsReport, timerText } from '../src/client/actor-reports.ts'
+import { usePolled } from './api.ts'
+import { Card, Choices, Problem, Table } from './parts.tsx'
+
+export function Actors(): JSX.Element {
+  const [chosen, setChosen] = useState<string>()
+  const { value, error } = usePolled<ActorsReport>('actors', 1_000)
+  const groups = value?.groups.filter(({ kind }) => kind !== 'entity') ?? []
+  const kinds = new Map(groups.map(({ name, kind }) => [name, kind]))
+  const rows = Array.from(kinds, ([name, kind]) => [
+    <Choices names={[name]} chosen={chosen} onChoose={setChosen} />,
+    kind,
+    groups
+      .filter((each) => each.name === name && each.count > 0)
+      .map(({ node, count }) => (kind === 'sharded' ? `${node} (${count})` : node))
+      .join(', ') || 'no node',
+  ])
+  const Details = kinds.get(chosen ?? '') === 'sharded' ? Ids : Instances
+  return (
+    <>
+      <Card title="Running actors">
+        <Problem error={error} />
+        <Table
+          head={['Name', 'Kind', 'Runs on']}
+          rows={rows}
+          empty={value ? 'None.' : 'Loading…'}
+        />
+        <p class="problem">{value?.problems.join('. ')}</p>
+      </Card>
+      <Card title={chosen ?? 'Actor'}>
+        {chosen === undefined ? (
+          <p class="muted">Choose a name to see mailboxes and timers. That starts no actor.</p>
+        ) : (
+          <Details key={chosen} path={`actors?name=${encodeURIComponent(chosen)}`} />
+        )}
+      </Card>
+    </>
+  )
+}
+
+function Ids({ path }: { path: string }): JSX.Element {
+  const [id, setId] = useState('')
+  const { value } = usePolled<ActorsReport>(path, 2_000)
+  const all = value?.groups.flatMap(({ ids = [] }) => ids).sort() ?? []
+  return (
+    <>
+      <label>
+        Id
+        <input value={id} onInput={(event) => setId(event.currentTarget.value)} />
+      </label>
+      {id && <Instances path={`${path}&id=${encodeURIComponent(id)}`} />}
+      <p class="muted">
+        {all.length > 50 ? 'The first 50 running ids' : `Running ids: ${all.length}`}
+      </p>
+      <Choices names={all.slice(0, 50)} chosen={id} onChoose={setId} />
+    </>
+  )
+}
+
+function Instances({ path }: { path: string }): JSX.Element {
+  const { value, error } = usePolled<ActorsReport>(path, 1_000)
+  if (error) return <Problem error={error} />
+  const rows = (value?.groups ?? [])
+    .flatMap(({ actor }) => actor ?? [])
+    .map(({ node, activity, mailboxSize, stashSize, timers }) => [
+      node,
+      activity,
+      mailboxSize,
+      stashSize,
+      timers.map((timer) => <div>{timerText(timer)}</div>),
+    ])
+  const head = ['Node', 'Activity', 'Mailbox', 'Stash', 'Timers']
+  return <Table head={head} rows={rows} empty={value ? 'Not running.' : 'Loading…'} />
+}

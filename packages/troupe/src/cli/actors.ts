@@ -1,0 +1,123 @@
+/** The subcommands for actors and replicated data. */
+import {
+  type ActorsReport,
+  inspected,
+  type KeyReport,
+  problemOf,
+  timerText,
+  verdictOf,
+} from '../client/actor-reports.ts'
+import { KEYS_MAX, type NodeAnswer } from '../client/node-reports.ts'
+import { type Duration, durationMs } from '../duration.ts'
+import { TroupeError } from '../errors.ts'
+import { printable, shortened } from '../terminal.ts'
+import { encode } from '../values.ts'
+import {
+  clientOf,
+  type Connection,
+  inspect,
+  parsed,
+  printJson,
+  printTable,
+  withQuery,
+} from './remote.ts'
+
+interface Options extends Connection {
+  readonly json?: boolean
+  readonly node?: string
+  readonly search?: string
+  readonly tag?: string
+  /** Only `ask` has it. */
+  readonly timeout?: Duration
+}
+
+export async function send(target: string, body: string, options: Options): Promise<void> {
+  parsed(body, 'the message')
+  const timeout =
+    options.timeout === undefined ? undefined : durationMs(options.timeout, '--timeout', 1)
+  const path = withQuery(`actors/${timeout ? 'ask' : 'tell'}`, {
+    target,
+    node: options.node,
+    timeout,
+  })
+  const reply = await clientOf(options)
+    .request(path, { method: 'POST', body }, 300_000)
+    .catch(explainOldNode)
+  if (timeout) printJson(reply)
+}
+
+/** Inspects an `entity()` type, or else the actors of that name. */
+export async function inspectAny(
+  name: string,
+  id: string | undefined,
+  options: Options,
+): Promise<void> {
+  let report: ActorsReport
+  try {
+    return await inspect(name, id, options)
+  } catch (error) {
+    if ((error as TroupeError).code !== 'UNKNOWN_ENTITY' || options.tag !== undefined) throw error
+    report = await clientOf(options)
+      .request<ActorsReport>(withQuery('actors', { name, id }))
+      .catch((cause: Error) => explainOldNode(cause, error as TroupeError))
+    // During a deploy, only other nodes may know an entity() type. Its running ids are not its stored ones.
+    if (report.groups.some(({ kind }) => kind === 'entity')) throw error
+  }
+  const result = inspected(report, name, id)
+  report.problems.forEach(warn)
+  for (const { node, ids, count } of report.groups)
+    if (ids && ids.length < count) warn(`listing ${ids.length} of the ${count} ids on ${node}`)
+  if (options.json) return printJson(result)
+  for (const [i, each] of [result].flat().entries()) {
+    if (typeof each === 'string') console.log(printable(each))
+    else
+      printTable([
+        ...(i > 0 ? [[]] : []),
+        ['node', each.node],
+        ['activity', each.activity],
+        ['mailbox', String(each.mailboxSize)],
+        ['stash', String(each.stashSize)],
+        ['timers', each.timers.map(timerText).join(', ') || 'none'],
+      ])
+  }
+}
+
+export async function data(key: string | undefined, options: Options): Promise<void> {
+  if (key === undefined) return listKeys(options)
+  const report = await clientOf(options)
+    .request<KeyReport>(withQuery('data', { key }))
+    .catch(explainOldNode)
+  if (options.json) return printJson(report)
+  const rows = report.nodes.map(({ node, value }) => [
+    node,
+    value === null ? '-' : shortened(encode(value, 'value'), 2_000),
+  ])
+  printTable([['NODE', 'VALUE'], ...rows])
+  console.log(printable(verdictOf(report)))
+}
+
+async function listKeys({ search, json, ...connection }: Options): Promise<void> {
+  const nodes = await clientOf(connection).request<NodeAnswer<string[]>[]>(
+    withQuery('keys', { search }),
+  )
+  const names = [...new Set(nodes.flatMap(({ answer = [] }) => answer))].sort()
+  for (const node of nodes) if (node.answer === undefined) warn(problemOf(node))
+  if (names.length >= KEYS_MAX)
+    warn(`each node lists its first ${KEYS_MAX} keys; use --search for others`)
+  if (json) printJson(names)
+  else for (const name of names) console.log(printable(name))
+}
+
+function explainOldNode(error: Error, earlier?: TroupeError): never {
+  if (!error.message.startsWith('no route for')) throw error
+  const advice =
+    'the node at --url runs an earlier release of Troupe, without commands for actors and replicas; use an upgraded node'
+  throw new TroupeError(
+    earlier?.code ?? 'NOT_FOUND',
+    earlier ? `${earlier.message}; ${advice}` : advice,
+  )
+}
+
+function warn(text: string): void {
+  console.error(printable(`warning: ${text}`))
+}

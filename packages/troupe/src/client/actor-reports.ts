@@ -1,0 +1,93 @@
+/** What the gateway reports about running actors and replicas, to the commands and the dashboard. */
+import { TroupeError } from '../errors.ts'
+import { encode } from '../values.ts'
+import type { NodeAnswer } from './node-reports.ts'
+
+/** One running actor. */
+export interface ActorInspection {
+  /** The name of the node that runs it. */
+  readonly node: string
+  /** What it is doing, such as `idle`, `restarting` or `awaiting the promise of Charge`. */
+  readonly activity: string
+  /** The messages in its mailbox. */
+  readonly mailboxSize: number
+  /** The messages in its stash. */
+  readonly stashSize: number
+  /** Its next 50 timers, earliest first. */
+  readonly timers: readonly InspectedTimer[]
+}
+
+/** A timer of an actor. */
+export interface InspectedTimer {
+  /** The key under which it was started. */
+  readonly key: string
+  /** The type of its message. */
+  readonly message: string
+  /** The time until it fires next. */
+  readonly dueInMs: number
+}
+
+/** The actors of one name on one node. */
+export interface ActorGroup {
+  readonly name: string
+  readonly node: string
+  readonly kind: 'entity' | 'sharded' | 'singleton' | 'local'
+  readonly count: number
+  /** Only in the group that was requested by name. There may be fewer ids than `count`. */
+  readonly ids?: readonly string[]
+  readonly actor?: ActorInspection
+}
+
+export interface ActorsReport {
+  readonly groups: readonly ActorGroup[]
+  /** A sentence for each node whose actors are missing. */
+  readonly problems: readonly string[]
+}
+
+export interface KeyReport {
+  /** Every node has replied, and has the same updates. Equal values are not enough. */
+  readonly agree: boolean
+  readonly nodes: readonly {
+    readonly node: string
+    /** Null if the node has none, or did not reply. */
+    readonly value: unknown
+    readonly problem?: string
+  }[]
+}
+
+/** Why a node has no answer. A node replies without one to a query that it does not know. */
+export function problemOf({ name, state }: NodeAnswer): string {
+  return state === 'up'
+    ? `${name} runs an earlier release of Troupe, which cannot report this`
+    : `${name} did not reply: it is ${state}`
+}
+
+/** What `inspect` shows: one sharded actor, the running ids of a type, or the instances of a top-level actor. */
+export function inspected(
+  { groups, problems }: ActorsReport,
+  name: string,
+  id: string | undefined,
+): ActorInspection | string[] | ActorInspection[] {
+  if (id === undefined && groups.some(({ ids }) => ids))
+    return groups.flatMap(({ ids = [] }) => ids).sort()
+  const actors = groups.flatMap(({ actor }) => actor ?? [])
+  if (actors[0] !== undefined) return id === undefined ? actors : actors[0]
+  const target = id === undefined ? name : `${name}/${id}`
+  const why =
+    problems.length > 0
+      ? `was not found; ${problems.join('; ')}`
+      : `is not running; ${id === undefined ? 'it is moving or has stopped' : 'a message starts it'}`
+  throw new TroupeError('NOT_FOUND', `${target} ${why}`)
+}
+
+export function verdictOf({ agree, nodes }: KeyReport): string {
+  if (agree) return 'The replicas agree.'
+  const problems = nodes.flatMap(({ problem }) => problem ?? [])
+  if (problems.length > 0) return `The replicas are not known to agree. ${problems.join('. ')}.`
+  const isSame = new Set(nodes.map(({ value }) => encode(value, 'value'))).size === 1
+  return `The replicas differ${isSame ? ': the values look equal, but hold different updates' : ''}.`
+}
+
+export function timerText({ key, message, dueInMs }: InspectedTimer): string {
+  return `${key}: ${message} in ${dueInMs} ms`
+}

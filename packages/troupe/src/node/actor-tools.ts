@@ -1,0 +1,173 @@
+/** Finds the app's actors by name. It reads their cells, so it starts none and works for one that is stuck. */
+import { type ActorRef, reasonOf } from '@troupe/actor'
+import {
+  type ActorCell,
+  actorName,
+  ActorTimer,
+  doing,
+  mailboxSize,
+  nameFor,
+  remainingMs,
+  type SystemCore,
+  typeOf,
+} from '@troupe/actor/spi'
+import { unescape } from 'node:querystring'
+import {
+  type ActorGroup,
+  type ActorInspection,
+  type ActorsReport,
+  problemOf,
+} from '../client/actor-reports.ts'
+import type { ActorQuery, NodeAnswer } from '../client/node-reports.ts'
+import { TroupeError } from '../errors.ts'
+import { choices, shortened } from '../terminal.ts'
+import type { RunningNode } from './running-node.ts'
+import { shownJson } from './shown-json.ts'
+
+export interface ActorMessage {
+  /** `TYPE/ID`, or the name of a top-level actor. */
+  readonly target: string
+  readonly message: unknown
+  /** Undefined for a tell. */
+  readonly timeoutMs: number | undefined
+}
+
+interface Target extends Pick<ActorGroup, 'name' | 'kind'> {
+  /** The key in `entities`, which may differ from the name of the type. */
+  readonly key?: string
+  readonly running: Pick<ReadonlyMap<string, ActorCell>, 'size' | 'get'> & {
+    values(): Iterable<ActorCell>
+  }
+  ref(id: string): Pick<ActorRef<unknown>, 'tell' | 'ask'>
+}
+
+/** The requested group in detail. Without a name, or if this node does not know it, all groups. */
+export function actorGroups(node: RunningNode, { name, id }: ActorQuery): ActorGroup[] {
+  const targets = targetsOf(node)
+  const groupOf = (each: Target): ActorGroup => ({
+    name: each.name,
+    node: node.name,
+    kind: each.kind,
+    count: each.running.size,
+  })
+  const target = targets.find((each) => isNamed(each, name) && (id === undefined || each.key))
+  if (name === undefined || target === undefined) return targets.slice(0, GROUPS_MAX).map(groupOf)
+  const group = { ...groupOf(target), name }
+  if (id === undefined && target.key !== undefined) return [{ ...group, ids: idsOf(target) }]
+  const [cell] = id === undefined ? target.running.values() : [target.running.get(nameFor(id))]
+  return [{ ...group, ...(cell && { actor: inspect(cell, node.name) }) }]
+}
+
+/** Combines the nodes' `actorGroups`. Throws UNKNOWN_ENTITY if none knows the name. */
+export function actorsReport(nodes: readonly NodeAnswer[], { name, id }: ActorQuery): ActorsReport {
+  const all = nodes.flatMap(({ answer = [] }) => answer as ActorGroup[])
+  const problems = nodes.filter(({ answer }) => answer === undefined).map(problemOf)
+  if (name === undefined) return { groups: all, problems }
+  const groups = all.filter((each) => each.name === name && (id === undefined || hasIds(each)))
+  if (groups.length > 0) return { groups, problems }
+  throw unknown(id === undefined ? name : `${name}/${id}`, 'the app', all, problems)
+}
+
+/** Sends the message once. Resolves with the encoded reply, which is null for a tell. */
+export async function sendMessage(
+  node: RunningNode,
+  { target, message, timeoutMs }: ActorMessage,
+): Promise<string> {
+  const [name, ...id] = target.split('/')
+  const targets = targetsOf(node)
+  const found = targets.find((each) => isNamed(each, name) && hasIds(each) === id.length > 0)
+  if (found === undefined) throw unknown(target, node.name, targets)
+  if (found.kind === 'entity')
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `${name} is an entity() type; use troupe call ${name} ID METHOD`,
+    )
+  try {
+    const ref = found.ref(id.join('/'))
+    if (timeoutMs === undefined) return (ref.tell(message), 'null')
+    return shownJson(
+      await ref.ask((replyTo) => ({ ...(message as object), replyTo }), { timeoutMs }),
+    )
+  } catch (error) {
+    const { code } = error as { code?: string }
+    if (code === 'INVALID_ENTITY_ID') throw new TroupeError(code, reasonOf(error))
+    throw new TroupeError('CALL_TIMED_OUT', `no reply from ${target}: ${reasonOf(error)}`)
+  }
+}
+
+function targetsOf({ system, shards, caller }: RunningNode): Target[] {
+  const top = (system as unknown as SystemCore).systemGuardian
+  const childrenOf = (name: string): Target['running'] =>
+    (top.child(name) as ActorCell | undefined)?.extras?.children ?? new Map()
+  const types = Array.from(shards, ([key, type]): Target => ({
+    name: type.typeName,
+    key,
+    kind: caller.types.has(key) ? 'entity' : 'sharded',
+    running: childrenOf(`sharding-${type.typeName}`),
+    ref: (id) => type.entityRef(id) as never,
+  }))
+  const actors = (top.children as readonly ActorCell[]).flatMap((cell): Target | [] => {
+    const ref = (): ActorCell => cell
+    const [, name] = /^singleton-proxy-(.+)$/.exec(cell.name) ?? []
+    // The singleton that keeps the workers of a daemon process running belongs to the runtime.
+    if (name?.startsWith('daemon-') && top.child(`sharding-${name}`)) return []
+    if (name !== undefined)
+      return { name, kind: 'singleton', running: childrenOf(`singleton-${name}`), ref }
+    if (actorName(cell) === undefined) return []
+    return { name: cell.name, kind: 'local', running: new Map([[cell.name, cell]]), ref }
+  })
+  return [...types, ...actors]
+}
+
+function isNamed(target: Target, name: string | undefined): boolean {
+  return name === target.name || name === (target.key ?? target.name)
+}
+
+function hasIds({ kind }: Pick<Target, 'kind'>): boolean {
+  return kind === 'sharded' || kind === 'entity'
+}
+
+function idsOf({ running }: Target): string[] {
+  const ids: string[] = []
+  let bytes = 0
+  for (const { name } of running.values()) {
+    if ((bytes += name.length + 4) > IDS_BYTES_MAX) break
+    ids.push(unescape(name))
+  }
+  return ids
+}
+
+function inspect(cell: ActorCell, node: string): ActorInspection {
+  const { timers, stash } = cell.extras ?? {}
+  return {
+    node,
+    activity: doing(cell),
+    mailboxSize: mailboxSize(cell),
+    stashSize: stash?.size ?? 0,
+    timers: Array.from(
+      timers instanceof ActorTimer ? [timers] : (timers?.values() ?? []),
+      (timer) => ({
+        key: shortened(`${timer.key}`),
+        message: shortened(typeOf(timer.message)),
+        dueInMs: Math.round(remainingMs(timer)),
+      }),
+    )
+      .sort((a, b) => a.dueInMs - b.dueInMs)
+      .slice(0, 50),
+  }
+}
+
+function unknown(
+  target: string,
+  where: string,
+  known: readonly Pick<Target, 'name' | 'kind'>[],
+  problems: readonly string[] = [],
+): TroupeError {
+  const names = choices(known.map((each) => (hasIds(each) ? `${each.name}/ID` : each.name)))
+  const message = `${where} has no actor or entity "${shortened(target)}"; it has: ${names}`
+  return new TroupeError('UNKNOWN_ENTITY', [message, ...problems].join('. '))
+}
+
+/** Both keep a report within one message. */
+const GROUPS_MAX = 500
+const IDS_BYTES_MAX = 200_000

@@ -1,0 +1,100 @@
+/** The routes for an app's actors and its replicated data. */
+import type { Context, Hono } from 'hono'
+import type { IncomingMessage } from 'node:http'
+import { type KeyReport, problemOf } from '../../client/actor-reports.ts'
+import type { NodeAnswer, Replica } from '../../client/node-reports.ts'
+import { TroupeError } from '../../errors.ts'
+import { actorsReport } from '../../node/actor-tools.ts'
+import { choices, shortened } from '../../terminal.ts'
+import { decode } from '../../values.ts'
+import { bodyOf } from './http-call.ts'
+import { type Backend, badRequest, wholeNumber } from './http-replies.ts'
+
+export function addActorRoutes(
+  routes: Hono,
+  backend: Backend,
+  reply: (c: Context, result: unknown) => Response,
+): void {
+  routes.get('/actors', async (c) => {
+    const query = { type: 'Actors', name: c.req.query('name'), id: c.req.query('id') } as const
+    return reply(c, actorsReport(await backend.gather(query), query))
+  })
+  routes.on('POST', ['/actors/tell', '/actors/ask'], async (c) => {
+    if (backend.send === undefined)
+      throw new TroupeError(
+        'NOT_FOUND',
+        'tell and ask exist only under troupe dev, at its App URL, because actors do not validate messages',
+      )
+    const { target = '', node, timeout = '10000' } = c.req.query()
+    const isAsk = c.req.path.endsWith('/ask')
+    const timeoutMs = isAsk ? wholeNumber(timeout, 'timeout in ms', 240_000) : undefined
+    const message = messageOf(
+      await bodyOf((c.env as { incoming: IncomingMessage }).incoming, backend),
+    )
+    if (isAsk && Object.getPrototypeOf(message ?? 0) !== Object.prototype)
+      throw badRequest('ask adds replyTo, so the message must be an object, such as {"type":"Get"}')
+    const sentAt = backend.now()
+    try {
+      return reply(c, decode(await backend.send({ target, message, timeoutMs }, node)))
+    } catch (error) {
+      if (error instanceof TroupeError && error.code === 'CALL_TIMED_OUT')
+        error.message += await failureSince(sentAt, target, backend)
+      throw error
+    }
+  })
+  routes.get('/data', async (c) => reply(c, await keyReport(backend, c.req.query('key') ?? '')))
+}
+
+/** An actor that throws sends no reply, but the timeline has its error. */
+async function failureSince(since: number, target: string, backend: Backend): Promise<string> {
+  await backend.collectMessages?.()
+  const { name, error } =
+    backend.timeline
+      ?.select({ withActors: true, onlyFailures: true })
+      .entries.find(
+        ({ at, type, id }) =>
+          at >= since && [`${type}/${id}`, type.replace(/^singleton-/, '')].includes(target),
+      ) ?? {}
+  return error
+    ? `. Meanwhile its message ${name} failed: ${shortened(`${error.name}: ${error.message}`)}`
+    : ''
+}
+
+function messageOf(body: Buffer): unknown {
+  try {
+    return decode(body.toString())
+  } catch (error) {
+    throw badRequest(`the message is not valid JSON: ${(error as Error).message}`)
+  }
+}
+
+export async function keyReport(
+  backend: Pick<Backend, 'gather'>,
+  name: string,
+): Promise<KeyReport> {
+  const nodes = (await backend.gather({ type: 'Key', name, asReplica: true })) as NodeAnswer<
+    Replica | string
+  >[]
+  const replicas = nodes.map(({ answer }) => (typeof answer === 'object' ? answer : undefined))
+  if (replicas.every((each) => each !== undefined && each.json === undefined)) {
+    const lists = await backend.gather({ type: 'Keys', search: '' })
+    const keys = choices(lists.flatMap(({ answer = [] }) => answer as string[]))
+    throw new TroupeError(
+      'NOT_FOUND',
+      `no node has the key "${shortened(name)}"; the keys are: ${keys}`,
+    )
+  }
+  return {
+    agree: replicas.every((each) => each !== undefined && each.digest === replicas[0]?.digest),
+    nodes: nodes.map((each) => {
+      const { name: node, answer } = each
+      if (answer === undefined) return { node, value: null, problem: problemOf(each) }
+      if (typeof answer === 'object') return { node, value: decode(answer.json ?? 'null') }
+      return {
+        node,
+        value: answer,
+        problem: `${node} runs an earlier release of Troupe, so its value cannot be compared`,
+      }
+    }),
+  }
+}

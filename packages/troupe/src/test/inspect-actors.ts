@@ -1,0 +1,36 @@
+import { type ActorInspection, inspected } from '../client/actor-reports.ts'
+import { TroupeError } from '../errors.ts'
+import { actorGroups, actorsReport } from '../node/actor-tools.ts'
+import type { Backend } from './backend.ts'
+
+/** The forms of `inspect` without an id. They start no actor, and let no time pass. */
+export interface ActorInspector<E = unknown> {
+  /** The ids of a type that are running, sorted. */
+  inspect(type: keyof E & string): Promise<string[]>
+  /** A top-level actor or singleton, on each node that runs it. */
+  inspect(name: string): Promise<ActorInspection[]>
+}
+
+/** Reads the nodes directly, so it also works during a partition. */
+export async function inspectActors(
+  { machines }: Backend,
+  name: string,
+  id?: string,
+): Promise<unknown> {
+  const answers = machines.flatMap(({ node }) =>
+    node ? { name: node.name, state: 'up' as const, answer: actorGroups(node, { name, id }) } : [],
+  )
+  if (answers.length === 0) throw new TroupeError('NODE_STOPPED', 'all nodes are down; restart one')
+  const result = inspected(actorsReport(answers, { name, id }), name, id)
+  return Array.isArray(result) ? result : { ...NOTHING_STORED, ...result }
+}
+
+/** With an id, the result has always been typed as an `Inspection`. */
+const NOTHING_STORED = {
+  isStored: false,
+  stateBytes: 0,
+  reminders: [],
+  reminderCount: 0,
+  outbox: [],
+  outboxCount: 0,
+}

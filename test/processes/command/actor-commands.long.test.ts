@@ -1,0 +1,78 @@
+import { copyFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { chromiumPath, launchChromium } from '../support/chromium.ts'
+import { sampleFolder, troupeDev, troupeStart } from '../support/troupe-command.ts'
+
+let folder: string
+beforeEach(() => {
+  folder = sampleFolder()
+  copyFileSync(new URL('../support/actors-sample.ts', import.meta.url), join(folder, 'app.ts'))
+})
+afterEach(() => rmSync(folder, { recursive: true }))
+
+async function checkDashboard(url: string) {
+  await using browser = await launchChromium()
+  const page = await browser.newPage()
+  const shows = (text: RegExp) =>
+    expect.poll(() => page.locator('main').innerText(), { timeout: 30_000 }).toMatch(text)
+  await page.goto(`${url}/_troupe/#actors`)
+  await page.getByRole('button', { name: 'gauge' }).click()
+  await page.getByRole('button', { name: '<b>' }).click()
+  await shows(/held partition isolates node-3[^]*billing\s+singleton\s+node-1[^]*flush: Flush/)
+  await page.getByRole('link', { name: 'Replicated data' }).click()
+  await page.getByRole('button', { name: 'votes' }).click()
+  await shows(/The replicas differ/)
+}
+
+it('holds a partition, shows replicas that differ, and heals', { timeout: 120_000 }, async () => {
+  await using dev = await troupeDev(folder)
+  const run = async (line: string) => (await dev.run(...line.split(' '))).output
+  const api = async (path: string, init = {}) =>
+    JSON.parse(await (await fetch(`${dev.url}/_troupe/${path}`, init)).text())
+  const post = { method: 'POST', body: '{"type":"Add"}' }
+  expect(await api('actors/ask?target=gauge/<b>', post)).toEqual({ result: 1 })
+  await run('node isolate 3 --hold')
+  // Without the hold, the node would be downed by then.
+  const pastDowning = sleep(8_000)
+  await run('tell voting {"type":"Local"} --node 3')
+  expect(await run('ask voting {"type":"Majority"} --node 3')).toBe('"UpdateTimeout"')
+  expect(await run('data votes')).toMatch(/node-2 +-\nnode-3 +2\nThe replicas differ/)
+  expect(await run('inspect gauge')).toBe('<b>')
+  const url = /node-3 +up, isolated, held.* (http:\S+)/.exec(await run('status'))?.[1]
+  expect(await dev.run('ask', 'voting', '{"type":"Throw"}', '--timeout', '500ms')).toEqual({
+    code: 1,
+    output: expect.stringMatching(/no reply from voting.*out of stock/),
+  })
+  const foreign = { ...post, headers: { origin: 'http://localhost:1' } }
+  expect((await api('actors/tell?target=voting', foreign)).error.code).toBe('FORBIDDEN')
+  if (chromiumPath !== undefined) await checkDashboard(dev.url)
+  await pastDowning
+  await api('nodes/heal', post)
+  const nodes = dev.nodes.map(({ name }) => ({ node: name, value: 2 }))
+  await expect
+    .poll(() => api('data?key=votes'), { timeout: 30_000 })
+    .toEqual({ result: { agree: true, nodes } })
+
+  await api('nodes/isolate?node=2&hold=true', post)
+  await api('nodes/restart?node=3', post)
+  await dev.line('the held partition has ended')
+  await dev.line('"is up"')
+  expect((await api('status')).result.nodes).toMatchObject([{}, { isIsolated: false }, { url }])
+})
+
+it('inspects under troupe start only with the token, and refuses messages', async () => {
+  await using node = await troupeStart(folder, { TROUPE_TOKEN: 'a-token-for-this-test' })
+  const headers = { authorization: 'Bearer a-token-for-this-test' }
+  for (const [method, path, text] of [
+    ['GET', 'actors?name=voting', '"mailboxSize":0'],
+    ['GET', 'data?key=sharding|gauge', '"agree":true'],
+    ['POST', 'actors/tell?target=voting', 'only under troupe dev'],
+    ['POST', 'actors/ask?target=voting', 'only under troupe dev'],
+  ] as const) {
+    const url = `${node.url}/_troupe/${path}`
+    expect((await fetch(url, { method })).status).toBe(401)
+    expect(await (await fetch(url, { method, headers })).text()).toContain(text)
+  }
+})

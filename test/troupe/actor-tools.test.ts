@@ -1,0 +1,176 @@
+import { downingSuspended } from '@troupe/cluster/spi'
+import { defineApp } from 'troupe'
+import { Behaviors } from 'troupe/actor'
+import { ShardedDaemonProcess } from 'troupe/sharding'
+import { type Inspection, testApp } from 'troupe/test'
+import { describe, expect, it } from 'vitest'
+import { inspected, verdictOf } from '../../packages/troupe/src/client/actor-reports.ts'
+import type { NodeAnswer } from '../../packages/troupe/src/client/node-reports.ts'
+import { actorsReport, sendMessage } from '../../packages/troupe/src/node/actor-tools.ts'
+import { Monitor } from '../../packages/troupe/src/node/monitor.ts'
+import type { RunningNode } from '../../packages/troupe/src/node/running-node.ts'
+import { shownJson } from '../../packages/troupe/src/node/shown-json.ts'
+import { keyReport } from '../../packages/troupe/src/server/gateway/actor-routes.ts'
+import sample, { votes } from '../processes/support/actors-sample.ts'
+
+/** The sample, with the monitors that its servers would start. */
+async function started(settings = {}) {
+  const nodes = new Map<string, RunningNode>()
+  const t = await testApp(
+    defineApp({
+      ...sample,
+      settings,
+      setup(node) {
+        nodes.set(node.name, node as never)
+        return sample.setup?.(node)
+      },
+    }),
+  )
+  const monitors = Array.from(nodes, ([name, node]) => ({ name, monitor: new Monitor(node) }))
+  return Object.assign(t, {
+    ask: (target: string, type: string, from = 0) =>
+      t.run(
+        sendMessage(nodes.get(t.nodes[from]!.name)!, {
+          target,
+          message: { type },
+          timeoutMs: 10_000,
+        }),
+      ),
+    /** As under `troupe dev`, which reaches each node directly. */
+    key: (key: string) =>
+      keyReport(
+        {
+          gather: async (query) =>
+            monitors.map(({ name, monitor }) => ({
+              name,
+              state: 'up',
+              answer: monitor.answer(query),
+            })),
+        },
+        key,
+      ),
+    monitor: monitors[0]!.monitor,
+  })
+}
+
+describe('actors', () => {
+  it('are inspected while stuck, and are not started by it', async () => {
+    await using t = await started()
+    const id = 'a/ü %41'
+    expect(await t.ask(`gauge/${id}`, 'Add')).toBe('1')
+    await expect(t.ask(`gauge/${id}`, 'Hang')).rejects.toThrow('did not answer Hang')
+    t.client.gauge(id).tell({ type: 'Add' })
+    await t.clock.advance('1s')
+    const actor: Inspection = await t.inspect('gauge', id)
+    expect(actor).toMatchObject({
+      node: t.messages({ to: `gauge/${id}` })[0]!.node,
+      activity: 'awaiting the promise of Hang',
+      mailboxSize: 1,
+      timers: [{ key: 'flush', message: 'Flush', dueInMs: expect.closeTo(3_589_000, -3) }],
+    })
+    await expect(t.inspect('gauge', 'other')).rejects.toThrow('gauge/other is not running')
+    await t.clock.advance('1s')
+    expect(await t.inspect('gauge')).toEqual([id])
+    expect(await t.inspect('billing')).toHaveLength(1)
+    expect(await t.inspect('voting')).toHaveLength(3)
+  })
+
+  it("of the runtime are no targets, and an error lists the app's", async () => {
+    await using t = await started()
+    ShardedDaemonProcess.get(t.nodes[0].system).init({
+      name: 'jobs',
+      count: 1,
+      behavior: () => Behaviors.ignore,
+    })
+    const choices = /it has: billing, gauge\/ID, stored\/ID, voting$/
+    for (const name of [
+      'cluster',
+      'replicator',
+      'sharding-gauge',
+      'singleton-billing',
+      'daemon-jobs',
+    ]) {
+      await expect(t.ask(name, 'Get')).rejects.toThrow(choices)
+      await expect(t.inspect(name)).rejects.toThrow(choices)
+    }
+    await expect(t.ask('stored/1', 'Get')).rejects.toThrow('use troupe call')
+    await expect(t.ask('gauge/', 'Get')).rejects.toMatchObject({ code: 'INVALID_ENTITY_ID' })
+  })
+
+  it(
+    'keep their one instance through a partition that is held for minutes',
+    { tags: ['long'] },
+    async () => {
+      await using t = await started({ sharding: { passivateAfterMs: 3_600_000 } })
+      const targets = ['billing', ...[1, 2, 3, 4, 5, 6].map((id) => `gauge/${id}`)]
+      for (const target of targets) await t.ask(target, 'Add')
+      for (const { cluster } of t.nodes) downingSuspended.add(cluster.remoting)
+      t.network.partition([t.nodes[0]])
+      await t.clock.advance('3m')
+      expect(await t.ask('billing', 'Get')).toBe('1')
+      await expect(t.ask('billing', 'Get', 1)).rejects.toThrow('no reply from billing')
+      expect(await t.inspect('billing')).toHaveLength(1)
+      t.network.heal()
+      for (const { cluster } of t.nodes) downingSuspended.delete(cluster.remoting)
+      await t.clock.advance('1m')
+      for (const target of targets) expect(await t.ask(target, 'Add', 2)).toBe('2')
+    },
+  )
+})
+
+describe('replicas', () => {
+  it('do not agree while they have equal values from different updates, or a node is silent', async () => {
+    await using t = await started()
+    t.network.partition([t.nodes[2]])
+    await t.ask('voting', 'Local', 2)
+    await t.ask('voting', 'Majority')
+    expect(verdictOf(await t.key('votes'))).toContain('differ: the values look equal')
+    t.network.heal()
+    await t.clock.advance('10s')
+    expect(await t.run(keyReport(t.monitor, 'votes'))).toEqual({
+      agree: true,
+      nodes: t.nodes.map(({ name }) => ({ node: name, value: 2 })),
+    })
+    t.network.partition([t.nodes[2]])
+    expect(verdictOf(await t.run(keyReport(t.monitor, 'votes')))).toContain('did not reply')
+    await expect(t.key('vote')).rejects.toThrow(/no node has the key "vote"; the keys are: .*votes/)
+  })
+
+  it('expire although they are looked at', async () => {
+    await using t = await started({ replicator: { expireAfterMs: { votes: 20_000 } } })
+    await t.ask('voting', 'Majority')
+    const look = async () => {
+      for (let i = 0; i < 60; i++) {
+        await t.key('votes')
+        await t.clock.advance('2s')
+      }
+    }
+    await expect(look()).rejects.toThrow('no node has the key')
+    expect(t.nodes[0].data.read(votes)).toBeUndefined()
+  })
+})
+
+it('names a node of an earlier release, and claims nothing about it', async () => {
+  const old: NodeAnswer = { name: 'old', state: 'up' }
+  const current = { ...old, name: 'new', answer: [{ name: 'gauge', kind: 'sharded' }] }
+  const report = actorsReport([old, current], { name: 'gauge', id: '1' })
+  expect(() => inspected(report, 'gauge', '1')).toThrow(
+    'was not found; old runs an earlier release',
+  )
+  expect(
+    await keyReport({ gather: async () => [{ ...old, answer: 'GCounter 1' }] }, 'votes'),
+  ).toMatchObject({
+    agree: false,
+    nodes: [{ value: 'GCounter 1', problem: expect.stringContaining('earlier release') }],
+  })
+})
+
+it('shows any reply as JSON of a bounded size', () => {
+  const cycle: Record<string, unknown> = {}
+  cycle['self'] = cycle
+  expect(shownJson({ cause: new Error('no'), ids: new Set([1n]) })).toBe(
+    '{"cause":"Error: no","ids":["1"]}',
+  )
+  expect(JSON.parse(shownJson(cycle))).toContain('Circular')
+  expect(JSON.parse(shownJson(['x'.repeat(1e5)]))).toMatch(/^.{50000}… \(truncated\)$/)
+})
