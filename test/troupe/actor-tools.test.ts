@@ -77,7 +77,7 @@ describe('actors', () => {
 
   it("of the runtime are no targets, and an error lists the app's", async () => {
     await using t = await started()
-    ShardedDaemonProcess.get(t.nodes[0].system).init({
+    ShardedDaemonProcess.init(t.nodes[0].system, {
       name: 'jobs',
       count: 1,
       behavior: () => Behaviors.ignore,

@@ -43,7 +43,7 @@ it('holds a partition, shows replicas that differ, and heals', { timeout: 120_00
   const url = /node-3 +up, isolated, held.* (http:\S+)/.exec(await run('status'))?.[1]
   expect(await dev.run('ask', 'voting', '{"type":"Throw"}', '--timeout', '500ms')).toEqual({
     code: 1,
-    output: expect.stringMatching(/no reply from voting.*out of stock/),
+    output: expect.stringMatching(/no reply from voting.*\nThrow failed with Error: out of stock/),
   })
   const foreign = { ...post, headers: { origin: 'http://localhost:1' } }
   expect((await api('actors/tell?target=voting', foreign)).error.code).toBe('FORBIDDEN')

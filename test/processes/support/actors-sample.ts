@@ -1,4 +1,4 @@
-import { defineApp, entity } from 'troupe'
+import { actor, defineApp, entity } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
 import { ClusterSingleton } from 'troupe/cluster'
 import { GCounterKey, writeLocal, writeMajority } from 'troupe/replicator'
@@ -24,21 +24,24 @@ const counter = () =>
 
 export const votes = GCounterKey.create('votes')
 
+const voting = actor<Command>('voting', ({ data }) =>
+  Behaviors.receive<Command>(async ({ type, replyTo }) => {
+    if (type === 'Throw') throw new Error('out of stock')
+    const consistency = type === 'Majority' ? writeMajority({ timeoutMs: 1_000 }) : writeLocal
+    const result = await data.update(votes, (count) => count.increment(), { consistency })
+    replyTo?.tell(result.type)
+    return Behaviors.same
+  }),
+)
+
 export default defineApp({
   name: 'poll',
   entities: {
     gauge: EntityType.create<Command>('gauge', counter),
     stored: entity('stored', { state: 0, methods: { add: (self) => ++self.state } }),
   },
-  setup({ system, data }) {
+  actors: [voting],
+  setup({ system }) {
     ClusterSingleton.get(system).init({ name: 'billing', behavior: counter })
-    const voting = Behaviors.receive<Command>(async ({ type, replyTo }) => {
-      if (type === 'Throw') throw new Error('out of stock')
-      const consistency = type === 'Majority' ? writeMajority({ timeoutMs: 1_000 }) : writeLocal
-      const result = await data.update(votes, (count) => count.increment(), { consistency })
-      replyTo?.tell(result.type)
-      return Behaviors.same
-    })
-    system.systemActorOf(voting, 'voting')
   },
 })

@@ -210,12 +210,18 @@ remote('watch', 'print the result of a query as JSON, and each different one')
   .option('--as <json>', `watch as this user: '{"id":"ann"}'`)
   .action(watch)
 
-messaging('tell', 'send a message to an actor of a troupe dev cluster')
-messaging('ask', 'like tell, but add replyTo and print the reply as JSON').option(
-  '--timeout <duration>',
-  'how long to wait for the reply',
-  '10s',
-)
+remote('tell', 'send a message to an actor of a troupe dev cluster')
+  .argument('<target>', 'TYPE/ID, or the name of a top-level actor or singleton')
+  .argument('<json>', `the message: '{"type":"Add"}'`)
+  .option('--node <node>', 'send from this node (default: the first that is up and not isolated)')
+  .action(send)
+
+remote('ask', 'like tell, but add replyTo and print the reply as JSON')
+  .argument('<target>', 'TYPE/ID, or the name of a top-level actor or singleton')
+  .argument('<json>', `the message: '{"type":"Get"}'`)
+  .option('--node <node>', 'send from this node (default: the first that is up and not isolated)')
+  .option('--timeout <duration>', 'how long to wait for the reply', '10s')
+  .action(send)
 
 remote('data', 'list the replicated keys, or show one on each node and whether they agree')
   .argument('[key]', 'the name of the key')
@@ -274,14 +280,6 @@ remote('node', 'inject a fault into a troupe dev cluster')
   .argument('[node]', 'a node name or number (default: the last one that the fault applies to)')
   .option('--hold', 'with isolate: down and fence no node until heal')
   .action(fault)
-
-function messaging(name: string, description: string): Command {
-  return remote(name, description)
-    .argument('<target>', 'TYPE/ID, or the name of a top-level actor or singleton')
-    .argument('<json>', `the message: '{"type":"Add"}'`)
-    .option('--node <node>', 'send from this node (default: the first that is up and not isolated)')
-    .action(send)
-}
 
 function remote(name: string, description: string): Command {
   return program

@@ -14,7 +14,7 @@ import type { LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 import { Versions } from './versions.ts'
 
 export type { Fault } from '../client/node-reports.ts'
-export type { FaultOptions, LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './types.ts'
+export type { LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './types.ts'
 
 /** Starts the app that `file` exports by default. Resolves when all nodes serve calls. No node outlives this process. */
 export async function launch(file: string, options: LaunchOptions = {}): Promise<LocalCluster> {

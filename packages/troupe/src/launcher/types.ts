@@ -54,12 +54,6 @@ export interface LocalNode {
   readonly inspectPort?: number | undefined
 }
 
-/** Options of `LocalCluster.fault`. */
-export interface FaultOptions {
-  /** With `isolate`: no node is downed or fenced until `heal`, a reload or another fault. */
-  readonly hold?: boolean
-}
-
 /** A running cluster of local processes. */
 export interface LocalCluster extends AsyncDisposable {
   /** The app's routes and `/_troupe/`, served by any node that is up. */
@@ -67,7 +61,14 @@ export interface LocalCluster extends AsyncDisposable {
   /** The nodes as they are now. */
   readonly nodes: readonly LocalNode[]
   /** Does what `troupe node` does. Resolves with the name of the node. */
-  fault(fault: Fault, node?: string, options?: FaultOptions): Promise<string | undefined>
+  fault(
+    fault: Fault,
+    node?: string,
+    options?: {
+      /** With `isolate`: no node is downed or fenced until `heal`, a reload or another fault. */
+      readonly hold?: boolean
+    },
+  ): Promise<string | undefined>
   /** Stops all nodes. Those that take more than 5 seconds are killed. */
   stop(): Promise<void>
 }
