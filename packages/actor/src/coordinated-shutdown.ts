@@ -67,6 +67,7 @@ export class CoordinatedShutdown {
   readonly #timeoutsMin = new Map<ShutdownPhase, number>()
   readonly #aborting = new Set<ShutdownPhase>()
   readonly #reports: PhaseReport[] = []
+  readonly #delays = new Set<Promise<void>>()
   #run: Promise<void> | undefined
   #reason: ShutdownReason | undefined
   #isAborted = false
@@ -111,6 +112,11 @@ export class CoordinatedShutdown {
    * true when it was still waiting to be run. A task for a phase that has begun is not run any more.
    */
   addTask(phase: ShutdownPhase, name: string, work: ShutdownTask): () => boolean {
+    return this.addStep(phase, 0, name, work)
+  }
+
+  /** Adds a task that runs after the phase's tasks of lower steps. Each step has the whole time of the phase. @internal */
+  addStep(phase: ShutdownPhase, step: number, name: string, work: ShutdownTask): () => boolean {
     if (SHUTDOWN_PHASES.indexOf(phase) <= this.#at) {
       this.#log.warn(
         { phase, task: name },
@@ -118,7 +124,7 @@ export class CoordinatedShutdown {
       )
       return () => false
     }
-    const task: Task = { name, work }
+    const task: Task = { name, step, work }
     const tasks = this.#tasks.get(phase) ?? []
     this.#tasks.set(phase, tasks)
     tasks.push(task)
@@ -168,6 +174,18 @@ export class CoordinatedShutdown {
   /** For tasks that are known to take long: the phase has at least this time, whatever else is set. @internal */
   phaseTimeoutMin(phase: ShutdownPhase, timeoutMs: number): void {
     this.#timeoutsMin.set(phase, Math.max(timeoutMs, this.#timeoutsMin.get(phase) ?? 0))
+  }
+
+  /**
+   * Keeps the phases that stop actors from ending until the returned function is called. The caller must
+   * have a time limit of its own. @internal
+   */
+  delay(): () => void {
+    let end!: () => void
+    const delay = new Promise<void>((resolve) => (end = resolve))
+    this.#delays.add(delay)
+    void delay.then(() => this.#delays.delete(delay))
+    return end
   }
 
   /**
@@ -233,7 +251,7 @@ export class CoordinatedShutdown {
     const startedAt = this.#platform.clock.monotonicMs()
     const unfinished = new Set(tasks)
     const failed: string[] = []
-    const work = tasks.map(async (task) => {
+    const run = async (task: Task): Promise<void> => {
       try {
         await task.work({ reason, timeoutMs })
       } catch (error) {
@@ -241,11 +259,17 @@ export class CoordinatedShutdown {
         this.#log.warn({ phase, task: task.name, reason: reasonOf(error) }, 'shutdown task failed')
       }
       unfinished.delete(task)
-    })
-    const isInTime = await this.#within(timeoutMs, Promise.all(work))
-    const names = [...unfinished].map(({ name }) => name)
-    if (!isInTime)
-      this.#log.warn({ phase, timeoutMs, unfinished: names }, 'shutdown phase timed out')
+    }
+    const names: string[] = []
+    for (const step of new Set(tasks.map((task) => task.step).sort((a, b) => a - b))) {
+      const due = tasks.filter((task) => task.step === step)
+      if (!(await this.#within(timeoutMs, Promise.all(due.map(run))))) {
+        const late = due.filter((task) => unfinished.has(task)).map(({ name }) => name)
+        this.#log.warn({ phase, timeoutMs, unfinished: late }, 'shutdown phase timed out')
+        names.push(...late)
+      }
+      if (this.#delays.size > 0 && LONG_PHASES.has(phase)) await Promise.all(this.#delays)
+    }
     const tookMs = this.#platform.clock.monotonicMs() - startedAt
     return { phase, tookMs, failed: [...failed], unfinished: names }
   }
@@ -264,6 +288,7 @@ export class CoordinatedShutdown {
 
 interface Task {
   readonly name: string
+  readonly step: number
   readonly work: ShutdownTask
 }
 

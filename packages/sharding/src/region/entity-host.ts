@@ -6,6 +6,7 @@ import {
   type Gatekeeper,
   internal,
   isBusy,
+  lastResource,
   SparingLog,
   nameFor,
   type ActorTimer,
@@ -306,6 +307,12 @@ export class EntityHost<M> {
     }
   }
 
+  /** Whether a behavior is becoming idle. Its passivation erases its memory, so a test must not skip the checks. */
+  needsIdleChecks(checks: number): boolean {
+    const isVisible = this.#remembering === undefined && this.#env.type.intake === undefined
+    return isVisible && this.#entities.hasRecent(checks)
+  }
+
   /** A timer that an idle entity starts again is periodic in effect, and does not keep it active. */
   #awaitsTimer(entity: Entity): boolean {
     const timers = singleTimers(entity.ref)
@@ -453,6 +460,8 @@ export class EntityHost<M> {
   #stopping(ref: ActorRef<never>): void {
     const entity = this.#entities.ofActor(ref)
     const ending = entity?.ending
+    // While an entity that stopped by itself closes its resource, new messages wait for the next one.
+    if (entity !== undefined && lastResource(entity.ref) !== undefined) this.#end(entity, 'Idle')
     if (entity === undefined || this.#type.isDaemon === true || ending?.stopping() !== true) return
     const cell = entity.ref
     const { cause, isStopped, isAbandoned } = ending

@@ -11,7 +11,11 @@ import type { ActorDefinition } from '../api/actor.ts'
 import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
-const RESTART = SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 })
+/** With `isDefault`, a test reports the failures that this strategy handles. */
+const RESTART = {
+  ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
+  isDefault: true,
+}
 /** How long all actors of a stopping node have for their messages and pending results. */
 const DRAIN_MS = 5_000
 /** How long an actor then has for the messages that the actors stopped before it have sent. */
@@ -31,14 +35,16 @@ export function startActors(
     const behavior = (): Behavior<never> =>
       Behaviors.supervise(Behaviors.setup<never>(() => create(node))).onFailure(RESTART)
     const ref = isSingleton
-      ? ClusterSingleton.get(system).init({ name, behavior })
+      ? ClusterSingleton.get(system).init({ name, behavior, isAppActor: true })
       : system.systemActorOf(behavior(), name)
     refs.set(name, ref)
     if (!isSingleton) local.push(internal(ref) as ActorCell)
   }
+  const { coordinatedShutdown: shutdown } = system
+  // Singletons stop in step 0, and the replicator sends its last writes in step 2.
   if (local.length > 0)
-    system.coordinatedShutdown.addTask('cluster-exiting', 'stop the actors of the app', () =>
-      stopInReverse(local, timers),
+    shutdown.addStep('cluster-exiting', 1, 'stop the actors of the app', () =>
+      stopInReverse(local, timers).finally(shutdown.delay()),
     )
   return refs
 }

@@ -11,18 +11,21 @@ import { type App, checkApp } from '../api/app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../store/open-store.ts'
+import { explore, type ExploreAppOptions } from './explore.ts'
 import { harness, startOrStop, whenAllReady } from './harness.ts'
 import { injectFaults } from './inject-faults.ts'
 import { RealBackend } from './real-time.ts'
 import { TestRecord } from './test-record.ts'
-import type { SimulatedApp, TestAppOptions, TestDeps, TestHarness } from './types.ts'
+import type { AppHarness, SimulatedApp, TestAppOptions, TestDeps } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
 export type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
 export type { TimelineChange, TimelineEntry, TimelineError } from '../entity/timeline/types.ts'
+export type { ExploreAppOptions, ExploredFault } from './explore.ts'
 export type {
   AppFaultOptions,
+  AppHarness,
   DeployOptions,
   HarnessNode,
   SimulatedApp,
@@ -48,7 +51,7 @@ export type {
 export async function testApp<E, Deps>(
   app: App<E, Deps>,
   given: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
-): Promise<TestHarness<E, Deps>> {
+): Promise<AppHarness<E, Deps>> {
   const definition = checked(app, given, { seed: true, real: true, store: true })
   const options = withLogger(definition, given)
   const { real = false, store = memoryStore() } = options
@@ -67,7 +70,7 @@ export async function testApp<E, Deps>(
         record,
       )
   await startOrStop(backend, () => real && backend.store.readDueTimes())
-  return harness(definition, backend) as TestHarness<E, Deps>
+  return harness(definition, backend) as AppHarness<E, Deps>
 }
 
 /** A second test app on one store continues the clock of the first, and must not repeat its call ids. */
@@ -105,7 +108,7 @@ export interface SimulateAppOptions<Deps = unknown>
 export async function simulateApp<E, Deps>(
   app: App<E, Deps>,
   given: SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>,
-  scenario: (app: TestHarness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
+  scenario: (app: AppHarness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
 ): Promise<void> {
   const definition = checked(app, given, {
     name: true,
@@ -128,7 +131,7 @@ export async function simulateApp<E, Deps>(
     let rounds = 0
     try {
       await scenario({
-        ...(harness(definition, backend) as TestHarness<E, Deps>),
+        ...(harness(definition, backend) as AppHarness<E, Deps>),
         seed: simulation.seed,
         random: simulation.random('scenario'),
         workload: simulation.workload,
@@ -159,6 +162,43 @@ export async function simulateApp<E, Deps>(
     if (last !== undefined) addTimeline(error as Error, last.record.lines(last.origin))
     throw error
   }
+}
+
+/**
+ * Runs `scenario` without a fault, and then again for each of its messages and each fault: the message is lost or
+ * delayed, or its recipient's node crashes. Resolves with the number of runs with a fault. Rejects at the first failing
+ * run, with its `id` on the error. Assert only what must hold even when a request fails.
+ *
+ * @example
+ * ```ts
+ * await exploreApp(app, {}, async (t) => {
+ *   t.client.gate('north').tell({ type: 'Pass', trip: 'x' })
+ *   await t.clock.advance('1m')
+ *   expect(await t.client.account('x').charges()).toBeLessThanOrEqual(1)
+ * })
+ * ```
+ */
+export async function exploreApp<E, Deps>(
+  app: App<E, Deps>,
+  given: ExploreAppOptions<NoInfer<TestDeps<E, Deps>>>,
+  scenario: (t: AppHarness<E, Deps>) => Promise<void>,
+): Promise<{ readonly runs: number }> {
+  const names = {
+    seed: true,
+    faults: true,
+    messages: true,
+    delayMs: true,
+    only: true,
+    runsMax: true,
+  }
+  const definition = checked(app, given, { ...names, real: true, store: true })
+  const { real, store } = given as TestAppOptions
+  if (real === true || store !== undefined) {
+    const message =
+      'exploreApp repeats each run exactly, on virtual time and a new store; leave out real and store'
+    throw new TroupeError('INVALID_SETTING', message)
+  }
+  return { runs: await explore(definition, withLogger(definition, given), scenario as never) }
 }
 
 /** Puts the lines in front of the runtime's trace. */

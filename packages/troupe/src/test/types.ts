@@ -23,8 +23,11 @@ export interface TestAppOptions<Deps = unknown> {
   readonly deps?: Partial<Deps>
   /** A store object, or with `real` also a folder or PostgreSQL URL. Default: a new store in memory. */
   readonly store?: string | PersistenceStore
-  /** `stop` rejects if `errors` is not empty. Default false. */
-  readonly strict?: boolean
+  /**
+   * `stop` rejects if `errors` is not empty. With `'all'`, `errors` also lists the unsupervised exceptions of actors, and
+   * the messages to sharded actors and singletons that could not cross a link. Default false.
+   */
+  readonly strict?: boolean | 'all'
   /** Receives the logs of all nodes. Default: only `errors` are printed. */
   readonly logger?: Logger
   /** Cluster settings for all nodes. */
@@ -138,7 +141,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   stop(): Promise<void>
 }
 
-/** What `testApp` returns. */
+/** Most of `AppHarness`, which has more members, so that objects written to this type stay valid. */
 export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Deps>, MessageTools {
   /** All nodes, including those that are down. */
   readonly nodes: readonly HarnessNode<E, Deps>[] &
@@ -170,6 +173,19 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   timeline(type?: keyof E & string, id?: string): readonly TimelineEntry[]
   /** What reminders, sends and tasks have thrown, other than a `UserError`. Remove those that the test expects. */
   readonly errors: Error[]
+}
+
+/** What `testApp` returns, and what a scenario gets. */
+export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, Deps> {
+  /** The time that actors and entities see. */
+  readonly clock: TestApp['clock'] & {
+    /** Runs time until `condition` is true. After `timeout` (default 60 s) it fails, with `what` and the last messages. */
+    until(
+      condition: () => boolean | Promise<boolean>,
+      timeout?: Duration,
+      what?: string,
+    ): Promise<void>
+  }
 }
 
 /** An app in one seed of `simulateApp`. */
