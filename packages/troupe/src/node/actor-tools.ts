@@ -2,9 +2,9 @@
 import { type ActorRef, reasonOf } from '@troupe/actor'
 import {
   type ActorCell,
-  actorName,
   ActorTimer,
   doing,
+  isRuntimeName,
   mailboxSize,
   nameFor,
   remainingMs,
@@ -113,7 +113,7 @@ function targetsOf({ system, shards, caller }: RunningNode): Target[] {
     if (name?.startsWith('daemon-') && top.child(`sharding-${name}`)) return []
     if (name !== undefined)
       return { name, kind: 'singleton', running: childrenOf(`singleton-${name}`), ref }
-    if (actorName(cell) === undefined) return []
+    if (isRuntimeName(cell.name, false)) return []
     return { name: cell.name, kind: 'local', running: new Map([[cell.name, cell]]), ref }
   })
   return [...types, ...actors]

@@ -1,15 +1,7 @@
-import { type ActorInspection, inspected } from '../client/actor-reports.ts'
+import { inspected } from '../client/actor-reports.ts'
 import { TroupeError } from '../errors.ts'
 import { actorGroups, actorsReport } from '../node/actor-tools.ts'
 import type { Backend } from './backend.ts'
-
-/** The forms of `inspect` without an id. They start no actor, and let no time pass. */
-export interface ActorInspector<E = unknown> {
-  /** The ids of a type that are running, sorted. */
-  inspect(type: keyof E & string): Promise<string[]>
-  /** A top-level actor or singleton, on each node that runs it. */
-  inspect(name: string): Promise<ActorInspection[]>
-}
 
 /** Reads the nodes directly, so it also works during a partition. */
 export async function inspectActors(
