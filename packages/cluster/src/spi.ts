@@ -1,6 +1,7 @@
 /** For the packages next door (replicator, sharding, testkit). May change without notice. */
 export { SharedStore } from './arbiter/shared-store.ts'
 export { differingOptions } from './differing-options.ts'
+export { downingSuspended } from './downing/suspension.ts'
 export { byAge } from './membership/gossip.ts'
 export { HeldMessages } from './fencing/held-messages.ts'
 export { configDifferences, describeDifferences } from './membership/join-config.ts'

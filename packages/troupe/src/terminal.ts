@@ -20,6 +20,15 @@ export function withoutPasswords(text: string): string {
     .replaceAll(/(password=)[^\s&]*/gi, '$1***')
 }
 
+export function shortened(text: string, lengthMax: number = 200): string {
+  return text.length > lengthMax ? `${text.slice(0, lengthMax)}… (truncated)` : text
+}
+
+/** The valid names, for an error about an unknown one. */
+export function choices(names: readonly string[]): string {
+  return shortened([...new Set(names)].sort().join(', '), 1_000) || 'none'
+}
+
 export function counted(count: number, one: string, many: string = `${one}s`): string {
   return `${count.toLocaleString('en-US')} ${count === 1 ? one : many}`
 }

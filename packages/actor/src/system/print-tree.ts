@@ -71,7 +71,7 @@ function facts(cell: ActorCell, children: number): string[] {
   ]
 }
 
-function doing({ status, extras, handler }: ActorCell): string {
+export function doing({ status, extras, handler }: ActorCell): string {
   const held = extras?.held
   if (status === DEAD) return 'stopped'
   switch (held) {

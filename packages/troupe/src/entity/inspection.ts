@@ -1,12 +1,13 @@
 import { encode, VALUE_BYTES_MAX } from '../values.ts'
+import type { ActorInspection } from '../client/actor-reports.ts'
 import type { DataSamples } from './data/samples.ts'
 import { toInspection } from '../record/index-entries.ts'
 import type { InspectedIndex } from '../api/index-types.ts'
 import type { StoredEntity } from './stored-entity.ts'
 import type { StoredTask } from '../record/work/stored-task.ts'
 
-/** A view of one entity, for tests and operators. */
-export interface Inspection extends DataSamples {
+/** A view of one entity, for tests and operators. Only a sharded behavior has a mailbox size and timers. */
+export interface Inspection extends DataSamples, Partial<ActorInspection> {
   /** The name of the node that runs it. */
   readonly node: string
   /** False before the first change and after `delete`. */

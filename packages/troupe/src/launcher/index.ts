@@ -43,7 +43,8 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
     queue = done.catch(() => {})
     return done
   }
-  const fault: LocalCluster['fault'] = (name, node) => inTurn(() => fleet.fault(name, node))
+  const fault: LocalCluster['fault'] = (name, node, how) =>
+    inTurn(() => fleet.fault(name, node, how?.hold))
   const server = frontServer(fleet, fault)
   const url = `http://127.0.0.1:${await listen(server, '127.0.0.1', port)}`
 

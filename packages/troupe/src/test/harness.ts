@@ -12,6 +12,7 @@ import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../client/handles
 import type { RunningNode } from '../node/running-node.ts'
 import { type Backend, type Machine, machineNamed, nodeStopped, waitFor } from './backend.ts'
 import { Deploys } from './deploy.ts'
+import { inspectActors } from './inspect-actors.ts'
 import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
@@ -113,7 +114,10 @@ export function harness(app: App, backend: Backend): AppHarness {
         throw error
       },
     },
-    inspect: (type, id) => any.on((node) => node.inspect(type, id) as Promise<never>),
+    inspect: (type: string, id?: string) =>
+      id !== undefined && machines.some(({ node }) => node?.caller.types.has(type))
+        ? any.on((node) => node.inspect(type, id) as Promise<never>)
+        : (inspectActors(backend, type, id) as Promise<never>),
     timeline(type, id) {
       const entry = type === undefined ? undefined : deploys.entities[type]
       if (type !== undefined && !(entry instanceof Definition))

@@ -6,6 +6,7 @@ import type { TestProbe } from '@troupe/testkit'
 import type { MessageTools } from '@troupe/testkit/cluster'
 import type { FaultOptions } from '@troupe/testkit/simulator'
 import type { App, Client, NodeContext, RequiredDeps } from '../api/app.ts'
+import type { ActorInspection } from '../client/actor-reports.ts'
 import type { Duration } from '../duration.ts'
 import type { Entity, Shape } from '../api/entity.ts'
 import type { Inspection } from '../entity/inspection.ts'
@@ -177,6 +178,15 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
 
 /** What `testApp` returns, and what a scenario gets. */
 export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, Deps> {
+  /** The ids of a type that are running, sorted. */
+  inspect(type: keyof E & string): Promise<string[]>
+  /** A top-level actor or singleton, on each node that runs it. */
+  inspect(name: string): Promise<ActorInspection[]>
+  /** An entity's node, state and stored work, or a behavior's node, mailbox size and timers. It starts no behavior. */
+  inspect<Type extends keyof E & string>(
+    type: Type,
+    id: string,
+  ): Promise<Inspection & TypedState<StateOf<E[Type]>>>
   /** The time that actors and entities see. */
   readonly clock: TestApp['clock'] & {
     /** Runs time until `condition` is true. After `timeout` (default 60 s) it fails, with `what` and the last messages. */
