@@ -1,8 +1,9 @@
 import { exploreApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
+import { protocolTwins } from './protocol-twins.ts'
 import { storageTwins } from './storage-twins.ts'
 
-describe.each([...storageTwins])('exploreApp on $bug', (twins) => {
+describe.each([...storageTwins, ...protocolTwins])('exploreApp on $bug', (twins) => {
   it('finds the bug', async () => {
     const { app, scenario } = twins.create(false)
     await expect(exploreApp(app, {}, scenario)).rejects.toThrow(twins.foundBy)
