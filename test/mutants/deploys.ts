@@ -11,7 +11,7 @@ export const deployMutants: readonly Mutant[] = [
     file: 'packages/cluster/src/singleton/cluster-singleton.ts',
     search: 'else if (this.#hasEndedSetup)',
     replacement: 'else',
-    tests: ['test/simulation/app-singletons'],
+    tests: ['test/troupe/app/actors'],
   },
   {
     name: 'app actors: a singleton is handed to a release without it',

@@ -17,14 +17,14 @@ export const exploringMutants: readonly Mutant[] = [
   {
     name: 'exploring: local messages are lost',
     file: faults,
-    search: "(via === 'Direct' && !isReply)",
-    replacement: 'false',
+    search: "via !== 'Direct'",
+    replacement: 'true',
     tests: explore,
   },
   {
     name: 'exploring: a reply on the same node gets no fault',
     file: faults,
-    search: ' && !isReply',
+    search: ' || isHeld(recipient)',
     replacement: '',
     tests: explore,
   },

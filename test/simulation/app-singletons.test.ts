@@ -1,7 +1,7 @@
 import { actor, type App, defineApp, type NodeContext, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { ClusterSingleton } from 'troupe/cluster'
-import { simulateApp, testApp } from 'troupe/test'
+import { simulateApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { seeds } from './seeds.ts'
 
@@ -49,11 +49,4 @@ it('never runs a singleton twice while releases add and remove it under faults',
     )
     expect(overlaps).toEqual([])
   })
-})
-
-it('leaves a singleton to an older node that starts it late in its setup', async () => {
-  await using t = await testApp(byHand, { nodes: 2 })
-  await t.deploy(declared, { nodes: ['b'] })
-  await t.restart()
-  expect(await request(refOf(t.nodes[1], Office), { type: 'Where' })).toBe('a')
 })

@@ -1,6 +1,13 @@
 import { pino } from 'pino'
 import { actor, defineApp, refOf } from 'troupe'
-import { type ActorRef, Behaviors, request, SupervisorStrategy } from 'troupe/actor'
+import {
+  type ActorRef,
+  type Behavior,
+  Behaviors,
+  request,
+  Routers,
+  SupervisorStrategy,
+} from 'troupe/actor'
 import { GCounterKey, readMajority, writeMajority } from 'troupe/replicator'
 import { EntityType } from 'troupe/sharding'
 import { simulateApp, testApp } from 'troupe/test'
@@ -82,6 +89,38 @@ describe('a test app', () => {
       printed.map((text) => /actor (\w+).*Count cannot be serialized/.exec(text)?.[1]),
     ).toEqual(['gauge', 'single'])
     expect(t.errors.splice(0)).toHaveLength(2)
+  })
+
+  const fail = (): never => {
+    throw new Error('no unit')
+  }
+  it.each<[string, Behavior<Command>]>([
+    ['a routee', Routers.pool(2, Behaviors.receive(fail))],
+    [
+      'a supervisor that gives up',
+      Behaviors.supervise(Behaviors.setup(fail)).onFailure(SupervisorStrategy.restart()),
+    ],
+    ['PostStop', Behaviors.receive(() => Behaviors.stopped, fail)],
+    ['close', Behaviors.withResource({ open: () => 1, close: fail }, () => Behaviors.stopped)],
+    [
+      'a reply with a function',
+      Behaviors.receive(
+        (message) => (
+          'replyTo' in message && message.replyTo.tell({ fail } as never),
+          Behaviors.same
+        ),
+      ),
+    ],
+  ])('lists the mistake of %s', async (_, behavior) => {
+    const entities = { wrong: EntityType.create('wrong', () => behavior) }
+    await using t = await testApp(defineApp({ name: 'gauges', entities }), {
+      nodes: 1,
+      strict: 'all',
+    })
+    await request(t.client.wrong('1'), { type: 'Count' }).catch(() => {})
+    expect(t.errors.splice(0).map(({ message }) => message)).toEqual([
+      expect.stringMatching(/no unit|a function/),
+    ])
   })
 
   it('passivates an idle behavior in skipped time, and not earlier', async () => {

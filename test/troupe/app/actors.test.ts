@@ -1,5 +1,6 @@
 import { actor, defineApp, depsOf, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
+import { ClusterSingleton } from 'troupe/cluster'
 import { GCounterKey } from 'troupe/replicator'
 import { type EntityRef, EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
@@ -122,8 +123,27 @@ describe('actor()', () => {
     const startedAt = t.clock.now()
     await t.deploy(before, { nodes: ['b'] })
     expect(await count(refOf(t.nodes[2], Single))).toBe('c1')
-    await t.nodes[2].leave()
     expect(t.clock.now() - startedAt).toBeLessThan(15_000)
+    await t.nodes[0].leave()
+    const leftAt = t.clock.now()
+    await t.nodes[2].leave()
+    expect(t.clock.now() - leftAt).toBeLessThan(10_000)
+  })
+
+  it('leaves a singleton to an older node that starts it late in its setup', async () => {
+    const byHand = defineApp({
+      name: 'shop',
+      entities: {},
+      async setup({ system, name }) {
+        const singletons = ClusterSingleton.get(system)
+        await new Promise((resolve) => setTimeout(resolve, 8_000))
+        singletons.init({ name: 'single', behavior: () => counting(name) })
+      },
+    })
+    await using t = await testApp(byHand, { nodes: 2 })
+    await t.deploy(defineApp({ name: 'shop', entities: {}, actors: [Single] }), { nodes: ['b'] })
+    await t.restart()
+    expect(await count(refOf(t.nodes[1], Single))).toBe('a1')
   })
 
   it('gives no shard to a release that fails in setup', async () => {

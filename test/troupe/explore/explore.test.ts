@@ -1,5 +1,5 @@
 import { actor, defineApp, refOf } from 'troupe'
-import { type ActorRef, Behaviors, request } from 'troupe/actor'
+import { type ActorContext, type ActorRef, Behaviors, request } from 'troupe/actor'
 import { EntityType } from 'troupe/sharding'
 import { exploreApp, type TestHarness } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -110,6 +110,47 @@ describe('exploreApp', () => {
     await expect(exploreApp(app, options, scenario)).rejects.toThrow(/lost Charged.*run 1 of 1/)
   })
 
+  it.each<[string, (note: Note, context: ActorContext<Note>) => void]>([
+    ['a child', (note, context) => context.spawn(noting).tell(note)],
+    ['a local actor', (note, context) => refOf(context, Local).tell(note)],
+    ['scheduleOnce', ({ replyTo, n }, context) => replyTo && context.scheduleOnce(5, replyTo, n)],
+  ])('loses a reply that is sent through %s', async (_, forward) => {
+    const book = EntityType.create<Note>('book', () =>
+      Behaviors.receive((note, context) => (forward(note, context), Behaviors.same)),
+    )
+    const exploring = exploreApp(
+      { ...app, entities: { book } },
+      { nodes: 1, faults: ['lose'] },
+      write,
+    )
+    expect(await exploring).toEqual({ runs: 3 })
+  })
+
+  it('loses the reply to a route on request', async () => {
+    const routed = defineApp({
+      ...app,
+      http: (node) => async (_, response) => {
+        const note = () => request(refOf(node, Book, 'x'), { type: 'Note', n: 1 })
+        response.end(`${await note().catch(note)}`)
+      },
+    })
+    const exploring = exploreApp(routed, { nodes: 1, messages: { to: '(http)' } }, async (t) => {
+      noted = []
+      await t.fetch('/')
+      expect(noted).toEqual([1])
+    })
+    await expect(exploring).rejects.toThrow('from book/x to (http), and the scenario failed')
+  })
+
+  it('fails a run whose node cannot restart, although the scenario catches errors', async () => {
+    let starts = 0
+    const setup = () => expect(++starts, 'the restart').toBeLessThan(3)
+    const exploring = exploreApp({ ...app, setup }, { nodes: 1, only: 'crash-1' }, (t) =>
+      write(t).catch(() => {}),
+    )
+    await expect(exploring).rejects.toThrow(/crashed node a.*\nthe restart/)
+  })
+
   it('reports a scenario that fails without a fault', async () => {
     const failing = exploreApp(app, { nodes: 1 }, () => Promise.reject(new Error('wrong total')))
     await expect(failing).rejects.toThrow('fails without any fault.\nwrong total')
@@ -127,7 +168,7 @@ describe('exploreApp', () => {
   it('ends a run that waits without a timeout', async () => {
     const stuck = exploreApp(app, { nodes: 1, faults: ['lose'] }, async (t) => {
       await write(t)
-      if (noted.length < 3) await t.run(new Promise(() => {}))
+      while (noted.length < 3) await t.clock.advance('1m').catch(() => {})
     })
     await expect(stuck).rejects.toThrow(/lost Note.*\nthe scenario is stuck/)
   })

@@ -408,7 +408,13 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
       throw wrongType('the target of context.scheduleOnce must be an actor ref')
     }
     const { system } = this
-    system.platform.timers.start(new ScheduledMessage(system, target, message), delayMs)
+    const timer = new ScheduledMessage(system, target, message)
+    const tracer = system.tap?.tracer
+    if (tracer?.listener.isIntercepting) {
+      const [{ sender }, fire] = [tracer, timer.fire.bind(timer)]
+      timer.fire = () => tracer.sendAs(sender, fire)
+    }
+    system.platform.timers.start(timer, delayMs)
   }
 
   /** Calls from callbacks that run outside of the actor's turn would race with it, so they are refused. */

@@ -209,7 +209,7 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
           !isStarted(cell),
         )
   report(cell, error, messageIn(message), decision)
-  if (layer?.decision.isDefault !== false && reportedOf(error) === undefined) {
+  if (layer?.decision.isChosen(decision) !== true && reportedOf(error) === undefined) {
     const parent = cell.parent as ActorCell | undefined
     system.tap?.tracer?.failed(
       cell,
@@ -401,8 +401,10 @@ function signalQuietly(
 
 /** Runs the last code of a behavior: its failure is logged and changes nothing. */
 function quietly(cell: ActorCell, signal: string, run: () => void): void {
-  const failed = (err: unknown): void =>
+  const failed = (err: unknown): void => {
     logQuietly(cell, 'error', { err, signal }, 'signal handler failed')
+    cell.system.tap?.tracer?.failed(cell, err)
+  }
   try {
     onRejection(run(), failed)
   } catch (error) {

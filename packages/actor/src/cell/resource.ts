@@ -54,6 +54,7 @@ export class ResourceLayer {
     const end = (): void => this.#end()
     this.#run('close', close, end, (err) => {
       system.log.error({ actor: path, err }, 'resource failed to close, and may still be open')
+      system.tap?.tracer?.failed(this.#cell, err)
       end()
     })
   }

@@ -24,9 +24,9 @@ export class RestartDecision {
     this.#strategy = strategy
   }
 
-  /** Whether the runtime has added the strategy, as it does for an `actor()`. */
-  get isDefault(): boolean {
-    return 'isDefault' in this.#strategy
+  /** False if the strategy has given up, or if the runtime has added it, as it does for an `actor()`. */
+  isChosen({ type }: Decision): boolean {
+    return !('isDefault' in this.#strategy) && (type !== 'Stop' || this.#strategy.type === 'Stop')
   }
 
   /** True when it was made for the same strategy, or for one with the same settings. */

@@ -1,6 +1,7 @@
 import type { Behavior, SpawnOptions } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
 import { ActorError } from '../errors.ts'
+import { tracerOf } from '../system/tap.ts'
 import { checkNames } from '../system/unknown-name.ts'
 import { Routees } from './routees.ts'
 import { RoutingStrategy } from './routing-strategy.ts'
@@ -30,6 +31,7 @@ export function poolRouter<M>(
   checkNames(options, { strategy: true, broadcast: true, routeeOptions: true })
   const { strategy = RoutingStrategy.roundRobin(), broadcast, routeeOptions } = options
   return Behaviors.setup((context) => {
+    tracerOf(context.system)?.pools.add(context.self)
     const routees = new Routees(context, strategy, broadcast)
     const children = Array.from({ length: size }, () =>
       context.spawn(behavior, undefined, routeeOptions),

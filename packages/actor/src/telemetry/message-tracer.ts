@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import type { ActorRef } from '../actor-ref.ts'
 import { typeOf } from '../dead-letters.ts'
+import { addressIn } from '../refs/undelivered.ts'
 import { actorName, familyOf, isProxy } from './actor-names.ts'
 import {
   type Arrival,
@@ -44,6 +45,8 @@ export class MessageTracer {
   readonly callTypes: Map<string, CallsIn> = new Map()
   /** In a simulation, senders travel beside the frames of a link, whose bytes must not change. */
   isSimulated = false
+  /** A pool router watches its routees, but does not handle their failures. */
+  readonly pools: WeakSet<Ref> = new WeakSet()
   readonly #host: TracerHost
   /** By reply address or message adapter: the actor that receives its messages. */
   readonly #owners = new WeakMap<
@@ -122,6 +125,11 @@ export class MessageTracer {
     return runIn({ actor, sender: { name: actorName(actor) ?? '', node: this.node, cause } }, run)
   }
 
+  /** Runs code outside any actor, whose messages come from `sender`. */
+  sendAs<T>(sender: Sender | undefined, run: () => T): T {
+    return runIn({ actor: null, sender }, run)
+  }
+
   /** What travels with a message that `actor` stashes. The one that it is handling keeps its sender and its record. */
   stashed(message: unknown, carried: unknown): unknown {
     const traced = currentScope()?.traced
@@ -142,10 +150,11 @@ export class MessageTracer {
   }
 
   /** `actor` has thrown, and no supervisor of the app handles that. A parent that watches it gets a signal. */
-  failed(actor: Ref, error: unknown, watchingParent: Ref | undefined): void {
+  failed(actor: Ref, error: unknown, watchingParent?: Ref): void {
     const name = this.#behaviorName(actor)
-    if (name === undefined || (watchingParent && this.#behaviorName(watchingParent))) return
-    this.listener.failed?.(name, error)
+    const isHandled =
+      watchingParent && !this.pools.has(watchingParent) && this.#behaviorName(watchingParent)
+    if (name !== undefined && !isHandled) this.listener.failed?.(name, error)
   }
 
   /** The runtime will reply to this ask, and not the actor that was asked. */
@@ -190,7 +199,12 @@ export class MessageTracer {
     const running = this.#host.dispatcher.current as Ref | null
     const isRouted = via !== recipient || (running !== null && isProxy(running))
     const routedTo = isRouted ? this.#behaviorName(recipient) : undefined
-    if (routedTo !== undefined) this.listener.routed?.(routedTo, message, via !== recipient)
+    if (routedTo !== undefined && this.listener.routed !== undefined) {
+      this.listener.routed(routedTo, message, via !== recipient)
+      const replyTo = addressIn(message)
+      if (replyTo)
+        replyChecks.set(replyTo, (reply) => this.listener.routed?.(routedTo, reply, false))
+    } else replyChecks.get(recipient)?.(message)
     if (!this.listener.isIntercepting) return false
     const carried = this.#host.told(recipient, message)
     const {
@@ -247,6 +261,8 @@ export class MessageTracer {
   }
 }
 
+/** By the reply address of an ask to a sharded behavior or singleton. */
+const replyChecks = new WeakMap<Ref, (reply: unknown) => void>()
 const scopes = new AsyncLocalStorage<Scope | undefined>()
 let syncScope: Scope | undefined
 let followsAwaits = true

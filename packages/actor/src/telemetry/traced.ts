@@ -53,7 +53,7 @@ export interface TraceListener {
   readonly isIntercepting: boolean
   /** True if the listener keeps the message from its mailbox. A batch of sends has several entries. */
   holds?(traced: readonly TracedMessage[], deliver: () => void, arrival: Arrival): boolean
-  /** A message has reached a sharded behavior or singleton, which could have been on another node. */
+  /** A message has reached a sharded behavior or singleton, or that actor has replied to an ask. It could have been on another node. */
   routed?(to: string, message: unknown, isSharded: boolean): void
   /** A message is being told to `recipient`. It can be called more than once for a message. */
   sent?(recipient: ActorRef<never>, sender: Sender | undefined): void

@@ -88,7 +88,7 @@ export class MessageLog {
       try {
         ;(check ??= sendCheck(Cluster.get(system).settings))(message, isSharded)
       } catch (cause) {
-        const text = `its message ${typeOf(message)} cannot be serialized, so it is dropped whenever the sender is on another node: ${reasonOf(cause)}`
+        const text = `its message ${typeOf(message)} cannot be serialized, so it is dropped whenever it has to cross a link: ${reasonOf(cause)}`
         this.onMistake(to, new TestKitError('NOT_SERIALIZABLE', text, { cause }))
       }
     }

@@ -11,8 +11,8 @@ export interface FaultPoint {
   /** Counts the points of its stage from 1. Up to the fault, a rerun has the same points. */
   readonly number: number
   readonly traced: TracedMessage
-  /** Whether production can cause the faults of its stage. */
-  readonly isRealistic: boolean
+  /** Whether it gets the faults of its stage by default. */
+  readonly isDefault: boolean
   /** Whether the recipient has replied. */
   hasReply: boolean
 }
@@ -30,7 +30,7 @@ export class SingleFaults {
   readonly #host: FaultHost
   readonly #choose: (point: FaultPoint) => Injection | undefined
   readonly #counts = { Arriving: 0, Received: 0 }
-  /** By ref: the actors that got it in a message that could cross a link. What they send to it could cross too. */
+  /** By ref: the actors that got it in a message that could cross a link. What they or their children send to it could cross too. */
   readonly #holders = new WeakMap<object, Set<string>>()
   /** By reply address: the requests without a reply, oldest first. */
   readonly #requests = new WeakMap<object, FaultPoint[]>()
@@ -66,7 +66,7 @@ export class SingleFaults {
   /** A handler begins. Returns what to call when it has settled. */
   received(traced: TracedMessage): (() => void) | undefined {
     if (traced.outcome === 'Dropped' || this.#host.isProbe(traced.to)) return undefined
-    const point = this.#point('Received', traced, true)
+    const point = this.#point('Received', traced, traced.to !== ROUTES)
     const replyTo = replyAddressOf(traced.call ?? traced.message)
     if (replyTo !== undefined)
       this.#requests.set(replyTo, [...(this.#requests.get(replyTo) ?? []), point])
@@ -89,22 +89,26 @@ export class SingleFaults {
     }
   }
 
-  #point(stage: FaultPoint['stage'], traced: TracedMessage, isRealistic: boolean): FaultPoint {
-    return { stage, number: ++this.#counts[stage], traced, isRealistic, hasReply: false }
+  #point(stage: FaultPoint['stage'], traced: TracedMessage, isDefault: boolean): FaultPoint {
+    return { stage, number: ++this.#counts[stage], traced, isDefault, hasReply: false }
   }
 
   /** Whether the message of an actor has crossed a link, or would with another placement of shards and singletons. */
   #crosses({ sender, to, node, message }: TracedMessage, { recipient, via }: Arrival): boolean {
-    if (sender === undefined) return false
+    if (sender === undefined || sender.name === ROUTES || to === ROUTES) return false
+    const isWithin = (name: string): boolean => `${sender.name}/`.startsWith(`${name}/`)
+    const isHeld = (ref: object): boolean => [...(this.#holders.get(ref) ?? [])].some(isWithin)
     const isRemote = sender.node !== node && sender.node !== ''
-    const isOwn = sender.name === to || (sender.name.startsWith(`${to}/`) && via === 'Routed')
-    const isReply = this.#holders.get(recipient)?.has(sender.name) === true
-    if (!isRemote && (isOwn || (via === 'Direct' && !isReply))) return false
-    for (const ref of refsIn(message, 3))
+    const crosses = isRemote || (!isWithin(to) && (via !== 'Direct' || isHeld(recipient)))
+    // A local message can forward a ref that has crossed.
+    for (const ref of refsIn(message, 3).filter((each) => crosses || isHeld(each)))
       this.#holders.set(ref, (this.#holders.get(ref) ?? new Set<string>()).add(to))
-    return true
+    return crosses
   }
 }
+
+/** The name under which the app's HTTP routes send messages. A test also uses routes for its checks. */
+export const ROUTES = '(http)'
 
 /** With `hasReply`, a crash waits for the reply. Otherwise it waits for the handler to settle. */
 export interface Injection {

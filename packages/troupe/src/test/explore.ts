@@ -36,7 +36,7 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
 }
 
 /** One fault at one message. It keeps no message, because that would keep the first cluster in memory. */
-interface Run extends Pick<FaultPoint, 'stage' | 'number' | 'hasReply' | 'isRealistic'> {
+interface Run extends Pick<FaultPoint, 'stage' | 'number' | 'hasReply' | 'isDefault'> {
   readonly id: string
   readonly fault: ExploredFault
   readonly type: string
@@ -69,13 +69,13 @@ export async function explore(
     const { id, sentence } = run
     if (reached !== sentence)
       throw failed(
-        `run ${id} did not reach its message. It should have ${sentence}, and ${reached ?? 'ended earlier'}. The scenario must do the same in each run: reset the state that it keeps outside the cluster, and use no real time or randomness`,
+        `run ${id} did not reach its message. Planned: ${sentence}. Instead: ${reached ?? 'the scenario ended earlier'}. The scenario must do the same in each run: reset the state that it keeps outside the cluster, and use no real time or randomness`,
         failure,
         id,
       )
     if (failure !== undefined)
       throw failed(
-        `${sentence}, and the scenario failed (run ${index + 1} of ${runs.length}). Repeat it with { only: '${id}' }${run.isRealistic ? '' : `. ${SELECTED}`}`,
+        `${sentence}, and the scenario failed (run ${index + 1} of ${runs.length}). Repeat it with { only: '${id}' }${run.isDefault ? '' : `. ${SELECTED}`}`,
         failure,
         id,
       )
@@ -102,11 +102,11 @@ async function planRuns(
   )
     throw invalid(`faults must be a list of ${FAULTS.join(', ')}; got ${JSON.stringify(faults)}`)
   for (const [name, value] of Object.entries({ runsMax, delayMs }))
-    if (typeof value !== 'number' || !(value >= 1))
+    if (typeof value !== 'number' || !(value >= 1) || (name === 'delayMs' && value === Infinity))
       throw invalid(`${name} must be a number of at least 1, got ${value}`)
   if (typeof scenario !== 'function')
     throw invalid('expected exploreApp(app, options, async (t) => …)')
-  const isSelected = ({ traced, isRealistic: isDefault }: FaultPoint): boolean => {
+  const isSelected = ({ traced, isDefault }: FaultPoint): boolean => {
     if (typeof messages === 'function')
       return matcherOf((sent) => messages({ ...sent, isDefault }))(traced)
     return messages === undefined ? isDefault : matcherOf(messages)(traced)

@@ -45,6 +45,9 @@ export async function runScenario(
   try {
     const backend = await virtualBackend(app, cluster, memoryStore(), options, record)
     await startOrStop(backend, () => {})
+    // A scenario catches the errors of its waits, so a failed restart or the time limit ends it from outside.
+    let abort!: (error: unknown) => void
+    const aborted = new Promise<never>((_, reject) => (abort = reject))
     let restart: Promise<void> | undefined
     // The scenario resumes only after the restart, so that it never finds one of `t.nodes` down.
     const afterRestart = <T>(wait: Promise<T>): Promise<T> =>
@@ -57,8 +60,9 @@ export async function runScenario(
         after: (ms, happen) => world.after(ms, happen),
         crash(name, hasReplied) {
           const node = cluster.nodes.find((each) => each.name === name) as SimulatedNode
-          restart = crashAndRestart(backend, node, hasReplied).finally(() => (restart = undefined))
-          world.background(restart)
+          restart = crashAndRestart(backend, node, hasReplied)
+            .catch(abort)
+            .finally(() => (restart = undefined))
         },
       },
       (point) => plan.choose(point),
@@ -69,12 +73,10 @@ export async function runScenario(
       run: (promise) => afterRestart(backend.run(promise)),
     })
     if (limitMs < Infinity)
-      world.after(limitMs, () =>
-        world.background(Promise.reject(new TestKitError('NEVER_SETTLES', STUCK))),
-      )
+      world.after(limitMs, () => abort(new TestKitError('NEVER_SETTLES', STUCK)))
     const startedAt = world.now
     try {
-      await scenario(t)
+      await Promise.race([aborted, scenario(t)])
       record.check()
       return { tookMs: world.now - startedAt }
     } catch (cause) {
@@ -124,4 +126,4 @@ const IN_FLIGHT_MS = 20
 /** A node cannot join during a partition that the scenario has made. */
 const REJOIN_MS = 60_000
 const STUCK =
-  "the scenario is stuck: it has taken ten minutes of virtual time longer than without a fault. Give each wait a timeout. A promise of a node's `system` or `data` never settles if that node crashes"
+  "the scenario is stuck: it has taken ten minutes of virtual time longer than without a fault. Give each wait a timeout. A promise of a node's `system` or `data`, or of a ref from a reply, never settles if that node crashes"

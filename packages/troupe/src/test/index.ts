@@ -232,7 +232,9 @@ function checked(app: unknown, options: TestAppOptions, names: object): App {
     },
     TroupeError,
   )
-  const { nodes = 3 } = options
+  const { nodes = 3, strict } = options
+  if (typeof strict === 'string' && strict !== 'all')
+    globalThis.console.warn(`strict: ${JSON.stringify(strict)} has no effect; use true or 'all'`)
   if (Number.isInteger(nodes) && nodes >= 1 && nodes <= 26) return app
   throw new TroupeError(
     'INVALID_SETTING',

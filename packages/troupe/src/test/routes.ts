@@ -1,4 +1,5 @@
 /** `fetch` for the app's own routes. A request passes through Node's HTTP client and server, but no network. */
+import { ROUTES } from '@troupe/testkit/spi'
 import { type IncomingMessage, request as httpRequest, type Server } from 'node:http'
 import { pipeline, type Readable } from 'node:stream'
 import { createBrotliDecompress, createGunzip, createInflate } from 'node:zlib'
@@ -109,7 +110,11 @@ export class Routes {
       }
       const failed = (cause: Error): void => reject(new TypeError('fetch failed', { cause }))
       const request = httpRequest(options, resolve).on('error', failed)
-      void onNode(node, () => (server.emit('connection', accepted), request.end(body)))
+      const send = (): unknown => (server.emit('connection', accepted), request.end(body))
+      const tracer = this.#backend.outside && node.tracer
+      void onNode(node, () =>
+        tracer ? tracer.sendAs({ name: ROUTES, node: node.name }, send) : send(),
+      )
     })
     const incoming = await step('response', machine.whileRunning(reply))
     const { statusCode: status = 500, statusMessage: statusText = '', headersDistinct } = incoming
