@@ -15,6 +15,10 @@ const Session = GCounterKey.create('session-1')
 const Stock = BoundedCounterKey.create('stock')
 const expiring = { expireAfterMs: { 's*': 60_000 } }
 const keysOf = (node: SimulatedNode) => [...dataOf(node).keys()]
+const rightsOf = (...nodes: SimulatedNode[]) =>
+  nodes.map((node) => dataOf(node).read(Stock)?.rights)
+/** Lets the first node form a cluster alone. */
+const seedNodes = () => ['a:2551']
 const durable =
   (settings: Partial<ReplicatorSettings>) =>
   ({ disk }: SimulatedNode) => ({
@@ -118,6 +122,48 @@ describe('expiry', () => {
     expect(keysOf(b)).toEqual([])
   })
 
+  it.each(['a restart of all nodes', 'a rollback of the setting', 'a failed start', 'a late join'])(
+    'is not undone by the store of a crashed node after %s',
+    { tags: 'long' },
+    async (event) => {
+      let settings: Partial<ReplicatorSettings> = expiring
+      await using cluster = await replicatedCluster({
+        nodes: 2,
+        replicator: (node) => durable(settings)(node),
+      })
+      const [a, b] = cluster.nodes
+      await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
+      await cluster.run(dataOf(a).update(GCounterKey.create('views'), (hits) => hits.increment()))
+      await cluster.clock.advance('1s')
+      b.crash()
+      cluster.network.partition([a], [b])
+      if (event === 'a failed start' || event === 'a late join') await b.start()
+      await cluster.clock.advance('110s')
+      expect(keysOf(a)).toEqual(['views'])
+      if (event === 'a failed start') b.crash()
+      if (event === 'a rollback of the setting') settings = {}
+      if (event === 'a restart of all nodes') a.crash()
+      cluster.network.heal()
+      await cluster.form()
+      await cluster.clock.advance('5s')
+
+      expect([a, b].map(keysOf)).toEqual([['views'], ['views']])
+    },
+  )
+
+  it('spares a fresh key that only the store of a crashed node has', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+    const [a, b] = cluster.nodes
+    cluster.network.partition([a], [b])
+    await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+    b.crash()
+    cluster.network.heal()
+    await start(cluster, b)
+    await cluster.clock.advance('5s')
+
+    expect(keysOf(a)).toEqual([Session.name])
+  })
+
   it('hides no stored key from a program that uses it right at start', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
@@ -195,6 +241,110 @@ describe('the rights of a bounded counter', () => {
 
     expect(dataOf(a).read(Stock)?.value).toBe(100)
     expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([0, 0])
+  })
+
+  it.each([
+    ['its own', 0],
+    ["another member's", 1],
+  ] as const)('are not taken from a stale copy that shows them as %s', async (_, holder) => {
+    await using cluster = await replicatedCluster({
+      seedNodes,
+      replicator: durable({ pruneAfterMs: 10_000 }),
+    })
+    const [a, b, c] = cluster.nodes
+    await cluster.run(dataOf(cluster.nodes[holder]).update(Stock, (stock) => stock.increment(100)))
+    await cluster.clock.advance('1s')
+    a.crash()
+    await cluster.clock.until(() => rightsOf(b)[0] === 100, '2m')
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.decrement(60)))
+    for (const node of [b, c]) node.crash()
+    // The second process must inherit the doubt.
+    for (let i = 0; i < 2; i++) {
+      a.crash()
+      await start(cluster, a)
+      await cluster.clock.advance('45s')
+      expect(rightsOf(a)).toEqual([0])
+    }
+    await cluster.form()
+    await cluster.clock.advance('45s')
+
+    expect(rightsOf(a, b, c)).toEqual([40, 0, 0])
+  })
+
+  it('pass on if all nodes stop together and only one returns', async () => {
+    await using cluster = await replicatedCluster({
+      seedNodes,
+      replicator: durable({ pruneAfterMs: 10_000 }),
+    })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+    await Promise.all(cluster.nodes.map((node) => node.stop()))
+    await start(cluster, a)
+    await cluster.clock.advance('45s')
+
+    expect(rightsOf(a)).toEqual([100])
+  })
+
+  it.each(['a handover', 'a handover to an earlier release', 'a grant'])(
+    'are not doubled by %s that reached only the store',
+    { tags: 'long' },
+    async (transfer) => {
+      await using cluster = await replicatedCluster({
+        replicator: durable({ pruneAfterMs: 10_000 }),
+        settings: ({ name }) => ({
+          disabledFeatures: name === 'c' && transfer.endsWith('release') ? ['ReplicaAges'] : [],
+        }),
+      })
+      const [a, b, c] = cluster.nodes
+      const cut = () => void cluster.network.partition([a, c], [b])
+      await c.stop()
+      await start(cluster, c)
+      await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+      await cluster.clock.advance('1s')
+      dataOf(b).subscribe(Stock, ({ value }) => value.rights === 0 && cut())
+      if (transfer === 'a grant') {
+        await cluster.run(dataOf(b).update(Stock, (stock) => stock.transfer(dataOf(c).self, 100)))
+        b.crash()
+      } else await b.stop()
+      await cluster.clock.until(() => rightsOf(a)[0] === 100, '2m')
+      await cluster.run(dataOf(a).update(Stock, (stock) => stock.decrement(60)))
+      const seen = new Set<number>()
+      dataOf(c).subscribe(Stock, ({ value }) => seen.add(value.rights))
+      cluster.network.heal()
+      await start(cluster, b)
+      await cluster.clock.advance('40s')
+
+      expect([...seen]).toEqual([0])
+      expect(rightsOf(a, b, c)).toEqual([40, 0, 0])
+    },
+  )
+
+  it('in a durable key are not handed to an earlier release, which would keep a surplus', async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 2,
+      replicator: durable({}),
+      settings: { disabledFeatures: ['ReplicaAges'] },
+    })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+    await b.stop()
+
+    expect(rightsOf(a)).toEqual([0])
+  })
+
+  it('of a retired replica go to the node that retired it', async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 2,
+      replicator: { pruneAfterMs: 20_000 },
+    })
+    const [a, b] = cluster.nodes
+    await cluster.run(
+      dataOf(a).update(Stock, (stock) => [stock.increment(100), stock.transfer('till', 70)]),
+    )
+    dataOf(b).retire('till')
+    await cluster.clock.advance('50s')
+
+    expect(rightsOf(a, b)).toEqual([30, 70])
   })
 
   it('do not go to a member without a replicator', async () => {

@@ -112,6 +112,29 @@ export class ShopModel {
     }
   }
 
+  /**
+   * `node` could not learn what has expired: it is of an earlier release, or no newer copy was running. The
+   * sessions that it has restored must expire again.
+   */
+  restoredBlindly(node: SimulatedNode): void {
+    for (const name of dataOf(node).keys()) this.#expired.delete(name)
+  }
+
+  richest(nodes: readonly SimulatedNode[]): SimulatedNode {
+    const rights = nodes.map((node) => dataOf(node).read(Stock)?.rights ?? 0)
+    return nodes[rights.indexOf(Math.max(...rights))] as SimulatedNode
+  }
+
+  /** The manual's recipe for stranded stock. */
+  freeStock(): Promise<void> {
+    const data = this.#any
+    return this.#confirmed(
+      data.update(Stock, (stock) => {
+        for (const id of stock.activeReplicas()) if (id !== DEVICE) data.retire(id)
+      }),
+    )
+  }
+
   /** What holds whenever the members agree. */
   check(): void {
     expect(this.#early, 'sessions that expired early').toEqual([])
@@ -127,6 +150,11 @@ export class ShopModel {
     }
     const returned = this.#sessions().filter((name) => this.#expired.has(name))
     expect(returned, 'expired sessions that returned').toEqual([])
+    this.checkRights()
+  }
+
+  /** No more can be sold than is left, whichever copies are running. */
+  checkRights(): void {
     expect(this.#rights, 'rights').toBeLessThanOrEqual(STOCK - DEVICE_STOCK - this.#sold)
   }
 

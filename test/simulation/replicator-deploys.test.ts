@@ -30,6 +30,7 @@ async function replaceProcesses(world: Simulation): Promise<void> {
   const processes: string[] = []
   let hasExpiry = true
   let calmSince = 0
+  let hasLostCopy = false
 
   const pick = <T>(items: readonly T[]): T => items[random.below(items.length)] as T
   const running = () => nodes.filter(({ isRunning }) => isRunning)
@@ -81,21 +82,17 @@ async function replaceProcesses(world: Simulation): Promise<void> {
       const canaries = spare().slice(1)
       const old = running().slice(1)
       for (const node of canaries) withoutAges.add(node)
-      // Such a node cannot tell that a stored key has expired.
-      for (const node of canaries) node.crash({ losesDisk: true })
       await start(...canaries)
+      for (const node of canaries) model.restoredBlindly(node)
       await stop(...old)
       await model.work()
       await clock.advance(random.below(EXPIRY_MS))
       await start(...old)
       await stop(...canaries)
       for (const node of canaries) withoutAges.delete(node)
-      for (const node of canaries) node.crash({ losesDisk: true })
     },
     async rollBackSettings() {
       hasExpiry = false
-      // Without the setting, a stored session is an ordinary key.
-      for (const node of spare()) node.crash({ losesDisk: true })
       await graceful.switchFleet()
       await clock.advance(random.below(EXPIRY_MS))
       hasExpiry = true
@@ -123,11 +120,44 @@ async function replaceProcesses(world: Simulation): Promise<void> {
       await model.work()
       const all = running()
       for (const node of all) model.browse(node)
-      const kept = all.slice(0, 2)
-      for (const node of nodes) node.crash({ losesDisk: !kept.includes(node) })
+      const lost = pick([undefined, all[2]])
+      for (const node of all) node.crash({ losesDisk: node === lost })
       await clock.advance(random.below(30_000))
       await start(...nodes)
       await stop(...nodes.slice(3))
+      if (lost === undefined) return
+      // Only the operator knows that the lost copy was no newer than the others.
+      hasLostCopy = true
+      await model.freeStock()
+    },
+    async runStaleCopy() {
+      if (!isDurable) return
+      const [stale] = nodes
+      if (!stale.isRunning) await graceful.switchFleet()
+      await model.work()
+      stale.crash()
+      await formed()
+      await clock.advance(random.below(45_000))
+      await model.work()
+      const [newer, others] = [running(), spare().slice(1)]
+      for (const node of newer) node.crash()
+      await start(stale, ...others)
+      model.restoredBlindly(stale)
+      await clock.advance('45s')
+      model.checkRights()
+      await start(...newer)
+      await clock.advance('1s')
+      await stop(...others)
+    },
+    async cutHandover() {
+      const node = model.richest(running())
+      const cut = ({ rights }: { rights: number }) => rights === 0 && network.isolate(node, nodes)
+      dataOf(node).subscribe(Stock, ({ value }) => cut(value))
+      await stop(node)
+      await clock.advance('50s')
+      await model.work()
+      network.heal()
+      await start(node)
     },
   }
 
@@ -159,7 +189,7 @@ async function replaceProcesses(world: Simulation): Promise<void> {
     model.check()
     model.checkExpired(calmSince)
   }
-  await clock.advance('5m')
+  await clock.advance(hasLostCopy ? '7m' : '5m')
   const members = running().map((node) => dataOf(node).self)
   await model.checkAtRest(processes.filter((id) => !members.includes(id)))
 }

@@ -45,10 +45,18 @@ it.each([
   [{ expireAfterMs: 60_000 }, 'settings.replicator.expireAfterMs must be an object'],
   [{ expireAfterMs: { 'a*': '1h' } }, "settings.replicator.expireAfterMs['a*'] must be a number"],
   [{ expireAfterMs: { '*-a': 1 } }, "* only at its end, got '*-a'"],
-  [{ keysMax: 0 }, 'settings.replicator.keysMax'],
-  [{ writeBehindMs: -1 }, 'settings.replicator.writeBehindMs'],
+  [{ keysMax: '5' }, 'settings.replicator.keysMax'],
+  [{ writeBehindMs: null }, 'settings.replicator.writeBehindMs'],
   [{ types: {} }, 'settings.replicator.types'],
   [{ areNeighbours: true }, 'settings.replicator.areNeighbours'],
 ])('refuses %j by name', (replicator, text) => {
   expect(() => appWith(replicator)).toThrow(text)
+})
+
+it.each([
+  [{ keysMax: 0 }, 'keysMax must be > 0'],
+  [{ expireAfterMs: { 'a*': 0 } }, 'expireAfterMs: a* must be > 0'],
+  [{ writeBehindMs: -1 }, 'writeBehindMs must be >= 0'],
+])('refuses %j at start', async (replicator, text) => {
+  await expect(testApp(appWith(replicator))).rejects.toThrow(text)
 })

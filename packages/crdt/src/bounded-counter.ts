@@ -191,6 +191,12 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     return this.changes > before
   }
 
+  /** The replicas that gave rights to this one and have used more than they had, each with its deficit. */
+  *overdrafts(): Generator<readonly [replica: string, amount: number]> {
+    for (const [giver, balance] of this.#rights)
+      if (balance < 0 && this.#amountOf(GIVEN, giver, this.#replica) > 0) yield [giver, -balance]
+  }
+
   /** The replicas that hold or owe rights, or may still be granted some. */
   activeReplicas(): readonly string[] {
     const active = new Set<string>()

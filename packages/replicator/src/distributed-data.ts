@@ -205,8 +205,8 @@ export class DistributedData {
 
   /**
    * Declares that `replica` will never write again: a client that has synced and is gone, or a node whose departure
-   * only an earlier release saw. After `pruneAfterMs` a member takes over its counts and rights. The id of a
-   * current member is ignored.
+   * only an earlier release saw. After `pruneAfterMs` its counts are pruned, and this node gets its rights.
+   * If several nodes call this, one of them does. The id of a current member is ignored.
    */
   retire(replica: string): void {
     // No replica has a longer id, and the other members could not decode it.

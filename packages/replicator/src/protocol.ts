@@ -155,6 +155,8 @@ const names = list(name, { max: 100_000 })
 const valueType = string({ maxBytes: 200 })
 const state = bytes({ maxBytes: MESSAGE_BYTES_LIMIT })
 const pieces = uint({ max: 1_000 })
+const ageName = string({ maxBytes: MESSAGE_BYTES_LIMIT })
+const age = record<Age>({ kind: oneOf(AGE_KINDS), name: ageName, ageMs: uint() })
 const word = uint({ max: 0xffff_ffff })
 const digest: Codec<Digest> = record<Digest>({ high: word, low: word })
 /** A key's name, or '' for all keys. */
@@ -261,7 +263,7 @@ const withoutLayout: Codec<ReplicatorMessage> = union<ReplicatorMessage>({
   Ages: record({
     type: literal('Ages'),
     number: uint(),
-    ages: list(record<Age>({ kind: oneOf(AGE_KINDS), name, ageMs: uint() }), { max: 100_000 }),
+    ages: list(age, { max: 100_000 }),
   }),
   AgesTaken: record({ type: literal('AgesTaken'), number: uint() }),
 })

@@ -1,7 +1,7 @@
 import { timerTask } from '@troupe/actor/spi'
 import type { Member, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
-import type { Crdt, LWWRegister } from '@troupe/crdt'
+import { BoundedCounter, type Crdt, type LWWRegister } from '@troupe/crdt'
 import { Derivations } from './dataflow/derivations.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
@@ -17,6 +17,7 @@ import { type Peer, type PeerMetrics, REST_MS } from './exchange/peer.ts'
 import { Repair } from './exchange/repair.ts'
 import { HeapWatch } from './heap-usage.ts'
 import { Housekeeping, type Standing } from './housekeeping/housekeeping.ts'
+import { rightsIn } from './housekeeping/pruned-values.ts'
 import { RemovalMemory } from './housekeeping/removal-memory.ts'
 import { type AnyKey, LWWRegisterKey } from './key.ts'
 import type { MessageOf, ReplicatorMessage } from './protocol.ts'
@@ -434,7 +435,7 @@ export class Replicator {
         this.#housekeeping.stepTaken(node, message)
         return
       case 'Forget':
-        this.#housekeeping.forgetReplicas(message.replicas)
+        this.#housekeeping.values.forget(() => message.replicas)
         return
       case 'Ages':
         this.#housekeeping.agesReceived(from, message)
@@ -466,10 +467,15 @@ export class Replicator {
   /** `source`: the node it came from; undefined when several have answered. */
   #merge(name: string, message: MessageOf<'Delta' | 'ReadPart'>, source?: string): MergeOutcome {
     const { valueType, state, layout } = message
+    const hasRights = valueType === BoundedCounter.typeName
+    const before = hasRights ? rightsIn(this.table.find(name)) : 0
     const outcome = this.#taking(name, source, () =>
       this.table.merge(name, valueType, state, this.#env.now(), layout),
     )
     if (isRefusal(outcome)) this.counters.refuse(outcome)
+    const entry = hasRights && this.table.find(name)
+    if (entry && rightsIn(entry) > before)
+      this.#housekeeping.values.returnSurplus(entry, before, this.#housekeeping.isMember)
     return outcome
   }
 
@@ -576,7 +582,7 @@ export class Replicator {
    */
   async load(): Promise<void> {
     const recovery = this.#recovery
-    const before = await recovery?.load((name) => this.#housekeeping.expiry.afterMs(name))
+    const before = await recovery?.load()
     if (recovery === undefined || before === undefined) return
     this.#housekeeping.loaded(before)
     this.#removals.inheritFromStore(before.aliveAt)
@@ -588,10 +594,10 @@ export class Replicator {
   }
 
   /** What the others have is here; now it can be said what the store of this node is still good for. */
-  async #recover(recovery: Recovery, hasRun: boolean): Promise<void> {
-    const outcome = await recovery.decide(this.#forgottenBefore, hasRun)
+  async #recover(recovery: Recovery, outlivedMs: number | undefined): Promise<void> {
+    const outcome = await recovery.decide(this.#forgottenBefore, outlivedMs)
     this.members.hasRecovered = true
-    this.#housekeeping.recovered()
+    this.#housekeeping.recovered(outcome?.isTakenBack !== false)
     this.#env.soon()
     if (outcome === undefined) return
     for (const _ of outcome.lost) this.counters.refuse('AwayTooLong')
@@ -645,7 +651,6 @@ export class Replicator {
   /** Forgets what all have to forget together. */
   housekeepingTick(standing: Standing): void {
     this.#housekeeping.tick(standing)
-    if (this.#housekeeping.expiry.isEnabled && this.isComplete) this.durable?.alive()
     this.#heapWatch.check()
     for (const value of this.#uncompacted) {
       if (value.compactRemovals?.() !== true) this.#uncompacted.delete(value)
@@ -703,20 +708,14 @@ export class Replicator {
     const housekeeping = this.#housekeeping
     const nodes = staying.map(nodeKey)
     const peerOf = (node: string): Peer | undefined => this.#dissemination.peer(node)
-    const isDone = (): boolean =>
-      nodes.every((node) => !housekeeping.inheritance.isSendingTo(node) && !peerOf(node)?.behind)
-    housekeeping.handOver()
+    const isSuperseded = (): boolean =>
+      nodes.every((node) => !peerOf(node)?.behind) &&
+      nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour)
+    if (isSuperseded()) housekeeping.superseded()
+    else this.when(isSuperseded, () => housekeeping.superseded())
     const heir = staying.find((node) => peerOf(nodeKey(node))?.isNew === false)
-    // The heir must reply first: a transfer that reached only this node's store would double the rights.
-    if (heir !== undefined) {
-      const hasReplied = (): boolean => !housekeeping.inheritance.isSendingTo(nodeKey(heir))
-      if (hasReplied()) housekeeping.giveRightsTo(heir)
-      else this.when(hasReplied, () => housekeeping.giveRightsTo(heir))
-    }
-    this.when(
-      () => isDone() && nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour),
-      () => housekeeping.superseded(),
-    )
+    if (heir !== undefined) housekeeping.values.giveRightsTo(heir)
+    housekeeping.handOver()
     return () =>
       nodes.every((node) => {
         const peer = peerOf(node)

@@ -90,7 +90,10 @@ export function replicatorSettings(
     if (!(name in defaultReplicatorSettings) && name !== 'probeIntervalMs')
       throw new ReplicatorError('INVALID_SETTING', unknownName(name, defaultReplicatorSettings))
   }
-  for (const [name, value] of Object.entries({ ...numbers, ...expireAfterMs })) {
+  const times = Object.entries({ ...expireAfterMs }).map(
+    ([key, ms]) => [`expireAfterMs: ${key}`, ms] as const,
+  )
+  for (const [name, value] of [...Object.entries(numbers), ...times]) {
     if (!(value > 0)) {
       throw new ReplicatorError('INVALID_SETTING', `${name} must be > 0, got ${value}`)
     }

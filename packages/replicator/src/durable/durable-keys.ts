@@ -46,7 +46,7 @@ export class DurableKeys {
    * keys, and remove the records that it does not overwrite.
    */
   #inDoubt: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
-  #notes: HeaderNotes = {}
+  #notes: (() => HeaderNotes) | undefined
   /** The current header is stored, or being written. */
   #hasHeader = false
   #onSettled: (() => void) | undefined
@@ -137,8 +137,8 @@ export class DurableKeys {
     this.note(this.#notes)
   }
 
-  /** Stores `notes` for the next process, in place of the earlier ones. */
-  note(notes: HeaderNotes): void {
+  /** Stores the header again. `notes` is called at each write of it. */
+  note(notes: (() => HeaderNotes) | undefined): void {
     this.#notes = notes
     this.#hasHeader = false
     if (this.#kept.size > 0) this.#writeSoon()
@@ -191,7 +191,7 @@ export class DurableKeys {
       ),
     )
     // A store that failed to load has no notes, and must stay as it is.
-    if (this.#notes.ages === undefined) return
+    if (this.#notes === undefined) return
     // The header and removals may have to wait for one write before their own.
     for (let writes = 0; writes < 2 && this.trouble === undefined; writes++) {
       this.#write()
@@ -235,7 +235,7 @@ export class DurableKeys {
     const changes = new Map<number, Uint8Array | undefined>()
     const replica = this.#env.self.uid
     if (!this.#hasHeader)
-      changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt, ...this.#notes }))
+      changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt, ...this.#notes?.() }))
     this.#hasHeader = true
     for (const id of this.#obsolete) changes.set(id, undefined)
     for (let id = this.#inDoubt?.lastId ?? 0; id > this.#lastId; id--) changes.set(id, undefined)

@@ -12,7 +12,7 @@ describe('the file of durable keys', () => {
     expect(decodeHeader(encodeHeader(header))).toEqual(header)
     const noted = {
       ...header,
-      run: 'x',
+      writer: 'x',
       ages: [{ kind: 'Used', name: 'a "b" é', ageMs: 7 }],
     } as const
     expect(decodeHeader(encodeHeader(noted))).toEqual(noted)

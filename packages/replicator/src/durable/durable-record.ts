@@ -32,10 +32,10 @@ export interface HeaderNotes {
   readonly ages?: readonly Age[]
   /** When the ages were taken, on the wall clock. */
   readonly notedAt?: number
-  /** Identifies the run of the cluster, which ends when all nodes are down. */
-  readonly run?: string | undefined
-  /** The node left gracefully, and the remaining members had all its keys that expire. */
-  readonly isSuperseded?: boolean
+  /** The process whose keys these are, if `replica` ended before it had recovered or changed them. */
+  readonly writer?: string
+  /** Set if the node left gracefully: the remaining members had all its keys but these. */
+  readonly unsent?: readonly string[] | undefined
 }
 
 /** Who wrote last, and when it was last known to run, on its wall clock. */

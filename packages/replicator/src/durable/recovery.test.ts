@@ -59,7 +59,10 @@ function comingBack(aliveAt: number, names: readonly string[], now: () => number
     soon: () => {},
   } as unknown as Environment
   const keys: DurableKeys = new DurableKeys(env, table, { keys: ['*'], store })
-  const recovery = new Recovery({ ...env, timers }, table, keys, { forget: () => {} })
+  const recovery = new Recovery({ ...env, timers }, table, keys, {
+    forget: () => {},
+    written: () => {},
+  })
   return { disk, store, table, keys, pauses, recovery }
 }
 

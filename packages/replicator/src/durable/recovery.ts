@@ -3,6 +3,7 @@ import { timerTask } from '@troupe/actor/spi'
 import type { Environment } from '../environment.ts'
 import { ReplicatorError } from '../errors.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
+import { shortestExpiry } from '../housekeeping/expiry.ts'
 import { Entry, isRefusal, type ReplicaTable } from '../replica-table.ts'
 import type { DurableKeys } from './durable-keys.ts'
 import {
@@ -37,14 +38,13 @@ export class Recovery {
   readonly #env: Environment
   readonly #table: ReplicaTable
   readonly #keys: DurableKeys
-  readonly #dissemination: Pick<Dissemination, 'forget'>
+  readonly #dissemination: Pick<Dissemination, 'forget' | 'written'>
   /** When the node that wrote the store was last known to run, on its wall clock; Infinity: nobody has. */
   #aliveAt = Infinity
   #isOld = false
-  #isSuperseded = false
-  /** Keys that were set aside because they may have expired. */
-  readonly #mayBeExpired = new Set<string>()
-  /** Their records, until the key is used or decided on. */
+  #unsent: ReadonlySet<string> | undefined
+  #expiryMsOf: (name: string) => number = () => Infinity
+  /** The records of the keys that may have expired, until the key is used or decided on. */
   #unused = new Map<string, SetAside[]>()
   #aside: Iterable<SetAside> = []
   #resting: TimerTask | undefined
@@ -55,7 +55,7 @@ export class Recovery {
     env: Environment,
     table: ReplicaTable,
     keys: DurableKeys,
-    dissemination: Pick<Dissemination, 'forget'>,
+    dissemination: Pick<Dissemination, 'forget' | 'written'>,
   ) {
     this.#env = env
     this.#table = table
@@ -67,7 +67,7 @@ export class Recovery {
    * Returns who wrote the store, if anybody did. STORE_NOT_LOADED when any of it cannot be read or used; called
    * again, it waits for a while and begins anew.
    */
-  async load(expiryMsOf: (name: string) => number = () => Infinity): Promise<Header | undefined> {
+  async load(): Promise<Header | undefined> {
     if (this.#hasFailed) await this.#pause(LOAD_PAUSE_MS)
     try {
       const records = new Map(await this.#read())
@@ -82,14 +82,12 @@ export class Recovery {
       this.#keys.opened(records.keys(), written?.aliveAt ?? this.#env.wallMs())
       const aside: SetAside[] = []
       const unused = new Map<string, SetAside[]>()
-      this.#isSuperseded = written?.isSuperseded === true
-      // After a crash, the others expire nothing for a whole period.
-      const unusedMs = this.#isSuperseded ? Infinity : this.#awayMs - ALIVE_MS
+      this.#unsent = written?.unsent && new Set(written.unsent)
+      this.#expiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, written?.ages ?? [])
       await this.#inTurns(records, ([id, bytes]) => {
         const record = decodeRecord(bytes)
-        if (expiryMsOf(record.name) < unusedMs) this.#mayBeExpired.add(record.name)
         if (this.#isOld || record.type === 'Deletion') aside.push({ ids: [id], record })
-        else if (this.#mayBeExpired.has(record.name)) {
+        else if (this.#expiryMsOf(record.name) < Infinity) {
           if (!unused.has(record.name)) unused.set(record.name, [])
           unused.get(record.name)?.push({ ids: [id], record })
         } else {
@@ -185,9 +183,9 @@ export class Recovery {
   /**
    * The node has everything the others have, and they may have forgotten what was removed before
    * `forgottenBefore`: decides about what was set aside. Undefined when that was only deletions.
-   * `hasRun`: the cluster has run since the store was written, so an expiring key that it lacks has expired.
+   * `outlivedMs`: for how long the cluster is known to have run on without the store's writer.
    */
-  async decide(forgottenBefore: number, hasRun: boolean = false): Promise<Return | undefined> {
+  async decide(forgottenBefore: number, outlivedMs?: number): Promise<Return | undefined> {
     const awayMs = this.#awayMs
     const isTakenBack = forgottenBefore <= this.#aliveAt
     const names = new Set<string>()
@@ -195,7 +193,7 @@ export class Recovery {
     const lost = new Set<string>()
     await this.#inTurns(this.#undecided(), ({ ids, record }) => {
       names.add(record.name)
-      if (hasRun && record.type === 'State' && this.#isObsolete(record.name)) {
+      if (record.type === 'State' && this.#isObsolete(record.name, outlivedMs)) {
         this.#keys.drop(ids)
         return
       }
@@ -213,19 +211,25 @@ export class Recovery {
     })
     for (const name of restored) this.#keys.rewrite(name)
     this.#aside = []
-    this.#mayBeExpired.clear()
     this.#keys.alive()
     return this.#isOld ? { awayMs, isTakenBack, keys: names.size, lost: [...lost] } : undefined
   }
 
-  #isObsolete(name: string): boolean {
-    return this.#mayBeExpired.has(name) && (this.#isSuperseded || !this.#table.find(name))
+  #isObsolete(name: string, outlivedMs: number | undefined): boolean {
+    const expiryMs = this.#expiryMsOf(name)
+    if (outlivedMs === undefined || expiryMs === Infinity) return false
+    // After a crash, the others expire nothing for a whole period. Until then, a key that they lack was never sent.
+    return this.#unsent?.has(name) === false || (outlivedMs >= expiryMs && !this.#table.find(name))
   }
 
   /** False when the others have come to use the name for something else. */
   #isRestored(ids: readonly number[], record: DurableRecord): boolean {
     try {
+      const from = this.#table.find(record.name)?.changes ?? 0
       this.#restore(ids, record)
+      // The others have compared their data with this node's already.
+      const entry = this.#table.find(record.name)
+      if (entry !== undefined && entry.changes > from) this.#dissemination.written(entry, from)
       return true
     } catch {
       return false
@@ -291,8 +295,6 @@ function* recordsOf(
   }
 }
 
-/** Where keys expire, `aliveAt` is stored at every housekeeping tick. */
-const ALIVE_MS = 10_000
 const TURN_MS = 10
 const READS_MAX = 10
 const READ_PAUSE_MS = 1_000

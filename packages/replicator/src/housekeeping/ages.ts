@@ -1,6 +1,6 @@
 /** The order is part of the protocol. */
 export const AGE_KINDS = [
-  /** The cluster has held its data without interruption since then. The name identifies this run of it. */
+  /** The cluster has held its data without interruption since then. */
   'Running',
   /** The named key was read or written. Without a name: any key may have been. */
   'Used',
@@ -14,6 +14,14 @@ export const AGE_KINDS = [
   'Inactive',
   /** The sender is leaving, and has reported all its uses. The name identifies its expiry settings. */
   'HandedOver',
+  /** A member has retired a replica, and gets its rights. The name is JSON: the replica and the member. */
+  'Retired',
+  /** The cluster went on without the named member, so its data is newer than that member's stored copy. */
+  'Outlived',
+  /** A member had this `expireAfterMs`, as JSON. */
+  'Expires',
+  /** A stored copy has returned and is not confirmed yet. The name is a `Copy` as JSON; see `History`. */
+  'Copy',
 ] as const
 
 /** What housekeeping must remember beyond the life of a process. `at` is on this node's monotonic clock. */

@@ -1,6 +1,8 @@
 import type { Entry } from '../replica-table.ts'
 import { isRuntimeKey, KeyPatterns } from '../settings.ts'
-import type { Fact } from './ages.ts'
+import type { Age, Fact } from './ages.ts'
+
+type AfterMs = Readonly<Record<string, number>>
 
 /**
  * The last known use of each key that expires.
@@ -16,10 +18,7 @@ export class Expiry {
   #allUsedAt = -Infinity
   readonly isEnabled: boolean
 
-  constructor(
-    afterMs: Readonly<Record<string, number>>,
-    find: (name: string) => Entry | undefined,
-  ) {
+  constructor(afterMs: AfterMs, find: (name: string) => Entry | undefined) {
     this.#afterMs = new KeyPatterns(Object.entries(afterMs))
     this.#find = find
     this.isEnabled = Object.keys(afterMs).length > 0
@@ -74,4 +73,13 @@ export class Expiry {
     const usedAt = this.#usedAt.get(name)
     return usedAt !== undefined && now - Math.max(usedAt, this.#allUsedAt) >= this.afterMs(name)
   }
+}
+
+/** The shortest expiry time of a key under the current setting and the recent ones in `ages`. */
+export function shortestExpiry(current: AfterMs, ages: readonly Age[]): (name: string) => number {
+  const recent = ages.filter(({ kind }) => kind === 'Expires')
+  const settings = [current, ...recent.map(({ name }) => JSON.parse(name) as AfterMs)]
+  const all = settings.map((afterMs) => new Expiry(afterMs, () => undefined))
+  // JSON has null for Infinity.
+  return (name) => Math.min(...all.map((expiry) => expiry.afterMs(name) ?? Infinity))
 }

@@ -1,7 +1,7 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import type { DurableKeys } from '../durable/durable-keys.ts'
-import type { Header } from '../durable/durable-record.ts'
+import type { Header, HeaderNotes } from '../durable/durable-record.ts'
 import type { Environment } from '../environment.ts'
 import { CommonSettings } from '../exchange/common-settings.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
@@ -11,9 +11,10 @@ import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { type Age, ageOf, type Fact, pagesOf } from './ages.ts'
 import { Agreement, type StepTaken } from './agreement.ts'
 import { Expiry } from './expiry.ts'
+import { type Copy, History } from './history.ts'
 import { Inheritance } from './inheritance.ts'
 import { PrunedValues } from './pruned-values.ts'
-import { Pruning, replicasByType } from './pruning.ts'
+import { isSettled, Pruning, replicasByType, replicasIn, RIGHTS } from './pruning.ts'
 import type { RemovalMemory } from './removal-memory.ts'
 
 /** How this node stands in the cluster. */
@@ -40,7 +41,10 @@ type Step = Pick<MessageOf<'Step'>, 'round' | 'step' | 'names'>
  */
 export class Housekeeping {
   readonly inheritance: Inheritance
-  readonly expiry: Expiry
+  readonly #expiry: Expiry
+  readonly values: PrunedValues
+  readonly isMember = (replica: string): boolean =>
+    replica === this.#env.self.uid || this.#members.others.some(({ uid }) => uid === replica)
   readonly #env: Environment
   readonly #table: ReplicaTable
   readonly #members: MemberView
@@ -48,7 +52,7 @@ export class Housekeeping {
   readonly #removals: RemovalMemory
   readonly #durable: DurableKeys | undefined
   readonly #pruning: Pruning
-  readonly #values: PrunedValues
+  readonly #history = new History()
   readonly #retirement: Agreement<HousekeepingStep>
   readonly #expiration: Agreement<HousekeepingStep>
   readonly #forgetting: Agreement<HousekeepingStep>
@@ -56,13 +60,14 @@ export class Housekeeping {
   readonly #expiryId: string
   readonly #handedOver = new Set<string>()
   #isLeaving = false
-  /** The remaining members have all that this node has of the keys that expire. */
-  #isSuperseded = false
-  /** Other members have taken the handover, and go on without this node. */
-  #hasSuccessors = false
+  /** See `Copy`. */
+  readonly #survivors = new Set<string>()
+  /** Once the remaining members have acknowledged all writes of this leaving node: the keys written since. */
+  #unsent: Set<string> | undefined
+  /** Until recovery ends, the store holds the keys of an earlier process, and keeps its notes. */
+  #loaded: HeaderNotes | undefined
+  /** Infinity until this node has the cluster's data. */
   #runningSince = Infinity
-  /** The names of the cluster's current run: one for each node that began it. */
-  readonly #run = new Set<string>()
   /** The members that have received all data of this node. */
   readonly #caughtUp = new Map<string, UniqueAddress>()
   /** Since when this node has led the same, reachable members. */
@@ -87,10 +92,10 @@ export class Housekeeping {
     this.#durable = durable
     this.#tickedAt = env.now()
     this.inheritance = new Inheritance(env)
-    this.expiry = new Expiry(settings.expireAfterMs, (name) => table.find(name))
+    this.#expiry = new Expiry(settings.expireAfterMs, (name) => table.find(name))
     this.#expiryId = String(new CommonSettings(settings).said(true).expiry)
     this.#pruning = new Pruning(settings.pruneAfterMs, () => counters.refuse('TooManyDeparted'))
-    this.#values = new PrunedValues(env, table, dissemination, durable)
+    this.values = new PrunedValues(env, table, dissemination, durable)
     let rounds = 0
     const next = (): number => ++rounds
     this.#retirement = new Agreement(['Ask', 'Retire', 'Release'], next, 'AtNextTick')
@@ -102,13 +107,13 @@ export class Housekeeping {
 
   /** A key is new on this node. Later merges are no use: they may come from pruning, and a writer has its own veto. */
   added(entry: Entry): void {
-    entry.canExpire = this.expiry.afterMs(entry.name) < Infinity
-    this.expiry.used(entry.name, this.#members.isComplete ? entry.changedAt : -Infinity)
+    entry.canExpire = this.#expiry.afterMs(entry.name) < Infinity
+    this.#expiry.used(entry.name, this.#members.isComplete ? entry.changedAt : -Infinity)
   }
 
   read(entry: Entry): void {
     if (!entry.canExpire) return
-    this.expiry.usedNow(entry.name, this.#env.now())
+    this.#expiry.usedNow(entry.name, this.#env.now())
     if (!this.#isLeaving) return
     // The process may end before an acknowledgement, so this does not queue behind the handover.
     const ages: Age[] = [{ kind: 'Used', name: entry.name, ageMs: 0 }]
@@ -118,27 +123,39 @@ export class Housekeeping {
 
   written(entry: Entry): void {
     this.read(entry)
-    if (entry.canExpire) this.#isSuperseded = false
+    if (this.#loaded?.writer !== undefined) this.#loaded = { ages: this.#loaded.ages ?? [] }
+    else if (this.#unsent === undefined) return
+    this.#unsent?.add(entry.name)
+    this.#store()
   }
 
   // ---- what outlives the process ----
 
   memberChanged(change: MemberViewChange): void {
-    if (change.type === 'Joined') this.#pruning.joined(change.node.uid)
-    else {
+    if (change.type === 'Joined') {
+      this.#pruning.joined(change.node.uid)
+      this.#history.outlivedAt.delete(change.node.uid)
+      this.#survivors.add(change.node.uid)
+    } else {
       this.#pruning.departed(change.uid)
       this.inheritance.nodeRemoved(change.node)
       this.#caughtUp.delete(change.node)
-      if (!this.#handedOver.delete(change.node)) this.expiry.used('', this.#env.now())
+      if (!this.#handedOver.delete(change.node)) this.#expiry.used('', this.#env.now())
+      // A node that is downed or exiting itself cannot tell which of the two ends first.
+      if (this.#members.isMember) {
+        this.#survivors.delete(change.uid)
+        if (this.#runningSince < Infinity) this.#history.outlivedAt.set(change.uid, this.#env.now())
+      }
     }
     this.#stopLeading()
     this.#store()
   }
 
   retire(replica: string): void {
-    const facts: Fact[] = [{ kind: 'Departed', name: replica, at: this.#env.now() }]
-    for (const fact of facts) this.#learn(fact)
-    for (const to of this.#members.others) this.inheritance.send(to, facts)
+    const name = JSON.stringify([replica, this.#env.self.uid])
+    const fact: Fact = { kind: 'Retired', name, at: this.#env.now() }
+    this.#learn(fact)
+    for (const to of this.#members.others) this.inheritance.send(to, [fact])
     this.#store()
   }
 
@@ -146,115 +163,143 @@ export class Housekeeping {
   caughtUp(node: UniqueAddress): void {
     const now = this.#env.now()
     // An earlier release does not know the uses of members that left before.
-    if (!this.#env.sharesAges(node)) this.expiry.used('', now)
+    if (!this.#env.sharesAges(node)) this.#expiry.used('', now)
     if (this.#caughtUp.has(nodeKey(node))) return
     this.#caughtUp.set(nodeKey(node), node)
-    this.inheritance.send(node, [...this.#running(), ...this.#replicas(now), ...this.#deletions()])
-  }
-
-  /** Begins a run of the cluster, unless this node has inherited one. */
-  #beginRun(now: number): void {
-    if (this.#run.size > 0 || !this.#members.isComplete) return
-    this.#learn({ kind: 'Running', name: this.#env.self.uid, at: now })
-    for (const to of this.#caughtUp.values()) this.inheritance.send(to, this.#running())
-    this.#store()
+    if (this.#members.isComplete) this.#runningSince = Math.min(this.#runningSince, now)
+    const facts = [...this.#running(now), ...this.#past(now), ...this.#replicas(now)]
+    this.inheritance.send(node, [...facts, ...this.#deletions()])
   }
 
   /** This node is leaving. */
   handOver(): void {
     const now = this.#env.now()
     this.#isLeaving = true
-    this.#beginRun(now)
     this.#stopLeading()
     const facts = [...this.#replicas(now), ...this.#uses(now)]
     for (const to of this.#members.others) this.inheritance.send(to, facts)
   }
 
-  /** Transfers this node's rights in bounded counters, if `heir` is still a member. */
-  giveRightsTo(heir: UniqueAddress): void {
-    if (this.#members.accepts(nodeKey(heir))) this.#values.giveRightsTo(heir.uid)
-  }
-
-  /** The remaining members have acknowledged the handover and all writes. */
+  /** The remaining members have acknowledged all writes. */
   superseded(): void {
-    this.#isSuperseded = true
-    this.#hasSuccessors = true
+    this.#unsent = new Set()
     this.#store()
   }
 
   agesReceived(from: UniqueAddress, { number, ages }: MessageOf<'Ages'>): void {
     const now = this.#env.now()
     for (const { kind, name, ageMs } of ages) {
-      if (kind === 'HandedOver' && name === this.#expiryId) this.#handedOver.add(nodeKey(from))
-      else this.#learn({ kind, name, at: now - ageMs })
+      if (kind === 'HandedOver' && name === this.#expiryId) {
+        this.#handedOver.add(nodeKey(from))
+        this.#survivors.delete(from.uid)
+      } else this.#learn({ kind, name, at: now - ageMs })
     }
-    if (ages.some(({ kind }) => kind === 'Departed')) this.#store()
+    if (ages.some(({ kind }) => kind !== 'Used')) this.#confirmCopies()
     this.#env.post(from, { type: 'AgesTaken', number })
   }
 
-  /** Takes the facts that the previous process has stored. */
-  loaded({ replica, notedAt = Infinity, ages = [] }: Header): void {
+  /** Takes the facts that the previous process has stored. Copies wait until their data is restored. */
+  loaded({ replica, writer = replica, unsent, notedAt = Infinity, ages = [] }: Header): void {
     const now = this.#env.now()
     const awayMs = Math.max(0, this.#env.wallMs() - notedAt)
-    this.#pruning.departed(replica)
+    // An earlier release has not noted its survivors.
+    const all =
+      ages.length > 0 ? ages : [copyAge({ writer, survivors: [], departed: [writer], active: [] })]
+    this.#loaded = { writer, unsent, ages: all.filter(({ kind }) => kind !== 'HandedOver') }
     // Downtime counts only where `RemovalMemory` decides as well.
     for (const { kind, name, ageMs } of ages)
-      this.#learn({ kind, name, at: now - ageMs - (kind === 'Inactive' ? awayMs : 0) })
+      if (kind !== 'Copy')
+        this.#learn({ kind, name, at: now - ageMs - (kind === 'Inactive' ? awayMs : 0) })
     this.#store()
   }
 
-  /** This node has the others' data. Returns whether their cluster has run ever since the store was written. */
-  rejoined({ run = '', ages = [] }: Header): boolean {
-    const hasRun = this.#run.has(run)
+  /** This node has the others' data. Returns for how long they have run on without the store's writer, if at all. */
+  rejoined({ replica, writer = replica, ages = [] }: Header): number | undefined {
+    const outlivedAt = this.#history.outlivedAt.get(writer)
     const hasUses = ages.some(({ kind, name }) => kind === 'HandedOver' && name === this.#expiryId)
-    if (!hasRun && !hasUses) this.expiry.used('', this.#env.now())
-    return hasRun
+    if (outlivedAt === undefined && !hasUses) this.#expiry.used('', this.#env.now())
+    return outlivedAt === undefined ? undefined : this.#env.now() - outlivedAt
   }
 
-  recovered(): void {
+  /** `isRestored`: false if the stored copy was too old, and was discarded. */
+  recovered(isRestored: boolean): void {
+    for (const { kind, name, ageMs } of this.#loaded?.ages ?? [])
+      if (kind === 'Copy' && isRestored) this.#learn({ kind, name, at: this.#env.now() - ageMs })
+    this.#loaded = undefined
+    for (const to of this.#caughtUp.values()) this.inheritance.send(to, this.#history.facts())
+    this.#confirmCopies()
+  }
+
+  #confirmCopies(): void {
+    for (const { departed, active } of this.#history.confirm(this.isMember)) {
+      for (const id of departed) if (!this.isMember(id)) this.#pruning.departed(id)
+      for (const remnant of active) this.#pruning.inherit(remnant, Infinity)
+    }
     this.#store()
   }
 
   /** The process ends. The last member of a cluster hands its uses over to the store. */
   close(isLast: boolean): void {
-    if (!this.expiry.isEnabled || !this.#members.isComplete) return
-    this.#store(isLast ? this.#uses(this.#env.now()) : [], this.#isSuperseded)
+    if (this.#expiry.isEnabled && this.#members.isComplete)
+      this.#store(isLast ? this.#uses(this.#env.now()) : [])
   }
 
-  #store(uses: readonly Fact[] = [], isSuperseded: boolean = false): void {
-    if (this.#durable === undefined) return
-    const now = this.#env.now()
-    // This copy will miss what the successors spend, so it is no basis for taking over their rights.
-    const replicas = this.#hasSuccessors ? this.#pruning.facts(now) : this.#replicas(now)
-    const ages = [...replicas, ...uses].map((fact) => ageOf(fact, now))
-    // Until recovery ends, the store still holds the keys of an earlier run.
-    const [run] = this.#members.hasRecovered ? this.#run : []
-    this.#durable.note({ ages, notedAt: this.#env.wallMs(), run, isSuperseded })
+  #store(uses: readonly Fact[] = []): void {
+    this.#durable?.note(() => {
+      const now = this.#env.now()
+      const writer = this.#env.self.uid
+      const members = this.#members.others.map(({ uid }) => uid)
+      const { departed, active } = this.#pruning.unpruned
+      // The bounds keep it within one message.
+      const copy = copyAge({
+        writer,
+        survivors: [...this.#survivors],
+        departed: [writer, ...members, ...departed].slice(0, 2_000),
+        active: active.slice(-5_000),
+      })
+      if (this.#loaded) return { ...this.#loaded, ages: [...(this.#loaded.ages ?? []), copy] }
+      const remnants = [...this.#pruning.facts(now)].filter(isSettled)
+      const ages = [...this.#past(now), ...remnants, ...uses].map((fact) => ageOf(fact, now))
+      const unsent = this.#unsent && [...this.#unsent]
+      return { ages: [...ages, copy], notedAt: this.#env.wallMs(), unsent }
+    })
   }
 
   #learn({ kind, name, at }: Fact): void {
     const ageMs = this.#env.now() - at
-    if (kind === 'Used') this.expiry.used(name, at)
+    if (kind === 'Used') this.#expiry.used(name, at)
     else if (kind === 'Active') this.#pruning.inherit(name, Infinity)
     else if (kind === 'Inactive') this.#pruning.inherit(name, at)
     else if (kind === 'Departed') {
-      const isMember = [this.#env.self, ...this.#members.others].some(({ uid }) => uid === name)
-      if (!isMember) this.#pruning.departed(name, ageMs)
+      if (!this.isMember(name)) this.#pruning.departed(name, ageMs)
+    } else if (kind === 'Retired') {
+      const [replica, heir] = JSON.parse(name) as [string, string]
+      if (this.isMember(replica)) return
+      this.#pruning.departed(replica)
+      const { heirs } = this.#pruning
+      if (!this.isMember(heirs.get(replica) ?? '')) heirs.set(replica, heir)
     } else if (kind === 'Running') {
       this.#runningSince = Math.min(this.#runningSince, at)
-      this.#run.add(name)
       this.#removals.inheritStart(this.#env.wallMs() - ageMs)
     } else if (kind === 'Deleted') {
       const entry = this.#table.find(name)
       if (entry?.isDeleted === true) entry.changedAt = Math.min(entry.changedAt, at)
-    }
+    } else if (kind !== 'HandedOver' && !this.isMember(name))
+      this.#history.learn({ kind, name, at })
   }
 
-  *#running(): Generator<Fact> {
-    for (const name of this.#run) yield { kind: 'Running', name, at: this.#runningSince }
+  /** Like `#replicas`, this includes the members, which may be gone before the receiver has seen them. */
+  *#running(now: number): Generator<Fact> {
+    if (this.#runningSince === Infinity) return
+    yield { kind: 'Running', name: '', at: this.#runningSince }
+    for (const { uid } of this.#members.others) yield { kind: 'Outlived', name: uid, at: now }
   }
 
-  /** Includes the members, which may be gone before the receiver has seen them. */
+  *#past(now: number): Generator<Fact> {
+    yield { kind: 'Expires', name: JSON.stringify(this.#env.settings.expireAfterMs), at: now }
+    yield* this.#history.facts()
+  }
+
   *#replicas(now: number): Generator<Fact> {
     for (const { uid } of this.#members.others) yield { kind: 'Departed', name: uid, at: now }
     yield* this.#pruning.facts(now)
@@ -266,7 +311,7 @@ export class Housekeeping {
   }
 
   #uses(now: number): readonly Fact[] {
-    return [...this.expiry.facts(now), { kind: 'HandedOver', name: this.#expiryId, at: now }]
+    return [...this.#expiry.facts(now), { kind: 'HandedOver', name: this.#expiryId, at: now }]
   }
 
   // ---- agreements ----
@@ -275,18 +320,32 @@ export class Housekeeping {
     const now = this.#env.now()
     if (isQuiet) this.#pruning.waited(now - this.#tickedAt)
     this.#tickedAt = now
-    this.expiry.sweep(now)
+    this.#expiry.sweep(now)
     if (!this.#members.isComplete || this.#isLeaving) return
-    this.#beginRun(now)
+    this.#runningSince = Math.min(this.#runningSince, now)
+    this.#reviewCopies(now)
     if (leads && isQuiet) this.#settledSince = Math.min(this.#settledSince, now)
     else this.#stopLeading()
     const inactive = this.#prune(now)
     if (!leads || !isQuiet) return
     const others = this.#members.others.map(nodeKey)
     this.#retirement.tick(others, this.#retirable(now))
-    this.#expiration.tick(others, this.expiry.idle(now))
+    this.#expiration.tick(others, this.#expiry.idle(now))
     this.#forgetting.tick(others, inactive)
     this.#lead()
+  }
+
+  /** Reports the rights of unconfirmed copies, and prunes their counts once a newer copy would be discarded. */
+  #reviewCopies(now: number): void {
+    const { pruneAfterMs, tombstoneMs } = this.#env.settings
+    const overdue = replicasIn(this.#history.overdue(now - pruneAfterMs))
+    const lapsed = this.#history.forgetBefore(now - tombstoneMs)
+    if (overdue.size + lapsed.length === 0) return
+    const active = this.values.activeReplicas()
+    this.#pruning.departedInDoubt(replicasIn(lapsed), active.keys())
+    for (const id of replicasIn([this.#pruning.unpruned], RIGHTS)) overdue.delete(id)
+    const replicas = [...overdue].filter((id) => active.get(RIGHTS)?.has(id))
+    if (replicas.length > 0) this.#env.log.warn({ replicas }, RIGHTS_STRANDED)
   }
 
   /** Returns the remnants that the leader can propose to forget. */
@@ -295,10 +354,11 @@ export class Housekeeping {
     const pruning = this.#pruning
     if (!pruning.hasWork || now - this.#scannedAt < pruneAfterMs / SCANS) return []
     this.#scannedAt = now
-    if (pruning.scanned(this.#values.activeReplicas(), now)) this.#store()
+    if (pruning.scanned(this.values.activeReplicas(), now)) this.#store()
     // Rights must be taken over only once: an earlier leader's takeover may be in flight, or on a starting node's disk.
     if (now - this.#settledSince < SETTLE_MS || now - this.#runningSince < pruneAfterMs) return []
-    this.#values.takeOver(replicasByType(pruning.remnants))
+    const heirs = new Map([...pruning.heirs].filter(([, heir]) => this.isMember(heir)))
+    this.values.takeOver(replicasByType(pruning.remnants), heirs)
     if (!this.#members.others.every((node) => this.#env.sharesAges(node))) return []
     return pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
   }
@@ -333,7 +393,7 @@ export class Housekeeping {
     if (step.step === 'Idle' && this.#env.sharesAges(from)) {
       // The leader then leaves these keys alone until they are due.
       const now = this.#env.now()
-      const ages = Array.from(this.expiry.facts(now, refused), (fact) => ageOf(fact, now))
+      const ages = Array.from(this.#expiry.facts(now, refused), (fact) => ageOf(fact, now))
       this.#env.post(from, { type: 'Ages', number: 0, ages })
     } else if (step.step === 'Expire') {
       // These keys were used between the two steps, and the other members have dropped them.
@@ -348,21 +408,18 @@ export class Housekeeping {
     this.#lead()
   }
 
-  /** The leader is of an earlier release. */
-  forgetReplicas(replicas: readonly string[]): void {
-    this.#values.forget(() => replicas)
-  }
-
   #take({ round, step, names }: Step): StepTaken {
     const now = this.#env.now()
     if (step === 'Forget' || step === 'Forgotten') {
       const replicas = replicasByType(names)
-      this.#values.forget((type) => replicas.get(type))
+      this.values.forget((type) => replicas.get(type))
       if (step === 'Forgotten') for (const name of names) this.#pruning.forgotten(name)
       this.#store()
       return { round, refused: [], leftOver: [] }
     }
     const refused = names.filter((name) => !this.#goesAlong(step, name, now))
+    // A store that lacks these keys must have the ages that explain it.
+    if (step === 'Expire') this.#store()
     const [leftOver = []] = step === 'Ask' ? pagesOf(this.#table.retired, String) : []
     return { round, refused, leftOver }
   }
@@ -375,10 +432,10 @@ export class Housekeeping {
     const entry = this.#table.find(name)
     if (step === 'Idle' || step === 'Expire') {
       if (entry === undefined) return isComplete
-      if (!isComplete || !this.expiry.isIdle(entry, now)) return false
+      if (!isComplete || !this.#expiry.isIdle(entry, now)) return false
       if (step === 'Expire') {
         this.#table.expire(entry)
-        this.expiry.forget(name)
+        this.#expiry.forget(name)
         this.#forgetKey(name)
       }
       return true
@@ -414,6 +471,12 @@ export class Housekeeping {
   }
 }
 
+function copyAge(copy: Copy): Age {
+  return { kind: 'Copy', name: JSON.stringify(copy), ageMs: 0 }
+}
+
+const RIGHTS_STRANDED =
+  'bounded counter rights are withheld because a newer stored copy may exist; start the missing nodes, or call data.retire() for these replicas'
 /** So long a deletion is remembered at least, in memory: nothing that was sent before is under way any more. */
 const DELETED_MIN_MS = 30_000
 /** Long enough for a write to reach all members, or for one of them to be found unreachable. */

@@ -1,3 +1,4 @@
+import type { UniqueAddress } from '@troupe/cluster'
 import { BoundedCounter } from '@troupe/crdt'
 import type { DurableKeys } from '../durable/durable-keys.ts'
 import type { Environment } from '../environment.ts'
@@ -35,23 +36,40 @@ export class PrunedValues {
     return byType
   }
 
-  /** Moves the counts and rights of departed replicas to this node. */
-  takeOver(departed: ActiveReplicas): void {
+  /** Moves the counts and rights of departed replicas to this node, and the rights on to their heirs. */
+  takeOver(departed: ActiveReplicas, heirs: ReadonlyMap<string, string>): void {
     for (const entry of this.#table.entries) {
       const { value } = entry
       const replicas = value && departed.get(value.typeName)
       if (value?.prune === undefined || replicas === undefined) continue
-      for (const gone of value.activeReplicas?.() ?? replicas)
-        if (replicas.has(gone)) this.#write(entry, () => value.prune?.(gone, this.#env.self.uid))
+      for (const gone of value.activeReplicas?.() ?? replicas) {
+        if (!replicas.has(gone)) continue
+        const [heir, before] = [heirs.get(gone), rightsIn(entry)]
+        this.#write(entry, () => value.prune?.(gone, this.#env.self.uid))
+        if (heir !== undefined) this.#transfer(entry, heir, rightsIn(entry) - before)
+      }
     }
   }
 
-  giveRightsTo(heir: string): void {
-    for (const entry of this.#table.entries) {
-      const { value } = entry
-      if (value instanceof BoundedCounter)
-        this.#write(entry, () => value.transfer(heir, value.rights))
-    }
+  giveRightsTo(heir: UniqueAddress): void {
+    // An earlier release has no `returnSurplus`, so it gets no transfer that could arrive late from the store.
+    const isSafe = this.#env.sharesAges(heir)
+    for (const entry of this.#table.entries)
+      if (isSafe || this.#durable?.isDurable(entry.name) !== true)
+        this.#transfer(entry, heir.uid, rightsIn(entry))
+  }
+
+  /**
+   * A merge has raised this node's rights from `before`. If a former member is overdrawn now, its transfer has
+   * come from a stored copy after the same rights were taken over. They go back before the program can spend them.
+   */
+  returnSurplus(entry: Entry, before: number, isMember: (replica: string) => boolean): void {
+    for (const [giver, amount] of (entry.value as BoundedCounter).overdrafts())
+      if (!isMember(giver)) this.#transfer(entry, giver, Math.min(amount, rightsIn(entry) - before))
+  }
+
+  #transfer(entry: Entry, to: string, amount: number): void {
+    if (amount > 0) this.#write(entry, () => (entry.value as BoundedCounter).transfer(to, amount))
   }
 
   forget(replicasOf: (typeName: string) => Iterable<string> | undefined): void {
@@ -74,4 +92,9 @@ export class PrunedValues {
     this.#dissemination.written(entry, changes)
     this.#env.soon()
   }
+}
+
+/** This node's rights, if the entry is a bounded counter. */
+export function rightsIn(entry: Entry | undefined): number {
+  return entry?.value instanceof BoundedCounter ? entry.value.rights : 0
 }

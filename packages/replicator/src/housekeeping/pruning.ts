@@ -1,7 +1,14 @@
+import { BoundedCounter } from '@troupe/crdt'
 import type { Fact } from './ages.ts'
 
 /** The active replicas (see `Crdt.activeReplicas`) of each type of value that can be pruned. */
 export type ActiveReplicas = ReadonlyMap<string, ReadonlySet<string>>
+
+/** What is still to be taken over: replicas, and active remnants. */
+export interface Unpruned {
+  readonly departed: readonly string[]
+  readonly active: readonly string[]
+}
 
 /**
  * Tracks departed replicas until no value mentions them. Every member does so, since any may come to lead.
@@ -17,6 +24,8 @@ export class Pruning {
   readonly #waitedMs = new Map<string, number>()
   /** Since when each remnant is inactive; Infinity while it is active. */
   readonly #inactiveAt = new Map<string, number>()
+  /** The member that has retired each replica, until its rights have passed on. */
+  readonly heirs: Map<string, string> = new Map()
 
   /** `dropped` is called for each record that exceeds the bound. */
   constructor(pruneAfterMs: number, dropped: () => void) {
@@ -62,7 +71,21 @@ export class Pruning {
       this.#inactiveAt.set(remnant, isActive ? Infinity : Math.min(at, now))
       hasChanged ||= isActive !== (at === Infinity)
     }
+    const holders = replicasIn([this.unpruned], RIGHTS)
+    for (const replica of this.heirs.keys()) if (!holders.has(replica)) this.heirs.delete(replica)
     return hasChanged
+  }
+
+  /** Prunes these replicas from all `types`, but leaves them their rights. */
+  departedInDoubt(replicas: Iterable<string>, types: Iterable<string>): void {
+    for (const type of types)
+      if (type !== RIGHTS)
+        for (const id of replicas) this.inherit(JSON.stringify([type, id]), Infinity)
+  }
+
+  get unpruned(): Unpruned {
+    const active = this.remnants.filter((remnant) => this.#inactiveAt.get(remnant) === Infinity)
+    return { departed: [...this.#waitedMs.keys()], active }
   }
 
   get remnants(): readonly string[] {
@@ -81,6 +104,7 @@ export class Pruning {
 
   *facts(now: number): Generator<Fact> {
     for (const [name, ms] of this.#waitedMs) yield { kind: 'Departed', name, at: now - ms }
+    for (const pair of this.heirs) yield { kind: 'Retired', name: JSON.stringify(pair), at: now }
     for (const [name, at] of this.#inactiveAt)
       yield { kind: at === Infinity ? 'Active' : 'Inactive', name, at }
   }
@@ -101,8 +125,23 @@ export function replicasByType(remnants: readonly string[]): ActiveReplicas {
   return byType
 }
 
+/** The replicas that are unpruned in `type`. Default: in any type. */
+export function replicasIn(all: readonly Unpruned[], type?: string): Set<string> {
+  const replicas = new Set(all.flatMap(({ departed }) => departed))
+  for (const [each, replica] of all.flatMap(({ active }) => active.map(partsOf)))
+    if (each === (type ?? each)) replicas.add(replica)
+  return replicas
+}
+
+/** Whether a fact is safe to take from a stale copy, because it leads to no second takeover. */
+export function isSettled({ kind, name }: Fact): boolean {
+  return kind === 'Inactive' && partsOf(name)[0] !== RIGHTS
+}
+
 function partsOf(remnant: string): readonly [type: string, replica: string] {
   return JSON.parse(remnant) as [string, string]
 }
 
+/** The type of value in which a takeover from a stale copy does harm. */
+export const RIGHTS: string = BoundedCounter.typeName
 const RECORDS_MAX = 10_000

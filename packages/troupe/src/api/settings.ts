@@ -53,45 +53,27 @@ export function replicatorSettingsOf(
   return durable === undefined ? given : { ...given, durable: { ...durable, writeBehindMs } }
 }
 
+/** Refuses the mistyped values that `DistributedData.start` has to tolerate. The replicator checks the ranges. */
 function checkReplicator(settings: NonNullable<AppSettings['replicator']>): void {
-  const check = (name: string, value: unknown, isValid: boolean, expected: string): void => {
-    if (!isValid) throw invalid(`settings.replicator.${name}`, expected, value)
+  const optional = { writeBehindMs: 0, probeIntervalMs: 0, areNeighbours: () => true }
+  const samples: Record<string, unknown> = { ...defaultReplicatorSettings, ...optional }
+  checkNames(settings, samples, TroupeError)
+  for (const [name, value] of Object.entries(settings))
+    if (value !== undefined && kindOf(value) !== kindOf(samples[name]))
+      throw invalid(`settings.replicator.${name}`, kindOf(samples[name]), value)
+  for (const [pattern, ms] of Object.entries(settings.expireAfterMs ?? {})) {
+    const name = `settings.replicator.expireAfterMs['${pattern}']`
+    if (typeof ms !== 'number') throw invalid(name, 'a number', ms)
+    if (/\*./.test(pattern))
+      throw new TroupeError(
+        'INVALID_SETTING',
+        `${name} may have * only at its end, got '${pattern}'`,
+      )
   }
-  const checkPositive = (name: string, value: unknown): void =>
-    check(name, value, typeof value === 'number' && value > 0, 'a number above 0')
-  const optional = { writeBehindMs: true, probeIntervalMs: true, areNeighbours: true }
-  checkNames(settings, { ...defaultReplicatorSettings, ...optional }, TroupeError)
-  const {
-    expireAfterMs = {},
-    types = [],
-    areNeighbours = () => true,
-    writeBehindMs = 0,
-    ...numbers
-  } = settings
-  check(
-    'expireAfterMs',
-    expireAfterMs,
-    isObject(expireAfterMs),
-    "an object such as { 'session-*': 60_000 }",
-  )
-  check('types', types, Array.isArray(types), 'an array of CRDT types')
-  check('areNeighbours', areNeighbours, typeof areNeighbours === 'function', 'a function')
-  check(
-    'writeBehindMs',
-    writeBehindMs,
-    Number.isFinite(writeBehindMs) && writeBehindMs >= 0,
-    'a number of at least 0',
-  )
-  for (const [name, value] of Object.entries(numbers))
-    if (value !== undefined) checkPositive(name, value)
-  for (const [pattern, ms] of Object.entries(expireAfterMs)) {
-    checkPositive(`expireAfterMs['${pattern}']`, ms)
-    if (!pattern.slice(0, -1).includes('*')) continue
-    throw new TroupeError(
-      'INVALID_SETTING',
-      `settings.replicator.expireAfterMs: a pattern may have * only at its end, got '${pattern}'`,
-    )
-  }
+}
+
+function kindOf(value: unknown): string {
+  return Array.isArray(value) ? 'an array' : isObject(value) ? 'an object' : `a ${typeof value}`
 }
 
 /** The cluster settings that also hold on a cluster that `troupe dev` or a test has formed on this machine. */
