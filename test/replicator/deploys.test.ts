@@ -18,7 +18,7 @@ const keysOf = (node: SimulatedNode) => [...dataOf(node).keys()]
 const rightsOf = (...nodes: SimulatedNode[]) =>
   nodes.map((node) => dataOf(node).read(Stock)?.rights)
 /** Lets the first node form a cluster alone. */
-const seedNodes = () => ['a:2551']
+const seedNodes = () => Promise.resolve(['a:2551'])
 const durable =
   (settings: Partial<ReplicatorSettings>) =>
   ({ disk }: SimulatedNode) => ({

@@ -16,7 +16,7 @@ export const AGE_KINDS = [
   'HandedOver',
   /** A member has retired a replica, and gets its rights. The name is JSON: the replica and the member. */
   'Retired',
-  /** The cluster went on without the named member, so its data is newer than that member's stored copy. */
+  /** The cluster went on without the named member, so its stored copy is stale. Without a name: one of an earlier release. */
   'Outlived',
   /** A member had this `expireAfterMs`, as JSON. */
   'Expires',

@@ -59,6 +59,7 @@ export class Housekeeping {
   /** A node with other expiry settings has tracked other keys, so its handover is incomplete. */
   readonly #expiryId: string
   readonly #handedOver = new Set<string>()
+  readonly #withoutAges = new Set<string>()
   #isLeaving = false
   /** See `Copy`. */
   readonly #survivors = new Set<string>()
@@ -141,6 +142,7 @@ export class Housekeeping {
       this.inheritance.nodeRemoved(change.node)
       this.#caughtUp.delete(change.node)
       if (!this.#handedOver.delete(change.node)) this.#expiry.used('', this.#env.now())
+      if (this.#withoutAges.delete(change.uid)) this.#history.outlivedAt.set('', this.#env.now())
       // A node that is downed or exiting itself cannot tell which of the two ends first.
       if (this.#members.isMember) {
         this.#survivors.delete(change.uid)
@@ -163,7 +165,10 @@ export class Housekeeping {
   caughtUp(node: UniqueAddress): void {
     const now = this.#env.now()
     // An earlier release does not know the uses of members that left before.
-    if (!this.#env.sharesAges(node)) this.#expiry.used('', now)
+    if (!this.#env.sharesAges(node)) {
+      this.#expiry.used('', now)
+      this.#withoutAges.add(node.uid)
+    }
     if (this.#caughtUp.has(nodeKey(node))) return
     this.#caughtUp.set(nodeKey(node), node)
     if (this.#members.isComplete) this.#runningSince = Math.min(this.#runningSince, now)
@@ -360,6 +365,8 @@ export class Housekeeping {
     const heirs = new Map([...pruning.heirs].filter(([, heir]) => this.isMember(heir)))
     this.values.takeOver(replicasByType(pruning.remnants), heirs)
     if (!this.#members.others.every((node) => this.#env.sharesAges(node))) return []
+    // A copy that an earlier release has stored would bring the ids back, without the facts to drop them again.
+    if (this.#durable !== undefined && this.#history.outlivedAt.has('')) return []
     return pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
   }
 
