@@ -170,6 +170,11 @@ export class ReplicaTable {
     return this.#entries.values()
   }
 
+  /** Includes the deleted keys. */
+  get allNames(): readonly string[] {
+    return [...this.#entries.keys()]
+  }
+
   /** Names of all keys that are not deleted. */
   *names(): Generator<string> {
     for (const entry of this.#entries.values()) if (!entry.isDeleted) yield entry.name
@@ -182,7 +187,7 @@ export class ReplicaTable {
       const { high, low } = isSameDigest(digest, NO_CONTENT)
         ? NO_CONTENT
         : contribution(entry.id, digest)
-      this.#tree.update(entry, high, low)
+      this.#tree.update(entry, high | 0, low | 0)
     }
     this.#unhashed.clear()
     return this.#tree

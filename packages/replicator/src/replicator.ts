@@ -628,6 +628,8 @@ export class Replicator {
     const others = this.members.others.filter((each) => this.#dissemination.isQuiet(each))
     const node = others[this.#env.below(others.length)]
     if (node === undefined) return
+    // A second member would send everything too. A WeaklyUp node has no other way to get the data.
+    if (!this.#catchUp.mayCompareWith(nodeKey(node)) && !this.members.isWeaklyUp) return
     this.counters.repairRounds++
     this.#repair.begin(nodeKey(node), false)
   }

@@ -167,7 +167,7 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
     this.update(entry, counts ? entryHash.high : 0, counts ? entryHash.low : 0)
   }
 
-  protected override *all(): Generator<T> {
+  override *all(): Generator<T> {
     for (let entry = this.#oldest; entry !== undefined; entry = entry.newer) yield entry
   }
 

@@ -23,9 +23,10 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   abstract readonly typeName: string
   readonly #replica: string
   readonly #isSigned: boolean
-  protected readonly slots: Map<string, Slot> = new Map()
+  /** Many counters have one slot, and a Map would take a fifth of their memory. */
+  #slots: Map<string, Slot> | undefined
   #mine: Slot | undefined
-  protected readonly index: ChangeIndex<Slot> = new ChangeIndex((slot, hash) => {
+  protected readonly index: ChangeIndex<Slot> = new ChangeIndex<Slot>((slot, hash) => {
     const left = this.#left(slot)
     // What has been taken over completely is as good as forgotten.
     if (left.up === 0 && left.down === 0 && this.#hasTransfersFrom(slot.replica)) return false
@@ -50,7 +51,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** Raises this replica's slot. Throws `INVALID_INCREMENT` unless `up` and `down` are whole and at least 0. */
   protected add(up: number, down: number): void {
-    const mine = (this.#mine ??= this.slots.get(this.#replica))
+    const mine = (this.#mine ??= this.#slot(this.#replica))
     const [sumUp, sumDown] = [(mine?.up ?? 0) + up, (mine?.down ?? 0) + down]
     if (!(up >= 0 && down >= 0 && Number.isSafeInteger(sumUp) && Number.isSafeInteger(sumDown))) {
       throw new CrdtError(
@@ -64,7 +65,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** The slot of one replica; zeros if it has none. */
   countsOf(replica: string): Counts {
-    const { up, down } = this.slots.get(replica) ?? NOTHING
+    const { up, down } = this.#slot(replica) ?? NOTHING
     return { up, down }
   }
 
@@ -88,19 +89,17 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 
   writeState(writer: ByteWriter): void {
-    const slots = [...this.slots.values()].sort((a, b) => (a.replica < b.replica ? -1 : 1))
+    const slots = [...this.index.all()].sort((a, b) => (a.replica < b.replica ? -1 : 1))
     for (const slot of slots) this.#write(writer, slot)
     this.#writeTransfers(writer)
   }
 
   merge(reader: ByteReader): boolean {
-    const slots = new Map<string, Counts>()
+    const slots: { readonly replica: string; readonly counts: Counts }[] = []
     const transfers: { readonly transfer: Transfer; readonly into: Counts }[] = []
     for (let kind = reader.byte(); kind !== END; kind = reader.byte()) {
       if (kind === SLOT) {
-        const replica = readReplicaId(reader)
-        if (slots.has(replica)) throw malformed('duplicate slot')
-        slots.set(replica, this.#readCounts(reader))
+        slots.push({ replica: readReplicaId(reader), counts: this.#readCounts(reader) })
       } else if (kind === TRANSFER) {
         const [from, to] = [readReplicaId(reader), readReplicaId(reader)]
         if (from === to) throw malformed('a transfer to oneself')
@@ -110,12 +109,14 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
         transfers.push({ transfer, into })
       } else throw malformed(`unknown entry kind ${kind}`)
     }
+    if (slots.length > 1 && new Set(slots.map(replicaOf)).size < slots.length)
+      throw malformed('duplicate slot')
     const before = this.changes
     for (const { transfer, into } of transfers) {
       this.#learn(transfer)
       this.#mergeSlot(transfer.to, into)
     }
-    for (const [replica, counts] of slots) this.#mergeSlot(replica, counts)
+    for (const { replica, counts } of slots) this.#mergeSlot(replica, counts)
     return this.changes > before
   }
 
@@ -126,8 +127,8 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 
   includes(other: this): boolean {
-    for (const { replica, up, down } of other.slots.values()) {
-      const mine = this.slots.get(replica) ?? NOTHING
+    for (const { replica, up, down } of other.index.all()) {
+      const mine = this.#slot(replica) ?? NOTHING
       if (up > mine.up || down > mine.down) return false
     }
     return other.#transfers.every((theirs) => {
@@ -144,7 +145,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   /** See `Crdt.activeReplicas`. */
   activeReplicas(): readonly string[] {
     const active: string[] = []
-    for (const slot of this.slots.values()) {
+    for (const slot of this.index.all()) {
       const { up, down } = this.#left(slot)
       if (up + down > 0) active.push(slot.replica)
     }
@@ -153,7 +154,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** See `Crdt.prune`. */
   prune(gone: string, into: string): boolean {
-    const slot = this.slots.get(gone)
+    const slot = this.#slot(gone)
     if (into !== this.#replica || gone === into || slot === undefined) return false
     const { up, down } = this.#left(slot)
     if (up === 0 && down === 0) return false
@@ -174,7 +175,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
       if (to === gone && !after.includes(from)) this.#forget(from, [...after, gone])
     }
     if (this.#transfers.some(({ to }) => to === gone)) return false
-    const slot = this.slots.get(gone)
+    const slot = this.#slot(gone)
     const taken = this.#transfers.filter(({ from }) => from === gone)
     const [only] = taken
     if (gone === this.#replica || only === undefined || taken.length > 1) return false
@@ -184,7 +185,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     if (only.up < up || only.down < down) return false
     this.#transfers = this.#transfers.filter((transfer) => transfer !== only)
     if (slot !== undefined) {
-      this.slots.delete(gone)
+      this.#slots?.delete(gone)
       this.index.drop(slot)
       this.#sum -= up - down
     }
@@ -217,7 +218,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
       this.#transfers.push({ ...transfer })
       this.#transfers.sort((a, b) => (a.from + a.to < b.from + b.to ? -1 : 1))
     }
-    const from = this.slots.get(transfer.from)
+    const from = this.#slot(transfer.from)
     if (from !== undefined) this.index.touch(from)
     this.index.touch(this.#slotOf(transfer.to))
     this.#recount()
@@ -235,7 +236,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     }
     this.#doubled = 0
     for (const [from, { once, taken }] of all) {
-      const slot = this.slots.get(from) ?? NOTHING
+      const slot = this.#slot(from) ?? NOTHING
       const truly = larger(slot, once)
       this.#doubled += slot.up + taken.up - truly.up - (slot.down + taken.down - truly.down)
     }
@@ -264,11 +265,22 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     return this.#transfers.find((each) => each.from === from && each.to === to)
   }
 
+  protected get slots(): Map<string, Slot> {
+    return (this.#slots ??= new Map(Array.from(this.index.all(), (slot) => [slot.replica, slot])))
+  }
+
+  #slot(replica: string): Slot | undefined {
+    if (this.#slots !== undefined) return this.#slots.get(replica)
+    const only = this.index.firstAfter(0)
+    return only?.replica === replica ? only : undefined
+  }
+
+  /** The caller must put a new slot into the index. */
   #slotOf(replica: string): Slot {
-    let slot = this.slots.get(replica)
+    let slot = this.#slot(replica)
     if (slot === undefined) {
       slot = new Slot(replica)
-      this.slots.set(replica, slot)
+      if (this.changes > 0 || this.#slots !== undefined) this.slots.set(replica, slot)
     }
     return slot
   }
@@ -347,7 +359,7 @@ class Slot implements Tracked<Slot> {
   }
 }
 
-function replicaOf({ replica }: Slot): string {
+function replicaOf({ replica }: Pick<Slot, 'replica'>): string {
   return replica
 }
 

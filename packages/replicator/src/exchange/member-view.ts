@@ -188,6 +188,10 @@ export class MemberView {
     return counts(this.#members.get(this.#self))
   }
 
+  get isWeaklyUp(): boolean {
+    return this.#members.get(this.#self)?.status === 'WeaklyUp'
+  }
+
   /** It has the lowest address of all members, so it is the one that does what one has to do for all. */
   get isFirst(): boolean {
     return this.isMember && this.counted.every((other) => compareText(this.#self, other) < 0)

@@ -63,6 +63,9 @@ export class Peer {
   #roundTripMs = 0
   #behindSince: number | undefined
   #initialLeft = 0
+  /** Keys that it lacks and that have no lag yet, last first. A lag for each at once would be slow. */
+  #queued: string[] = []
+  #changesOf: (name: string) => number | undefined = () => undefined
   /** When it was last told of all there was. */
   #toldAt = -Infinity
   #mayWait = false
@@ -78,7 +81,7 @@ export class Peer {
 
   /** Keys it is behind with. */
   get behind(): number {
-    return this.#lags.size
+    return this.#lags.size + this.#queued.length
   }
 
   /** When the oldest change was first sent that it has not acknowledged, about; undefined: there is none. */
@@ -152,7 +155,7 @@ export class Peer {
   }
 
   /** It turned out to lack changes after `from`, whatever it has acknowledged; 0: all of the key. */
-  lacks(name: string, from: number, until: number): void {
+  lacks(name: string, from: number, until: number, isInitial: boolean = this.isNew): void {
     let lag = this.#lags.get(name)
     if (lag === undefined) {
       lag = { from, next: from, until, initial: 0, ahead: NONE }
@@ -164,9 +167,15 @@ export class Peer {
       lag.ahead = NONE
     }
     this.#due.add(name)
-    if (!this.isNew) return
+    if (!isInitial) return
     if (lag.initial === 0) this.#initialLeft++
     lag.initial = lag.until
+  }
+
+  /** It is new, and has none of these keys. */
+  lacksAll(names: readonly string[], changesOf: (name: string) => number | undefined): void {
+    this.#queued = names.toReversed()
+    this.#changesOf = changesOf
   }
 
   /** It will never take this key, or there is nothing to take any more. */
@@ -189,7 +198,7 @@ export class Peer {
   /** True when everything up to `upTo` is at least on its way. */
   isOnItsWay(name: string, upTo: number): boolean {
     const lag = this.#lags.get(name)
-    return lag === undefined ? this.isNeighbour : lag.next >= upTo
+    return lag === undefined ? this.isNeighbour && this.#queued.length === 0 : lag.next >= upTo
   }
 
   /** How soon an answer can be expected of it: the smaller the better. */
@@ -227,11 +236,16 @@ export class Peer {
 
   /** Keys to send something of, oldest first; stop when there is no room. */
   get due(): Iterable<string> {
+    while (this.#queued.length > 0 && this.#due.size < MESSAGES_MAX) {
+      const name = this.#queued.pop() as string
+      const changes = this.#changesOf(name)
+      if (changes !== undefined) this.lacks(name, 0, changes, true)
+    }
     return this.#due
   }
 
   get hasDue(): boolean {
-    return this.#due.size > 0
+    return this.#due.size + this.#queued.length > 0
   }
 
   get hasRoom(): boolean {
@@ -249,7 +263,7 @@ export class Peer {
 
   /** Everything it lacked when it became known has arrived, and it has to be told. */
   get wantsAnnouncement(): boolean {
-    return this.#announcement === 'Waiting' && this.#initialLeft === 0
+    return this.#announcement === 'Waiting' && this.#initialLeft + this.#queued.length === 0
   }
 
   /** Notes a message of `bytes` bytes; returns its number. */

@@ -71,7 +71,7 @@ export class Repair {
     if (peer === undefined || peer.isCatchingUp || this.#comparisons.has(node)) return
     if (isSameDigest(this.#digest, digest)) this.#isCompared(node)
     else if (peer.isNew && isSameDigest(digest, NO_CONTENT)) {
-      this.#dissemination.push(node, this.#table.entries)
+      peer.lacksAll(this.#table.allNames, (name) => this.#table.find(name)?.changes)
       this.#wasCompared(node)
     } else {
       const comparison = new Comparison(this.#table, this.#env.settings.messageBytesMax)
