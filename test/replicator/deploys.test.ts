@@ -5,11 +5,12 @@ import {
   ORSetKey,
   type ReplicatorSettings,
 } from '@troupe/replicator'
-import type { LWWMap } from '@troupe/crdt'
+import type { BoundedCounter, LWWMap } from '@troupe/crdt'
 import { MemoryStore } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { dataOf, replicatedCluster } from './fixture.ts'
+import { three } from './machines.ts'
 
 const Session = GCounterKey.create('session-1')
 const Stock = BoundedCounterKey.create('stock')
@@ -345,6 +346,24 @@ describe('the rights of a bounded counter', () => {
     await cluster.clock.advance('50s')
 
     expect(rightsOf(a, b)).toEqual([30, 70])
+  })
+
+  it('are not taken over by a leader that has just been cut off', () => {
+    const { nodes, a, b, c } = three({ pruneAfterMs: 1_000 })
+    c.update(Stock, (stock) => stock.increment(100))
+    nodes.deliver()
+    nodes.members([
+      [a, 'Up'],
+      [b, 'Up'],
+    ])
+    const rights = [true, true, true, false].map((isCut) => {
+      nodes.loses = () => isCut
+      a.replicator.housekeepingTick({ leads: true, isQuiet: true })
+      nodes.advance(30_000)
+      return (a.replicator.table.find(Stock.name)!.value as BoundedCounter).rights
+    })
+
+    expect(rights).toEqual([0, 0, 0, 100])
   })
 
   it('do not go to a member without a replicator', async () => {

@@ -51,7 +51,7 @@ function comingBack(aliveAt: number, names: readonly string[], now: () => number
   const table = tableOf('now', (entry) => keys.changed(entry))
   const env = {
     self: { uid: 'now' },
-    settings: { tombstoneMs: DAY },
+    settings: { expireAfterMs: {}, tombstoneMs: DAY },
     timers: { start: () => {}, cancel: () => {} },
     log: { error: () => {} },
     now,

@@ -73,6 +73,9 @@ export class Housekeeping {
   readonly #caughtUp = new Map<string, UniqueAddress>()
   /** Since when this node has led the same, reachable members. */
   #settledSince = Infinity
+  /** An empty step, to which all members must reply before a takeover. */
+  #rollCall: { readonly round: number; readonly awaited: Set<string> } | undefined
+  #rounds = 0
   #scannedAt = -Infinity
   #tickedAt: number
 
@@ -97,8 +100,7 @@ export class Housekeeping {
     this.#expiryId = String(new CommonSettings(settings).said(true).expiry)
     this.#pruning = new Pruning(settings.pruneAfterMs, () => counters.refuse('TooManyDeparted'))
     this.values = new PrunedValues(env, table, dissemination, durable)
-    let rounds = 0
-    const next = (): number => ++rounds
+    const next = (): number => ++this.#rounds
     this.#retirement = new Agreement(['Ask', 'Retire', 'Release'], next, 'AtNextTick')
     this.#expiration = new Agreement(['Idle', 'Expire'], next, 'AtOnce')
     this.#forgetting = new Agreement(['Inactive', 'Forget', 'Forgotten'], next, 'AtNextTick')
@@ -362,12 +364,23 @@ export class Housekeeping {
     if (pruning.scanned(this.values.activeReplicas(), now)) this.#store()
     // Rights must be taken over only once: an earlier leader's takeover may be in flight, or on a starting node's disk.
     if (now - this.#settledSince < SETTLE_MS || now - this.#runningSince < pruneAfterMs) return []
-    const heirs = new Map([...pruning.heirs].filter(([, heir]) => this.isMember(heir)))
-    this.values.takeOver(replicasByType(pruning.remnants), heirs)
+    // A leader that is cut off, and does not know it yet, would store a takeover that the next leader repeats.
+    const round = ++this.#rounds
+    this.#rollCall = { round, awaited: new Set(this.#caughtUp.keys()) }
+    for (const to of this.#caughtUp.values())
+      this.#env.post(to, { type: 'Step', round, step: 'Idle', names: [] })
+    this.#takeOver()
     if (!this.#members.others.every((node) => this.#env.sharesAges(node))) return []
     // A copy that an earlier release has stored would bring the ids back, without the facts to drop them again.
     if (this.#durable !== undefined && this.#history.outlivedAt.has('')) return []
     return pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
+  }
+
+  #takeOver(): void {
+    if (this.#rollCall?.awaited.size !== 0) return
+    this.#rollCall = undefined
+    const heirs = new Map([...this.#pruning.heirs].filter(([, heir]) => this.isMember(heir)))
+    this.values.takeOver(replicasByType(this.#pruning.remnants), heirs)
   }
 
   get #agreements(): readonly Agreement<HousekeepingStep>[] {
@@ -376,6 +389,7 @@ export class Housekeeping {
 
   #stopLeading(): void {
     this.#settledSince = Infinity
+    this.#rollCall = undefined
     for (const agreement of this.#agreements) agreement.stop()
   }
 
@@ -411,6 +425,8 @@ export class Housekeeping {
   }
 
   stepTaken(node: string, taken: StepTaken): void {
+    if (taken.round === this.#rollCall?.round) this.#rollCall.awaited.delete(node)
+    this.#takeOver()
     for (const agreement of this.#agreements) agreement.answered(node, taken)
     this.#lead()
   }

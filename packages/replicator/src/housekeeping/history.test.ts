@@ -1,0 +1,35 @@
+import { expect, it } from 'vitest'
+import { History } from './history.ts'
+
+/** `survivors`: one letter for each, by the writer of the copy. */
+function returned(survivors: Record<string, string>): History {
+  const history = new History()
+  for (const [writer, ids] of Object.entries(survivors)) {
+    const name = JSON.stringify({ writer, survivors: ids.split(''), departed: [], active: [] })
+    history.learn({ kind: 'Copy', name, at: 10 })
+  }
+  return history
+}
+
+it.each([
+  [{ a: '' }, 'a'],
+  [{ a: 'b' }, ''],
+  [{ a: 'b', b: 'a' }, 'ab'],
+  [{ a: 'b', b: 'c' }, ''],
+  [{ a: 'x', b: '' }, 'b'],
+  [{ a: 'xm' }, 'a'],
+])('of the copies %j, confirms "%s" while m is a member', (copies, expected) => {
+  const confirmed = returned(copies).confirm((id) => id === 'm')
+
+  expect(confirmed.map(({ writer }) => writer).join('')).toBe(expected)
+})
+
+it('reports an unconfirmed copy once before it forgets it', () => {
+  const history = returned({ a: 'b' })
+  history.learn({ kind: 'Outlived', name: 'c', at: 10 })
+  expect(history.forgetBefore(20)).toEqual([])
+  expect([9, 10, 11].map((at) => history.overdue(at).length)).toEqual([0, 1, 0])
+  expect(history.forgetBefore(20)).toHaveLength(1)
+
+  expect([...history.facts()]).toEqual([])
+})
