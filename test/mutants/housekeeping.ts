@@ -198,4 +198,18 @@ export const housekeepingMutants: readonly Mutant[] = [
     replacement: 'outlivedMs >= 0',
     ...tested,
   },
+  {
+    name: 'housekeeping: ids are dropped while a copy of an earlier release is valid',
+    file: replicator('housekeeping/housekeeping'),
+    search: "outlivedAt.has('')",
+    replacement: "outlivedAt.has('?')",
+    ...tested,
+  },
+  {
+    name: 'housekeeping: ids that an earlier release brings back stay',
+    file: replicator('housekeeping/housekeeping'),
+    search: 'this.#history.forgottenAt.keys()',
+    replacement: '[]',
+    ...tested,
+  },
 ]

@@ -3,9 +3,10 @@ import {
   GCounterKey,
   LWWMapKey,
   ORSetKey,
+  PNCounterMapKey,
   type ReplicatorSettings,
 } from '@troupe/replicator'
-import type { BoundedCounter, LWWMap } from '@troupe/crdt'
+import { type BoundedCounter, encodeState, type LWWMap, type PNCounterMap } from '@troupe/crdt'
 import { MemoryStore } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
@@ -420,6 +421,41 @@ describe('removals', { tags: 'long' }, () => {
 
     expect([seen[0], seen[2]]).toEqual(['1 DataDeleted', '0 UpdateSuccess'])
   })
+
+  it.each(['wrote', 'loads'])(
+    'of a departed id hold against a copy that an earlier release %s',
+    async (verb) => {
+      let isEarlier = verb === 'wrote'
+      await using cluster = await replicatedCluster({
+        replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 100_000 }),
+        settings: ({ name }) => ({
+          disabledFeatures: name === 'b' && isEarlier ? ['ReplicaAges'] : [],
+        }),
+      })
+      const [a, b, c] = cluster.nodes
+      const Likes = PNCounterMapKey.create<string>('likes')
+      const like = (node: SimulatedNode) =>
+        cluster.run(dataOf(node).update(Likes, (likes) => likes.increment('ada')))
+      const { self: departed } = dataOf(c)
+      await like(c)
+      await Promise.all([b.stop(), c.stop()])
+      b.crash({ losesDisk: true })
+      await start(cluster, b)
+      await cluster.clock.advance('120s')
+      await b.stop()
+      await cluster.clock.advance('60s')
+      await like(a)
+      isEarlier = !isEarlier
+      await start(cluster, b)
+      await cluster.clock.advance('5s')
+      await b.stop()
+      await cluster.clock.advance('160s')
+
+      const likes = dataOf(a).read(Likes) as PNCounterMap<string>
+      expect(likes.get('ada')).toBe(2)
+      expect(new TextDecoder().decode(encodeState(likes))).not.toContain(departed)
+    },
+  )
 
   it('from a set hold against a stored copy, long after the author of the element has left', async () => {
     await using cluster = await replicatedCluster({

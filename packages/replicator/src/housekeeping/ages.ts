@@ -22,6 +22,8 @@ export const AGE_KINDS = [
   'Expires',
   /** A stored copy has returned and is not confirmed yet. The name is a `Copy` as JSON; see `History`. */
   'Copy',
+  /** The named remnant was dropped from the values, but stored copies may still have it. */
+  'Forgotten',
 ] as const
 
 /** What housekeeping must remember beyond the life of a process. `at` is on this node's monotonic clock. */

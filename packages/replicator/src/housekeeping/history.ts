@@ -18,7 +18,12 @@ type Returned = Copy & { readonly fact: Fact; isOverdue?: true }
  */
 export class History {
   readonly outlivedAt: Map<string, number> = new Map()
-  readonly #expiresAt = new Map<string, number>()
+  readonly forgottenAt: Map<string, number> = new Map()
+  readonly #times = new Map<Fact['kind'], Map<string, number>>([
+    ['Outlived', this.outlivedAt],
+    ['Expires', new Map()],
+    ['Forgotten', this.forgottenAt],
+  ])
   /** The unconfirmed copies, by writer. */
   readonly #copies = new Map<string, Returned>()
 
@@ -28,8 +33,8 @@ export class History {
       const copy = JSON.parse(name) as Copy
       if (!this.#copies.has(copy.writer)) this.#copies.set(copy.writer, { ...copy, fact })
     } else {
-      const times = kind === 'Outlived' ? this.outlivedAt : this.#expiresAt
-      times.set(name, Math.max(times.get(name) ?? at, at))
+      const times = this.#times.get(kind)
+      times?.set(name, Math.max(times.get(name) ?? at, at))
     }
   }
 
@@ -53,7 +58,7 @@ export class History {
 
   /** Returns the copies that were never confirmed. */
   forgetBefore(before: number): readonly Copy[] {
-    for (const times of [this.outlivedAt, this.#expiresAt])
+    for (const times of this.#times.values())
       for (const [name, at] of times) if (at < before) times.delete(name)
     return this.#remove(({ fact, isOverdue }) => isOverdue === true && fact.at < before)
   }
@@ -65,8 +70,8 @@ export class History {
   }
 
   *facts(): Generator<Fact> {
-    for (const [name, at] of this.outlivedAt) yield { kind: 'Outlived', name, at }
-    for (const [name, at] of this.#expiresAt) yield { kind: 'Expires', name, at }
+    for (const [kind, times] of this.#times)
+      for (const [name, at] of times) yield { kind, name, at }
     for (const { fact } of this.#copies.values()) yield fact
   }
 }

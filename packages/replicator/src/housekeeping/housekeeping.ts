@@ -170,6 +170,8 @@ export class Housekeeping {
     if (!this.#env.sharesAges(node)) {
       this.#expiry.used('', now)
       this.#withoutAges.add(node.uid)
+      // Its stored copy may have brought these back.
+      for (const name of this.#history.forgottenAt.keys()) this.#pruning.inherit(name, Infinity)
     }
     if (this.#caughtUp.has(nodeKey(node))) return
     this.#caughtUp.set(nodeKey(node), node)
@@ -291,8 +293,7 @@ export class Housekeeping {
     } else if (kind === 'Deleted') {
       const entry = this.#table.find(name)
       if (entry?.isDeleted === true) entry.changedAt = Math.min(entry.changedAt, at)
-    } else if (kind !== 'HandedOver' && !this.isMember(name))
-      this.#history.learn({ kind, name, at })
+    } else if (!this.isMember(name)) this.#history.learn({ kind, name, at })
   }
 
   /** Like `#replicas`, this includes the members, which may be gone before the receiver has seen them. */
@@ -436,7 +437,10 @@ export class Housekeeping {
     if (step === 'Forget' || step === 'Forgotten') {
       const replicas = replicasByType(names)
       this.values.forget((type) => replicas.get(type))
-      if (step === 'Forgotten') for (const name of names) this.#pruning.forgotten(name)
+      for (const name of step === 'Forgotten' ? names : []) {
+        this.#pruning.forgotten(name)
+        if (this.#durable !== undefined) this.#history.forgottenAt.set(name, now)
+      }
       this.#store()
       return { round, refused: [], leftOver: [] }
     }
