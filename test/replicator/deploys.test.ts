@@ -273,6 +273,28 @@ describe('the rights of a bounded counter', () => {
     expect(rightsOf(a, b, c)).toEqual([40, 0, 0])
   })
 
+  it(
+    'do not wait for the copy of a member that was removed while a node was joining',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({
+        seedNodes,
+        replicator: durable({ pruneAfterMs: 10_000 }),
+      })
+      const [a, b, c] = cluster.nodes
+      await cluster.run(dataOf(a).update(Stock, (stock) => stock.increment(100)))
+      await b.stop()
+      c.crash()
+      await start(cluster, b)
+      await cluster.clock.advance('5s')
+      for (const node of [a, b]) node.crash()
+      for (const node of [a, b]) await start(cluster, node)
+      await cluster.clock.advance('45s')
+
+      expect(rightsOf(a, b)).toEqual([100, 0])
+    },
+  )
+
   it('pass on if all nodes stop together and only one returns', async () => {
     await using cluster = await replicatedCluster({
       seedNodes,

@@ -629,7 +629,7 @@ export class Replicator {
     const node = others[this.#env.below(others.length)]
     if (node === undefined) return
     // A second member would send everything too. A WeaklyUp node has no other way to get the data.
-    if (!this.#catchUp.mayCompareWith(nodeKey(node)) && !this.members.isWeaklyUp) return
+    if (!this.#catchUp.mayCompareWith(nodeKey(node)) && this.members.status !== 'WeaklyUp') return
     this.counters.repairRounds++
     this.#repair.begin(nodeKey(node), false)
   }

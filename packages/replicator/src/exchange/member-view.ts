@@ -188,8 +188,9 @@ export class MemberView {
     return counts(this.#members.get(this.#self))
   }
 
-  get isWeaklyUp(): boolean {
-    return this.#members.get(this.#self)?.status === 'WeaklyUp'
+  /** This node's own status. */
+  get status(): Member['status'] | undefined {
+    return this.#members.get(this.#self)?.status
   }
 
   /** It has the lowest address of all members, so it is the one that does what one has to do for all. */

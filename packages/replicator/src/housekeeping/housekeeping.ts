@@ -146,7 +146,8 @@ export class Housekeeping {
       if (!this.#handedOver.delete(change.node)) this.#expiry.used('', this.#env.now())
       if (this.#withoutAges.delete(change.uid)) this.#history.outlivedAt.set('', this.#env.now())
       // A node that is downed or exiting itself cannot tell which of the two ends first.
-      if (this.#members.isMember) {
+      const { isMember, status } = this.#members
+      if (isMember || status === 'Joining' || status === 'WeaklyUp') {
         this.#survivors.delete(change.uid)
         if (this.#runningSince < Infinity) this.#history.outlivedAt.set(change.uid, this.#env.now())
       }
