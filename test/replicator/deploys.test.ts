@@ -3,18 +3,24 @@ import {
   GCounterKey,
   LWWMapKey,
   ORSetKey,
+  PNCounterMapKey,
   type ReplicatorSettings,
 } from '@troupe/replicator'
-import type { LWWMap } from '@troupe/crdt'
+import { type BoundedCounter, encodeState, type LWWMap, type PNCounterMap } from '@troupe/crdt'
 import { MemoryStore } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { dataOf, replicatedCluster } from './fixture.ts'
+import { three } from './machines.ts'
 
 const Session = GCounterKey.create('session-1')
 const Stock = BoundedCounterKey.create('stock')
 const expiring = { expireAfterMs: { 's*': 60_000 } }
 const keysOf = (node: SimulatedNode) => [...dataOf(node).keys()]
+const rightsOf = (...nodes: SimulatedNode[]) =>
+  nodes.map((node) => dataOf(node).read(Stock)?.rights)
+/** Lets the first node form a cluster alone. */
+const seedNodes = () => Promise.resolve(['a:2551'])
 const durable =
   (settings: Partial<ReplicatorSettings>) =>
   ({ disk }: SimulatedNode) => ({
@@ -118,6 +124,48 @@ describe('expiry', () => {
     expect(keysOf(b)).toEqual([])
   })
 
+  it.each(['a restart of all nodes', 'a rollback of the setting', 'a failed start', 'a late join'])(
+    'is not undone by the store of a crashed node after %s',
+    { tags: 'long' },
+    async (event) => {
+      let settings: Partial<ReplicatorSettings> = expiring
+      await using cluster = await replicatedCluster({
+        nodes: 2,
+        replicator: (node) => durable(settings)(node),
+      })
+      const [a, b] = cluster.nodes
+      await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
+      await cluster.run(dataOf(a).update(GCounterKey.create('views'), (hits) => hits.increment()))
+      await cluster.clock.advance('1s')
+      b.crash()
+      cluster.network.partition([a], [b])
+      if (event === 'a failed start' || event === 'a late join') await b.start()
+      await cluster.clock.advance('110s')
+      expect(keysOf(a)).toEqual(['views'])
+      if (event === 'a failed start') b.crash()
+      if (event === 'a rollback of the setting') settings = {}
+      if (event === 'a restart of all nodes') a.crash()
+      cluster.network.heal()
+      await cluster.form()
+      await cluster.clock.advance('5s')
+
+      expect([a, b].map(keysOf)).toEqual([['views'], ['views']])
+    },
+  )
+
+  it('spares a fresh key that only the store of a crashed node has', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+    const [a, b] = cluster.nodes
+    cluster.network.partition([a], [b])
+    await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+    b.crash()
+    cluster.network.heal()
+    await start(cluster, b)
+    await cluster.clock.advance('5s')
+
+    expect(keysOf(a)).toEqual([Session.name])
+  })
+
   it('hides no stored key from a program that uses it right at start', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
@@ -197,6 +245,150 @@ describe('the rights of a bounded counter', () => {
     expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([0, 0])
   })
 
+  it.each([
+    ['its own', 0],
+    ["another member's", 1],
+  ] as const)('are not taken from a stale copy that shows them as %s', async (_, holder) => {
+    await using cluster = await replicatedCluster({
+      seedNodes,
+      replicator: durable({ pruneAfterMs: 10_000 }),
+    })
+    const [a, b, c] = cluster.nodes
+    await cluster.run(dataOf(cluster.nodes[holder]).update(Stock, (stock) => stock.increment(100)))
+    await cluster.clock.advance('1s')
+    a.crash()
+    await cluster.clock.until(() => rightsOf(b)[0] === 100, '2m')
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.decrement(60)))
+    for (const node of [b, c]) node.crash()
+    // The second process must inherit the doubt.
+    for (let i = 0; i < 2; i++) {
+      a.crash()
+      await start(cluster, a)
+      await cluster.clock.advance('45s')
+      expect(rightsOf(a)).toEqual([0])
+    }
+    await cluster.form()
+    await cluster.clock.advance('45s')
+
+    expect(rightsOf(a, b, c)).toEqual([40, 0, 0])
+  })
+
+  it(
+    'do not wait for the copy of a member that was removed while a node was joining',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await replicatedCluster({
+        seedNodes,
+        replicator: durable({ pruneAfterMs: 10_000 }),
+      })
+      const [a, b, c] = cluster.nodes
+      await cluster.run(dataOf(a).update(Stock, (stock) => stock.increment(100)))
+      await b.stop()
+      c.crash()
+      await start(cluster, b)
+      await cluster.clock.advance('5s')
+      for (const node of [a, b]) node.crash()
+      for (const node of [a, b]) await start(cluster, node)
+      await cluster.clock.advance('45s')
+
+      expect(rightsOf(a, b)).toEqual([100, 0])
+    },
+  )
+
+  it('pass on if all nodes stop together and only one returns', async () => {
+    await using cluster = await replicatedCluster({
+      seedNodes,
+      replicator: durable({ pruneAfterMs: 10_000 }),
+    })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+    await Promise.all(cluster.nodes.map((node) => node.stop()))
+    await start(cluster, a)
+    await cluster.clock.advance('45s')
+
+    expect(rightsOf(a)).toEqual([100])
+  })
+
+  it.each(['a handover', 'a handover to an earlier release', 'a grant'])(
+    'are not doubled by %s that reached only the store',
+    { tags: 'long' },
+    async (transfer) => {
+      await using cluster = await replicatedCluster({
+        replicator: durable({ pruneAfterMs: 10_000 }),
+        settings: ({ name }) => ({
+          disabledFeatures: name === 'c' && transfer.endsWith('release') ? ['ReplicaAges'] : [],
+        }),
+      })
+      const [a, b, c] = cluster.nodes
+      const cut = () => void cluster.network.partition([a, c], [b])
+      await c.stop()
+      await start(cluster, c)
+      await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+      await cluster.clock.advance('1s')
+      dataOf(b).subscribe(Stock, ({ value }) => value.rights === 0 && cut())
+      if (transfer === 'a grant') {
+        await cluster.run(dataOf(b).update(Stock, (stock) => stock.transfer(dataOf(c).self, 100)))
+        b.crash()
+      } else await b.stop()
+      await cluster.clock.until(() => rightsOf(a)[0] === 100, '2m')
+      await cluster.run(dataOf(a).update(Stock, (stock) => stock.decrement(60)))
+      const seen = new Set<number>()
+      dataOf(c).subscribe(Stock, ({ value }) => seen.add(value.rights))
+      cluster.network.heal()
+      await start(cluster, b)
+      await cluster.clock.advance('40s')
+
+      expect([...seen]).toEqual([0])
+      expect(rightsOf(a, b, c)).toEqual([40, 0, 0])
+    },
+  )
+
+  it('in a durable key are not handed to an earlier release, which would keep a surplus', async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 2,
+      replicator: durable({}),
+      settings: { disabledFeatures: ['ReplicaAges'] },
+    })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+    await b.stop()
+
+    expect(rightsOf(a)).toEqual([0])
+  })
+
+  it('of a retired replica go to the node that retired it', async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 2,
+      replicator: { pruneAfterMs: 20_000 },
+    })
+    const [a, b] = cluster.nodes
+    await cluster.run(
+      dataOf(a).update(Stock, (stock) => [stock.increment(100), stock.transfer('till', 70)]),
+    )
+    dataOf(b).retire('till')
+    await cluster.clock.advance('50s')
+
+    expect(rightsOf(a, b)).toEqual([30, 70])
+  })
+
+  it('are not taken over by a leader that has just been cut off', () => {
+    const { nodes, a, b, c } = three({ pruneAfterMs: 1_000 })
+    c.update(Stock, (stock) => stock.increment(100))
+    nodes.deliver()
+    nodes.members([
+      [a, 'Up'],
+      [b, 'Up'],
+    ])
+    const rights = [true, true, true, false].map((isCut) => {
+      nodes.loses = () => isCut
+      a.replicator.housekeepingTick({ leads: true, isQuiet: true })
+      nodes.advance(30_000)
+      return (a.replicator.table.find(Stock.name)!.value as BoundedCounter).rights
+    })
+
+    expect(rights).toEqual([0, 0, 0, 100])
+  })
+
   it('do not go to a member without a replicator', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
@@ -251,6 +443,41 @@ describe('removals', { tags: 'long' }, () => {
 
     expect([seen[0], seen[2]]).toEqual(['1 DataDeleted', '0 UpdateSuccess'])
   })
+
+  it.each(['wrote', 'loads'])(
+    'of a departed id hold against a copy that an earlier release %s',
+    async (verb) => {
+      let isEarlier = verb === 'wrote'
+      await using cluster = await replicatedCluster({
+        replicator: durable({ pruneAfterMs: 10_000, tombstoneMs: 100_000 }),
+        settings: ({ name }) => ({
+          disabledFeatures: name === 'b' && isEarlier ? ['ReplicaAges'] : [],
+        }),
+      })
+      const [a, b, c] = cluster.nodes
+      const Likes = PNCounterMapKey.create<string>('likes')
+      const like = (node: SimulatedNode) =>
+        cluster.run(dataOf(node).update(Likes, (likes) => likes.increment('ada')))
+      const { self: departed } = dataOf(c)
+      await like(c)
+      await Promise.all([b.stop(), c.stop()])
+      b.crash({ losesDisk: true })
+      await start(cluster, b)
+      await cluster.clock.advance('120s')
+      await b.stop()
+      await cluster.clock.advance('60s')
+      await like(a)
+      isEarlier = !isEarlier
+      await start(cluster, b)
+      await cluster.clock.advance('5s')
+      await b.stop()
+      await cluster.clock.advance('160s')
+
+      const likes = dataOf(a).read(Likes) as PNCounterMap<string>
+      expect(likes.get('ada')).toBe(2)
+      expect(new TextDecoder().decode(encodeState(likes))).not.toContain(departed)
+    },
+  )
 
   it('from a set hold against a stored copy, long after the author of the element has left', async () => {
     await using cluster = await replicatedCluster({

@@ -51,7 +51,7 @@ function comingBack(aliveAt: number, names: readonly string[], now: () => number
   const table = tableOf('now', (entry) => keys.changed(entry))
   const env = {
     self: { uid: 'now' },
-    settings: { tombstoneMs: DAY },
+    settings: { expireAfterMs: {}, tombstoneMs: DAY },
     timers: { start: () => {}, cancel: () => {} },
     log: { error: () => {} },
     now,
@@ -59,7 +59,10 @@ function comingBack(aliveAt: number, names: readonly string[], now: () => number
     soon: () => {},
   } as unknown as Environment
   const keys: DurableKeys = new DurableKeys(env, table, { keys: ['*'], store })
-  const recovery = new Recovery({ ...env, timers }, table, keys, { forget: () => {} })
+  const recovery = new Recovery({ ...env, timers }, table, keys, {
+    forget: () => {},
+    written: () => {},
+  })
   return { disk, store, table, keys, pauses, recovery }
 }
 
