@@ -31,7 +31,7 @@ export const exploringMutants: readonly Mutant[] = [
   {
     name: 'exploring: the scenario resumes during a crash',
     file: run,
-    search: 'restart && cluster.run(restart)',
+    search: 'cluster.run(restart)',
     replacement: 'undefined',
     tests: explore,
   },

@@ -54,14 +54,14 @@ export const lifecycleMutants: readonly Mutant[] = [
   {
     name: 'lifecycle: a failed entity takes messages while it closes',
     file: 'packages/sharding/src/region/entity-host.ts',
-    search: 'lastResource(entity.ref) !== undefined',
+    search: 'holdsResource(entity.ref)',
     replacement: 'false',
     tests: ['test/sharding/resources'],
   },
   {
     name: 'lifecycle: a failed singleton takes messages while it closes',
     file: 'packages/cluster/src/singleton/singleton-manager-actor.ts',
-    search: 'lastResource(self as ActorCell) !== undefined',
+    search: 'holdsResource(self as ActorCell)',
     replacement: 'false',
     tests: ['test/sharding/resources'],
   },

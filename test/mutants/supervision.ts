@@ -176,8 +176,8 @@ export const supervisionMutants: readonly Mutant[] = [
   {
     name: 'interceptors outside of the strategy miss the start after a restart',
     file: lifecycle,
-    search: 'cell.install(initial, true)',
-    replacement: 'cell.install(initial)',
+    search: 'cell.install(layer.initial, true)',
+    replacement: 'cell.install(layer.initial)',
     tests: ['test/actor/interceptors', 'test/actor/built-in'],
   },
   {

@@ -41,8 +41,16 @@ async function fixture(kind: string, closeMs: number, passivateAfterMs = 600_000
     nodes: 2,
     logger: () => logs.logger,
     start({ name, system }) {
-      const behavior = () => holder(name, system)
-      if (kind === 'singleton')
+      const parent = Behaviors.setup<Command>((context) => {
+        const child = context.spawn(holder(name, system))
+        return Behaviors.receive((message) => {
+          if (message.type === 'Fail') throw new Error('bad message')
+          child.tell(message)
+          return Behaviors.same
+        })
+      })
+      const behavior = () => (kind.endsWith('child') ? parent : holder(name, system))
+      if (kind.startsWith('singleton'))
         refs.set(name, ClusterSingleton.get(system).init({ name: 'device', behavior }))
       else {
         const type = EntityType.create('device', behavior)
@@ -74,7 +82,7 @@ async function fixture(kind: string, closeMs: number, passivateAfterMs = 600_000
 
 const IN_TURN = ['open', 'closing', 'closed', 'open']
 
-describe.each(['entity', 'singleton'])('%s', (kind) => {
+describe.each(['entity', 'singleton', 'entity child', 'singleton child'])('%s', (kind) => {
   it.each([2_000, 28_000])(
     'opens on the next node only after a close of %i ms',
     async (closeMs) => {

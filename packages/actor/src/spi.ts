@@ -16,7 +16,7 @@ export {
   type Kind,
   kindOf,
 } from './cell/behavior-kind.ts'
-export { lastResource } from './cell/resource.ts'
+export { holdsResource } from './cell/resource.ts'
 export { predecessorsOf } from './refs/succession.ts'
 export { FunctionRef } from './refs/function-ref.ts'
 export { internal, type InternalRef, type LocalRef, printAsText } from './refs/internal-ref.ts'

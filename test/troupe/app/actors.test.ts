@@ -4,6 +4,7 @@ import { ClusterSingleton } from 'troupe/cluster'
 import { GCounterKey } from 'troupe/replicator'
 import { type EntityRef, EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
+import { CapturedLogs } from 'troupe/testkit'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 
 type Command = { type: 'Count'; replyTo: ActorRef<string> } | { type: 'Fail' }
@@ -49,6 +50,32 @@ describe('actor()', () => {
     ref.tell({ type: 'Fail' })
     expect(await t.run(count(ref))).toBe('a1')
     expect(t.clock.now() - failedAt).toBeGreaterThanOrEqual(100)
+  })
+
+  it('doubles its pause only for failures in a row', async () => {
+    await using t = await testApp(app, { nodes: 1, logger: new CapturedLogs().logger })
+    const ref = refOf(t.nodes[0], Local)
+    async function timeOfFailures(between: () => void) {
+      const startedAt = t.clock.now()
+      for (let i = 0; i < 6; i++, between()) ref.tell({ type: 'Fail' })
+      await count(ref)
+      return t.clock.now() - startedAt
+    }
+    const replyTo = t.nodes[0].system.ignoreRef
+    expect(await timeOfFailures(() => ref.tell({ type: 'Count', replyTo }))).toBeLessThan(800)
+    expect(await timeOfFailures(() => {})).toBeGreaterThan(6_000)
+  })
+
+  it('bounds its mailbox on request, and warns of a backlog that a stop drops', async () => {
+    const hanging = Behaviors.receive<Command>(() => new Promise(() => {}))
+    const Slow = actor('slow', () => hanging, { mailboxCapacity: 2 })
+    const logs = new CapturedLogs()
+    await using t = await testApp({ ...app, actors: [Slow] }, { nodes: 1, logger: logs.logger })
+    const ref = refOf(t.nodes[0], Slow)
+    for (let i = 0; i < 2; i++) ref.tell({ type: 'Fail' })
+    await expect(count(ref)).rejects.toMatchObject({ code: 'MAILBOX_FULL' })
+    await t.nodes[0].leave()
+    expect(logs.matching({ pattern: /did not finish its mailbox/ })).toHaveLength(1)
   })
 
   it('starts after the dependencies, and replies to setup', async () => {
@@ -148,7 +175,7 @@ describe('actor()', () => {
 
   it('gives no shard to a release that fails in setup', async () => {
     await using t = await testApp(app)
-    const ids = [...'uvwxyz']
+    const ids = 'uvwxyz'.split('')
     const countAll = () => Promise.all(ids.map((id) => count(t.client.byKey(id))))
     await t.nodes[2].leave()
     await countAll()

@@ -21,6 +21,8 @@ export interface SupervisionLayer {
   readonly type: 'Supervision'
   readonly errorClass: ErrorClass | undefined
   readonly decision: RestartDecision
+  /** Under the default strategy: the head of the mailbox at the last restart. */
+  firstEntry?: unknown
   /** Where a restart begins again. */
   readonly initial: Kind
 }

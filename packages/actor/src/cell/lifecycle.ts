@@ -3,7 +3,7 @@ import { typeOf } from '../dead-letters.ts'
 import { ActorError, onRejection } from '../errors.ts'
 import { reportedOf } from '../fault-tolerance/reported-error.ts'
 import { type Decision, RestartDecision } from '../fault-tolerance/restart-decision.ts'
-import { drainMailbox, dropEntry } from '../mailbox/mailbox.ts'
+import { drainMailbox, dropEntry, nextEntry } from '../mailbox/mailbox.ts'
 import { messageIn, type Special } from '../mailbox/special.ts'
 import { timerTask } from '../platform.ts'
 import { Failure, SystemMessage } from '../refs/internal-ref.ts'
@@ -200,6 +200,10 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
   while (index >= 0 && !matches(layers[index], error)) index--
   const layer = layers[index] as SupervisionLayer | undefined
   const { platform } = system
+  // In a backlog, bad messages follow each other without the quiet time that resets a backoff.
+  const first = layer?.firstEntry
+  if (first !== undefined && isStarted(cell) && messageIn(first) !== messageIn(message))
+    layer?.decision.recovered()
   const decision: Decision =
     layer === undefined
       ? { type: 'Stop', logLevel: 'error' }
@@ -318,13 +322,14 @@ function goOn(cell: ActorCell): void {
     const resource = lastResource(cell, extras.restarting)
     if (resource !== undefined) return resource.close()
     if (extras.pausing) return
-    const initial = extras.restarting?.initial
+    const layer = extras.restarting
     extras.restarting = undefined
     release(cell, extras)
     // The fresh behavior knows nothing of what its predecessor put aside; what stands around it keeps the stash.
     cell.putBack(extras.stash?.drain() ?? [])
+    if (layer?.decision.isDefault) layer.firstEntry = nextEntry(cell)
     // A failure of the fresh start is a failure like any other: the same layer decides again.
-    if (initial !== undefined) cell.install(initial, true)
+    if (layer !== undefined) cell.install(layer.initial, true)
   }
 }
 

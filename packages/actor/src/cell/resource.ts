@@ -102,3 +102,11 @@ export function lastResource({ extras }: ActorCell, supervisor?: Layer): Resourc
   const last = extras?.layers?.findLast((each) => each.type === 'Resource' || each === supervisor)
   return last?.type === 'Resource' ? last : undefined
 }
+
+/** Whether a stop of the cell has to wait for a resource, its own or a descendant's. */
+export function holdsResource(cell: ActorCell): boolean {
+  if (lastResource(cell) !== undefined) return true
+  for (const child of cell.extras?.children?.values() ?? [])
+    if (holdsResource(child as ActorCell)) return true
+  return false
+}

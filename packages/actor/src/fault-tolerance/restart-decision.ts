@@ -24,9 +24,19 @@ export class RestartDecision {
     this.#strategy = strategy
   }
 
-  /** False if the strategy has given up, or if the runtime has added it, as it does for an `actor()`. */
+  /** Whether the runtime has added the strategy, as it does for an `actor()`. */
+  get isDefault(): boolean {
+    return 'isDefault' in this.#strategy
+  }
+
+  /** The actor has handled a message since its restart, so its next failure is not one in a row. */
+  recovered(): void {
+    this.#restarts = 0
+  }
+
+  /** False for the default strategy, and for one that has given up. */
   isChosen({ type }: Decision): boolean {
-    return !('isDefault' in this.#strategy) && (type !== 'Stop' || this.#strategy.type === 'Stop')
+    return !this.isDefault && (type !== 'Stop' || this.#strategy.type === 'Stop')
   }
 
   /** True when it was made for the same strategy, or for one with the same settings. */

@@ -14,6 +14,14 @@ export function mailboxSize({ first, queue }: ActorCell): number {
   return (queue === null ? 0 : queue.size) + (first === undefined ? 0 : 1)
 }
 
+/** The entry that the cell handles next, if there is one. */
+export function nextEntry({ first, queue }: ActorCell): unknown {
+  if (first !== undefined) return first
+  const next = queue?.take()
+  if (next !== undefined) queue?.pushFront(next)
+  return next
+}
+
 /**
  * Holds no more than `capacity` messages from now on, unless whoever started the actor has set a bound.
  * Of those that came before, the newest are dropped if there are more.

@@ -5,7 +5,7 @@ import {
   gated,
   internal,
   isBusy,
-  lastResource,
+  holdsResource,
   mailboxSize,
   stopAfterMailbox,
 } from '@troupe/actor/spi'
@@ -247,7 +247,7 @@ class Driver<M> {
     const instance = Behaviors.setup<M>(() => this.#singleton.behavior({ epoch }))
     // While a failed instance closes its resource, proxies buffer for the next one.
     const stopping = ({ self }: ActorContext<M>): void => {
-      if (lastResource(self as ActorCell) !== undefined) this.#announceGone()
+      if (holdsResource(self as ActorCell)) this.#announceGone()
     }
     const behavior = gated(instance, { ...this.#held.gatekeeper, stopping })
     const ref = this.#context.spawn(behavior, `${this.#singleton.instanceName}-${epoch}`)

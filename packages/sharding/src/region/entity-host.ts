@@ -6,7 +6,7 @@ import {
   type Gatekeeper,
   internal,
   isBusy,
-  lastResource,
+  holdsResource,
   SparingLog,
   nameFor,
   type ActorTimer,
@@ -461,7 +461,7 @@ export class EntityHost<M> {
     const entity = this.#entities.ofActor(ref)
     const ending = entity?.ending
     // While an entity that stopped by itself closes its resource, new messages wait for the next one.
-    if (entity !== undefined && lastResource(entity.ref) !== undefined) this.#end(entity, 'Idle')
+    if (entity !== undefined && holdsResource(entity.ref)) this.#end(entity, 'Idle')
     if (entity === undefined || this.#type.isDaemon === true || ending?.stopping() !== true) return
     const cell = entity.ref
     const { cause, isStopped, isAbandoned } = ending

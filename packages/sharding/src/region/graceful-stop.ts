@@ -1,7 +1,7 @@
 import {
   type Gate,
   isBusy,
-  lastResource,
+  holdsResource,
   Special,
   stopAfterMailbox,
   tellLast,
@@ -78,8 +78,7 @@ export class GracefulStop implements Gate {
     const stashed = hasBacklog ? Infinity : (extras?.stash?.size ?? 0)
     if ((hasBacklog && isWorking) || stashed < this.#stashedMin) this.#progressAt = now
     // Closing a resource has a time limit of its own.
-    if (extras?.held === 'Stopping' && lastResource(this.#cell) !== undefined)
-      this.#progressAt = now
+    if (extras?.held === 'Stopping' && holdsResource(this.#cell)) this.#progressAt = now
     this.#stashedMin = Math.min(stashed, this.#stashedMin)
     // These may pipe in an endless loop, which must not hold up their successor.
     const isUrgent = this.#type.isDaemon === true || (this.cause === 'Wish' && isAwaited)

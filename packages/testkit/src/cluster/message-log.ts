@@ -176,14 +176,18 @@ export class MessageLog {
     this.#explained.add(error)
     const { message, stack } = error
     const entries = this.#entries.slice(Math.max(this.#first, this.#entries.length - last))
+    const failed = section('actors that have failed:', this.#failed.lines)
+    const messages = section('last messages, oldest first:', lastLines(entries, this.now()))
+    // A test may compare the whole text of an ask that has nothing else to report.
+    const isPlainAsk = error.name === 'ActorError' && failed.length + messages.length === 0
+    const ends = isPlainAsk
+      ? []
+      : this.#ends.map(({ at, text }) => `${ago(at, this.now())}  ${text}`)
     const report = [
       message,
-      ...section('actors that have failed:', this.#failed.lines),
-      ...section(
-        'nodes that have gone down:',
-        this.#ends.map(({ at, text }) => `${ago(at, this.now())}  ${text}`),
-      ),
-      ...section('last messages, oldest first:', lastLines(entries, this.now())),
+      ...failed,
+      ...section('nodes that have gone down:', ends),
+      ...messages,
     ].join('\n')
     Object.assign(error, { message: report, stack: stack?.replace(message, () => report) })
     if (hasCause && error.cause === undefined) Object.assign(error, this.#failed.options)

@@ -3,6 +3,8 @@ import {
   type ActorCell,
   internal,
   isBusy,
+  limitMailbox,
+  mailboxSize,
   stopAfterMailbox,
   SystemMessage,
 } from '@troupe/actor/spi'
@@ -11,7 +13,7 @@ import type { ActorDefinition } from '../api/actor.ts'
 import type { NodeContext } from '../api/node-context.ts'
 import type { Timers } from '../timers.ts'
 
-/** With `isDefault`, a test reports the failures that this strategy handles. */
+/** With `isDefault`, a test reports the failures that this strategy handles, and a handled message resets its pause. */
 const RESTART = {
   ...SupervisorStrategy.restartWithBackoff({ minMs: 100, maxMs: 5_000 }),
   isDefault: true,
@@ -31,9 +33,12 @@ export function startActors(
   const { system } = node
   const refs = new Map<string, ActorRef<never>>()
   const local: ActorCell[] = []
-  for (const { name, create, isSingleton } of definitions) {
-    const behavior = (): Behavior<never> =>
-      Behaviors.supervise(Behaviors.setup<never>(() => create(node))).onFailure(RESTART)
+  for (const { name, create, isSingleton, mailboxCapacity } of definitions) {
+    const start = Behaviors.setup<never>((context) => {
+      if (mailboxCapacity !== undefined) limitMailbox(context, mailboxCapacity)
+      return create(node)
+    })
+    const behavior = (): Behavior<never> => Behaviors.supervise(start).onFailure(RESTART)
     const ref = isSingleton
       ? ClusterSingleton.get(system).init({ name, behavior, isAppActor: true })
       : system.systemActorOf(behavior(), name)
@@ -62,6 +67,11 @@ async function stopInReverse(actors: readonly ActorCell[], timers: Timers): Prom
     if (actor.isTerminated) continue
     stopAfterMailbox(actor)
     await until(() => actor.isTerminated, MAILBOX_MS)
+    if (!actor.isTerminated && actor.extras?.held !== 'Stopping')
+      actor.system.log.warn(
+        { actor: actor.path, waiting: mailboxSize(actor) - 1 },
+        'actor did not finish its mailbox in time and is stopped by force; its queued messages become dead letters. Keep its backlog short, or store work that must not be lost',
+      )
     actor.tellSystem(new SystemMessage('Stop'))
     // Closing a resource has its own time limit.
     await until(() => actor.isTerminated, Infinity)

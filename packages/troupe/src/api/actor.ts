@@ -8,6 +8,8 @@ import type { NodeContext } from './node-context.ts'
 export interface ActorOptions {
   /** Runs one instance in the cluster, on its oldest node. Default false: one instance on each node. */
   readonly singleton?: boolean | undefined
+  /** The most messages that wait. Further ones are dropped, and their asks fail with MAILBOX_FULL. Default: no limit. */
+  readonly mailboxCapacity?: number | undefined
 }
 
 /** A result of `actor`. List it in the `actors` of `defineApp`, and get its ref with `refOf`. */
@@ -18,6 +20,8 @@ export interface ActorDefinition<in M> {
   readonly create: (node: NodeContext) => Behavior<M>
   /** Whether the cluster runs one instance, instead of one on each node. */
   readonly isSingleton: boolean
+  /** The most messages that wait, if there is a limit. */
+  readonly mailboxCapacity: number | undefined
 }
 
 /**
@@ -37,8 +41,8 @@ export function actor<M>(
   options: ActorOptions = {},
 ): ActorDefinition<M> {
   checkName(name, 'an actor')
-  checkNames(options, { singleton: true }, TroupeError)
-  const { singleton = false } = options
+  checkNames(options, { singleton: true, mailboxCapacity: true }, TroupeError)
+  const { singleton = false, mailboxCapacity } = options
   if (typeof create !== 'function' || Object(create)[Symbol.toStringTag] === 'AsyncFunction')
     throw invalid(
       `actor ${name} needs a synchronous function that returns a behavior: actor('${name}', () => Behaviors.receive(…)). To await something at its start, use Behaviors.withResource`,
@@ -47,7 +51,14 @@ export function actor<M>(
     throw invalid(`singleton of actor ${name} must be true or false, got ${String(singleton)}`)
   if (isRuntimeName(name, singleton))
     throw invalid(`the name ${name} is reserved for the runtime's own actors; rename the actor`)
-  return { name, create, isSingleton: singleton }
+  if (
+    mailboxCapacity !== undefined &&
+    !(Number.isSafeInteger(mailboxCapacity) && mailboxCapacity >= 1)
+  )
+    throw invalid(
+      `mailboxCapacity of actor ${name} must be a whole number of at least 1, got ${mailboxCapacity}`,
+    )
+  return { name, create, isSingleton: singleton, mailboxCapacity }
 }
 
 export function isActorDefinition(value: unknown): value is ActorDefinition<never> {

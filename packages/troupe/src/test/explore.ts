@@ -23,9 +23,9 @@ export interface ExploreAppOptions<Deps = unknown> extends Omit<
    * The messages that get the faults, as for `intercept`. By default `crash` applies to every message, and the other
    * faults to the messages between actors that could cross a link. To narrow that, let a predicate require `isDefault`.
    */
-  // oxlint-disable-next-line typescript/no-explicit-any -- a test reads the fields of a message without naming its type
   readonly messages?:
     | MessageFilter
+    // oxlint-disable-next-line typescript/no-explicit-any -- a test reads the fields of a message without naming its type
     | ((sent: SentMessage<any> & { readonly isDefault: boolean }) => boolean)
   /** How long `delay` holds a message. Default 15,000 ms. */
   readonly delayMs?: number
@@ -119,7 +119,7 @@ async function planRuns(
     record: new TestRecord(options, new Set()),
     delayMs,
     limitMs: Infinity,
-    choose(point) {
+    choose(point): undefined {
       const name = `${point.traced.type} to ${point.traced.to}`
       if (point.stage === 'Received') received.push(name)
       try {

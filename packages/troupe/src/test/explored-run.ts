@@ -50,8 +50,13 @@ export async function runScenario(
     const aborted = new Promise<never>((_, reject) => (abort = reject))
     let restart: Promise<void> | undefined
     // The scenario resumes only after the restart, so that it never finds one of `t.nodes` down.
-    const afterRestart = <T>(wait: Promise<T>): Promise<T> =>
-      wait.finally(() => restart && cluster.run(restart))
+    const afterRestart = async <T>(wait: Promise<T>): Promise<T> => {
+      try {
+        return await wait
+      } finally {
+        if (restart !== undefined) await cluster.run(restart)
+      }
+    }
     messages.afterWait = afterRestart
     messages.faults = new SingleFaults(
       {
