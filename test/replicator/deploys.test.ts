@@ -1,6 +1,8 @@
 import {
   BoundedCounterKey,
+  decrementOnDemand,
   GCounterKey,
+  grantOnDemand,
   LWWMapKey,
   ORSetKey,
   PNCounterMapKey,
@@ -153,6 +155,26 @@ describe('expiry', () => {
     },
   )
 
+  it('spares a key that only a crashed node has, written after the setting was removed', async () => {
+    let settings: Partial<ReplicatorSettings> = expiring
+    await using cluster = await replicatedCluster({
+      nodes: 2,
+      replicator: (node) => durable(settings)(node),
+    })
+    const [a, b] = cluster.nodes
+    settings = {}
+    await deploy(cluster)
+    cluster.network.partition([a], [b])
+    await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+    b.crash()
+    await cluster.clock.advance('2m')
+    cluster.network.heal()
+    await start(cluster, b)
+    await cluster.clock.advance('5s')
+
+    expect(keysOf(a)).toEqual([Session.name])
+  })
+
   it('spares a fresh key that only the store of a crashed node has', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
@@ -294,6 +316,35 @@ describe('the rights of a bounded counter', () => {
       expect(rightsOf(a, b)).toEqual([100, 0])
     },
   )
+
+  it('pass on if all nodes crash and a majority returns', async () => {
+    await using cluster = await replicatedCluster({
+      seedNodes,
+      replicator: durable({ pruneAfterMs: 10_000 }),
+    })
+    const [a, b, c] = cluster.nodes
+    await cluster.run(dataOf(c).update(Stock, (stock) => stock.increment(100)))
+    await cluster.clock.advance('1s')
+    cluster.stop()
+    for (const node of [a, b]) await start(cluster, node)
+    await cluster.clock.advance('45s')
+
+    expect(rightsOf(a, b)).toEqual([100, 0])
+  })
+
+  it('are requested from a member before a richer replica that is away', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2 })
+    const [a, b] = cluster.nodes
+    grantOnDemand(dataOf(a), Stock)
+    await cluster.run(
+      dataOf(a).update(Stock, (stock) => [stock.increment(100), stock.transfer('away', 80)]),
+    )
+    await cluster.clock.advance('1s')
+
+    expect(await cluster.run(decrementOnDemand(dataOf(b), Stock, 5, { timeoutMs: 5_000 }))).toBe(
+      true,
+    )
+  })
 
   it('pass on if all nodes stop together and only one returns', async () => {
     await using cluster = await replicatedCluster({

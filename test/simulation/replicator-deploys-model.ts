@@ -125,16 +125,6 @@ export class ShopModel {
     return nodes[rights.indexOf(Math.max(...rights))] as SimulatedNode
   }
 
-  /** The manual's recipe for stranded stock. */
-  freeStock(): Promise<void> {
-    const data = this.#any
-    return this.#confirmed(
-      data.update(Stock, (stock) => {
-        for (const id of stock.activeReplicas()) if (id !== DEVICE) data.retire(id)
-      }),
-    )
-  }
-
   /** What holds whenever the members agree. */
   check(): void {
     expect(this.#early, 'sessions that expired early').toEqual([])

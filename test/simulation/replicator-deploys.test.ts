@@ -30,7 +30,6 @@ async function replaceProcesses(world: Simulation): Promise<void> {
   const processes: string[] = []
   let hasExpiry = true
   let calmSince = 0
-  let hasLostCopy = false
 
   const pick = <T>(items: readonly T[]): T => items[random.below(items.length)] as T
   const running = () => nodes.filter(({ isRunning }) => isRunning)
@@ -125,10 +124,6 @@ async function replaceProcesses(world: Simulation): Promise<void> {
       await clock.advance(random.below(30_000))
       await start(...nodes)
       await stop(...nodes.slice(3))
-      if (lost === undefined) return
-      // Only the operator knows that the lost copy was no newer than the others.
-      hasLostCopy = true
-      await model.freeStock()
     },
     async runStaleCopy() {
       if (!isDurable) return
@@ -189,7 +184,7 @@ async function replaceProcesses(world: Simulation): Promise<void> {
     model.check()
     model.checkExpired(calmSince)
   }
-  await clock.advance(hasLostCopy ? '7m' : '5m')
+  await clock.advance('5m')
   const members = running().map((node) => dataOf(node).self)
   await model.checkAtRest(processes.filter((id) => !members.includes(id)))
 }

@@ -100,12 +100,15 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
   /**
    * Asks others for the right to take away `amount` more: those who have most, as far as it is known
    * here. They give it with `grant`. Asking again before an answer came does not ask for more. Returns
-   * how much was asked for: less than `amount` when there is not as much.
+   * how much was asked for: less than `amount` when there is not as much. Replicas for which `isPreferred`
+   * holds are asked first.
    */
-  request(amount = 1): number {
+  request(amount = 1, isPreferred?: (replica: string) => boolean): number {
     const others = [...this.#rights].filter(([replica]) => replica !== this.#replica)
+    const rank = (replica: string): number => (isPreferred?.(replica) ? 0 : 1)
+    others.sort((a, b) => rank(a[0]) - rank(b[0]) || b[1] - a[1] || (a[0] < b[0] ? -1 : 1))
     let asked = 0
-    for (const [replica, rights] of others.sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1))) {
+    for (const [replica, rights] of others) {
       const part = Math.min(rights, amount - asked)
       if (part <= 0) break
       asked += part

@@ -28,7 +28,10 @@ export async function decrementOnDemand(
 ): Promise<boolean> {
   if (await decrement(data, key, amount)) return true
   if ((data.read(key)?.value ?? 0) < amount) return false
-  await data.update(key, (counter) => counter.request(amount - counter.rights))
+  // A departed member may hold the most rights, and grants none.
+  await data.update(key, (counter) =>
+    counter.request(amount - counter.rights, (id) => data.isPeer(id)),
+  )
   try {
     await data.whenReached(key, ({ rights }) => rights >= amount, { timeoutMs })
   } catch (error) {

@@ -114,6 +114,11 @@ export class DistributedData {
     return this.#replicator.members.awaited.includes(node)
   }
 
+  /** @internal Whether this replica id is that of another member. */
+  isPeer(replica: string): boolean {
+    return this.#replicator.members.others.some(({ uid }) => uid === replica)
+  }
+
   /** @internal Stores the keys with this prefix too, if the node has a durable store. */
   makeDurable(prefix: string): void {
     this.#replicator.durable?.addPrefix(prefix)

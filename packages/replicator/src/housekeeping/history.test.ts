@@ -18,6 +18,9 @@ it.each([
   [{ a: 'b', b: 'c' }, ''],
   [{ a: 'x', b: '' }, 'b'],
   [{ a: 'xm' }, 'a'],
+  [{ a: 'bc', b: 'ac' }, 'ab'],
+  [{ a: 'bc', b: 'c' }, ''],
+  [{ a: 'bcd', b: 'acd' }, ''],
 ])('of the copies %j, confirms "%s" while m is a member', (copies, expected) => {
   const confirmed = returned(copies).confirm((id) => id === 'm')
 

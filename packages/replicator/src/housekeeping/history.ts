@@ -15,6 +15,7 @@ type Returned = Copy & { readonly fact: Fact; isOverdue?: true }
  *
  * After all nodes were down, a copy is *confirmed* when the copies of its survivors have returned, and those of
  * their survivors. No newer copy can exist then, so the counts and rights that it shows are safe to take over.
+ * It is also confirmed by the copies of a majority that went down together with it.
  */
 export class History {
   readonly outlivedAt: Map<string, number> = new Map()
@@ -40,7 +41,10 @@ export class History {
 
   /** Removes and returns the confirmed copies. A survivor that is still a member confirms a copy too. */
   confirm(isMember: (replica: string) => boolean): readonly Copy[] {
-    return this.#remove(({ survivors }) => {
+    return this.#remove(({ writer, survivors }) => {
+      const returned = survivors.flatMap((id) => this.#copies.get(id) ?? [])
+      const isMajority = 2 * (returned.length + 1) > survivors.length + 1
+      if (isMajority && returned.every((copy) => copy.survivors.includes(writer))) return true
       const needed = new Set(survivors)
       for (const id of needed) this.#copies.get(id)?.survivors.forEach((next) => needed.add(next))
       return survivors.some(isMember) || [...needed].every((id) => this.#copies.has(id))
