@@ -61,8 +61,7 @@ describe('a new index', () => {
         if (++writes > 300) await gate
         return await write(change)
       }
-      // The peak depends on the seed: about 120 entities with this one, and 202 with some others.
-      await using t = await testApp(indexed, { store, seed: 2 })
+      await using t = await testApp(indexed, { store })
       await until(t, () => writes > 300)
       const leader = t.nodes.find(({ cluster }) => cluster.state.leader?.uid === cluster.self.uid)
       nodes = nodes.filter(({ name }) => name !== leader?.name)

@@ -85,13 +85,14 @@ export class IndexFiller {
     index: string,
     storeId: string,
     storesMigration = false,
+    timeoutMs: number = VISIT_MS,
   ): Promise<string | undefined> {
     const { type, id } = unqualified(storeId)
     try {
       const reply = await this.#environment.caller
         .ref(type, id)
         .ask<Reply>((replyTo) => ({ type: 'Index', index, storesMigration, replyTo }), {
-          timeoutMs: VISIT_MS,
+          timeoutMs,
         })
       if (reply.type !== 'Failure') return reply.type === 'Retry' ? reply.reason : undefined
       const fields = { entity: type, id, index, reason: reply.message }
@@ -217,7 +218,9 @@ export class IndexFiller {
     const queue = ids.values()
     const work = async (): Promise<void> => {
       for (const id of queue) {
-        const reason = this.#isOver ? 'the node is leaving' : await this.visit(state.index, id)
+        const reason = this.#isOver
+          ? 'the node is leaving'
+          : await this.visit(state.index, id, false, FILL_VISIT_MS)
         if (reason === undefined) state.filled++
         else failures.set(id, reason)
       }
@@ -254,5 +257,7 @@ const FILLING = 'it is being filled in the background; try again later'
 const POLL_MS = 1_000
 const WAIT_MS = 5_000
 const VISIT_MS = 10_000
+/** Outlasts a failover. A visit that times out stays buffered, and would start its entity beside the later ones. */
+const FILL_VISIT_MS = 60_000
 const VISITS_MAX = 64
 const PAGE = 1_000
