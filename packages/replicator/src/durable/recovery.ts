@@ -44,6 +44,8 @@ export class Recovery {
   #isOld = false
   #unsent: ReadonlySet<string> | undefined
   #expiryMsOf: (name: string) => number = () => Infinity
+  /** Leaves out the settings that had ended before the copy was written. */
+  #laterExpiryMsOf: (name: string) => number = () => Infinity
   /** The records of the keys that may have expired, until the key is used or decided on. */
   #unused = new Map<string, SetAside[]>()
   #aside: Iterable<SetAside> = []
@@ -84,6 +86,8 @@ export class Recovery {
       const unused = new Map<string, SetAside[]>()
       this.#unsent = written?.unsent && new Set(written.unsent)
       this.#expiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, written?.ages ?? [])
+      const ofWriter = written?.ages?.filter(({ ageMs }) => ageMs === 0) ?? []
+      this.#laterExpiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, ofWriter)
       await this.#inTurns(records, ([id, bytes]) => {
         const record = decodeRecord(bytes)
         if (this.#isOld || record.type === 'Deletion') aside.push({ ids: [id], record })
@@ -216,8 +220,8 @@ export class Recovery {
   }
 
   #isObsolete(name: string, outlivedMs: number | undefined): boolean {
-    const expiryMs = this.#expiryMsOf(name)
-    if (outlivedMs === undefined || expiryMs === Infinity) return false
+    if (outlivedMs === undefined || this.#expiryMsOf(name) === Infinity) return false
+    const expiryMs = this.#laterExpiryMsOf(name)
     // After a crash, the others expire nothing for a whole period. Until then, a key that they lack was never sent.
     return this.#unsent?.has(name) === false || (outlivedMs >= expiryMs && !this.#table.find(name))
   }

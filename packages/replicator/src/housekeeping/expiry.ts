@@ -75,9 +75,9 @@ export class Expiry {
   }
 }
 
-/** The shortest expiry time of a key under the current setting and that of the process which stored `ages`. */
+/** The shortest expiry time of a key under the current setting and the recent ones in `ages`. */
 export function shortestExpiry(current: AfterMs, ages: readonly Age[]): (name: string) => number {
-  const recent = ages.filter(({ kind, ageMs }) => kind === 'Expires' && ageMs === 0)
+  const recent = ages.filter(({ kind }) => kind === 'Expires')
   const settings = [current, ...recent.map(({ name }) => JSON.parse(name) as AfterMs)]
   const all = settings.map((afterMs) => new Expiry(afterMs, () => undefined))
   // JSON has null for Infinity.
