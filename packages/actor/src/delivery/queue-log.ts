@@ -1,3 +1,4 @@
+import { crc32 } from 'node:zlib'
 import { ActorError } from '../errors.ts'
 
 /** A message as bytes, or a part of one. */
@@ -202,17 +203,6 @@ function damaged(file: string, at: number): ActorError {
 function sizeOf({ bytes }: StoredEntry): number {
   return ENTRY_HEAD_BYTES + bytes.length
 }
-
-function crc32(bytes: Uint8Array): number {
-  let crc = 0xffffffff
-  for (const byte of bytes) crc = (crc >>> 8) ^ (CRC_TABLE[(crc ^ byte) & 0xff] ?? 0)
-  return (crc ^ 0xffffffff) >>> 0
-}
-
-const CRC_TABLE: Uint32Array = Uint32Array.from({ length: 256 }, (_, n) => {
-  for (let bit = 0; bit < 8; bit++) n = (n & 1) === 1 ? (n >>> 1) ^ 0xedb88320 : n >>> 1
-  return n
-})
 
 /** `TPQ1` */
 const MARK = 0x54505131
