@@ -24,6 +24,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/actor/src/node/node-platform.ts',
   'packages/actor/src/node/old-generation.ts',
   'packages/actor/src/storage/lmdb-check.ts',
+  'packages/actor/src/storage/lmdb-pages.ts',
   'packages/actor/src/storage/postgres-database.ts',
   'packages/cluster/src/discovery/dns-transport.ts',
   'packages/cluster/src/management/http-management.ts',
@@ -61,10 +62,8 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/store/coordination/lease-store.ts',
   'packages/troupe/src/store/coordination/lock-file.ts',
   'packages/troupe/src/store/coordination/postgres-lock.ts',
-  'packages/troupe/src/store/row-probe.ts',
   'packages/troupe/src/store/transfer/export-file.ts',
   'packages/troupe/src/store/transfer/lmdb-folder.ts',
-  'packages/troupe/src/store/transfer/lmdb-pages.ts',
   'packages/troupe/src/store/transfer/lmdb-source.ts',
   'packages/troupe/src/store/transfer/lmdb-target.ts',
 ]

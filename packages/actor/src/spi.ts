@@ -51,6 +51,8 @@ export { ActorTimer, remainingMs, singleTimers } from './timers/actor-timers.ts'
 export { livenessMs, timerTask } from './platform.ts'
 export { isPlainJsonObject, jsonProblem } from './storage/json-check.ts'
 export { checkLmdbFile, lmdbCheckSteps } from './storage/lmdb-check.ts'
+export type { LmdbTree } from './storage/lmdb-layout.ts'
+export { LmdbPages } from './storage/lmdb-pages.ts'
 export { PostgresDatabase, type PostgresPool } from './storage/postgres-database.ts'
 export {
   postgresFunction,

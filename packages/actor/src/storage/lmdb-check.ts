@@ -1,5 +1,6 @@
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs'
 import { endianness } from 'node:os'
+import * as lmdb from './lmdb-layout.ts'
 
 /**
  * Throws if the LMDB file at `path` is damaged; a missing or empty file passes. LMDB maps its file and
@@ -19,7 +20,7 @@ export function checkLmdbFile(path: string): void {
 export function* lmdbCheckSteps(path: string): Generator<void, void> {
   const stats = statSync(path, { throwIfNoEntry: false })
   if (stats?.isDirectory() === true) throw new Error('it is a directory; set path to a file')
-  // The offsets below are those of 64-bit little-endian builds.
+  // The layout is that of 64-bit little-endian builds.
   if (!stats?.size || endianness() !== 'LE' || !process.arch.endsWith('64')) return
   // Opening for writing reports missing permissions. Nothing is written.
   const file = openSync(path, 'r+')
@@ -35,38 +36,38 @@ export function* lmdbCheckSteps(path: string): Generator<void, void> {
 function* damageIn(file: number): Generator<void, string | undefined> {
   const { size } = fstatSync(file)
   const metaAt = (position: number): Buffer => {
-    const meta = Buffer.alloc(META.bytes)
+    const meta = Buffer.alloc(lmdb.HEADER_BYTES)
     readSync(file, meta, 0, meta.length, position)
     return meta
   }
   const first = metaAt(0)
-  if (!isMeta(first)) return 'it is not an LMDB file, or its header is damaged'
-  const pageBytes = first.readUInt32LE(META.pageBytes)
+  if (!lmdb.isHeader(first)) return 'it is not an LMDB file, or its header is damaged'
+  const one = lmdb.headerOf(first)
+  const { pageBytes } = one
   const second = metaAt(pageBytes)
   if (size < 2 * pageBytes) return 'it is truncated'
-  const isPair =
-    pageBytes > 0 && isMeta(second) && second.readUInt32LE(META.pageBytes) === pageBytes
+  const other = lmdb.headerOf(second)
+  const isPair = pageBytes > 0 && lmdb.isHeader(second) && other.pageBytes === pageBytes
   if (!isPair) return 'its header is damaged'
-  const commitOf = (meta: Buffer): number => numberAt(meta, META.commit)
-  const newest = commitOf(first) >= commitOf(second) ? first : second
+  const newest = one.commit >= other.commit ? one : other
   const damage = yield* damageBelow(newest, file, pageBytes, size)
   if (damage === undefined) return undefined
   // With overlappingSync, LMDB returns to the last flushed commit after a power cut.
-  const flushed = metaAt(pageBytes / 2)
-  const canReturn = commitOf(flushed) > 0 && commitOf(flushed) < commitOf(newest)
+  const flushed = lmdb.headerOf(metaAt(pageBytes / 2))
+  const canReturn = flushed.commit > 0 && flushed.commit < newest.commit
   return canReturn ? yield* damageBelow(flushed, file, pageBytes, size) : damage
 }
 
 /** Walks the B-trees of one commit, each level in file order, so that the disk can read ahead. */
 function* damageBelow(
-  meta: Buffer,
+  { free, main }: lmdb.Header,
   file: number,
   pageBytes: number,
   size: number,
 ): Generator<void, string | undefined> {
   const pages = Math.floor(size / pageBytes)
   const page = Buffer.alloc(pageBytes)
-  const pending = [numberAt(meta, META.freeRoot), numberAt(meta, META.mainRoot)]
+  const pending = [free.root, main.root]
   const tables: number[] = []
   let visited = 0
   const damageAt = (number: number): string | undefined => {
@@ -74,25 +75,25 @@ function* damageBelow(
     if (number < 0 || number >= pages) return 'it is truncated'
     readSync(file, page, 0, pageBytes, number * pageBytes)
     const damaged = `page ${number} is damaged`
-    const kind = page.readUInt16LE(PAGE.flags) & (BRANCH | LEAF)
-    const end = PAGE.bytes + page.readUInt16LE(PAGE.lower)
-    const isPage = numberAt(page, 0) === number && (kind === BRANCH || kind === LEAF)
-    if (!isPage || end >= pageBytes || ++visited > pages) return damaged
-    for (let slot = PAGE.bytes; slot < end; slot += 2) {
-      const node = PAGE.bytes + page.readUInt16LE(slot)
-      if (node < end || node + NODE.bytes > pageBytes) return damaged
-      const data = node + NODE.bytes + page.readUInt16LE(node + NODE.keyBytes)
+    const count = lmdb.countOf(page)
+    const end = lmdb.PAGE_HEAD_BYTES + 2 * count
+    if (!lmdb.isTreePage(page, number) || end >= pageBytes || ++visited > pages) return damaged
+    const isLeaf = lmdb.isLeafPage(page)
+    for (let index = 0; index < count; index++) {
+      const node = lmdb.nodeAt(page, index)
+      if (node < end || lmdb.keyStart(node) > pageBytes) return damaged
+      const data = lmdb.keyEnd(page, node)
       if (data > pageBytes) return damaged
-      const flags = page.readUInt16LE(node + NODE.flags)
-      const length = page.readUInt32LE(node)
-      if (kind === BRANCH) pending.push(page.readUIntLE(node, 6))
-      else if (flags & OVERFLOW) {
+      const length = lmdb.valueBytes(page, node)
+      if (!isLeaf) pending.push(lmdb.childOf(page, node))
+      else if (lmdb.overflows(page, node)) {
         if (data + 8 > pageBytes) return damaged
-        if (numberAt(page, data) * pageBytes + PAGE.bytes + length > size) return 'it is truncated'
+        const start = lmdb.numberAt(page, data) * pageBytes + lmdb.PAGE_HEAD_BYTES
+        if (start + length > size) return 'it is truncated'
       } else if (data + length > pageBytes) return damaged
-      else if (flags & SUBTREE) {
-        if (length !== TREE.bytes) return damaged
-        tables.push(numberAt(page, data + TREE.root))
+      else if (lmdb.holdsTree(page, node)) {
+        if (length !== lmdb.TREE_BYTES) return damaged
+        tables.push(lmdb.treeAt(page, data).root)
       }
     }
     return undefined
@@ -109,36 +110,5 @@ function* damageBelow(
   return undefined
 }
 
-function isMeta(page: Buffer): boolean {
-  const isMarked = (page.readUInt16LE(PAGE.flags) & META_PAGE) !== 0
-  return (
-    isMarked &&
-    page.readUInt32LE(META.magic) === 0xbeefc0de &&
-    page.readUInt16LE(META.version) === 2
-  )
-}
-
-function numberAt(bytes: Buffer, offset: number): number {
-  return Number(bytes.readBigInt64LE(offset))
-}
-
-// Field offsets and sizes of LMDB data version 2.
-const PAGE = { flags: 18, lower: 20, bytes: 24 }
-const META = {
-  magic: 24,
-  version: 28,
-  pageBytes: 48,
-  freeRoot: 88,
-  mainRoot: 136,
-  commit: 152,
-  bytes: 160,
-}
-const NODE = { flags: 4, keyBytes: 6, bytes: 8 }
-const TREE = { root: 40, bytes: 48 }
-const BRANCH = 1
-const LEAF = 2
-const META_PAGE = 8
-const OVERFLOW = 1
-const SUBTREE = 2
 const NO_PAGE = -1
 const STEP_PAGES = 256

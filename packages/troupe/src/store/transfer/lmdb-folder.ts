@@ -1,10 +1,9 @@
 /** The files of a store folder. */
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { checkLmdbFile } from '@troupe/actor/spi'
+import { checkLmdbFile, type LmdbPages, type LmdbTree } from '@troupe/actor/spi'
 import { lmdbLayout } from '@troupe/persistence/lmdb'
 import { open, type RootDatabase } from 'lmdb'
-import type { LmdbPages, Tree } from './lmdb-pages.ts'
 
 export const STATE_FILE = 'state.mdb'
 
@@ -35,7 +34,7 @@ export interface Mark {
 }
 
 /** Throws for a newer format. */
-export function markOf(pages: LmdbPages, tables: ReadonlyMap<string, Tree>): Mark {
+export function markOf(pages: LmdbPages, tables: ReadonlyMap<string, LmdbTree>): Mark {
   const [mark = {}, extended] = ['format', 'extended-format'].map((name) => {
     const key = lmdbLayout.encodedKey(name)
     const value = pages.cursor(tables.get('meta'), key).take(key)

@@ -1,14 +1,13 @@
 import { existsSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { setImmediate } from 'node:timers/promises'
-import { lmdbCheckSteps } from '@troupe/actor/spi'
+import { lmdbCheckSteps, LmdbPages, type LmdbTree } from '@troupe/actor/spi'
 import type { IndexEntry, IndexRound } from '@troupe/persistence'
 import { lmdbLayout } from '@troupe/persistence/lmdb'
 import { open, type RootDatabase, type Transaction } from 'lmdb'
 import { FolderRecords } from '../coordination/folder-store.ts'
 import { type Item, type Key, quoted, type Source } from './items.ts'
 import { keyFileOf, markOf, openGate, slotsIn, STATE_FILE } from './lmdb-folder.ts'
-import { LmdbPages, type Tree } from './lmdb-pages.ts'
 import { RECORDS, settingItems, slotItems } from './settings.ts'
 
 const { encodedKey, numberOfKey, rowPrefixOf, textOfKey, unpack, MODE } = lmdbLayout
@@ -123,7 +122,7 @@ interface Head {
 
 interface Snapshot {
   readonly pages: LmdbPages
-  readonly tables: ReadonlyMap<string, Tree>
+  readonly tables: ReadonlyMap<string, LmdbTree>
   /** The number of its transaction. */
   readonly commit: number
   /** MessagePack, as `lmdb` writes it. */
@@ -165,7 +164,7 @@ class KeyReader {
   }
 
   /** Short, to fit between two commits. */
-  #step(main: Tree): { found: [key: Buffer, value: Buffer][]; isAtEnd: boolean } {
+  #step(main: LmdbTree): { found: [key: Buffer, value: Buffer][]; isAtEnd: boolean } {
     const found: [Buffer, Buffer][] = []
     const cursor = this.pages.cursor(main, this.#last)
     if (this.#last !== undefined && cursor.key?.equals(this.#last) === true) cursor.next()

@@ -1,7 +1,7 @@
 import { hash, randomUUID } from 'node:crypto'
 import { existsSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { checkLmdbFile } from '@troupe/actor/spi'
+import { checkLmdbFile, LmdbPages } from '@troupe/actor/spi'
 import { lmdbLayout } from '@troupe/persistence/lmdb'
 import { type Database, open, type RootDatabase } from 'lmdb'
 import { FolderRecords } from '../coordination/folder-store.ts'
@@ -19,7 +19,6 @@ import {
   type Target,
 } from './items.ts'
 import { keyFileOf, type Mark, markOf, openGate, slotsIn, STATE_FILE } from './lmdb-folder.ts'
-import { LmdbPages } from './lmdb-pages.ts'
 import { RECORDS, refusalOfOwner } from './settings.ts'
 
 const { BASE_VERSION, KEY_LENGTH_MAX, MODE, openTables, pack, rowPrefixOf, VERSION } = lmdbLayout

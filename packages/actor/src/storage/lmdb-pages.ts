@@ -1,12 +1,6 @@
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs'
 import { endianness } from 'node:os'
-
-/** A B-tree of an LMDB file. */
-export interface Tree {
-  /** Negative if it is empty. */
-  readonly root: number
-  readonly entries: number
-}
+import * as lmdb from './lmdb-layout.ts'
 
 /**
  * Reads an LMDB file (data version 2) with plain reads, and takes no lock. The `lmdb` package does not suit an
@@ -29,12 +23,12 @@ export class LmdbPages {
   }
 
   /** The main tree of the latest commit. */
-  latest(): Tree {
+  latest(): lmdb.LmdbTree {
     return mainOf(this.#headers())
   }
 
   /** Repeats `read` until no commit has happened during it, which proves that its pages were not reused. */
-  readLatest<T>(read: (main: Tree) => T): T {
+  readLatest<T>(read: (main: lmdb.LmdbTree) => T): T {
     for (const deadline = performance.now() + RETRY_MS; performance.now() < deadline;) {
       const before = this.#headers()
       const isUnchanged = (): boolean => this.#headers().equals(before)
@@ -50,18 +44,18 @@ export class LmdbPages {
   }
 
   /** The named trees in `main`. */
-  tables(main: Tree): ReadonlyMap<string, Tree> {
-    const tables = new Map<string, Tree>()
+  tables(main: lmdb.LmdbTree): ReadonlyMap<string, lmdb.LmdbTree> {
+    const tables = new Map<string, lmdb.LmdbTree>()
     for (const cursor = this.cursor(main); cursor.key !== undefined; cursor.next()) {
       const value = cursor.value()
-      if (value.length !== TREE.bytes) throw new Error(`${this.#path} does not hold entities`)
-      tables.set(cursor.key.toString().replace(/\0$/, ''), treeAt(value, 0))
+      if (value.length !== lmdb.TREE_BYTES) throw new Error(`${this.#path} does not hold entities`)
+      tables.set(cursor.key.toString().replace(/\0$/, ''), lmdb.treeAt(value, 0))
     }
     return tables
   }
 
   /** Starts at the first key that is not below `from` in the order of bytes. */
-  cursor(tree: Tree | undefined, from?: Buffer): Cursor {
+  cursor(tree: lmdb.LmdbTree | undefined, from?: Buffer): Cursor {
     return new Cursor(this, tree?.root ?? -1, from)
   }
 
@@ -69,9 +63,8 @@ export class LmdbPages {
     const known = this.#branches.get(number)
     if (known !== undefined) return known
     const page = this.#read(number * this.#pageBytes, this.#pageBytes)
-    const kind = page.readUInt16LE(PAGE.flags) & (BRANCH | LEAF)
-    if (page.readUIntLE(0, 6) !== number || (kind !== BRANCH && kind !== LEAF)) throw this.damaged()
-    if (kind === BRANCH) {
+    if (!lmdb.isTreePage(page, number)) throw this.damaged()
+    if (!lmdb.isLeafPage(page)) {
       if (this.#branches.size === BRANCHES_MAX) this.#branches.clear()
       this.#branches.set(number, page)
     }
@@ -80,8 +73,8 @@ export class LmdbPages {
 
   /** A value that has pages of its own. */
   overflow(number: number, length: number): Buffer {
-    const position = number * this.#pageBytes + PAGE.bytes
-    if (position + length > fstatSync(this.#file).size) throw this.damaged()
+    const position = number * this.#pageBytes + lmdb.PAGE_HEAD_BYTES
+    if (number < 0 || position + length > fstatSync(this.#file).size) throw this.damaged()
     return this.#read(position, length)
   }
 
@@ -96,11 +89,10 @@ export class LmdbPages {
   /** Both header pages, or nothing for a file that is being created. */
   #headers(): Buffer {
     if (this.#pageBytes === 0 && fstatSync(this.#file).size === 0) return Buffer.alloc(0)
-    const first = this.#read(0, META.bytes)
-    if (first.readUInt32LE(META.magic) !== 0xbeefc0de || first.readUInt16LE(META.version) !== 2)
-      throw this.damaged()
-    this.#pageBytes = first.readUInt16LE(META.pageBytes) || 0x10000
-    return Buffer.concat([first, this.#read(this.#pageBytes, META.bytes)])
+    const first = this.#read(0, lmdb.HEADER_BYTES)
+    if (!lmdb.isHeader(first)) throw this.damaged()
+    this.#pageBytes = lmdb.headerOf(first).pageBytes
+    return Buffer.concat([first, this.#read(this.#pageBytes, lmdb.HEADER_BYTES)])
   }
 
   #read(position: number, length: number): Buffer {
@@ -136,11 +128,10 @@ export class Cursor {
 
   value(): Buffer {
     const { page, index } = this.#path.at(-1) as { page: Buffer; index: number }
-    const node = nodeAt(page, index)
-    const length = page.readUInt32LE(node)
-    const start = keyEnd(page, node)
-    if (page.readUInt16LE(node + NODE.flags) & OVERFLOW)
-      return this.#pages.overflow(page.readUIntLE(start, 6), length)
+    const node = lmdb.nodeAt(page, index)
+    const length = lmdb.valueBytes(page, node)
+    const start = lmdb.keyEnd(page, node)
+    if (lmdb.overflows(page, node)) return this.#pages.overflow(lmdb.numberAt(page, start), length)
     if (start + length > page.length) throw this.#pages.damaged()
     return page.subarray(start, start + length)
   }
@@ -156,19 +147,19 @@ export class Cursor {
   #descend(top: number, from?: Buffer): void {
     for (let number = top; this.#path.length < DEPTH_MAX;) {
       const page = this.#pages.page(number)
-      const isLeaf = isLeafPage(page)
+      const isLeaf = lmdb.isLeafPage(page)
       // The first key of a branch is empty. Its child holds what is below the second.
       let low = isLeaf ? 0 : 1
-      for (let high = from === undefined ? low : countOf(page); low < high;) {
+      for (let high = from === undefined ? low : lmdb.countOf(page); low < high;) {
         const middle = (low + high) >> 1
-        const node = nodeAt(page, middle)
-        const order = from?.compare(page, node + NODE.bytes, keyEnd(page, node)) ?? 0
+        const node = lmdb.nodeAt(page, middle)
+        const order = from?.compare(page, lmdb.keyStart(node), lmdb.keyEnd(page, node)) ?? 0
         if (order > 0 || (order === 0 && !isLeaf)) low = middle + 1
         else high = middle
       }
       this.#path.push({ page, index: isLeaf ? low : low - 1 })
       if (isLeaf) return
-      number = page.readUIntLE(nodeAt(page, low - 1), 6)
+      number = lmdb.childOf(page, lmdb.nodeAt(page, low - 1))
     }
     throw this.#pages.damaged()
   }
@@ -177,48 +168,27 @@ export class Cursor {
   #settle(): void {
     for (let step; (step = this.#path.at(-1));) {
       const { page, index } = step
-      if (index >= countOf(page)) {
+      if (index >= lmdb.countOf(page)) {
         this.#path.pop()
         const parent = this.#path.at(-1)
         if (parent !== undefined) parent.index++
-      } else if (isLeafPage(page)) {
-        const node = nodeAt(page, index)
-        this.key = page.subarray(node + NODE.bytes, keyEnd(page, node))
+      } else if (lmdb.isLeafPage(page)) {
+        const node = lmdb.nodeAt(page, index)
+        this.key = page.subarray(lmdb.keyStart(node), lmdb.keyEnd(page, node))
         return
-      } else this.#descend(page.readUIntLE(nodeAt(page, index), 6))
+      } else this.#descend(lmdb.childOf(page, lmdb.nodeAt(page, index)))
     }
     this.key = undefined
   }
 }
 
-function mainOf(headers: Buffer): Tree {
+function mainOf(headers: Buffer): lmdb.LmdbTree {
   if (headers.length === 0) return { root: -1, entries: 0 }
-  const isFirst =
-    headers.readBigUInt64LE(META.commit) >= headers.readBigUInt64LE(META.bytes + META.commit)
-  return treeAt(headers, (isFirst ? 0 : META.bytes) + META.main)
+  const one = lmdb.headerOf(headers)
+  const other = lmdb.headerOf(headers.subarray(lmdb.HEADER_BYTES))
+  return (one.commit >= other.commit ? one : other).main
 }
 
-function treeAt(bytes: Buffer, start: number): Tree {
-  return {
-    root: Number(bytes.readBigInt64LE(start + TREE.root)),
-    entries: Number(bytes.readBigInt64LE(start + TREE.entries)),
-  }
-}
-
-const isLeafPage = (page: Buffer): boolean => (page.readUInt16LE(PAGE.flags) & LEAF) !== 0
-const countOf = (page: Buffer): number => page.readUInt16LE(PAGE.lower) >> 1
-const nodeAt = (page: Buffer, index: number): number =>
-  PAGE.bytes + page.readUInt16LE(PAGE.bytes + index * 2)
-const keyEnd = (page: Buffer, node: number): number =>
-  node + NODE.bytes + page.readUInt16LE(node + NODE.keyBytes)
-
-const PAGE = { flags: 18, lower: 20, bytes: 24 }
-const META = { magic: 24, version: 28, pageBytes: 48, main: 96, commit: 152, bytes: 160 }
-const NODE = { flags: 4, keyBytes: 6, bytes: 8 }
-const TREE = { entries: 32, root: 40, bytes: 48 }
-const BRANCH = 1
-const LEAF = 2
-const OVERFLOW = 1
 const DEPTH_MAX = 32
 const BRANCHES_MAX = 2_048
 const RETRY_MS = 10_000
