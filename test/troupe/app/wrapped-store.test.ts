@@ -1,8 +1,10 @@
 import { defineApp, entity } from 'troupe'
+import { nodePlatform } from 'troupe/actor'
 import { memoryStore, type PersistenceStore, type RowStore } from 'troupe/persistence'
 import { testApp } from 'troupe/test'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { withMethods } from '../../../packages/troupe/src/store/open-store.ts'
+import { probeRows } from '../../../packages/troupe/src/store/row-probe.ts'
 
 const show = entity('show', {
   state: 0,
@@ -110,3 +112,24 @@ it.each([1, 3])(
     expect(await releasedAfterRestart(store)).toBe(100)
   },
 )
+
+it("takes the probe's id and its time limit from the platform", async () => {
+  const timers = { start: vi.fn(), cancel: vi.fn(), running: () => [] }
+  const platform = nodePlatform()
+  const random = { ...platform.random, bytes: (count: number) => new Uint8Array(count).fill(0xab) }
+  const load = vi.fn(() => new Promise<never>(() => {}))
+  const probing = probeRows(withMethods(copying(memoryStore()), { load }), {
+    ...platform,
+    timers,
+    random,
+  })
+
+  const [timer, delayMs] = timers.start.mock.calls[0]!
+  timer.fire()
+
+  expect(await probing).toEqual({
+    rowProbe: { type: 'Inconclusive', reason: 'no reply within 3000 ms' },
+  })
+  expect(delayMs).toBe(3_000)
+  expect(load.mock.calls[0]).toContain('troupe-probe|abababab-abab-4bab-8bab-abababababab')
+})

@@ -95,7 +95,7 @@ export async function startNode(
   })
   const messages = internals.timeline && new MessageRecorder(system, name ?? '')
   if (messages !== undefined) traceMessages(system, name ?? '', messages)
-  const opening = openAppStore(setting, app.name, connections)
+  const opening = openAppStore(setting, app.name, connections, system.platform)
   system.coordinatedShutdown.addTask(
     'actor-system-terminate',
     'close the coordination store',

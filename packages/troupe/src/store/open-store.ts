@@ -1,4 +1,4 @@
-import { reasonOf } from '@troupe/actor'
+import { type Platform, reasonOf } from '@troupe/actor'
 import type { PersistenceStore } from '@troupe/persistence'
 import type { DurableStore } from '@troupe/replicator'
 import { join } from 'node:path'
@@ -11,6 +11,7 @@ import { probeRows } from './row-probe.ts'
 export async function openStore(
   setting: string | PersistenceStore,
   connectionsMax: number = 10,
+  platform?: Platform,
 ): Promise<PersistenceStore> {
   const store =
     typeof setting === 'object'
@@ -32,7 +33,7 @@ export async function openStore(
   const mayDecode = !!store.peek && store.peek !== Reflect.get(store, 'unwrappedPeek')
   return withMethods(store, {
     ...(mayDecode && { peek: (id) => (store as Required<PersistenceStore>).peek(id) }),
-    ...(await probeRows(store)),
+    ...(await probeRows(store, platform)),
     open: async () => {},
     close: () => (closing ??= store.close()),
   })
@@ -43,8 +44,10 @@ export async function openAppStore(
   setting: string | PersistenceStore,
   app: string,
   connectionsMax?: number,
+  platform?: Platform,
 ): Promise<{ readonly store: PersistenceStore; readonly records?: Records }> {
-  if (typeof setting === 'object') return { store: await openStore(setting) }
+  if (typeof setting === 'object')
+    return { store: await openStore(setting, connectionsMax, platform) }
   const records = await recordsOf(setting, true)
   let store: PersistenceStore | undefined
   try {

@@ -1,8 +1,7 @@
 /** Finds out whether `rows` and `write` of an app's own store reach the same records. A wrapper may change only one. */
-import { reasonOf } from '@troupe/actor'
+import { nodePlatform, type Platform, type Random, reasonOf } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore, RowStore } from '@troupe/persistence'
-import { randomUUID } from 'node:crypto'
-import { clearTimeout, setTimeout } from 'node:timers'
 
 /** A store with the result of `probeRows`. */
 export interface ProbedStore extends PersistenceStore {
@@ -12,27 +11,34 @@ export interface ProbedStore extends PersistenceStore {
 }
 
 /** Writes a record with one row, reads the row, and removes the record. Returns the members to replace in `store`. */
-export async function probeRows(store: ProbedStore): Promise<Partial<ProbedStore>> {
+export async function probeRows(
+  store: ProbedStore,
+  platform?: Platform,
+): Promise<Partial<ProbedStore>> {
   if (store.rowProbe?.type !== undefined || typeof store.rows?.expiring !== 'function') return {}
   if (isBuiltIn(store)) return PASSED
-  let timer: NodeJS.Timeout | undefined
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`no reply within ${PROBE_MS} ms`)), PROBE_MS)
-  })
+  const { timers, random } = platform ?? nodePlatform()
+  let fail: (error: Error) => void
+  const timeout = new Promise<never>((_, reject) => (fail = reject))
+  const timer = timerTask(() => fail(new Error(`no reply within ${PROBE_MS} ms`)))
+  timers.start(timer, PROBE_MS)
   const { rows } = store
-  const attempt = (): Promise<Partial<ProbedStore>> => probe(store, rows)
+  const attempt = (): Promise<Partial<ProbedStore>> => probe(store, rows, newId(random))
   try {
     return await Promise.race([attempt().catch(attempt).catch(attempt), timeout])
   } catch (error) {
     // A correct store may reject ids that it does not know.
     return { rowProbe: { type: 'Inconclusive', reason: reasonOf(error) } }
   } finally {
-    clearTimeout(timer)
+    timers.cancel(timer)
   }
 }
 
-async function probe(store: PersistenceStore, rows: RowStore): Promise<Partial<ProbedStore>> {
-  const id = `${NAME}|${randomUUID()}`
+async function probe(
+  store: PersistenceStore,
+  rows: RowStore,
+  id: string,
+): Promise<Partial<ProbedStore>> {
   const loaded = await store.load(id, 1, { group: NAME, claimsId: true })
   const fence = { group: NAME, generation: (loaded.type === 'Loaded' && loaded.generation) || 0 }
   const write = { id, epoch: 1, events: [], forgetUpTo: 0, tags: [], fence }
@@ -64,6 +70,12 @@ async function existingRows(rows: RowStore, probeId: string): Promise<RowStore> 
     range: (id, range) => rows.range(prefix + id + suffix, range),
     expiring: async () => [],
   }
+}
+
+/** Custom stores are told to expect `troupe-probe|UUID`. */
+function newId(random: Random): string {
+  const hex = Buffer.from(random.bytes(16)).toString('hex')
+  return `${NAME}|${hex.replace(/^(.{8})(.{4}).(.{3}).(.{3})/, '$1-$2-4$3-8$4-')}`
 }
 
 /** By name, because importing the classes would load their drivers. */
