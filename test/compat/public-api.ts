@@ -2,11 +2,18 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
-/**
- * What a program can rely on, as one line for each export, member, string literal of a union, optional
- * member and accepted argument count. Additions to the API only add lines. Reads the built declarations.
- */
-export function publicApi(checkout: string): string[] {
+export interface PublicApi {
+  /**
+   * What a program can rely on, as one line for each export, member, string literal of a union, optional
+   * member and accepted argument count. Additions to the API only add lines.
+   */
+  readonly lines: readonly string[]
+  /** The lines that name a member of a class with the tag `@internal`. Programs can call those too. */
+  readonly internal: readonly string[]
+}
+
+/** Reads the built declarations. */
+export function publicApi(checkout: string): PublicApi {
   // Only the compiler of the API reference has a JavaScript API.
   const ts = createRequire(join(checkout, 'scripts/api-docs/package.json'))('typescript')
   const packages = join(checkout, 'packages')
@@ -27,10 +34,18 @@ export function publicApi(checkout: string): string[] {
   const program = ts.createProgram([...entries.values()], options)
   const checker = program.getTypeChecker()
   const lines = new Set<string>()
+  const internal = new Set<string>()
   type Untyped = typeof ts
   const isOurs = (node: Untyped): boolean =>
     node?.getSourceFile().fileName.startsWith(packages) &&
     !(ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Private)
+  const isInternal = (node: Untyped): boolean =>
+    ts.isClassDeclaration(node.parent) &&
+    ts
+      .getLeadingCommentRanges(node.getSourceFile().text, node.pos)
+      ?.some(({ pos, end }: Untyped) =>
+        node.getSourceFile().text.slice(pos, end).includes('@internal'),
+      )
 
   function list(path: string, type: Untyped, withMembers: boolean): void {
     lines.add(path)
@@ -44,6 +59,7 @@ export function publicApi(checkout: string): string[] {
       for (const member of withMembers ? variant.getProperties() : []) {
         if (/[#@]/.test(member.name) || !isOurs(member.declarations?.[0])) continue
         list(`${path}.${member.name}`, checker.getTypeOfSymbol(member), false)
+        if (member.declarations.some(isInternal)) internal.add(`${path}.${member.name}`)
         if (member.flags & ts.SymbolFlags.Optional) lines.add(`${path}.${member.name}?`)
       }
     }
@@ -61,6 +77,21 @@ export function publicApi(checkout: string): string[] {
       if (symbol.flags & ts.SymbolFlags.Type)
         list(`${entry} type ${alias.name}`, checker.getDeclaredTypeOfSymbol(symbol), true)
     }
+  }
+  const distinct = withoutReexports(lines)
+  return { lines: distinct, internal: distinct.filter((line) => internal.has(line)) }
+}
+
+/** An entry such as `troupe/actor` that has every line of `actor` gets one line that says so. */
+function withoutReexports(all: ReadonlySet<string>): string[] {
+  const lines = new Set(all)
+  for (const entry of new Set([...all].map((line) => line.split(' ')[0]))) {
+    const copies = [...all]
+      .filter((line) => line.startsWith(`${entry} `))
+      .map((line) => `troupe/${line}`)
+    if (!copies.every((line) => all.has(line))) continue
+    for (const line of copies) lines.delete(line)
+    lines.add(`troupe/${entry} re-exports ${entry}`)
   }
   return [...lines].sort()
 }

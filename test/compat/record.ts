@@ -183,5 +183,5 @@ const takedownFolder = newFolder()
 saveExpected('ad-takedowns', await takeDown(checkout, takedownFolder))
 save('ad-takedowns', takedownFolder)
 
-writeFileSync(join(output, 'api.txt'), `${publicApi(checkout).join('\n')}\n`)
+writeFileSync(join(output, 'api.txt'), `${publicApi(checkout).lines.join('\n')}\n`)
 rmSync(scratch, { recursive: true })

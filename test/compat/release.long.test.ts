@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Codec, decode, encode } from '@troupe/crdt/wire'
 import { readReplay, runSimulation } from '@troupe/testkit/simulation'
@@ -16,16 +16,8 @@ import {
   LIVE_VERSION,
   SERVICE_PATH,
 } from '../../packages/troupe/src/client/live-protocol.ts'
-import { root } from '../repo/repository.ts'
 import { CHARGES, JOURNAL, LATEST_MICROS, LEASE_ID, SPEND, startBooks, TOTALS } from './ad-books.ts'
-import {
-  APP_RELEASES,
-  expectCompatible,
-  FIXTURES,
-  RELEASES,
-  releasesSince,
-  unpack,
-} from './fixture.ts'
+import { APP_RELEASES, expectCompatible, RELEASES, releasesSince, unpack } from './fixture.ts'
 import {
   BEACON,
   LIVE_TO_CLIENT,
@@ -37,18 +29,7 @@ import {
   TO_CLIENT,
   TO_NODE,
 } from './messages.ts'
-import { publicApi } from './public-api.ts'
 import { withFaults } from './replayed.ts'
-
-// Each release contains the API of those before it, so only the latest list is kept.
-it('has all public API that was released', () => {
-  const current = new Set(publicApi(root))
-  const released = RELEASES.map((release) => join(FIXTURES, release, 'api.txt'))
-    .filter((file) => existsSync(file))
-    .flatMap((file) => readFileSync(file, 'utf8').trim().split('\n'))
-  expect(released.length).toBeGreaterThan(10_000)
-  expect(released.filter((line) => !current.has(line))).toEqual([])
-})
 
 describe.each(RELEASES)('release %s', (release) => {
   it.each(['queue', 'crdts'] as const)(

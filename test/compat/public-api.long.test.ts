@@ -1,0 +1,37 @@
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { root } from '../repo/repository.ts'
+import { FIXTURES, RELEASES } from './fixture.ts'
+import { publicApi } from './public-api.ts'
+
+const current = publicApi(root)
+// Each release contains the API of those before it, so only the latest list is kept.
+const released = RELEASES.map((release) => join(FIXTURES, release, 'api.txt'))
+  .filter((file) => existsSync(file))
+  .flatMap((file) => readFileSync(file, 'utf8').trim().split('\n'))
+
+/** Not released yet, and still to be moved to `spi`. Do not add to this list. */
+const TOLERATED = [
+  'actor type CoordinatedShutdown.addStep',
+  'actor type CoordinatedShutdown.delay',
+  'cluster type ClusterSingleton.endSetup',
+  'replicator type DistributedData.awaitsStateOf',
+  'replicator type DistributedData.isPeer',
+  'sharding type ClusterSharding.beginStandby',
+]
+
+it('has all public API that was released', () => {
+  const lines = new Set(current.lines)
+  expect(released.length).toBeGreaterThan(8_000)
+  expect(released.filter((line) => !lines.has(line))).toEqual([])
+})
+
+it('adds no @internal member to a public class', () => {
+  const known = new Set([...released, ...TOLERATED])
+  expect(current.internal).toContain('replicator type DistributedData.isDurable')
+  expect(
+    current.internal.filter((line) => !known.has(line)),
+    'programs can call these members despite the tag; export a function from spi instead',
+  ).toEqual([])
+})
