@@ -1,5 +1,6 @@
-import pg from 'pg'
+import type pg from 'pg'
 import { type AppNode, defineApp, entity, start } from 'troupe'
+import { postgresPool } from '../processes/support/postgres-pool.ts'
 import { logger } from './accounts.ts'
 import type { BenchCase, Suite } from './harness/bench-case.ts'
 import { ratioAtLeast, ratioAtMost } from './harness/goals.ts'
@@ -107,7 +108,7 @@ function itemChange(items: number, count: number): BenchCase {
     unit: 'changes/s',
     async open() {
       await node.open()
-      pool = new pg.Pool({ connectionString: node.url() })
+      pool = postgresPool(node.url())
       await pool.query(
         'create table items (id text, place int, item jsonb, primary key (id, place))',
       )

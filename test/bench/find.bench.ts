@@ -1,8 +1,9 @@
 import { rmSync, mkdtempSync, openSync, writeSync, closeSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import pg from 'pg'
+import type pg from 'pg'
 import { type AppNode, defineApp, entity, start } from 'troupe'
+import { postgresPool } from '../processes/support/postgres-pool.ts'
 import type { Definition } from '../../packages/troupe/src/api/entity.ts'
 import { entriesOf, storedName, toWrite } from '../../packages/troupe/src/record/index-entries.ts'
 import { encodeRecord } from '../../packages/troupe/src/record/record.ts'
@@ -55,7 +56,7 @@ function findPage(entities: number, pages: number): BenchCase {
     async open() {
       place = await newStore('postgres')
       await importOrders(place.store, customers)
-      pool = new pg.Pool({ connectionString: place.store })
+      pool = postgresPool(place.store)
       await pool.query(`create table orders as
         select id, state->>'customer' as customer, state->>'status' as status,
           (state->'placedAt')::bigint as placed_at, state

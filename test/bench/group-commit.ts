@@ -12,7 +12,8 @@ import {
 import { lmdbStore } from '@troupe/persistence/lmdb'
 import { postgresStore } from '@troupe/persistence/postgres'
 import { open } from 'lmdb'
-import pg from 'pg'
+import type pg from 'pg'
+import { postgresPool } from '../processes/support/postgres-pool.ts'
 import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
 import { type Account, type Form, type Order, orderOf, startAccounts } from './accounts.ts'
 import type { BenchCase } from './harness/bench-case.ts'
@@ -164,7 +165,7 @@ function replay(count: number): BenchCase {
 async function postgres(ids: readonly string[]): Promise<Backend & { readonly pool: pg.Pool }> {
   const server = await startPostgres(postgresPrograms() as string, 'on')
   const store = postgresStore({ url: server.url })
-  const pool = new pg.Pool({ connectionString: server.url }).on('error', () => {})
+  const pool = postgresPool(server.url)
   await pool.query(
     'create table accounts (id text primary key, balance int default 0, orders jsonb)',
   )

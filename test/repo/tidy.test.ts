@@ -12,6 +12,17 @@ describe('the repository', () => {
     expect(violations(files)).toEqual([])
   }, 60_000)
 
+  it('gives tests their PostgreSQL pools from one helper', () => {
+    const creators = files.filter(
+      ({ path, text }) => path.startsWith('test/') && /new (pg\.)?Pool\(/.test(text),
+    )
+    expect(creators.map(({ path }) => path).toSorted()).toEqual([
+      // The pool of a user's app, in a string.
+      'test/processes/command/platforms.long.test.ts',
+      'test/processes/support/postgres-pool.ts',
+    ])
+  })
+
   it('declares in each package.json no more than the table allows', () => {
     for (const [workspace, allowed] of Object.entries(MAY_IMPORT)) {
       const manifest = JSON.parse(readFileSync(join(root, workspace, 'package.json'), 'utf8')) as {

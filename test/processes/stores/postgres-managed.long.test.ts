@@ -10,6 +10,7 @@ import { defineApp, entity, start } from 'troupe'
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { migrate } from '../../../packages/troupe/src/cli/migrate.ts'
 import { openStore, withMethods } from '../../../packages/troupe/src/store/open-store.ts'
+import { postgresPool } from '../support/postgres-pool.ts'
 import { pgBouncer, postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { freePorts } from '../support/real-nodes.ts'
 import { certificateAuthority } from '../support/test-certificates.ts'
@@ -153,7 +154,7 @@ describe.skipIf(programs === undefined)('synchronous_commit', () => {
       expect(await sql(`select distinct name, setting from ${schema}.seen order by 1`)).toEqual(
         tables.map((name) => ({ name, setting: used })),
       )
-      const other = new pg.Pool({ connectionString: options.url }).on('error', () => {})
+      const other = postgresPool(options.url)
       expect((await other.query('show synchronous_commit')).rows).toEqual([
         { synchronous_commit: setting },
       ])
@@ -179,7 +180,7 @@ describe.skipIf(programs === undefined)('a starting node', () => {
   it('warns about fsync, standbys that are skipped, and a low connection limit', async () => {
     const risky = await startPostgres(programs as string, 'off')
     onTestFinished(() => risky.stop())
-    const admin = new pg.Pool({ connectionString: risky.url }).on('error', () => {})
+    const admin = postgresPool(risky.url)
     await admin.query(
       'create role shop login connection limit 12; grant create on database postgres to shop',
     )
@@ -238,7 +239,7 @@ describe.skipIf(programs === undefined)('a starting node', () => {
 
 describe.skipIf(programs === undefined)('too few connections', () => {
   async function holding(address: string) {
-    const pool = new pg.Pool({ connectionString: address, max: 1 }).on('error', () => {})
+    const pool = postgresPool(address, { max: 1 })
     const client = (await pool.connect()).on('error', () => {})
     await client.query('select 1')
     onTestFinished(() => (client.release(), pool.end()))
@@ -275,7 +276,7 @@ it.skipIf(programs === undefined)('TLS problems are named, with a remedy that wo
   const authority = certificateAuthority()
   const file = join(folder, 'ca.crt')
   writeFileSync(file, authority.certificate)
-  const admin = new pg.Pool({ connectionString: secure.url }).on('error', () => {})
+  const admin = postgresPool(secure.url)
   await admin.query('create role with_tls login superuser')
   await admin.end()
   const open = async (query: string) => {

@@ -1,14 +1,15 @@
 import { migrationSql, postgresStore } from '@troupe/persistence/postgres'
 import { migrationSql as keysSql, postgresStore as keyStore } from '@troupe/replicator/postgres'
-import pg from 'pg'
+import type pg from 'pg'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
 import { persistentKit } from '../../persistence/account.ts'
+import { postgresPool } from '../support/postgres-pool.ts'
 import { pgBouncer, postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 
 const programs = postgresPrograms()
 const server = programs === undefined ? undefined : await startPostgres(programs)
 const url = server?.url ?? ''
-const admin = new pg.Pool({ connectionString: url }).on('error', () => {})
+const admin = postgresPool(url)
 afterAll(() => admin.end().then(() => server?.stop()))
 
 const urlOf = (role: string) => url.replace('postgres@', `${role}@`)

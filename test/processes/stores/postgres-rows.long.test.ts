@@ -4,12 +4,13 @@ import pg from 'pg'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
 import { RELEASES, restore } from '../../compat/fixture.ts'
 import { change, put } from '../../persistence/row-conformance.ts'
+import { postgresPool } from '../support/postgres-pool.ts'
 import { pgBouncer, postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 
 const programs = postgresPrograms()
 const server = programs === undefined ? undefined : await startPostgres(programs)
 const url = server?.url ?? ''
-const admin = new pg.Pool({ connectionString: url }).on('error', () => {})
+const admin = postgresPool(url)
 afterAll(() => admin.end().then(() => server?.stop()))
 
 const WRITTEN = { type: 'Written' }
@@ -165,7 +166,7 @@ describe.skipIf(server === undefined)('group fences in PostgreSQL', () => {
       // A deadlock is detected before the brief wait for a lock ends.
       const settings = `-c default_transaction_isolation=${level} -c deadlock_timeout=20ms`
       const connectionString = `${url}&options=${encodeURIComponent(settings)}`
-      const pool = new pg.Pool({ connectionString }).on('error', () => {})
+      const pool = postgresPool(connectionString)
       onTestFinished(() => pool.end())
       const codes = new Set<unknown>()
       const watched = poolOf(async (text, values) => {

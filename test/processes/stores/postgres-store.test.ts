@@ -4,6 +4,7 @@ import pg from 'pg'
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { aPersistenceStore } from '../../persistence/store-conformance.ts'
 import { sized } from '../../repo/sized.ts'
+import { postgresPool } from '../support/postgres-pool.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 
 const programs = postgresPrograms()
@@ -138,7 +139,7 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
     'checks epoch, revision and generation of a lone write (%s)',
     async (schema) => {
       // pool.end() resolves before its connections close. If the server stops then, the pool emits an error.
-      const pooled = new pg.Pool({ connectionString: url }).on('error', () => {})
+      const pooled = postgresPool(url)
       const sent = vi.spyOn(pg.Client.prototype, 'query')
       onTestFinished(() => (sent.mockRestore(), pooled.end()))
       await postgresStore({ pool: pooled, schema }).open()
