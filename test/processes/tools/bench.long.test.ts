@@ -30,7 +30,7 @@ describe.concurrent('npm run bench', () => {
     const { code, out } = await bench('--list')
 
     expect(code).toBe(0)
-    expect(out.trim().split('\n')).toEqual(expect.arrayContaining(['ask', 'local', 'persistence']))
+    expect(out.trim().split('\n')).toEqual(expect.arrayContaining(['crdt', 'local', 'persistence']))
   })
 
   it.each([

@@ -1,12 +1,12 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
-import type { BenchCase, Figure, Suite } from './harness/bench-case.ts'
-import { BenchSystem } from './harness/bench-system.ts'
-import { alsoAtMost, ratioAtMost, valueAtMost } from './harness/goals.ts'
-import { heapAfterCollection } from './harness/heap.ts'
-import { nsPer, nsUntil, verify } from './harness/measure.ts'
+import type { BenchCase, Figure } from '../harness/bench-case.ts'
+import { BenchSystem } from '../harness/bench-system.ts'
+import { alsoAtMost, ratioAtMost, valueAtMost } from '../harness/goals.ts'
+import { heapAfterCollection } from '../harness/heap.ts'
+import { nsPer, nsUntil, verify } from '../harness/measure.ts'
 
 /** Timers of actors, each under a key, against timers of the host. */
-export const suite: Suite = ({ quick }) => [
+export const manyTimerCases = (quick: boolean): BenchCase[] => [
   manyEach(quick ? 20 : 1_000, 1_000),
   oneEach(quick ? 10_000 : 1_000_000),
 ]
@@ -35,7 +35,7 @@ function manyEach(actors: number, keys: number): BenchCase {
   )
   let host: Costs | undefined
   return {
-    name: 'many-each',
+    name: 'timers',
     unit: 'ns/start',
     rawName: 'timers of the host in Maps',
     goals: [ratioAtMost(0.25), alsoAtMost('cancel / host', 0.5)],
@@ -117,7 +117,7 @@ function oneEach(actors: number): BenchCase {
     ),
   )
   return {
-    name: 'one-each',
+    name: 'timer-bytes',
     unit: 'bytes/timer',
     rawName: 'a timer of the host',
     goals: [valueAtMost(80)],

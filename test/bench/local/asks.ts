@@ -1,12 +1,12 @@
 import { type ActorRef, Behaviors } from '@troupe/actor'
-import type { BenchCase, Figure, Suite } from './harness/bench-case.ts'
-import { BenchSystem } from './harness/bench-system.ts'
-import { alsoAtMost, ratioAtMost, valueAtMost } from './harness/goals.ts'
-import { nsPer, verify } from './harness/measure.ts'
-import { Trampoline } from './harness/trampoline.ts'
+import type { BenchCase, Figure } from '../harness/bench-case.ts'
+import { BenchSystem } from '../harness/bench-system.ts'
+import { alsoAtMost, ratioAtMost, valueAtMost } from '../harness/goals.ts'
+import { nsPer, verify } from '../harness/measure.ts'
+import { Trampoline } from '../harness/trampoline.ts'
 
 /** Questions and answers: each ask brings its own address and its own timeout. */
-export const suite: Suite = ({ quick }) => {
+export function askCases(quick: boolean): BenchCase[] {
   const asks = quick ? 10_000 : 200_000
   return [sequential(asks), concurrent(asks, 500)]
 }
@@ -25,7 +25,7 @@ interface Question {
 function sequential(asks: number): BenchCase {
   const oracle = new Oracle()
   return {
-    name: 'sequential',
+    name: 'ask-sequential',
     unit: 'ns/ask',
     rawName: 'a bare awaited promise',
     goals: [ratioAtMost(2), alsoAtMost('p50 (ns)', 1_250)],
@@ -106,7 +106,7 @@ function concurrent(asks: number, inFlight: number): BenchCase {
     readonly reply: (n: number) => void
   }): void => question.reply(question.value + 1)
   return {
-    name: 'concurrent',
+    name: 'ask-concurrent',
     unit: 'ns/ask',
     rawName: 'promises over a trampoline',
     goals: [valueAtMost(250)],
