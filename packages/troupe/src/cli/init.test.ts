@@ -36,6 +36,7 @@ it.each<[Record<string, string>, string, string[]]>([
 ])('with %j, advises %s and creates %j', (files, add, expected) => {
   const { output, settings } = initAmong({ 'package.json': '{}', ...files })
   expect(output).toContain(`  ${add} -D vitest`)
+  expect(output).toContain(`  ${add} -O "bufferutil@`)
   expect(output).not.toContain('Set this')
   expect(settings).toEqual(expected)
 })
@@ -61,4 +62,17 @@ it('does not override the settings of pnpm in package.json', () => {
     settings: [],
     output: expect.stringContaining('lmdb: false'),
   })
+})
+
+it('asks a pnpm workspace of an earlier release to list bufferutil', () => {
+  const text = 'packages: [apps/*]\nallowBuilds:\n  esbuild: false\n  lmdb: false\n'
+  const { output } = initAmong({ 'pnpm-workspace.yaml': text }, { project: 'apps/shop' })
+  expect(output).toMatch(/Set this in [^]*bufferutil: false/)
+})
+
+it('gives a new project the version of bufferutil that the benchmarks use', () => {
+  const optionalIn = (file: string | URL) =>
+    JSON.parse(readFileSync(file, 'utf8')).optionalDependencies
+  const { bufferutil } = optionalIn(new URL('../../../cluster/package.json', import.meta.url))
+  expect(optionalIn(join(initAmong({}).root, 'package.json'))).toEqual({ bufferutil })
 })

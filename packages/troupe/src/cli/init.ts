@@ -24,7 +24,9 @@ const SCRIPTS = {
   test: 'vitest run --testTimeout 30000',
   types: 'tsc',
 }
-const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0' }
+const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '4.1.0' }
+/** A native addon that makes links cheaper. `ws` works without it. */
+const OPTIONAL = { bufferutil: '^4.1.0' }
 
 /** The packages that an example needs besides Troupe. */
 interface Needs {
@@ -75,6 +77,7 @@ export function init(folder: string, { example }: { readonly example?: string } 
     scripts: SCRIPTS,
     dependencies: { ...needs.dependencies, troupe: `file:${tarball}` },
     devDependencies: { ...needs.devDependencies, ...TOOLS },
+    optionalDependencies: OPTIONAL,
   }
   const manager = packageManagerOf(folder)
   const tool = manager.name
@@ -84,6 +87,7 @@ export function init(folder: string, { example }: { readonly example?: string } 
     : [
         ...(isInstalled ? [] : [`${add} troupe@file:./${tarball}`]),
         `${add} -D vitest@4 typescript@5 @types/node@20`,
+        ...installSteps(`${add} -O`, OPTIONAL),
         ...installSteps(add, needs.dependencies),
         ...installSteps(`${add} -D`, needs.devDependencies),
         `${run} ${SCRIPTS.test}`,

@@ -57,11 +57,16 @@ const PNPM: Settings = {
   head: "packages: ['.']\n",
   text: `# For pnpm: these packages come with binaries, and need no install script.
 allowBuilds:
+  bufferutil: false
   esbuild: false
   lmdb: false
   msgpackr-extract: false
 `,
-  pattern: /\blmdb['"]?: (true|false)|- ['"]?lmdb/,
+  pattern: new RegExp(
+    ['bufferutil', 'lmdb']
+      .map((name) => `(?=[^]*(\\b${name}['"]?: (true|false)|- ['"]?${name}))`)
+      .join(''),
+  ),
 }
 
 const YARN: Settings = {
