@@ -31,6 +31,10 @@ if (process.argv.includes('--manifest')) {
   assemble()
 }
 
+/**
+ * Leaves out optional dependencies. pnpm refuses an install script that a project has not listed, so `bufferutil`
+ * would break the install of existing projects. It is an optional peer, which `troupe init` adds.
+ */
 function manifest() {
   const [exports, bin, dependencies] = [{}, {}, {}]
   for (const [entry, target] of Object.entries(read('packages/troupe').exports)) {
@@ -68,6 +72,12 @@ function assemble() {
       )
     fs.writeFileSync(target, text)
   }
+  // Lets the runtime tell this copy from that of the @troupe/* packages.
+  const marked = join(root, 'lib/packages/actor/dist/system/mixed-installs.js')
+  fs.writeFileSync(
+    marked,
+    fs.readFileSync(marked, 'utf8').replace("= '@troupe/actor'", "= 'troupe'"),
+  )
   fs.cpSync(join(root, 'examples'), join(root, 'lib/examples'), {
     recursive: true,
     // Leaves out what a run in the checkout has left, and the checkout's own compiler settings.

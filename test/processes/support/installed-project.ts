@@ -5,7 +5,7 @@ import { root } from '../../repo/repository.ts'
 import { program, succeed } from './troupe-command.ts'
 
 export const INSTALL = ['npm', 'install', '--prefer-offline', '--no-audit', '--no-fund']
-const { exports } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const { exports, version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
 
 /** Creates a project that has only an app. */
 export function project(folder: string) {
@@ -13,6 +13,39 @@ export function project(folder: string) {
   writeFileSync(join(folder, 'package.json'), '{"private":true,"type":"module"}')
   cpSync(join(root, 'packages/troupe/template/app.ts'), join(folder, 'app.ts'))
   return folder
+}
+
+/** Packs `troupe` into `scratch`, and installs it with `others` in the project `tool` there. */
+export async function installCommand(scratch: string, ...others: string[]) {
+  await succeed(root, ['npm', 'pack', '--silent', '--pack-destination', scratch])
+  const tarball = join(scratch, `troupe-${version}.tgz`)
+  const tool = project(join(scratch, 'tool'))
+  await succeed(tool, [...INSTALL, tarball, ...others])
+  return { tool, tarball }
+}
+
+/** Packs the runtime packages into the project's `vendor` folder, and runs the command that is printed. */
+export async function installRuntime(folder: string) {
+  const output = await succeed(folder, [
+    'npm',
+    '--prefix',
+    root,
+    'run',
+    'pack:runtime',
+    '--',
+    'vendor',
+  ])
+  const command = /^npm install .*/m.exec(output)?.[0]
+  await succeed(folder, ['sh', '-c', `${command} ${INSTALL.slice(2).join(' ')}`])
+}
+
+/** Whether the links of the installed `troupe` load the native addon of `bufferutil`. */
+export async function expectBufferutil(folder: string, isLoaded: boolean) {
+  const script = `import { createRequire } from 'node:module'
+    createRequire(import.meta.resolve('troupe/cluster'))('ws')
+    console.log(Object.keys(createRequire(import.meta.url).cache).some((file) => /bufferutil.*\\.node$/.test(file)))`
+  writeFileSync(join(folder, 'addon.mjs'), script)
+  expect(await succeed(folder, ['node', 'addon.mjs'])).toBe(String(isLoaded))
 }
 
 /** Every entry loads, testApp runs under node:test, and troupe dev serves. */

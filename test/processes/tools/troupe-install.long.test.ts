@@ -12,43 +12,34 @@ import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { root } from '../../repo/repository.ts'
-import { expectToWork, INSTALL, project, TEST } from '../support/installed-project.ts'
+import {
+  expectBufferutil,
+  expectToWork,
+  INSTALL,
+  installCommand,
+  project,
+  TEST,
+} from '../support/installed-project.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 import { program, succeed } from '../support/troupe-command.ts'
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-install-'))
 const shop = join(scratch, 'shop')
-const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
-const tarball = join(scratch, `troupe-${version}.tgz`)
 /** TROUPE_TEST_NODES lists folders with other versions of Node.js. */
 const otherNodes = process.env['TROUPE_TEST_NODES']?.split(delimiter) ?? []
 
+let tarball: string
+
 beforeAll(async () => {
-  await succeed(root, ['npm', 'pack', '--silent', '--pack-destination', scratch])
-  const tool = project(join(scratch, 'tool'))
-  await succeed(tool, [...INSTALL, tarball, 'pnpm@10'])
+  ;({ tarball } = await installCommand(scratch, 'pnpm@10'))
+  const tool = join(scratch, 'tool')
   await succeed(tool, ['node_modules/.bin/troupe', 'init', shop])
   await succeed(shop, [...INSTALL, '--save-dev', 'jest@30', '@types/pg@8'])
 })
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
-it('creates a project whose test and type check pass, and overwrites nothing', async () => {
-  expect(await succeed(shop, ['npm', 'test'])).toContain('1 passed')
-  await succeed(shop, ['npm', 'run', 'types'])
-  writeFileSync(join(shop, '.gitignore'), 'mine')
-  expect(await succeed(shop, ['node_modules/.bin/troupe', 'init'])).not.toContain('created')
-  expect(readFileSync(join(shop, '.gitignore'), 'utf8')).toBe('mine')
-  await expectToWork(shop, otherNodes)
-})
-
-it('installs the changelog and the security page, also from the copy that init makes', () => {
-  for (const name of ['CHANGELOG.md', 'SECURITY.md']) {
-    expect(readFileSync(join(shop, 'node_modules/troupe', name), 'utf8')).toBe(
-      readFileSync(join(root, name), 'utf8'),
-    )
-  }
-})
+it('works on other versions of Node.js', () => expectToWork(shop, otherNodes))
 
 it('creates each example with its packages, and its type check and SQL test pass', async () => {
   const programs = postgresPrograms()
@@ -113,18 +104,26 @@ it('runs testApp under Jest', async () => {
   ).toContain('1 passed')
 })
 
-it('installs with pnpm', async () => {
-  const folder = project(join(scratch, 'pnpm'))
-  const template = project(join(scratch, 'pnpm-template'))
-  writeFileSync(join(template, 'pnpm-lock.yaml'), '')
-  await succeed(join(scratch, 'tool'), ['node_modules/.bin/troupe', 'init', template])
-  cpSync(join(template, 'pnpm-workspace.yaml'), join(folder, 'pnpm-workspace.yaml'))
-  // Later versions fail by default if an install script is neither allowed nor denied.
-  await succeed(folder, [
-    join(scratch, 'tool/node_modules/.bin/pnpm'),
-    'add',
-    '--config.strict-dep-builds=true',
-    tarball,
-  ])
+/** Later versions of pnpm fail by default if an install script is neither allowed nor denied. */
+const PNPM = [join(scratch, 'tool/node_modules/.bin/pnpm'), '--config.strict-dep-builds=true']
+
+it('creates a project that installs with pnpm, and has bufferutil', async () => {
+  const folder = join(scratch, 'pnpm')
+  cpSync(join(shop, 'vendor'), join(folder, 'vendor'), { recursive: true })
+  writeFileSync(join(folder, 'pnpm-lock.yaml'), '')
+  await succeed(join(scratch, 'tool'), ['node_modules/.bin/troupe', 'init', folder])
+  await succeed(folder, [...PNPM, 'install', '--prod', '--no-frozen-lockfile'])
+  await expectToWork(folder)
+  await expectBufferutil(folder, true)
+})
+
+it('installs with the pnpm settings that release 0.4.0 wrote', async () => {
+  const folder = project(join(scratch, 'pnpm-released'))
+  const denied = ['esbuild', 'lmdb', 'msgpackr-extract'].map((name) => `  ${name}: false\n`)
+  writeFileSync(
+    join(folder, 'pnpm-workspace.yaml'),
+    `packages: ['.']\nallowBuilds:\n${denied.join('')}`,
+  )
+  await succeed(folder, [...PNPM, 'add', tarball])
   await expectToWork(folder)
 })

@@ -7,6 +7,10 @@ import { checkName } from '../refs/actor-path.ts'
 import { actorSettings } from '../settings.ts'
 import { SystemCore } from './system-core.ts'
 import { checkNames } from './unknown-name.ts'
+import { warnOfMixedInstalls } from './mixed-installs.ts'
+
+// At load, because a program may take only behaviors from the second copy.
+warnOfMixedInstalls()
 
 // A type and a value can share an exported name only if one file declares both.
 /** A tree of actors in one process, and the ref of its guardian. It terminates when the guardian stops. */

@@ -1,0 +1,61 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { root } from '../../repo/repository.ts'
+import {
+  expectBufferutil,
+  expectToWork,
+  INSTALL,
+  installCommand,
+  installRuntime,
+} from '../support/installed-project.ts'
+import { succeed } from '../support/troupe-command.ts'
+
+vi.setConfig({ testTimeout: 400_000, hookTimeout: 400_000 })
+const scratch = mkdtempSync(join(tmpdir(), 'troupe-install-'))
+const shop = join(scratch, 'shop')
+
+beforeAll(async () => {
+  const { tool } = await installCommand(scratch)
+  await succeed(tool, ['node_modules/.bin/troupe', 'init', shop])
+  await succeed(shop, INSTALL)
+})
+afterAll(() => rmSync(scratch, { recursive: true, force: true }))
+
+it('creates a project whose test and type check pass, and overwrites nothing', async () => {
+  expect(await succeed(shop, ['npm', 'test'])).toContain('1 passed')
+  await succeed(shop, ['npm', 'run', 'types'])
+  writeFileSync(join(shop, '.gitignore'), 'mine')
+  expect(await succeed(shop, ['node_modules/.bin/troupe', 'init'])).not.toContain('created')
+  expect(readFileSync(join(shop, '.gitignore'), 'utf8')).toBe('mine')
+  await expectToWork(shop)
+})
+
+it('installs the changelog and the security page, also from the copy that init makes', () => {
+  for (const name of ['CHANGELOG.md', 'SECURITY.md']) {
+    expect(readFileSync(join(shop, 'node_modules/troupe', name), 'utf8')).toBe(
+      readFileSync(join(root, name), 'utf8'),
+    )
+  }
+})
+
+it('gives a new project bufferutil, and adds it to no other', async () => {
+  await expectBufferutil(shop, true)
+  await expectBufferutil(join(scratch, 'tool'), false)
+})
+
+it('warns once if a program loads both troupe and the runtime packages', async () => {
+  await installRuntime(shop)
+  async function warningsOf(...entries: string[]) {
+    const imports = entries.map((entry) => `import '${entry}'`).join('\n')
+    const output = await succeed(shop, ['node', '--input-type=module', '--eval', imports])
+    return output.match(/TROUPE_MIXED_INSTALLS.*/g) ?? []
+  }
+  const warning = expect.stringContaining("Import 'troupe/actor'")
+
+  expect(await warningsOf('troupe', '@troupe/sharding', '@troupe/actor')).toEqual([warning])
+  expect(await warningsOf('@troupe/testkit', 'troupe/test')).toEqual([warning])
+  expect(await warningsOf('troupe', 'troupe/sharding')).toEqual([])
+  expect(await warningsOf('@troupe/sharding', '@troupe/testkit')).toEqual([])
+})
