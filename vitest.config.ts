@@ -15,10 +15,11 @@ const fromSources = {
 }
 const loading = suite === undefined ? fromSources : { plugins: [useBuilds()] }
 const build = 'scripts/lib/build-before-tests.mjs'
+const releases = 'test/compat/releases/releases.ts'
 
 // Many tests of the long suite wait for real time. An additional worker uses the cores meanwhile, and no project
 // waits for the last file of another.
-const isLong = suite === 'long' || suite === 'tagged'
+const isLong = suite === 'long' || suite === 'tagged' || suite === 'compat'
 // Left to itself vitest keeps one core free, which is half of a machine with two.
 const maxWorkers = availableParallelism() + (isLong ? 1 : 0)
 const group = (order: number) => ({ groupOrder: isLong ? 0 : order })
@@ -54,7 +55,7 @@ export default defineConfig({
       ...(process.env['CI'] ? ['dot', './scripts/lib/slowest-reporter.ts'] : ['default']),
       './scripts/lib/tally-reporter.ts',
     ],
-    globalSetup: suite === undefined ? [] : [build],
+    globalSetup: suite === undefined ? [] : suite === 'compat' ? [releases, build] : [build],
     tags,
     // Many tests make reminders, sends and tasks fail on purpose.
     onConsoleLog: (text) => !text.startsWith('Unexpected error in the test app'),
@@ -65,7 +66,12 @@ export default defineConfig({
           name: 'fast',
           tags,
           include: testsIn([...sources, 'test']).filter((file) => !needsSources(file)),
-          exclude: ['test/processes/**', 'test/simulation/**', '**/node_modules/**'],
+          exclude: [
+            'test/processes/**',
+            'test/compat/releases/**',
+            'test/simulation/**',
+            '**/node_modules/**',
+          ],
           pool: 'threads',
           maxWorkers,
           // Files share the threads and the modules of those before them: loading these anew took longer
@@ -109,7 +115,7 @@ export default defineConfig({
         test: {
           name: 'processes',
           tags,
-          include: testsIn(['test/processes', 'examples']),
+          include: testsIn(['test/processes', 'test/compat/releases', 'examples']),
           globalSetup: suite === undefined ? [build] : [],
           pool: 'forks',
           maxWorkers: isLong ? maxWorkers : 2,

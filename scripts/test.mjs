@@ -1,5 +1,6 @@
 // npm test                         the quick suite
 // npm run test:long                the long suite
+// npm run test:compat              the comparison with the latest release, which it builds from git
 // npm run test:tools               the tests of the benchmarks and acceptance runs
 // npm test -- VITEST ARGUMENTS     the tests of any suite that the arguments select
 // The last line says `N passed, N failed`; the exit code is 1 when anything failed or nothing ran.
@@ -13,9 +14,9 @@ process.on('exit', (code) => {
 })
 let tally
 await setUp()
-const flag = process.argv.find((arg) => arg === '--long' || arg === '--tools')
+const SUITES = { '--long': ['tagged', 'long'], '--compat': ['compat'], '--tools': ['tools'] }
+const flag = process.argv.find((arg) => Object.hasOwn(SUITES, arg))
 const args = process.argv.slice(2).filter((arg) => arg !== flag)
-const SUITES = { '--long': ['tagged', 'long'], '--tools': ['tools'] }
 const runs = []
 if (args.length > 0) runs.push(await runTests(args))
 else for (const suite of SUITES[flag] ?? ['quick']) runs.push(await runSuite(suite))

@@ -7,9 +7,17 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { freePorts } from '../../apps/ad-server/src/simulator/launcher/http-ports.ts'
 
+const COMMAND = 'apps/ad-server/bin/troupe-ad-server.js'
+
+interface Ad {
+  readonly creativeId: string
+  readonly impUrl: string
+  readonly clickUrl: string
+}
+
 /** Runs the built ad server of `checkout` on a `--data` folder; returns the spend by campaign and the time. */
 export async function runAdServer(checkout: string, folder: string, flags: string) {
-  const args = `apps/ad-server/dist/main.js --nodes 1 --page-port 0 --json ${flags}`.split(' ')
+  const args = `${COMMAND} --nodes 1 --page-port 0 --json ${flags}`.split(' ')
   const { stdout } = await promisify(execFile)(process.execPath, [...args, '--data', folder], {
     cwd: checkout,
     timeout: 100_000,
@@ -26,7 +34,7 @@ export async function runAdServer(checkout: string, folder: string, flags: strin
 
 /**
  * Runs the built ad server of `checkout` on a `--data` folder, with its admin API and no simulated traffic.
- * With `node`, it runs as one production node.
+ * With `node`, it runs as one production node, whose store may also be a PostgreSQL URL.
  */
 export async function startAdServer(
   checkout: string,
@@ -41,17 +49,14 @@ export async function startAdServer(
         ),
         `--name=${node.name}`,
         `--catalog=${node.catalogFile}`,
+        `--store=${folder}`,
       ]
-    : `--nodes 1 --rate 0 --speed 1 --page-port ${port}`.split(' ')
-  const child = spawn(
-    process.execPath,
-    ['apps/ad-server/dist/main.js', ...flags, '--admin-token', 'compat', '--data', folder],
-    {
-      cwd: checkout,
-      stdio: 'ignore',
-      timeout: 100_000,
-    },
-  )
+    : [...`--nodes 1 --rate 0 --speed 1 --page-port ${port} --data`.split(' '), folder]
+  const child = spawn(process.execPath, [COMMAND, ...flags, '--admin-token', 'compat'], {
+    cwd: checkout,
+    stdio: 'ignore',
+    timeout: 200_000,
+  })
   const exited = once(child, 'exit')
   const request = (path: string, init: RequestInit = {}) =>
     fetch(`http://127.0.0.1:${port}${path}`, { redirect: 'manual', ...init })
@@ -102,12 +107,12 @@ export async function startAdServer(
       )
     },
     /** Serves one ad, and waits until it is charged. */
-    async sell(): Promise<{ creativeId: string; clickUrl: string }> {
+    async sell(): Promise<Ad> {
       const before = await spent()
       const { ads } = await poll(async () => {
         const response = await request('/v1/serve?site=compat&slot=side')
         assert.equal(response.status, 200)
-        return response.json() as Promise<{ ads: [{ creativeId: string; clickUrl: string }] }>
+        return response.json() as Promise<{ ads: [Ad] }>
       })
       await poll(async () => assert((await spent()) > before))
       return ads[0]
@@ -119,31 +124,34 @@ export async function startAdServer(
   }
 }
 
-/** Enters a site and three campaigns, of which only the cheapest may serve, and sells one ad, which is clicked. */
+/** Enters a site and three campaigns, of which only the cheapest may serve. */
+export async function enterCatalog(server: Awaited<ReturnType<typeof startAdServer>>) {
+  const size = { width: 301, height: 251 }
+  await server.admin('sites', 'POST', {
+    siteId: 'compat',
+    floorCpmMicros: 500_000,
+    slots: [{ slotId: 'side', ...size }],
+  })
+  for (const campaignId of ['compat-tea', 'compat-paused', 'compat-removed']) {
+    await server.admin('campaigns', 'POST', {
+      campaignId,
+      name: 'Grüner Tee',
+      maxCpmMicros: campaignId === 'compat-tea' ? 4e6 : 9e6,
+      dailyBudgetMicros: 1e11,
+      siteAllowlist: ['compat'],
+      creatives: [{ creativeId: `${campaignId}-box`, ...size, landingUrl: 'https://tea.example/' }],
+    })
+  }
+  await server.admin('campaigns/compat-paused/pause', 'POST')
+  await server.admin('campaigns/compat-removed', 'DELETE')
+  await server.admin('sites/compat/auction', 'POST')
+}
+
+/** Enters the catalog and sells one ad, which is clicked. */
 export async function enterCampaigns(checkout: string, folder: string) {
   const server = await startAdServer(checkout, folder)
-  const size = { width: 301, height: 251 }
   try {
-    await server.admin('sites', 'POST', {
-      siteId: 'compat',
-      floorCpmMicros: 500_000,
-      slots: [{ slotId: 'side', ...size }],
-    })
-    for (const campaignId of ['compat-tea', 'compat-paused', 'compat-removed']) {
-      await server.admin('campaigns', 'POST', {
-        campaignId,
-        name: 'Grüner Tee',
-        maxCpmMicros: campaignId === 'compat-tea' ? 4e6 : 9e6,
-        dailyBudgetMicros: 1e11,
-        siteAllowlist: ['compat'],
-        creatives: [
-          { creativeId: `${campaignId}-box`, ...size, landingUrl: 'https://tea.example/' },
-        ],
-      })
-    }
-    await server.admin('campaigns/compat-paused/pause', 'POST')
-    await server.admin('campaigns/compat-removed', 'DELETE')
-    await server.admin('sites/compat/auction', 'POST')
+    await enterCatalog(server)
     const { clickUrl } = await server.sell()
     await server.request(clickUrl)
     const report = await server.poll(async () => {

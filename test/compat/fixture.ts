@@ -7,6 +7,7 @@ import { expect, onTestFinished } from 'vitest'
 import { startPostgres } from '../processes/support/postgres-server.ts'
 import { root } from '../repo/repository.ts'
 import { contentAfter, type Format, NEXT_STEP } from './formats.ts'
+import { isAtLeast } from './releases/releases.ts'
 
 export const FIXTURES = join(root, 'test/compat/fixtures')
 export const RELEASES = readdirSync(FIXTURES).filter((name) => /^\d+\.\d+\.\d+$/.test(name))
@@ -14,7 +15,7 @@ export const RELEASES = readdirSync(FIXTURES).filter((name) => /^\d+\.\d+\.\d+$/
 export const APP_RELEASES = releasesSince('0.2.0')
 
 export function releasesSince(first: string): string[] {
-  return RELEASES.filter((release) => release.localeCompare(first, 'en', { numeric: true }) >= 0)
+  return RELEASES.filter((release) => isAtLeast(release, first))
 }
 
 /** Unpacks a fixture into a folder that is removed after the test. */

@@ -1,5 +1,5 @@
-// node test/compat/replicated-data.mjs RELEASE: real processes of this checkout and of the built checkout RELEASE
-// form one cluster, through an upgrade, a rollback on the same stores, and a second upgrade. It takes five minutes.
+// Real processes of this checkout and of the latest release form one cluster, through an upgrade, a rollback on
+// the same stores, and a second upgrade. It takes five minutes; README.md has the command.
 import { deepEqual, equal } from 'node:assert/strict'
 import { fork } from 'node:child_process'
 import { once } from 'node:events'
@@ -13,9 +13,10 @@ import { pathToFileURL } from 'node:url'
 const patient = { timeoutMs: 60_000 }
 
 if (process.send) await serve(...process.argv.slice(2))
-else if (process.argv.length === 3)
-  await drive(resolve(process.argv[2]), resolve(import.meta.dirname, '../..'))
-else throw new Error('pass the folder of a built release')
+else {
+  const { checkoutOf, COMPARED } = await import('./releases/releases.ts')
+  await drive(checkoutOf(COMPARED.at(-1)), resolve(import.meta.dirname, '../..'))
+}
 
 async function serve(checkout, path, ...seeds) {
   process.on('disconnect', () => process.exit())

@@ -20,30 +20,32 @@ export interface Example {
 
 export const examplesFolder: string = join(root, 'test/.examples')
 
-export function writeExamples(): Example[] {
-  rmSync(examplesFolder, { recursive: true, force: true })
-  mkdirSync(examplesFolder, { recursive: true })
-  return pages().flatMap((page) => examplesOf(page))
+export function writeExamples(checkout: string = root, output: string = examplesFolder): Example[] {
+  rmSync(output, { recursive: true, force: true })
+  mkdirSync(output, { recursive: true })
+  return pages(checkout).flatMap((page) => examplesOf(checkout, page, output))
 }
 
-function pages(): string[] {
-  const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
+function pages(checkout: string): string[] {
+  const docs = readdirSync(join(checkout, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => `docs/${name}`)
     .toSorted()
-  const packages = readdirSync(join(root, 'packages')).map((name) => `packages/${name}/README.md`)
+  const packages = readdirSync(join(checkout, 'packages')).map(
+    (name) => `packages/${name}/README.md`,
+  )
   return ['README.md', ...docs, ...packages.toSorted()]
 }
 
-function examplesOf(page: string): Example[] {
-  const text = readFileSync(join(root, page), 'utf8')
+function examplesOf(checkout: string, page: string, output: string): Example[] {
+  const text = readFileSync(join(checkout, page), 'utf8')
   return [...text.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code = ''], index) => {
     const folder = page.replace(/^docs\/|\.md$/g, '').replaceAll('/', '-')
     const name = `${folder}-${index + 1}`
     const isTest = /from 'vitest'|from '@?troupe\/testkit\/(simulation|vitest)'/.test(code)
     const kind = code.startsWith('// app.ts') ? 'module' : isTest ? 'test' : 'program'
-    const file = join(examplesFolder, folder, kind === 'module' ? 'app.ts' : `${name}.ts`)
-    mkdirSync(join(examplesFolder, folder), { recursive: true })
+    const file = join(output, folder, kind === 'module' ? 'app.ts' : `${name}.ts`)
+    mkdirSync(join(output, folder), { recursive: true })
     writeFileSync(file, code)
     const prints = [...code.matchAll(/\/\/ prints (.*)$/gm)].map(([, line = '']) => line)
     return { name, file, code, prints, kind }

@@ -14,6 +14,7 @@ it.each([
   ['test/actor/a.long.test.ts', "it('a', { tags: 'long' }, run)", ['long']],
   ['test/simulation/a.test.ts', '', ['long']],
   ['test/processes/tools/a.long.test.ts', '', ['tools']],
+  ['test/compat/releases/a.test.ts', '', ['compat']],
 ])('runs %s with the text %j in the suites %j', (file, text, suites) => {
   expect(suitesOf(file, text)).toEqual(suites)
 })

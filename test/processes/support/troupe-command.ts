@@ -8,7 +8,7 @@ import { connect } from 'troupe/client'
 import { root } from '../../repo/repository.ts'
 import type sample from './troupe-sample.ts'
 
-const TROUPE = join(root, 'packages/troupe/bin/troupe.js')
+const TROUPE = 'packages/troupe/bin/troupe.js'
 
 /** A new folder with the sample as app.ts. */
 export function sampleFolder() {
@@ -63,8 +63,8 @@ export async function succeed(cwd: string, command: string[], variables = {}) {
   return output
 }
 
-export function troupe(cwd: string, args: string[], variables = {}) {
-  return program(cwd, [process.execPath, TROUPE, ...args], variables)
+export function troupe(cwd: string, args: string[], variables = {}, checkout = root) {
+  return program(cwd, [process.execPath, join(checkout, TROUPE), ...args], variables)
 }
 
 export async function troupeDev(folder: string, ...flags: string[]) {
@@ -79,11 +79,16 @@ export async function troupeDev(folder: string, ...flags: string[]) {
   return { ...command, ready, url, nodes, run, client: connect<typeof sample>(url) }
 }
 
-export async function troupeStart(folder: string, variables: Record<string, string> = {}) {
+export async function troupeStart(
+  folder: string,
+  variables: Record<string, string> = {},
+  checkout = root,
+) {
   const command = troupe(
     folder,
     ['start', '--port', '0', '--host', '127.0.0.1', '--drain-ms', '0'],
     variables,
+    checkout,
   )
   const url = `http://127.0.0.1:${JSON.parse(await command.line('node is ready')).port}`
   return {

@@ -12,7 +12,8 @@ it('installs from git', { timeout: 400_000 }, async () => {
   const source = join(scratch, 'source')
   cpSync(root, source, {
     recursive: true,
-    filter: (path) => !/[\\/](node_modules|dist|\.git|\.turbo|\.tsbuild|\.examples)$/.test(path),
+    filter: (path) =>
+      !/[\\/](node_modules|dist|\.git|\.turbo|\.tsbuild|\.examples|\.releases)$/.test(path),
   })
   for (const args of [
     ['init', '-q'],
