@@ -1,7 +1,8 @@
-// npm run mutants [-- --only NAME] [--simulated] [--seeds N] [--list] [--keep]
+// npm run mutants [-- --only NAME] [--simulated] [--sample N [--sample-seed TEXT]] [--seeds N] [--list] [--keep]
 // Plants one small bug after another in a copy of the work tree, and runs the tests that should find it.
 import './lib/node-version.mjs'
 import { spawn } from 'node:child_process'
+import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
@@ -10,9 +11,10 @@ import './ts-hook.mjs'
 
 const { mutants } = await import('../test/mutants/index.ts')
 
-const USAGE = `npm run mutants -- [--only NAME] [--simulated] [--seeds N] [--list] [--keep]
+const USAGE = `npm run mutants -- [--only NAME] [--simulated] [--sample N [--sample-seed TEXT]] [--seeds N] [--list] [--keep]
   --only NAME   only mutants whose name contains NAME, or that 'akka #21906' is about; may be given several times
   --simulated   only those that a simulation has to find
+  --sample N    only N of them, drawn by --sample-seed. Default seed 1
   --seeds N     the most seeds to try for each mutant. Default 1000
   --list        print their names and what should find them, and run nothing
   --keep        leave the copy of the work tree where it is, and say where`
@@ -23,12 +25,13 @@ const SIMULATION_TIMEOUT_MS = 1_200_000
 /** Here it is only shown that simulations run; the seed that finds a mutant is played without it as well. */
 const SOUND_SEEDS = 2
 
-const { only, simulated, seeds, list, keep } = optionsOf(process.argv.slice(2))
-const chosen = mutants.filter(
+const { only, simulated, sample, sampleSeed, seeds, list, keep } = optionsOf(process.argv.slice(2))
+const matching = mutants.filter(
   ({ name, report, simulation }) =>
     (only.length === 0 || only.some((part) => `${report} ${name}`.includes(part))) &&
     (!simulated || simulation !== undefined),
 )
+const chosen = sample === undefined ? matching : shuffled(matching).slice(0, Number(sample))
 if (chosen.length === 0) misused(`no mutant has a name that contains ${only.join(' or ')}`)
 
 if (list) {
@@ -36,6 +39,13 @@ if (list) {
     console.log(`${name}\n    ${file}  ${simulation ?? tests.join(' ')}`)
 } else {
   process.exitCode = await runAll()
+}
+
+/** A mutant's place depends only on the seed and its name, so a new mutant hardly changes a sample. */
+function shuffled(all) {
+  const rankOf = ({ name }) =>
+    createHash('sha256').update(`${sampleSeed} ${name}`).digest().readUInt32BE()
+  return all.toSorted((a, b) => rankOf(a) - rankOf(b))
 }
 
 async function runAll() {
@@ -193,6 +203,8 @@ function optionsOf(args) {
       options: {
         only: { type: 'string', multiple: true, default: [] },
         simulated: { type: 'boolean', default: false },
+        sample: { type: 'string' },
+        'sample-seed': { type: 'string', default: '1' },
         seeds: { type: 'string', default: '1000' },
         list: { type: 'boolean', default: false },
         keep: { type: 'boolean', default: false },
@@ -203,8 +215,10 @@ function optionsOf(args) {
       console.log(USAGE)
       process.exit(0)
     }
-    if (!/^[1-9]\d{0,5}$/.test(values.seeds)) misused('--seeds needs a whole number >= 1')
-    return { ...values, seeds: Number(values.seeds) }
+    for (const name of ['seeds', 'sample'])
+      if (!/^[1-9]\d{0,5}$/.test(values[name] ?? '1'))
+        misused(`--${name} needs a whole number >= 1`)
+    return { ...values, seeds: Number(values.seeds), sampleSeed: values['sample-seed'] }
   } catch (error) {
     return misused(error.message.split('. ')[0])
   }
