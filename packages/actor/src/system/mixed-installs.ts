@@ -8,7 +8,7 @@ export function warnOfMixedInstalls(): void {
   const host = globalThis as { [FIRST_LOADED]?: string }
   if ((host[FIRST_LOADED] ??= INSTALLED_AS) === INSTALLED_AS) return
   globalThis.process.emitWarning(
-    "both troupe and @troupe/actor are loaded. Each has its own copy of the runtime, and the copies do not recognize each other's systems, refs and errors. " +
+    'both troupe and @troupe/actor are loaded. Each has its own copy of the runtime, so instanceof fails between their classes, and their versions can differ. ' +
       "Import 'troupe/actor', 'troupe/cluster' and so on in place of '@troupe/*', and uninstall the @troupe packages",
     { code: 'TROUPE_MIXED_INSTALLS' },
   )
