@@ -1,7 +1,10 @@
 // One test for each actor of the ad server, on three nodes with virtual time.
 import { describe, expect, it } from 'vitest'
-import type { LeaseAnswer, SpendInfo } from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
-import type { RemoveReply } from '../../apps/ad-server/src/serve-index/serve-index-actor.ts'
+import type {
+  LeaseAnswer,
+  SpendInfo,
+} from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
+import type { RemoveReply } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
 import { startAds } from './ad-server-app.ts'
 import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 

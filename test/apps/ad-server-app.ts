@@ -2,11 +2,11 @@ import { localClusterSettings } from '@troupe/cluster'
 import { testApp } from 'troupe/test'
 import { onTestFinished } from 'vitest'
 import app from '../../apps/ad-server/src/app.ts'
-import { AdHttp } from '../../apps/ad-server/src/http/ad-http.ts'
-import { adminApi } from '../../apps/ad-server/src/http/admin-api.ts'
-import { BeaconTokens } from '../../apps/ad-server/src/http/beacon-token.ts'
-import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
-import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
+import { AdHttp } from '../../apps/ad-server/src/serving/routes/ad-http.ts'
+import { adminApi } from '../../apps/ad-server/src/admin/admin-api.ts'
+import { BeaconTokens } from '../../apps/ad-server/src/serving/routes/beacon-token.ts'
+import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
+import type { Scenario } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 
 /** When virtual time begins. */
 const START_MS = Date.UTC(2026, 0, 1)

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
+import { realTime } from '../../apps/ad-server/src/scenario-clock.ts'
 import { AdCluster, campaignOf, scenarioOf, shown, spendInfo } from './ad-server-cluster.ts'
 
 // Minutes of three nodes' virtual time take seconds on a busy machine.

@@ -2,15 +2,15 @@ import type { ActorRef } from '@troupe/actor'
 import { memoryStore, Persistence, type StoreFault } from '@troupe/persistence'
 import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
-import { CampaignDirectory } from '../../apps/ad-server/src/campaign/campaign-directory.ts'
-import { campaignEntity } from '../../apps/ad-server/src/campaign/campaign-entity.ts'
+import { CampaignDirectory } from '../../apps/ad-server/src/actors/campaign/campaign-directory.ts'
+import { campaignEntity } from '../../apps/ad-server/src/actors/campaign/campaign-entity.ts'
 import type {
   CampaignCommand,
   LeaseAnswer,
   SpendInfo,
-} from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
-import type { CampaignRecord } from '../../apps/ad-server/src/campaign/campaign-record.ts'
-import { realTime, ScenarioClock } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
+} from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
+import type { CampaignRecord } from '../../apps/ad-server/src/actors/campaign/campaign-record.ts'
+import { realTime, ScenarioClock } from '../../apps/ad-server/src/scenario-clock.ts'
 import { catalogOf, entityOf } from './ad-server-cluster.ts'
 
 const SHOES = 'adv|shoes'

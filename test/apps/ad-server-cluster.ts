@@ -5,14 +5,17 @@ import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troup
 import type {
   CampaignCommand,
   SpendInfo,
-} from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
-import type { CampaignRecord } from '../../apps/ad-server/src/campaign/campaign-record.ts'
-import { Catalog } from '../../apps/ad-server/src/catalog/catalog.ts'
-import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+} from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
+import type { CampaignRecord } from '../../apps/ad-server/src/actors/campaign/campaign-record.ts'
+import { Catalog } from '../../apps/ad-server/src/admin/catalog/catalog.ts'
+import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
 import { startFixedNode } from './ad-server-fixed.ts'
-import { defaultPacingSettings } from '../../apps/ad-server/src/pacing/pacing.ts'
-import { realTime, type ScenarioOrigin } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
-import type { Scenario, ScenarioCampaign } from '../../apps/ad-server/src/scenario.ts'
+import { defaultPacingSettings } from '../../apps/ad-server/src/serving/pacing.ts'
+import { realTime, type ScenarioOrigin } from '../../apps/ad-server/src/scenario-clock.ts'
+import type {
+  Scenario,
+  ScenarioCampaign,
+} from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 import type { Decision } from '../../apps/ad-server/src/serving/serve-path.ts'
 
 /** A campaign of the scenario below: bids on sport, one creative of the usual size. */

@@ -3,8 +3,8 @@ import { request } from 'troupe/actor'
 import { type AppHarness, exploreApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
 import app from '../../apps/ad-server/src/app.ts'
-import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
-import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
+import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
+import type { Scenario } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 import { campaignOf, scenarioOf, SHOES, shown } from './ad-server-cluster.ts'
 
 type Ads = AppHarness<typeof app.entities, { ads: AdNode }>

@@ -1,7 +1,7 @@
 import type { ActorSystem } from 'troupe/actor'
 import { ClusterSharding } from 'troupe/sharding'
-import { AdNode, auctioneerType, campaignType } from '../../apps/ad-server/src/node/ad-node.ts'
-import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
+import { AdNode, auctioneerType, campaignType } from '../../apps/ad-server/src/ad-node.ts'
+import type { Scenario } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 import type { Settings } from '../../apps/ad-server/src/settings-file.ts'
 import { depsBySystem } from '../../packages/troupe/src/api/deps.ts'
 

@@ -1,8 +1,8 @@
 /** The ad server on three nodes, with single messages lost, duplicated or held up. */
 import { expect, it } from 'vitest'
-import type { LeaseAnswer } from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
-import type { RemoveReply } from '../../apps/ad-server/src/serve-index/serve-index-actor.ts'
-import { namespaceOf } from '../../apps/ad-server/src/serve-index/serve-index.ts'
+import type { LeaseAnswer } from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
+import type { RemoveReply } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
+import { namespaceOf } from '../../apps/ad-server/src/actors/serve-index/serve-index.ts'
 import { AdCluster, campaignOf, scenarioOf, SHOES, spendInfo } from './ad-server-cluster.ts'
 
 /** The campaigns `shoes` and `hats` bid on one site, and the first auction is over. */

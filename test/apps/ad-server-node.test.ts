@@ -2,9 +2,9 @@ import { describe, expect, it, vi } from 'vitest'
 import type { ActorRef } from '@troupe/actor'
 import { LWWMapKey } from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
-import type { RemoveReply } from '../../apps/ad-server/src/serve-index/serve-index-actor.ts'
-import { bucketOf, mapKey } from '../../apps/ad-server/src/serve-index/serve-index.ts'
-import { realTime } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
+import type { RemoveReply } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
+import { bucketOf, mapKey } from '../../apps/ad-server/src/actors/serve-index/serve-index.ts'
+import { realTime } from '../../apps/ad-server/src/scenario-clock.ts'
 import { startAds } from './ad-server-app.ts'
 import {
   AdCluster,

@@ -1,7 +1,7 @@
 import { setImmediate as endOfTurn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { httpService } from '../../apps/ad-server/src/http/http-service.ts'
-import { builtInDrive } from '../../apps/ad-server/src/scenario/built-in.ts'
+import { httpService } from '../../apps/ad-server/src/http-service.ts'
+import { builtInDrive } from '../../apps/ad-server/src/demo/scenario/built-in.ts'
 import { AdCluster } from './ad-server-cluster.ts'
 
 it('writes a response at once, and batches responses only under load', async () => {

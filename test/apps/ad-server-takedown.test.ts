@@ -1,8 +1,8 @@
 import { LWWMapKey } from '@troupe/replicator'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { CampaignDirectory } from '../../apps/ad-server/src/campaign/campaign-directory.ts'
-import { CampaignReplica } from '../../apps/ad-server/src/campaign/campaign-replica.ts'
+import { CampaignDirectory } from '../../apps/ad-server/src/actors/campaign/campaign-directory.ts'
+import { CampaignReplica } from '../../apps/ad-server/src/actors/campaign/campaign-replica.ts'
 import { dataOf, replicatedCluster } from '../replicator/fixture.ts'
 import { recordOf, SHOES } from './ad-server-cluster.ts'
 

@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { catalogSchema } from '../../apps/ad-server/src/catalog/schema.ts'
-import { replayDrive } from '../../apps/ad-server/src/scenario/replay.ts'
-import { readRecordings } from '../../apps/ad-server/src/scenario/replay-file.ts'
+import { catalogSchema } from '../../apps/ad-server/src/admin/catalog/schema.ts'
+import { replayDrive } from '../../apps/ad-server/src/demo/scenario/replay.ts'
+import { readRecordings } from '../../apps/ad-server/src/demo/scenario/replay-file.ts'
 
 const scratch = mkdtempSync(join(tmpdir(), 'troupe-replay-'))
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
-import { freePorts } from '../../apps/ad-server/src/simulator/launcher/http-ports.ts'
+import { freePorts } from '../../apps/ad-server/src/demo/launcher/http-ports.ts'
 
 /** Runs the built ad server of `checkout` on a `--data` folder; returns the spend by campaign and the time. */
 export async function runAdServer(checkout: string, folder: string, flags: string) {

@@ -21,7 +21,7 @@ import {
   BeaconTokens,
   type ClickTarget,
   describeAd,
-} from '../../apps/ad-server/src/http/beacon-token.ts'
+} from '../../apps/ad-server/src/serving/routes/beacon-token.ts'
 import { addSender } from '../../packages/cluster/src/links/message-context.ts'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'

@@ -16,40 +16,45 @@ function billing(name: string, file: string, search: string, replacement: string
 
 /** What a campaign pays, and when. */
 export const budgetMutants: readonly Mutant[] = [
-  billing('a reserve ignores the rate', 'budget/reserve', 'this.#ratePerMs(now) * OUTAGE_MS', '0'),
+  billing(
+    'a reserve ignores the rate',
+    'serving/leases/reserve',
+    'this.#ratePerMs(now) * OUTAGE_MS',
+    '0',
+  ),
   billing(
     'a reserve ends with an ordinary lease',
-    'budget/budget',
+    'actors/campaign/budget',
     'isReserve ? this.#settings.reserveTtlMs',
     'isReserve ? this.#settings.leaseTtlMs',
   ),
   billing(
     'the report applies a batch twice',
-    'report/report-entity',
+    'admin/report/report-entity',
     'batch.number <= (',
     'batch.number < (',
   ),
   billing(
     'the ledger is not stored',
-    'campaign/campaign',
+    'actors/campaign/campaign',
     'new Ledger(state.ledger)',
     'new Ledger(state.ledger && { ...state.ledger, batch: undefined, lines: [] })',
   ),
   billing(
     'booked lines are not stored',
-    'budget/budget',
+    'actors/campaign/budget',
     'lines: [...lease.booked.values()]',
     'lines: []',
   ),
   billing(
     'the journal has no lines',
-    'budget/spend-journal',
+    'serving/leases/spend-journal',
     'spend = { spentMicros, lines }',
     'spend = { spentMicros }',
   ),
   {
     name: 'a day that comes back is paid anew',
-    file: 'apps/ad-server/src/budget/budget.ts',
+    file: 'apps/ad-server/src/actors/campaign/budget.ts',
     search: '    if (day > this.#day) {\n',
     replacement: '    if (day !== this.#day) {\n',
     tests: ['test/simulation/ad-budget.test'],
@@ -57,7 +62,7 @@ export const budgetMutants: readonly Mutant[] = [
   },
   {
     name: 'spending rights end by the wall clock',
-    file: 'apps/ad-server/src/campaign/campaign-entity.ts',
+    file: 'apps/ad-server/src/actors/campaign/campaign-entity.ts',
     search: '    return this.#context.system.platform.clock.monotonicMs()\n',
     replacement: '    return this.#context.system.platform.clock.wallMs()\n',
     tests: ['test/apps/ad-server-budgets'],

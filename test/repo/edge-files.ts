@@ -3,7 +3,7 @@ const EDGE_FOLDERS: readonly string[] = [
   'apps/ad-counter/browser/',
   'apps/ad-counter/src/cli/',
   'apps/ad-server/src/cli/',
-  'apps/ad-server/src/simulator/launcher/',
+  'apps/ad-server/src/demo/launcher/',
   'packages/troupe/browser/',
   'packages/troupe/src/cli/',
   'packages/troupe/src/launcher/',
@@ -13,11 +13,11 @@ const EDGE_FOLDERS: readonly string[] = [
 
 /** The other files that touch the outside world. The rest get time, randomness, network and disk from the platform. */
 const EDGE_FILES: readonly string[] = [
-  'apps/ad-server/src/http/http-service.ts',
-  'apps/ad-server/src/http/page-file.ts',
-  'apps/ad-server/src/scenario/replay-file.ts',
-  'apps/ad-server/src/simulator/load/http-load.ts',
-  'apps/ad-server/src/simulator/page/http-page.ts',
+  'apps/ad-server/src/http-service.ts',
+  'apps/ad-server/src/admin/page-file.ts',
+  'apps/ad-server/src/demo/scenario/replay-file.ts',
+  'apps/ad-server/src/demo/load/http-load.ts',
+  'apps/ad-server/src/demo/page/http-page.ts',
   'apps/ad-server/src/text-file.ts',
   'packages/actor/src/node/host-process.ts',
   'packages/actor/src/node/node-disk.ts',

@@ -6,10 +6,10 @@ import { expect } from 'vitest'
 import type {
   CampaignCommand,
   SpendInfo,
-} from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
-import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+} from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
+import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
 import { startFixedNode } from '../apps/ad-server-fixed.ts'
-import { defaultPacingSettings } from '../../apps/ad-server/src/pacing/pacing.ts'
+import { defaultPacingSettings } from '../../apps/ad-server/src/serving/pacing.ts'
 import { campaignOf, scenarioOf } from '../apps/ad-server-cluster.ts'
 
 export interface BudgetOptions {

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest'
-import { DAY_MS } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
-import { SeededRandom } from '../../apps/ad-server/src/random.ts'
-import { builtInDrive } from '../../apps/ad-server/src/scenario/built-in.ts'
+import { DAY_MS } from '../../apps/ad-server/src/scenario-clock.ts'
+import { SeededRandom } from '../../apps/ad-server/src/serving/sampling/random.ts'
+import { builtInDrive } from '../../apps/ad-server/src/demo/scenario/built-in.ts'
 import { startAds } from '../apps/ad-server-app.ts'
 
 it('over a day with crashes, each campaign is charged what was shown, reports that, delivers 95 % and lasts until 23:00', async () => {

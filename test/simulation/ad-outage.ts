@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import { SeededRandom } from '../../apps/ad-server/src/random.ts'
+import { SeededRandom } from '../../apps/ad-server/src/serving/sampling/random.ts'
 import { startAds } from '../apps/ad-server-app.ts'
 import { campaignOf, creativeOf, scenarioOf } from '../apps/ad-server-cluster.ts'
 

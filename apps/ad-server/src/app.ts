@@ -1,9 +1,9 @@
 import { defineApp, depsOf, entity, type NodeContext } from 'troupe'
-import { catalogEntity } from './catalog/catalog-entity.ts'
-import { CatalogSync } from './catalog/catalog-sync.ts'
-import { httpService, newSecret } from './http/http-service.ts'
-import { type AdDeps, AdNode, auctioneerType, campaignType } from './node/ad-node.ts'
-import { reportEntity } from './report/report-entity.ts'
+import { catalogEntity } from './admin/catalog/catalog-entity.ts'
+import { CatalogSync } from './admin/catalog/catalog-sync.ts'
+import { httpService, newSecret } from './http-service.ts'
+import { type AdDeps, AdNode, auctioneerType, campaignType } from './ad-node.ts'
+import { reportEntity } from './admin/report/report-entity.ts'
 import { readSettings } from './settings-file.ts'
 
 /** The first proposal is kept, so all nodes agree on a secret, and it survives restarts. */

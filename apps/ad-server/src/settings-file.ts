@@ -1,6 +1,6 @@
-import { realTime, type ScenarioOrigin } from './pacing/scenario-clock.ts'
-import type { PacingSettings } from './pacing/pacing.ts'
-import type { Scenario } from './scenario.ts'
+import { realTime, type ScenarioOrigin } from './scenario-clock.ts'
+import type { PacingSettings } from './serving/pacing.ts'
+import type { Scenario } from './admin/catalog/catalog-data.ts'
 
 export interface Settings {
   /** Default: one that the cluster generates, stores and logs. */
@@ -18,7 +18,9 @@ export async function readSettings(): Promise<Settings> {
   const { AD_ADMIN_TOKEN: token, AD_CATALOG: file, AD_CLOCK: clock } = process.env
   return {
     adminToken: token?.trim() || undefined,
-    catalog: file ? await (await import('./catalog/catalog-file.ts')).readCatalog(file) : undefined,
+    catalog: file
+      ? await (await import('./admin/catalog/catalog-file.ts')).readCatalog(file)
+      : undefined,
     isSimulated: Boolean(clock),
     origin: clock ? (JSON.parse(clock) as ScenarioOrigin) : realTime,
   }

@@ -1,8 +1,8 @@
 import { createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
-import { HttpLoad } from '../../../apps/ad-server/src/simulator/load/http-load.ts'
-import { SeededRandom } from '../../../apps/ad-server/src/random.ts'
-import { builtInDrive } from '../../../apps/ad-server/src/scenario/built-in.ts'
+import { HttpLoad } from '../../../apps/ad-server/src/demo/load/http-load.ts'
+import { SeededRandom } from '../../../apps/ad-server/src/serving/sampling/random.ts'
+import { builtInDrive } from '../../../apps/ad-server/src/demo/scenario/built-in.ts'
 
 // The visitors against servers that misbehave on purpose.
 

@@ -8,7 +8,7 @@ import {
 } from '@troupe/actor'
 import { internal, type LocalRef } from '@troupe/actor/spi'
 import { Cluster, type ClusterSettings, localClusterSettings } from '@troupe/cluster'
-import { freePorts } from '../../../apps/ad-server/src/simulator/launcher/http-ports.ts'
+import { freePorts } from '../../../apps/ad-server/src/demo/launcher/http-ports.ts'
 import { CapturedLogs } from '@troupe/testkit'
 
 /** A node of this process that talks over real WebSockets. */

@@ -1,8 +1,14 @@
-import { candidateOf, CANDIDATES_MAX, tieBreak, topCategories, turnAt } from '../auction/auction.ts'
-import { type CampaignRecord, targets } from '../campaign/campaign-record.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import type { Scenario, ScenarioCampaign } from '../scenario.ts'
-import { type ServeView, serveView } from '../serve-index/serve-view.ts'
+import {
+  candidateOf,
+  CANDIDATES_MAX,
+  tieBreak,
+  topCategories,
+  turnAt,
+} from '../actors/auctioneer/auction.ts'
+import { type CampaignRecord, targets } from '../actors/campaign/campaign-record.ts'
+import type { Catalog } from '../admin/catalog/catalog.ts'
+import type { Scenario, ScenarioCampaign } from '../admin/catalog/catalog-data.ts'
+import { type ServeView, serveView } from '../actors/serve-index/serve-view.ts'
 
 /**
  * The campaigns for which a slot's auction had no place. The index holds only the highest bids, so when all of those

@@ -1,0 +1,138 @@
+import type { BidCreative, CampaignBidResponse } from '../campaign/campaign-protocol.ts'
+import type { ScenarioPage, ScenarioSite, ScenarioSlot } from '../../admin/catalog/catalog-data.ts'
+import type { ScoreFormula } from '../../serving/sampling/score-formula.ts'
+import { fnv1a32 } from '../serve-index/fnv-1a.ts'
+import type { Candidate, CreativeCounts } from '../serve-index/serve-view.ts'
+
+/** What an auctioneer asks campaigns to bid on. */
+export function bidRequestFor(site: ScenarioSite) {
+  const slots = site.pages.flatMap((page) => page.slots)
+  return {
+    site: site.siteId,
+    categories: [
+      ...new Set(site.pages.flatMap((page) => topCategories(page).map(([name]) => name))),
+    ],
+    sizes: [...new Set(slots.map(({ width, height }) => `${width}x${height}`))],
+    floorMicros: slots.reduce(
+      (least, slot) => Math.min(least, slot.floorCpmMicros ?? least),
+      site.floorCpmMicros,
+    ),
+  }
+}
+
+/**
+ * The auction of one slot: which creatives get a place in the index. Each request then picks one by
+ * sampling. Low bids are kept, because they fill the slot while higher bidders are paced or out of money.
+ */
+export function runAuction(
+  site: ScenarioSite,
+  page: ScenarioPage,
+  slot: ScenarioSlot,
+  responses: readonly CampaignBidResponse[],
+  countsOf: (creativeId: string) => CreativeCounts,
+  turn = 0,
+): Candidate[] {
+  const floorMicros = slot.floorCpmMicros ?? site.floorCpmMicros
+  const categories = topCategories(page)
+  const ranked = responses.flatMap((response) => {
+    const { campaignId, bids, creatives } = response
+    const [category, categoryScore = 0] =
+      categories.find(([name]) => bids.some((bid) => bid.category === name)) ?? []
+    const bid = bids.find((each) => each.category === category)
+    if (bid === undefined || bid.cpmMicros < floorMicros) return []
+    const tie = tieBreak(`${campaignId}|${slot.slotId}`, turn)
+    return creatives
+      .filter(({ width, height }) => width === slot.width && height === slot.height)
+      .map((creative, rank) => ({
+        rank,
+        tie,
+        candidate: candidateOf(
+          response,
+          creative,
+          { categoryScore, floorMicros, ...bid },
+          countsOf(creative.creativeId),
+        ),
+      }))
+  })
+  // Each campaign gets one place before any gets a second.
+  return ranked
+    .toSorted(
+      (a, b) => a.rank - b.rank || b.candidate.cpmMicros - a.candidate.cpmMicros || a.tie - b.tie,
+    )
+    .slice(0, CANDIDATES_MAX)
+    .map(({ candidate }) => candidate)
+}
+
+export const CANDIDATES_MAX = 50
+/** In scenario time. */
+export const REAUCTION_MS = 300_000
+
+export function turnAt(scenarioMs: number): number {
+  return Math.floor(scenarioMs / REAUCTION_MS)
+}
+
+/** Orders equal bidders: the same way within a turn, so that the index is not rewritten, and differently in the next. */
+export function tieBreak(name: string, turn: number): number {
+  return fnv1a32(`${turn}|${name}|${fnv1a32(`${name}|${turn}`)}`)
+}
+
+export function candidateOf(
+  {
+    campaignId,
+    advertiserId,
+    epoch,
+  }: Pick<CampaignBidResponse, 'campaignId' | 'advertiserId' | 'epoch'>,
+  { creativeId, assetUrl, mime, width, height, landingUrl }: BidCreative,
+  bid: Pick<Candidate, 'category' | 'categoryScore' | 'cpmMicros' | 'floorMicros'>,
+  ctrStats: CreativeCounts,
+): Candidate {
+  // V8 is slow to add properties after a spread, and every auction makes thousands of these.
+  return {
+    creativeId,
+    assetUrl,
+    mime,
+    width,
+    height,
+    landingUrl,
+    campaignId,
+    advertiserId,
+    campaignEpoch: epoch,
+    ctrStats,
+    ...bid,
+  }
+}
+
+export interface ClearingInput {
+  readonly formula: ScoreFormula
+  /** Score of the strongest rival at its expected engagement; 0 when there is none. */
+  readonly runnerUpMeanScore: number
+  /** Engagement the winner is expected to have. */
+  readonly winnerMeanEngagement: number
+  readonly floorMicros: number
+  /** At least the floor: candidates below it never get here. */
+  readonly bidMicros: number
+}
+
+/**
+ * Quality-adjusted second price: the smallest CPM at which the winner still beats the runner-up.
+ *
+ * Computed from what is expected, never from the samples that chose the winner: a lucky draw must
+ * not raise the price. The floor when there is no rival; never above the bid.
+ */
+export function clearingPrice(input: ClearingInput): number {
+  const { formula, runnerUpMeanScore, winnerMeanEngagement, floorMicros, bidMicros } = input
+  if (!(runnerUpMeanScore > 0) || !(winnerMeanEngagement > 0)) return floorMicros
+  const price = formula.cpmMicrosAt(runnerUpMeanScore / winnerMeanEngagement)
+  return Math.max(floorMicros, Math.min(bidMicros, Math.round(price)))
+}
+
+/** The three categories that fit a page best, best first. */
+export function topCategories(page: ScenarioPage): [category: string, score: number][] {
+  return Object.entries(page.categoryScores)
+    .toSorted((a, b) => b[1] - a[1] || compareText(a[0], b[0]))
+    .slice(0, 3)
+}
+
+function compareText(a: string, b: string): number {
+  return a < b ? -1 : a > b ? 1 : 0
+}

@@ -1,0 +1,179 @@
+import { Budget, freshBudget } from './budget.ts'
+import type { BudgetSettings, BudgetState } from './budget-protocol.ts'
+import { RecentIds } from './recent-ids.ts'
+import type { CatalogCampaign } from '../../admin/catalog/catalog.ts'
+import { impressionMicros } from '../../money.ts'
+import { Ledger, ledgerOf, type LedgerState } from './ledger.ts'
+import type { Source } from '../../admin/report/report-entity.ts'
+import type { ScenarioCampaign } from '../../admin/catalog/catalog-data.ts'
+import type { CampaignBidResponse, CampaignCommand, SpendInfo } from './campaign-protocol.ts'
+import { type CampaignRecord, targets } from './campaign-record.ts'
+
+/** The stored part of a campaign. Its configuration is in the catalog. */
+export interface CampaignState {
+  readonly status: CampaignRecord['status']
+  readonly epoch: number
+  readonly budget: BudgetState
+  /** Of the last publication. */
+  readonly revision: number
+  /** Impressions that were clicked lately. Absent in state of release 0.1.0. */
+  readonly clicked?: readonly string[]
+  /** Absent in state of releases 0.1.0 and 0.2.0. */
+  readonly ledger?: LedgerState
+}
+
+/**
+ * A campaign's bids and money. It decides; its entity stores and replies.
+ *
+ * Invariant: the epoch rises exactly when an active campaign stops being active, and never falls.
+ */
+export class Campaign {
+  readonly budget: Budget
+  readonly ledger: Ledger
+  /** Longer than a click token counts. */
+  readonly clicked = new RecentIds(360_000, 10_000)
+  readonly #id: string
+  readonly #incarnation: string
+  #config: ScenarioCampaign | undefined
+  #configHash = 0
+  #status: CampaignRecord['status']
+  #epoch: number
+
+  /** `now` is monotonic. */
+  constructor(state: CampaignState, now: number, settings?: BudgetSettings) {
+    this.#id = state.budget.campaignId
+    this.#status = state.status
+    this.#epoch = state.epoch
+    const days = [...(state.budget.history ?? []), state.budget]
+    this.ledger = state.ledger ? new Ledger(state.ledger) : ledgerOf(days, state.revision + 1)
+    this.budget = new Budget(state.budget, now, settings, (charge) => this.ledger.add(charge))
+    this.#incarnation = state.budget.incarnation
+    for (const id of state.clicked ?? []) this.clicked.add(id, now)
+  }
+
+  state(revision: number): CampaignState {
+    const [budget, clicked] = [this.budget.state(), this.clicked.list()]
+    return {
+      status: this.#status,
+      epoch: this.#epoch,
+      budget,
+      revision,
+      clicked,
+      ledger: this.ledger.state(revision),
+    }
+  }
+
+  /** The id of its report, and who sends to it. */
+  get source(): [campaignId: string, source: Source] {
+    const source = {
+      advertiserId: this.#advertiserId,
+      incarnation: this.#incarnation,
+      name: this.#config?.name,
+    }
+    return [this.#id.slice(this.#id.indexOf('|') + 1), source]
+  }
+
+  /** False for a click that was counted already. */
+  click(requestId: string, creativeId: string, siteId: string, now: number): boolean {
+    if (!this.clicked.add(requestId, now)) return false
+    this.ledger.add({
+      day: this.budget.day,
+      creativeId,
+      siteId,
+      impressions: 0,
+      clicks: 1,
+      spentMicros: 0,
+    })
+    return true
+  }
+
+  /** Follows the catalog; a campaign that it no longer lists has ended. Returns whether anything changed. */
+  configure(entry: CatalogCampaign | undefined): boolean {
+    const { budget } = this
+    const { campaign: config, hash = 0 } = entry ?? {}
+    const status = config?.status ?? 'Ended'
+    const before = budget.budgetMicros
+    budget.setBudget(config?.dailyBudgetMicros ?? 0)
+    const isChanged = hash !== this.#configHash || budget.budgetMicros !== before
+    if (this.#status === 'Active' && status !== 'Active') this.#epoch++
+    this.#status = status
+    this.#config = config
+    this.#configHash = hash
+    return isChanged
+  }
+
+  cpmMicrosAt(scenarioMs: number): number {
+    const hour = Math.floor(scenarioMs / 3_600_000) % 24
+    return this.#config?.cpmMicrosByHour?.[hour] ?? this.#config?.maxCpmMicros ?? 0
+  }
+
+  /** A campaign bids its maximum for each category that it targets. */
+  bid(
+    {
+      site,
+      categories,
+      sizes,
+      floorMicros,
+    }: Extract<CampaignCommand, { type: 'CampaignBidRequest' }>,
+    scenarioMs: number,
+  ): CampaignBidResponse {
+    const config = this.#config
+    const cpmMicros = this.cpmMicrosAt(scenarioMs)
+    const canBid =
+      config?.status === 'Active' && cpmMicros >= floorMicros && !this.#isExhausted(scenarioMs)
+    return {
+      type: 'CampaignBidResponse',
+      campaignId: this.#id,
+      advertiserId: this.#advertiserId,
+      epoch: this.#epoch,
+      bids: categories
+        .filter((category) => canBid && targets(config, site, [category]))
+        .map((category) => ({ category, cpmMicros })),
+      creatives: (config?.creatives ?? []).filter(({ width, height }) =>
+        sizes.includes(`${width}x${height}`),
+      ),
+    }
+  }
+
+  spendInfo(): SpendInfo {
+    const { day, budgetMicros, spentMicros, outstandingMicros, history } = this.budget
+    const money = { budgetMicros, spentMicros, outstandingMicros }
+    return { type: 'SpendInfo', status: this.#status, epoch: this.#epoch, day, ...money, history }
+  }
+
+  /** Publication number `revision` of `owner`. */
+  record(scenarioMs: number, owner: number, revision: number): CampaignRecord {
+    return {
+      campaignId: this.#id,
+      advertiserId: this.#advertiserId,
+      status: this.#status,
+      epoch: this.#epoch,
+      configHash: this.#configHash,
+      maxCpmMicros: this.cpmMicrosAt(scenarioMs),
+      categories: this.#config?.categories ?? [],
+      siteAllowlist: this.#config?.siteAllowlist ?? [],
+      budgetMicros: this.budget.budgetMicros,
+      spentMicros: this.budget.spentMicros,
+      outstandingMicros: this.budget.outstandingMicros,
+      isExhausted: this.#isExhausted(scenarioMs),
+      day: this.budget.day,
+      owner,
+      revision,
+    }
+  }
+
+  get #advertiserId(): string {
+    return this.#id.slice(0, this.#id.indexOf('|'))
+  }
+
+  /** A remainder that cannot pay for one impression at the bid counts as nothing. */
+  #isExhausted(scenarioMs: number): boolean {
+    const leftMicros = (this.#config?.dailyBudgetMicros ?? 0) - this.budget.spentMicros
+    return leftMicros < impressionMicros(this.cpmMicrosAt(scenarioMs))
+  }
+}
+
+/** The state of a new campaign, before `configure`. */
+export function freshCampaign(id: string, incarnation: string, day: number): CampaignState {
+  return { status: 'Paused', epoch: 1, budget: freshBudget(id, incarnation, 0, day), revision: 0 }
+}

@@ -1,0 +1,279 @@
+import { depsOf } from 'troupe'
+import {
+  type ActorRef,
+  type ActorSystem,
+  askAgain,
+  type Behavior,
+  Behaviors,
+  SupervisorStrategy,
+} from 'troupe/actor'
+import { Cluster, ClusterSingleton } from 'troupe/cluster'
+import { DistributedData } from 'troupe/replicator'
+import { ClusterSharding, type EntityRef, EntityType } from 'troupe/sharding'
+import { type AuctioneerCommand, auctioneerEntity } from './actors/auctioneer/auctioneer-entity.ts'
+import { defaultLeaseSettings, Leases } from './serving/leases/lease.ts'
+import { SpendJournal } from './serving/leases/spend-journal.ts'
+import { CampaignDirectory } from './actors/campaign/campaign-directory.ts'
+import { campaignEntity } from './actors/campaign/campaign-entity.ts'
+import type { CampaignCommand } from './actors/campaign/campaign-protocol.ts'
+import type { CampaignRecord } from './actors/campaign/campaign-record.ts'
+import { CampaignReplica } from './actors/campaign/campaign-replica.ts'
+import type { CatalogSync } from './admin/catalog/catalog-sync.ts'
+import { Catalog } from './admin/catalog/catalog.ts'
+import { NodeCopies } from './admin/catalog/node-copies.ts'
+import { Takedowns } from './admin/catalog/takedowns.ts'
+import type { BeaconEvent, ClickTarget } from './serving/routes/beacon-token.ts'
+import { Pacing } from './serving/pacing.ts'
+import { ScenarioClock } from './scenario-clock.ts'
+import type { Batch } from './actors/campaign/ledger.ts'
+import type { ReportClient, Source } from './admin/report/report-entity.ts'
+import { CreativeStats } from './serving/sampling/creative-stats.ts'
+import type { Scenario } from './admin/catalog/catalog-data.ts'
+import { FlatIndex } from './actors/serve-index/flat-index.ts'
+import { IndexReplica } from './actors/serve-index/index-replica.ts'
+import { serveIndexActor, type ServeIndexCommand } from './actors/serve-index/serve-index-actor.ts'
+import { CANDIDATE_TTL_MS, VersionClock } from './actors/serve-index/serve-index.ts'
+import type { CreativeCounts } from './actors/serve-index/serve-view.ts'
+import { OutbidCampaigns } from './serving/outbid-campaigns.ts'
+import { type AdRequest, type Decision, type Moment, ServePath } from './serving/serve-path.ts'
+import type { Settings } from './settings-file.ts'
+import { keeperActor } from './actors/keeper-actor.ts'
+import { servingActor, type ServingCommand } from './serving/leases/serving-actor.ts'
+import { StatsReplica } from './serving/sampling/stats-replica.ts'
+
+export const campaignType: EntityType<CampaignCommand> = EntityType.create('campaign', (entity) =>
+  Behaviors.setup(({ system }) => campaignEntity(entity, depsOf<AdDeps>(system).ads)),
+)
+
+export const auctioneerType: EntityType<AuctioneerCommand> = EntityType.create(
+  'auctioneer',
+  (entity) => Behaviors.setup(({ system }) => auctioneerEntity(entity, depsOf<AdDeps>(system).ads)),
+)
+
+export interface AdDeps {
+  readonly settings: Settings
+  readonly ads: AdNode
+}
+
+/**
+ * What one node keeps in memory, and the actors that keep it current. Requests are decided
+ * synchronously from it, outside of any actor.
+ */
+export class AdNode {
+  readonly name: string
+  readonly system: ActorSystem
+  readonly cluster: Cluster
+  readonly data: DistributedData
+  readonly clock: ScenarioClock
+  readonly catalog = new Catalog()
+  readonly takedowns: Takedowns
+  readonly copies: NodeCopies = new NodeCopies(this)
+  readonly directory = new CampaignDirectory()
+  readonly flat = new FlatIndex()
+  readonly pacing: Pacing
+  readonly journal: SpendJournal
+  readonly index: ActorRef<ServeIndexCommand>
+  readonly campaigns = this.#entitiesOf(campaignType)
+  readonly auctioneers = this.#entitiesOf(auctioneerType)
+  /** Set by the app's `setup`, as is `reports`. */
+  sync!: CatalogSync
+  reports: ReportClient | undefined
+  /** Clicks that their campaign did not confirm. */
+  lostClicks = 0
+  readonly #stats = new CreativeStats()
+  readonly #statsReplica: StatsReplica
+  readonly #records: CampaignReplica
+  readonly #path: ServePath
+  readonly #serving: ActorRef<ServingCommand>
+  #hasActivity = false
+  #isServingAwake = false
+  readonly #openClicks = new Set<Promise<unknown>>()
+
+  constructor(system: ActorSystem, name: string, settings: Settings) {
+    this.name = name
+    this.system = system
+    this.cluster = Cluster.get(system)
+    this.data = DistributedData.get(system)
+    this.takedowns = new Takedowns(system, this.data)
+    this.clock = new ScenarioClock(settings.origin)
+    this.pacing = new Pacing(settings.pacing)
+    const { cluster, data, directory, catalog, flat, pacing } = this
+    // The release that reads client sessions, 0.4.0, is also the first that reads totals without lines.
+    this.journal = new SpendJournal(data, () => cluster.allReadClientSessions)
+    this.#records = new CampaignReplica(data, directory)
+    this.#records.follow()
+    this.#statsReplica = new StatsReplica(data, this.#stats, cluster.self.uid)
+    this.#statsReplica.follow(() => this.moment().wallMs)
+    this.index = this.#startIndex()
+    const leases = new Leases(cluster.self.uid, {
+      ...defaultLeaseSettings,
+      hasReserves: this.clock.speed === 1,
+    })
+    const random = system.platform.random.fork('serving')
+    this.#path = new ServePath({
+      index: flat,
+      catalog,
+      outbid: new OutbidCampaigns(catalog),
+      directory,
+      leases,
+      stats: this.#stats,
+      pacing,
+      random,
+    })
+    this.#serving = this.#startServing(leases)
+    ClusterSingleton.get(system).init({
+      name: 'keeper',
+      behavior: () => restarted(keeperActor(this)),
+    })
+  }
+
+  load(scenario: Scenario): void {
+    this.pacing.expect(scenario.trafficByHour)
+    this.catalog.load(scenario)
+  }
+
+  /** Whether this node is a member, has received the replicated data, and is not shutting down. */
+  get isReady(): boolean {
+    return (
+      this.cluster.selfMember?.status === 'Up' &&
+      this.data.isComplete &&
+      !this.system.coordinatedShutdown.reason
+    )
+  }
+
+  moment(): Moment {
+    const { clock } = this.system.platform
+    const wallMs = clock.wallMs()
+    return { monotonicMs: clock.monotonicMs(), wallMs, scenarioMs: this.clock.at(wallMs) }
+  }
+
+  decide(request: AdRequest, at: Moment = this.moment()): Decision {
+    const decision = this.#path.decide(request, at)
+    this.#hasActivity = true
+    if (!this.#isServingAwake) this.#serving.tell({ type: 'Spent' })
+    this.#isServingAwake = true
+    return decision
+  }
+
+  /** A click goes to its campaign, which counts it once. An impression was charged when it was served. */
+  beacon(
+    event: BeaconEvent,
+    {
+      campaignId,
+      creativeId,
+      siteId,
+      requestId,
+    }: Omit<ClickTarget, 'landingUrl'> & { readonly requestId: string },
+  ): void {
+    if (event !== 'click' || this.catalog.campaign(campaignId) === undefined) return
+    if (this.#openClicks.size >= OPEN_CLICKS_MAX) return void this.lostClicks++
+    const recorded: Promise<unknown> = askAgain<CampaignCommand, 'Recorded'>(
+      this.campaign(campaignId),
+      (replyTo) => ({ type: 'RecordClick', creativeId, siteId, requestId, replyTo }),
+      { attempts: 20, timeoutMs: 5_000 },
+    )
+      .catch(() => this.lostClicks++)
+      .finally(() => this.#openClicks.delete(recorded))
+    this.#openClicks.add(recorded)
+  }
+
+  /** Impressions and clicks of the last hour, on all nodes. */
+  countsOf(creativeId: string): CreativeCounts {
+    const { impressions, clicks } = this.#stats.countsOf(
+      creativeId,
+      this.system.platform.clock.wallMs(),
+    )
+    return { impressions, clicks }
+  }
+
+  countClick(creativeId: string): void {
+    this.#stats.click(creativeId, this.moment().wallMs)
+  }
+
+  campaign(entityId: string): EntityRef<CampaignCommand> {
+    return this.campaigns.entityRef(entityId)
+  }
+
+  async report(campaignId: string, source: Source, batch: Batch): Promise<void> {
+    await (this.reports as ReportClient)(campaignId).add(source, batch)
+  }
+
+  publish(record: CampaignRecord): void {
+    this.#records.publish(record)
+  }
+
+  isMember(uid: string): boolean {
+    return this.cluster.state.members.some(
+      ({ node, status }) => node.uid === uid && status !== 'Down',
+    )
+  }
+
+  forgetDeparted(): void {
+    this.#statsReplica.forgetGone((uid) => this.isMember(uid), this.moment().wallMs)
+    this.#records.forgetOutdated()
+  }
+
+  #entitiesOf<M>(type: EntityType<M>): { entityRef(id: string): EntityRef<M> } {
+    return { entityRef: (id) => ClusterSharding.get(this.system).entityRef(type, id) }
+  }
+
+  #startIndex(): ActorRef<ServeIndexCommand> {
+    const { catalog, data, flat } = this
+    const versions = new VersionClock()
+    const replica = new IndexReplica(data, flat, versions)
+    const index = serveIndexActor({
+      catalog,
+      replica,
+      flat,
+      versions,
+      now: () => this.moment().scenarioMs,
+      sweepIntervalMs: SWEEP_MS,
+      // At a high simulated speed, candidates must still outlive the real time between auctions.
+      candidateTtlMs: Math.max(CANDIDATE_TTL_MS, 60_000 * this.clock.speed),
+    })
+    return this.system.systemActorOf(restarted(index), 'serve-index')
+  }
+
+  #startServing(leases: Leases): ActorRef<ServingCommand> {
+    const { system, cluster, directory, journal, pacing } = this
+    const servingNodes = (): number =>
+      Math.max(1, cluster.state.members.filter(({ status }) => status === 'Up').length)
+    const serving = servingActor({
+      nodeId: cluster.self.uid,
+      leases,
+      journal,
+      directory,
+      servingNodes,
+      campaign: (id) => this.campaign(id),
+      takeActivity: () => {
+        this.#isServingAwake = this.#hasActivity
+        this.#hasActivity = false
+        return this.#isServingAwake
+      },
+      refresh: () => {
+        pacing.servingNodes = servingNodes()
+        this.#statsReplica.share(this.moment().wallMs)
+      },
+    })
+    const ref = system.systemActorOf(restarted(serving), 'serving')
+    system.coordinatedShutdown.addTask('service-stop', 'return budget leases', async () => {
+      // A downed node cannot reach any campaign.
+      if (!cluster.isShutDown)
+        await ref.ask<'Returned'>((replyTo) => ({ type: 'ReturnLeases', replyTo }), {
+          timeoutMs: 2_000,
+        })
+    })
+    system.coordinatedShutdown.addTask('service-stop', 'record clicks', async () => {
+      if (!cluster.isShutDown) await Promise.all(this.#openClicks)
+    })
+    return ref
+  }
+}
+
+/** These actors can restart safely, since their state is in the node or the replica. */
+function restarted<M>(behavior: Behavior<M>): Behavior<M> {
+  return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart())
+}
+
+const SWEEP_MS = 120_000
+const OPEN_CLICKS_MAX = 10_000

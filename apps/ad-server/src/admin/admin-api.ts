@@ -1,0 +1,341 @@
+import type { Hono } from 'hono'
+import { UserError } from 'troupe'
+import * as z from 'zod'
+import type { SpendInfo } from '../actors/campaign/campaign-protocol.ts'
+import { campaignEntityId } from '../actors/campaign/campaign-record.ts'
+import { type Item, itemOf, itemsOf, type Target } from './catalog/changes.ts'
+import { type Kind, KINDS, storedCatalog } from './catalog/schema.ts'
+import { identifierFault } from './catalog/identifier.ts'
+import type { AdNode } from '../ad-node.ts'
+import { nodeStats } from './node-stats.ts'
+import { DAY_MS } from '../scenario-clock.ts'
+import type { ReportClient } from './report/report-entity.ts'
+import { dateOf, readReport, reportSchema, toCsv } from './report/report.ts'
+import { meanRate } from '../serving/sampling/thompson-sampling.ts'
+import type { ScenarioCampaign, ScenarioPage } from './catalog/catalog-data.ts'
+import { readSettings } from '../settings-file.ts'
+import type { AdHttp } from '../serving/routes/ad-http.ts'
+import { AdminRouter } from './admin-router.ts'
+
+const COLLECTIONS: readonly [Kind, string][] = [
+  ['campaign', '/campaigns'],
+  ['creative', '/campaigns/:parent/creatives'],
+  ['site', '/sites'],
+  ['page', '/sites/:parent/pages'],
+  ['slot', '/sites/:parent/slots'],
+]
+
+/** The routes under `/v1/admin`. */
+export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
+  const { sync } = node
+  const api = new AdminRouter(token, node.system.log)
+  api.on(
+    'GET',
+    '/stats',
+    {
+      id: 'getStats',
+      summary: "This node's counters and latency histograms",
+      returns: z.looseObject({}),
+    },
+    () => nodeStats(node, ads),
+  )
+  api.on(
+    'GET',
+    '/nodes',
+    { id: 'listNodes', summary: 'What each node holds', returns: z.array(nodeCopy) },
+    () => node.copies.list(),
+  )
+  api.hono.use(async ({ req }, next) => {
+    // A change reads the stored catalog itself, and a takedown must not wait for it.
+    const isUnknown = (id: string): boolean => id.includes('|') && !node.catalog.campaign(id)
+    if (req.method === 'GET' || req.path.split('/').some(isUnknown)) await sync.refresh()
+    await next()
+  })
+
+  // A served ad names its campaign as `advertiser|campaign`. That form is accepted too.
+  const short = (id = ''): string => node.catalog.campaign(id)?.campaign.campaignId ?? id
+  const targetOf = (kind: Kind, { parent, id }: Record<string, string>): Target => ({
+    kind,
+    parent: short(parent),
+    id: short(id),
+  })
+  const show = (target: Target): Item => withSlots(itemOf(node.catalog.current, target))
+  const update = async (target: Target, value: Item): Promise<Item> => {
+    const isPause = value['status'] === 'Paused'
+    if (!isPause || Object.keys(value).length > 1)
+      await sync.change({ op: 'update', ...target, value })
+    if (isPause) await sync.takeDown({ op: 'update', ...target, value: { status: 'Paused' } })
+    return show(target)
+  }
+
+  for (const [kind, path] of COLLECTIONS) {
+    const { key, create, update: patch, stored: returns } = KINDS[kind]
+    const name = kind.charAt(0).toUpperCase() + kind.slice(1)
+    api.on(
+      'GET',
+      path,
+      { id: `list${name}s`, summary: `List ${kind}s`, returns: z.array(returns) },
+      (params) => itemsOf(node.catalog.current, targetOf(kind, params)).map(withSlots),
+    )
+    api.on<Item>(
+      'POST',
+      path,
+      { id: `create${name}`, summary: `Create a ${kind}`, body: create, returns, status: 201 },
+      async (params, value) => {
+        const target = targetOf(kind, { ...params, id: value[key] as string })
+        await sync.change({ op: 'create', ...target, value })
+        return show(target)
+      },
+    )
+    api.on(
+      'GET',
+      `${path}/:id`,
+      { id: `get${name}`, summary: `Get a ${kind} by its ${key}`, returns },
+      (params) => show(targetOf(kind, params)),
+    )
+    api.on(
+      'PATCH',
+      `${path}/:id`,
+      { id: `update${name}`, summary: `Change a ${kind}`, body: patch, returns },
+      (params, value) => update(targetOf(kind, params), value),
+    )
+    api.on(
+      'DELETE',
+      `${path}/:id`,
+      {
+        id: `remove${name}`,
+        summary: `Remove a ${kind} (a takedown)`,
+        returns: z.object({ removed: z.string() }),
+      },
+      async (params) => {
+        await sync.takeDown({ op: 'remove', ...targetOf(kind, params) })
+        return { removed: params['id'] }
+      },
+    )
+  }
+
+  const returns = KINDS.campaign.stored
+  api.on(
+    'POST',
+    '/campaigns/:id/pause',
+    { id: 'pauseCampaign', summary: 'Pause a campaign (a takedown)', returns },
+    (params) => update(targetOf('campaign', params), { status: 'Paused' }),
+  )
+  api.on(
+    'POST',
+    '/campaigns/:id/resume',
+    { id: 'resumeCampaign', summary: 'Resume a campaign', returns },
+    (params) => update(targetOf('campaign', params), { status: 'Active' }),
+  )
+  api.on(
+    'POST',
+    '/sites/:id/auction',
+    {
+      id: 'runAuction',
+      summary: "Auction a site's slots now",
+      returns: z.object({ bidders: z.int() }),
+    },
+    async (params) => {
+      await sync.refresh()
+      const auctioneer = node.auctioneers.entityRef(
+        show(targetOf('site', params))['siteId'] as string,
+      )
+      return {
+        bidders: await auctioneer.ask<number>((replyTo) => ({ type: 'RunAuction', replyTo }), ASK),
+      }
+    },
+  )
+
+  api.on(
+    'GET',
+    '/spend',
+    {
+      id: 'listSpend',
+      summary: "Today's spend against plan, and learned click rates",
+      returns: z.array(spend),
+    },
+    () => node.catalog.current.campaigns.map((campaign) => spendOf(node, campaign)),
+  )
+  api.on(
+    'GET',
+    '/campaigns/:id/spend',
+    {
+      id: 'getCampaignSpend',
+      summary: "A campaign's spend, with earlier days",
+      returns: spend.extend({ history: z.array(daySpend) }).meta({ id: 'CampaignSpend' }),
+    },
+    async (params) => {
+      const { id } = targetOf('campaign', params)
+      const campaign = node.catalog.current.campaigns.find(({ campaignId }) => campaignId === id)
+      if (campaign === undefined) return await removedSpend(node, id.slice(id.indexOf('|') + 1))
+      const { day, spentMicros, history } = await node
+        .campaign(campaignEntityId(campaign.advertiserId, campaign.campaignId))
+        .ask<SpendInfo>((replyTo) => ({ type: 'GetSpendInfo', replyTo }), ASK)
+      const days = history.map((each) => ({
+        date: dateOf(each.day),
+        spentMicros: each.spentMicros,
+      }))
+      return { ...spendOf(node, campaign), date: dateOf(day), spentMicros, history: days }
+    },
+  )
+
+  api.on(
+    'GET',
+    '/reports',
+    {
+      id: 'getReport',
+      summary: 'Impressions, clicks and spend for each day, campaign, creative and site',
+      query: reportQuery,
+      returns: reportSchema,
+      alsoAs: 'text/csv',
+    },
+    async (_params, _body, { from, to, campaignId, format }) => {
+      const last = to === undefined ? todayOf(node) : Date.parse(to) / DAY_MS
+      const first = from === undefined ? last : Date.parse(from) / DAY_MS
+      if (first > last)
+        throw new UserError(
+          'INVALID',
+          `from: ${from} is after ${dateOf(last)}; expected the first day of the range`,
+        )
+      const report = await readReport(
+        node.reports as ReportClient,
+        Math.max(first, 0),
+        last,
+        campaignId,
+      )
+      if (format !== 'csv') return report
+      const headers = {
+        'content-type': 'text/csv; charset=utf-8',
+        'content-disposition': `attachment; filename="report-${report.from}-${report.to}.csv"`,
+      }
+      return new Response(toCsv(report), { headers })
+    },
+  )
+
+  api.on(
+    'GET',
+    '/catalog',
+    { id: 'getCatalog', summary: 'Export the catalog', returns: storedCatalog },
+    () => node.catalog.current,
+  )
+  api.on(
+    'POST',
+    '/catalog/reload',
+    {
+      id: 'reloadCatalog',
+      summary: "Import this node's --catalog file again",
+      returns: storedCatalog,
+    },
+    async () => {
+      const { catalog } = await readSettings().catch(({ message }: Error) => {
+        throw new UserError('INVALID', message)
+      })
+      if (catalog === undefined)
+        throw new UserError('NOT_FOUND', 'this node was started without --catalog')
+      await sync.import(catalog)
+      return node.catalog.current
+    },
+  )
+  return api.hono
+}
+
+/** A site also lists the slots of all its pages. */
+function withSlots(item: Item): Item {
+  const pages = item['pages'] as ScenarioPage[] | undefined
+  return {
+    ...item,
+    ...(pages && {
+      slots: pages.flatMap(({ url, slots }) => slots.map((slot) => ({ ...slot, pageUrl: url }))),
+    }),
+  }
+}
+
+function spendOf(node: AdNode, campaign: ScenarioCampaign): z.output<typeof spend> {
+  const { campaignId, advertiserId, dailyBudgetMicros: budgetMicros } = campaign
+  const record = node.directory.recordOf(campaignEntityId(advertiserId, campaignId))
+  const { scenarioMs } = node.moment()
+  return {
+    campaignId,
+    date: dateOf(record?.day ?? scenarioMs / DAY_MS),
+    budgetMicros,
+    spentMicros: record?.spentMicros ?? 0,
+    plannedMicros: Math.round(budgetMicros * node.pacing.plannedShare(scenarioMs)),
+    creatives: campaign.creatives.map(({ creativeId }) => {
+      const counts = node.countsOf(creativeId)
+      const clickRate = meanRate(counts, 0.5)
+      const deviation = Math.sqrt((clickRate * (1 - clickRate)) / (counts.impressions + 3))
+      return { creativeId, ...counts, clickRate, deviation }
+    }),
+  }
+}
+
+/** A removed campaign still has to be billed, so its spend comes from its report. */
+async function removedSpend(node: AdNode, campaignId: string): Promise<object> {
+  const today = todayOf(node)
+  const days = new Map<string, number>()
+  if (identifierFault(campaignId) === undefined)
+    for (const { date, spentMicros } of (
+      await readReport(node.reports as ReportClient, today - 90, today, campaignId)
+    ).rows)
+      days.set(date, (days.get(date) ?? 0) + spentMicros)
+  if (days.size === 0) itemOf(node.catalog.current, { kind: 'campaign', id: campaignId })
+  const date = dateOf(today)
+  const history = [...days]
+    .filter(([each]) => each !== date)
+    .map(([each, spentMicros]) => ({ date: each, spentMicros }))
+  return {
+    campaignId,
+    date,
+    budgetMicros: 0,
+    spentMicros: days.get(date) ?? 0,
+    plannedMicros: 0,
+    creatives: [],
+    history,
+  }
+}
+
+function todayOf(node: AdNode): number {
+  return Math.floor(node.moment().scenarioMs / DAY_MS)
+}
+
+const isoDate = z.iso.date('expected a date such as 2026-03-31')
+const reportQuery = z.strictObject({
+  from: isoDate.optional().describe('the first day; default: the last one'),
+  to: isoDate.optional().describe('the last day, in UTC; default: today'),
+  campaignId: z
+    .string()
+    .refine((text) => !identifierFault(text), 'expected the id of a campaign')
+    .optional(),
+  format: z.enum(['json', 'csv']).default('json'),
+})
+const ASK = { timeoutMs: 5_000 }
+const daySpend = z.object({ date: z.iso.date(), spentMicros: z.int() }).meta({ id: 'DaySpend' })
+const spend = daySpend
+  .extend({
+    campaignId: z.string(),
+    budgetMicros: z.int(),
+    plannedMicros: z.int(),
+    creatives: z
+      .array(
+        z.object({
+          creativeId: z.string(),
+          impressions: z.int(),
+          clicks: z.int(),
+          clickRate: z.number(),
+          deviation: z.number(),
+        }),
+      )
+      .describe(
+        'counts of the last hour, with the mean and standard deviation of the Beta posterior',
+      ),
+  })
+  .meta({ id: 'Spend' })
+const nodeCopy = z
+  .object({
+    name: z.string(),
+    isReachable: z.boolean(),
+    revision: z.int(),
+    pendingTakedowns: z.int(),
+    entries: z.record(z.string(), z.int()).describe('index entries by advertiser|campaign'),
+  })
+  .meta({ id: 'Node' })

@@ -1,0 +1,97 @@
+import { isNode, isPair, LineCounter, parseDocument, visit } from 'yaml'
+import { AdServerError } from '../../errors.ts'
+import type { Scenario } from './catalog-data.ts'
+import { readText } from '../../text-file.ts'
+import { pasteHint, withoutFence, withoutPasteMarks } from './pasted-text.ts'
+import { importSchema, describeIssue } from './schema.ts'
+
+/** Reads JSON or YAML. Throws INVALID_SCENARIO with the file, line and expected form of each problem. */
+export async function readCatalog(file: string): Promise<Scenario> {
+  const text = await readText(file).catch((cause: Error) => {
+    throw new AdServerError(
+      'INVALID_SCENARIO',
+      `cannot read the catalog ${file}: ${cause.message}`,
+      { cause },
+    )
+  })
+  // A large file is generated JSON, which the YAML parser would take seconds to read.
+  try {
+    if (text.length > 100_000) return importSchema.parse(JSON.parse(text))
+  } catch {
+    // The YAML parser finds the line.
+  }
+  return parseCatalog(file, text)
+}
+
+export function parseCatalog(file: string, pasted: string): Scenario {
+  const text = withoutFence(pasted)
+  try {
+    return parseExactly(file, text)
+  } catch (error) {
+    // Only now, so that a valid file keeps its meaning.
+    const cleaned = withoutPasteMarks(text)
+    if (cleaned === text) throw error
+    return parseExactly(file, cleaned)
+  }
+}
+
+function parseExactly(file: string, text: string): Scenario {
+  const lineCounter = new LineCounter()
+  const document = parseDocument(text, { lineCounter, merge: true, prettyErrors: false })
+  const refuse = (problems: (readonly [offset: number, message: string])[]): never => {
+    const lines = problems.slice(0, 10).map(([at, message]) => {
+      const line = lineCounter.linePos(at).line || 1
+      return `${file}:${line}: ${message}${pasteHint(text.split('\n', line)[line - 1] ?? '')}`
+    })
+    throw new AdServerError('INVALID_SCENARIO', lines.join('\n'))
+  }
+  // A tab also causes errors in the lines before it.
+  const syntax = document.errors.find(({ code }) => code === 'TAB_AS_INDENT') ?? document.errors[0]
+  const fence = syntax ? text.search(/^(```|~~~)/m) : -1
+  if (fence >= 0)
+    refuse([[fence, 'this is a Markdown fence; keep only the catalog that is inside it']])
+  if (syntax) refuse([[syntax.pos[0], `${syntax.message}; expected JSON or YAML`]])
+  visit(document, {
+    // `categories:` without a value is the same as no `categories`.
+    Pair: (_, { value }) =>
+      isNode(value) && 'value' in value && value.value === null ? visit.REMOVE : undefined,
+    Alias(_, node) {
+      if (!node.resolve(document))
+        refuse([[node.range?.[0] ?? 0, `expected an anchor &${node.source} before this alias`]])
+    },
+    Scalar(role, node, path) {
+      const field = String(path.findLast(isPair)?.key)
+      const { value, source = '' } = node
+      // An id keeps its spelling: 007 is not 7.
+      if (role === 'key' || /Id$|^(name|categories|siteAllowlist)$/.test(field)) {
+        if (typeof value === 'number' || typeof value === 'boolean') node.value = source
+      } else if (/Micros/.test(field) && /^\d{1,3}\.\d+$/.test(source) && value !== 0) {
+        refuse([
+          [
+            node.range?.[0] ?? 0,
+            `${field}: ${source} is ambiguous; expected whole micro-dollars, such as 5000000 for $5`,
+          ],
+        ])
+      } else if (typeof value === 'string' && /^\d+(_\d{3})*(\.\d+)?$/.test(value)) {
+        node.value = Number(value.replaceAll('_', ''))
+      }
+    },
+  })
+  const input: unknown = document.toJS({ maxAliasCount: 10_000 })
+  if (typeof input !== 'object' || input === null || Array.isArray(input))
+    refuse([[0, 'expected a JSON or YAML object with the lists "campaigns" and "sites"']])
+  const offsetOf = (path: readonly PropertyKey[]): number => {
+    const node = document.getIn(path, true)
+    return isNode(node) ? (node.range?.[0] ?? 0) : offsetOf(path.slice(0, -1))
+  }
+  const { data, error } = importSchema.safeParse(input)
+  return (
+    data ??
+    refuse(
+      error.issues.map((issue) => {
+        const unknown = issue.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : []
+        return [offsetOf([...issue.path, ...unknown]), describeIssue(issue)]
+      }),
+    )
+  )
+}

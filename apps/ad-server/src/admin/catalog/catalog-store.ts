@@ -1,0 +1,188 @@
+import { gunzipSync } from 'node:zlib'
+import { type Client, UserError } from 'troupe'
+import type { Scenario } from './catalog-data.ts'
+import { type catalogEntity, type Head, type Imported, keysOf } from './catalog-entity.ts'
+import { removedItems, validated } from './changes.ts'
+import { isOldOwner, refuseUntilUpgraded } from './mixed-cluster.ts'
+import { fromParts, type Part, toParts } from './parts.ts'
+
+export type CatalogClient = Client<{ catalog: typeof catalogEntity }>['catalog']
+
+export interface Version {
+  readonly head: Head
+  readonly catalog: Scenario
+}
+
+/** The next version of the catalog. */
+export interface Edit {
+  readonly catalog: unknown
+  /** The ids of the takedowns that it includes. */
+  readonly takedowns?: readonly string[]
+  readonly fileTakedowns?: Head['fileTakedowns']
+  readonly imported?: Omit<Imported, 'parts'> & { readonly file: Scenario }
+}
+
+/** Undefined changes nothing. `readImport` gives the file of the last import. */
+export type Editor = (
+  from: Version,
+  readImport: () => Promise<Scenario>,
+) => Promise<Edit | undefined> | Edit | undefined
+
+/** Reads and writes whole catalogs through the catalog entity, and keeps the latest one that it has seen. */
+export class CatalogStore {
+  latest: Version | undefined
+  readonly #client: CatalogClient
+  readonly #clock: { monotonicMs(): number }
+  readonly #onNewer: (version: Version) => void
+  #parts = new Map<string, Part>()
+  #turn: Promise<unknown> = Promise.resolve()
+  #writes = 0
+
+  constructor(
+    client: CatalogClient,
+    clock: { monotonicMs(): number },
+    onNewer: (version: Version) => void,
+  ) {
+    this.#client = client
+    this.#clock = clock
+    this.#onNewer = onNewer
+  }
+
+  get revision(): number {
+    return this.latest?.head.revision ?? -1
+  }
+
+  get catalog(): Scenario {
+    return this.latest?.catalog ?? fromParts([])
+  }
+
+  get isWriting(): boolean {
+    return this.#writes > 0
+  }
+
+  read(timeoutMs: number): Promise<Version> {
+    return this.#read(this.#clock.monotonicMs() + timeoutMs)
+  }
+
+  /** Runs `edit` again whenever another node has committed first. */
+  write(timeoutMs: number, edit: Editor): Promise<void> {
+    const deadline = this.#clock.monotonicMs() + timeoutMs
+    const attempts = async (): Promise<void> => {
+      for (;;) {
+        const from = await this.#read(deadline)
+        const next = await edit(from, () => this.#readImport(from.head, deadline))
+        if (next === undefined || (await this.#commit(from, next, deadline))) return
+      }
+    }
+    this.#writes++
+    // The writes of one node take turns, so that they do not undo each other's work.
+    const written = this.#turn.then(attempts).catch((error: unknown) => {
+      if (isOldOwner(error)) refuseUntilUpgraded()
+      throw error
+    })
+    this.#turn = written.catch(() => {}).then(() => this.#writes--)
+    return written
+  }
+
+  async #read(deadline: number): Promise<Version> {
+    for (;;) {
+      const head = await this.#head(deadline)
+      if (head === undefined || head.revision <= this.revision) return this.latest as Version
+      const catalog = head.catalog
+        ? gunzipped(head.catalog)
+        : await this.#fetch(head.parts ?? [], deadline)
+      if (catalog !== undefined) return this.#keep({ head, catalog })
+    }
+  }
+
+  /** If a later import has replaced the file, the edit that uses the result cannot commit. */
+  async #readImport({ imported }: Head, deadline: number): Promise<Scenario> {
+    if (imported !== undefined)
+      return (await this.#fetch(imported.parts, deadline)) ?? fromParts([])
+    const bytes = await this.#entity(deadline).gzippedImport()
+    return bytes === undefined ? fromParts([]) : gunzipped(bytes)
+  }
+
+  async #commit(from: Version, edit: Edit, deadline: number): Promise<Version | undefined> {
+    const catalog = validated(edit.catalog)
+    const { head: before } = from
+    const [parts, fileParts] = [toParts(catalog), edit.imported && toParts(edit.imported.file)]
+    const head: Head = {
+      revision: before.revision + 1,
+      parts: parts.map(([key]) => key),
+      takedowns: [...before.takedowns, ...(edit.takedowns ?? [])].slice(-REMEMBERED),
+      removed: [...(before.removed ?? []), ...removedItems(from.catalog, catalog)].slice(
+        -REMEMBERED,
+      ),
+      fileTakedowns: (edit.fileTakedowns ?? []).slice(-REMEMBERED),
+      ...(before.imported && { imported: before.imported }),
+      ...(edit.imported &&
+        fileParts && {
+          imported: {
+            node: edit.imported.node,
+            files: edit.imported.files,
+            parts: fileParts.map(([key]) => key),
+          },
+        }),
+    }
+    const added = new Map([...parts, ...(fileParts ?? [])])
+    for (const key of keysOf(before)) added.delete(key)
+    await inGroups([...added], ([key, part]) =>
+      this.#entity(deadline).add(head.revision, key, part),
+    )
+    if (!(await this.#entity(deadline).commit(head))) return undefined
+    for (const [key, part] of added) this.#parts.set(key, part)
+    // From its parts, as on the other nodes.
+    return this.#keep({ head, catalog: fromParts(parts.map(([, part]) => part)) })
+  }
+
+  #head(deadline: number): Promise<Head | undefined> {
+    return this.#entity(deadline)
+      .head(this.revision)
+      .catch((error: unknown) => {
+        if (!isOldOwner(error)) throw error
+        return this.#entity(deadline).update(new Map())
+      })
+  }
+
+  /** Undefined if a part has been replaced meanwhile. */
+  async #fetch(keys: readonly string[], deadline: number): Promise<Scenario | undefined> {
+    const parts = await inGroups(keys, async (key) => {
+      const part = this.#parts.get(key) ?? (await this.#entity(deadline).part(key))
+      if (part !== undefined) this.#parts.set(key, part)
+      return part
+    })
+    return parts.every((part) => part !== undefined) ? fromParts(parts) : undefined
+  }
+
+  #keep(version: Version): Version {
+    if (version.head.revision <= this.revision) return this.latest as Version
+    const used = new Set(keysOf(version.head))
+    this.#parts = new Map([...this.#parts].filter(([key]) => used.has(key)))
+    this.latest = version
+    this.#onNewer(version)
+    return version
+  }
+
+  #entity(deadline: number): ReturnType<CatalogClient> {
+    const timeout = Math.floor(deadline - this.#clock.monotonicMs())
+    if (timeout > 0) return this.#client('main', { timeout })
+    throw new UserError(
+      'UNCONFIRMED',
+      'the catalog was busy or its store was slow, so nothing was changed; retry later',
+    )
+  }
+}
+
+async function inGroups<T, R>(items: readonly T[], call: (item: T) => Promise<R>): Promise<R[]> {
+  const results: R[] = []
+  for (let i = 0; i < items.length; i += 32)
+    results.push(...(await Promise.all(items.slice(i, i + 32).map(call))))
+  return results
+}
+
+function gunzipped(bytes: Uint8Array): Scenario {
+  return JSON.parse(gunzipSync(bytes).toString()) as Scenario
+}
+
+const REMEMBERED = 5_000

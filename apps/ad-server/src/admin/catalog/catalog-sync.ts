@@ -1,0 +1,123 @@
+import { isDeepStrictEqual } from 'node:util'
+import type { ActorRef, ActorSystem } from 'troupe/actor'
+import { keepRunning } from '../../keep-running.ts'
+import type { Scenario } from './catalog-data.ts'
+import type { RemoveReply, ServeIndexCommand } from '../../actors/serve-index/serve-index-actor.ts'
+import { type CatalogClient, CatalogStore, type Editor } from './catalog-store.ts'
+import { applyChange, type Change, hasItem, itemOf } from './changes.ts'
+import { fileTakedownsOf, importEdit } from './imports.ts'
+import { followOldOwner, importAfterUpgrade } from './mixed-cluster.ts'
+import type { NodeCopies } from './node-copies.ts'
+import type { Takedowns } from './takedowns.ts'
+
+interface SyncedNode {
+  readonly name: string
+  readonly system: ActorSystem
+  readonly index: ActorRef<ServeIndexCommand>
+  readonly takedowns: Takedowns
+  readonly copies: NodeCopies
+  load(scenario: Scenario): void
+}
+
+/** Keeps this node's catalog equal to the stored one, less the pending takedowns. */
+export class CatalogSync {
+  readonly #node: SyncedNode
+  readonly #store: CatalogStore
+
+  constructor(node: SyncedNode, client: CatalogClient) {
+    const { system, takedowns } = node
+    const store = new CatalogStore(client, system.platform.clock, ({ head }) => {
+      takedowns.stored(head.takedowns)
+      load()
+    })
+    const load = (): void => store.latest && node.load(takedowns.appliedTo(store.latest.catalog))
+    this.#node = node
+    this.#store = store
+    takedowns.follow(load)
+
+    // A watch yields the current revision and then each newer one, and lasts through failovers.
+    keepRunning(system, 'follow-the-catalog', async () => {
+      for await (const revision of client.watch('main').revision())
+        if (revision > store.revision) await store.read(60_000)
+    })
+    keepRunning(system, 'store-the-takedowns', () => this.#storeTakedowns(CALL_MS))
+    keepRunning(system, 'announce-the-revision', () => node.copies.announce(store.revision))
+    followOldOwner(system, node.copies, store)
+  }
+
+  /** Loads the catalog when the node starts, with the changes of its file. */
+  async open(file: Scenario | undefined, isRestart: boolean): Promise<void> {
+    const { head } = await this.#store.read(START_MS)
+    if (file === undefined) return
+    if (head.catalog === undefined) await this.import(file, isRestart, START_MS)
+    else
+      await importAfterUpgrade(this.#node.system, this.#store, () => this.import(file, isRestart))
+  }
+
+  /** Catches up with every confirmed change. A node that is cut off keeps its last copy. */
+  async refresh(): Promise<void> {
+    await Promise.allSettled([this.#store.read(1_000), this.#node.takedowns.readConfirmed()])
+  }
+
+  /** Applies what has changed in a catalog file since the last import. */
+  async import(file: Scenario, isRestart = false, timeoutMs = 3 * CALL_MS): Promise<void> {
+    const { name: node, system, takedowns } = this.#node
+    await takedowns.readConfirmed()
+    await this.#write(timeoutMs, async (from, readImport) => {
+      const edit = importEdit(from, await readImport(), { file, node, isRestart })
+      if (edit === 'Outdated') system.log.warn({}, OUTDATED)
+      if (typeof edit === 'string') return undefined
+      if (!isDeepStrictEqual(edit.imported?.file, file)) system.log.warn({}, TAKEDOWN_KEPT)
+      return edit
+    })
+  }
+
+  async change(change: Change): Promise<void> {
+    await this.#node.takedowns.readConfirmed()
+    await this.#write(CALL_MS, ({ catalog }) => {
+      const next = structuredClone(catalog)
+      applyChange(next, change)
+      return { catalog: next }
+    })
+  }
+
+  /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes has stopped serving it. */
+  async takeDown(takedown: Change): Promise<void> {
+    const { index, takedowns } = this.#node
+    // Only an item that this node does not know yet has to wait for the catalog entity.
+    if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
+    itemOf(this.#store.catalog, takedown)
+    // The first write is the fence that stops the ads. The second clears them out of the index.
+    await Promise.all([
+      takedowns.add(takedown),
+      index.ask<RemoveReply>((replyTo) => ({ type: 'Remove', scope: {}, replyTo }), ASK),
+    ])
+    await this.#storeTakedowns(1_000).catch(() => {})
+  }
+
+  async #storeTakedowns(timeoutMs: number): Promise<void> {
+    if (this.#node.takedowns.pending.size > 0 && !this.#store.isWriting)
+      await this.#write(timeoutMs, () => undefined)
+  }
+
+  /** Applies the pending takedowns and then `edit`, so that a resume always follows its pause. */
+  #write(timeoutMs: number, edit: Editor): Promise<void> {
+    return this.#store.write(timeoutMs, async ({ head, catalog: stored }, readImport) => {
+      const takedowns = [...this.#node.takedowns.pending.keys()]
+      const catalog = this.#node.takedowns.appliedTo(stored)
+      const fileTakedowns = fileTakedownsOf(head, stored, this.#node.takedowns.pending.values())
+      const edited = await edit({ head: { ...head, fileTakedowns }, catalog }, readImport)
+      return edited || takedowns.length > 0
+        ? { catalog, fileTakedowns, ...edited, takedowns }
+        : undefined
+    })
+  }
+}
+
+const CALL_MS = 10_000
+const ASK = { timeoutMs: CALL_MS }
+const START_MS = 120_000
+const TAKEDOWN_KEPT =
+  'the catalog file lists an item that stays paused or removed; to undo that takedown, use POST /v1/admin/catalog/reload'
+const OUTDATED =
+  'the catalog file is an older copy, and was not imported; replace it, or apply it with POST /v1/admin/catalog/reload'

@@ -1,0 +1,131 @@
+import { campaignEntityId, targets } from '../../actors/campaign/campaign-record.ts'
+import type {
+  Scenario,
+  ScenarioCampaign,
+  ScenarioCreative,
+  ScenarioPage,
+  ScenarioSite,
+  ScenarioSlot,
+} from './catalog-data.ts'
+import { fnv1a32 } from '../../actors/serve-index/fnv-1a.ts'
+import type { Candidate } from '../../actors/serve-index/serve-view.ts'
+import { validated } from './changes.ts'
+
+export interface CatalogCampaign {
+  readonly campaign: ScenarioCampaign
+  /** Changes with the configuration. */
+  readonly hash: number
+}
+
+interface SiteEntry {
+  readonly site: ScenarioSite
+  readonly slots: ReadonlyMap<string, Place>
+}
+
+interface Place {
+  readonly page: ScenarioPage
+  readonly slot: ScenarioSlot
+  readonly floorMicros: number
+}
+
+/** This node's copy of the campaigns and sites, indexed by id. */
+export class Catalog {
+  /** Undefined until the first load. */
+  scenario: Scenario | undefined
+  readonly #listeners = new Set<() => void>()
+  readonly #campaigns = new Map<string, CatalogCampaign>()
+  readonly #creatives = new Map<
+    string,
+    { entityId: string; campaign: ScenarioCampaign; creative: ScenarioCreative }
+  >()
+  readonly #sites = new Map<string, SiteEntry>()
+  /** The serve path checks each candidate once for each version of the catalog. */
+  #verdicts = new WeakMap<Candidate, boolean>()
+
+  /** Empty until the first load. */
+  get current(): Scenario {
+    return this.scenario ?? validated({})
+  }
+
+  get campaignIds(): Iterable<string> {
+    return this.#campaigns.keys()
+  }
+
+  get siteIds(): Iterable<string> {
+    return this.#sites.keys()
+  }
+
+  campaign(entityId: string): CatalogCampaign | undefined {
+    return this.#campaigns.get(entityId)
+  }
+
+  creative(
+    creativeId: string,
+  ): { campaign: ScenarioCampaign; creative: ScenarioCreative } | undefined {
+    return this.#creatives.get(creativeId)
+  }
+
+  site(siteId: string): ScenarioSite | undefined {
+    return this.#sites.get(siteId)?.site
+  }
+
+  slot(siteId: string, slotId: string): Place | undefined {
+    return this.#sites.get(siteId)?.slots.get(slotId)
+  }
+
+  /** The takedown fence: whether a candidate of this slot may still be shown, whatever the index holds. */
+  allows(siteId: string, slotId: string, view: Candidate): boolean {
+    let verdict = this.#verdicts.get(view)
+    if (verdict === undefined)
+      this.#verdicts.set(view, (verdict = this.#check(siteId, slotId, view)))
+    return verdict
+  }
+
+  /** Replaces everything with a validated scenario, and calls the listeners. */
+  load(scenario: Scenario): void {
+    this.scenario = scenario
+    this.#verdicts = new WeakMap()
+    for (const map of [this.#campaigns, this.#creatives, this.#sites]) map.clear()
+    for (const campaign of scenario.campaigns) {
+      const entityId = campaignEntityId(campaign.advertiserId, campaign.campaignId)
+      this.#campaigns.set(entityId, { campaign, hash: fnv1a32(JSON.stringify(campaign)) })
+      for (const creative of campaign.creatives)
+        this.#creatives.set(creative.creativeId, { entityId, campaign, creative })
+    }
+    for (const site of scenario.sites) {
+      const slots = site.pages.flatMap((page) =>
+        page.slots.map(
+          (slot) =>
+            [
+              slot.slotId,
+              { page, slot, floorMicros: slot.floorCpmMicros ?? site.floorCpmMicros },
+            ] as const,
+        ),
+      )
+      this.#sites.set(site.siteId, { site, slots: new Map(slots) })
+    }
+    for (const listener of this.#listeners) listener()
+  }
+
+  /** Calls `listener` after each load, until the returned function is called. */
+  onLoad(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
+  }
+
+  #check(siteId: string, slotId: string, view: Candidate): boolean {
+    const ad = this.#creatives.get(view.creativeId)
+    const place = this.slot(siteId, slotId)
+    if (ad?.entityId !== view.campaignId || place === undefined) return false
+    const [{ campaign, creative }, { page, slot }] = [ad, place]
+    return (
+      campaign.status === 'Active' &&
+      targets(campaign, siteId, [view.category]) &&
+      Object.hasOwn(page.categoryScores, view.category) &&
+      view.cpmMicros >= place.floorMicros &&
+      view.assetUrl === creative.assetUrl &&
+      view.landingUrl === creative.landingUrl &&
+      [creative, slot].every(({ width, height }) => width === view.width && height === view.height)
+    )
+  }
+}

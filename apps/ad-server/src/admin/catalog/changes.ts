@@ -1,0 +1,131 @@
+import { UserError } from 'troupe'
+import type { Scenario } from './catalog-data.ts'
+import { digest, type Item } from './parts.ts'
+import { catalogSchema, describeIssue, type Kind, KINDS } from './schema.ts'
+
+export type { Item }
+
+/** Names an item of the catalog. `parent` is the campaign of a creative, or the site of a page or slot. */
+export interface Target {
+  readonly kind: Kind
+  readonly parent?: string | undefined
+  readonly id: string
+}
+
+export interface Change extends Target {
+  readonly op: 'create' | 'update' | 'remove'
+  readonly value?: Item
+}
+
+/** The items of one kind. Throws NOT_FOUND for an unknown parent. */
+export function itemsOf(catalog: Scenario, target: Omit<Target, 'id'>): Item[] {
+  return listsOf(catalog, target).flat()
+}
+
+/** Throws NOT_FOUND. */
+export function itemOf(catalog: Scenario, target: Target): Item {
+  const item = itemsOf(catalog, target).find((each) => each[KINDS[target.kind].key] === target.id)
+  if (item !== undefined) return item
+  throw new UserError(
+    'NOT_FOUND',
+    `there is no ${target.kind} ${JSON.stringify(target.id.slice(0, 128))}`,
+  )
+}
+
+export function hasItem(catalog: Scenario, target: Target): boolean {
+  try {
+    return itemOf(catalog, target) !== undefined
+  } catch {
+    return false
+  }
+}
+
+/** Changes `catalog` in place. Anything but a takedown has to pass `validated` afterwards. */
+export function applyChange(catalog: Scenario, change: Change): void {
+  const { op, kind, parent = '', value = {} } = change
+  const lists = listsOf(catalog, change)
+  for (const id of (value['siteAllowlist'] ?? []) as string[]) itemOf(catalog, { kind: 'site', id })
+  if (op === 'create') {
+    if (lists.flat().some((each) => each[KINDS[kind].key] === change.id))
+      throw new UserError(
+        'CONFLICT',
+        `the ${kind} "${change.id}" already exists; change it with PATCH`,
+      )
+    if (kind === 'slot') itemOf(catalog, { kind: 'site', id: parent })['slots'] = [value]
+    else lists[0]?.push(value)
+    return
+  }
+  const item = itemOf(catalog, change)
+  if (op === 'remove') {
+    for (const list of lists) if (list.includes(item)) list.splice(list.indexOf(item), 1)
+    return
+  }
+  // These would otherwise override or contradict the new value.
+  if ('maxCpmMicros' in value) delete item['cpmMicrosByHour']
+  if ('assetUrl' in value) delete item['mime']
+  for (const [field, each] of Object.entries(value)) {
+    if (each === null) delete item[field]
+    else item[field] = each
+  }
+}
+
+/** A takedown of an item that is already gone has nothing left to do. */
+export function applyTakedown(catalog: Scenario, takedown: Change): void {
+  try {
+    applyChange(catalog, takedown)
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error
+  }
+}
+
+/** Throws CONFLICT when valid items do not fit together. */
+export function validated(catalog: unknown): Scenario {
+  const { data, error } = catalogSchema.safeParse(catalog)
+  if (data !== undefined) return data
+  throw new UserError('CONFLICT', error.issues.slice(0, 3).map(describeIssue).join('; '))
+}
+
+/** Unique in the catalog. */
+export function nameOf({ kind, parent, id }: Target): string {
+  return `${kind}|${kind === 'campaign' || kind === 'site' ? undefined : parent}|${id}`
+}
+
+/** Every item, by its name. */
+export function targetsOf({ campaigns, sites }: Scenario): Map<string, Target> {
+  const targets = new Map<string, Target>()
+  const add = (kind: Kind, id: string, parent?: string): unknown =>
+    targets.set(nameOf({ kind, id, parent }), { kind, id, parent })
+  for (const { campaignId, creatives } of campaigns) {
+    add('campaign', campaignId)
+    for (const { creativeId } of creatives) add('creative', creativeId, campaignId)
+  }
+  for (const { siteId, pages } of sites) {
+    add('site', siteId)
+    for (const { url, slots } of pages) {
+      add('page', url, siteId)
+      for (const { slotId } of slots) add('slot', slotId, siteId)
+    }
+  }
+  return targets
+}
+
+/** The hashed names of the items that `after` lacks. A removed campaign or site stands for its children. */
+export function removedItems(before: Scenario, after: Scenario): string[] {
+  const kept = targetsOf(after)
+  const hasParent = ({ kind, parent }: Target): boolean =>
+    parent === undefined ||
+    kept.has(`${kind === 'creative' ? 'campaign' : 'site'}|undefined|${parent}`)
+  return [...targetsOf(before)]
+    .filter(([name, target]) => !kept.has(name) && hasParent(target))
+    .map(([name]) => digest(name))
+}
+
+function listsOf(catalog: Scenario, { kind, parent = '' }: Omit<Target, 'id'>): Item[][] {
+  if (kind === 'slot')
+    return itemsOf(catalog, { kind: 'page', parent }).map((page) => page['slots'] as Item[])
+  const owner: Item =
+    kind === 'campaign' || kind === 'site'
+      ? { ...catalog }
+      : itemOf(catalog, { kind: kind === 'creative' ? 'campaign' : 'site', id: parent })
+  return [owner[`${kind}s`] as Item[]]
+}

@@ -1,0 +1,70 @@
+import type { Cluster } from 'troupe/cluster'
+import { type DistributedData, LWWMapKey } from 'troupe/replicator'
+import type { FlatIndex } from '../../actors/serve-index/flat-index.ts'
+import type { Catalog } from './catalog.ts'
+import type { Takedowns } from './takedowns.ts'
+
+interface CopyingNode {
+  readonly name: string
+  readonly cluster: Cluster
+  readonly data: DistributedData
+  readonly catalog: Catalog
+  readonly flat: FlatIndex
+  readonly takedowns: Takedowns
+  readonly isReady: boolean
+  isMember(uid: string): boolean
+}
+
+/** What one node holds. */
+export interface NodeCopy {
+  readonly name: string
+  readonly revision: number
+  readonly pendingTakedowns: number
+  /** Entries in its ServeIndex, by `advertiser|campaign`. */
+  readonly entries: Readonly<Record<string, number>>
+}
+
+/** By node uid. */
+const KEY = LWWMapKey.create<string, NodeCopy>('node-copies')
+
+/** Tells all nodes which catalog and index entries each of them has. */
+export class NodeCopies {
+  readonly #node: CopyingNode
+  #announced = ''
+
+  constructor(node: CopyingNode) {
+    this.#node = node
+  }
+
+  list(): (NodeCopy & { readonly isReachable: boolean })[] {
+    const { members, unreachable } = this.#node.cluster.state
+    return members
+      .flatMap(({ node: { uid } }) => {
+        const copy = this.#node.data.read(KEY)?.get(uid)
+        return copy
+          ? { ...copy, isReachable: !unreachable.some(({ node }) => node.uid === uid) }
+          : []
+      })
+      .toSorted((a, b) => (a.name < b.name ? -1 : 1))
+  }
+
+  /** Also forgets the takedowns that every member has in its stored catalog. */
+  async announce(revision: number): Promise<void> {
+    const { name, catalog, cluster, data, flat, takedowns, isReady } = this.#node
+    if (!isReady) return
+    const current = this.list().filter((copy) => copy.revision >= revision)
+    if (current.length === cluster.state.members.length) takedowns.forgetStored()
+    const entries: Record<string, number> = {}
+    for (const site of catalog.siteIds)
+      for (const [id, count] of flat.campaignsOf(site)) entries[id] = (entries[id] ?? 0) + count
+    const copy = { name, revision, pendingTakedowns: takedowns.pending.size, entries }
+    const { uid } = cluster.self
+    const text = JSON.stringify(copy)
+    if (text === this.#announced && data.read(KEY)?.has(uid)) return
+    this.#announced = text
+    await data.update(KEY, (map) => {
+      for (const other of Array.from(map.keys())) if (!this.#node.isMember(other)) map.remove(other)
+      map.put(uid, copy)
+    })
+  }
+}

@@ -1,0 +1,88 @@
+/** Cuts a catalog into rows. A row's key is the hash of its content, so a change writes and fetches only its own rows. */
+import { hash } from 'node:crypto'
+import { UserError } from 'troupe'
+import type { Scenario } from './catalog-data.ts'
+import { fnv1a32 } from '../../actors/serve-index/fnv-1a.ts'
+
+export type Item = Record<string, unknown>
+
+/** Consecutive items, each with its list of children emptied. Those follow it. */
+export type Part = readonly Entry[]
+
+type Entry = readonly [list: 'catalog' | 'campaigns' | 'creatives' | 'sites' | 'pages', item: Item]
+
+/** In order. Throws TOO_LARGE. */
+export function toParts(catalog: Scenario): [key: string, part: Part][] {
+  const parts: [string, Part][] = []
+  let texts: string[] = []
+  let [bytes, totalBytes] = [0, 0]
+  const close = (): void => {
+    const text = `[${texts.join(',')}]`
+    if (texts.length > 0) parts.push([digest(text), JSON.parse(text) as Part])
+    ;[texts, bytes] = [[], 0]
+  }
+  for (const [entry, id] of entriesOf(catalog)) {
+    const text = JSON.stringify(entry)
+    const size = Buffer.byteLength(text)
+    if (size > ITEM_BYTES_MAX) throw tooLarge(`"${id.slice(0, 100)}" would exceed 900 kB`)
+    // The ids decide where a part begins, so an insertion does not shift the later parts.
+    if (fnv1a32(id) % ITEMS_MEAN === 0 || bytes + size > PART_BYTES) close()
+    texts.push(text)
+    bytes += size
+    totalBytes += size
+    if (totalBytes > BYTES_MAX || parts.length >= PARTS_MAX)
+      throw tooLarge('the catalog would exceed 64 MB or about 250,000 items')
+  }
+  close()
+  return parts
+}
+
+export function fromParts(parts: Iterable<Part>): Scenario {
+  const latest: Partial<Record<Entry[0], Item>> = {}
+  for (const part of parts) {
+    for (const [list, item] of structuredClone(part)) {
+      latest[list] = item
+      if (list !== 'catalog') ((latest[PARENTS[list]] as Item)[list] as Item[]).push(item)
+    }
+  }
+  return (latest.catalog ?? {
+    name: 'catalog',
+    source: 'your catalog',
+    campaigns: [],
+    sites: [],
+  }) as unknown as Scenario
+}
+
+export function digest(text: string): string {
+  return hash('sha256', text, 'base64url').slice(0, 16)
+}
+
+function* entriesOf(catalog: Scenario): Generator<readonly [Entry, id: string]> {
+  yield [['catalog', { ...catalog, campaigns: [], sites: [] }], '']
+  for (const campaign of catalog.campaigns) {
+    yield [['campaigns', { ...campaign, creatives: [] }], campaign.campaignId]
+    for (const each of campaign.creatives) yield [['creatives', { ...each }], each.creativeId]
+  }
+  for (const site of catalog.sites) {
+    yield [['sites', { ...site, pages: [] }], site.siteId]
+    for (const page of site.pages) yield [['pages', { ...page }], page.url]
+  }
+}
+
+function tooLarge(problem: string): UserError {
+  return new UserError('TOO_LARGE', `${problem}; remove campaigns, creatives or pages`)
+}
+
+const PARENTS = {
+  campaigns: 'catalog',
+  creatives: 'campaigns',
+  sites: 'catalog',
+  pages: 'sites',
+} as const
+const ITEMS_MEAN = 64
+const PART_BYTES = 200_000
+/** A part is the argument of one call. */
+const ITEM_BYTES_MAX = 900_000
+/** One transaction may have to delete the parts of a catalog and of an import. */
+const PARTS_MAX = 4_000
+const BYTES_MAX = 64_000_000

@@ -1,0 +1,103 @@
+import { UserError } from 'troupe'
+import { type ActorSystem, retry } from 'troupe/actor'
+import {
+  type DistributedData,
+  LWWMapKey,
+  readMajority,
+  writeLocal,
+  writeMajority,
+} from 'troupe/replicator'
+import type { Scenario } from './catalog-data.ts'
+import { defaultRemoveRetrySettings } from '../../actors/serve-index/remove-retry.ts'
+import { applyTakedown, type Change } from './changes.ts'
+
+/** Durable, so that takedowns outlive a downed node. */
+const KEY = LWWMapKey.create<string, Change>('takedowns')
+
+/**
+ * The pauses and removals that this node's stored catalog does not include yet. They are replicated data, so they take
+ * effect on each node that they reach, without the catalog entity.
+ */
+export class Takedowns {
+  /** By id. */
+  readonly pending: Map<string, Change> = new Map()
+  readonly #system: ActorSystem
+  readonly #data: DistributedData
+  #onAdded = (): void => {}
+  #stored = new Set<string>()
+
+  constructor(system: ActorSystem, data: DistributedData) {
+    this.#system = system
+    this.#data = data
+  }
+
+  follow(onAdded: () => void): void {
+    this.#onAdded = onAdded
+    this.#data.subscribe(KEY, () => this.#read())
+    this.#read()
+  }
+
+  /** Applies it on this node at once. The promise rejects with UNCONFIRMED unless a majority has stored it. */
+  add(takedown: Change): Promise<void> {
+    if (this.pending.size >= PENDING_MAX)
+      throw new UserError('BUSY', `${PENDING_MAX} takedowns are waiting for the store; retry later`)
+    const { timeoutMs, retriesMax, pauseMs } = defaultRemoveRetrySettings
+    const id = this.#system.platform.random.id()
+    this.pending.set(id, takedown)
+    this.#onAdded()
+    const put = async (consistency: typeof writeLocal): Promise<boolean> =>
+      (await this.#data.update(KEY, (map) => map.put(id, takedown), { consistency })).type ===
+      'UpdateSuccess'
+    // A local write needs only the store, which tells the two causes of a failure apart.
+    let isStored = false
+    const write = async (): Promise<void> => {
+      if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))
+      if (!(await put(writeMajority({ timeoutMs }))))
+        throw new UserError('UNCONFIRMED', isStored ? NO_MAJORITY : NO_STORE)
+    }
+    return retry(this.#system, write, {
+      attempts: 1 + retriesMax,
+      minMs: pauseMs,
+      maxMs: pauseMs,
+      randomFactor: 0,
+    })
+  }
+
+  /** A majority read finds every confirmed takedown. */
+  async readConfirmed(): Promise<void> {
+    await this.#data.get(KEY, { consistency: readMajority({ timeoutMs: 800 }) })
+    this.#read()
+  }
+
+  /** The catalog less the pending takedowns. Does not change `stored`. */
+  appliedTo(stored: Scenario): Scenario {
+    const catalog = this.pending.size > 0 ? structuredClone(stored) : stored
+    for (const takedown of this.pending.values()) applyTakedown(catalog, takedown)
+    return catalog
+  }
+
+  /** This node now has a catalog that includes these. */
+  stored(ids: readonly string[]): void {
+    this.#stored = new Set(ids)
+    for (const id of ids) this.pending.delete(id)
+  }
+
+  /** Call it when every member has this node's catalog. */
+  forgetStored(): void {
+    const ids = [...(this.#data.read(KEY)?.keys() ?? [])].filter((id) => this.#stored.has(id))
+    if (ids.length > 0) void this.#data.update(KEY, (map) => ids.forEach((id) => map.remove(id)))
+  }
+
+  #read(): void {
+    const before = this.pending.size
+    for (const [id, takedown] of this.#data.read(KEY)?.entries() ?? [])
+      if (!this.#stored.has(id)) this.pending.set(id, takedown)
+    if (this.pending.size > before) this.#onAdded()
+  }
+}
+
+const PENDING_MAX = 500
+const NO_STORE =
+  'the takedown is unconfirmed: the store is unavailable. Every reachable node stops serving the ad, and the takedown is stored when the store is back; repeat the request then to confirm it'
+const NO_MAJORITY =
+  'the takedown is unconfirmed: this node has applied it, but a majority of the nodes did not acknowledge it. It completes when they are reachable again; repeat the request to confirm it'

@@ -1,0 +1,90 @@
+import { getHeapStatistics } from 'node:v8'
+import { Counter, Gauge, register } from 'prom-client'
+import type { AdHttp } from '../serving/routes/ad-http.ts'
+import type { AdNode } from '../ad-node.ts'
+
+export type NodeStats = ReturnType<typeof nodeStats>
+
+/** The body of `GET /v1/admin/stats`. Counters start with the process. */
+export function nodeStats(node: AdNode, http: AdHttp) {
+  const { cluster, data, system } = node
+  const replication = data.metrics
+  const dropped = new Map<string, number>([
+    ...cluster.metrics.dropped,
+    ...system.deadLetters.counts,
+  ])
+  // Most messages on a link that broke have arrived.
+  dropped.delete('LinkBroken')
+  if (node.lostClicks > 0) dropped.set('ClickNotRecorded', node.lostClicks)
+  return {
+    name: node.name,
+    uid: cluster.self.uid,
+    ...http.counts,
+    decisionMs: http.decisionMs.snapshot(),
+    handlingMs: http.handlingMs.snapshot(),
+    indexEntries: node.flat.size,
+    replicaDigest: data.digest(),
+    replicationLagMs: Math.max(0, ...replication.peers.map(({ oldestMs }) => oldestMs)),
+    campaigns: [...node.directory.records()]
+      .filter(({ status }) => status !== 'Ended')
+      .map(({ campaignId, advertiserId, revision, budgetMicros, spentMicros }) => ({
+        campaignId,
+        advertiserId,
+        revision,
+        budgetMicros,
+        spentMicros,
+      })),
+    dropped: Object.fromEntries(dropped),
+    gossipBytes: replication.bytesSent,
+    heapBytes: getHeapStatistics().used_heap_size,
+  }
+}
+
+/** Adds the app's series to `/_troupe/metrics`. */
+export function addMetrics(node: AdNode, { counts }: AdHttp): void {
+  series(
+    'ad_requests_total',
+    'Valid ad requests.',
+    () => ({ served: counts.served, ...counts.noContent }),
+    'outcome',
+  )
+  series(
+    'ad_beacons_total',
+    'Beacons received.',
+    () => ({ impression: counts.impressions, click: counts.clicks, ...counts.beaconsRefused }),
+    'outcome',
+  )
+  series(
+    'ad_clicks_lost_total',
+    'Clicks that their campaign did not confirm.',
+    () => node.lostClicks,
+  )
+  series('ad_index_entries', 'Entries in the ServeIndex.', () => node.flat.size)
+  series(
+    'ad_spent_micros',
+    "Today's spend on all nodes.",
+    () =>
+      Object.fromEntries(
+        Array.from(node.directory.records(), (each) => [each.campaignId, each.spentMicros]),
+      ),
+    'campaign',
+  )
+}
+
+/** Reads its values at each scrape, so the serve path pays nothing. */
+function series(
+  name: string,
+  help: string,
+  read: () => number | Record<string, number>,
+  label = '',
+): void {
+  const collect = (): void => {
+    const values = read()
+    metric.reset()
+    if (typeof values === 'number') metric.inc(values)
+    else for (const [key, value] of Object.entries(values)) metric.labels(key).inc(value)
+  }
+  const options = { name, help, labelNames: label ? [label] : [], collect }
+  register.removeSingleMetric(name)
+  const metric = name.endsWith('_total') ? new Counter(options) : new Gauge(options)
+}

@@ -1,0 +1,61 @@
+import { hash } from 'node:crypto'
+import { type Client, entity } from 'troupe'
+import { type Batch, type ReportLine, sumOf } from '../../actors/campaign/ledger.ts'
+
+export interface StoredLine extends ReportLine {
+  readonly advertiserId: string
+}
+
+/** The campaign that sends a batch. A campaign that is created again may have another advertiser. */
+export interface Source {
+  readonly advertiserId: string
+  readonly incarnation: string
+  readonly name: string | undefined
+}
+
+export type ReportClient = Client<{ report: typeof reportEntity }>['report']
+
+/** All days of one campaign; its id is the `campaignId`. It outlives the campaign, which still has to be billed. */
+export const reportEntity = entity('report', {
+  state: { name: '', applied: new Map<string, number>() },
+  collections: { lines: {} as StoredLine },
+  methods: {
+    async add(self, { advertiserId, incarnation, name }: Source, batch: Batch) {
+      if (batch.number <= (self.state.applied.get(incarnation) ?? 0)) return
+      self.state.applied.set(incarnation, batch.number)
+      self.state.name = name ?? self.state.name
+      const lines = self.collection('lines')
+      const add = async (line: ReportLine): Promise<void> => {
+        // The ids together can exceed the length of a key.
+        const key =
+          dayKey(line.day) +
+          hash('sha256', `${advertiserId}|${line.creativeId}|${line.siteId}`, 'base64url')
+        lines.set(key, sumOf({ ...line, advertiserId }, await lines.get(key)))
+      }
+      for (let { day, spentMicros } of batch.totals ?? []) {
+        for await (const [, line] of lines.entries({ prefix: dayKey(day) }))
+          if (line.advertiserId === advertiserId) spentMicros -= line.spentMicros
+        if (spentMicros > 0)
+          await add({ day, creativeId: '', siteId: '', impressions: 0, clicks: 0, spentMicros })
+      }
+      await Promise.all(batch.lines.map(add))
+    },
+
+    /** A page of the days `from` to `to`. Pass `next` as `after` for the following page. */
+    async read(self, from: number, to: number, after: string = dayKey(from)) {
+      const lines: StoredLine[] = []
+      let next: string | undefined
+      for await (const [key, line] of self.collection('lines').entries({ after, limit: PAGE })) {
+        if (line.day > to) break
+        if (lines.push(line) === PAGE) next = key
+      }
+      return { name: self.state.name, lines, next }
+    },
+  },
+})
+
+function dayKey(day: number): string {
+  return `${String(day).padStart(7, '0')}/`
+}
+
+const PAGE = 500

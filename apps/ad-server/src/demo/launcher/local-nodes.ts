@@ -1,0 +1,163 @@
+import { appendFile, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { launch, type LaunchEvent, type LocalCluster } from 'troupe/launcher'
+import { Agent, request } from 'undici'
+import { AdServerError } from '../../errors.ts'
+import type { NodeStats } from '../../admin/node-stats.ts'
+import type { ScenarioOrigin } from '../../scenario-clock.ts'
+import type { Scenario } from '../../admin/catalog/catalog-data.ts'
+import type { ObservedNode } from '../report/summary.ts'
+import { type EarlierCounts, withEnded } from './earlier-counts.ts'
+import type { NodePorts } from './http-ports.ts'
+
+interface Settings {
+  readonly ports: readonly NodePorts[]
+  readonly folder: string
+  readonly adminToken: string
+  readonly onNotice: (text: string) => void
+}
+
+interface Seen {
+  pid?: number | undefined
+  starts: number
+  shards: number
+  stats?: NodeStats | undefined
+  earlier?: EarlierCounts
+}
+
+/** The app on the shared launcher, observed and configured through its HTTP API. */
+export class LocalNodes {
+  cluster: LocalCluster | undefined
+  readonly #settings: Settings
+  readonly #seen = new Map<string, Seen>()
+  readonly #agent = new Agent({ bodyTimeout: 15_000 })
+  #polls = 0
+
+  constructor(settings: Settings) {
+    this.#settings = settings
+  }
+
+  get observed(): ObservedNode[] {
+    return (this.cluster?.nodes ?? []).map(({ name, state, pid }, i) => ({
+      starts: 1,
+      ...this.#seen.get(name),
+      name,
+      pid,
+      phase: state,
+      httpPort: this.#settings.ports[i]?.httpPort ?? 0,
+    }))
+  }
+
+  /** The URLs of the nodes that are up. */
+  get urls(): string[] {
+    return (this.cluster?.nodes ?? [])
+      .filter(({ state }) => state === 'up')
+      .map(({ url }) => url as string)
+  }
+
+  async start(scenario: Scenario, origin: ScenarioOrigin, signal: AbortSignal): Promise<void> {
+    const { ports, folder, adminToken } = this.#settings
+    // Once the nodes are up, a stop has to wait for the final report.
+    const starting = new AbortController()
+    signal.addEventListener('abort', () => void (this.cluster ?? starting.abort()))
+    try {
+      this.cluster = await launch(fileURLToPath(new URL('../../../dist/app.js', import.meta.url)), {
+        nodes: ports.length,
+        port: 0,
+        data: folder,
+        env: {
+          AD_ADMIN_TOKEN: adminToken,
+          AD_CATALOG: this.#write(scenario),
+          AD_CLOCK: JSON.stringify(origin),
+        },
+        nodePorts: (i) => [ports[i]?.httpPort ?? 0, ports[i]?.clusterPort ?? 0],
+        onEvent: (event) => this.#report(event),
+        signal: starting.signal,
+      })
+    } catch (cause) {
+      if (!signal.aborted)
+        throw new AdServerError(
+          'NODE_FAILED',
+          `a node failed to start: ${(cause as Error).message}`,
+          { cause },
+        )
+    }
+  }
+
+  /** Replaces the catalog, also for nodes that restart later. */
+  async load(scenario: Scenario): Promise<void> {
+    this.#write(scenario)
+    await this.#request(`${this.cluster?.url}/v1/admin/catalog/reload`, 'POST')
+  }
+
+  async killAndRestart(name: string): Promise<void> {
+    await this.cluster?.fault('kill', name)
+    await sleep(1_000)
+    await this.cluster?.fault('restart', name)
+  }
+
+  /** A node that does not reply keeps its last figures. */
+  async poll(): Promise<void> {
+    const polls = (this.cluster?.nodes ?? []).map(async ({ name, pid, state, url }) => {
+      const seen = this.#seen.get(name) ?? { starts: 0, shards: 0 }
+      this.#seen.set(name, seen)
+      if (pid !== seen.pid) {
+        if (seen.stats) seen.earlier = withEnded(seen.earlier, seen.stats)
+        Object.assign(seen, {
+          pid,
+          stats: undefined,
+          shards: 0,
+          starts: seen.starts + (pid ? 1 : 0),
+        })
+      }
+      if (state === 'up') seen.stats = (await this.#request(`${url}/v1/admin/stats`)) as NodeStats
+    })
+    if (this.#polls++ % 6 === 0) polls.push(this.#pollShards())
+    await Promise.allSettled(polls)
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#agent.destroy(), this.cluster?.stop()])
+  }
+
+  async #pollShards(): Promise<void> {
+    const { result } = (await this.#request(`${this.cluster?.url}/_troupe/status`)) as {
+      result: { nodes: { name: string; answer?: { types: { shards: number[] }[] } }[] }
+    }
+    for (const { name, answer } of result.nodes)
+      Object.assign(this.#seen.get(name) ?? {}, {
+        shards: answer?.types.flatMap(({ shards }) => shards).length ?? 0,
+      })
+  }
+
+  async #request(url: string, method = 'GET'): Promise<unknown> {
+    const { statusCode, body } = await request(url, {
+      dispatcher: this.#agent,
+      headers: { authorization: `Bearer ${this.#settings.adminToken}` },
+      method,
+      headersTimeout: method === 'GET' ? 2_000 : 15_000,
+    })
+    if (statusCode !== 200) throw new Error(await body.text())
+    return body.json()
+  }
+
+  #write(scenario: Scenario): string {
+    const file = join(this.#settings.folder, IMPORTED_FILE)
+    writeFileSync(`${file}.new`, JSON.stringify(scenario))
+    renameSync(`${file}.new`, file)
+    return file
+  }
+
+  #report(event: LaunchEvent): void {
+    if (event.event === 'log')
+      appendFile(join(this.#settings.folder, `${event.node}.log`), `${event.line}\n`, () => {})
+    if (event.event === 'node' && event.message !== 'restart')
+      this.#settings.onNotice(
+        `${event.node} ${{ kill: 'was killed (SIGKILL)', 'is up': 'is back' }[event.message] ?? event.message}`,
+      )
+  }
+}
+
+export const IMPORTED_FILE = 'last-import.json'

@@ -1,0 +1,302 @@
+import { randomBytes } from 'node:crypto'
+import { existsSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { DAY_MS, ScenarioClock, type ScenarioOrigin } from '../../scenario-clock.ts'
+import { SeededRandom } from '../../serving/sampling/random.ts'
+import type { Scenario } from '../../admin/catalog/catalog-data.ts'
+import { builtInDrive, catalogDrive } from '../scenario/built-in.ts'
+import { withLandingPages } from '../scenario/campaigns.ts'
+import { readRecordings } from '../scenario/replay-file.ts'
+import { replayDrive } from '../scenario/replay.ts'
+import type { Drive } from '../scenario/traffic.ts'
+import type { Config } from '../config.ts'
+import { HttpLoad } from '../load/http-load.ts'
+import { HttpPage } from '../page/http-page.ts'
+import type { PageEvent, RunPhase } from '../page/page-event.ts'
+import { durationText } from '../report/figure-text.ts'
+import { finalReport } from '../report/final-report.ts'
+import { type Observation, Summaries, type Summary } from '../report/summary.ts'
+import { takeDataFolder } from './data-file.ts'
+import { type NodePorts, nodePorts } from './http-ports.ts'
+import { IndexWatch } from './index-watch.ts'
+import { KillPlan } from './kill-plan.ts'
+import { IMPORTED_FILE, LocalNodes } from './local-nodes.ts'
+import { ScenarioTime } from './scenario-time-file.ts'
+
+/** How a run is shown. */
+export interface Display {
+  /** Before the nodes start. `access` tells how to reach the admin API. */
+  prepared(drive: Drive, pageUrl: string, access: string): void
+  /** About twice a second. */
+  summary(event: PageEvent): void
+  /** `at` is the time since the load began. */
+  notice(text: string, at: string): void
+  /** All nodes have stopped. */
+  finished(report: Readonly<Record<string, unknown>>): void
+}
+
+/** Runs nodes, page and load until the time is up or `stop` aborts. Throws `AdServerError`. */
+export async function runAdServer(
+  config: Config,
+  display: Display,
+  stop: AbortSignal,
+): Promise<void> {
+  const drive = await driveOf(config)
+  const ports = await nodePorts(config.nodes, '127.0.0.1', config.basePort)
+  const folder = await takeDataFolder(config.dataFolder)
+  try {
+    await new Run({ config, display, stop, drive, ports, folder: folder.path }).run()
+  } finally {
+    await folder.release()
+  }
+}
+
+async function driveOf({
+  catalogFile,
+  dataFolder,
+  replayFolder,
+  rate,
+  speed,
+}: Config): Promise<Drive> {
+  // With `--rate 0` the user sends the traffic, and the campaigns still need budgets.
+  const demand = { slotsPerDay: (rate || 100) * 3 * (86_400 / speed) }
+  if (replayFolder !== undefined)
+    return replayDrive(replayFolder, await readRecordings(replayFolder), demand)
+  if (catalogFile !== undefined) {
+    const { readCatalog } = await import('../../admin/catalog/catalog-file.ts')
+    return catalogDrive({ ...(await readCatalog(catalogFile)), name: 'catalog' })
+  }
+  // The built-in scenario must not replace a catalog that an earlier run has loaded.
+  const file = dataFolder && join(dataFolder, IMPORTED_FILE)
+  const last =
+    file && existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Scenario) : undefined
+  return last?.name === 'catalog' ? catalogDrive(last) : builtInDrive(demand)
+}
+
+interface RunSettings {
+  readonly config: Config
+  readonly display: Display
+  readonly stop: AbortSignal
+  readonly drive: Drive
+  readonly ports: readonly NodePorts[]
+  readonly folder: string
+}
+
+class Run {
+  readonly #settings: RunSettings
+  readonly #adminToken: string
+  readonly #time: ScenarioTime
+  readonly #origin: ScenarioOrigin
+  readonly #nodes: LocalNodes
+  readonly #load: HttpLoad
+  readonly #page: HttpPage
+  readonly #recent = new Summaries()
+  readonly #overall = new Summaries('whole run')
+  #notices: readonly string[] = []
+  #loadStartedAt: number | undefined
+  #loadEndedAt: number | undefined
+
+  constructor(settings: RunSettings) {
+    const { config, ports, folder } = settings
+    this.#time = new ScenarioTime(folder, settings.drive.scenario.name)
+    const drive = this.#time.resume(settings.drive)
+    this.#settings = { ...settings, drive }
+    this.#adminToken =
+      config.adminToken ??
+      (process.env['AD_ADMIN_TOKEN']?.trim() || randomBytes(16).toString('hex'))
+    this.#origin = {
+      speed: config.speed,
+      realStartMs: Date.now(),
+      scenarioStartMs: drive.traffic.startMs,
+    }
+    this.#nodes = new LocalNodes({
+      ports,
+      folder,
+      adminToken: this.#adminToken,
+      onNotice: (text) => this.#notice(text),
+    })
+    this.#load = new HttpLoad({
+      ...drive,
+      random: new SeededRandom(config.seed),
+      rate: config.rate,
+      scenarioNow: () => this.#scenarioNow(),
+      targets: () => this.#nodes.urls,
+    })
+    this.#page = new HttpPage(this.#load, () => this.#nodes.cluster?.url)
+  }
+
+  async run(): Promise<void> {
+    const { config, display, drive, stop } = this.#settings
+    const { pagePort, rate, speed } = config
+    const page = this.#page
+    await page.listen(pagePort, pagePort + (config.isPagePortAsked ? 0 : 100))
+    try {
+      const access =
+        config.adminToken || process.env['AD_ADMIN_TOKEN']
+          ? `Admin API: ${page.url}v1/admin/openapi.json`
+          : `Admin token: ${this.#adminToken} (sign in at ${page.url}#token=${this.#adminToken})`
+      display.prepared(drive, page.url, access)
+      if (pagePort !== 0 && page.port !== pagePort)
+        this.#notice(`port ${pagePort} is in use, so the page is at ${page.url}`)
+      this.#show('starting')
+      await this.#nodes.start(this.#withLandingPages(drive.scenario), this.#origin, stop)
+      const index = new IndexWatch()
+      await this.#until('starting', 30_000, ({ nodes }) =>
+        index.isFilled(
+          nodes.map((node) => node.indexEntries),
+          performance.now(),
+        ),
+      )
+      const kills = stop.aborted ? 0 : await this.#drive()
+      await this.#load.stop()
+      // The last ads take about a second to be charged.
+      await this.#until('ending', 1_000, () => false)
+      await this.#until('ending', 30_000, ({ replicasAgree }) => replicasAgree)
+      const summary = this.#show('over')
+      await this.#nodes.stop()
+      display.finished(
+        finalReport(summary, {
+          scenario: drive.scenario.name,
+          elapsedMs: this.#elapsedMs(),
+          rate,
+          speed,
+          kills,
+          rows: drive.rows,
+        }),
+      )
+    } finally {
+      await Promise.all([this.#load.stop(), this.#nodes.stop()])
+      page.close()
+    }
+  }
+
+  /** Sends the load until the run ends. Returns the number of kills. */
+  async #drive(): Promise<number> {
+    const { config, drive } = this.#settings
+    this.#notice(
+      `all nodes are up after ${((Date.now() - this.#origin.realStartMs) / 1_000).toFixed(1)} s`,
+    )
+    if (config.rate > COLD_RATE_MAX) await this.#warmUp()
+    this.#loadStartedAt = performance.now()
+    this.#overall.observe(this.#observation())
+    const plan = new KillPlan(new SeededRandom(config.seed + 1), this.#loadStartedAt)
+    let day = Math.floor(drive.traffic.startMs / DAY_MS)
+    this.#load.start()
+    await this.#until('running', config.forMs ?? Infinity, ({ nodes, nodesUp, scenarioNowMs }) => {
+      const victim =
+        config.kill &&
+        plan.next(
+          nodes.map(({ name }) => name),
+          nodesUp === nodes.length,
+          performance.now(),
+        )
+      // This fails only when the run ends meanwhile.
+      if (victim) this.#nodes.killAndRestart(victim).catch(() => {})
+      // Each recorded day has its own bids.
+      if (config.replayFolder !== undefined && Math.floor(scenarioNowMs / DAY_MS) !== day) {
+        day = Math.floor(scenarioNowMs / DAY_MS)
+        this.#nodes
+          .load(this.#withLandingPages(drive.scenarioOn(scenarioNowMs)))
+          .catch((error: Error) =>
+            this.#notice(`the bids of the new day were not loaded: ${error.message}`),
+          )
+      }
+      return false
+    })
+    this.#loadEndedAt = performance.now()
+    return plan.kills
+  }
+
+  /** Until their code is compiled, the processes cannot take a high rate, and requests would queue. */
+  async #warmUp(): Promise<void> {
+    const { config, drive } = this.#settings
+    const startedAt = performance.now()
+    const volumeAt = (): number => Math.min(1, (2 * (performance.now() - startedAt)) / WARM_UP_MS)
+    const load = new HttpLoad({
+      ...drive,
+      traffic: { ...drive.traffic, volumeAt },
+      random: new SeededRandom(config.seed + 2),
+      rate: config.rate,
+      scenarioNow: () => this.#scenarioNow(),
+      targets: () => this.#nodes.urls,
+    })
+    load.start()
+    await this.#until('starting', WARM_UP_MS, () => false)
+    await load.stop()
+    await this.#nodes.poll()
+    const { requests, httpMs } = new Summaries().observe({
+      ...this.#observation(),
+      load: load.tally.figures(),
+    })
+    this.#notice(
+      `warm-up: ${requests} page views at p99 ${httpMs.p99} ms, charged but not in the other figures`,
+    )
+  }
+
+  async #until(
+    phase: RunPhase,
+    withinMs: number,
+    isDone: (summary: Summary) => boolean,
+  ): Promise<void> {
+    const deadline = performance.now() + withinMs
+    while (!this.#settings.stop.aborted && performance.now() < deadline) {
+      await this.#nodes.poll()
+      if (isDone(this.#show(phase))) return
+      await sleep(Math.max(0, Math.min(500, deadline - performance.now() + 1)))
+    }
+  }
+
+  /** A user's catalog keeps its own URLs. */
+  #withLandingPages(scenario: Scenario): Scenario {
+    return scenario.name === 'catalog' ? scenario : withLandingPages(scenario, this.#page.url)
+  }
+
+  #scenarioNow(): number {
+    return new ScenarioClock(this.#origin).at(Date.now())
+  }
+
+  #observation(nowMs: number = performance.now()): Observation {
+    return {
+      nowMs,
+      scenarioNowMs: this.#scenarioNow(),
+      nodes: this.#nodes.observed,
+      load: this.#load.tally.figures(),
+    }
+  }
+
+  #show(phase: RunPhase): Summary {
+    const { config, display, drive } = this.#settings
+    this.#time.keep(this.#scenarioNow())
+    const summary =
+      phase === 'over'
+        ? this.#overall.observe(this.#observation(this.#loadEndedAt))
+        : this.#recent.observe(this.#observation())
+    const event: PageEvent = {
+      title: `${drive.scenario.name}, ${config.nodes} nodes`,
+      source: drive.scenario.source,
+      summary,
+      ...(this.#loadStartedAt !== undefined && { elapsedMs: this.#elapsedMs() }),
+      speed: config.speed,
+      notices: this.#notices,
+      phase,
+    }
+    this.#page.show(event)
+    display.summary(event)
+    return summary
+  }
+
+  #notice(text: string): void {
+    const at = durationText(this.#elapsedMs())
+    this.#notices = [...this.#notices.slice(-4), `${at}  ${text}`]
+    this.#settings.display.notice(text, at)
+  }
+
+  #elapsedMs(): number {
+    const end = this.#loadEndedAt ?? performance.now()
+    return Math.min(this.#settings.config.forMs ?? Infinity, end - (this.#loadStartedAt ?? end))
+  }
+}
+
+const COLD_RATE_MAX = 300
+const WARM_UP_MS = 6_000

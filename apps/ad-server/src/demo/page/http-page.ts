@@ -1,0 +1,115 @@
+import { getRequestListener, type HttpBindings } from '@hono/node-server'
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
+import { Hono } from 'hono'
+import { createProxyServer } from 'httpxy'
+import { once } from 'node:events'
+import { createServer, type Server, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import type { ServeAnswer } from '../../serving/routes/ad-answer.ts'
+import { PAGE_HEADERS, pageRoutes } from '../../admin/page-file.ts'
+import { portError } from '../launcher/http-ports.ts'
+import type { HttpLoad } from '../load/http-load.ts'
+import { landingPage } from './landing-page.ts'
+import { encodePageEvent, type PageEvent } from './page-event.ts'
+
+/** The page's port, on loopback: the simulator's figures as server-sent events, and a proxy to the nodes. */
+export class HttpPage {
+  port = 0
+  readonly #server: Server
+  readonly #viewers = new Set<ServerResponse>()
+  #latest = ''
+
+  /** `clusterUrl` is undefined while the nodes start. */
+  constructor(load: HttpLoad, clusterUrl: () => string | undefined) {
+    const proxy = createProxyServer({ proxyTimeout: 70_000 })
+    const routes = new Hono<{ Bindings: HttpBindings }>()
+      // Any other host name that resolves to this port is DNS rebinding.
+      .use(async (c, next) =>
+        /^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/.test(c.req.header('host') ?? '')
+          ? next()
+          : c.text('use 127.0.0.1 or localhost\n', 403),
+      )
+      .route('/', pageRoutes())
+      .get('/events', (c) => {
+        const { outgoing } = c.env
+        if (this.#viewers.size >= 64) return c.text('too many viewers\n', 503)
+        outgoing.writeHead(200, {
+          'content-type': 'text/event-stream',
+          'cache-control': 'no-store',
+        })
+        outgoing.write(`retry: 1000\n\n${this.#latest}`)
+        this.#viewers.add(outgoing.on('close', () => this.#viewers.delete(outgoing)))
+        return RESPONSE_ALREADY_SENT
+      })
+      .get('/landing/:campaignId', (c) =>
+        c.html(landingPage(c.req.param('campaignId')), 200, PAGE_HEADERS),
+      )
+      // These two are routes of release 0.1.0.
+      .get('/ad', async (c) => {
+        const [path, startedAt] = [load.nextPath(), performance.now()]
+        const query = new URLSearchParams(path)
+        const answer = await load.ask(path)
+        if (answer === undefined) return c.text('no node replied\n', 502)
+        const { status, reason = '', body } = answer
+        const ads =
+          status === 200
+            ? (JSON.parse(body) as ServeAnswer).ads
+            : query.getAll('slot').map(() => null)
+        return c.json({
+          status,
+          reason,
+          url: query.get('url'),
+          ads,
+          tookMs: performance.now() - startedAt,
+        })
+      })
+      .get('/beacon', async (c) => {
+        const path = c.req.query('path') ?? ''
+        if (!/^\/v1\/(imp|click)\?[!-~]+$/.test(path)) return c.text('not a beacon\n', 400)
+        const status = (await load.ask(path))?.status ?? 502
+        return status < 400
+          ? c.body(null, 204)
+          : c.text(`the beacon failed with status ${status}\n`, 502)
+      })
+      .all('*', async (c) => {
+        const target = clusterUrl()
+        if (target === undefined)
+          return c.json({ error: 'the nodes are starting; retry in a moment' }, 503)
+        await proxy
+          .web(c.env.incoming, c.env.outgoing, { target })
+          .catch(() => c.env.outgoing.destroy())
+        return RESPONSE_ALREADY_SENT
+      })
+    const listener = getRequestListener(routes.fetch, { overrideGlobalObjects: false })
+    this.#server = createServer((request, response) => void listener(request, response))
+  }
+
+  get url(): string {
+    return `http://127.0.0.1:${this.port}/`
+  }
+
+  /** Takes the first free port from `first` to `last`. Throws PORT_UNUSABLE. */
+  async listen(first: number, last: number): Promise<void> {
+    try {
+      await once(this.#server.listen(first, '127.0.0.1'), 'listening')
+      this.port = (this.#server.address() as AddressInfo).port
+    } catch (cause) {
+      if (first >= last) throw portError(first, '--page-port', cause)
+      await this.listen(first + 1, last)
+    }
+  }
+
+  show(event: PageEvent): void {
+    this.#latest = encodePageEvent(event)
+    for (const viewer of this.#viewers) {
+      // A browser that has stopped reading must not fill the memory.
+      if (viewer.writableLength > 1_000_000) viewer.destroy()
+      else viewer.write(this.#latest)
+    }
+  }
+
+  close(): void {
+    for (const viewer of this.#viewers) viewer.end()
+    this.#server.close().closeAllConnections()
+  }
+}

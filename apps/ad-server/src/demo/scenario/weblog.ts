@@ -1,0 +1,82 @@
+import { isbot } from 'isbot'
+import { urlFault } from '../../admin/catalog/identifier.ts'
+import type { RowTally } from './row-tally.ts'
+import { got, readTable, type Row, TIME_FORM, TIME_NAMES, timeOf } from './table.ts'
+
+/** The page views of a web site's log. */
+export interface Weblog {
+  /** Path and number of views of each page, most viewed first. */
+  readonly pages: readonly PageViews[]
+  /** Every view in recorded order, as a place in `pages`: visitors walk from page to page. */
+  readonly visits: readonly number[]
+}
+
+export interface PageViews {
+  readonly path: string
+  readonly views: number
+}
+
+/**
+ * Reads `time visitor method path status bytes agent`. Used are the views of pages
+ * by people: that is where ads are shown. Each other row counts as refused with its reason.
+ */
+export function readWeblog(text: string, tally: RowTally): Weblog {
+  const views = new Map<string, number>()
+  const paths: string[] = []
+  const rows = readTable(text, COLUMNS, tally)
+  if (rows.length > 0 && !rows.some(({ cells }) => cells.at(-1)))
+    tally.problems.push(
+      `${tally.file}: the column "agent" is missing or empty, so bots count as visitors`,
+    )
+  for (const row of rows) {
+    const path = pageOf(row, tally)
+    if (path === undefined) continue
+    if (!views.has(path) && views.size >= PAGES_MAX) {
+      tally.refuse(`more than ${PAGES_MAX} different pages`)
+      continue
+    }
+    tally.use()
+    views.set(path, (views.get(path) ?? 0) + 1)
+    paths.push(path)
+  }
+  const pages = [...views]
+    .map(([path, count]) => ({ path, views: count }))
+    .sort((a, b) => b.views - a.views || (a.path < b.path ? -1 : 1))
+  const places = new Map(pages.map(({ path }, place) => [path, place]))
+  return { pages, visits: paths.map((path) => places.get(path) ?? 0) }
+}
+
+function pageOf({ line, cells }: Row, tally: RowTally): string | undefined {
+  const [time = '', , method = 'GET', url = '', code = '200', , agent = 'browser'] = cells
+  const path = url.replace(/^https?:\/\/[^/?#]+\/?/i, '/').replace(/[?#].*/s, '')
+  const status = Number(code)
+  if (timeOf(time) === undefined) return tally.malformed(line, 'no time', got(time, TIME_FORM))
+  if (urlFault(path) !== undefined)
+    return tally.malformed(line, 'no path', got(url, 'a path such as /news/'))
+  if (!(status >= 100 && status < 1_000))
+    return tally.malformed(line, 'no status', got(code, 'an HTTP status such as 200'))
+  if (method.toUpperCase() !== 'GET') return tally.refuse('not a GET')
+  if (status !== 200 && status !== 304) return tally.refuse('no page was shown (status)')
+  if (OTHER_FILE.test(path)) return tally.refuse('not a page (image, style, download)')
+  if (isBot(agent)) return tally.refuse('a bot, not a visitor')
+  return path
+}
+
+/** An anonymized log has a label such as `browser` or `mobile`, and isbot takes any single word for a bot. */
+function isBot(agent: string): boolean {
+  return /^[a-z -]*$/i.test(agent) ? /bot|crawl|spider|curl|wget/i.test(agent) : isbot(agent)
+}
+
+/** A path that ends like a file, except those of pages. */
+const OTHER_FILE = /\.(?!x?html?$|php$|aspx?$|jsp$)[a-z0-9]{1,6}$/i
+const COLUMNS = [
+  { names: ['time', ...TIME_NAMES] },
+  { names: ['visitor'], isOptional: true },
+  { names: ['method', 'requestmethod', 'httpmethod', 'verb'], isOptional: true },
+  { names: ['path', 'url', 'uri', 'requesturi', 'page'] },
+  { names: ['status', 'statuscode', 'httpstatus'], isOptional: true },
+  { names: ['bytes'], isOptional: true },
+  { names: ['agent', 'useragent', 'httpuseragent', 'ua'], isOptional: true },
+]
+/** Each page brings three slots, and each of these a handful of index entries on every node. */
+const PAGES_MAX = 10_000

@@ -1,0 +1,175 @@
+import { Behaviors, type ActorContext, type ActorRef, type Behavior } from 'troupe/actor'
+import type { LeaseEffect, Leases } from './lease.ts'
+import type { SpendJournal } from './spend-journal.ts'
+import type { CampaignChange, CampaignDirectory } from '../../actors/campaign/campaign-directory.ts'
+import type { CampaignCommand, LeaseAnswer } from '../../actors/campaign/campaign-protocol.ts'
+import { impressionMicros } from '../../money.ts'
+
+/** What the purse of this node needs from outside. */
+export interface ServingParts {
+  /** This incarnation of the node. */
+  readonly nodeId: string
+  readonly leases: Leases
+  readonly journal: SpendJournal
+  readonly directory: CampaignDirectory
+  campaign(campaignId: string): { tell(command: CampaignCommand): void }
+  /** Live nodes that serve, this one included. */
+  servingNodes(): number
+  /** Whether requests were decided since the last call. After a false, the next one sends `Spent`. */
+  takeActivity(): boolean
+  /** Shares statistics. Called once a second. */
+  refresh(): void
+}
+
+export type ServingCommand =
+  /** Ads were served, or a lease runs low. */
+  | { readonly type: 'Spent' }
+  /** Gives back all spending rights; answered when every campaign has booked them. */
+  | { readonly type: 'ReturnLeases'; readonly replyTo: ActorRef<'Returned'> }
+
+type Message =
+  | ServingCommand
+  | LeaseAnswer
+  | { readonly type: 'Tick' }
+  | { readonly type: 'Refresh' }
+  | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
+
+/** Carries messages between this node's purse and the campaigns. Deciding is the purse's and the campaigns' business. */
+export function servingActor(parts: ServingParts): Behavior<ServingCommand> {
+  return Behaviors.setup<Message>((context) => {
+    const release = parts.directory.onChange((change) =>
+      context.self.tell({ type: 'CampaignChanged', change }),
+    )
+
+    context.timers.startTimerWithFixedDelay('refresh', { type: 'Refresh' }, REFRESH_MS)
+    context.self.tell({ type: 'Tick' })
+    const serving = new ServingDriver(parts, context)
+    return Behaviors.receive(
+      (message) => {
+        serving.handle(message)
+        return Behaviors.same
+      },
+      (signal) => {
+        if (signal.type === 'PostStop' || signal.type === 'PreRestart') release()
+        return Behaviors.same
+      },
+    )
+  })
+}
+
+class ServingDriver {
+  readonly #parts: ServingParts
+  readonly #context: ActorContext<Message>
+  #leaving: ActorRef<'Returned'> | undefined
+
+  constructor(parts: ServingParts, context: ActorContext<Message>) {
+    this.#parts = parts
+    this.#context = context
+  }
+
+  handle(message: Message): void {
+    const { leases, journal } = this.#parts
+    switch (message.type) {
+      case 'Spent':
+      case 'Tick': {
+        // The first ad after a pause is journaled at once, and further ones once in each tick.
+        const isBusy = this.#parts.takeActivity()
+        if (isBusy) this.#context.timers.startSingleTimer('tick', { type: 'Tick' }, TICK_MS)
+        journal.write('memory', leases.spentByLease())
+        this.#perform(leases.tick(this.#now()))
+        break
+      }
+      case 'Refresh':
+        for (const { campaignId } of this.#parts.directory.records()) this.#prepare(campaignId)
+        this.#perform(leases.tick(this.#now()))
+        for (const to of ['memory', 'durable'] as const) journal.write(to, leases.spentByLease())
+        this.#parts.refresh()
+        break
+      case 'LeaseAnswer':
+        this.#answered(message)
+        break
+      case 'CampaignChanged':
+        this.#campaignChanged(message.change)
+        this.#perform(leases.tick(this.#now()))
+        break
+      case 'ReturnLeases':
+        this.#leaving = message.replyTo
+        journal.write('durable', leases.spentByLease())
+        this.#perform(leases.returnAll(this.#now()))
+        break
+      default:
+        message satisfies never
+    }
+    if (this.#leaving === undefined || leases.abroad > 0) return
+    this.#leaving.tell('Returned')
+    this.#leaving = undefined
+  }
+
+  #answered({ campaignId, answer }: LeaseAnswer): void {
+    const { leases } = this.#parts
+    switch (answer.type) {
+      case 'LeaseGranted':
+        return this.#perform(leases.granted(campaignId, answer, this.#now()))
+      case 'LeaseRefused':
+        return leases.refused(campaignId, answer.requestId, this.#now())
+      case 'LeaseSettled':
+        return leases.settled(campaignId, answer.leaseId)
+      default:
+        return answer satisfies never
+    }
+  }
+
+  #campaignChanged(change: CampaignChange): void {
+    if (change.type === 'CampaignStarted') this.#prepare(change.campaignId)
+    if (change.type === 'CampaignStopped')
+      this.#perform(this.#parts.leases.recall(change.campaignId, this.#now()))
+  }
+
+  /** A first block before the first reader comes. */
+  #prepare(campaignId: string): void {
+    const record = this.#parts.directory.recordOf(campaignId)
+    if (record?.status !== 'Active' || record.isExhausted) return
+    // A lease that starts at 0.1 % of the budget absorbs a sudden rise in traffic.
+    this.#parts.leases.prepare(
+      campaignId,
+      impressionMicros(record.maxCpmMicros),
+      this.#now(),
+      Math.floor(record.budgetMicros / 1_000),
+    )
+  }
+
+  #perform(effects: readonly LeaseEffect[]): void {
+    const { nodeId } = this.#parts
+    const replyTo = this.#context.self
+    for (const effect of effects) {
+      const campaign = this.#parts.campaign(effect.campaignId)
+      switch (effect.type) {
+        case 'RequestLease': {
+          const { requestId, wantMicros, leastMicros, isReserve = false } = effect
+          const servingNodes = this.#parts.servingNodes()
+          const request = { nodeId, requestId, wantMicros, leastMicros, servingNodes, isReserve }
+          campaign.tell({ type: 'RequestLease', request, replyTo })
+          break
+        }
+        case 'ReportLease': {
+          const { leaseId, spentMicros, lines, isFinal } = effect
+          campaign.tell({
+            type: 'ReportLease',
+            report: { leaseId, spentMicros, lines, isFinal },
+            replyTo,
+          })
+          break
+        }
+        default:
+          effect satisfies never
+      }
+    }
+  }
+
+  #now(): number {
+    return this.#context.system.platform.clock.monotonicMs()
+  }
+}
+
+const TICK_MS = 50
+const REFRESH_MS = 1_000

@@ -1,0 +1,162 @@
+import { RecentIds } from '../../actors/campaign/recent-ids.ts'
+import { identifierFault } from '../../admin/catalog/identifier.ts'
+import { LatencyHistogram } from '../../latency-histogram.ts'
+import type { AdNode } from '../../ad-node.ts'
+import type { AdRequest } from '../serve-path.ts'
+import { AdAnswers } from './ad-answer.ts'
+import { type BeaconEvent, type BeaconTokens, TOKEN_TTL_MS } from './beacon-token.ts'
+
+export interface HttpAnswer {
+  readonly status: number
+  readonly headers: Readonly<Record<string, string>>
+  /** ASCII, so that it needs no encoding pass. */
+  readonly body: string
+}
+
+/** The three routes that every page view uses: `/v1/serve`, `/v1/imp` and `/v1/click`. They never wait. */
+export class AdHttp {
+  readonly counts = {
+    requests: 0,
+    served: 0,
+    ads: 0,
+    impressions: 0,
+    clicks: 0,
+    noContent: {} as Record<string, number>,
+    httpErrors: {} as Record<string, number>,
+    beaconsRefused: {} as Record<string, number>,
+  }
+  readonly decisionMs = new LatencyHistogram()
+  /** Of ad requests, from the parsed request to the written response. */
+  readonly handlingMs = new LatencyHistogram()
+  readonly #node: AdNode
+  readonly #tokens: BeaconTokens
+  readonly #answers: AdAnswers
+  /** Valid ad requests by URL. Each view of a page sends the same one. */
+  readonly #parsed = new Map<string, AdRequest>()
+  readonly #used = {
+    impression: new RecentIds(2 * TOKEN_TTL_MS, 200_000),
+    click: new RecentIds(2 * TOKEN_TTL_MS, 200_000),
+  }
+
+  constructor(node: AdNode, tokens: BeaconTokens) {
+    this.#node = node
+    this.#tokens = tokens
+    this.#answers = new AdAnswers(tokens)
+  }
+
+  /** Undefined for any other route. */
+  answer({
+    method,
+    target,
+  }: {
+    readonly method: string
+    readonly target: string
+  }): HttpAnswer | undefined {
+    const match = /^\/v1\/(serve|imp|click)(?:\?|$)/.exec(target)
+    if (match === null) return undefined
+    if (method !== 'GET') return this.#refuse(405, 'this route accepts only GET')
+    if (target.length > URL_LENGTH_MAX)
+      return this.#refuse(414, `the URL is longer than ${URL_LENGTH_MAX} characters`)
+    const known = match[1] === 'serve' && this.#parsed.get(target)
+    if (known) return this.#serve(known)
+    const query = new URLSearchParams(target.slice(match[0].length))
+    if (match[1] !== 'serve')
+      return this.#beacon(match[1] === 'imp' ? 'impression' : 'click', query.getAll('t'))
+    const sites = query.getAll('site').concat(query.getAll('pub'))
+    const request = { site: sites[0] ?? '', slots: query.getAll('slot') }
+    const fault =
+      parameterFault('site', sites, 1) ?? parameterFault('slot', request.slots, SLOTS_MAX)
+    if (fault !== undefined) return this.#refuse(400, fault)
+    if (this.#parsed.size >= 2_000) this.#parsed.clear()
+    this.#parsed.set(target, request)
+    return this.#serve(request)
+  }
+
+  #serve(request: AdRequest): HttpAnswer {
+    const { counts } = this
+    const at = this.#node.moment()
+    const decision = this.#node.decide(request, at)
+    this.decisionMs.record(this.#node.system.platform.clock.monotonicMs() - at.monotonicMs)
+    counts.requests++
+    if (decision.type === 'NoContent') {
+      count(counts.noContent, decision.reason)
+      const headers = { ...OPEN, ...EXPOSED, 'x-ad-reason': decision.reason }
+      return { status: 204, headers: this.#withUnknown(headers, request), body: '' }
+    }
+    counts.served++
+    for (const ad of decision.ads) if (ad !== undefined) counts.ads++
+    return {
+      status: 200,
+      headers: decision.ads.includes(undefined)
+        ? this.#withUnknown(JSON_HEADERS, request)
+        : JSON_HEADERS,
+      body: this.#answers.body(request, decision.ads, at.wallMs),
+    }
+  }
+
+  /** Tells a mistyped site or slot from one without demand. */
+  #withUnknown(headers: HttpAnswer['headers'], { site, slots }: AdRequest): HttpAnswer['headers'] {
+    const { catalog } = this.#node
+    const unknown =
+      catalog.site(site) === undefined
+        ? [`site=${encodeURIComponent(site)}`]
+        : slots
+            .filter((slot) => !catalog.slot(site, slot))
+            .map((slot) => `slot=${encodeURIComponent(slot)}`)
+    // A proxy refuses a reply with long headers.
+    return unknown.length === 0
+      ? headers
+      : { ...headers, ...EXPOSED, 'x-ad-unknown': unknown.slice(0, 3).join('&') }
+  }
+
+  #beacon(event: BeaconEvent, tokens: readonly string[]): HttpAnswer {
+    if (tokens.length !== 1) return this.#refuse(400, 'the parameter t is required exactly once')
+    const at = this.#node.moment()
+    const beacon = this.#tokens.verify(event, tokens[0] as string, at.wallMs)
+    if (beacon === undefined) {
+      count(this.counts.beaconsRefused, 'forged')
+      return this.#refuse(403, 'the token has an invalid signature')
+    }
+    const { requestId, isExpired, target } = beacon
+    const isNew = !isExpired && this.#used[event].add(requestId, at.monotonicMs)
+    if (isNew) this.counts[target ? 'clicks' : 'impressions']++
+    else count(this.counts.beaconsRefused, isExpired ? 'expired' : 'replayed')
+    if (target !== undefined) {
+      if (isNew) this.#node.beacon(event, { ...target, requestId })
+      // The reader reaches the landing page even if the click does not count. Headers are ASCII.
+      const location = target.landingUrl.replaceAll(/[^!-~]+/gu, encodeURIComponent)
+      return { status: 302, headers: { ...OPEN, location }, body: '' }
+    }
+    if (isNew) return { status: 204, headers: OPEN, body: '' }
+    return isExpired
+      ? this.#refuse(403, 'the token has expired')
+      : this.#refuse(409, 'the token was already used')
+  }
+
+  #refuse(status: number, error: string): HttpAnswer {
+    count(this.counts.httpErrors, String(status))
+    return { status, headers: { ...JSON_HEADERS, allow: 'GET' }, body: JSON.stringify({ error }) }
+  }
+}
+
+function parameterFault(name: string, values: readonly string[], most: number): string | undefined {
+  if (values.length === 0) return `the parameter ${name} is required`
+  if (values.length > most) return `too many ${name} parameters; the limit is ${most}`
+  for (let i = 0; i < values.length; i++) {
+    const value = values[i] as string
+    const fault = values.indexOf(value) < i ? 'is given twice' : identifierFault(value)
+    if (fault !== undefined) return `a ${name} ${fault}`
+  }
+  return undefined
+}
+
+function count(counts: Record<string, number>, key: string): void {
+  counts[key] = (counts[key] ?? 0) + 1
+}
+
+/** Pages of any origin may request ads. */
+const OPEN = { 'access-control-allow-origin': '*', 'cache-control': 'no-store' }
+const EXPOSED = { 'access-control-expose-headers': 'x-ad-reason, x-ad-unknown' }
+const JSON_HEADERS = { ...OPEN, 'content-type': 'application/json; charset=utf-8' }
+const URL_LENGTH_MAX = 8_000
+export const SLOTS_MAX = 20
