@@ -6,14 +6,14 @@ import { AdHttp } from '../../apps/ad-server/src/serving/routes/ad-http.ts'
 import { adminApi } from '../../apps/ad-server/src/admin/admin-api.ts'
 import { BeaconTokens } from '../../apps/ad-server/src/serving/routes/beacon-token.ts'
 import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
-import type { Scenario } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 
 /** When virtual time begins. */
 const START_MS = Date.UTC(2026, 0, 1)
 
 /** The whole app on three simulated nodes, with its routes but without sockets. */
 export async function startAds(
-  catalog: Scenario,
+  catalog: CatalogData,
   { speed = 1, isPaced = false, seed = 1, stableAfterMs = 3_000 } = {},
 ) {
   const settings = {

@@ -8,13 +8,13 @@ import app from '../../apps/ad-server/src/app.ts'
 import { validated } from '../../apps/ad-server/src/admin/catalog/changes.ts'
 import { fromParts, toParts } from '../../apps/ad-server/src/admin/catalog/parts.ts'
 import { realTime } from '../../apps/ad-server/src/scenario-clock.ts'
-import type { Scenario } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 import { startAds } from './ad-server-app.ts'
 import { campaignOf, creativeOf, scenarioOf } from './ad-server-cluster.ts'
 
 const fileOf = (ids: string, fields = {}) =>
   validated(scenarioOf(...ids.split(' ').map((id) => campaignOf(id, fields))))
-const summary = ({ campaigns }: Scenario) =>
+const summary = ({ campaigns }: CatalogData) =>
   campaigns.map((each) => `${each.campaignId} ${each.status} ${each.maxCpmMicros / 1e6}`)
 
 async function storeWith(state: object) {
@@ -32,11 +32,11 @@ async function storeWith(state: object) {
 }
 
 describe('a node that restarts with a catalog file', () => {
-  async function start(file: Scenario) {
+  async function start(file: CatalogData) {
     const ads = await startAds(file)
-    const restart = (i: number, copy: Scenario) =>
+    const restart = (i: number, copy: CatalogData) =>
       ads.cluster.run(ads.node(i).sync.open(copy, true))
-    const reload = (i: number, copy: Scenario) => ads.cluster.run(ads.node(i).sync.import(copy))
+    const reload = (i: number, copy: CatalogData) => ads.cluster.run(ads.node(i).sync.import(copy))
     const listed = async () => summary((await ads.admin('GET /catalog')).body)
     return { ...ads, restart, reload, listed }
   }

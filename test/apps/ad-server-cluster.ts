@@ -13,13 +13,13 @@ import { startFixedNode } from './ad-server-fixed.ts'
 import { defaultPacingSettings } from '../../apps/ad-server/src/serving/pacing.ts'
 import { realTime, type ScenarioOrigin } from '../../apps/ad-server/src/scenario-clock.ts'
 import type {
-  Scenario,
-  ScenarioCampaign,
+  CatalogData,
+  CampaignData,
 } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 import type { Decision } from '../../apps/ad-server/src/serving/serve-path.ts'
 
 /** A campaign of the scenario below: bids on sport, one creative of the usual size. */
-export function campaignOf(name: string, more: Partial<ScenarioCampaign> = {}): ScenarioCampaign {
+export function campaignOf(name: string, more: Partial<CampaignData> = {}): CampaignData {
   return {
     campaignId: name,
     advertiserId: 'adv',
@@ -33,7 +33,7 @@ export function campaignOf(name: string, more: Partial<ScenarioCampaign> = {}): 
   }
 }
 
-export function creativeOf(creativeId: string): ScenarioCampaign['creatives'][number] {
+export function creativeOf(creativeId: string): CampaignData['creatives'][number] {
   return {
     creativeId,
     assetUrl: `/assets/${creativeId}.svg`,
@@ -46,7 +46,7 @@ export function creativeOf(creativeId: string): ScenarioCampaign['creatives'][nu
 }
 
 /** One site with one page of two slots, and the given campaigns. */
-export function scenarioOf(...campaigns: readonly ScenarioCampaign[]): Scenario {
+export function scenarioOf(...campaigns: readonly CampaignData[]): CatalogData {
   const size = { width: 300, height: 250 }
   return {
     name: 'test',
@@ -83,7 +83,7 @@ export class AdCluster implements AsyncDisposable {
   }
 
   static async start(
-    scenario: Scenario,
+    scenario: CatalogData,
     options: TestClusterOptions & {
       readonly origin?: ScenarioOrigin
       readonly isPaced?: boolean
@@ -113,7 +113,7 @@ export class AdCluster implements AsyncDisposable {
   }
 
   /** Replaces the campaigns on all nodes. */
-  load(...campaigns: readonly ScenarioCampaign[]): void {
+  load(...campaigns: readonly CampaignData[]): void {
     for (const node of this.#nodes.values()) node.load(scenarioOf(...campaigns))
   }
 

@@ -4,7 +4,7 @@ import { type AppHarness, exploreApp } from 'troupe/test'
 import { expect, it, vi } from 'vitest'
 import app from '../../apps/ad-server/src/app.ts'
 import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
-import type { Scenario } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 import { campaignOf, scenarioOf, SHOES, shown } from './ad-server-cluster.ts'
 
 type Ads = AppHarness<typeof app.entities, { ads: AdNode }>
@@ -21,7 +21,7 @@ const serve = (t: Ads) =>
   t.nodes.map(({ deps }) => shown(deps.ads.decide({ site: 'site-1', slots: ['top'] })))
 
 /** Injects faults into the messages of `act`. Then it runs the check that `act` returns. */
-async function explore(catalog: Scenario, act: (t: Ads) => Promise<() => Promise<void>>) {
+async function explore(catalog: CatalogData, act: (t: Ads) => Promise<() => Promise<void>>) {
   let isActing = false
   let count = 0
   const { runs } = await exploreApp(

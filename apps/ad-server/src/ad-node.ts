@@ -28,7 +28,7 @@ import { ScenarioClock } from './scenario-clock.ts'
 import type { Batch } from './actors/campaign/ledger.ts'
 import type { ReportClient, Source } from './admin/report/report-entity.ts'
 import { CreativeStats } from './serving/sampling/creative-stats.ts'
-import type { Scenario } from './admin/catalog/catalog-data.ts'
+import type { CatalogData } from './admin/catalog/catalog-data.ts'
 import { FlatIndex } from './actors/serve-index/flat-index.ts'
 import { IndexReplica } from './actors/serve-index/index-replica.ts'
 import { serveIndexActor, type ServeIndexCommand } from './actors/serve-index/serve-index-actor.ts'
@@ -127,9 +127,9 @@ export class AdNode {
     })
   }
 
-  load(scenario: Scenario): void {
-    this.pacing.expect(scenario.trafficByHour)
-    this.catalog.load(scenario)
+  load(data: CatalogData): void {
+    this.pacing.expect(data.trafficByHour)
+    this.catalog.load(data)
   }
 
   /** Whether this node is a member, has received the replicated data, and is not shutting down. */

@@ -1,12 +1,12 @@
 import { realTime, type ScenarioOrigin } from './scenario-clock.ts'
 import type { PacingSettings } from './serving/pacing.ts'
-import type { Scenario } from './admin/catalog/catalog-data.ts'
+import type { CatalogData } from './admin/catalog/catalog-data.ts'
 
 export interface Settings {
   /** Default: one that the cluster generates, stores and logs. */
   readonly adminToken?: string | undefined
   /** Imported when the node starts. */
-  readonly catalog?: Scenario | undefined
+  readonly catalog?: CatalogData | undefined
   /** The simulator's catalog replaces the stored one at each start. */
   readonly isSimulated?: boolean
   readonly origin: ScenarioOrigin

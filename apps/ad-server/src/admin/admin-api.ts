@@ -12,7 +12,7 @@ import { DAY_MS } from '../scenario-clock.ts'
 import type { ReportClient } from './report/report-entity.ts'
 import { dateOf, readReport, reportSchema, toCsv } from './report/report.ts'
 import { meanRate } from '../serving/sampling/thompson-sampling.ts'
-import type { ScenarioCampaign, ScenarioPage } from './catalog/catalog-data.ts'
+import type { CampaignData, PageData } from './catalog/catalog-data.ts'
 import { readSettings } from '../settings-file.ts'
 import type { AdHttp } from '../serving/routes/ad-http.ts'
 import { AdminRouter } from './admin-router.ts'
@@ -241,7 +241,7 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
 
 /** A site also lists the slots of all its pages. */
 function withSlots(item: Item): Item {
-  const pages = item['pages'] as ScenarioPage[] | undefined
+  const pages = item['pages'] as PageData[] | undefined
   return {
     ...item,
     ...(pages && {
@@ -250,7 +250,7 @@ function withSlots(item: Item): Item {
   }
 }
 
-function spendOf(node: AdNode, campaign: ScenarioCampaign): z.output<typeof spend> {
+function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
   const { campaignId, advertiserId, dailyBudgetMicros: budgetMicros } = campaign
   const record = node.directory.recordOf(campaignEntityId(advertiserId, campaignId))
   const { scenarioMs } = node.moment()

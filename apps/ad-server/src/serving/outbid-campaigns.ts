@@ -7,7 +7,7 @@ import {
 } from '../actors/auctioneer/auction.ts'
 import { type CampaignRecord, targets } from '../actors/campaign/campaign-record.ts'
 import type { Catalog } from '../admin/catalog/catalog.ts'
-import type { Scenario, ScenarioCampaign } from '../admin/catalog/catalog-data.ts'
+import type { CatalogData, CampaignData } from '../admin/catalog/catalog-data.ts'
 import { type ServeView, serveView } from '../actors/serve-index/serve-view.ts'
 
 /**
@@ -21,7 +21,7 @@ export class OutbidCampaigns {
   #bySize = new Map<string, Entry[]>()
   /** Of those, the ones that target a site and its page's categories. */
   readonly #byPlace = new Map<string, readonly Entry[]>()
-  #sorted: { readonly scenario: Scenario | undefined; readonly turn: number } | undefined
+  #sorted: { readonly data: CatalogData | undefined; readonly turn: number } | undefined
 
   constructor(catalog: Catalog) {
     this.#catalog = catalog
@@ -66,16 +66,16 @@ export class OutbidCampaigns {
 
   #fitting(size: string, scenarioMs: number): readonly Entry[] {
     const catalog = this.#catalog
-    const [{ scenario }, turn] = [catalog, turnAt(scenarioMs)]
-    if (this.#sorted?.scenario !== scenario || this.#sorted?.turn !== turn) {
-      this.#sorted = { scenario, turn }
+    const [{ data }, turn] = [catalog, turnAt(scenarioMs)]
+    if (this.#sorted?.data !== data || this.#sorted?.turn !== turn) {
+      this.#sorted = { data, turn }
       this.#bySize = new Map()
       this.#byPlace.clear()
       const ranked = [...catalog.campaignIds]
         .map((id) => ({
           id,
           tie: tieBreak(id, turn),
-          campaign: catalog.campaign(id)?.campaign as ScenarioCampaign,
+          campaign: catalog.campaign(id)?.campaign as CampaignData,
         }))
         .filter(({ campaign }) => campaign.status === 'Active')
         .sort((a, b) => b.campaign.maxCpmMicros - a.campaign.maxCpmMicros || a.tie - b.tie)
@@ -90,7 +90,7 @@ export class OutbidCampaigns {
   }
 }
 
-type Entry = readonly [entityId: string, campaign: ScenarioCampaign]
+type Entry = readonly [entityId: string, campaign: CampaignData]
 
 /** Fewer campaigns all have a place in the index. Below its size, since takedowns may follow an auction. */
 const CROWD = CANDIDATES_MAX / 2

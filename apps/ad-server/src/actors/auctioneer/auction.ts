@@ -1,11 +1,11 @@
 import type { BidCreative, CampaignBidResponse } from '../campaign/campaign-protocol.ts'
-import type { ScenarioPage, ScenarioSite, ScenarioSlot } from '../../admin/catalog/catalog-data.ts'
+import type { PageData, SiteData, SlotData } from '../../admin/catalog/catalog-data.ts'
 import type { ScoreFormula } from '../../serving/sampling/score-formula.ts'
 import { fnv1a32 } from '../serve-index/fnv-1a.ts'
 import type { Candidate, CreativeCounts } from '../serve-index/serve-view.ts'
 
 /** What an auctioneer asks campaigns to bid on. */
-export function bidRequestFor(site: ScenarioSite) {
+export function bidRequestFor(site: SiteData) {
   const slots = site.pages.flatMap((page) => page.slots)
   return {
     site: site.siteId,
@@ -25,9 +25,9 @@ export function bidRequestFor(site: ScenarioSite) {
  * sampling. Low bids are kept, because they fill the slot while higher bidders are paced or out of money.
  */
 export function runAuction(
-  site: ScenarioSite,
-  page: ScenarioPage,
-  slot: ScenarioSlot,
+  site: SiteData,
+  page: PageData,
+  slot: SlotData,
   responses: readonly CampaignBidResponse[],
   countsOf: (creativeId: string) => CreativeCounts,
   turn = 0,
@@ -127,7 +127,7 @@ export function clearingPrice(input: ClearingInput): number {
 }
 
 /** The three categories that fit a page best, best first. */
-export function topCategories(page: ScenarioPage): [category: string, score: number][] {
+export function topCategories(page: PageData): [category: string, score: number][] {
   return Object.entries(page.categoryScores)
     .toSorted((a, b) => b[1] - a[1] || compareText(a[0], b[0]))
     .slice(0, 3)

@@ -11,7 +11,7 @@ import type { CampaignBidResponse, CampaignCommand } from '../campaign/campaign-
 import { targets } from '../campaign/campaign-record.ts'
 import type { Catalog } from '../../admin/catalog/catalog.ts'
 import type { ScenarioClock } from '../../scenario-clock.ts'
-import type { ScenarioPage, ScenarioSite } from '../../admin/catalog/catalog-data.ts'
+import type { PageData, SiteData } from '../../admin/catalog/catalog-data.ts'
 import type { FlatIndex } from '../serve-index/flat-index.ts'
 import type { ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
 import { namespaceOf } from '../serve-index/serve-index.ts'
@@ -106,7 +106,7 @@ class Auctioneer {
     const { catalog, index } = this.#parts
     const scope = { site: this.#entity.id }
     const site = catalog.site(scope.site)
-    if (catalog.scenario === undefined) return
+    if (catalog.data === undefined) return
     if (message.type === 'CatalogChanged' || message.type === 'PeriodicReauction')
       index.tell({ type: 'Remove', scope })
     if (site === undefined)
@@ -149,7 +149,7 @@ class Auctioneer {
     if (!timers.isTimerActive(name)) timers.startSingleTimer(name, { type: 'Reauction' }, delayMs)
   }
 
-  #collectBids(site: ScenarioSite, caller?: ActorRef<number>): void {
+  #collectBids(site: SiteData, caller?: ActorRef<number>): void {
     const request = bidRequestFor(site)
     const round = ++this.#round
     const bids = { responses: [] as CampaignBidResponse[], silent: new Set<string>() }
@@ -177,7 +177,7 @@ class Auctioneer {
   }
 
   /** One page at a time, so that ad requests are served in between. */
-  #settleNext(site: ScenarioSite): void {
+  #settleNext(site: SiteData): void {
     const page = site.pages[this.#nextPage++ % site.pages.length]
     if (this.#pagesLeft === 0 || page === undefined || this.#latest === undefined) return
     this.#settle(site, page, this.#latest.bids)
@@ -185,7 +185,7 @@ class Auctioneer {
       this.#context.timers.startSingleTimer('settle', { type: 'SettleNext' }, PAGE_GAP_MS)
   }
 
-  #settle(site: ScenarioSite, page: ScenarioPage, { responses, silent }: Bids): void {
+  #settle(site: SiteData, page: PageData, { responses, silent }: Bids): void {
     const { catalog, flat, index } = this.#parts
     for (const slot of page.slots) {
       const place = { site: site.siteId, slot: slot.slotId }

@@ -165,7 +165,7 @@ class CampaignOwner {
   /** Goes on where the last owner has stopped. Undefined as long as this node does not know the campaign. */
   #begin(stored: Stored): Campaign | undefined {
     const { catalog, clock } = this.#parts
-    if (!(stored === null ? catalog.campaign(this.#id) : catalog.scenario)) return undefined
+    if (!(stored === null ? catalog.campaign(this.#id) : catalog.data)) return undefined
     const { platform } = this.#context.system
     const day = Math.floor(this.#scenarioNow() / DAY_MS)
     const state = stored ?? freshCampaign(this.#id, platform.random.id(), day)

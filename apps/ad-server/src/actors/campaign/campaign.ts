@@ -5,7 +5,7 @@ import type { CatalogCampaign } from '../../admin/catalog/catalog.ts'
 import { impressionMicros } from '../../money.ts'
 import { Ledger, ledgerOf, type LedgerState } from './ledger.ts'
 import type { Source } from '../../admin/report/report-entity.ts'
-import type { ScenarioCampaign } from '../../admin/catalog/catalog-data.ts'
+import type { CampaignData } from '../../admin/catalog/catalog-data.ts'
 import type { CampaignBidResponse, CampaignCommand, SpendInfo } from './campaign-protocol.ts'
 import { type CampaignRecord, targets } from './campaign-record.ts'
 
@@ -34,7 +34,7 @@ export class Campaign {
   readonly clicked = new RecentIds(360_000, 10_000)
   readonly #id: string
   readonly #incarnation: string
-  #config: ScenarioCampaign | undefined
+  #config: CampaignData | undefined
   #configHash = 0
   #status: CampaignRecord['status']
   #epoch: number

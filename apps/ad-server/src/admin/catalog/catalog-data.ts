@@ -1,15 +1,15 @@
 /** The content of a catalog: campaigns, and the sites that show them. `catalog/schema.ts` validates it. */
-export interface Scenario {
+export interface CatalogData {
   readonly name: string
   /** Where the figures come from, for people. */
   readonly source: string
-  readonly campaigns: readonly ScenarioCampaign[]
-  readonly sites: readonly ScenarioSite[]
+  readonly campaigns: readonly CampaignData[]
+  readonly sites: readonly SiteData[]
   /** Relative traffic of each hour of the day, UTC: 24 figures > 0. Absent: flat. */
   readonly trafficByHour?: readonly number[]
 }
 
-export interface ScenarioCampaign {
+export interface CampaignData {
   readonly campaignId: string
   readonly advertiserId: string
   readonly name?: string
@@ -23,10 +23,10 @@ export interface ScenarioCampaign {
   readonly categories: readonly string[]
   /** Sites it is limited to; none means any. */
   readonly siteAllowlist: readonly string[]
-  readonly creatives: readonly ScenarioCreative[]
+  readonly creatives: readonly CreativeData[]
 }
 
-export interface ScenarioCreative {
+export interface CreativeData {
   readonly creativeId: string
   readonly assetUrl: string
   readonly mime: string
@@ -38,22 +38,22 @@ export interface ScenarioCreative {
   readonly clickRate?: number
 }
 
-export interface ScenarioSite {
+export interface SiteData {
   readonly siteId: string
   readonly floorCpmMicros: number
-  readonly pages: readonly ScenarioPage[]
+  readonly pages: readonly PageData[]
 }
 
-export interface ScenarioPage {
+export interface PageData {
   readonly url: string
   /** Share of the traffic, relative to the other pages of all sites; > 0. */
   readonly weight: number
   /** How well each category fits the page, 0 to 1. */
   readonly categoryScores: Readonly<Record<string, number>>
-  readonly slots: readonly ScenarioSlot[]
+  readonly slots: readonly SlotData[]
 }
 
-export interface ScenarioSlot {
+export interface SlotData {
   readonly slotId: string
   readonly width: number
   readonly height: number

@@ -1,12 +1,12 @@
 import { isNode, isPair, LineCounter, parseDocument, visit } from 'yaml'
 import { AdServerError } from '../../errors.ts'
-import type { Scenario } from './catalog-data.ts'
+import type { CatalogData } from './catalog-data.ts'
 import { readText } from '../../text-file.ts'
 import { pasteHint, withoutFence, withoutPasteMarks } from './pasted-text.ts'
 import { importSchema, describeIssue } from './schema.ts'
 
 /** Reads JSON or YAML. Throws INVALID_SCENARIO with the file, line and expected form of each problem. */
-export async function readCatalog(file: string): Promise<Scenario> {
+export async function readCatalog(file: string): Promise<CatalogData> {
   const text = await readText(file).catch((cause: Error) => {
     throw new AdServerError(
       'INVALID_SCENARIO',
@@ -23,7 +23,7 @@ export async function readCatalog(file: string): Promise<Scenario> {
   return parseCatalog(file, text)
 }
 
-export function parseCatalog(file: string, pasted: string): Scenario {
+export function parseCatalog(file: string, pasted: string): CatalogData {
   const text = withoutFence(pasted)
   try {
     return parseExactly(file, text)
@@ -35,7 +35,7 @@ export function parseCatalog(file: string, pasted: string): Scenario {
   }
 }
 
-function parseExactly(file: string, text: string): Scenario {
+function parseExactly(file: string, text: string): CatalogData {
   const lineCounter = new LineCounter()
   const document = parseDocument(text, { lineCounter, merge: true, prettyErrors: false })
   const refuse = (problems: (readonly [offset: number, message: string])[]): never => {

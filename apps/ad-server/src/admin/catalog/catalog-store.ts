@@ -1,6 +1,6 @@
 import { gunzipSync } from 'node:zlib'
 import { type Client, UserError } from 'troupe'
-import type { Scenario } from './catalog-data.ts'
+import type { CatalogData } from './catalog-data.ts'
 import { type catalogEntity, type Head, type Imported, keysOf } from './catalog-entity.ts'
 import { removedItems, validated } from './changes.ts'
 import { isOldOwner, refuseUntilUpgraded } from './mixed-cluster.ts'
@@ -10,7 +10,7 @@ export type CatalogClient = Client<{ catalog: typeof catalogEntity }>['catalog']
 
 export interface Version {
   readonly head: Head
-  readonly catalog: Scenario
+  readonly catalog: CatalogData
 }
 
 /** The next version of the catalog. */
@@ -19,13 +19,13 @@ export interface Edit {
   /** The ids of the takedowns that it includes. */
   readonly takedowns?: readonly string[]
   readonly fileTakedowns?: Head['fileTakedowns']
-  readonly imported?: Omit<Imported, 'parts'> & { readonly file: Scenario }
+  readonly imported?: Omit<Imported, 'parts'> & { readonly file: CatalogData }
 }
 
 /** Undefined changes nothing. `readImport` gives the file of the last import. */
 export type Editor = (
   from: Version,
-  readImport: () => Promise<Scenario>,
+  readImport: () => Promise<CatalogData>,
 ) => Promise<Edit | undefined> | Edit | undefined
 
 /** Reads and writes whole catalogs through the catalog entity, and keeps the latest one that it has seen. */
@@ -52,7 +52,7 @@ export class CatalogStore {
     return this.latest?.head.revision ?? -1
   }
 
-  get catalog(): Scenario {
+  get catalog(): CatalogData {
     return this.latest?.catalog ?? fromParts([])
   }
 
@@ -96,7 +96,7 @@ export class CatalogStore {
   }
 
   /** If a later import has replaced the file, the edit that uses the result cannot commit. */
-  async #readImport({ imported }: Head, deadline: number): Promise<Scenario> {
+  async #readImport({ imported }: Head, deadline: number): Promise<CatalogData> {
     if (imported !== undefined)
       return (await this.#fetch(imported.parts, deadline)) ?? fromParts([])
     const bytes = await this.#entity(deadline).gzippedImport()
@@ -146,7 +146,7 @@ export class CatalogStore {
   }
 
   /** Undefined if a part has been replaced meanwhile. */
-  async #fetch(keys: readonly string[], deadline: number): Promise<Scenario | undefined> {
+  async #fetch(keys: readonly string[], deadline: number): Promise<CatalogData | undefined> {
     const parts = await inGroups(keys, async (key) => {
       const part = this.#parts.get(key) ?? (await this.#entity(deadline).part(key))
       if (part !== undefined) this.#parts.set(key, part)
@@ -181,8 +181,8 @@ async function inGroups<T, R>(items: readonly T[], call: (item: T) => Promise<R>
   return results
 }
 
-function gunzipped(bytes: Uint8Array): Scenario {
-  return JSON.parse(gunzipSync(bytes).toString()) as Scenario
+function gunzipped(bytes: Uint8Array): CatalogData {
+  return JSON.parse(gunzipSync(bytes).toString()) as CatalogData
 }
 
 const REMEMBERED = 5_000

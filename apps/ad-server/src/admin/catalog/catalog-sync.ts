@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ActorRef, ActorSystem } from 'troupe/actor'
 import { keepRunning } from '../../keep-running.ts'
-import type { Scenario } from './catalog-data.ts'
+import type { CatalogData } from './catalog-data.ts'
 import type { RemoveReply, ServeIndexCommand } from '../../actors/serve-index/serve-index-actor.ts'
 import { type CatalogClient, CatalogStore, type Editor } from './catalog-store.ts'
 import { applyChange, type Change, hasItem, itemOf } from './changes.ts'
@@ -16,7 +16,7 @@ interface SyncedNode {
   readonly index: ActorRef<ServeIndexCommand>
   readonly takedowns: Takedowns
   readonly copies: NodeCopies
-  load(scenario: Scenario): void
+  load(data: CatalogData): void
 }
 
 /** Keeps this node's catalog equal to the stored one, less the pending takedowns. */
@@ -46,7 +46,7 @@ export class CatalogSync {
   }
 
   /** Loads the catalog when the node starts, with the changes of its file. */
-  async open(file: Scenario | undefined, isRestart: boolean): Promise<void> {
+  async open(file: CatalogData | undefined, isRestart: boolean): Promise<void> {
     const { head } = await this.#store.read(START_MS)
     if (file === undefined) return
     if (head.catalog === undefined) await this.import(file, isRestart, START_MS)
@@ -60,7 +60,7 @@ export class CatalogSync {
   }
 
   /** Applies what has changed in a catalog file since the last import. */
-  async import(file: Scenario, isRestart = false, timeoutMs = 3 * CALL_MS): Promise<void> {
+  async import(file: CatalogData, isRestart = false, timeoutMs = 3 * CALL_MS): Promise<void> {
     const { name: node, system, takedowns } = this.#node
     await takedowns.readConfirmed()
     await this.#write(timeoutMs, async (from, readImport) => {

@@ -1,50 +1,50 @@
 import { campaignEntityId, targets } from '../../actors/campaign/campaign-record.ts'
 import type {
-  Scenario,
-  ScenarioCampaign,
-  ScenarioCreative,
-  ScenarioPage,
-  ScenarioSite,
-  ScenarioSlot,
+  CatalogData,
+  CampaignData,
+  CreativeData,
+  PageData,
+  SiteData,
+  SlotData,
 } from './catalog-data.ts'
 import { fnv1a32 } from '../../actors/serve-index/fnv-1a.ts'
 import type { Candidate } from '../../actors/serve-index/serve-view.ts'
 import { validated } from './changes.ts'
 
 export interface CatalogCampaign {
-  readonly campaign: ScenarioCampaign
+  readonly campaign: CampaignData
   /** Changes with the configuration. */
   readonly hash: number
 }
 
 interface SiteEntry {
-  readonly site: ScenarioSite
+  readonly site: SiteData
   readonly slots: ReadonlyMap<string, Place>
 }
 
 interface Place {
-  readonly page: ScenarioPage
-  readonly slot: ScenarioSlot
+  readonly page: PageData
+  readonly slot: SlotData
   readonly floorMicros: number
 }
 
 /** This node's copy of the campaigns and sites, indexed by id. */
 export class Catalog {
   /** Undefined until the first load. */
-  scenario: Scenario | undefined
+  data: CatalogData | undefined
   readonly #listeners = new Set<() => void>()
   readonly #campaigns = new Map<string, CatalogCampaign>()
   readonly #creatives = new Map<
     string,
-    { entityId: string; campaign: ScenarioCampaign; creative: ScenarioCreative }
+    { entityId: string; campaign: CampaignData; creative: CreativeData }
   >()
   readonly #sites = new Map<string, SiteEntry>()
   /** The serve path checks each candidate once for each version of the catalog. */
   #verdicts = new WeakMap<Candidate, boolean>()
 
   /** Empty until the first load. */
-  get current(): Scenario {
-    return this.scenario ?? validated({})
+  get current(): CatalogData {
+    return this.data ?? validated({})
   }
 
   get campaignIds(): Iterable<string> {
@@ -59,13 +59,11 @@ export class Catalog {
     return this.#campaigns.get(entityId)
   }
 
-  creative(
-    creativeId: string,
-  ): { campaign: ScenarioCampaign; creative: ScenarioCreative } | undefined {
+  creative(creativeId: string): { campaign: CampaignData; creative: CreativeData } | undefined {
     return this.#creatives.get(creativeId)
   }
 
-  site(siteId: string): ScenarioSite | undefined {
+  site(siteId: string): SiteData | undefined {
     return this.#sites.get(siteId)?.site
   }
 
@@ -81,18 +79,18 @@ export class Catalog {
     return verdict
   }
 
-  /** Replaces everything with a validated scenario, and calls the listeners. */
-  load(scenario: Scenario): void {
-    this.scenario = scenario
+  /** Replaces everything with a validated catalog, and calls the listeners. */
+  load(data: CatalogData): void {
+    this.data = data
     this.#verdicts = new WeakMap()
     for (const map of [this.#campaigns, this.#creatives, this.#sites]) map.clear()
-    for (const campaign of scenario.campaigns) {
+    for (const campaign of data.campaigns) {
       const entityId = campaignEntityId(campaign.advertiserId, campaign.campaignId)
       this.#campaigns.set(entityId, { campaign, hash: fnv1a32(JSON.stringify(campaign)) })
       for (const creative of campaign.creatives)
         this.#creatives.set(creative.creativeId, { entityId, campaign, creative })
     }
-    for (const site of scenario.sites) {
+    for (const site of data.sites) {
       const slots = site.pages.flatMap((page) =>
         page.slots.map(
           (slot) =>

@@ -1,5 +1,5 @@
 import { UserError } from 'troupe'
-import type { Scenario } from './catalog-data.ts'
+import type { CatalogData } from './catalog-data.ts'
 import { digest, type Item } from './parts.ts'
 import { catalogSchema, describeIssue, type Kind, KINDS } from './schema.ts'
 
@@ -18,12 +18,12 @@ export interface Change extends Target {
 }
 
 /** The items of one kind. Throws NOT_FOUND for an unknown parent. */
-export function itemsOf(catalog: Scenario, target: Omit<Target, 'id'>): Item[] {
+export function itemsOf(catalog: CatalogData, target: Omit<Target, 'id'>): Item[] {
   return listsOf(catalog, target).flat()
 }
 
 /** Throws NOT_FOUND. */
-export function itemOf(catalog: Scenario, target: Target): Item {
+export function itemOf(catalog: CatalogData, target: Target): Item {
   const item = itemsOf(catalog, target).find((each) => each[KINDS[target.kind].key] === target.id)
   if (item !== undefined) return item
   throw new UserError(
@@ -32,7 +32,7 @@ export function itemOf(catalog: Scenario, target: Target): Item {
   )
 }
 
-export function hasItem(catalog: Scenario, target: Target): boolean {
+export function hasItem(catalog: CatalogData, target: Target): boolean {
   try {
     return itemOf(catalog, target) !== undefined
   } catch {
@@ -41,7 +41,7 @@ export function hasItem(catalog: Scenario, target: Target): boolean {
 }
 
 /** Changes `catalog` in place. Anything but a takedown has to pass `validated` afterwards. */
-export function applyChange(catalog: Scenario, change: Change): void {
+export function applyChange(catalog: CatalogData, change: Change): void {
   const { op, kind, parent = '', value = {} } = change
   const lists = listsOf(catalog, change)
   for (const id of (value['siteAllowlist'] ?? []) as string[]) itemOf(catalog, { kind: 'site', id })
@@ -70,7 +70,7 @@ export function applyChange(catalog: Scenario, change: Change): void {
 }
 
 /** A takedown of an item that is already gone has nothing left to do. */
-export function applyTakedown(catalog: Scenario, takedown: Change): void {
+export function applyTakedown(catalog: CatalogData, takedown: Change): void {
   try {
     applyChange(catalog, takedown)
   } catch (error) {
@@ -79,7 +79,7 @@ export function applyTakedown(catalog: Scenario, takedown: Change): void {
 }
 
 /** Throws CONFLICT when valid items do not fit together. */
-export function validated(catalog: unknown): Scenario {
+export function validated(catalog: unknown): CatalogData {
   const { data, error } = catalogSchema.safeParse(catalog)
   if (data !== undefined) return data
   throw new UserError('CONFLICT', error.issues.slice(0, 3).map(describeIssue).join('; '))
@@ -91,7 +91,7 @@ export function nameOf({ kind, parent, id }: Target): string {
 }
 
 /** Every item, by its name. */
-export function targetsOf({ campaigns, sites }: Scenario): Map<string, Target> {
+export function targetsOf({ campaigns, sites }: CatalogData): Map<string, Target> {
   const targets = new Map<string, Target>()
   const add = (kind: Kind, id: string, parent?: string): unknown =>
     targets.set(nameOf({ kind, id, parent }), { kind, id, parent })
@@ -110,7 +110,7 @@ export function targetsOf({ campaigns, sites }: Scenario): Map<string, Target> {
 }
 
 /** The hashed names of the items that `after` lacks. A removed campaign or site stands for its children. */
-export function removedItems(before: Scenario, after: Scenario): string[] {
+export function removedItems(before: CatalogData, after: CatalogData): string[] {
   const kept = targetsOf(after)
   const hasParent = ({ kind, parent }: Target): boolean =>
     parent === undefined ||
@@ -120,7 +120,7 @@ export function removedItems(before: Scenario, after: Scenario): string[] {
     .map(([name]) => digest(name))
 }
 
-function listsOf(catalog: Scenario, { kind, parent = '' }: Omit<Target, 'id'>): Item[][] {
+function listsOf(catalog: CatalogData, { kind, parent = '' }: Omit<Target, 'id'>): Item[][] {
   if (kind === 'slot')
     return itemsOf(catalog, { kind: 'page', parent }).map((page) => page['slots'] as Item[])
   const owner: Item =

@@ -1,6 +1,6 @@
 /** What the import of a catalog file changes. Pure. */
 import { isDeepStrictEqual } from 'node:util'
-import type { Scenario } from './catalog-data.ts'
+import type { CatalogData } from './catalog-data.ts'
 import type { FileTakedown, Head } from './catalog-entity.ts'
 import type { Edit, Version } from './catalog-store.ts'
 import {
@@ -15,7 +15,7 @@ import { digest } from './parts.ts'
 import { KINDS } from './schema.ts'
 
 export interface Import {
-  readonly file: Scenario
+  readonly file: CatalogData
   /** The name of the importing node. */
   readonly node: string
   /** The node is starting, so its file may be an older copy. */
@@ -25,7 +25,7 @@ export interface Import {
 /** `previous` is the file of the last import. */
 export function importEdit(
   { head, catalog }: Version,
-  previous: Scenario,
+  previous: CatalogData,
   { file, node, isRestart }: Import,
 ): Edit | 'Unchanged' | 'Outdated' {
   const id = digest(JSON.stringify(file))
@@ -43,7 +43,7 @@ export function importEdit(
     fileTakedowns.get(item) !== null && fileTakedowns.get(item) !== node
   const next = isRestart ? keepingTakedowns(file, previous, { head, catalog }, mustStay) : file
   if (isLatest && isDeepStrictEqual(next, previous)) return 'Unchanged'
-  const result = merged(previous, next, catalog) as Scenario
+  const result = merged(previous, next, catalog) as CatalogData
   // A campaign that was paused already keeps the origin of that pause.
   for (const item of [...pausedIn(result), ...removedItems(catalog, result)])
     if (!paused.has(item)) fileTakedowns.set(item, isRestart ? null : node)
@@ -61,7 +61,7 @@ export function importEdit(
 /** The takedowns that only a file has made, once the API's `pending` ones are applied. */
 export function fileTakedownsOf(
   head: Head,
-  stored: Scenario,
+  stored: CatalogData,
   pending: Iterable<Target>,
 ): FileTakedown[] {
   const byApi = new Set(Array.from(pending, (target) => digest(nameOf(target))))
@@ -72,7 +72,7 @@ export function fileTakedownsOf(
 }
 
 /** The hashed names of the paused campaigns. */
-function pausedIn({ campaigns }: Scenario): string[] {
+function pausedIn({ campaigns }: CatalogData): string[] {
   return campaigns
     .filter(({ status }) => status === 'Paused')
     .map(({ campaignId: id }) => digest(nameOf({ kind: 'campaign', id })))
@@ -80,18 +80,18 @@ function pausedIn({ campaigns }: Scenario): string[] {
 
 /** The file without what would undo a takedown that must stay. A reload of the same file then finds those differences. */
 function keepingTakedowns(
-  file: Scenario,
-  previous: Scenario,
+  file: CatalogData,
+  previous: CatalogData,
   { head, catalog }: Version,
   mustStay: (item: string) => boolean,
-): Scenario {
+): CatalogData {
   const next = structuredClone(file)
   const removed = new Set(head.removed)
   const known = new Set([...targetsOf(previous).keys(), ...targetsOf(catalog).keys()])
   const [wasPaused, isPaused] = [new Set(pausedIn(previous)), new Set(pausedIn(catalog))]
   // The merge takes a slot that has moved to another page for a new one.
   const existing = targetsOf(catalog)
-  for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as Scenario))
+  for (const [name, { kind }] of targetsOf(merged(previous, file, catalog) as CatalogData))
     if (kind === 'slot' && !existing.has(name)) known.delete(name)
   for (const [name, target] of targetsOf(file)) {
     if (known.has(name) && target.kind !== 'campaign') continue

@@ -1,7 +1,7 @@
 /** Cuts a catalog into rows. A row's key is the hash of its content, so a change writes and fetches only its own rows. */
 import { hash } from 'node:crypto'
 import { UserError } from 'troupe'
-import type { Scenario } from './catalog-data.ts'
+import type { CatalogData } from './catalog-data.ts'
 import { fnv1a32 } from '../../actors/serve-index/fnv-1a.ts'
 
 export type Item = Record<string, unknown>
@@ -12,7 +12,7 @@ export type Part = readonly Entry[]
 type Entry = readonly [list: 'catalog' | 'campaigns' | 'creatives' | 'sites' | 'pages', item: Item]
 
 /** In order. Throws TOO_LARGE. */
-export function toParts(catalog: Scenario): [key: string, part: Part][] {
+export function toParts(catalog: CatalogData): [key: string, part: Part][] {
   const parts: [string, Part][] = []
   let texts: string[] = []
   let [bytes, totalBytes] = [0, 0]
@@ -37,7 +37,7 @@ export function toParts(catalog: Scenario): [key: string, part: Part][] {
   return parts
 }
 
-export function fromParts(parts: Iterable<Part>): Scenario {
+export function fromParts(parts: Iterable<Part>): CatalogData {
   const latest: Partial<Record<Entry[0], Item>> = {}
   for (const part of parts) {
     for (const [list, item] of structuredClone(part)) {
@@ -50,14 +50,14 @@ export function fromParts(parts: Iterable<Part>): Scenario {
     source: 'your catalog',
     campaigns: [],
     sites: [],
-  }) as unknown as Scenario
+  }) as unknown as CatalogData
 }
 
 export function digest(text: string): string {
   return hash('sha256', text, 'base64url').slice(0, 16)
 }
 
-function* entriesOf(catalog: Scenario): Generator<readonly [Entry, id: string]> {
+function* entriesOf(catalog: CatalogData): Generator<readonly [Entry, id: string]> {
   yield [['catalog', { ...catalog, campaigns: [], sites: [] }], '']
   for (const campaign of catalog.campaigns) {
     yield [['campaigns', { ...campaign, creatives: [] }], campaign.campaignId]

@@ -1,7 +1,7 @@
 import * as z from 'zod'
 import { identifierFault, urlFault } from './identifier.ts'
 import { CPM_MICROS_MAX, CPM_MICROS_MIN } from '../../money.ts'
-import type { Scenario } from './catalog-data.ts'
+import type { CatalogData } from './catalog-data.ts'
 
 function checked(faultOf: (text: string) => string | undefined, description: string) {
   return z
@@ -193,7 +193,7 @@ export const catalogSchema = z
         )
       })
     })
-    return catalog as Scenario
+    return catalog as CatalogData
   })
 
 /** A catalog file, whose allowlists may name only its own sites. */

@@ -7,7 +7,7 @@ import {
   writeLocal,
   writeMajority,
 } from 'troupe/replicator'
-import type { Scenario } from './catalog-data.ts'
+import type { CatalogData } from './catalog-data.ts'
 import { defaultRemoveRetrySettings } from '../../actors/serve-index/remove-retry.ts'
 import { applyTakedown, type Change } from './changes.ts'
 
@@ -70,7 +70,7 @@ export class Takedowns {
   }
 
   /** The catalog less the pending takedowns. Does not change `stored`. */
-  appliedTo(stored: Scenario): Scenario {
+  appliedTo(stored: CatalogData): CatalogData {
     const catalog = this.pending.size > 0 ? structuredClone(stored) : stored
     for (const takedown of this.pending.values()) applyTakedown(catalog, takedown)
     return catalog

@@ -7,7 +7,7 @@ import { Agent, request } from 'undici'
 import { AdServerError } from '../../errors.ts'
 import type { NodeStats } from '../../admin/node-stats.ts'
 import type { ScenarioOrigin } from '../../scenario-clock.ts'
-import type { Scenario } from '../../admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../admin/catalog/catalog-data.ts'
 import type { ObservedNode } from '../report/summary.ts'
 import { type EarlierCounts, withEnded } from './earlier-counts.ts'
 import type { NodePorts } from './http-ports.ts'
@@ -57,7 +57,7 @@ export class LocalNodes {
       .map(({ url }) => url as string)
   }
 
-  async start(scenario: Scenario, origin: ScenarioOrigin, signal: AbortSignal): Promise<void> {
+  async start(scenario: CatalogData, origin: ScenarioOrigin, signal: AbortSignal): Promise<void> {
     const { ports, folder, adminToken } = this.#settings
     // Once the nodes are up, a stop has to wait for the final report.
     const starting = new AbortController()
@@ -87,7 +87,7 @@ export class LocalNodes {
   }
 
   /** Replaces the catalog, also for nodes that restart later. */
-  async load(scenario: Scenario): Promise<void> {
+  async load(scenario: CatalogData): Promise<void> {
     this.#write(scenario)
     await this.#request(`${this.cluster?.url}/v1/admin/catalog/reload`, 'POST')
   }
@@ -143,7 +143,7 @@ export class LocalNodes {
     return body.json()
   }
 
-  #write(scenario: Scenario): string {
+  #write(scenario: CatalogData): string {
     const file = join(this.#settings.folder, IMPORTED_FILE)
     writeFileSync(`${file}.new`, JSON.stringify(scenario))
     renameSync(`${file}.new`, file)

@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { DAY_MS, ScenarioClock, type ScenarioOrigin } from '../../scenario-clock.ts'
 import { SeededRandom } from '../../serving/sampling/random.ts'
-import type { Scenario } from '../../admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../admin/catalog/catalog-data.ts'
 import { builtInDrive, catalogDrive } from '../scenario/built-in.ts'
 import { withLandingPages } from '../scenario/campaigns.ts'
 import { readRecordings } from '../scenario/replay-file.ts'
@@ -70,7 +70,7 @@ async function driveOf({
   // The built-in scenario must not replace a catalog that an earlier run has loaded.
   const file = dataFolder && join(dataFolder, IMPORTED_FILE)
   const last =
-    file && existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Scenario) : undefined
+    file && existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as CatalogData) : undefined
   return last?.name === 'catalog' ? catalogDrive(last) : builtInDrive(demand)
 }
 
@@ -248,7 +248,7 @@ class Run {
   }
 
   /** A user's catalog keeps its own URLs. */
-  #withLandingPages(scenario: Scenario): Scenario {
+  #withLandingPages(scenario: CatalogData): CatalogData {
     return scenario.name === 'catalog' ? scenario : withLandingPages(scenario, this.#page.url)
   }
 

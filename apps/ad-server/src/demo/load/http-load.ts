@@ -4,13 +4,13 @@ import { buildConnector, Client } from 'undici'
 import type { AdInAnswer, ServeAnswer } from '../../serving/routes/ad-answer.ts'
 import { SLOTS_MAX } from '../../serving/routes/ad-http.ts'
 import type { Random } from '../../serving/sampling/random.ts'
-import type { Scenario } from '../../admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../admin/catalog/catalog-data.ts'
 import type { Traffic } from '../scenario/traffic.ts'
 import { DueViews } from './due-views.ts'
 import { LoadTally } from './load-tally.ts'
 
 export interface LoadSettings {
-  readonly scenario: Scenario
+  readonly scenario: CatalogData
   readonly traffic: Traffic
   readonly random: Random
   /** Page views a second at the mean volume. */

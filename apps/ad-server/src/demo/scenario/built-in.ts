@@ -1,4 +1,4 @@
-import type { Scenario } from '../../admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../admin/catalog/catalog-data.ts'
 import { type AdvertiserFigures, campaignsOf, type Demand } from './campaigns.ts'
 import { EXCHANGES, PAGE_VIEWS, SOURCE, VOLUME_BY_HOUR } from './figures.ts'
 import { sitesOf } from './sites.ts'
@@ -7,7 +7,7 @@ import type { Drive, PagePlace, Traffic } from './traffic.ts'
 /** A small world of figures derived from recordings; needs no files and is the same everywhere. */
 export function builtInDrive(demand: Demand): Drive {
   const { sites, places } = sitesOf(PAGE_VIEWS)
-  const scenario: Scenario = {
+  const scenario: CatalogData = {
     name: 'built-in',
     source: SOURCE,
     campaigns: campaignsOf(EXCHANGES.map(advertiserOf), demand),
@@ -18,7 +18,7 @@ export function builtInDrive(demand: Demand): Drive {
 }
 
 /** Visitors for the pages of a user's catalog. */
-export function catalogDrive(scenario: Scenario): Drive {
+export function catalogDrive(scenario: CatalogData): Drive {
   const pages = scenario.sites.flatMap((each, site) =>
     each.pages.flatMap(({ weight, slots }, page) =>
       slots.length > 0 ? { site, page, weight } : [],

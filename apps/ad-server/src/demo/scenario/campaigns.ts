@@ -1,8 +1,4 @@
-import type {
-  Scenario,
-  ScenarioCampaign,
-  ScenarioCreative,
-} from '../../admin/catalog/catalog-data.ts'
+import type { CatalogData, CampaignData, CreativeData } from '../../admin/catalog/catalog-data.ts'
 import { CATEGORY } from './page-categories.ts'
 import { SLOT_SIZES } from './sites.ts'
 
@@ -31,7 +27,7 @@ export interface Demand {
 export function campaignsOf(
   advertisers: readonly AdvertiserFigures[],
   demand: Demand,
-): readonly ScenarioCampaign[] {
+): readonly CampaignData[] {
   const bids = advertisers.reduce((sum, advertiser) => sum + advertiser.meanCpmMicros, 0)
   return advertisers.flatMap((advertiser, i) => {
     const slots = FILL * demand.slotsPerDay * (advertiser.meanCpmMicros / bids)
@@ -53,7 +49,7 @@ function campaignOf(
   product: Product,
   advertiser: AdvertiserFigures,
   dailyBudgetMicros: number,
-): ScenarioCampaign {
+): CampaignData {
   return {
     campaignId,
     advertiserId: advertiser.advertiserId,
@@ -64,7 +60,7 @@ function campaignOf(
     categories: product.categories,
     siteAllowlist: [],
     creatives: SLOT_SIZES.flatMap((size) =>
-      VARIANTS.map(({ name, appeal }): ScenarioCreative => ({
+      VARIANTS.map(({ name, appeal }): CreativeData => ({
         creativeId: `${campaignId}-${size.name}-${name}`,
         assetUrl: `/creatives/${campaignId}-${size.name}-${name}.svg`,
         mime: 'image/svg+xml',
@@ -78,7 +74,7 @@ function campaignOf(
 }
 
 /** Points the made-up campaigns at the landing pages that the simulator serves under `pageUrl`. */
-export function withLandingPages(scenario: Scenario, pageUrl: string): Scenario {
+export function withLandingPages(scenario: CatalogData, pageUrl: string): CatalogData {
   const campaigns = scenario.campaigns.map(({ creatives, ...campaign }) => ({
     ...campaign,
     creatives: creatives.map((creative) =>

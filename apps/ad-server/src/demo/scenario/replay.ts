@@ -1,5 +1,5 @@
 import { AdServerError } from '../../errors.ts'
-import type { Scenario } from '../../admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../admin/catalog/catalog-data.ts'
 import { type AdvertiserFigures, campaignsOf, type Demand } from './campaigns.ts'
 import { type Exchange, readExchange } from './exchange.ts'
 import { RowTally } from './row-tally.ts'
@@ -61,7 +61,7 @@ export function replayDrive(folder: string, recordings: Recordings, demand: Dema
   if (traffic === undefined)
     throw new AdServerError('REPLAY_UNREADABLE', `${folder}/traffic has no volume file`)
   const { sites, places } = sitesOf(weblog.pages)
-  const scenarioOn = (at: number): Scenario => ({
+  const scenarioOn = (at: number): CatalogData => ({
     name: `replay of ${folder}`,
     source: `recordings in ${folder}`,
     campaigns: campaignsOf(

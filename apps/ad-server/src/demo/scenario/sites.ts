@@ -1,5 +1,5 @@
 import { identifierFault } from '../../admin/catalog/identifier.ts'
-import type { ScenarioPage, ScenarioSite } from '../../admin/catalog/catalog-data.ts'
+import type { PageData, SiteData } from '../../admin/catalog/catalog-data.ts'
 import { microsOfDollars } from '../../money.ts'
 import { categoryScoresOf } from './page-categories.ts'
 import type { PagePlace } from './traffic.ts'
@@ -17,10 +17,10 @@ export const SLOT_SIZES = [
  * is the site `blog`. Small sections share one. `places[i]` is where `pages[i]` went.
  */
 export function sitesOf(pages: readonly PageViews[]): {
-  readonly sites: readonly ScenarioSite[]
+  readonly sites: readonly SiteData[]
   readonly places: readonly PagePlace[]
 } {
-  const sections = new Map<string, ScenarioPage[]>()
+  const sections = new Map<string, PageData[]>()
   const isLarge = largeSections(pages)
   const found = pages.map((page, i) => {
     const section = sectionOf(page.path)
@@ -41,7 +41,7 @@ export function sitesOf(pages: readonly PageViews[]): {
   }
 }
 
-function pageOf({ path, views }: PageViews, i: number): ScenarioPage {
+function pageOf({ path, views }: PageViews, i: number): PageData {
   return {
     url: path,
     weight: views,

@@ -1,10 +1,10 @@
-import type { Scenario } from '../../admin/catalog/catalog-data.ts'
+import type { CatalogData } from '../../admin/catalog/catalog-data.ts'
 
 /** A run's world and its visitors. */
 export interface Drive {
-  readonly scenario: Scenario
+  readonly scenario: CatalogData
   /** The scenario as it is on the day that contains `scenarioMs`: recorded bids differ from day to day. */
-  readonly scenarioOn: (scenarioMs: number) => Scenario
+  readonly scenarioOn: (scenarioMs: number) => CatalogData
   readonly traffic: Traffic
   /** What became of each recorded row; empty when nothing was recorded. */
   readonly rows: readonly RowCounts[]

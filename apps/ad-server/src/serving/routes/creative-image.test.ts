@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
-import type { ScenarioCampaign, ScenarioCreative } from '../../admin/catalog/catalog-data.ts'
+import type { CampaignData, CreativeData } from '../../admin/catalog/catalog-data.ts'
 import { creativeImage } from './creative-image.ts'
 import { encodePageEvent } from '../../demo/page/page-event.ts'
 
-const creative: ScenarioCreative = {
+const creative: CreativeData = {
   creativeId: 'lamp-top-bold',
   assetUrl: '/creatives/lamp-top-bold.svg',
   mime: 'image/svg+xml',
@@ -12,7 +12,7 @@ const creative: ScenarioCreative = {
   landingUrl: 'https://lamp.example/',
   clickRate: 0.01,
 }
-const campaign = (campaignId: string): ScenarioCampaign => ({
+const campaign = (campaignId: string): CampaignData => ({
   campaignId,
   advertiserId: 'exchange-2',
   status: 'Active',

@@ -1,7 +1,7 @@
-import type { ScenarioCampaign, ScenarioCreative } from '../../admin/catalog/catalog-data.ts'
+import type { CampaignData, CreativeData } from '../../admin/catalog/catalog-data.ts'
 
 /** The image of a creative that has none of its own: the campaign's name and the landing page's host. */
-export function creativeImage(campaign: ScenarioCampaign, creative: ScenarioCreative): string {
+export function creativeImage(campaign: CampaignData, creative: CreativeData): string {
   const { width, height, creativeId } = creative
   const hue = hueOf(campaign.campaignId)
   const isBold = creativeId.endsWith('-bold')
