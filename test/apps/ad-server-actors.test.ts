@@ -1,10 +1,14 @@
 // One test for each actor of the ad server, on three nodes with virtual time.
+import { refOf } from 'troupe'
 import { describe, expect, it } from 'vitest'
 import type {
   LeaseAnswer,
   SpendInfo,
 } from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
-import type { RemoveReply } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
+import {
+  type RemoveReply,
+  ServeIndex,
+} from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
 import { startAds } from './ad-server-app.ts'
 import { campaignOf, scenarioOf } from './ad-server-cluster.ts'
 
@@ -68,10 +72,18 @@ describe('ServeIndex', () => {
     const unlisted = (i: number) => node(i).flat.viewsOf('site-1|unlisted').length
     const remove = (i: number) =>
       cluster.run(
-        node(i).index.ask<RemoveReply>((replyTo) => ({ type: 'Remove', scope: {}, replyTo }), ASK),
+        refOf(node(i), ServeIndex).ask<RemoveReply>(
+          (replyTo) => ({ type: 'Remove', scope: {}, replyTo }),
+          ASK,
+        ),
       )
     const put = async (i: number) => {
-      node(i).index.tell({ type: 'Put', site: 'site-1', slot: 'unlisted', candidates: [shoes!] })
+      refOf(node(i), ServeIndex).tell({
+        type: 'Put',
+        site: 'site-1',
+        slot: 'unlisted',
+        candidates: [shoes!],
+      })
       await cluster.clock.advance('100ms')
     }
     cluster.network.partition([cluster.nodes[0]])

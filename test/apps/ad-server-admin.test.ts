@@ -1,4 +1,6 @@
+import { refOf } from 'troupe'
 import { describe, expect, it, vi } from 'vitest'
+import { ServeIndex } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
 import { startAds } from './ad-server-app.ts'
 import { campaignOf, creativeOf, scenarioOf } from './ad-server-cluster.ts'
 
@@ -41,7 +43,7 @@ it(
 
 it('reaches Put, Append, UpdateCpm and Remove, and fills ctrStats', { tags: 'long' }, async () => {
   const { admin, node, shown, wait } = await startAds(SHOES)
-  const spies = [0, 1, 2].map((i) => vi.spyOn(node(i).index, 'tell'))
+  const spies = [0, 1, 2].map((i) => vi.spyOn(refOf(node(i), ServeIndex), 'tell'))
   shown()
   await admin('POST /campaigns/shoes/creatives', creativeOf('second'))
   await wait()

@@ -3,9 +3,11 @@ import { memoryStore, Persistence, type StoreFault } from '@troupe/persistence'
 import { ActorTestKit } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 import { CampaignDirectory } from '../../apps/ad-server/src/actors/campaign/campaign-directory.ts'
-import { campaignEntity } from '../../apps/ad-server/src/actors/campaign/campaign-entity.ts'
+import {
+  campaignBehavior,
+  type CampaignCommand,
+} from '../../apps/ad-server/src/actors/campaign/campaign-entity.ts'
 import type {
-  CampaignCommand,
   LeaseAnswer,
   SpendInfo,
 } from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
@@ -40,7 +42,7 @@ class CampaignsUnderTest implements AsyncDisposable {
     const publish = (record: CampaignRecord) => void this.published.push({ record })
     const parts = { catalog: catalogOf('shoes'), directory: new CampaignDirectory(), clock }
     const ref = this.kit.spawn(
-      campaignEntity(
+      campaignBehavior(
         { ...entityOf(SHOES), epoch },
         {
           ...parts,

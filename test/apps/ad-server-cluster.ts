@@ -2,10 +2,8 @@ import type { ActorRef } from '@troupe/actor'
 import { memoryStore, Persistence } from '@troupe/persistence'
 import type { EntityContext } from '@troupe/sharding'
 import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
-import type {
-  CampaignCommand,
-  SpendInfo,
-} from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
+import type { CampaignCommand } from '../../apps/ad-server/src/actors/campaign/campaign-entity.ts'
+import type { SpendInfo } from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
 import type { CampaignRecord } from '../../apps/ad-server/src/actors/campaign/campaign-record.ts'
 import { Catalog } from '../../apps/ad-server/src/admin/catalog/catalog.ts'
 import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
@@ -187,8 +185,7 @@ export function askCampaign<Reply>(
   create: (replyTo: ActorRef<Reply>) => CampaignCommand,
   timeoutMs: number = 20_000,
 ): Promise<Reply> {
-  const { campaigns } = ads.at(i)
-  return ads.cluster.run(campaigns.entityRef(campaignId).ask<Reply>(create, { timeoutMs }))
+  return ads.cluster.run(ads.at(i).campaign(campaignId).ask<Reply>(create, { timeoutMs }))
 }
 
 export const spendInfo = (ads: AdCluster, i: number = 0): Promise<SpendInfo> =>

@@ -1,8 +1,14 @@
 import type { ActorSystem } from 'troupe/actor'
+import { Cluster } from 'troupe/cluster'
+import { DistributedData } from 'troupe/replicator'
 import { ClusterSharding } from 'troupe/sharding'
-import { AdNode, auctioneerType, campaignType } from '../../apps/ad-server/src/ad-node.ts'
+import { AuctioneerEntity } from '../../apps/ad-server/src/actors/auctioneer/auctioneer-entity.ts'
+import { CampaignEntity } from '../../apps/ad-server/src/actors/campaign/campaign-entity.ts'
+import { ServeIndex } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
+import { AdNode } from '../../apps/ad-server/src/ad-node.ts'
 import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 import type { Settings } from '../../apps/ad-server/src/settings-file.ts'
+import { directories } from '../../packages/troupe/src/actors/ref-of.ts'
 import { depsBySystem } from '../../packages/troupe/src/api/deps.ts'
 
 /** A node with a fixed catalog, on a system that has its cluster and persistence but runs no app. */
@@ -10,11 +16,22 @@ export function startFixedNode(
   system: ActorSystem,
   settings: Settings & { scenario: CatalogData },
 ) {
-  for (const type of [campaignType, auctioneerType])
-    ClusterSharding.get(system).start<never>(type, { rememberEntities: true })
-  const ads = new AdNode(system, system.uid, settings)
+  const sharding = ClusterSharding.get(system)
+  for (const type of [CampaignEntity, AuctioneerEntity])
+    sharding.start<never>(type, { rememberEntities: true })
+  const node = {
+    name: system.uid,
+    system,
+    cluster: Cluster.get(system),
+    data: DistributedData.get(system),
+  }
+  const ads = new AdNode(node, settings)
   ads.report = async () => {}
   depsBySystem.set(system, { settings, ads })
+  const index = system.systemActorOf(ServeIndex.create(node), ServeIndex.name)
+  directories.set(system, (definition, id) =>
+    id === undefined ? index : sharding.entityRef(definition as typeof CampaignEntity, id),
+  )
   ads.load(settings.scenario)
   return ads
 }

@@ -1,7 +1,12 @@
 /** The ad server on three nodes, with single messages lost, duplicated or held up. */
+import { refOf } from 'troupe'
 import { expect, it } from 'vitest'
+import { AuctioneerEntity } from '../../apps/ad-server/src/actors/auctioneer/auctioneer-entity.ts'
 import type { LeaseAnswer } from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
-import type { RemoveReply } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
+import {
+  type RemoveReply,
+  ServeIndex,
+} from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
 import { namespaceOf } from '../../apps/ad-server/src/actors/serve-index/serve-index.ts'
 import { AdCluster, campaignOf, scenarioOf, SHOES, spendInfo } from './ad-server-cluster.ts'
 
@@ -24,7 +29,7 @@ it('closes an auction without the campaign whose bid was lost', async () => {
   const bidders = cluster.nodes[0].createProbe<number>()
 
   const bid = cluster.intercept({ from: `campaign/${SHOES}`, type: 'CampaignBidResponse' })
-  ads.at(0).auctioneers.entityRef('site-1').tell({ type: 'RunAuction', replyTo: bidders.ref })
+  refOf(ads.at(0), AuctioneerEntity, 'site-1').tell({ type: 'RunAuction', replyTo: bidders.ref })
   const held = await bid
   held.drop()
 
@@ -95,16 +100,14 @@ it('confirms a WriteMajority takedown on a retry after a short partition', async
   const { cluster } = ads
   const [a, b, c] = cluster.nodes
   const admin = a.createProbe<RemoveReply>()
-  const attempts = () => cluster.messages({ to: 'serve-index', node: 'a', type: 'AttemptEnded' })
 
   cluster.network.partition([a], [b, c])
-  ads.at(0).index.tell({ type: 'Remove', scope: {}, replyTo: admin.ref })
+  refOf(ads.at(0), ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: admin.ref })
   ads.at(0).load(scenarioOf(campaignOf('shoes', { status: 'Paused' }), campaignOf('hats')))
-  await cluster.clock.until(() => attempts().length > 0)
+  await admin.expectNoMessage('900ms') // the first attempt times out after 800 ms
   expect([indexOf(ads, 0), indexOf(ads, 1)]).toEqual([['hats-1'], ['hats-1', 'shoes-1']])
   cluster.network.heal()
 
   await admin.expectMessage({ type: 'Removed', entries: 2 })
-  expect(attempts().map(({ message }) => message.outcome)).toEqual(['Unknown', 'Written'])
   expect([indexOf(ads, 1), indexOf(ads, 2)]).toContainEqual(['hats-1'])
 })

@@ -1,8 +1,12 @@
+import { refOf } from 'troupe'
 import { describe, expect, it, vi } from 'vitest'
 import type { ActorRef } from '@troupe/actor'
 import { LWWMapKey } from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
-import type { RemoveReply } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
+import {
+  type RemoveReply,
+  ServeIndex,
+} from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
 import { bucketOf, mapKey } from '../../apps/ad-server/src/actors/serve-index/serve-index.ts'
 import { realTime } from '../../apps/ad-server/src/scenario-clock.ts'
 import { startAds } from './ad-server-app.ts'
@@ -139,7 +143,12 @@ describe('a removed creative', () => {
     ).toEqual(['shoes-2'])
 
     if (late !== undefined)
-      ads.at(1).index.tell({ type: 'Append', site: 'site-1', slot: 'top', candidate: late })
+      refOf(ads.at(1), ServeIndex).tell({
+        type: 'Append',
+        site: 'site-1',
+        slot: 'top',
+        candidate: late,
+      })
     await ads.cluster.clock.advance('1s')
 
     expect(ads.at(2).flat.viewsOf('site-1|top')).toHaveLength(2)
@@ -149,7 +158,7 @@ describe('a removed creative', () => {
   it('is out of the index of a majority when Remove is answered, and comes back only by being put again', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
     await ads.isServed()
-    const { index, catalog } = ads.at(0)
+    const [index, { catalog }] = [refOf(ads.at(0), ServeIndex), ads.at(0)]
     vi.spyOn(catalog, 'allows').mockImplementation((_, __, view) => view.creativeId !== 'shoes-1')
     const remove = (replyTo: ActorRef<RemoveReply>): Parameters<typeof index.tell>[0] => {
       return {
@@ -186,7 +195,7 @@ describe('a removed creative', () => {
       .flat.viewsOf('site-1|top')
       .find((view) => view.creativeId === 'shoes-1')
     ads.cluster.network.partition([a.name], [b.name, c.name])
-    const { index, catalog } = ads.at(0)
+    const [index, { catalog }] = [refOf(ads.at(0), ServeIndex), ads.at(0)]
     vi.spyOn(catalog, 'allows').mockImplementation((_, __, view) => view.creativeId !== 'shoes-1')
     const removed = index.ask<RemoveReply>(
       (replyTo) => ({
@@ -215,7 +224,7 @@ describe('a removed creative', () => {
     await ads.isServed()
     const [a, b, c] = ads.cluster.nodes
     ads.cluster.network.partition([a.name], [b.name, c.name])
-    const { index, catalog } = ads.at(0)
+    const [index, { catalog }] = [refOf(ads.at(0), ServeIndex), ads.at(0)]
     vi.spyOn(catalog, 'allows').mockImplementation((_, __, view) => view.creativeId !== 'shoes-1')
     const startedAt = ads.cluster.clock.now
 
@@ -241,7 +250,12 @@ describe('a paused campaign', () => {
 
     await ads.cluster.clock.advance('1s')
     if (late !== undefined)
-      ads.at(1).index.tell({ type: 'Append', site: 'site-1', slot: 'top', candidate: late })
+      refOf(ads.at(1), ServeIndex).tell({
+        type: 'Append',
+        site: 'site-1',
+        slot: 'top',
+        candidate: late,
+      })
     await ads.cluster.clock.advance('1s')
     expect(ads.at(0).flat.size).toBe(1)
     expect(ALL.map((i) => ads.decide(i))).toEqual(
@@ -288,7 +302,12 @@ describe('expired candidates', () => {
       return ads.at(i).data.read(key)?.size ?? 0
     }
     if (view !== undefined)
-      ads.at(1).index.tell({ type: 'Append', site: 'gone', slot: 'top', candidate: view })
+      refOf(ads.at(1), ServeIndex).tell({
+        type: 'Append',
+        site: 'gone',
+        slot: 'top',
+        candidate: view,
+      })
     await ads.cluster.clock.advance('1s')
     expect(ALL.map(heldBy)).toEqual([1, 1, 1])
 

@@ -7,7 +7,7 @@ import { AdCluster } from './ad-server-cluster.ts'
 it('writes a response at once, and batches responses only under load', async () => {
   const ads = await AdCluster.start(builtInDrive({ slotsPerDay: 1e6 }).scenario, { nodes: 1 })
   ads.cluster.stop()
-  const listener = httpService(ads.at(0), 'secret', 'token')
+  const listener = httpService(ads.at(0), undefined as never, 'secret', 'token')
   /** How many of one turn's responses were written before it ended. */
   async function turnWith(count: number) {
     const written: number[] = []

@@ -3,10 +3,8 @@ import { memoryStore, Persistence } from '@troupe/persistence'
 import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { faults, type Simulation } from '@troupe/testkit/simulation'
 import { expect } from 'vitest'
-import type {
-  CampaignCommand,
-  SpendInfo,
-} from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
+import type { CampaignCommand } from '../../apps/ad-server/src/actors/campaign/campaign-entity.ts'
+import type { SpendInfo } from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
 import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
 import { startFixedNode } from '../apps/ad-server-fixed.ts'
 import { defaultPacingSettings } from '../../apps/ad-server/src/serving/pacing.ts'
@@ -150,9 +148,9 @@ function ask<Reply>(
   { serving }: Ads,
   create: (replyTo: ActorRef<Reply>) => CampaignCommand,
 ): Promise<Reply> {
-  const campaigns = serving.get(first)?.campaigns
-  if (campaigns === undefined) throw new Error(`${first.name} serves nothing`)
-  return campaigns.entityRef('adv|shoes').ask<Reply>(create, { timeoutMs: 30_000 })
+  const ads = serving.get(first)
+  if (ads === undefined) throw new Error(`${first.name} serves nothing`)
+  return ads.campaign('adv|shoes').ask<Reply>(create, { timeoutMs: 30_000 })
 }
 
 function wallOf({ system }: SimulatedNode): number {

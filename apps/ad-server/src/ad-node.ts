@@ -1,4 +1,4 @@
-import { depsOf } from 'troupe'
+import { type NodeContext, refOf } from 'troupe'
 import {
   type ActorRef,
   type ActorSystem,
@@ -7,18 +7,22 @@ import {
   Behaviors,
   SupervisorStrategy,
 } from 'troupe/actor'
-import { Cluster, ClusterSingleton } from 'troupe/cluster'
-import { DistributedData } from 'troupe/replicator'
-import { ClusterSharding, type EntityRef, EntityType } from 'troupe/sharding'
-import { type AuctioneerCommand, auctioneerEntity } from './actors/auctioneer/auctioneer-entity.ts'
+import { type Cluster, ClusterSingleton } from 'troupe/cluster'
+import type { DistributedData } from 'troupe/replicator'
+import type { EntityRef } from 'troupe/sharding'
+import { AuctionQueue } from './actors/auctioneer/auction-queue.ts'
+import type { AuctioneerParts } from './actors/auctioneer/auctioneer-entity.ts'
 import { defaultLeaseSettings, Leases } from './serving/leases/lease.ts'
 import { SpendJournal } from './serving/leases/spend-journal.ts'
 import { CampaignDirectory } from './actors/campaign/campaign-directory.ts'
-import { campaignEntity } from './actors/campaign/campaign-entity.ts'
-import type { CampaignCommand } from './actors/campaign/campaign-protocol.ts'
+import {
+  type CampaignCommand,
+  CampaignEntity,
+  type CampaignEntityParts,
+} from './actors/campaign/campaign-entity.ts'
 import type { CampaignRecord } from './actors/campaign/campaign-record.ts'
 import { CampaignReplica } from './actors/campaign/campaign-replica.ts'
-import type { CatalogSync } from './admin/catalog/catalog-sync.ts'
+import { CatalogSync } from './admin/catalog/catalog-sync.ts'
 import { Catalog } from './admin/catalog/catalog.ts'
 import { NodeCopies } from './admin/catalog/node-copies.ts'
 import { Takedowns } from './admin/catalog/takedowns.ts'
@@ -26,13 +30,12 @@ import type { BeaconEvent, ClickTarget } from './serving/routes/beacon-token.ts'
 import { Pacing } from './serving/pacing.ts'
 import { ScenarioClock } from './scenario-clock.ts'
 import type { Batch } from './actors/campaign/ledger.ts'
-import type { ReportClient, Source } from './admin/report/report-entity.ts'
+import { reportEntity, type Source } from './admin/report/report-entity.ts'
 import { CreativeStats } from './serving/sampling/creative-stats.ts'
 import type { CatalogData } from './admin/catalog/catalog-data.ts'
-import { FlatIndex } from './actors/serve-index/flat-index.ts'
+import type { FlatIndex } from './actors/serve-index/flat-index.ts'
 import { IndexReplica } from './actors/serve-index/index-replica.ts'
-import { serveIndexActor, type ServeIndexCommand } from './actors/serve-index/serve-index-actor.ts'
-import { CANDIDATE_TTL_MS, VersionClock } from './actors/serve-index/serve-index.ts'
+import type { ServeIndexParts } from './actors/serve-index/serve-index-actor.ts'
 import type { CreativeCounts } from './actors/serve-index/serve-view.ts'
 import { OutbidCampaigns } from './serving/outbid-campaigns.ts'
 import { type AdRequest, type Decision, type Moment, ServePath } from './serving/serve-path.ts'
@@ -41,25 +44,11 @@ import { keeperActor } from './actors/keeper-actor.ts'
 import { servingActor, type ServingCommand } from './serving/leases/serving-actor.ts'
 import { StatsReplica } from './serving/sampling/stats-replica.ts'
 
-export const campaignType: EntityType<CampaignCommand> = EntityType.create('campaign', (entity) =>
-  Behaviors.setup(({ system }) => campaignEntity(entity, depsOf<AdDeps>(system).ads)),
-)
-
-export const auctioneerType: EntityType<AuctioneerCommand> = EntityType.create(
-  'auctioneer',
-  (entity) => Behaviors.setup(({ system }) => auctioneerEntity(entity, depsOf<AdDeps>(system).ads)),
-)
-
-export interface AdDeps {
-  readonly settings: Settings
-  readonly ads: AdNode
-}
-
 /**
  * What one node keeps in memory, and the actors that keep it current. Requests are decided
  * synchronously from it, outside of any actor.
  */
-export class AdNode {
+export class AdNode implements AuctioneerParts, CampaignEntityParts, ServeIndexParts {
   readonly name: string
   readonly system: ActorSystem
   readonly cluster: Cluster
@@ -69,15 +58,12 @@ export class AdNode {
   readonly takedowns: Takedowns
   readonly copies: NodeCopies = new NodeCopies(this)
   readonly directory = new CampaignDirectory()
-  readonly flat = new FlatIndex()
+  readonly auctions = new AuctionQueue()
+  readonly replica: IndexReplica
+  readonly flat: FlatIndex
   readonly pacing: Pacing
   readonly journal: SpendJournal
-  readonly index: ActorRef<ServeIndexCommand>
-  readonly campaigns = this.#entitiesOf(campaignType)
-  readonly auctioneers = this.#entitiesOf(auctioneerType)
-  /** Set by the app's `setup`, as is `reports`. */
-  sync!: CatalogSync
-  reports: ReportClient | undefined
+  readonly sync: CatalogSync
   /** Clicks that their campaign did not confirm. */
   lostClicks = 0
   readonly #stats = new CreativeStats()
@@ -89,22 +75,24 @@ export class AdNode {
   #isServingAwake = false
   readonly #openClicks = new Set<Promise<unknown>>()
 
-  constructor(system: ActorSystem, name: string, settings: Settings) {
+  constructor({ name, system, cluster, data }: NodeContext, settings: Settings) {
     this.name = name
     this.system = system
-    this.cluster = Cluster.get(system)
-    this.data = DistributedData.get(system)
-    this.takedowns = new Takedowns(system, this.data)
+    this.cluster = cluster
+    this.data = data
+    this.takedowns = new Takedowns(system, data)
+    this.sync = new CatalogSync(this)
+    this.replica = new IndexReplica(data)
+    this.flat = this.replica.flat
     this.clock = new ScenarioClock(settings.origin)
     this.pacing = new Pacing(settings.pacing)
-    const { cluster, data, directory, catalog, flat, pacing } = this
+    const { directory, catalog, flat, pacing } = this
     // The release that reads client sessions, 0.4.0, is also the first that reads totals without lines.
     this.journal = new SpendJournal(data, () => cluster.allReadClientSessions)
     this.#records = new CampaignReplica(data, directory)
     this.#records.follow()
     this.#statsReplica = new StatsReplica(data, this.#stats, cluster.self.uid)
     this.#statsReplica.follow(() => this.moment().wallMs)
-    this.index = this.#startIndex()
     const leases = new Leases(cluster.self.uid, {
       ...defaultLeaseSettings,
       hasReserves: this.clock.speed === 1,
@@ -178,7 +166,7 @@ export class AdNode {
   }
 
   /** Impressions and clicks of the last hour, on all nodes. */
-  countsOf(creativeId: string): CreativeCounts {
+  readonly countsOf = (creativeId: string): CreativeCounts => {
     const { impressions, clicks } = this.#stats.countsOf(
       creativeId,
       this.system.platform.clock.wallMs(),
@@ -191,11 +179,11 @@ export class AdNode {
   }
 
   campaign(entityId: string): EntityRef<CampaignCommand> {
-    return this.campaigns.entityRef(entityId)
+    return refOf(this, CampaignEntity, entityId)
   }
 
   async report(campaignId: string, source: Source, batch: Batch): Promise<void> {
-    await (this.reports as ReportClient)(campaignId).add(source, batch)
+    await refOf(this, reportEntity, campaignId).add(source, batch)
   }
 
   publish(record: CampaignRecord): void {
@@ -211,27 +199,6 @@ export class AdNode {
   forgetDeparted(): void {
     this.#statsReplica.forgetGone((uid) => this.isMember(uid), this.moment().wallMs)
     this.#records.forgetOutdated()
-  }
-
-  #entitiesOf<M>(type: EntityType<M>): { entityRef(id: string): EntityRef<M> } {
-    return { entityRef: (id) => ClusterSharding.get(this.system).entityRef(type, id) }
-  }
-
-  #startIndex(): ActorRef<ServeIndexCommand> {
-    const { catalog, data, flat } = this
-    const versions = new VersionClock()
-    const replica = new IndexReplica(data, flat, versions)
-    const index = serveIndexActor({
-      catalog,
-      replica,
-      flat,
-      versions,
-      now: () => this.moment().scenarioMs,
-      sweepIntervalMs: SWEEP_MS,
-      // At a high simulated speed, candidates must still outlive the real time between auctions.
-      candidateTtlMs: Math.max(CANDIDATE_TTL_MS, 60_000 * this.clock.speed),
-    })
-    return this.system.systemActorOf(restarted(index), 'serve-index')
   }
 
   #startServing(leases: Leases): ActorRef<ServingCommand> {
@@ -275,5 +242,4 @@ function restarted<M>(behavior: Behavior<M>): Behavior<M> {
   return Behaviors.supervise(behavior).onFailure(SupervisorStrategy.restart())
 }
 
-const SWEEP_MS = 120_000
 const OPEN_CLICKS_MAX = 10_000

@@ -1,10 +1,12 @@
 import { defineApp, depsOf, entity, type NodeContext } from 'troupe'
+import { AuctioneerEntity } from './actors/auctioneer/auctioneer-entity.ts'
+import { CampaignEntity } from './actors/campaign/campaign-entity.ts'
+import { ServeIndex } from './actors/serve-index/serve-index-actor.ts'
 import { catalogEntity } from './admin/catalog/catalog-entity.ts'
-import { CatalogSync } from './admin/catalog/catalog-sync.ts'
 import { httpService, newSecret } from './http-service.ts'
-import { type AdDeps, AdNode, auctioneerType, campaignType } from './ad-node.ts'
+import { AdNode } from './ad-node.ts'
 import { reportEntity } from './admin/report/report-entity.ts'
-import { readSettings } from './settings-file.ts'
+import { readSettings, type Settings } from './settings-file.ts'
 
 /** The first proposal is kept, so all nodes agree on a secret, and it survives restarts. */
 const secret = entity('secret', {
@@ -15,26 +17,24 @@ const secret = entity('secret', {
 export default defineApp({
   name: 'ads',
   entities: {
+    // Sharded actors: they run timers, and restart on another node without a message.
+    auctioneer: { type: AuctioneerEntity, rememberEntities: true },
+    campaign: { type: CampaignEntity, rememberEntities: true },
     // Entities with methods: each call is a stored transaction.
     catalog: catalogEntity,
     report: reportEntity,
     secret,
-    // Entities with behaviors: they run timers, and restart on another node without being called.
-    campaign: { type: campaignType, rememberEntities: true },
-    auctioneer: { type: auctioneerType, rememberEntities: true },
   },
+  actors: [ServeIndex],
   // The ServeIndex is not durable: auctions rebuild it.
   durableKeys: ['shard-*', 'takedowns', 'lease-spend-durable'],
   deps: {
     settings: readSettings,
-    ads: ({ system, name }: NodeContext) =>
-      new AdNode(system, name, depsOf<AdDeps>(system).settings),
+    ads: (node: NodeContext) =>
+      new AdNode(node, depsOf<{ settings: Settings }>(node.system).settings),
   },
 
-  setup({ client, deps: { ads } }) {
-    ads.reports = client.report
-    ads.sync = new CatalogSync(ads, client.catalog)
-  },
+  setup: ({ client, deps }) => deps.ads.sync.follow(client.catalog),
 
   async http({ system, client, deps: { settings, ads: node } }) {
     await node.sync.open(settings.catalog, settings.isSimulated !== true)
@@ -45,6 +45,6 @@ export default defineApp({
         { adminToken },
         'using a generated admin token; set --admin-token to choose one',
       )
-    return httpService(node, signingSecret, adminToken)
+    return httpService(node, client.report, signingSecret, adminToken)
   },
 })

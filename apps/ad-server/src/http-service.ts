@@ -6,6 +6,7 @@ import type { AdNode } from './ad-node.ts'
 import { addMetrics } from './admin/node-stats.ts'
 import { AdHttp, type HttpAnswer } from './serving/routes/ad-http.ts'
 import { adminApi } from './admin/admin-api.ts'
+import type { ReportClient } from './admin/report/report-entity.ts'
 import { BeaconTokens } from './serving/routes/beacon-token.ts'
 import { creativeImage } from './serving/routes/creative-image.ts'
 import { PAGE_HEADERS, pageRoutes } from './admin/page-file.ts'
@@ -15,11 +16,16 @@ export function newSecret(): string {
 }
 
 /** All routes of a node. The framework adds its own under `/_troupe/`. */
-export function httpService(node: AdNode, signingSecret: string, adminToken: string): HttpListener {
+export function httpService(
+  node: AdNode,
+  reports: ReportClient,
+  signingSecret: string,
+  adminToken: string,
+): HttpListener {
   const ads = new AdHttp(node, new BeaconTokens(signingSecret))
   addMetrics(node, ads)
   const routes = pageRoutes()
-    .route('/v1/admin', adminApi(node, ads, adminToken))
+    .route('/v1/admin', adminApi(node, ads, reports, adminToken))
     .on('GET', ['/v1/creatives/:file', '/creatives/:file'], (c) => {
       const ad = node.catalog.creative(c.req.param('file').replace(/\.svg$/, ''))
       if (ad === undefined) return c.json({ error: 'there is no such creative' }, 404)

@@ -1,15 +1,13 @@
+import { refOf } from 'troupe'
 import { type Behavior, Behaviors } from 'troupe/actor'
-import type { EntityRef } from 'troupe/sharding'
-import type { AuctioneerCommand } from './auctioneer/auctioneer-entity.ts'
+import { AuctioneerEntity } from './auctioneer/auctioneer-entity.ts'
 import type { SpendJournal } from '../serving/leases/spend-journal.ts'
-import type { CampaignCommand } from './campaign/campaign-protocol.ts'
+import { CampaignEntity } from './campaign/campaign-entity.ts'
 import type { Catalog } from '../admin/catalog/catalog.ts'
 
 interface KeptNode {
   readonly catalog: Catalog
   readonly journal: SpendJournal
-  readonly auctioneers: { entityRef(id: string): EntityRef<AuctioneerCommand> }
-  campaign(id: string): EntityRef<CampaignCommand>
   forgetDeparted(): void
 }
 
@@ -26,8 +24,10 @@ export function keeperActor(node: KeptNode): Behavior<never> {
     return Behaviors.receive(
       (message) => {
         if (message === 'Sweep') node.journal.sweep()
-        for (const id of node.catalog.campaignIds) node.campaign(id).tell({ type: 'Wake' })
-        for (const id of node.catalog.siteIds) node.auctioneers.entityRef(id).tell({ type: 'Wake' })
+        for (const id of node.catalog.campaignIds)
+          refOf(context, CampaignEntity, id).tell({ type: 'Wake' })
+        for (const id of node.catalog.siteIds)
+          refOf(context, AuctioneerEntity, id).tell({ type: 'Wake' })
         node.forgetDeparted()
         return Behaviors.same
       },

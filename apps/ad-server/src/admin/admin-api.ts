@@ -1,11 +1,12 @@
 import type { Hono } from 'hono'
-import { UserError } from 'troupe'
+import { refOf, UserError } from 'troupe'
+import { request } from 'troupe/actor'
 import * as z from 'zod'
-import type { SpendInfo } from '../actors/campaign/campaign-protocol.ts'
 import { campaignEntityId } from '../actors/campaign/campaign-record.ts'
 import { type Item, itemOf, itemsOf, type Target } from './catalog/changes.ts'
 import { type Kind, KINDS, storedCatalog } from './catalog/schema.ts'
 import { identifierFault } from './catalog/identifier.ts'
+import { AuctioneerEntity } from '../actors/auctioneer/auctioneer-entity.ts'
 import type { AdNode } from '../ad-node.ts'
 import { nodeStats } from './node-stats.ts'
 import { DAY_MS } from '../scenario-clock.ts'
@@ -26,7 +27,7 @@ const COLLECTIONS: readonly [Kind, string][] = [
 ]
 
 /** The routes under `/v1/admin`. */
-export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
+export function adminApi(node: AdNode, ads: AdHttp, reports: ReportClient, token: string): Hono {
   const { sync } = node
   const api = new AdminRouter(token, node.system.log)
   api.on(
@@ -137,12 +138,12 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
     },
     async (params) => {
       await sync.refresh()
-      const auctioneer = node.auctioneers.entityRef(
+      const auctioneer = refOf(
+        node,
+        AuctioneerEntity,
         show(targetOf('site', params))['siteId'] as string,
       )
-      return {
-        bidders: await auctioneer.ask<number>((replyTo) => ({ type: 'RunAuction', replyTo }), ASK),
-      }
+      return { bidders: await request(auctioneer, { type: 'RunAuction' }, ASK) }
     },
   )
 
@@ -167,10 +168,10 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
     async (params) => {
       const { id } = targetOf('campaign', params)
       const campaign = node.catalog.current.campaigns.find(({ campaignId }) => campaignId === id)
-      if (campaign === undefined) return await removedSpend(node, id.slice(id.indexOf('|') + 1))
-      const { day, spentMicros, history } = await node
-        .campaign(campaignEntityId(campaign.advertiserId, campaign.campaignId))
-        .ask<SpendInfo>((replyTo) => ({ type: 'GetSpendInfo', replyTo }), ASK)
+      if (campaign === undefined)
+        return await removedSpend(node, reports, id.slice(id.indexOf('|') + 1))
+      const owner = node.campaign(campaignEntityId(campaign.advertiserId, campaign.campaignId))
+      const { day, spentMicros, history } = await request(owner, { type: 'GetSpendInfo' }, ASK)
       const days = history.map((each) => ({
         date: dateOf(each.day),
         spentMicros: each.spentMicros,
@@ -197,12 +198,7 @@ export function adminApi(node: AdNode, ads: AdHttp, token: string): Hono {
           'INVALID',
           `from: ${from} is after ${dateOf(last)}; expected the first day of the range`,
         )
-      const report = await readReport(
-        node.reports as ReportClient,
-        Math.max(first, 0),
-        last,
-        campaignId,
-      )
+      const report = await readReport(reports, Math.max(first, 0), last, campaignId)
       if (format !== 'csv') return report
       const headers = {
         'content-type': 'text/csv; charset=utf-8',
@@ -270,13 +266,16 @@ function spendOf(node: AdNode, campaign: CampaignData): z.output<typeof spend> {
 }
 
 /** A removed campaign still has to be billed, so its spend comes from its report. */
-async function removedSpend(node: AdNode, campaignId: string): Promise<object> {
+async function removedSpend(
+  node: AdNode,
+  reports: ReportClient,
+  campaignId: string,
+): Promise<object> {
   const today = todayOf(node)
   const days = new Map<string, number>()
   if (identifierFault(campaignId) === undefined)
-    for (const { date, spentMicros } of (
-      await readReport(node.reports as ReportClient, today - 90, today, campaignId)
-    ).rows)
+    for (const { date, spentMicros } of (await readReport(reports, today - 90, today, campaignId))
+      .rows)
       days.set(date, (days.get(date) ?? 0) + spentMicros)
   if (days.size === 0) itemOf(node.catalog.current, { kind: 'campaign', id: campaignId })
   const date = dateOf(today)

@@ -6,7 +6,7 @@ import { Pacing } from './pacing.ts'
 import { SeededRandom } from './sampling/random.ts'
 import { CreativeStats } from './sampling/creative-stats.ts'
 import { FlatIndex } from '../actors/serve-index/flat-index.ts'
-import { bucketOf, mapKey, namespaceOf } from '../actors/serve-index/serve-index.ts'
+import { namespaceOf } from '../actors/serve-index/serve-index.ts'
 import type { ServeView } from '../actors/serve-index/serve-view.ts'
 import type { Decision, Moment } from './serve-path.ts'
 import { ServePath } from './serve-path.ts'
@@ -69,7 +69,9 @@ class Fixture {
   #grants = 0
 
   constructor() {
-    const catalog = { allows: () => true }
+    const catalog = {
+      allowedOf: (_site: string, _slot: string, views: readonly ServeView[]) => views,
+    }
     const random = new SeededRandom(4)
     const { index, directory, leases, stats, pacing } = this
     this.path = new ServePath({
@@ -86,7 +88,7 @@ class Fixture {
 
   show(slot: string, ...views: readonly ServeView[]): this {
     for (const each of views) {
-      this.index.apply(mapKey(namespaceOf('s', slot), bucketOf(each.creativeId)), [each], [])
+      this.index.set(namespaceOf('s', slot), each.creativeId, each)
       if (this.directory.recordOf(each.campaignId) === undefined)
         this.directory.observe(record(each.campaignId))
     }

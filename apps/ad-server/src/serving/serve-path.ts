@@ -53,11 +53,11 @@ export class ServePath {
   #eligible(site: string, slot: string, at: Moment): ServeView[] {
     const { index, catalog } = this.#parts
     const eligible: ServeView[] = []
-    for (const view of index.read(site, slot, at.scenarioMs)) {
+    for (const view of catalog.allowedOf(site, slot, index.read(site, slot))) {
       let record = this.#bidders.get(view.campaignId)
-      if (record === null) continue
+      if (record === null || view.expiresAtMs <= at.scenarioMs) continue
       if (view.cpmMicros < view.floorMicros) this.#note('floor')
-      else if (catalog.allows(site, slot, view)) {
+      else {
         if (record === undefined)
           this.#bidders.set(view.campaignId, (record = this.#admit(view.campaignId, at)))
         if (record !== null && view.campaignEpoch >= record.epoch) eligible.push(view)
@@ -188,6 +188,6 @@ export interface ServeParts {
   readonly stats: CreativeStats
   readonly pacing: Pacing
   readonly random: Random
-  readonly catalog: Pick<Catalog, 'allows'>
+  readonly catalog: Pick<Catalog, 'allowedOf'>
   readonly outbid: Pick<OutbidCampaigns, 'viewsFor'>
 }

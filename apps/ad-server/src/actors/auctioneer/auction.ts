@@ -1,11 +1,11 @@
-import type { BidCreative, CampaignBidResponse } from '../campaign/campaign-protocol.ts'
+import type { BidCreative, BidRequest, CampaignBidResponse } from '../campaign/campaign-protocol.ts'
 import type { PageData, SiteData, SlotData } from '../../admin/catalog/catalog-data.ts'
 import type { ScoreFormula } from '../../serving/sampling/score-formula.ts'
 import { fnv1a32 } from '../serve-index/fnv-1a.ts'
 import type { Candidate, CreativeCounts } from '../serve-index/serve-view.ts'
 
 /** What an auctioneer asks campaigns to bid on. */
-export function bidRequestFor(site: SiteData) {
+export function bidRequestFor(site: SiteData): BidRequest {
   const slots = site.pages.flatMap((page) => page.slots)
   return {
     site: site.siteId,
@@ -34,33 +34,43 @@ export function runAuction(
 ): Candidate[] {
   const floorMicros = slot.floorCpmMicros ?? site.floorCpmMicros
   const categories = topCategories(page)
-  const ranked = responses.flatMap((response) => {
-    const { campaignId, bids, creatives } = response
+  const offers: Offer[] = []
+  for (const response of responses) {
+    const { bids, creatives } = response
     const [category, categoryScore = 0] =
       categories.find(([name]) => bids.some((bid) => bid.category === name)) ?? []
     const bid = bids.find((each) => each.category === category)
-    if (bid === undefined || bid.cpmMicros < floorMicros) return []
-    const tie = tieBreak(`${campaignId}|${slot.slotId}`, turn)
-    return creatives
-      .filter(({ width, height }) => width === slot.width && height === slot.height)
-      .map((creative, rank) => ({
-        rank,
-        tie,
-        candidate: candidateOf(
-          response,
-          creative,
-          { categoryScore, floorMicros, ...bid },
-          countsOf(creative.creativeId),
-        ),
-      }))
-  })
+    if (bid === undefined || bid.cpmMicros < floorMicros) continue
+    let rank = 0
+    for (const creative of creatives)
+      if (creative.width === slot.width && creative.height === slot.height)
+        offers.push({ response, creative, bid, categoryScore, rank: rank++, tie: undefined })
+  }
+  const tieOf = (offer: Offer): number =>
+    (offer.tie ??= tieBreak(`${offer.response.campaignId}|${slot.slotId}`, turn))
   // Each campaign gets one place before any gets a second.
-  return ranked
-    .toSorted(
-      (a, b) => a.rank - b.rank || b.candidate.cpmMicros - a.candidate.cpmMicros || a.tie - b.tie,
-    )
+  return offers
+    .sort((a, b) => a.rank - b.rank || b.bid.cpmMicros - a.bid.cpmMicros || tieOf(a) - tieOf(b))
     .slice(0, CANDIDATES_MAX)
-    .map(({ candidate }) => candidate)
+    .map(({ response, creative, bid, categoryScore }) =>
+      candidateOf(
+        response,
+        creative,
+        { categoryScore, floorMicros, ...bid },
+        countsOf(creative.creativeId),
+      ),
+    )
+}
+
+/** One creative that fits a slot, with its campaign's bid. */
+interface Offer {
+  readonly response: CampaignBidResponse
+  readonly creative: BidCreative
+  readonly bid: CampaignBidResponse['bids'][number]
+  readonly categoryScore: number
+  /** Its position among the campaign's creatives that fit. */
+  readonly rank: number
+  tie: number | undefined
 }
 
 export const CANDIDATES_MAX = 50

@@ -1,39 +1,35 @@
-import {
-  type ActorContext,
-  type ActorRef,
-  type Askable,
-  type Behavior,
-  Behaviors,
-} from 'troupe/actor'
-import type { EntityContext } from 'troupe/sharding'
-import type { CampaignChange, CampaignDirectory } from '../campaign/campaign-directory.ts'
-import type { CampaignBidResponse, CampaignCommand } from '../campaign/campaign-protocol.ts'
-import { targets } from '../campaign/campaign-record.ts'
-import type { Catalog } from '../../admin/catalog/catalog.ts'
-import type { ScenarioClock } from '../../scenario-clock.ts'
+import { depsOf, refOf } from 'troupe'
+import { type ActorContext, type ActorRef, Behaviors, request } from 'troupe/actor'
+import { type EntityContext, EntityType } from 'troupe/sharding'
 import type { PageData, SiteData } from '../../admin/catalog/catalog-data.ts'
+import type { Catalog, CatalogHashes } from '../../admin/catalog/catalog.ts'
+import type { ScenarioClock } from '../../scenario-clock.ts'
+import type { CampaignChange, CampaignDirectory } from '../campaign/campaign-directory.ts'
+import { CampaignEntity } from '../campaign/campaign-entity.ts'
+import type { CampaignBidResponse } from '../campaign/campaign-protocol.ts'
+import { targets } from '../campaign/campaign-record.ts'
 import type { FlatIndex } from '../serve-index/flat-index.ts'
-import type { ServeIndexCommand } from '../serve-index/serve-index-actor.ts'
-import { namespaceOf } from '../serve-index/serve-index.ts'
+import { ServeIndex } from '../serve-index/serve-index-actor.ts'
 import type { CreativeCounts } from '../serve-index/serve-view.ts'
+import type { AuctionQueue } from './auction-queue.ts'
 import { bidRequestFor, REAUCTION_MS, runAuction, turnAt } from './auction.ts'
 import { staggerMs } from './stagger.ts'
 
 export type AuctioneerCommand =
-  /** Auctions all slots of the site now. Replies with the number of campaigns that bid. */
+  /** Auctions all slots of the site next. Replies with the number of campaigns that bid. */
   | { readonly type: 'RunAuction'; readonly replyTo: ActorRef<number> }
   /** Starts the entity if it is not running. */
   | { readonly type: 'Wake' }
 
-export interface AuctioneerParts {
-  readonly catalog: Catalog
-  readonly directory: CampaignDirectory
-  readonly index: ActorRef<ServeIndexCommand>
-  readonly flat: FlatIndex
-  readonly clock: ScenarioClock
-  campaign(campaignId: string): Askable<CampaignCommand>
-  countsOf(creativeId: string): CreativeCounts
-}
+type Message =
+  | AuctioneerCommand
+  // The reasons for an auction.
+  | { readonly type: 'PeriodicReauction' | 'Reauction' | 'CatalogChanged' }
+  | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
+  // The steps of an auction. `SettleNext` writes the next page.
+  | { readonly type: 'TurnStarted' }
+  | { readonly type: 'BidsCollected'; readonly bids: Bids }
+  | { readonly type: 'SettleNext' }
 
 interface Bids {
   readonly responses: readonly CampaignBidResponse[]
@@ -41,163 +37,171 @@ interface Bids {
   readonly silent: ReadonlySet<string>
 }
 
-type Message =
-  | AuctioneerCommand
-  | { readonly type: 'PeriodicReauction' | 'Reauction' | 'CatalogChanged' | 'SettleNext' }
-  | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
-  | { readonly type: 'BidsCollected'; readonly round: number; readonly bids: Bids }
+export interface AuctioneerParts {
+  readonly catalog: Catalog
+  readonly directory: CampaignDirectory
+  readonly auctions: AuctionQueue
+  readonly flat: FlatIndex
+  readonly clock: ScenarioClock
+  readonly countsOf: (creativeId: string) => CreativeCounts
+}
 
 /**
  * The auctioneer of one site; its id is the site's. It stores nothing: it auctions the site's slots when
  * it starts, when the catalog or a campaign changes, and every five minutes.
  */
-export function auctioneerEntity(
-  entity: EntityContext,
-  parts: AuctioneerParts,
-): Behavior<AuctioneerCommand> {
-  return Behaviors.setup<Message>((context) => {
-    const { clock, directory, catalog } = parts
-    const release = [
-      directory.onChange((change) => context.self.tell({ type: 'CampaignChanged', change })),
-      catalog.onLoad(() => context.self.tell({ type: 'CatalogChanged' })),
+export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer', (entity) =>
+  Behaviors.setup<Message>((context) => {
+    const { self, system, timers } = context
+    const parts = depsOf<{ ads: AuctioneerParts }>(system).ads
+    const open = (): (() => void)[] => [
+      parts.directory.onChange((change) => self.tell({ type: 'CampaignChanged', change })),
+      parts.catalog.onLoad(() => self.tell({ type: 'CatalogChanged' })),
+      () => parts.auctions.leave(self),
     ]
-    context.timers.startTimerAtFixedRate(
-      'reauction',
-      { type: 'PeriodicReauction' },
-      clock.realDurationOf(REAUCTION_MS, RETRY_MS),
-      clock.realDurationOf(staggerMs(entity.id, REAUCTION_MS)),
-    )
-    const auctioneer = new Auctioneer(entity, parts, context)
-    auctioneer.handle({ type: 'Reauction' })
-    return Behaviors.receive(
-      (message) => {
+    return Behaviors.withResource({ open, close: (ends) => ends.forEach((end) => end()) }, () => {
+      timers.startTimerAtFixedRate(
+        'reauction',
+        { type: 'PeriodicReauction' },
+        parts.clock.realDurationOf(REAUCTION_MS, RETRY_MS),
+        parts.clock.realDurationOf(staggerMs(entity.id, REAUCTION_MS)),
+      )
+      const auctioneer = new Auctioneer(entity, parts, context)
+      auctioneer.handle({ type: 'Reauction' })
+      return Behaviors.receive((message) => {
         auctioneer.handle(message)
         return Behaviors.same
-      },
-      (signal) => {
-        if (signal.type === 'PostStop' || signal.type === 'PreRestart')
-          for (const end of release) end()
-        return Behaviors.same
-      },
-    )
-  })
-}
+      })
+    })
+  }),
+)
 
 class Auctioneer {
   readonly #entity: EntityContext
   readonly #parts: AuctioneerParts
   readonly #context: ActorContext<Message>
-  #round = 0
-  /** Rotates equal bidders. It advances with the periodic and the requested auctions. */
-  #turn: number
-  #latest: { readonly round: number; readonly bids: Bids } | undefined
-  /** Pages are settled in a ring, so that frequent auctions cannot starve the last ones. */
+  /** The next auction, with those who wait for its number of bidders. Further reasons join it. */
+  #due: { isUrgent: boolean; readonly callers: ActorRef<number>[] } | undefined
+  /** The auction whose pages are being written. */
+  #writing: { readonly bids: Bids; pagesLeft: number } | undefined
+  /** Pages are written in a ring, so that frequent auctions cannot starve the last ones. */
   #nextPage = 0
-  #pagesLeft = 0
+  /** Rotates equal bidders. It advances with the periodic and the requested auctions. */
+  #rotation: number
+  #retryMs = RETRY_MS
+  /** The hashes of the catalog at its last change. */
+  #seen: CatalogHashes
 
   constructor(entity: EntityContext, parts: AuctioneerParts, context: ActorContext<Message>) {
     this.#entity = entity
     this.#parts = parts
     this.#context = context
-    this.#turn = turnAt(parts.clock.at(context.system.platform.clock.wallMs()))
+    this.#rotation = turnAt(parts.clock.at(context.system.platform.clock.wallMs()))
+    this.#seen = parts.catalog.hashesOf(entity.id)
   }
 
   handle(message: Message): void {
-    const { catalog, index } = this.#parts
-    const scope = { site: this.#entity.id }
-    const site = catalog.site(scope.site)
-    if (catalog.data === undefined) return
-    if (message.type === 'CatalogChanged' || message.type === 'PeriodicReauction')
-      index.tell({ type: 'Remove', scope })
-    if (site === undefined)
-      return message.type === 'PeriodicReauction' ? this.#entity.passivate() : undefined
-    if (message.type === 'RunAuction' || message.type === 'PeriodicReauction') this.#turn++
+    const { catalog, directory } = this.#parts
+    const siteId = this.#entity.id
     switch (message.type) {
       case 'Wake':
         return
       case 'RunAuction':
-        return this.#collectBids(site, message.replyTo)
+        this.#rotation++
+        return this.#queueAuction(true, message.replyTo)
       case 'PeriodicReauction':
+        this.#rotation++
+        if (catalog.data === undefined || catalog.site(siteId)) return this.#queueAuction()
+        this.#removeDisallowed()
+        return this.#entity.passivate()
       case 'Reauction':
-        return this.#collectBids(site)
-      case 'CatalogChanged':
-        this.#pagesLeft = 0
-        return this.#reauctionIn(DEBOUNCE_MS)
+        return this.#queueAuction()
+      case 'CatalogChanged': {
+        const [before, now] = [this.#seen, catalog.hashesOf(siteId)]
+        this.#seen = now
+        if (now.site !== before.site) return this.#queueAuction(true)
+        return now.campaigns === before.campaigns ? undefined : this.#reauctionIn(DEBOUNCE_MS)
+      }
       case 'CampaignChanged': {
         const { change } = message
-        const record = this.#parts.directory.recordOf(change.campaignId)
-        if (record === undefined || !targets(record, site.siteId)) return
-        if (change.type === 'CpmUpdated') {
-          const cpmMicrosByCampaign = new Map([[change.campaignId, change.cpmMicros]])
-          index.tell({ type: 'UpdateCpm', scope, cpmMicrosByCampaign })
-        }
+        const record = directory.recordOf(change.campaignId)
+        if (record === undefined || !targets(record, siteId)) return
+        if (change.type === 'CpmUpdated')
+          refOf(this.#context, ServeIndex).tell({
+            type: 'UpdateCpm',
+            scope: { site: siteId },
+            cpmMicrosByCampaign: new Map([[change.campaignId, change.cpmMicros]]),
+          })
         return this.#reauctionIn(DEBOUNCE_MS)
       }
+      case 'TurnStarted':
+        return this.#due === undefined ? this.#writePage() : this.#collectBids(this.#due.callers)
       case 'BidsCollected':
-        if (message.round < (this.#latest?.round ?? 0)) return
-        this.#latest = message
-        this.#pagesLeft = site.pages.length
-        if (message.bids.silent.size > 0) this.#reauctionIn(RETRY_MS)
-        return this.#settleNext(site)
+        this.#retryIfSilent(message.bids)
+        this.#writing = { bids: message.bids, pagesLeft: catalog.site(siteId)?.pages.length ?? 0 }
+        return this.#writePage()
       case 'SettleNext':
-        return this.#settleNext(site)
+        // After a handoff, the previous owner's timer can arrive.
+        return this.#writing === undefined ? undefined : this.#writePage()
+      default:
+        return message satisfies never
     }
   }
 
-  #reauctionIn(delayMs: number): void {
-    const [{ timers }, name] = [this.#context, `reauction-${delayMs}`]
-    if (!timers.isTimerActive(name)) timers.startSingleTimer(name, { type: 'Reauction' }, delayMs)
+  #queueAuction(isUrgent = false, caller?: ActorRef<number>): void {
+    this.#due ??= { isUrgent, callers: [] }
+    this.#due.isUrgent ||= isUrgent
+    if (caller !== undefined) this.#due.callers.push(caller)
+    this.#parts.auctions.join(this.#context.self, isUrgent)
   }
 
-  #collectBids(site: SiteData, caller?: ActorRef<number>): void {
-    const request = bidRequestFor(site)
-    const round = ++this.#round
+  #collectBids(callers: readonly ActorRef<number>[]): void {
+    const { catalog, directory } = this.#parts
+    this.#due = this.#writing = undefined
+    if (catalog.data !== undefined) this.#removeDisallowed()
+    const site = catalog.site(this.#entity.id)
+    if (site === undefined) return this.#endTurn()
+    const ask = { type: 'CampaignBidRequest', ...bidRequestFor(site) } as const
     const bids = { responses: [] as CampaignBidResponse[], silent: new Set<string>() }
-    const asked = [...this.#parts.directory.records()]
+    const replies = [...directory.records()]
       .filter(
-        (record) => record.status === 'Active' && targets(record, site.siteId, request.categories),
+        (record) => record.status === 'Active' && targets(record, site.siteId, ask.categories),
       )
       .map(({ campaignId }) =>
-        this.#parts
-          .campaign(campaignId)
-          .ask<CampaignBidResponse>(
-            (replyTo) => ({ type: 'CampaignBidRequest', ...request, replyTo }),
-            { timeoutMs: BID_TIMEOUT_MS },
-          )
-          .then(
-            (response) => bids.responses.push(response),
-            () => bids.silent.add(campaignId),
-          ),
+        request(refOf(this.#context, CampaignEntity, campaignId), ask, BID_TIMEOUT).then(
+          (response) => bids.responses.push(response),
+          () => bids.silent.add(campaignId),
+        ),
       )
     const collected = (): Message => {
-      caller?.tell(bids.responses.filter((each) => each.bids.length > 0).length)
-      return { type: 'BidsCollected', round, bids }
+      const bidders = bids.responses.filter((each) => each.bids.length > 0).length
+      for (const caller of callers) caller.tell(bidders)
+      return { type: 'BidsCollected', bids }
     }
-    this.#context.pipeToSelf(Promise.all(asked), collected, collected)
+    this.#context.pipeToSelf(Promise.all(replies), collected, collected)
   }
 
-  /** One page at a time, so that ad requests are served in between. */
-  #settleNext(site: SiteData): void {
-    const page = site.pages[this.#nextPage++ % site.pages.length]
-    if (this.#pagesLeft === 0 || page === undefined || this.#latest === undefined) return
-    this.#settle(site, page, this.#latest.bids)
-    if (--this.#pagesLeft > 0)
-      this.#context.timers.startSingleTimer('settle', { type: 'SettleNext' }, PAGE_GAP_MS)
+  /** Writes one page at a time, so that ad requests are served in between. A large site takes several turns. */
+  #writePage(): void {
+    const site = this.#parts.catalog.site(this.#entity.id)
+    const page = site?.pages[this.#nextPage++ % site.pages.length]
+    const writing = this.#writing
+    if (site && page && writing) this.#putCandidates(site, page, writing.bids)
+    if (!page || !writing || --writing.pagesLeft <= 0) this.#writing = undefined
+    else if (writing.pagesLeft % TURN_PAGES !== 0)
+      return this.#context.timers.startSingleTimer('settle', { type: 'SettleNext' }, PAGE_GAP_MS)
+    this.#endTurn()
   }
 
-  #settle(site: SiteData, page: PageData, { responses, silent }: Bids): void {
-    const { catalog, flat, index } = this.#parts
+  #putCandidates(site: SiteData, page: PageData, { responses, silent }: Bids): void {
+    const { catalog, flat, countsOf } = this.#parts
+    const index = refOf(this.#context, ServeIndex)
     for (const slot of page.slots) {
       const place = { site: site.siteId, slot: slot.slotId }
-      const candidates = runAuction(
-        site,
-        page,
-        slot,
-        responses,
-        (id) => this.#parts.countsOf(id),
-        this.#turn,
-      ).filter((candidate) => catalog.allows(place.site, place.slot, candidate))
-      const held = flat.viewsOf(namespaceOf(place.site, place.slot))
+      const candidates = runAuction(site, page, slot, responses, countsOf, this.#rotation).filter(
+        (candidate) => catalog.allows(place.site, place.slot, candidate),
+      )
+      const held = flat.read(place.site, place.slot)
       // A newcomer is appended to its own bucket. Put then writes only what else has changed.
       for (const candidate of held.length > 0 ? candidates : []) {
         if (!held.some((view) => view.creativeId === candidate.creativeId))
@@ -207,10 +211,33 @@ class Auctioneer {
       index.tell({ type: 'Put', ...place, candidates, keepCreativeIds: new Set(kept) })
     }
   }
+
+  #endTurn(): void {
+    const [{ auctions }, { self }] = [this.#parts, this.#context]
+    auctions.leave(self)
+    if (this.#due ?? this.#writing) auctions.join(self, this.#due?.isUrgent ?? false)
+  }
+
+  #removeDisallowed(): void {
+    refOf(this.#context, ServeIndex).tell({ type: 'Remove', scope: { site: this.#entity.id } })
+  }
+
+  /** While a campaign stays silent, the pauses grow, so that it does not keep all sites busy. */
+  #retryIfSilent({ silent }: Bids): void {
+    if (silent.size > 0) this.#reauctionIn(this.#retryMs)
+    this.#retryMs = silent.size > 0 ? Math.min(2 * this.#retryMs, RETRY_MAX_MS) : RETRY_MS
+  }
+
+  #reauctionIn(delayMs: number): void {
+    const [{ timers }, name] = [this.#context, `reauction-${delayMs}`]
+    if (!timers.isTimerActive(name)) timers.startSingleTimer(name, { type: 'Reauction' }, delayMs)
+  }
 }
 
 /** In real time. */
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
-const BID_TIMEOUT_MS = 550
+const RETRY_MAX_MS = 32_000
+const BID_TIMEOUT = { timeoutMs: 550 }
 const PAGE_GAP_MS = 10
+const TURN_PAGES = 50

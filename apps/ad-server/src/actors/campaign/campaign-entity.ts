@@ -1,7 +1,19 @@
-import { type ActorContext, type Behavior, Behaviors, SupervisorStrategy } from 'troupe/actor'
+import { depsOf } from 'troupe'
+import {
+  type ActorContext,
+  type ActorRef,
+  type Behavior,
+  Behaviors,
+  SupervisorStrategy,
+} from 'troupe/actor'
 import { DurableState, Effect } from 'troupe/persistence'
-import type { EntityContext } from 'troupe/sharding'
-import { type BudgetOutcome, defaultBudgetSettings } from './budget-protocol.ts'
+import { type EntityContext, EntityType } from 'troupe/sharding'
+import {
+  type BudgetOutcome,
+  defaultBudgetSettings,
+  type LeaseReport,
+  type LeaseRequest,
+} from './budget-protocol.ts'
 import type { SpendJournal } from '../../serving/leases/spend-journal.ts'
 import type { Catalog } from '../../admin/catalog/catalog.ts'
 import { impressionMicros, isMoney } from '../../money.ts'
@@ -10,8 +22,51 @@ import type { Batch } from './ledger.ts'
 import type { Source } from '../../admin/report/report-entity.ts'
 import { Campaign, type CampaignState, freshCampaign } from './campaign.ts'
 import type { CampaignDirectory } from './campaign-directory.ts'
-import type { CampaignCommand, LeaseAnswer } from './campaign-protocol.ts'
+import type {
+  BidRequest,
+  CampaignBidResponse,
+  LeaseAnswer,
+  SpendInfo,
+} from './campaign-protocol.ts'
 import type { CampaignRecord } from './campaign-record.ts'
+import { WriteSchedule } from './write-schedule.ts'
+
+export type CampaignCommand =
+  /** An auctioneer asks for a bid. The reply needs no write. */
+  | ({
+      readonly type: 'CampaignBidRequest'
+      readonly replyTo: ActorRef<CampaignBidResponse>
+    } & BidRequest)
+  /** A serving node asks for a lease: a part of the budget that it may spend. The grant is stored first. */
+  | {
+      readonly type: 'RequestLease'
+      readonly request: LeaseRequest
+      readonly replyTo: ActorRef<LeaseAnswer>
+    }
+  /** A serving node says what it has spent of a lease. The final report settles the lease. */
+  | {
+      readonly type: 'ReportLease'
+      readonly report: LeaseReport
+      readonly replyTo: ActorRef<LeaseAnswer>
+    }
+  /** Counts a click once, whichever nodes receive it. */
+  | {
+      readonly type: 'RecordClick'
+      readonly requestId: string
+      readonly creativeId: string
+      /** Absent for an ad that a node on release 0.2.0 served. */
+      readonly siteId?: string | undefined
+      readonly replyTo: ActorRef<'Recorded'>
+    }
+  | { readonly type: 'GetSpendInfo'; readonly replyTo: ActorRef<SpendInfo> }
+  /** Starts the entity if it is not running, and has it look at its configuration. */
+  | { readonly type: 'Wake' }
+
+type Message =
+  | CampaignCommand
+  | { readonly type: 'Tick' }
+  /** The report has stored the batch of this number. Without a number, the attempt has failed. */
+  | { readonly type: 'Reported'; readonly number: number | undefined }
 
 export interface CampaignEntityParts {
   readonly catalog: Catalog
@@ -27,24 +82,23 @@ export interface CampaignEntityParts {
   isMember(nodeId: string): boolean
 }
 
-type Message =
-  | CampaignCommand
-  | { readonly type: 'Tick' }
-  /** Without a number, the attempt has failed. */
-  | { readonly type: 'Reported'; readonly number: number | undefined }
-
-/** Null: nobody has ever stored one. */
+/** Null until the first write. */
 type Stored = CampaignState | null
 type Next = Effect<Stored, Stored>
 
 /**
- * The owner of one campaign: status, takedown fence and money. Id: `advertiser|campaign`.
+ * The owner of one campaign's status and money. Its id is `advertiser|campaign`.
  *
- * Whatever an answer promises is stored before the answer leaves, so it outlives this node and all
- * others. Two nodes may believe for a while that the campaign is theirs: what the older owner wants to
- * store is refused, and nothing more leaves it.
+ * What a reply promises is stored before the reply is sent, so it survives the loss of all nodes. If two nodes own the
+ * campaign for a moment, the store refuses the older owner's write, and its reply is never sent.
  */
-export function campaignEntity(
+export const CampaignEntity = EntityType.create<CampaignCommand>('campaign', (entity) =>
+  Behaviors.setup(({ system }) =>
+    campaignBehavior(entity, depsOf<{ ads: CampaignEntityParts }>(system).ads),
+  ),
+)
+
+export function campaignBehavior(
   entity: EntityContext,
   parts: CampaignEntityParts,
 ): Behavior<CampaignCommand> {
@@ -59,7 +113,7 @@ export function campaignEntity(
       onCommand: (stored, message) => owner.handle(stored, message),
     })
   })
-  // What was decided and not stored is forgotten with the owner that has failed to store it.
+  // After a failed write, the restart discards what was decided and not stored.
   return Behaviors.supervise(campaign).onFailure(SupervisorStrategy.restartWithBackoff(BACKOFF))
 }
 
@@ -68,21 +122,15 @@ class CampaignOwner {
   readonly #entity: EntityContext
   readonly #parts: CampaignEntityParts
   readonly #context: ActorContext<Message>
+  readonly #writes = new WriteSchedule()
   #campaign: Campaign | undefined
   #revision = 0
   /** The last record that was published. */
   #published: CampaignRecord | undefined
-  /** Whether the next tick has something to store and publish, such as what the last owner has left. */
-  #isDue = true
-  /** Whether there is spending that is not stored: it is published soon, and stored now and then. */
-  #hasSettled = false
-  #storedAt = 0
   #unlistedMs = 0
   /** The batch of the ledger that is stored, and may be sent. */
   #storedBatch: Batch | undefined
   #isReporting = false
-  /** Clicks are counted and confirmed after the next write. */
-  #afterWrite: (() => void)[] = []
 
   constructor(entity: EntityContext, parts: CampaignEntityParts, context: ActorContext<Message>) {
     this.#id = entity.id
@@ -93,65 +141,42 @@ class CampaignOwner {
 
   handle(stored: Stored, message: Message): Next {
     const entry = this.#parts.catalog.campaign(this.#id)
-    if (message.type === 'Tick') {
-      this.#unlistedMs = entry === undefined ? this.#unlistedMs + TICK_MS : 0
-      if (this.#unlistedMs >= LINGER_MS && this.#campaign?.ledger.isEmpty !== false)
-        this.#entity.passivate()
-    }
-    // Without a configuration nothing can be answered yet: who asks will ask again.
+    if (message.type === 'Tick') this.#passivateIfUnlisted(entry !== undefined)
+    // Until this node has the campaign's configuration, it cannot reply. Senders repeat their requests.
     const campaign = (this.#campaign ??= this.#begin(stored))
     if (campaign === undefined) return 'replyTo' in message ? Effect.unhandled : Effect.none
-    if (campaign.configure(entry)) this.#isDue = true
-    const { budget } = campaign
+    if (campaign.configure(entry)) this.#writes.soon()
     switch (message.type) {
-      case 'RequestLease': {
-        const { request, replyTo } = message
-        const { leastMicros, wantMicros, servingNodes } = request
-        if (![leastMicros, wantMicros, servingNodes].every(isAmount)) return Effect.unhandled
-        const bidMicros = impressionMicros(campaign.cpmMicrosAt(this.#scenarioNow()))
-        const most = Math.max(
-          leastMicros,
-          20 * bidMicros,
-          Math.floor(budget.budgetMicros * LEASE_SHARE_MAX),
-        )
-        const outcome = budget.grantLease(
-          request.isReserve ? request : { ...request, wantMicros: Math.min(wantMicros, most) },
-          this.#now(),
-        )
-        return this.#settle(campaign, outcome, (answer) => replyTo.tell(this.#answer(answer)))
-      }
+      case 'CampaignBidRequest':
+        return Effect.reply(message.replyTo, campaign.bid(message, this.#scenarioNow()))
+      case 'RequestLease':
+        return this.#grantLease(campaign, message.request, message.replyTo)
       case 'ReportLease': {
         const { report, replyTo } = message
         if (!isMoney(report.spentMicros)) return Effect.unhandled
-        const outcome = budget.settleLease(report)
         // The node would mistake a late reply to an interim report for that to its final one.
-        return this.#settle(campaign, outcome, (answer) => {
-          if (report.isFinal) replyTo.tell(this.#answer(answer))
-        })
-      }
-      case 'CampaignBidRequest':
-        return Effect.reply(message.replyTo, campaign.bid(message, this.#scenarioNow()))
-      case 'GetSpendInfo':
-        return Effect.reply(message.replyTo, campaign.spendInfo())
-      case 'RecordClick': {
-        const isFirst = campaign.click(
-          message.requestId,
-          message.creativeId,
-          message.siteId ?? '',
-          this.#now(),
+        return this.#reply(
+          campaign,
+          campaign.budget.settleLease(report),
+          report.isFinal ? replyTo : undefined,
         )
-        this.#isDue = true
-        this.#afterWrite.push(() => {
-          if (isFirst) this.#parts.countClick(message.creativeId)
-          message.replyTo.tell('Recorded')
+      }
+      case 'RecordClick': {
+        const { requestId, creativeId, siteId = '', replyTo } = message
+        const isFirst = campaign.click(requestId, creativeId, siteId, this.#now())
+        this.#writes.soon(() => {
+          if (isFirst) this.#parts.countClick(creativeId)
+          replyTo.tell('Recorded')
         })
         return Effect.none
       }
+      case 'GetSpendInfo':
+        return Effect.reply(message.replyTo, campaign.spendInfo())
       case 'Reported':
         this.#isReporting = false
         if (message.number === undefined) return Effect.none
         campaign.ledger.confirmed(message.number)
-        this.#hasSettled ||= !campaign.ledger.isEmpty
+        if (!campaign.ledger.isEmpty) this.#writes.later()
         return Effect.none
       case 'Wake':
       case 'Tick':
@@ -162,7 +187,7 @@ class CampaignOwner {
     }
   }
 
-  /** Goes on where the last owner has stopped. Undefined as long as this node does not know the campaign. */
+  /** Continues from the stored state. Undefined while this node does not know the campaign. */
   #begin(stored: Stored): Campaign | undefined {
     const { catalog, clock } = this.#parts
     if (!(stored === null ? catalog.campaign(this.#id) : catalog.data)) return undefined
@@ -177,7 +202,25 @@ class CampaignOwner {
     return new Campaign(state, this.#now(), { ...defaultBudgetSettings, recoveryDelayMs })
   }
 
-  /** The clockwork: days roll, rights of dead nodes return, figures are published. */
+  #grantLease(campaign: Campaign, request: LeaseRequest, replyTo: ActorRef<LeaseAnswer>): Next {
+    const { budget } = campaign
+    const { leastMicros, servingNodes, isReserve } = request
+    if (![leastMicros, request.wantMicros, servingNodes].every(isAmount)) return Effect.unhandled
+    const bidMicros = impressionMicros(campaign.cpmMicrosAt(this.#scenarioNow()))
+    const most = Math.max(
+      leastMicros,
+      20 * bidMicros,
+      Math.floor(budget.budgetMicros * LEASE_SHARE_MAX),
+    )
+    const wantMicros = isReserve ? request.wantMicros : Math.min(request.wantMicros, most)
+    return this.#reply(
+      campaign,
+      budget.grantLease({ ...request, wantMicros }, this.#now()),
+      replyTo,
+    )
+  }
+
+  /** Charges the journal's spend, starts a new day, recovers the leases of lost nodes, and publishes the result. */
   #tick(campaign: Campaign): Next {
     const { budget } = campaign
     const scenarioNow = this.#scenarioNow()
@@ -188,7 +231,7 @@ class CampaignOwner {
         this.#parts.journal.spendOf(leaseId, known, !this.#parts.isMember(nodeId)),
       )
     )
-      this.#hasSettled = true
+      this.#writes.later()
     const isNewDay = budget.rollDay(Math.floor(scenarioNow / DAY_MS))
     const recovered = budget.recoverLeases(this.#now(), (nodeId) => this.#parts.isMember(nodeId))
     if (recovered.reply.leases > 0)
@@ -199,34 +242,36 @@ class CampaignOwner {
     const isStale = isNewDay || recovered.write !== 'None'
     const { maxCpmMicros } = this.#published ?? {}
     const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
-    const isLate = this.#hasSettled && this.#now() - this.#storedAt >= STORE_MS
-    if (this.#isDue || isStale || isRepriced || isLate) return this.#store(campaign)
+    if (this.#writes.isDue(this.#now()) || isStale || isRepriced) return this.#store(campaign)
     if (budget.spentMicros !== this.#published?.spentMicros)
       this.#publish(campaign.record(scenarioNow, this.#entity.epoch, ++this.#revision))
     return Effect.none
   }
 
-  /** Sends the answer when it may leave: at once, or when what it promises is stored. */
-  #settle<R>(campaign: Campaign, outcome: BudgetOutcome<R>, answer: (reply: R) => void): Next {
-    if (outcome.write === 'BeforeReply') return this.#store(campaign, () => answer(outcome.reply))
-    if (outcome.write === 'Later') this.#hasSettled = true
-    answer(outcome.reply)
+  /** Replies at once, or after the write of what the reply promises. */
+  #reply(
+    campaign: Campaign,
+    { write, reply: answer }: BudgetOutcome<LeaseAnswer['answer']>,
+    replyTo: ActorRef<LeaseAnswer> | undefined,
+  ): Next {
+    const send = (): void => replyTo?.tell({ type: 'LeaseAnswer', campaignId: this.#id, answer })
+    if (write === 'BeforeReply') {
+      this.#writes.soon(send)
+      return this.#store(campaign)
+    }
+    if (write === 'Later') this.#writes.later()
+    send()
     return Effect.none
   }
 
-  #store(campaign: Campaign, answer?: () => void): Next {
+  #store(campaign: Campaign): Next {
     const record = campaign.record(this.#scenarioNow(), this.#entity.epoch, ++this.#revision)
-    this.#isDue = false
-    this.#hasSettled = false
-    this.#storedAt = this.#now()
-    const waiting = this.#afterWrite
-    this.#afterWrite = []
+    const waiting = this.#writes.start(this.#now())
     const state = campaign.state(record.revision)
     return Effect.persist<Stored, Stored>(state, () => {
       this.#publish(record)
       this.#storedBatch = state.ledger?.batch
       this.#report(campaign)
-      answer?.()
       for (const then of waiting) then()
     })
   }
@@ -247,8 +292,10 @@ class CampaignOwner {
     this.#parts.publish(record)
   }
 
-  #answer(answer: LeaseAnswer['answer']): LeaseAnswer {
-    return { type: 'LeaseAnswer', campaignId: this.#id, answer }
+  #passivateIfUnlisted(isListed: boolean): void {
+    this.#unlistedMs = isListed ? 0 : this.#unlistedMs + TICK_MS
+    if (this.#unlistedMs >= LINGER_MS && this.#campaign?.ledger.isEmpty !== false)
+      this.#entity.passivate()
   }
 
   #now(): number {
@@ -265,8 +312,6 @@ function isAmount(amountMicros: number): boolean {
 }
 
 const TICK_MS = 500
-/** A disk is asked for no more than it has to be: while it writes, the node does nothing else. */
-const STORE_MS = 5_000
 /** How long the entity of a removed campaign stays, to settle its leases. */
 const LINGER_MS = 900_000
 /** A crash locks a lease until it is recovered, so each is a small share of the budget. */

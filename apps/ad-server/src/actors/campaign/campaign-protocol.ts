@@ -1,48 +1,15 @@
-import type { ActorRef } from 'troupe/actor'
-import type {
-  DaySpend,
-  LeaseReply,
-  LeaseReport,
-  LeaseRequest,
-  LeaseSettled,
-} from './budget-protocol.ts'
+import type { DaySpend, LeaseReply, LeaseSettled } from './budget-protocol.ts'
 import type { CampaignRecord } from './campaign-record.ts'
 
-/** What a campaign's entity understands. Everything here travels between nodes. */
-export type CampaignCommand =
-  /** A serving node asks for a block of spending rights. */
-  | {
-      readonly type: 'RequestLease'
-      readonly request: LeaseRequest
-      readonly replyTo: ActorRef<LeaseAnswer>
-    }
-  | {
-      readonly type: 'ReportLease'
-      readonly report: LeaseReport
-      readonly replyTo: ActorRef<LeaseAnswer>
-    }
-  | {
-      readonly type: 'CampaignBidRequest'
-      readonly site: string
-      readonly categories: readonly string[]
-      /** The lowest floor that may apply; each slot's own is checked by the auction. */
-      readonly floorMicros: number
-      /** Sizes of slots, `300x250`: only creatives that fit one are of use. */
-      readonly sizes: readonly string[]
-      readonly replyTo: ActorRef<CampaignBidResponse>
-    }
-  | { readonly type: 'GetSpendInfo'; readonly replyTo: ActorRef<SpendInfo> }
-  /** Counts a click once, whichever nodes receive it. */
-  | {
-      readonly type: 'RecordClick'
-      readonly requestId: string
-      readonly creativeId: string
-      /** Absent for an ad that a node on release 0.2.0 served. */
-      readonly siteId?: string | undefined
-      readonly replyTo: ActorRef<'Recorded'>
-    }
-  /** Starts the entity if it is not running, and has it look at its configuration. */
-  | { readonly type: 'Wake' }
+/** What an auctioneer asks a campaign to bid on. */
+export interface BidRequest {
+  readonly site: string
+  readonly categories: readonly string[]
+  /** The lowest floor that may apply; each slot's own is checked by the auction. */
+  readonly floorMicros: number
+  /** Sizes of slots, `300x250`: only creatives that fit one are of use. */
+  readonly sizes: readonly string[]
+}
 
 /** Says which campaign an answer is from: one address of a node hears all of them. */
 export interface LeaseAnswer {

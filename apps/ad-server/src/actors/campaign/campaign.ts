@@ -6,7 +6,7 @@ import { impressionMicros } from '../../money.ts'
 import { Ledger, ledgerOf, type LedgerState } from './ledger.ts'
 import type { Source } from '../../admin/report/report-entity.ts'
 import type { CampaignData } from '../../admin/catalog/catalog-data.ts'
-import type { CampaignBidResponse, CampaignCommand, SpendInfo } from './campaign-protocol.ts'
+import type { BidRequest, CampaignBidResponse, SpendInfo } from './campaign-protocol.ts'
 import { type CampaignRecord, targets } from './campaign-record.ts'
 
 /** The stored part of a campaign. Its configuration is in the catalog. */
@@ -109,12 +109,7 @@ export class Campaign {
 
   /** A campaign bids its maximum for each category that it targets. */
   bid(
-    {
-      site,
-      categories,
-      sizes,
-      floorMicros,
-    }: Extract<CampaignCommand, { type: 'CampaignBidRequest' }>,
+    { site, categories, sizes, floorMicros }: BidRequest,
     scenarioMs: number,
   ): CampaignBidResponse {
     const config = this.#config

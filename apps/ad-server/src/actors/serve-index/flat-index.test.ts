@@ -1,9 +1,8 @@
 import { describe, expect, it } from 'vitest'
 import { FlatIndex } from './flat-index.ts'
-import { bucketOf, mapKey } from './serve-index.ts'
 import type { ServeView } from './serve-view.ts'
 
-function view(creativeId: string, expiresAtMs: number = 1_000): ServeView {
+function view(creativeId: string): ServeView {
   return {
     creativeId,
     campaignId: 'shoes|spring',
@@ -19,101 +18,67 @@ function view(creativeId: string, expiresAtMs: number = 1_000): ServeView {
     categoryScore: 0.5,
     ctrStats: { impressions: 0, clicks: 0 },
     landingUrl: '/l',
-    expiresAtMs,
+    expiresAtMs: 1_000,
     version: 1,
   }
 }
 
-function keyOf(creativeId: string, namespace: string = 's|top'): string {
-  return mapKey(namespace, bucketOf(creativeId))
-}
-
 function indexWith(...views: readonly ServeView[]): FlatIndex {
   const index = new FlatIndex()
-  for (const each of views) index.apply(keyOf(each.creativeId), [each], [])
+  for (const each of views) index.set('s|top', each.creativeId, each)
   return index
 }
 
-function idsIn(index: FlatIndex, now: number = 0): string[] {
-  return index.read('s', 'top', now).map((each) => each.creativeId)
-}
-
 describe('FlatIndex', () => {
-  it('gathers the buckets of a slot under one key', () => {
-    const index = indexWith(view('creative-1'), view('creative-2'))
+  it('gathers the views of a slot in one array', () => {
+    const index = indexWith(view('a'), view('b'))
 
-    expect(idsIn(index)).toEqual(['creative-1', 'creative-2'])
-    expect([index.size, index.slots]).toEqual([2, 1])
+    expect(index.read('s', 'top')).toEqual([view('a'), view('b')])
+    expect(index.size).toBe(2)
   })
 
   it('replaces a view by the newer one of the same creative', () => {
-    const index = indexWith(view('a'), { ...view('a'), cpmMicros: 3_000_000 })
+    const index = indexWith(view('a'), view('b'), { ...view('a'), cpmMicros: 3_000_000 })
 
-    expect(index.read('s', 'top', 0)).toMatchObject([{ cpmMicros: 3_000_000 }])
+    expect(index.read('s', 'top')).toMatchObject([{ cpmMicros: 3_000_000 }, view('b')])
   })
 
-  it('shows nothing at or after its expiry, swept or not', () => {
-    const index = indexWith(view('a', 100), view('b', 200))
+  it("replaces a slot's array exactly when the slot changes", () => {
+    const a = view('a')
+    const index = indexWith(a)
+    const before = index.read('s', 'top')
 
-    expect([idsIn(index, 99), idsIn(index, 100), idsIn(index, 200)]).toEqual([
-      ['a', 'b'],
-      ['b'],
-      [],
-    ])
-    expect([index.size, index.slots]).toEqual([0, 0])
-  })
+    index.set('s|top', 'a', a)
+    index.set('s|top', 'unknown', undefined)
+    expect(index.read('s', 'top')).toBe(before)
 
-  it('notices a view that was made to expire earlier', () => {
-    const index = indexWith(view('a', 1_000))
-    index.apply(keyOf('a'), [view('a', 50)], [])
-
-    expect(idsIn(index, 50)).toEqual([])
+    index.set('s|top', 'b', view('b'))
+    expect([before.length, index.read('s', 'top').length]).toEqual([1, 2])
   })
 
   it('forgets a slot with its last view', () => {
     const index = indexWith(view('a'))
-    index.apply(keyOf('a'), [], ['a', 'unknown'])
+    index.set('s|top', 'a', undefined)
 
-    expect([index.size, index.slots]).toEqual([0, 0])
-  })
-
-  it('takes the whole content of one bucket and leaves the other buckets', () => {
-    const index = indexWith(view('creative-1'), view('creative-2'))
-    index.replace(keyOf('creative-1'), [])
-
-    expect(idsIn(index)).toEqual(['creative-2'])
+    expect([index.size, index.namespaces()]).toEqual([0, []])
   })
 
   it('keeps the slots of sites apart', () => {
     const index = indexWith(view('a'))
-    index.apply(keyOf('a', 's|bottom'), [view('a')], [])
-    index.apply(keyOf('a', 's2|top'), [view('a')], [])
+    index.set('s|bottom', 'a', view('a'))
+    index.set('s2|top', 'a', view('a'))
 
-    expect([...index.namespacesOf('s')]).toEqual(['s|top', 's|bottom'])
+    expect(index.namespaces('s')).toEqual(['s|top', 's|bottom'])
+    expect(index.namespaces()).toHaveLength(3)
   })
 
-  it('knows which campaigns have views on a site', () => {
-    const index = indexWith(view('a'), view('b', 50))
-    index.apply(keyOf('c'), [{ ...view('c'), campaignId: 'hats|fall' }], [])
-    expect([...index.campaignsOf('s')]).toEqual([
-      ['shoes|spring', 2],
-      ['hats|fall', 1],
-    ])
+  it('counts the views of each campaign', () => {
+    const index = indexWith(view('a'), view('b'), { ...view('c'), campaignId: 'hats|fall' })
+    expect(Object.fromEntries(index.campaigns)).toEqual({ 'shoes|spring': 2, 'hats|fall': 1 })
 
-    index.read('s', 'top', 50)
-    index.apply(keyOf('a'), [{ ...view('a'), campaignId: 'hats|fall' }], [])
-    expect([...index.campaignsOf('s')]).toEqual([['hats|fall', 2]])
-    index.apply(keyOf('a'), [], ['a'])
-    index.apply(keyOf('c'), [], ['c'])
+    index.set('s|top', 'b', undefined)
+    index.set('s|top', 'a', { ...view('a'), campaignId: 'hats|fall' })
 
-    expect(index.campaignsOf('s').size).toBe(0)
-  })
-
-  it('leaves keys of others alone', () => {
-    const index = new FlatIndex()
-
-    expect(index.apply('campaigns', [view('a')], [])).toBe(false)
-    expect(index.replace('campaigns', [view('a')])).toBe(false)
-    expect(index.size).toBe(0)
+    expect(Object.fromEntries(index.campaigns)).toEqual({ 'hats|fall': 2 })
   })
 })

@@ -10,7 +10,7 @@ import {
   planRemove,
   planSweep,
   planUpdateCpm,
-  siteOf,
+  placeOf,
   VersionClock,
 } from './serve-index.ts'
 import type { Candidate, ServeView } from './serve-view.ts'
@@ -72,7 +72,7 @@ describe('keys', () => {
       namespace: 'site-123|slot-banner-top',
       bucket: 7,
     })
-    expect(siteOf('site-123|slot-banner-top')).toBe('site-123')
+    expect(placeOf('site-123|slot-banner-top')).toEqual(['site-123', 'slot-banner-top'])
   })
 
   it.each([

@@ -43,7 +43,7 @@ export interface PutOptions {
   /** From a `VersionClock`. */
   readonly version: number
   /** Plans for this bucket alone, which `current` then has to hold; without it for all. */
-  readonly bucket?: number
+  readonly bucket?: number | undefined
   /** Creatives to keep although the auction did not name them. */
   readonly keepCreativeIds?: ReadonlySet<string>
 }
@@ -52,8 +52,9 @@ export function namespaceOf(site: string, slot: string): string {
   return `${site}|${slot}`
 }
 
-export function siteOf(namespace: string): string {
-  return namespace.slice(0, namespace.indexOf('|'))
+export function placeOf(namespace: string): [site: string, slot: string] {
+  const bar = namespace.indexOf('|')
+  return [namespace.slice(0, bar), namespace.slice(bar + 1)]
 }
 
 /** Key of the replicated map of one bucket: `site-123|slot-banner-top|bucket-7`. */

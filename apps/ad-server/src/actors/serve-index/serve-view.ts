@@ -24,9 +24,7 @@ export interface Candidate {
   readonly floorMicros: number
   /** How well the page fits the category, 0 to 1: the first guess of a creative nobody has seen. */
   readonly categoryScore: number
-
   readonly landingUrl: string
-
   /** Counts when the auction ran. Counts a node has itself are fresher and win. */
   readonly ctrStats: CreativeCounts
 }

@@ -1,5 +1,5 @@
 import { gunzipSync } from 'node:zlib'
-import { type Client, UserError } from 'troupe'
+import { type CallOptions, type Client, UserError } from 'troupe'
 import type { CatalogData } from './catalog-data.ts'
 import { type catalogEntity, type Head, type Imported, keysOf } from './catalog-entity.ts'
 import { removedItems, validated } from './changes.ts'
@@ -7,6 +7,7 @@ import { isOldOwner, refuseUntilUpgraded } from './mixed-cluster.ts'
 import { fromParts, type Part, toParts } from './parts.ts'
 
 export type CatalogClient = Client<{ catalog: typeof catalogEntity }>['catalog']
+type CatalogRef = (options: CallOptions) => ReturnType<CatalogClient>
 
 export interface Version {
   readonly head: Head
@@ -31,7 +32,7 @@ export type Editor = (
 /** Reads and writes whole catalogs through the catalog entity, and keeps the latest one that it has seen. */
 export class CatalogStore {
   latest: Version | undefined
-  readonly #client: CatalogClient
+  readonly #ref: CatalogRef
   readonly #clock: { monotonicMs(): number }
   readonly #onNewer: (version: Version) => void
   #parts = new Map<string, Part>()
@@ -39,11 +40,11 @@ export class CatalogStore {
   #writes = 0
 
   constructor(
-    client: CatalogClient,
+    ref: CatalogRef,
     clock: { monotonicMs(): number },
     onNewer: (version: Version) => void,
   ) {
-    this.#client = client
+    this.#ref = ref
     this.#clock = clock
     this.#onNewer = onNewer
   }
@@ -166,7 +167,7 @@ export class CatalogStore {
 
   #entity(deadline: number): ReturnType<CatalogClient> {
     const timeout = Math.floor(deadline - this.#clock.monotonicMs())
-    if (timeout > 0) return this.#client('main', { timeout })
+    if (timeout > 0) return this.#ref({ timeout })
     throw new UserError(
       'UNCONFIRMED',
       'the catalog was busy or its store was slow, so nothing was changed; retry later',

@@ -1,8 +1,10 @@
 import { isDeepStrictEqual } from 'node:util'
-import type { ActorRef, ActorSystem } from 'troupe/actor'
+import { refOf } from 'troupe'
+import type { ActorSystem } from 'troupe/actor'
 import { keepRunning } from '../../keep-running.ts'
 import type { CatalogData } from './catalog-data.ts'
-import type { RemoveReply, ServeIndexCommand } from '../../actors/serve-index/serve-index-actor.ts'
+import { ServeIndex } from '../../actors/serve-index/serve-index-actor.ts'
+import { catalogEntity } from './catalog-entity.ts'
 import { type CatalogClient, CatalogStore, type Editor } from './catalog-store.ts'
 import { applyChange, type Change, hasItem, itemOf } from './changes.ts'
 import { fileTakedownsOf, importEdit } from './imports.ts'
@@ -13,7 +15,6 @@ import type { Takedowns } from './takedowns.ts'
 interface SyncedNode {
   readonly name: string
   readonly system: ActorSystem
-  readonly index: ActorRef<ServeIndexCommand>
   readonly takedowns: Takedowns
   readonly copies: NodeCopies
   load(data: CatalogData): void
@@ -24,25 +25,30 @@ export class CatalogSync {
   readonly #node: SyncedNode
   readonly #store: CatalogStore
 
-  constructor(node: SyncedNode, client: CatalogClient) {
-    const { system, takedowns } = node
-    const store = new CatalogStore(client, system.platform.clock, ({ head }) => {
-      takedowns.stored(head.takedowns)
-      load()
-    })
-    const load = (): void => store.latest && node.load(takedowns.appliedTo(store.latest.catalog))
+  constructor(node: SyncedNode) {
     this.#node = node
-    this.#store = store
-    takedowns.follow(load)
+    this.#store = new CatalogStore(
+      (options) => refOf(node, catalogEntity, 'main', options),
+      node.system.platform.clock,
+      ({ head }) => {
+        node.takedowns.stored(head.takedowns)
+        this.#load()
+      },
+    )
+  }
 
+  /** Starts to follow the stored catalog and the takedowns. */
+  follow(client: CatalogClient): void {
+    const [{ system, takedowns, copies }, store] = [this.#node, this.#store]
+    takedowns.follow(() => this.#load())
     // A watch yields the current revision and then each newer one, and lasts through failovers.
     keepRunning(system, 'follow-the-catalog', async () => {
       for await (const revision of client.watch('main').revision())
         if (revision > store.revision) await store.read(60_000)
     })
     keepRunning(system, 'store-the-takedowns', () => this.#storeTakedowns(CALL_MS))
-    keepRunning(system, 'announce-the-revision', () => node.copies.announce(store.revision))
-    followOldOwner(system, node.copies, store)
+    keepRunning(system, 'announce-the-revision', () => copies.announce(store.revision))
+    followOldOwner(system, copies, store)
   }
 
   /** Loads the catalog when the node starts, with the changes of its file. */
@@ -83,16 +89,19 @@ export class CatalogSync {
 
   /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes has stopped serving it. */
   async takeDown(takedown: Change): Promise<void> {
-    const { index, takedowns } = this.#node
     // Only an item that this node does not know yet has to wait for the catalog entity.
     if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
     itemOf(this.#store.catalog, takedown)
-    // The first write is the fence that stops the ads. The second clears them out of the index.
-    await Promise.all([
-      takedowns.add(takedown),
-      index.ask<RemoveReply>((replyTo) => ({ type: 'Remove', scope: {}, replyTo }), ASK),
-    ])
+    // The takedown is the fence that stops the ads, so the reply need not wait until they have left the index.
+    const confirmed = this.#node.takedowns.add(takedown)
+    refOf(this.#node, ServeIndex).tell({ type: 'Remove', scope: {} })
+    await confirmed
     await this.#storeTakedowns(1_000).catch(() => {})
+  }
+
+  #load(): void {
+    const { latest } = this.#store
+    if (latest !== undefined) this.#node.load(this.#node.takedowns.appliedTo(latest.catalog))
   }
 
   async #storeTakedowns(timeoutMs: number): Promise<void> {
@@ -115,7 +124,6 @@ export class CatalogSync {
 }
 
 const CALL_MS = 10_000
-const ASK = { timeoutMs: CALL_MS }
 const START_MS = 120_000
 const TAKEDOWN_KEPT =
   'the catalog file lists an item that stays paused or removed; to undo that takedown, use POST /v1/admin/catalog/reload'

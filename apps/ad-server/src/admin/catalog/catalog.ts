@@ -8,7 +8,7 @@ import type {
   SlotData,
 } from './catalog-data.ts'
 import { fnv1a32 } from '../../actors/serve-index/fnv-1a.ts'
-import type { Candidate } from '../../actors/serve-index/serve-view.ts'
+import type { Candidate, ServeView } from '../../actors/serve-index/serve-view.ts'
 import { validated } from './changes.ts'
 
 export interface CatalogCampaign {
@@ -17,8 +17,15 @@ export interface CatalogCampaign {
   readonly hash: number
 }
 
+/** What the auctions of one site depend on. `site` is undefined if the catalog lacks it. */
+export interface CatalogHashes {
+  readonly site: number | undefined
+  readonly campaigns: number
+}
+
 interface SiteEntry {
   readonly site: SiteData
+  readonly hash: number
   readonly slots: ReadonlyMap<string, Place>
 }
 
@@ -39,8 +46,8 @@ export class Catalog {
     { entityId: string; campaign: CampaignData; creative: CreativeData }
   >()
   readonly #sites = new Map<string, SiteEntry>()
-  /** The serve path checks each candidate once for each version of the catalog. */
-  #verdicts = new WeakMap<Candidate, boolean>()
+  #campaignsHash = 0
+  #allowed = new WeakMap<readonly ServeView[], readonly ServeView[]>()
 
   /** Empty until the first load. */
   get current(): CatalogData {
@@ -71,18 +78,25 @@ export class Catalog {
     return this.#sites.get(siteId)?.slots.get(slotId)
   }
 
-  /** The takedown fence: whether a candidate of this slot may still be shown, whatever the index holds. */
-  allows(siteId: string, slotId: string, view: Candidate): boolean {
-    let verdict = this.#verdicts.get(view)
-    if (verdict === undefined)
-      this.#verdicts.set(view, (verdict = this.#check(siteId, slotId, view)))
-    return verdict
+  hashesOf(siteId: string): CatalogHashes {
+    return { site: this.#sites.get(siteId)?.hash, campaigns: this.#campaignsHash }
+  }
+
+  /** The views of a slot that `allows` admits. The result is cached until the slot or the catalog changes. */
+  allowedOf(siteId: string, slotId: string, views: readonly ServeView[]): readonly ServeView[] {
+    let allowed = this.#allowed.get(views)
+    if (allowed === undefined)
+      this.#allowed.set(
+        views,
+        (allowed = views.filter((view) => this.allows(siteId, slotId, view))),
+      )
+    return allowed
   }
 
   /** Replaces everything with a validated catalog, and calls the listeners. */
   load(data: CatalogData): void {
     this.data = data
-    this.#verdicts = new WeakMap()
+    this.#allowed = new WeakMap()
     for (const map of [this.#campaigns, this.#creatives, this.#sites]) map.clear()
     for (const campaign of data.campaigns) {
       const entityId = campaignEntityId(campaign.advertiserId, campaign.campaignId)
@@ -90,6 +104,7 @@ export class Catalog {
       for (const creative of campaign.creatives)
         this.#creatives.set(creative.creativeId, { entityId, campaign, creative })
     }
+    this.#campaignsHash = fnv1a32(Array.from(this.#campaigns.values(), ({ hash }) => hash).join())
     for (const site of data.sites) {
       const slots = site.pages.flatMap((page) =>
         page.slots.map(
@@ -100,7 +115,11 @@ export class Catalog {
             ] as const,
         ),
       )
-      this.#sites.set(site.siteId, { site, slots: new Map(slots) })
+      this.#sites.set(site.siteId, {
+        site,
+        hash: fnv1a32(JSON.stringify(site)),
+        slots: new Map(slots),
+      })
     }
     for (const listener of this.#listeners) listener()
   }
@@ -111,7 +130,8 @@ export class Catalog {
     return () => void this.#listeners.delete(listener)
   }
 
-  #check(siteId: string, slotId: string, view: Candidate): boolean {
+  /** The takedown fence: whether a candidate of this slot may still be shown, whatever the index holds. */
+  allows(siteId: string, slotId: string, view: Candidate): boolean {
     const ad = this.#creatives.get(view.creativeId)
     const place = this.slot(siteId, slotId)
     if (ad?.entityId !== view.campaignId || place === undefined) return false

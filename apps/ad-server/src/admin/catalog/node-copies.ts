@@ -1,14 +1,12 @@
 import type { Cluster } from 'troupe/cluster'
 import { type DistributedData, LWWMapKey } from 'troupe/replicator'
 import type { FlatIndex } from '../../actors/serve-index/flat-index.ts'
-import type { Catalog } from './catalog.ts'
 import type { Takedowns } from './takedowns.ts'
 
 interface CopyingNode {
   readonly name: string
   readonly cluster: Cluster
   readonly data: DistributedData
-  readonly catalog: Catalog
   readonly flat: FlatIndex
   readonly takedowns: Takedowns
   readonly isReady: boolean
@@ -50,13 +48,11 @@ export class NodeCopies {
 
   /** Also forgets the takedowns that every member has in its stored catalog. */
   async announce(revision: number): Promise<void> {
-    const { name, catalog, cluster, data, flat, takedowns, isReady } = this.#node
+    const { name, cluster, data, flat, takedowns, isReady } = this.#node
     if (!isReady) return
     const current = this.list().filter((copy) => copy.revision >= revision)
     if (current.length === cluster.state.members.length) takedowns.forgetStored()
-    const entries: Record<string, number> = {}
-    for (const site of catalog.siteIds)
-      for (const [id, count] of flat.campaignsOf(site)) entries[id] = (entries[id] ?? 0) + count
+    const entries = Object.fromEntries(flat.campaigns)
     const copy = { name, revision, pendingTakedowns: takedowns.pending.size, entries }
     const { uid } = cluster.self
     const text = JSON.stringify(copy)

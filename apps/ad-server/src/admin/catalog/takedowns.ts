@@ -1,14 +1,8 @@
 import { UserError } from 'troupe'
-import { type ActorSystem, retry } from 'troupe/actor'
-import {
-  type DistributedData,
-  LWWMapKey,
-  readMajority,
-  writeLocal,
-  writeMajority,
-} from 'troupe/replicator'
+import type { ActorSystem } from 'troupe/actor'
+import { type DistributedData, LWWMapKey, readMajority, writeLocal } from 'troupe/replicator'
 import type { CatalogData } from './catalog-data.ts'
-import { defaultRemoveRetrySettings } from '../../actors/serve-index/remove-retry.ts'
+import { withMajority } from '../../actors/serve-index/majority.ts'
 import { applyTakedown, type Change } from './changes.ts'
 
 /** Durable, so that takedowns outlive a downed node. */
@@ -41,7 +35,6 @@ export class Takedowns {
   add(takedown: Change): Promise<void> {
     if (this.pending.size >= PENDING_MAX)
       throw new UserError('BUSY', `${PENDING_MAX} takedowns are waiting for the store; retry later`)
-    const { timeoutMs, retriesMax, pauseMs } = defaultRemoveRetrySettings
     const id = this.#system.platform.random.id()
     this.pending.set(id, takedown)
     this.#onAdded()
@@ -50,16 +43,10 @@ export class Takedowns {
       'UpdateSuccess'
     // A local write needs only the store, which tells the two causes of a failure apart.
     let isStored = false
-    const write = async (): Promise<void> => {
+    return withMajority(this.#system, async (majority) => {
       if (!isStored) void put(writeLocal).then((isDone) => (isStored ||= isDone))
-      if (!(await put(writeMajority({ timeoutMs }))))
+      if (!(await put(majority)))
         throw new UserError('UNCONFIRMED', isStored ? NO_MAJORITY : NO_STORE)
-    }
-    return retry(this.#system, write, {
-      attempts: 1 + retriesMax,
-      minMs: pauseMs,
-      maxMs: pauseMs,
-      randomFactor: 0,
     })
   }
 

@@ -2,7 +2,8 @@ import { Behaviors, type ActorContext, type ActorRef, type Behavior } from 'trou
 import type { LeaseEffect, Leases } from './lease.ts'
 import type { SpendJournal } from './spend-journal.ts'
 import type { CampaignChange, CampaignDirectory } from '../../actors/campaign/campaign-directory.ts'
-import type { CampaignCommand, LeaseAnswer } from '../../actors/campaign/campaign-protocol.ts'
+import type { CampaignCommand } from '../../actors/campaign/campaign-entity.ts'
+import type { LeaseAnswer } from '../../actors/campaign/campaign-protocol.ts'
 import { impressionMicros } from '../../money.ts'
 
 /** What the purse of this node needs from outside. */

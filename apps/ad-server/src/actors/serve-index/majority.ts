@@ -1,0 +1,17 @@
+import { type ActorSystem, retry } from 'troupe/actor'
+import { type WriteConsistency, writeMajority } from 'troupe/replicator'
+
+/** The attempts of a removal. With their timeouts and pauses, they take at most 5.8 s. */
+export const REMOVE_ATTEMPTS = 6
+
+/** Repeats a WriteMajority while `write` rejects. Every attempt takes effect on the nodes that it reaches. */
+export function withMajority(
+  system: ActorSystem,
+  write: (consistency: WriteConsistency) => Promise<void>,
+): Promise<void> {
+  const pauses = { minMs: 200, maxMs: 200, randomFactor: 0 }
+  return retry(system, () => write(writeMajority({ timeoutMs: 800 })), {
+    attempts: REMOVE_ATTEMPTS,
+    ...pauses,
+  })
+}
