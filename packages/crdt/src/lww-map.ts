@@ -54,14 +54,15 @@ export class LWWMap<K extends string, V>
   static readonly typeName = 'LWWMap'
   readonly #replica: Replica
   readonly #live = new Map<K, Entry<K, V>>()
-  readonly #removed = new Map<K, Entry<K, V>>()
-  protected readonly index: ChangeIndex<Entry<K, V>> = new ChangeIndex(
+  /** Made at the first removal: an app can have hundreds of thousands of small maps. */
+  #removed: Map<K, Entry<K, V>> | undefined
+  protected readonly index: ChangeIndex<Entry<K, V>> = new ChangeIndex<Entry<K, V>>(
     (entry, hash) => {
       if (entry.isRemoved && entry.stamp.wallMs < this.#comparedSinceWallMs) return false
       hashStamped(entry, hash.text(entry.key))
       return true
     },
-    ({ key }) => key,
+    keyOf,
   )
   #comparedSinceWallMs = 0
 
@@ -87,11 +88,11 @@ export class LWWMap<K extends string, V>
 
   /** Removals that are remembered. */
   get tombstones(): number {
-    return this.#removed.size
+    return this.#removed?.size ?? 0
   }
 
   renewRemovals(): void {
-    for (const entry of this.#removed.values()) this.index.touch(entry)
+    for (const entry of this.#removed?.values() ?? []) this.index.touch(entry)
   }
 
   get(key: K): V | undefined {
@@ -138,9 +139,9 @@ export class LWWMap<K extends string, V>
    */
   forgetTombstones(olderThanWallMs: number): number {
     let forgotten = 0
-    for (const entry of this.#removed.values()) {
+    for (const entry of this.#removed?.values() ?? []) {
       if (entry.stamp.wallMs >= olderThanWallMs) continue
-      this.#removed.delete(entry.key)
+      this.#removed?.delete(entry.key)
       this.index.drop(entry)
       forgotten++
     }
@@ -150,7 +151,7 @@ export class LWWMap<K extends string, V>
   compareRemovalsSince(wallMs: number): void {
     const before = this.#comparedSinceWallMs
     this.#comparedSinceWallMs = wallMs
-    for (const entry of this.#removed.values()) {
+    for (const entry of this.#removed?.values() ?? []) {
       const at = entry.stamp.wallMs
       if (at < before !== at < wallMs) this.index.recount(entry)
     }
@@ -167,7 +168,7 @@ export class LWWMap<K extends string, V>
 
   writeState(writer: ByteWriter): void {
     const stamps = new StampWriter()
-    const entries = [...this.#live.values(), ...this.#removed.values()]
+    const entries = [...this.#live.values(), ...(this.#removed?.values() ?? [])]
     for (const entry of entries.sort((a, b) => (a.key < b.key ? -1 : 1))) {
       writeEntry(writer, stamps, entry)
     }
@@ -213,7 +214,7 @@ export class LWWMap<K extends string, V>
 
   includes(other: LWWMap<K, V>): boolean {
     for (const entries of [other.#live, other.#removed]) {
-      for (const theirs of entries.values()) {
+      for (const theirs of entries?.values() ?? []) {
         const mine = this.#find(theirs.key)
         if (mine === undefined || isLater(theirs, mine)) return false
       }
@@ -237,7 +238,7 @@ export class LWWMap<K extends string, V>
   }
 
   #find(key: K): Entry<K, V> | undefined {
-    return this.#live.get(key) ?? (this.#removed.size > 0 ? this.#removed.get(key) : undefined)
+    return this.#live.get(key) ?? this.#removed?.get(key)
   }
 
   #write(known: Entry<K, V> | undefined, key: K, value: V | undefined, isRemoved: boolean): void {
@@ -247,7 +248,7 @@ export class LWWMap<K extends string, V>
   }
 
   #insert(entry: Entry<K, V>): void {
-    const entries = entry.isRemoved ? this.#removed : this.#live
+    const entries = entry.isRemoved ? (this.#removed ??= new Map()) : this.#live
     entries.set(entry.key, entry)
     this.index.touch(entry)
     entry.addedAt = entry.change
@@ -255,7 +256,8 @@ export class LWWMap<K extends string, V>
 
   #overwrite(entry: Entry<K, V>, value: V | undefined, isRemoved: boolean, stamp: Stamp): void {
     if (entry.isRemoved !== isRemoved) {
-      const [from, to] = isRemoved ? [this.#live, this.#removed] : [this.#removed, this.#live]
+      const removed = (this.#removed ??= new Map())
+      const [from, to] = isRemoved ? [this.#live, removed] : [removed, this.#live]
       from.delete(entry.key)
       to.set(entry.key, entry)
     }
@@ -303,6 +305,10 @@ class Entry<K, V> implements StampedEntry, Tracked<Entry<K, V>> {
     this.#counter = counter
     this.#replica = replica
   }
+}
+
+function keyOf({ key }: { readonly key: string }): string {
+  return key
 }
 
 function writeEntry<K extends string, V>(

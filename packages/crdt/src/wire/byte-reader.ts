@@ -73,6 +73,24 @@ export class ByteReader {
     const length = this.#length(maxBytes)
     const start = this.#position
     this.#position += length
+    if (length > SHARED_TEXT) return this.#text(start, length)
+    const bytes = this.#bytes
+    let hash = length
+    for (let i = 0; i < length; i++)
+      hash = Math.imul(hash ^ (bytes[start + i] as number), 0x01000193)
+    const place = Math.imul(hash, 0x85ebca6b) >>> (32 - RECENT_BITS)
+    const known = recent[place] as string
+    let same = 0
+    if (known.length === length)
+      while (same < length && known.charCodeAt(same) === bytes[start + same]) same++
+    if (same === known.length && same === length) return known
+    const text = this.#text(start, length)
+    // Only in ASCII is each character one byte.
+    if (text.length === length) recent[place] = text
+    return text
+  }
+
+  #text(start: number, length: number): string {
     if (length <= SHORT_TEXT) {
       const text = this.#shortAscii(start, length)
       if (text !== undefined) return text
@@ -166,4 +184,9 @@ const cutOff = () => malformed('unexpected end of data')
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 /** Below it this beats the text decoder. */
 const SHORT_TEXT = 40
+/** Strings of up to this many bytes are shared through `recent`. */
+const SHARED_TEXT = 128
+const RECENT_BITS = 13
+/** Recently read strings, by a hash of their bytes. Without it, a replica holds a copy of an id or URL for each use. */
+const recent: string[] = Array.from({ length: 1 << RECENT_BITS }, () => '')
 const UINT_BYTES_MAX = 8

@@ -182,3 +182,13 @@ describe('a schema', () => {
     expect(encode(uint(), 7)).toEqual(Uint8Array.of(7))
   })
 })
+
+it('reads each string right, whichever strings were read before', () => {
+  const codec = string({ maxBytes: 1_000 })
+  // More strings of one length than the reader shares. The characters of 'Ã©' equal the UTF-8 bytes of 'é'.
+  const texts = Array.from({ length: 20_000 }, (_, i) => `id-${10_000 + i}`).concat('', 'Ã©', 'é')
+
+  const read = [...texts, ...texts].map((text) => decode(codec, encode(codec, text)))
+
+  expect(read.join()).toBe([...texts, ...texts].join())
+})
