@@ -136,7 +136,8 @@ class Run {
         config.adminToken || process.env['AD_ADMIN_TOKEN']
           ? `Admin API: ${page.url}v1/admin/openapi.json`
           : `Admin token: ${this.#adminToken} (sign in at ${page.url}#token=${this.#adminToken})`
-      display.prepared(drive, page.url, access)
+      const auctions = `Watch an auction: ${page.url}_troupe/#timeline?type=auctioneer&name=BidsCollected`
+      display.prepared(drive, page.url, `${auctions}\n${access}`)
       if (pagePort !== 0 && page.port !== pagePort)
         this.#notice(`port ${pagePort} is in use, so the page is at ${page.url}`)
       this.#show('starting')

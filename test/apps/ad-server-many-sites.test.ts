@@ -1,0 +1,119 @@
+/** How the auctions of many sites share a node. */
+import { refOf } from 'troupe'
+import { expect, it } from 'vitest'
+import { AuctioneerEntity } from '../../apps/ad-server/src/actors/auctioneer/auctioneer-entity.ts'
+import {
+  type RemoveReply,
+  ServeIndex,
+} from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
+import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
+import { AdCluster, campaignOf, scenarioOf } from './ad-server-cluster.ts'
+
+/** Site N has `pages[N]` pages with one slot each. The campaigns `shoes` and `hats` bid on all of them. */
+function catalogOf(pages: readonly number[]): CatalogData {
+  const catalog = scenarioOf(campaignOf('shoes'), campaignOf('hats'))
+  const site = catalog.sites[0]!
+  const page = site.pages[0]!
+  const sites = pages.map((length, i) => ({
+    ...site,
+    siteId: `site-${i}`,
+    pages: Array.from({ length }, (_, k) => ({
+      ...page,
+      url: `/${k}`,
+      slots: [{ ...page.slots[0]!, slotId: `slot-${k}` }],
+    })),
+  }))
+  return { ...catalog, sites }
+}
+
+async function start(pages: readonly number[]) {
+  const catalog = catalogOf(pages)
+  const ads = await AdCluster.start(catalog, { nodes: 1 })
+  const node = ads.at(0)
+  await ads.cluster.clock.until(() => node.flat.size === 2 * pages.reduce((a, b) => a + b), '60s')
+  await ads.cluster.clock.advance('5s')
+  const requests = () =>
+    ads.cluster.messages({ to: 'campaign/adv|hats', type: 'CampaignBidRequest' })
+  const before = requests().length
+  /** The sites that have asked for bids since the start, in order. */
+  const auctioned = () =>
+    requests()
+      .slice(before)
+      .map(({ message }) => message.site)
+  const rebid = (maxCpmMicros: number) =>
+    node.load({
+      ...catalog,
+      campaigns: [campaignOf('shoes', { maxCpmMicros }), campaignOf('hats')],
+    })
+  const { cluster } = ads
+  return {
+    catalog,
+    cluster,
+    node,
+    auctioned,
+    rebid,
+    [Symbol.asyncDispose]: () => ads[Symbol.asyncDispose](),
+  }
+}
+
+const EIGHT_SITES = [1, 1, 1, 1, 1, 1, 1, 1]
+
+it('runs two auctions at a time after a change of a campaign, and all in the end', async () => {
+  await using t = await start(EIGHT_SITES)
+  const bids = [1, 2].map(() =>
+    t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' }),
+  )
+  t.rebid(6e6)
+  const held = await Promise.all(bids)
+  await t.cluster.clock.advance('400ms')
+  expect(t.auctioned()).toHaveLength(2)
+
+  for (const bid of held) bid.deliver()
+  await t.cluster.clock.advance('100ms')
+  expect(new Set(t.auctioned()).size).toBe(8)
+})
+
+it('auctions only the site that was edited', async () => {
+  await using t = await start(EIGHT_SITES)
+  const sites = t.catalog.sites.map((site, i) => (i === 5 ? { ...site, floorCpmMicros: 1 } : site))
+  t.node.load({ ...t.catalog, sites })
+  await t.cluster.clock.advance('1s')
+
+  expect(t.auctioned()).toEqual(['site-5'])
+})
+
+it('gives a requested auction its turn while two large sites are being written', async () => {
+  await using t = await start([150, 150, 1])
+  const bidders = t.cluster.nodes[0].createProbe<number>()
+  for (const id of ['site-0', 'site-1', 'site-2'])
+    refOf(t.node, AuctioneerEntity, id).tell({ type: 'RunAuction', replyTo: bidders.ref })
+
+  expect(await bidders.receiveMessages(3, '1s')).toEqual([2, 2, 2]) // a large site takes 1.5 s
+})
+
+it('repeats an auction less and less often while a campaign stays silent', async () => {
+  await using t = await start([1])
+  for (let i = 0; i < 20; i++)
+    t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' }, '1m').then(
+      (bid) => bid.drop(),
+      () => {},
+    )
+  t.node.load({ ...t.catalog, sites: [{ ...t.catalog.sites[0]!, floorCpmMicros: 1 }] })
+  await t.cluster.clock.advance('40s')
+
+  expect(t.auctioned()).toHaveLength(5) // at once, and after pauses of 2, 4, 8 and 16 s
+  expect(t.node.flat.size).toBe(2)
+})
+
+it('removes a paused campaign from more slots than one batch holds', async () => {
+  await using t = await start([450])
+  const reply = t.cluster.nodes[0].createProbe<RemoveReply>()
+  t.node.load({
+    ...t.catalog,
+    campaigns: [campaignOf('shoes', { status: 'Paused' }), campaignOf('hats')],
+  })
+  refOf(t.node, ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: reply.ref })
+
+  await reply.expectMessage({ type: 'Removed', entries: 450 })
+  expect(Object.fromEntries(t.node.flat.campaigns)).toEqual({ 'adv|hats': 450 })
+})
