@@ -1,0 +1,159 @@
+import { refOf } from 'troupe'
+import { request } from 'troupe/actor'
+import { exploreApp, testApp } from 'troupe/test'
+import { expect, it } from 'vitest'
+import app from './app.ts'
+import type { AuctionResult } from './auctioneer-entity.ts'
+import { findAd, ServeIndex } from './serve-index.ts'
+
+// On the site "news", tea bids 5 cents and has a budget of 50. Coffee bids 3, and cocoa 2.
+
+type Cluster = Awaited<ReturnType<typeof start>>
+
+/** Three nodes on virtual time, after their first auctions. An actor that throws fails the test. */
+async function start() {
+  const t = await testApp(app, { strict: 'all' })
+  await t.clock.advance('15s')
+  return t
+}
+
+/** The campaign that each node would serve on "news". */
+const served = (t: Pick<Cluster, 'nodes'>) => t.nodes.map((node) => findAd(node, 'news')?.campaign)
+
+it('puts the winners of an auction on every node', async () => {
+  await using t = await start()
+  const probe = t.createProbe<AuctionResult>() // an actor that collects what it receives
+
+  t.client.auctioneer('news').tell({ type: 'RunAuction', replyTo: probe.ref })
+
+  await probe.expectMessage({ winners: ['tea', 'coffee'], missing: [] })
+  expect(served(t)).toEqual(['tea', 'tea', 'tea'])
+})
+
+it('ends an auction without a lost bid, and asks again in the next one', async () => {
+  await using t = await start()
+  const probe = t.createProbe<AuctionResult>()
+  const auctioneer = t.client.auctioneer('news')
+
+  const bid = t.intercept({ to: 'campaign/tea', type: 'bid' })
+  auctioneer.tell({ type: 'RunAuction', replyTo: probe.ref })
+  const held = await bid
+  held.drop()
+  await probe.expectMessage({ winners: ['coffee', 'cocoa'], missing: ['tea'] })
+
+  auctioneer.tell({ type: 'RunAuction', replyTo: probe.ref })
+  await probe.expectMessage({ winners: ['tea', 'coffee'], missing: [] })
+})
+
+it('does not bring a paused campaign back with a late Put', async () => {
+  await using t = await start()
+  const put = await t.intercept(
+    ({ from, message }) => from === 'auctioneer/news' && message.type === 'Put',
+  )
+  expect(put.message).toMatchObject({ ads: [{ campaign: 'tea' }, { campaign: 'coffee' }] })
+
+  await t.client.campaign('tea').pause()
+  await t.settled() // a majority has confirmed the removal
+  put.deliver()
+  await t.clock.advance('1s')
+  expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
+
+  await t.client.campaign('tea').resume()
+  await t.clock.advance('11s')
+  expect(served(t)).toEqual(['tea', 'tea', 'tea'])
+})
+
+it('serves on both sides of a partition, and confirms a removal only with a majority', async () => {
+  await using t = await start()
+  const [a, , c] = t.nodes
+  const remove = { type: 'Remove', campaign: 'tea', belowVersion: 2 } as const
+
+  t.network.partition(['c'])
+  expect(await request(refOf(a, ServeIndex), remove)).toBe('Removed')
+  expect(served(t)).toEqual(['coffee', 'coffee', 'tea'])
+  expect(await request(refOf(c, ServeIndex), { ...remove, campaign: 'coffee' })).toBe(
+    'NotConfirmed',
+  )
+
+  t.network.heal()
+  await t.clock.advance('15s')
+  expect(served(t)).toEqual(['cocoa', 'cocoa', 'cocoa'])
+})
+
+it('continues the auctions after the node of the auctioneer has crashed', async () => {
+  await using t = await start()
+  const { node } = await t.inspect('auctioneer', 'news')
+
+  t.nodes.find(({ name }) => name === node)?.crash()
+  await t.clock.advance('6m') // longer than an ad's lifetime
+
+  expect(await (await t.fetch('/ads/news')).json()).toMatchObject({ campaign: 'tea' })
+})
+
+it('keeps the spend and a pause, and refills the index, after every node has crashed', async () => {
+  await using t = await start()
+  await t.fetch('/ads/news')
+  await t.clock.advance('1s')
+  await t.client.campaign('tea').pause()
+
+  await t.restart()
+  await t.clock.advance('15s')
+
+  expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
+  expect(await t.client.campaign('tea').get()).toMatchObject({ spentCents: 5, isPaused: true })
+})
+
+it('never charges more than the budget, and then serves the runner-up', async () => {
+  await using t = await start()
+
+  await Promise.all(Array.from({ length: 15 }, () => t.fetch('/ads/news')))
+  await t.clock.advance('1s')
+
+  expect(await t.client.campaign('tea').get()).toMatchObject({ spentCents: 50 })
+  expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
+})
+
+it('lets an ad expire that no auction renews', async () => {
+  await using t = await start()
+  const ad = { campaign: 'juice', version: 1, text: 'Juice', priceCents: 9 }
+
+  refOf(t.nodes[0], ServeIndex).tell({ type: 'Put', site: 'news', ads: [ad] })
+  await t.clock.advance('299s')
+  expect(served(t)).toEqual(['juice', 'juice', 'juice'])
+  await t.clock.advance('2s')
+  expect(served(t)).toEqual(['tea', 'tea', 'tea'])
+})
+
+it('refuses bad requests and bad terms, and charges nothing for them', async () => {
+  await using t = await start()
+  const tea = t.client.campaign('tea')
+
+  for (const path of ['/', '/ads/', '/ads/unknown', '/ads/%', '/ads/news/more'])
+    expect((await t.fetch(path)).status).toBe(404)
+  expect((await t.fetch('/ads/news', { method: 'HEAD' })).status).toBe(405)
+  await expect(tea.configure({ text: 'Tea', priceCents: -1, budgetCents: 50 })).rejects.toThrow(
+    'priceCents',
+  )
+
+  await t.clock.advance('1s')
+  expect(await tea.get()).toMatchObject({ priceCents: 5, spentCents: 0 })
+})
+
+// exploreApp runs the scenario again for each message: it is lost, it is late, or its recipient crashes.
+it(
+  'charges at most once and removes a paused ad under every single fault',
+  { timeout: 120_000 },
+  async () => {
+    const { runs } = await exploreApp(app, { strict: 'all' }, async (t) => {
+      t.client.auctioneer('news').tell({ type: 'RunAuction', replyTo: t.createProbe().ref })
+      await t.clock.advance('2s')
+      await t.fetch('/ads/news')
+      await t.client.campaign('tea').pause()
+      await t.clock.advance('25s')
+
+      expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
+      expect((await t.client.campaign('tea').get()).spentCents).toBeLessThanOrEqual(5)
+    })
+    expect(runs).toBeGreaterThan(10)
+  },
+)
