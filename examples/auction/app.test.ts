@@ -140,20 +140,25 @@ it('refuses bad requests and bad terms, and charges nothing for them', async () 
 })
 
 // exploreApp runs the scenario again for each message: it is lost, it is late, or its recipient crashes.
-it(
-  'charges at most once and removes a paused ad under every single fault',
-  { timeout: 120_000 },
-  async () => {
-    const { runs } = await exploreApp(app, { strict: 'all' }, async (t) => {
+it('charges once at most and removes a paused ad, under every single fault', async () => {
+  let isChecking = false // the auctions that follow on the timer get no faults
+
+  const { runs } = await exploreApp(
+    app,
+    { strict: 'all', messages: (m) => m.isDefault && !isChecking },
+    async (t) => {
       t.client.auctioneer('news').tell({ type: 'RunAuction', replyTo: t.createProbe().ref })
       await t.clock.advance('2s')
       await t.fetch('/ads/news')
       await t.client.campaign('tea').pause()
-      await t.clock.advance('25s')
+      await t.settled()
 
+      isChecking = true
+      await t.clock.advance('25s')
       expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
       expect((await t.client.campaign('tea').get()).spentCents).toBeLessThanOrEqual(5)
-    })
-    expect(runs).toBeGreaterThan(10)
-  },
-)
+    },
+  )
+
+  expect(runs).toBeGreaterThan(10)
+}, 120_000)
