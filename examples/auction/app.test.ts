@@ -1,10 +1,9 @@
 import { refOf } from 'troupe'
-import { request } from 'troupe/actor'
 import { exploreApp, testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import app from './app.ts'
 import type { AuctionResult } from './auctioneer-entity.ts'
-import { findAd, ServeIndex } from './serve-index.ts'
+import { bucketsOf, findAd, ServeIndex } from './serve-index.ts'
 
 // On the site "news", tea bids 5 cents and has a budget of 50. Coffee bids 3, and cocoa 2.
 
@@ -63,21 +62,37 @@ it('does not bring a paused campaign back with a late Put', async () => {
   expect(served(t)).toEqual(['tea', 'tea', 'tea'])
 })
 
-it('serves on both sides of a partition, and confirms a removal only with a majority', async () => {
+it('serves on both sides of a partition, and removes an ad everywhere once it heals', async () => {
   await using t = await start()
-  const [a, , c] = t.nodes
-  const remove = { type: 'Remove', campaign: 'tea', belowVersion: 2 } as const
+  const { node } = await t.inspect('campaign', 'tea')
+  const owner = t.nodes.find(({ name }) => name === node)!
+  const isolated = t.nodes.find(({ name }) => name !== node)!
 
-  t.network.partition(['c'])
-  expect(await request(refOf(a, ServeIndex), remove)).toBe('Removed')
-  expect(served(t)).toEqual(['coffee', 'coffee', 'tea'])
-  expect(await request(refOf(c, ServeIndex), { ...remove, campaign: 'coffee' })).toBe(
-    'NotConfirmed',
-  )
+  t.network.partition([isolated.name])
+  await owner.client.campaign('tea').pause()
+  await t.clock.advance('1s')
+  expect(findAd(owner, 'news')?.campaign).toBe('coffee')
+  expect(findAd(isolated, 'news')?.campaign).toBe('tea')
 
   t.network.heal()
-  await t.clock.advance('15s')
-  expect(served(t)).toEqual(['cocoa', 'cocoa', 'cocoa'])
+  await t.clock.advance('5s')
+  expect(served(t)).toEqual(['coffee', 'coffee', 'coffee'])
+})
+
+it('retries a removal, and confirms it only with a majority', async () => {
+  await using t = await start()
+  const probe = t.createProbe<string>()
+  const remove = { type: 'Remove', campaign: 'tea', belowVersion: 2, replyTo: probe.ref } as const
+  const index = refOf(t.nodes[2], ServeIndex)
+
+  t.network.partition(['c'])
+  index.tell(remove)
+  await probe.expectMessage('NotConfirmed')
+
+  index.tell(remove)
+  await t.clock.advance('1s') // its first attempt times out
+  t.network.heal()
+  await probe.expectMessage('Removed')
 })
 
 it('continues the auctions after the node of the auctioneer has crashed', async () => {
@@ -122,6 +137,9 @@ it('lets an ad expire that no auction renews', async () => {
   expect(served(t)).toEqual(['juice', 'juice', 'juice'])
   await t.clock.advance('2s')
   expect(served(t)).toEqual(['tea', 'tea', 'tea'])
+
+  await t.clock.advance('10s') // the next auction deletes it
+  expect(bucketsOf('news').filter((key) => t.nodes[0].data.read(key)?.has('juice'))).toEqual([])
 })
 
 it('refuses bad requests and bad terms, and charges nothing for them', async () => {

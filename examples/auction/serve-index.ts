@@ -42,7 +42,8 @@ const AD_LIFETIME_MS = 5 * 60_000
 /** A site's ads by campaign. They are split into buckets, so that each replicated map stays small. */
 const bucketKey = (site: string, bucket: number) =>
   LWWMapKey.create<string, Ad & { readonly expiresAt: number }>(`ads|${site}|${bucket}`)
-const bucketsOf = (site: string) => Array.from({ length: BUCKETS }, (_, n) => bucketKey(site, n))
+export const bucketsOf = (site: string) =>
+  Array.from({ length: BUCKETS }, (_, n) => bucketKey(site, n))
 
 /**
  * The lowest version of a campaign that may be served. Deleting its ads would not be enough: in an
