@@ -2,18 +2,18 @@ import { localClusterSettings } from '@troupe/cluster'
 import { testApp } from 'troupe/test'
 import { onTestFinished } from 'vitest'
 import app from '../../apps/ad-server/src/app.ts'
-import { AdHttp } from '../../apps/ad-server/src/http/ad-http.ts'
-import { adminApi } from '../../apps/ad-server/src/http/admin-api.ts'
-import { BeaconTokens } from '../../apps/ad-server/src/http/beacon-token.ts'
-import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
-import type { Scenario } from '../../apps/ad-server/src/scenario.ts'
+import { AdHttp } from '../../apps/ad-server/src/serving/routes/ad-http.ts'
+import { adminApi } from '../../apps/ad-server/src/admin/admin-api.ts'
+import { BeaconTokens } from '../../apps/ad-server/src/serving/routes/beacon-token.ts'
+import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
+import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 
 /** When virtual time begins. */
 const START_MS = Date.UTC(2026, 0, 1)
 
 /** The whole app on three simulated nodes, with its routes but without sockets. */
 export async function startAds(
-  catalog: Scenario,
+  catalog: CatalogData,
   { speed = 1, isPaced = false, seed = 1, stableAfterMs = 3_000 } = {},
 ) {
   const settings = {
@@ -37,11 +37,14 @@ export async function startAds(
   const admin = async (route: string, input?: unknown, i = 0, token = 'token') => {
     const [method = '', path = ''] = route.split(' ')
     const body = typeof input === 'string' ? input : JSON.stringify(input)
-    const reply = adminApi(node(i), http(i), 'token').request(path, {
-      method,
-      body,
-      headers: { authorization: `Bearer ${token}` },
-    })
+    const reply = adminApi(node(i), http(i), cluster.nodes[i as 0].client.report, 'token').request(
+      path,
+      {
+        method,
+        body,
+        headers: { authorization: `Bearer ${token}` },
+      },
+    )
     const response = await cluster.run(Promise.resolve(reply))
     return { status: response.status, body: JSON.parse(await response.text()) }
   }

@@ -1,13 +1,13 @@
 import { setImmediate as endOfTurn } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { httpService } from '../../apps/ad-server/src/http/http-service.ts'
-import { builtInDrive } from '../../apps/ad-server/src/scenario/built-in.ts'
+import { httpService } from '../../apps/ad-server/src/http-service.ts'
+import { builtInDrive } from '../../apps/ad-server/src/demo/scenario/built-in.ts'
 import { AdCluster } from './ad-server-cluster.ts'
 
 it('writes a response at once, and batches responses only under load', async () => {
   const ads = await AdCluster.start(builtInDrive({ slotsPerDay: 1e6 }).scenario, { nodes: 1 })
   ads.cluster.stop()
-  const listener = httpService(ads.at(0), 'secret', 'token')
+  const listener = httpService(ads.at(0), undefined as never, 'secret', 'token')
   /** How many of one turn's responses were written before it ended. */
   async function turnWith(count: number) {
     const written: number[] = []

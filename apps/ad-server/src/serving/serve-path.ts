@@ -1,16 +1,16 @@
-import { clearingPrice } from '../auction/auction.ts'
-import type { Leases } from '../budget/lease.ts'
-import type { CampaignDirectory } from '../campaign/campaign-directory.ts'
-import type { CampaignRecord } from '../campaign/campaign-record.ts'
-import type { Catalog } from '../catalog/catalog.ts'
-import type { Pacing } from '../pacing/pacing.ts'
+import { clearingPrice } from '../actors/auctioneer/auction.ts'
+import type { Leases } from './leases/lease.ts'
+import type { CampaignDirectory } from '../actors/campaign/campaign-directory.ts'
+import type { CampaignRecord } from '../actors/campaign/campaign-record.ts'
+import type { Catalog } from '../admin/catalog/catalog.ts'
+import type { Pacing } from './pacing.ts'
 import { CPM_MICROS_MIN, impressionMicros } from '../money.ts'
-import type { Random } from '../random.ts'
-import type { CreativeStats } from '../sampling/creative-stats.ts'
-import { powerScore } from '../sampling/score-formula.ts'
-import { ThompsonSampling, defaultSamplingSettings } from '../sampling/thompson-sampling.ts'
-import type { FlatIndex } from '../serve-index/flat-index.ts'
-import type { ServeView } from '../serve-index/serve-view.ts'
+import type { Random } from './sampling/random.ts'
+import type { CreativeStats } from './sampling/creative-stats.ts'
+import { powerScore } from './sampling/score-formula.ts'
+import { ThompsonSampling, defaultSamplingSettings } from './sampling/thompson-sampling.ts'
+import type { FlatIndex } from '../actors/serve-index/flat-index.ts'
+import type { ServeView } from '../actors/serve-index/serve-view.ts'
 import type { OutbidCampaigns } from './outbid-campaigns.ts'
 
 /**
@@ -53,11 +53,11 @@ export class ServePath {
   #eligible(site: string, slot: string, at: Moment): ServeView[] {
     const { index, catalog } = this.#parts
     const eligible: ServeView[] = []
-    for (const view of index.read(site, slot, at.scenarioMs)) {
+    for (const view of catalog.allowedOf(site, slot, index.read(site, slot))) {
       let record = this.#bidders.get(view.campaignId)
-      if (record === null) continue
+      if (record === null || view.expiresAtMs <= at.scenarioMs) continue
       if (view.cpmMicros < view.floorMicros) this.#note('floor')
-      else if (catalog.allows(site, slot, view)) {
+      else {
         if (record === undefined)
           this.#bidders.set(view.campaignId, (record = this.#admit(view.campaignId, at)))
         if (record !== null && view.campaignEpoch >= record.epoch) eligible.push(view)
@@ -188,6 +188,6 @@ export interface ServeParts {
   readonly stats: CreativeStats
   readonly pacing: Pacing
   readonly random: Random
-  readonly catalog: Pick<Catalog, 'allows'>
+  readonly catalog: Pick<Catalog, 'allowedOf'>
   readonly outbid: Pick<OutbidCampaigns, 'viewsFor'>
 }

@@ -1,0 +1,40 @@
+import { refOf } from 'troupe'
+import { type Behavior, Behaviors } from 'troupe/actor'
+import { AuctioneerEntity } from './auctioneer/auctioneer-entity.ts'
+import type { SpendJournal } from '../serving/leases/spend-journal.ts'
+import { CampaignEntity } from './campaign/campaign-entity.ts'
+import type { Catalog } from '../admin/catalog/catalog.ts'
+
+interface KeptNode {
+  readonly catalog: Catalog
+  readonly journal: SpendJournal
+  forgetDeparted(): void
+}
+
+/**
+ * The cluster singleton. It starts an entity for each campaign and site of the catalog, and removes
+ * what departed nodes left in the replicated data. Wakes are repeated, since a message may be lost.
+ */
+export function keeperActor(node: KeptNode): Behavior<never> {
+  return Behaviors.setup<'Wake' | 'Sweep'>((context) => {
+    const release = node.catalog.onLoad(() => context.self.tell('Wake'))
+    context.timers.startTimerWithFixedDelay('wake', 'Wake', 5_000)
+    context.timers.startTimerWithFixedDelay('sweep', 'Sweep', 3_600_000)
+    context.self.tell('Wake')
+    return Behaviors.receive(
+      (message) => {
+        if (message === 'Sweep') node.journal.sweep()
+        for (const id of node.catalog.campaignIds)
+          refOf(context, CampaignEntity, id).tell({ type: 'Wake' })
+        for (const id of node.catalog.siteIds)
+          refOf(context, AuctioneerEntity, id).tell({ type: 'Wake' })
+        node.forgetDeparted()
+        return Behaviors.same
+      },
+      (signal) => {
+        if (signal.type === 'PostStop' || signal.type === 'PreRestart') release()
+        return Behaviors.same
+      },
+    )
+  })
+}
