@@ -1,0 +1,178 @@
+// Production nodes of the ad server on PostgreSQL, and a lean load for them.
+import { once } from 'node:events'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
+import type { NodeStats } from '../../apps/ad-server/src/admin/node-stats.ts'
+import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
+import { Command, root } from '../processes/support/start-command.ts'
+import { verify } from './harness/measure.ts'
+
+export const cleanUps: (() => unknown)[] = []
+
+export async function close() {
+  for (const cleanUp of cleanUps.splice(0).toReversed()) await cleanUp()
+}
+
+export function owned(command: Command): Command {
+  cleanUps.push(() => (command.process.kill('SIGKILL'), command.ended))
+  return command
+}
+
+export function scratch(): string {
+  const folder = mkdtempSync(join(tmpdir(), 'troupe-serve-'))
+  cleanUps.push(() => rmSync(folder, { recursive: true }))
+  return folder
+}
+
+/** Makes a node collect its garbage on SIGUSR2, and print its heap. */
+const HEAP_PROBE = `data:text/javascript,let n = 0; process.on('SIGUSR2', () => { gc(); console.log('heap', ++n, process.memoryUsage().heapUsed) })`
+
+export class AdProcess {
+  readonly port: number
+  readonly #command: Command
+  #heapReadings = 0
+  /** What the node has logged as a warning or an error. */
+  readonly warnings: string[] = []
+
+  constructor(command: Command, port: number) {
+    this.#command = command
+    this.port = port
+    command.process.stdout?.on('data', (text: string) => {
+      for (const line of text
+        .split('\n')
+        .filter((each) => /"level":([456]0|"(warn|error))/.test(each)))
+        if (this.warnings.push(line) <= 10) console.error(line)
+    })
+  }
+
+  get(path: string, method = 'GET'): Promise<Response> {
+    return fetch(`http://127.0.0.1:${this.port}${path}`, {
+      method,
+      headers: { authorization: 'Bearer bench' },
+      signal: AbortSignal.timeout(60_000),
+    })
+  }
+
+  async stats(): Promise<NodeStats> {
+    return (await (await this.get('/v1/admin/stats')).json()) as NodeStats
+  }
+
+  /** User and system time, from Linux's clock ticks of 10 ms. */
+  cpuSeconds(): number {
+    const fields = readFileSync(`/proc/${this.#command.process.pid}/stat`, 'utf8')
+      .split(') ')[1]!
+      .split(' ')
+    return (Number(fields[11]) + Number(fields[12])) / 100
+  }
+
+  async heapBytes(): Promise<number> {
+    this.#command.process.kill('SIGUSR2')
+    return Number((await this.#command.says(new RegExp(`heap ${++this.#heapReadings} (\\d+)`)))[1])
+  }
+}
+
+/** Starts nodes on default settings. The store is PostgreSQL, or a folder on a machine without it. */
+export async function startNodes(catalog: CatalogData, count = 1, checkout = root) {
+  const folder = scratch()
+  const programs = postgresPrograms()
+  const server = programs === undefined ? undefined : await startPostgres(programs, 'on')
+  cleanUps.push(() => server?.stop())
+  writeFileSync(join(folder, 'catalog.json'), JSON.stringify(catalog))
+  const args = [
+    ...[
+      '--expose-gc',
+      '--import',
+      HEAP_PROBE,
+      join(checkout, 'apps/ad-server/bin/troupe-ad-server.js'),
+    ],
+    ...'node --host 127.0.0.1 --advertised-host 127.0.0.1 --port 0 --cluster-port 0 --admin-token bench'.split(
+      ' ',
+    ),
+    ...['--store', server?.url ?? folder, '--catalog', join(folder, 'catalog.json')],
+  ]
+  return Promise.all(
+    Array.from({ length: count }, async (_, i) => {
+      const node = owned(
+        new Command([...args, '--name', `node-${i + 1}`], { TROUPE_SECRET: folder }),
+      )
+      return new AdProcess(node, Number((await node.says(/"port":(\d+).*node is ready/))[1]))
+    }),
+  )
+}
+
+/** One request for each page, with all its slots. */
+export function pathsOf({ sites }: CatalogData): string[] {
+  return sites.flatMap(({ siteId, pages }) =>
+    pages.map(
+      ({ slots }) =>
+        `/v1/serve?site=${siteId}${slots.map(({ slotId }) => `&slot=${slotId}`).join('')}`,
+    ),
+  )
+}
+
+/** A load of pages with three slots, checked against the node's counters. */
+export async function checkedLoad(
+  node: AdProcess,
+  paths: readonly string[],
+  forMs: number,
+  rate?: number,
+) {
+  const before = await node.stats()
+  const result = await load(node.port, paths, forMs, rate)
+  const after = await node.stats()
+  verify('requests', after.requests - before.requests, result.times.length)
+  verify(
+    '98 % of the slots were filled',
+    after.ads - before.ads >= 0.98 * 3 * result.times.length,
+    true,
+  )
+  return result
+}
+
+/**
+ * 32 connections, each with one request at a time. They are bare sockets: an HTTP client costs more than
+ * the static server, and would hide the difference between the two servers.
+ */
+export async function load(port: number, paths: readonly string[], forMs: number, rate = Infinity) {
+  const requests = paths.map((path) =>
+    Buffer.from(`GET ${path} HTTP/1.1\r\nHost: localhost\r\n\r\n`),
+  )
+  const buffer = Buffer.alloc(65_536)
+  const times: number[] = []
+  const startedAt = performance.now()
+  let sent = 0
+  await Promise.all(
+    Array.from({ length: 32 }, async () => {
+      let sentAt = 0
+      const send = () => {
+        sentAt = performance.now()
+        socket.write(requests[times.length % requests.length]!)
+      }
+      const next = () => {
+        const elapsedMs = performance.now() - startedAt
+        const waitMs = (1e3 * sent++) / rate - elapsedMs
+        if (elapsedMs >= forMs) socket.end()
+        else if (waitMs > 0) void sleep(waitMs).then(send)
+        else send()
+      }
+      const callback = (length: number) => {
+        // A 200 ends with its list of ads, and a 204 with its headers.
+        const tail = buffer.toString('latin1', length - 2, length)
+        if (tail !== ']}' && tail !== '\r\n') return true
+        times.push(performance.now() - sentAt)
+        next()
+        return true
+      }
+      const socket = connect(
+        { port, host: '127.0.0.1', noDelay: true, onread: { buffer, callback } },
+        next,
+      )
+      await once(socket, 'close', { signal: AbortSignal.timeout(forMs + 20_000) })
+    }),
+  )
+  return { times, perSecond: (1e3 * times.length) / (performance.now() - startedAt) }
+}
