@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { root } from './repository.ts'
+import { root, sourcesIn } from './repository.ts'
 
 const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.md'))
@@ -17,30 +17,65 @@ const pages = [
   ...packages,
 ]
 
+/**
+ * The pages that the error messages and tooltips of a release name. Installed copies keep naming them, so add to this
+ * list at a release, and never remove from it. No released alert rule or template names a page.
+ */
+const RELEASED_LINKS = [
+  'docs/delivery.md', // since 0.1.0
+  'docs/errors.md', // 0.1.0
+  'docs/split-brain.md', // since 0.1.0
+  'docs/reference/errors.md', // since 0.2.0
+  'docs/recipes.md#a-large-fan-out', // since 0.4.0, in OUTBOX_FULL
+]
+
 describe('the pages', () => {
   it('have no broken links', () => {
     for (const page of pages) {
-      const dead = linksOf(page).filter((target) => {
-        const [path = '', anchor] = target.split('#')
-        const file = path === '' ? page : relative(root, join(root, dirname(page), path))
-        if (!existsSync(join(root, file))) return true
-        return anchor !== undefined && !anchorsOf(file).includes(anchor)
-      })
+      const dead = linksOf(page).filter((target) => isBroken(target, page))
 
       expect.soft(dead, page).toEqual([])
     }
+  })
+
+  it('that a release names still exist', () => {
+    expect(RELEASED_LINKS.filter((target) => isBroken(target, 'README.md'))).toEqual([])
+  })
+
+  it('that the source and the template name exist', () => {
+    const template = readdirSync(join(root, 'packages/troupe/template'), {
+      recursive: true,
+      withFileTypes: true,
+    })
+      .filter((entry) => entry.isFile())
+      .map(({ parentPath, name }) => readFileSync(join(parentPath, name), 'utf8'))
+    const named = [...sourcesIn(['packages', 'apps']).map(({ text }) => text), ...template].flatMap(
+      (text) => text.match(/\bdocs\/[\w/-]+\.md(#[\w-]+)?/g) ?? [],
+    )
+
+    expect(named).toContain('docs/recipes.md#a-large-fan-out')
+    expect(named.filter((target) => isBroken(target, 'README.md'))).toEqual([])
   })
 
   it('in docs are all found from docs/README.md', () => {
     const listed = linksOf('docs/README.md').map((target) => join('docs', target))
     const missing = docs.filter(
       (page) =>
-        page !== 'docs/README.md' && !listed.includes(page) && !page.startsWith('docs/decisions/'),
+        !['docs/README.md', ...listed, ...RELEASED_LINKS].includes(page) &&
+        !page.startsWith('docs/decisions/'),
     )
 
     expect(missing).toEqual([])
   })
 })
+
+/** Whether a link on `page` names a file or heading that does not exist. */
+function isBroken(target: string, page: string): boolean {
+  const [path = '', anchor] = target.split('#')
+  const file = path === '' ? page : relative(root, join(root, dirname(page), path))
+  if (!existsSync(join(root, file))) return true
+  return anchor !== undefined && !anchorsOf(file).includes(anchor)
+}
 
 /** Relative links; code is left out, and so is the web. */
 function linksOf(page: string): string[] {

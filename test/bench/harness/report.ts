@@ -50,7 +50,7 @@ export function table(suite: string, all: readonly Measured[]): string {
   return [suite, ...[...lines, ...notes].map((line) => `  ${line}`), ''].join('\n')
 }
 
-/** The same as a table of Markdown, for `docs/reference/measurements.md`. */
+/** The same as a table of Markdown, for `docs/benchmarks.md`. */
 export function markdown(suite: string, all: readonly Measured[]): string {
   const lines = [
     '| Suite | Case | Value | Unit | Floor | Ratio to it | Goal, reached, met |',
