@@ -1,0 +1,64 @@
+import { namespaceOf, placeOf } from './serve-index.ts'
+import type { ServeView } from './serve-view.ts'
+
+/**
+ * The views of each slot in one array, for the serve path. The replica keeps a slot in up to 32 maps, and reading
+ * those would cost more than the rest of a request. The views are the replica's own objects, including expired ones.
+ *
+ * A change replaces the slot's array, so a reader can cache what it derives from one.
+ */
+export class FlatIndex {
+  /** By site and slot. Holds no empty map or array. */
+  readonly #sites = new Map<string, Map<string, readonly ServeView[]>>()
+  readonly #campaigns = new Map<string, number>()
+  #size = 0
+
+  /** The number of views. */
+  get size(): number {
+    return this.#size
+  }
+
+  /** The number of views of each campaign that has any. */
+  get campaigns(): ReadonlyMap<string, number> {
+    return this.#campaigns
+  }
+
+  read(site: string, slot: string): readonly ServeView[] {
+    return this.#sites.get(site)?.get(slot) ?? NOTHING
+  }
+
+  viewsOf(namespace: string): readonly ServeView[] {
+    return this.read(...placeOf(namespace))
+  }
+
+  /** The slots that have views: those of one site, or all. */
+  namespaces(site?: string): string[] {
+    return (site === undefined ? [...this.#sites.keys()] : [site]).flatMap((each) =>
+      Array.from(this.#sites.get(each)?.keys() ?? [], (slot) => namespaceOf(each, slot)),
+    )
+  }
+
+  /** Sets the view of one creative in a slot, or removes it. */
+  set(namespace: string, creativeId: string, view: ServeView | undefined): void {
+    const [site, slot] = placeOf(namespace)
+    const before = this.read(site, slot)
+    const found = before.findIndex((each) => each.creativeId === creativeId)
+    if (before[found] === view) return
+    this.#count(before[found], -1)
+    this.#count(view, 1)
+    const views = before.toSpliced(found < 0 ? before.length : found, 1, ...(view ? [view] : []))
+    const slots = this.#sites.get(site) ?? new Map<string, readonly ServeView[]>()
+    if (views.length > 0) this.#sites.set(site, slots.set(slot, views))
+    else if (slots.delete(slot) && slots.size === 0) this.#sites.delete(site)
+  }
+
+  #count(view: ServeView | undefined, change: 1 | -1): void {
+    if (view === undefined) return
+    this.#size += change
+    const count = (this.#campaigns.get(view.campaignId) ?? 0) + change
+    if (count > 0) this.#campaigns.set(view.campaignId, count)
+    else this.#campaigns.delete(view.campaignId)
+  }
+}
+
+const NOTHING: readonly ServeView[] = []

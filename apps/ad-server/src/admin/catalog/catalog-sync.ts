@@ -1,0 +1,131 @@
+import { isDeepStrictEqual } from 'node:util'
+import { refOf } from 'troupe'
+import type { ActorSystem } from 'troupe/actor'
+import { keepRunning } from '../../keep-running.ts'
+import type { CatalogData } from './catalog-data.ts'
+import { ServeIndex } from '../../actors/serve-index/serve-index-actor.ts'
+import { catalogEntity } from './catalog-entity.ts'
+import { type CatalogClient, CatalogStore, type Editor } from './catalog-store.ts'
+import { applyChange, type Change, hasItem, itemOf } from './changes.ts'
+import { fileTakedownsOf, importEdit } from './imports.ts'
+import { followOldOwner, importAfterUpgrade } from './mixed-cluster.ts'
+import type { NodeCopies } from './node-copies.ts'
+import type { Takedowns } from './takedowns.ts'
+
+interface SyncedNode {
+  readonly name: string
+  readonly system: ActorSystem
+  readonly takedowns: Takedowns
+  readonly copies: NodeCopies
+  load(data: CatalogData): void
+}
+
+/** Keeps this node's catalog equal to the stored one, less the pending takedowns. */
+export class CatalogSync {
+  readonly #node: SyncedNode
+  readonly #store: CatalogStore
+
+  constructor(node: SyncedNode) {
+    this.#node = node
+    this.#store = new CatalogStore(
+      (options) => refOf(node, catalogEntity, 'main', options),
+      node.system.platform.clock,
+      ({ head }) => {
+        node.takedowns.stored(head.takedowns)
+        this.#load()
+      },
+    )
+  }
+
+  /** Starts to follow the stored catalog and the takedowns. */
+  follow(client: CatalogClient): void {
+    const [{ system, takedowns, copies }, store] = [this.#node, this.#store]
+    takedowns.follow(() => this.#load())
+    // A watch yields the current revision and then each newer one, and lasts through failovers.
+    keepRunning(system, 'follow-the-catalog', async () => {
+      for await (const revision of client.watch('main').revision())
+        if (revision > store.revision) await store.read(60_000)
+    })
+    keepRunning(system, 'store-the-takedowns', () => this.#storeTakedowns(CALL_MS))
+    keepRunning(system, 'announce-the-revision', () => copies.announce(store.revision))
+    followOldOwner(system, copies, store)
+  }
+
+  /** Loads the catalog when the node starts, with the changes of its file. */
+  async open(file: CatalogData | undefined, isRestart: boolean): Promise<void> {
+    const { head } = await this.#store.read(START_MS)
+    if (file === undefined) return
+    if (head.catalog === undefined) await this.import(file, isRestart, START_MS)
+    else
+      await importAfterUpgrade(this.#node.system, this.#store, () => this.import(file, isRestart))
+  }
+
+  /** Catches up with every confirmed change. A node that is cut off keeps its last copy. */
+  async refresh(): Promise<void> {
+    await Promise.allSettled([this.#store.read(1_000), this.#node.takedowns.readConfirmed()])
+  }
+
+  /** Applies what has changed in a catalog file since the last import. */
+  async import(file: CatalogData, isRestart = false, timeoutMs = 3 * CALL_MS): Promise<void> {
+    const { name: node, system, takedowns } = this.#node
+    await takedowns.readConfirmed()
+    await this.#write(timeoutMs, async (from, readImport) => {
+      const edit = importEdit(from, await readImport(), { file, node, isRestart })
+      if (edit === 'Outdated') system.log.warn({}, OUTDATED)
+      if (typeof edit === 'string') return undefined
+      if (!isDeepStrictEqual(edit.imported?.file, file)) system.log.warn({}, TAKEDOWN_KEPT)
+      return edit
+    })
+  }
+
+  async change(change: Change): Promise<void> {
+    await this.#node.takedowns.readConfirmed()
+    await this.#write(CALL_MS, ({ catalog }) => {
+      const next = structuredClone(catalog)
+      applyChange(next, change)
+      return { catalog: next }
+    })
+  }
+
+  /** Pauses or removes an item. Throws UNCONFIRMED unless a majority of the nodes has stopped serving it. */
+  async takeDown(takedown: Change): Promise<void> {
+    // Only an item that this node does not know yet has to wait for the catalog entity.
+    if (!hasItem(this.#store.catalog, takedown)) await this.refresh()
+    itemOf(this.#store.catalog, takedown)
+    // The takedown is the fence that stops the ads, so the reply need not wait until they have left the index.
+    const confirmed = this.#node.takedowns.add(takedown)
+    refOf(this.#node, ServeIndex).tell({ type: 'Remove', scope: {} })
+    await confirmed
+    await this.#storeTakedowns(1_000).catch(() => {})
+  }
+
+  #load(): void {
+    const { latest } = this.#store
+    if (latest !== undefined) this.#node.load(this.#node.takedowns.appliedTo(latest.catalog))
+  }
+
+  async #storeTakedowns(timeoutMs: number): Promise<void> {
+    if (this.#node.takedowns.pending.size > 0 && !this.#store.isWriting)
+      await this.#write(timeoutMs, () => undefined)
+  }
+
+  /** Applies the pending takedowns and then `edit`, so that a resume always follows its pause. */
+  #write(timeoutMs: number, edit: Editor): Promise<void> {
+    return this.#store.write(timeoutMs, async ({ head, catalog: stored }, readImport) => {
+      const takedowns = [...this.#node.takedowns.pending.keys()]
+      const catalog = this.#node.takedowns.appliedTo(stored)
+      const fileTakedowns = fileTakedownsOf(head, stored, this.#node.takedowns.pending.values())
+      const edited = await edit({ head: { ...head, fileTakedowns }, catalog }, readImport)
+      return edited || takedowns.length > 0
+        ? { catalog, fileTakedowns, ...edited, takedowns }
+        : undefined
+    })
+  }
+}
+
+const CALL_MS = 10_000
+const START_MS = 120_000
+const TAKEDOWN_KEPT =
+  'the catalog file lists an item that stays paused or removed; to undo that takedown, use POST /v1/admin/catalog/reload'
+const OUTDATED =
+  'the catalog file is an older copy, and was not imported; replace it, or apply it with POST /v1/admin/catalog/reload'

@@ -1,0 +1,149 @@
+import { campaignEntityId, targets } from '../../actors/campaign/campaign-record.ts'
+import type {
+  CatalogData,
+  CampaignData,
+  CreativeData,
+  PageData,
+  SiteData,
+  SlotData,
+} from './catalog-data.ts'
+import { fnv1a32 } from '../../actors/serve-index/fnv-1a.ts'
+import type { Candidate, ServeView } from '../../actors/serve-index/serve-view.ts'
+import { validated } from './changes.ts'
+
+export interface CatalogCampaign {
+  readonly campaign: CampaignData
+  /** Changes with the configuration. */
+  readonly hash: number
+}
+
+/** What the auctions of one site depend on. `site` is undefined if the catalog lacks it. */
+export interface CatalogHashes {
+  readonly site: number | undefined
+  readonly campaigns: number
+}
+
+interface SiteEntry {
+  readonly site: SiteData
+  readonly hash: number
+  readonly slots: ReadonlyMap<string, Place>
+}
+
+interface Place {
+  readonly page: PageData
+  readonly slot: SlotData
+  readonly floorMicros: number
+}
+
+/** This node's copy of the campaigns and sites, indexed by id. */
+export class Catalog {
+  /** Undefined until the first load. */
+  data: CatalogData | undefined
+  readonly #listeners = new Set<() => void>()
+  readonly #campaigns = new Map<string, CatalogCampaign>()
+  readonly #creatives = new Map<
+    string,
+    { entityId: string; campaign: CampaignData; creative: CreativeData }
+  >()
+  readonly #sites = new Map<string, SiteEntry>()
+  #campaignsHash = 0
+  #allowed = new WeakMap<readonly ServeView[], readonly ServeView[]>()
+
+  /** Empty until the first load. */
+  get current(): CatalogData {
+    return this.data ?? validated({})
+  }
+
+  get campaignIds(): Iterable<string> {
+    return this.#campaigns.keys()
+  }
+
+  get siteIds(): Iterable<string> {
+    return this.#sites.keys()
+  }
+
+  campaign(entityId: string): CatalogCampaign | undefined {
+    return this.#campaigns.get(entityId)
+  }
+
+  creative(creativeId: string): { campaign: CampaignData; creative: CreativeData } | undefined {
+    return this.#creatives.get(creativeId)
+  }
+
+  site(siteId: string): SiteData | undefined {
+    return this.#sites.get(siteId)?.site
+  }
+
+  slot(siteId: string, slotId: string): Place | undefined {
+    return this.#sites.get(siteId)?.slots.get(slotId)
+  }
+
+  hashesOf(siteId: string): CatalogHashes {
+    return { site: this.#sites.get(siteId)?.hash, campaigns: this.#campaignsHash }
+  }
+
+  /** The views of a slot that `allows` admits. The result is cached until the slot or the catalog changes. */
+  allowedOf(siteId: string, slotId: string, views: readonly ServeView[]): readonly ServeView[] {
+    let allowed = this.#allowed.get(views)
+    if (allowed === undefined)
+      this.#allowed.set(
+        views,
+        (allowed = views.filter((view) => this.allows(siteId, slotId, view))),
+      )
+    return allowed
+  }
+
+  /** Replaces everything with a validated catalog, and calls the listeners. */
+  load(data: CatalogData): void {
+    this.data = data
+    this.#allowed = new WeakMap()
+    for (const map of [this.#campaigns, this.#creatives, this.#sites]) map.clear()
+    for (const campaign of data.campaigns) {
+      const entityId = campaignEntityId(campaign.advertiserId, campaign.campaignId)
+      this.#campaigns.set(entityId, { campaign, hash: fnv1a32(JSON.stringify(campaign)) })
+      for (const creative of campaign.creatives)
+        this.#creatives.set(creative.creativeId, { entityId, campaign, creative })
+    }
+    this.#campaignsHash = fnv1a32(Array.from(this.#campaigns.values(), ({ hash }) => hash).join())
+    for (const site of data.sites) {
+      const slots = site.pages.flatMap((page) =>
+        page.slots.map(
+          (slot) =>
+            [
+              slot.slotId,
+              { page, slot, floorMicros: slot.floorCpmMicros ?? site.floorCpmMicros },
+            ] as const,
+        ),
+      )
+      this.#sites.set(site.siteId, {
+        site,
+        hash: fnv1a32(JSON.stringify(site)),
+        slots: new Map(slots),
+      })
+    }
+    for (const listener of this.#listeners) listener()
+  }
+
+  /** Calls `listener` after each load, until the returned function is called. */
+  onLoad(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => void this.#listeners.delete(listener)
+  }
+
+  /** The takedown fence: whether a candidate of this slot may still be shown, whatever the index holds. */
+  allows(siteId: string, slotId: string, view: Candidate): boolean {
+    const ad = this.#creatives.get(view.creativeId)
+    const place = this.slot(siteId, slotId)
+    if (ad?.entityId !== view.campaignId || place === undefined) return false
+    const [{ campaign, creative }, { page, slot }] = [ad, place]
+    return (
+      campaign.status === 'Active' &&
+      targets(campaign, siteId, [view.category]) &&
+      Object.hasOwn(page.categoryScores, view.category) &&
+      view.cpmMicros >= place.floorMicros &&
+      view.assetUrl === creative.assetUrl &&
+      view.landingUrl === creative.landingUrl &&
+      [creative, slot].every(({ width, height }) => width === view.width && height === view.height)
+    )
+  }
+}
