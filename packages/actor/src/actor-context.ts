@@ -6,12 +6,12 @@ import type { StashBuffer } from './stash.ts'
 import type { TimerScheduler } from './timers.ts'
 
 /**
- * An actor's view of itself and its surroundings. Belongs to the actor: it may be used while one of
- * its handlers runs (for async handlers: until their promise settles), and throws OUTSIDE_OF_TURN
- * otherwise. Timers, stash, logger and the like cost nothing until they are used.
+ * An actor's access to its own ref, timers, children, logger and system. Handlers get it as their second argument,
+ * and `Behaviors.setup` as its first. Use it only while one of them runs, which for an async handler lasts until
+ * its promise settles. Elsewhere it throws OUTSIDE_OF_TURN.
  */
 export interface ActorContext<in M> {
-  /** This actor's own address: what others are given to reach it. */
+  /** The ref of this actor. Put it in a message as `replyTo` to get the reply in this actor's mailbox. */
   readonly self: ActorRef<M>
   /** The system this actor lives in. */
   readonly system: ActorSystem
@@ -42,7 +42,7 @@ export interface ActorContext<in M> {
   /** Afterwards nothing of `ref` is heard, even if its end was already in the mailbox. */
   unwatch(ref: ActorRef<never>): void
 
-  /** This actor's timers; all of them stop with it and when it restarts. */
+  /** Sends this actor messages after a delay. All its timers end when it stops or restarts. */
   readonly timers: TimerScheduler<M>
   /**
    * Sends ourselves `message` whenever nothing else was handled for `delayMs` (> 0), again and again.
@@ -73,7 +73,20 @@ export interface ActorContext<in M> {
     onReply: (reply: Reply) => M,
     onError: (error: unknown) => M,
   ): undefined
-  /** Sends ourselves the outcome of a promise; `onValue` or `onError` runs in our own turn. */
+  /**
+   * Sends this actor a message when `promise` settles: the result of `onValue` or of `onError`. Unlike an `await`
+   * in the handler, it lets the actor handle other messages meanwhile. Both functions run as part of the actor, so
+   * they may use its state.
+   *
+   * @example
+   * ```ts
+   * context.pipeToSelf(
+   *   loadPrice(),
+   *   (cents) => ({ type: 'Loaded', cents }),
+   *   (error) => ({ type: 'Failed', reason: String(error) }),
+   * )
+   * ```
+   */
   pipeToSelf<T>(promise: Promise<T>, onValue: (value: T) => M, onError: (error: unknown) => M): void
   /**
    * Handles `message` with `behavior` instead of the current one, and returns what comes next. A

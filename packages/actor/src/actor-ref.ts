@@ -1,15 +1,27 @@
 /**
- * A handle to an actor: the only way to reach it. It can be sent in messages, also to other nodes.
- * `ActorRef<never>` is "some actor", good for watching. A ref names one incarnation: when the actor
- * stops and another one starts under the same name, old refs do not reach the new actor.
+ * The address of an actor that accepts messages of type `M`. Send to it with `tell`, or with `request` to await a
+ * reply. A ref can be part of a message, also between nodes, which is how a request names its `replyTo`.
+ *
+ * A ref stays valid when its actor restarts after a failure. Once the actor has stopped, the ref does not reach a
+ * later actor with the same name. `ActorRef<never>` stands for any actor, for example to watch it.
+ *
+ * @example
+ * ```ts
+ * type GetBalance = { type: 'GetBalance'; replyTo: ActorRef<number> }
+ * ```
  */
 export interface ActorRef<in M> {
   /** Where the actor is: `/user/bank/account-1`; with the node's address in front when it lives elsewhere. */
   readonly path: string
 
   /**
-   * Enqueues `message` and returns at once. At most once; in order per sender and receiver. Never
-   * throws: what cannot be delivered becomes a dead letter with its reason.
+   * Sends `message` and returns at once. Delivery is at most once, and in order for each sender and receiver. It
+   * never throws: a message that cannot be delivered becomes a dead letter. Do not mutate the message afterwards.
+   *
+   * @example
+   * ```ts
+   * mailer.tell({ type: 'Send', to: 'ann@example.com' })
+   * ```
    */
   // A property, because the compiler is lax about methods: a system of few messages passed as a ref of more.
   readonly tell: (message: M) => void

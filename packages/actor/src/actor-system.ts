@@ -55,7 +55,7 @@ export interface ActorSystem<in M = never> extends ActorRef<M> {
    * have the guardian start actors, or `SpawnProtocol`.
    */
   systemActorOf<T>(behavior: Behavior<T>, name: string, options?: SpawnOptions<T>): ActorRef<T>
-  /** Takes every message and keeps none: for messages that want a reply address when nobody waits. */
+  /** A ref that discards every message. Pass it as `replyTo` when you do not need the reply. */
   readonly ignoreRef: ActorRef<unknown>
   /** The tree of actors as text, for a look at a running system: never more than 1,000 lines. */
   printTree(): string

@@ -1,9 +1,9 @@
 declare const madeByBehaviors: unique symbol
 
 /**
- * What an actor does with its next message. Opaque: made by `Behaviors`, run by the runtime. A
- * behavior that understands more may stand in for one that understands fewer, so an actor with
- * private messages fits its public protocol without a cast.
+ * How an actor handles its next message of type `M`. Create one with `Behaviors.receive` or `Behaviors.setup`. A
+ * `Behavior<Command | Private>` is assignable to `Behavior<Command>`, which hides the private messages from
+ * senders.
  */
 export interface Behavior<in M> {
   /** Carries the type; has no value. @internal */

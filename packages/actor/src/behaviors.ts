@@ -37,13 +37,42 @@ export interface LogFieldsOptions<in M> {
   readonly perMessage?: (message: M) => Record<string, unknown>
 }
 
-/** Everything behaviors are made of. */
+/**
+ * Creates behaviors. A behavior handles one message of an actor, and returns the behavior for the next. Start with
+ * `Behaviors.receive`, and wrap it in `Behaviors.setup` if the actor has mutable state.
+ */
 export const Behaviors: {
-  /** Handles each message with `onMessage`, and signals with `onSignal` if given. */
+  /**
+   * Creates a behavior that calls `onMessage` for each message, one at a time. The handler returns the next
+   * behavior, usually `Behaviors.same`. If it is async, later messages wait until it has finished. `onSignal` gets
+   * lifecycle signals such as `PostStop`.
+   *
+   * @example
+   * ```ts
+   * const greeter = Behaviors.receive<{ name: string; replyTo: ActorRef<string> }>((message) => {
+   *   message.replyTo.tell(`Hello, ${message.name}`)
+   *   return Behaviors.same
+   * })
+   * ```
+   */
   receive<M>(onMessage: OnMessage<M>, onSignal?: OnSignal<NoInfer<M>>): Behavior<M>
   /** Handles signals only; messages are unhandled. */
   receiveSignal<M>(onSignal: OnSignal<M>): Behavior<M>
-  /** Runs `factory` when the actor starts, and again each time it is restarted. */
+  /**
+   * Runs `factory` when the actor starts, and again after each restart. Create mutable state, timers and
+   * subscriptions in it. It must be synchronous; to await something at the start, use `Behaviors.withResource`.
+   *
+   * @example
+   * ```ts
+   * const counter = Behaviors.setup<{ replyTo: ActorRef<number> }>(() => {
+   *   let count = 0
+   *   return Behaviors.receive(({ replyTo }) => {
+   *     replyTo.tell(++count)
+   *     return Behaviors.same
+   *   })
+   * })
+   * ```
+   */
   setup<M>(factory: (context: ActorContext<M>) => Behavior<M>): Behavior<M>
   /**
    * Opens a resource, such as a connection, and then runs `factory` with it. Messages wait in order until
@@ -72,7 +101,15 @@ export const Behaviors: {
     },
     factory: (resource: R, context: ActorContext<M>) => Behavior<M>,
   ): Behavior<M>
-  /** Supervises `behavior`: what to do when it fails follows in `onFailure`. */
+  /**
+   * Chooses what happens when `behavior` throws: the actor resumes, restarts or stops. The failed message is lost
+   * in each case.
+   *
+   * @example
+   * ```ts
+   * Behaviors.supervise(worker).onFailure(SupervisorStrategy.restart({ limit: 3, withinMs: 60_000 }))
+   * ```
+   */
   supervise<M>(behavior: Behavior<M>): Supervise<M>
   /**
    * What `first` leaves unhandled goes to `second`. Each changes on its own; when one stops, the actor
@@ -101,11 +138,14 @@ export const Behaviors: {
   ): Behavior<Outer>
   /** Stop as `stopped` does, and run `postStop` as the very last. What it throws is logged. */
   stoppedWith(postStop: () => void): Behavior<unknown>
-  /** Keep the current behavior. */
+  /** Return this from a handler to handle the next message with the same behavior. */
   readonly same: Behavior<unknown>
-  /** Keep the current behavior, and report that it did not know what to do with the message. */
+  /** Return this from a handler to keep the behavior, and have the message counted and published as unhandled. */
   readonly unhandled: Behavior<unknown>
-  /** Stop: children first, then `PostStop`. Messages still waiting become dead letters. */
+  /**
+   * Return this from a handler to stop the actor. Its children stop first, and then it gets `PostStop`. Messages
+   * in its mailbox become dead letters, so a sharded actor should call `passivate()` instead.
+   */
   readonly stopped: Behavior<unknown>
   /** Stay alive, understand nothing. */
   readonly empty: Behavior<unknown>

@@ -3,18 +3,34 @@
  * replaced timer never delivers afterwards, even if its message is already in the mailbox.
  */
 export interface TimerScheduler<in M> {
-  /** Delivers `message` once, not before `delayMs` have passed. */
+  /**
+   * Sends this actor `message` once, after at least `delayMs`. It replaces a timer with the same `key`.
+   *
+   * @example
+   * ```ts
+   * context.timers.startSingleTimer('deadline', { type: 'Deadline' }, 1_000)
+   * ```
+   */
   startSingleTimer(key: string, message: M, delayMs: number): void
   /**
-   * Delivers `message` again and again, `delayMs` after the previous delivery was due. Never in
-   * bursts: while one delivery waits in the mailbox no other is added.
+   * Sends this actor `message` every `delayMs`, the first time after `initialDelayMs` (default `delayMs`). It adds
+   * no tick while one waits in the mailbox, so a slow actor gets no burst. It replaces a timer with the same
+   * `key`.
+   *
+   * @example
+   * ```ts
+   * context.timers.startTimerWithFixedDelay('auction', { type: 'RunAuction' }, 10_000)
+   * ```
    */
   startTimerWithFixedDelay(key: string, message: M, delayMs: number, initialDelayMs?: number): void
   /** Delivers `message` at multiples of `intervalMs`; after a pause the missed ones come in a burst. */
   startTimerAtFixedRate(key: string, message: M, intervalMs: number, initialDelayMs?: number): void
   /** True while the timer under `key` is going to deliver; of a single timer, until it has. */
   isTimerActive(key: string): boolean
-  /** Ends the timer under `key`; nothing happens when there is none. */
+  /**
+   * Cancels the timer with this `key`, if there is one. Its message is not delivered, even if it is already in the
+   * mailbox. A message that the actor has stashed stays in the stash.
+   */
   cancel(key: string): void
   /** Ends all timers of this actor. */
   cancelAll(): void

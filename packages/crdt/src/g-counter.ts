@@ -36,7 +36,7 @@ export class GCounter extends SlotCounter implements ReadonlyGCounter {
     return GCounter.typeName
   }
 
-  /** Adds `by`, an integer of at least 0, to this replica's slot. Throws `INVALID_INCREMENT` for others. */
+  /** Adds `by` to the counter. Throws `INVALID_INCREMENT` unless it is an integer of at least 0. */
   increment(by = 1): void {
     this.add(by, 0)
   }

@@ -115,8 +115,9 @@ export class LWWMap<K extends string, V>
   }
 
   /**
-   * Throws `INVALID_MAP_KEY` unless the key is a text of 1 to 1000 characters, `INVALID_VALUE` unless
-   * the value is plain data and not too large: 512 KiB, unless `Replica` says otherwise.
+   * Sets an entry to a copy of `value`. It replaces every put or removal of that key with an earlier timestamp, on
+   * any node. Throws `INVALID_MAP_KEY` unless the key has 1 to 1,000 characters, and `INVALID_VALUE` unless the
+   * value is plain data within the size limit (by default 512 KiB).
    */
   put(key: K, value: V): void {
     const known = this.#find(key)
@@ -126,7 +127,7 @@ export class LWWMap<K extends string, V>
     this.#write(known, key, keptCopy(value, this.#replica), false)
   }
 
-  /** Removes the key here and from all who have not put it later, whether this replica has it or not. */
+  /** Removes an entry, even one that this replica has not seen yet. A put with a later timestamp adds it again. */
   remove(key: K): void {
     checkMapKey(key)
     this.#write(this.#find(key), key, undefined, true)

@@ -52,7 +52,10 @@ export class MaxRegister implements Crdt, ReadonlyMaxRegister {
     return { high: high >>> 0, low: low >>> 0 }
   }
 
-  /** Has no effect when the value is larger already. Throws `INVALID_VALUE` unless `value` is finite. */
+  /**
+   * Raises the register to `value`, and does nothing if it is already larger. Throws `INVALID_VALUE` unless
+   * `value` is finite.
+   */
   set(value: number): void {
     if (!Number.isFinite(value)) {
       throw new CrdtError('INVALID_VALUE', `expected a finite number, got ${value}`)

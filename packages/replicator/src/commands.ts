@@ -81,7 +81,15 @@ export const Replicate: {
     consistency: WriteConsistency,
     replyTo: ActorRef<DeleteReply<T, View>>,
   ): ReplicatorCommand
-  /** Sends `subscriber` what is there at once, and from then on what changes, until it stops. */
+  /**
+   * Creates a command that subscribes an actor to a key. The actor gets `Changed` with the current value, if there
+   * is one, and after changes. The subscription ends when the actor stops.
+   *
+   * @example
+   * ```ts
+   * data.replicator.tell(Replicate.subscribe(Prices, subscriber))
+   * ```
+   */
   subscribe<T extends Crdt, View>(
     key: Key<T, View>,
     subscriber: ActorRef<SubscribeReply<T, View>>,

@@ -54,13 +54,13 @@ export interface UpdateOptions {
 }
 
 /**
- * Replicated data: every node has a replica of everything, reads it at once, and changes it without
- * asking anybody. One per system.
+ * A node's replicator. Every node holds a replica of every key, reads it synchronously, and writes without a
+ * leader. An app gets it as `data`.
  *
- * - Reads are local and see all writes made here, at once.
- * - A write is applied here at once, whatever its consistency, which only says when it counts as done.
- *   It spreads to all members in any case.
- * - Replicas that have heard of the same writes are equal, in whatever order they heard of them.
+ * - A local read sees all writes of this node at once.
+ * - Every write is applied locally at once, and spreads to all members. Its consistency level only decides when it
+ *   is confirmed.
+ * - Replicas that have received the same writes are equal, whatever the order.
  */
 export class DistributedData {
   readonly #node: ReplicatorActor
@@ -127,8 +127,14 @@ export class DistributedData {
   // ---- reading ----
 
   /**
-   * This node's replica, or what is derived from it: at once, without a copy. Undefined: never heard of,
-   * or deleted. Throws KEY_HAS_OTHER_TYPE.
+   * Returns this node's replica of a key, or a derived value, without contacting another node. It is `undefined`
+   * if the node does not know the key, or the key is deleted. The result is a live view, so copy what you need
+   * before an `await`. Throws KEY_HAS_OTHER_TYPE.
+   *
+   * @example
+   * ```ts
+   * const cents = data.read(Prices)?.get('tea')
+   * ```
    */
   read<View>(source: Replicated<View>): View | undefined {
     return this.#replicator.look(source as AnySource)?.value as View | undefined
@@ -154,11 +160,20 @@ export class DistributedData {
   // ---- writing ----
 
   /**
-   * Has `modify` change the value, at once, and resolves when enough replicas have the change; default:
-   * this one. A `modify` that changes nothing counts as done when what it saw is on enough replicas,
-   * whoever wrote it: what came from other nodes is sent on for that, once. If it throws, what it had
-   * changed until then stays, and that is logged and counted (`FunctionFailed`). Rejects with KEY_HAS_OTHER_TYPE, and with ASYNC_UPDATE when `modify` returns a
-   * promise: what it needs has to be there before.
+   * Changes a key with `modify`, on this node at once, and resolves when as many replicas have the change as
+   * `consistency` requires (default `writeLocal`). Check that the reply's `type` is `UpdateSuccess`: a timeout
+   * resolves too, and does not undo the change.
+   *
+   * If `modify` changes nothing, the update succeeds when enough replicas have the value that it saw. If it
+   * throws, its earlier changes stay, and the error is logged and counted (`FunctionFailed`). Rejects with
+   * ASYNC_UPDATE if `modify` returns a promise, and with KEY_HAS_OTHER_TYPE.
+   *
+   * @example
+   * ```ts
+   * const reply = await data.update(Prices, (prices) => prices.put('tea', 350), {
+   *   consistency: writeMajority({ timeoutMs: 800 }),
+   * })
+   * ```
    */
   update<T extends Crdt, View>(
     key: Key<T, View>,
@@ -228,9 +243,16 @@ export class DistributedData {
   // ---- listening ----
 
   /**
-   * Calls `listener` at once if there is a value, and then at the end of each turn in which the value
-   * changed, whoever changed it. Returns how to end it. Throws KEY_HAS_OTHER_TYPE. What a listener throws or
-   * rejects with is logged and counted (`FunctionFailed`).
+   * Calls `listener` with the current value, if there is one, and after changes from any node. Changes that happen
+   * together are reported once. Returns a function that ends the subscription. A listener outlives the actor that
+   * added it, so use `Replicate.subscribe` in an actor.
+   *
+   * An error of the listener is logged and counted (`FunctionFailed`). Throws KEY_HAS_OTHER_TYPE.
+   *
+   * @example
+   * ```ts
+   * const unsubscribe = data.subscribe(Prices, ({ value }) => console.log(value.get('tea')))
+   * ```
    */
   subscribe<View>(
     source: Replicated<View>,
@@ -347,9 +369,9 @@ export class DistributedData {
   }
 
   /**
-   * True once every member that was there before this node has sent it all it had, and this node could take
-   * it: one whose clock is more than a minute behind cannot. Until then local reads may miss much. It stays
-   * true; when the clock falls behind later, `health` says so.
+   * Whether this node has received all data of the members that were there before it. Until then, local reads can
+   * miss keys and entries. A node whose clock is over a minute behind cannot become complete. Once true it stays
+   * true; `health` reports later clock skew.
    */
   get isComplete(): boolean {
     return this.#replicator.isComplete

@@ -64,9 +64,20 @@ export interface AnyKey {
   readonly type: CrdtType<Crdt>
 }
 
-/** Makes keys of counters that only grow; INVALID_KEY for a name of no or more than 1,000 characters. */
+/**
+ * Creates the key of a replicated counter that only grows. Concurrent increments on different nodes all count.
+ *
+ * @example
+ * ```ts
+ * const Views = GCounterKey.create('views')
+ * await data.update(Views, (views) => views.increment())
+ * ```
+ */
 export const GCounterKey: {
-  /** `name`: the same on all nodes. */
+  /**
+   * Creates the key. The same `name` is the same value on every node. A name has 1 to 1,000 characters; otherwise
+   * this throws INVALID_KEY.
+   */
   create(name: string): Key<GCounter, ReadonlyGCounter>
 } = {
   create: (name) => keyOf(name, GCounter),
@@ -88,9 +99,21 @@ export const BoundedCounterKey: {
   create: (name) => keyOf(name, BoundedCounter),
 }
 
-/** Makes keys of numbers of which the largest wins. */
+/**
+ * Creates the key of a replicated number of which the largest value wins, such as a version. It cannot count: two
+ * nodes that both set 5 + 1 get 6.
+ *
+ * @example
+ * ```ts
+ * const Version = MaxRegisterKey.create('version')
+ * await data.update(Version, (version) => version.set(7))
+ * ```
+ */
 export const MaxRegisterKey: {
-  /** `name`: the same on all nodes. */
+  /**
+   * Creates the key. The same `name` is the same value on every node. A name has 1 to 1,000 characters; otherwise
+   * this throws INVALID_KEY.
+   */
   create(name: string): Key<MaxRegister, ReadonlyMaxRegister>
 } = {
   create: (name) => keyOf(name, MaxRegister),
@@ -120,18 +143,42 @@ export const LWWRegisterKey: {
   create: <V>(name: string) => keyOf<LWWRegister<V>, ReadonlyLWWRegister<V>>(name, LWWRegister),
 }
 
-/** Makes keys of maps in which the last writer of each key wins. */
+/**
+ * Creates the key of a replicated last-writer-wins map. If two nodes put or remove the same entry, the later
+ * timestamp wins. Each entry replicates by itself.
+ *
+ * @example
+ * ```ts
+ * const Prices = LWWMapKey.create<string, number>('prices')
+ * await data.update(Prices, (prices) => prices.put('tea', 350))
+ * ```
+ */
 export const LWWMapKey: {
-  /** `name`: the same on all nodes. */
+  /**
+   * Creates the key. The same `name` is the same value on every node. A name has 1 to 1,000 characters; otherwise
+   * this throws INVALID_KEY.
+   */
   create<K extends string, V>(name: string): Key<LWWMap<K, V>, ReadonlyLWWMap<K, V>>
 } = {
   create: <K extends string, V>(name: string) =>
     keyOf<LWWMap<K, V>, ReadonlyLWWMap<K, V>>(name, LWWMap),
 }
 
-/** Makes keys of sets in which adding wins over a concurrent removal. */
+/**
+ * Creates the key of a replicated observed-remove set. A removal undoes only the additions that its node has seen,
+ * so a concurrent addition wins.
+ *
+ * @example
+ * ```ts
+ * const Blocked = ORSetKey.create<string>('blocked')
+ * await data.update(Blocked, (ids) => ids.add('ad-7'))
+ * ```
+ */
 export const ORSetKey: {
-  /** `name`: the same on all nodes. */
+  /**
+   * Creates the key. The same `name` is the same value on every node. A name has 1 to 1,000 characters; otherwise
+   * this throws INVALID_KEY.
+   */
   create<E>(name: string): Key<ORSet<E>, ReadonlyORSet<E>>
 } = {
   create: <E>(name: string) => keyOf<ORSet<E>, ReadonlyORSet<E>>(name, ORSet),

@@ -15,8 +15,8 @@ export interface LmdbStoreOptions {
 }
 
 /**
- * Durable keys in an LMDB file. Needs the package `lmdb` (3.2 or later), which nothing else of Troupe
- * loads: install it beside this one.
+ * Stores durable keys in an LMDB file. `troupe` includes the package `lmdb`. If you install `@troupe/replicator`
+ * by itself, add `lmdb` 3.2 or later.
  */
 export function lmdbStore(options: LmdbStoreOptions): DurableStore {
   return new LmdbStore(options)

@@ -27,9 +27,9 @@ export interface StartOptions {
   /** On which node a shard lives; the same on every node. Default: all nodes get as many (`leastShards`). */
   readonly allocation?: AllocationStrategy
   /**
-   * Entities that have started once run until they ask to end with `passivate`: after a move, a crash, or
-   * a new start of the whole cluster they come back without a message. Across a new start only if the
-   * replicated data of every node has a durable store. The same on every node. Default false.
+   * Keeps each entity running from its first start until it calls `passivate()`: it restarts without a message
+   * after a move, a crash or a restart of the whole cluster. Without an app, the last case needs a store for
+   * durable keys on every node. Must be the same on all nodes. Default false.
    */
   readonly rememberEntities?: boolean
   /**

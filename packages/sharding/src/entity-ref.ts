@@ -28,9 +28,9 @@ export function regionName(typeName: string): string {
 }
 
 /**
- * A handle to an entity by its id. The entity need not be running: a message starts it, wherever its
- * shard lives. Unlike an actor's ref it stays good for ever, and it cannot be watched. In a message to
- * another node it travels by name; the type has to be started there too.
+ * The address of a sharded actor, by its type and id. A message starts the actor if it is not running. Unlike an
+ * `ActorRef`, it stays valid when the actor stops or moves, and it cannot be watched. It can be sent to any node
+ * that has started the type.
  */
 export class EntityRef<in M> implements Askable<M> {
   /** The name of its type. */
@@ -74,8 +74,8 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   /**
-   * At most once; in order per sender, also while the entity moves. Never throws: what cannot be
-   * delivered becomes a dead letter with its reason.
+   * Sends `message` and returns at once. Delivery is at most once, and in order for each sender, also while the
+   * actor moves. It never throws: a message that cannot be delivered becomes a dead letter.
    */
   tell(message: M): void {
     const entity = this.#routes.route(this.entityId, message, this.#last)
@@ -91,8 +91,14 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   /**
-   * Has the entity start, if it does not run, and tells it nothing: for those with work of their own. Resolves when
-   * it was started, and its id is stored if its type is remembered; rejects as `ask` does.
+   * Starts the sharded actor without a message, if it is not running. Use it for an actor that works on its own
+   * timers. Resolves when the actor has started and, with `rememberEntities`, its id is stored. Rejects as `ask`
+   * does.
+   *
+   * @example
+   * ```ts
+   * await refOf(node, Auctioneer, 'news').start({ timeoutMs: 10_000 })
+   * ```
    */
   async start(options: AskOptions): Promise<void> {
     // The host of the entities takes it out of their messages.

@@ -17,13 +17,16 @@ export interface EntityContext {
    */
   readonly epoch: number
   /**
-   * Ends this entity after the messages it already has; later ones start it anew, none is lost. For
-   * entities that know they are done: one that stops itself loses what is in its mailbox.
+   * Stops this sharded actor after the messages that it already has. A later message starts it again, and none is
+   * lost. Prefer it to `Behaviors.stopped`, which loses the mailbox.
    */
   passivate(): void
 }
 
-/** A kind of entity: its name, the same on all nodes, and how one of them behaves. */
+/**
+ * A type of sharded actors: one actor for each id, on some node of the cluster. Create it with
+ * `EntityType.create`.
+ */
 export interface EntityType<in M> {
   /** The same on all nodes. */
   readonly name: string
@@ -74,9 +77,26 @@ export interface EntityTypeOptions<M> {
   readonly spread?: 'Even' | 'Kafka'
 }
 
-/** Makes types of entities. */
+/** Defines sharded actors: one actor for each id, which runs on one node at a time. See `EntityType.create`. */
 export const EntityType: {
-  /** `behavior` runs each time an entity starts: at its first message, after a move, after passivation. */
+  /**
+   * Defines a type of sharded actors. List it in the `entities` of `defineApp`, and reach one with `refOf(context,
+   * type, id)`.
+   *
+   * An actor starts with its first message. `behavior` runs then, and again after each passivation, move or
+   * failure, so state in memory starts empty. For stored state, use `entity()` or `DurableState`.
+   *
+   * @example
+   * ```ts
+   * const Page = EntityType.create<{ replyTo: ActorRef<string> }>('page', ({ id }) => {
+   *   let views = 0
+   *   return Behaviors.receive(({ replyTo }) => {
+   *     replyTo.tell(`${id}: ${++views}`)
+   *     return Behaviors.same
+   *   })
+   * })
+   * ```
+   */
   create<M>(
     name: string,
     behavior: (entity: EntityContext) => Behavior<M>,

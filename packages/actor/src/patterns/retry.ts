@@ -26,12 +26,17 @@ export interface RetryOptions {
 }
 
 /**
- * Calls `work`, and calls it again after a growing pause when its promise is rejected: for services that
- * fail now and then. Pauses are counted on the clock of `system`, so tests and simulations need not wait
- * for them. Any number of attempts may have had an effect, so it has to be work that can be repeated.
+ * Calls `work`, and calls it again with backoff while it rejects, up to `attempts` times in all. Each attempt may
+ * have had an effect, so the work must be idempotent. The pauses use the clock of `system`, so a test does not
+ * wait for them.
  *
- * Rejects with the error of the last attempt, also when the system terminates during a pause. In an actor
- * bring the outcome back with `context.pipeToSelf(retry(…), …)`.
+ * Rejects with the error of the last attempt, also if the system terminates during a pause. In an actor, pass the
+ * result to `context.pipeToSelf`.
+ *
+ * @example
+ * ```ts
+ * const cents = await retry(system, loadPrice, { attempts: 5, minMs: 100, maxMs: 2_000 })
+ * ```
  */
 export async function retry<T>(
   system: ActorSystem,

@@ -1,6 +1,9 @@
 import { ReplicatorError } from '../errors.ts'
 
-/** When a write counts as done. Whatever is chosen, the write is applied here at once and spreads to everybody. */
+/**
+ * How many replicas must have a write before `update` confirms it. At every level, the write is applied on this
+ * node at once, and spreads to all nodes.
+ */
 export type WriteConsistency =
   | { readonly type: 'WriteLocal' }
   | { readonly type: 'WriteTo'; readonly replicas: number; readonly timeoutMs: number }
@@ -39,13 +42,33 @@ export interface MajorityPlusOptions extends MajorityOptions {
   readonly additional: number
 }
 
-/** Done when it is here. */
+/**
+ * Confirms a write once this node has applied it, and for a durable key stored it. Other nodes get it later, so a
+ * crash can lose it. It works during a partition, and is the default of `update`.
+ *
+ * @example
+ * ```ts
+ * await data.update(Views, (views) => views.increment(), { consistency: writeLocal })
+ * ```
+ */
 export const writeLocal: WriteConsistency = { type: 'WriteLocal' }
 /** Done when `replicas` (>= 2, this one included) have it. */
 export function writeTo(replicas: number, { timeoutMs }: Timeout): WriteConsistency {
   return { type: 'WriteTo', replicas: checkReplicas(replicas), timeoutMs: checkTimeout(timeoutMs) }
 }
-/** Done when more than half of all members have it, unreachable ones counted. */
+/**
+ * Confirms a write once more than half of the members have it, counting unreachable ones. The write then survives
+ * the loss of a minority, and every later `readMajority` sees it.
+ *
+ * Without a majority in `timeoutMs`, the reply is `UpdateTimeout`. The write is not undone, and still spreads.
+ *
+ * @example
+ * ```ts
+ * const consistency = writeMajority({ timeoutMs: 800 })
+ * const reply = await data.update(Prices, (prices) => prices.remove('tea'), { consistency })
+ * if (reply.type !== 'UpdateSuccess') throw new Error(`not confirmed: ${reply.type}`)
+ * ```
+ */
 export function writeMajority(options: MajorityOptions): WriteConsistency {
   return { type: 'WriteMajority', ...majorityOf({ ...options, additional: 0 }) }
 }
@@ -53,7 +76,10 @@ export function writeMajority(options: MajorityOptions): WriteConsistency {
 export function writeMajorityPlus(options: MajorityPlusOptions): WriteConsistency {
   return { type: 'WriteMajority', ...majorityOf(options) }
 }
-/** Done when every member has it. */
+/**
+ * Confirms a write once every member has it. If one is unreachable for `timeoutMs`, the reply is `UpdateTimeout`,
+ * and the write still spreads.
+ */
 export function writeAll({ timeoutMs }: Timeout): WriteConsistency {
   return { type: 'WriteAll', timeoutMs: checkTimeout(timeoutMs) }
 }
@@ -64,7 +90,15 @@ export const readLocal: ReadConsistency = { type: 'ReadLocal' }
 export function readFrom(replicas: number, { timeoutMs }: Timeout): ReadConsistency {
   return { type: 'ReadFrom', replicas: checkReplicas(replicas), timeoutMs: checkTimeout(timeoutMs) }
 }
-/** What more than half of all members have together: sees every majority write that succeeded before. */
+/**
+ * Merges the replicas of more than half of the members, so the read sees every earlier successful `writeMajority`.
+ * Without a majority in `timeoutMs`, the reply is `GetFailure`.
+ *
+ * @example
+ * ```ts
+ * const reply = await data.get(Prices, { consistency: readMajority({ timeoutMs: 800 }) })
+ * ```
+ */
 export function readMajority(options: MajorityOptions): ReadConsistency {
   return { type: 'ReadMajority', ...majorityOf({ ...options, additional: 0 }) }
 }

@@ -59,8 +59,17 @@ export interface MessageTools {
     filter?: MessageFilter | ((received: ReceivedMessage<any>) => boolean),
   ): ReceivedMessage<M>[]
   /**
-   * Stops the next matching message in front of its mailbox; later ones overtake it. Call it before that message is
-   * sent. Awaiting the result runs the cluster, and fails after a minute with the messages that came instead.
+   * Holds the next matching message before it enters its mailbox; later ones overtake it. Call it before that
+   * message is sent. Awaiting the result runs virtual time, and fails after a minute with the messages that came
+   * instead.
+   *
+   * @example
+   * ```ts
+   * const next = t.intercept({ to: 'mailer', type: 'Send' })
+   * mailer.tell({ type: 'Send', to: 'ann@example.com' })
+   * const held = await next
+   * held.drop() // or held.deliver()
+   * ```
    */
   intercept<M = any>(
     this: void,

@@ -133,11 +133,16 @@ export type CallerOf<E> = {
   : User
 
 /**
- * Defines an application. Export it as the default of `app.ts`.
+ * Defines an application: its actors, entities and settings. Export it as the default of `app.ts`. `troupe dev`
+ * runs it on a local cluster, `troupe start` in production, and `testApp` in a test.
  *
  * @example
  * ```ts
- * export default defineApp({ name: 'shop', entities: { counter } })
+ * export default defineApp({
+ *   name: 'ads',
+ *   entities: { auctioneer: Auctioneer }, // one for each id, from EntityType.create or entity()
+ *   actors: [Mailer], // one on each node or one in the cluster, from actor()
+ * })
  * ```
  */
 export function defineApp<E extends Entities, Deps extends RequiredDeps<E> = RequiredDeps<E>>(

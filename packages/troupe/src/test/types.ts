@@ -107,7 +107,15 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   readonly nodes: readonly TestNode<E, Deps>[] & Readonly<Record<0 | 1 | 2, TestNode<E, Deps>>>
   /** Network faults. */
   readonly network: {
-    /** Cuts the links between groups of nodes or node names. A single group is cut from the rest. */
+    /**
+     * Cuts the links between groups of nodes or node names, until `heal`. A single group is cut from the rest. If
+     * the partition lasts, the minority is downed.
+     *
+     * @example
+     * ```ts
+     * t.network.partition(['c'])
+     * ```
+     */
     partition(...groups: readonly (readonly (string | TestNode)[])[]): void
     /** Ends all partitions. */
     heal(): void
@@ -127,8 +135,13 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
     /** Milliseconds since 1970. */
     now(): number
     /**
-     * Advances time and runs the reminders that fall due. With `real` it waits for up to a second, and
-     * moves only `self.now()` and reminders by the rest.
+     * Advances virtual time, and runs the timers, messages and reminders that fall due. With `real` it waits for
+     * up to a second, and moves only `self.now()` and reminders by the rest.
+     *
+     * @example
+     * ```ts
+     * await t.clock.advance('10m')
+     * ```
      */
     advance(duration: Duration): Promise<void>
   }
