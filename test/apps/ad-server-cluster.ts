@@ -2,21 +2,22 @@ import type { ActorRef } from '@troupe/actor'
 import { memoryStore, Persistence } from '@troupe/persistence'
 import type { EntityContext } from '@troupe/sharding'
 import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
-import type {
-  CampaignCommand,
-  SpendInfo,
-} from '../../apps/ad-server/src/campaign/campaign-protocol.ts'
-import type { CampaignRecord } from '../../apps/ad-server/src/campaign/campaign-record.ts'
-import { Catalog } from '../../apps/ad-server/src/catalog/catalog.ts'
-import type { AdNode } from '../../apps/ad-server/src/node/ad-node.ts'
+import type { CampaignCommand } from '../../apps/ad-server/src/actors/campaign/campaign-entity.ts'
+import type { SpendInfo } from '../../apps/ad-server/src/actors/campaign/campaign-protocol.ts'
+import type { CampaignRecord } from '../../apps/ad-server/src/actors/campaign/campaign-record.ts'
+import { Catalog } from '../../apps/ad-server/src/admin/catalog/catalog.ts'
+import type { AdNode } from '../../apps/ad-server/src/ad-node.ts'
 import { startFixedNode } from './ad-server-fixed.ts'
-import { defaultPacingSettings } from '../../apps/ad-server/src/pacing/pacing.ts'
-import { realTime, type ScenarioOrigin } from '../../apps/ad-server/src/pacing/scenario-clock.ts'
-import type { Scenario, ScenarioCampaign } from '../../apps/ad-server/src/scenario.ts'
+import { defaultPacingSettings } from '../../apps/ad-server/src/serving/pacing.ts'
+import { realTime, type ScenarioOrigin } from '../../apps/ad-server/src/scenario-clock.ts'
+import type {
+  CatalogData,
+  CampaignData,
+} from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
 import type { Decision } from '../../apps/ad-server/src/serving/serve-path.ts'
 
 /** A campaign of the scenario below: bids on sport, one creative of the usual size. */
-export function campaignOf(name: string, more: Partial<ScenarioCampaign> = {}): ScenarioCampaign {
+export function campaignOf(name: string, more: Partial<CampaignData> = {}): CampaignData {
   return {
     campaignId: name,
     advertiserId: 'adv',
@@ -30,7 +31,7 @@ export function campaignOf(name: string, more: Partial<ScenarioCampaign> = {}): 
   }
 }
 
-export function creativeOf(creativeId: string): ScenarioCampaign['creatives'][number] {
+export function creativeOf(creativeId: string): CampaignData['creatives'][number] {
   return {
     creativeId,
     assetUrl: `/assets/${creativeId}.svg`,
@@ -43,7 +44,7 @@ export function creativeOf(creativeId: string): ScenarioCampaign['creatives'][nu
 }
 
 /** One site with one page of two slots, and the given campaigns. */
-export function scenarioOf(...campaigns: readonly ScenarioCampaign[]): Scenario {
+export function scenarioOf(...campaigns: readonly CampaignData[]): CatalogData {
   const size = { width: 300, height: 250 }
   return {
     name: 'test',
@@ -80,7 +81,7 @@ export class AdCluster implements AsyncDisposable {
   }
 
   static async start(
-    scenario: Scenario,
+    scenario: CatalogData,
     options: TestClusterOptions & {
       readonly origin?: ScenarioOrigin
       readonly isPaced?: boolean
@@ -110,7 +111,7 @@ export class AdCluster implements AsyncDisposable {
   }
 
   /** Replaces the campaigns on all nodes. */
-  load(...campaigns: readonly ScenarioCampaign[]): void {
+  load(...campaigns: readonly CampaignData[]): void {
     for (const node of this.#nodes.values()) node.load(scenarioOf(...campaigns))
   }
 
@@ -184,8 +185,7 @@ export function askCampaign<Reply>(
   create: (replyTo: ActorRef<Reply>) => CampaignCommand,
   timeoutMs: number = 20_000,
 ): Promise<Reply> {
-  const { campaigns } = ads.at(i)
-  return ads.cluster.run(campaigns.entityRef(campaignId).ask<Reply>(create, { timeoutMs }))
+  return ads.cluster.run(ads.at(i).campaign(campaignId).ask<Reply>(create, { timeoutMs }))
 }
 
 export const spendInfo = (ads: AdCluster, i: number = 0): Promise<SpendInfo> =>

@@ -1,0 +1,319 @@
+import { depsOf } from 'troupe'
+import {
+  type ActorContext,
+  type ActorRef,
+  type Behavior,
+  Behaviors,
+  SupervisorStrategy,
+} from 'troupe/actor'
+import { DurableState, Effect } from 'troupe/persistence'
+import { type EntityContext, EntityType } from 'troupe/sharding'
+import {
+  type BudgetOutcome,
+  defaultBudgetSettings,
+  type LeaseReport,
+  type LeaseRequest,
+} from './budget-protocol.ts'
+import type { SpendJournal } from '../../serving/leases/spend-journal.ts'
+import type { Catalog } from '../../admin/catalog/catalog.ts'
+import { impressionMicros, isMoney } from '../../money.ts'
+import { DAY_MS, type ScenarioClock } from '../../scenario-clock.ts'
+import type { Batch } from './ledger.ts'
+import type { Source } from '../../admin/report/report-entity.ts'
+import { Campaign, type CampaignState, freshCampaign } from './campaign.ts'
+import type { CampaignDirectory } from './campaign-directory.ts'
+import type {
+  BidRequest,
+  CampaignBidResponse,
+  LeaseAnswer,
+  SpendInfo,
+} from './campaign-protocol.ts'
+import type { CampaignRecord } from './campaign-record.ts'
+import { WriteSchedule } from './write-schedule.ts'
+
+export type CampaignCommand =
+  /** An auctioneer asks for a bid. The reply needs no write. */
+  | ({
+      readonly type: 'CampaignBidRequest'
+      readonly replyTo: ActorRef<CampaignBidResponse>
+    } & BidRequest)
+  /** A serving node asks for a lease: a part of the budget that it may spend. The grant is stored first. */
+  | {
+      readonly type: 'RequestLease'
+      readonly request: LeaseRequest
+      readonly replyTo: ActorRef<LeaseAnswer>
+    }
+  /** A serving node says what it has spent of a lease. The final report settles the lease. */
+  | {
+      readonly type: 'ReportLease'
+      readonly report: LeaseReport
+      readonly replyTo: ActorRef<LeaseAnswer>
+    }
+  /** Counts a click once, whichever nodes receive it. */
+  | {
+      readonly type: 'RecordClick'
+      readonly requestId: string
+      readonly creativeId: string
+      /** Absent for an ad that a node on release 0.2.0 served. */
+      readonly siteId?: string | undefined
+      readonly replyTo: ActorRef<'Recorded'>
+    }
+  | { readonly type: 'GetSpendInfo'; readonly replyTo: ActorRef<SpendInfo> }
+  /** Starts the entity if it is not running, and has it look at its configuration. */
+  | { readonly type: 'Wake' }
+
+type Message =
+  | CampaignCommand
+  | { readonly type: 'Tick' }
+  /** The report has stored the batch of this number. Without a number, the attempt has failed. */
+  | { readonly type: 'Reported'; readonly number: number | undefined }
+
+export interface CampaignEntityParts {
+  readonly catalog: Catalog
+  readonly directory: CampaignDirectory
+  readonly clock: ScenarioClock
+  readonly journal: Pick<SpendJournal, 'spendOf'>
+  /** Resolves when the campaign's report has stored the batch. */
+  report(campaignId: string, source: Source, batch: Batch): Promise<unknown>
+  /** Replicates the record to all nodes. */
+  publish(record: CampaignRecord): void
+  countClick(creativeId: string): void
+  /** Whether the node of that uid may still run: only the rights of others are taken back. */
+  isMember(nodeId: string): boolean
+}
+
+/** Null until the first write. */
+type Stored = CampaignState | null
+type Next = Effect<Stored, Stored>
+
+/**
+ * The owner of one campaign's status and money. Its id is `advertiser|campaign`.
+ *
+ * What a reply promises is stored before the reply is sent, so it survives the loss of all nodes. If two nodes own the
+ * campaign for a moment, the store refuses the older owner's write, and its reply is never sent.
+ */
+export const CampaignEntity = EntityType.create<CampaignCommand>('campaign', (entity) =>
+  Behaviors.setup(({ system }) =>
+    campaignBehavior(entity, depsOf<{ ads: CampaignEntityParts }>(system).ads),
+  ),
+)
+
+export function campaignBehavior(
+  entity: EntityContext,
+  parts: CampaignEntityParts,
+): Behavior<CampaignCommand> {
+  const { id, epoch } = entity
+  const campaign = Behaviors.setup<Message>((context) => {
+    const owner = new CampaignOwner(entity, parts, context)
+    context.timers.startTimerWithFixedDelay('tick', { type: 'Tick' }, TICK_MS)
+    return DurableState.behavior<Message, Stored>({
+      id: `campaign|${id}`,
+      epoch,
+      empty: null,
+      onCommand: (stored, message) => owner.handle(stored, message),
+    })
+  })
+  // After a failed write, the restart discards what was decided and not stored.
+  return Behaviors.supervise(campaign).onFailure(SupervisorStrategy.restartWithBackoff(BACKOFF))
+}
+
+class CampaignOwner {
+  readonly #id: string
+  readonly #entity: EntityContext
+  readonly #parts: CampaignEntityParts
+  readonly #context: ActorContext<Message>
+  readonly #writes = new WriteSchedule()
+  #campaign: Campaign | undefined
+  #revision = 0
+  /** The last record that was published. */
+  #published: CampaignRecord | undefined
+  #unlistedMs = 0
+  /** The batch of the ledger that is stored, and may be sent. */
+  #storedBatch: Batch | undefined
+  #isReporting = false
+
+  constructor(entity: EntityContext, parts: CampaignEntityParts, context: ActorContext<Message>) {
+    this.#id = entity.id
+    this.#entity = entity
+    this.#parts = parts
+    this.#context = context
+  }
+
+  handle(stored: Stored, message: Message): Next {
+    const entry = this.#parts.catalog.campaign(this.#id)
+    if (message.type === 'Tick') this.#passivateIfUnlisted(entry !== undefined)
+    // Until this node has the campaign's configuration, it cannot reply. Senders repeat their requests.
+    const campaign = (this.#campaign ??= this.#begin(stored))
+    if (campaign === undefined) return 'replyTo' in message ? Effect.unhandled : Effect.none
+    if (campaign.configure(entry)) this.#writes.soon()
+    switch (message.type) {
+      case 'CampaignBidRequest':
+        return Effect.reply(message.replyTo, campaign.bid(message, this.#scenarioNow()))
+      case 'RequestLease':
+        return this.#grantLease(campaign, message.request, message.replyTo)
+      case 'ReportLease': {
+        const { report, replyTo } = message
+        if (!isMoney(report.spentMicros)) return Effect.unhandled
+        // The node would mistake a late reply to an interim report for that to its final one.
+        return this.#reply(
+          campaign,
+          campaign.budget.settleLease(report),
+          report.isFinal ? replyTo : undefined,
+        )
+      }
+      case 'RecordClick': {
+        const { requestId, creativeId, siteId = '', replyTo } = message
+        const isFirst = campaign.click(requestId, creativeId, siteId, this.#now())
+        this.#writes.soon(() => {
+          if (isFirst) this.#parts.countClick(creativeId)
+          replyTo.tell('Recorded')
+        })
+        return Effect.none
+      }
+      case 'GetSpendInfo':
+        return Effect.reply(message.replyTo, campaign.spendInfo())
+      case 'Reported':
+        this.#isReporting = false
+        if (message.number === undefined) return Effect.none
+        campaign.ledger.confirmed(message.number)
+        if (!campaign.ledger.isEmpty) this.#writes.later()
+        return Effect.none
+      case 'Wake':
+      case 'Tick':
+        return this.#tick(campaign)
+      default:
+        message satisfies never
+        return Effect.unhandled
+    }
+  }
+
+  /** Continues from the stored state. Undefined while this node does not know the campaign. */
+  #begin(stored: Stored): Campaign | undefined {
+    const { catalog, clock } = this.#parts
+    if (!(stored === null ? catalog.campaign(this.#id) : catalog.data)) return undefined
+    const { platform } = this.#context.system
+    const day = Math.floor(this.#scenarioNow() / DAY_MS)
+    const state = stored ?? freshCampaign(this.#id, platform.random.id(), day)
+    this.#revision = Math.max(
+      state.revision,
+      this.#parts.directory.recordOf(this.#id)?.revision ?? 0,
+    )
+    const recoveryDelayMs = clock.realDurationOf(defaultBudgetSettings.recoveryDelayMs)
+    return new Campaign(state, this.#now(), { ...defaultBudgetSettings, recoveryDelayMs })
+  }
+
+  #grantLease(campaign: Campaign, request: LeaseRequest, replyTo: ActorRef<LeaseAnswer>): Next {
+    const { budget } = campaign
+    const { leastMicros, servingNodes, isReserve } = request
+    if (![leastMicros, request.wantMicros, servingNodes].every(isAmount)) return Effect.unhandled
+    const bidMicros = impressionMicros(campaign.cpmMicrosAt(this.#scenarioNow()))
+    const most = Math.max(
+      leastMicros,
+      20 * bidMicros,
+      Math.floor(budget.budgetMicros * LEASE_SHARE_MAX),
+    )
+    const wantMicros = isReserve ? request.wantMicros : Math.min(request.wantMicros, most)
+    return this.#reply(
+      campaign,
+      budget.grantLease({ ...request, wantMicros }, this.#now()),
+      replyTo,
+    )
+  }
+
+  /** Charges the journal's spend, starts a new day, recovers the leases of lost nodes, and publishes the result. */
+  #tick(campaign: Campaign): Next {
+    const { budget } = campaign
+    const scenarioNow = this.#scenarioNow()
+    campaign.clicked.expire(this.#now())
+    this.#report(campaign)
+    if (
+      budget.chargeLeases((leaseId, known, nodeId) =>
+        this.#parts.journal.spendOf(leaseId, known, !this.#parts.isMember(nodeId)),
+      )
+    )
+      this.#writes.later()
+    const isNewDay = budget.rollDay(Math.floor(scenarioNow / DAY_MS))
+    const recovered = budget.recoverLeases(this.#now(), (nodeId) => this.#parts.isMember(nodeId))
+    if (recovered.reply.leases > 0)
+      this.#context.log.info(
+        { leases: recovered.reply.leases, micros: recovered.reply.recoveredMicros },
+        'recovered the budget leases of lost nodes',
+      )
+    const isStale = isNewDay || recovered.write !== 'None'
+    const { maxCpmMicros } = this.#published ?? {}
+    const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
+    if (this.#writes.isDue(this.#now()) || isStale || isRepriced) return this.#store(campaign)
+    if (budget.spentMicros !== this.#published?.spentMicros)
+      this.#publish(campaign.record(scenarioNow, this.#entity.epoch, ++this.#revision))
+    return Effect.none
+  }
+
+  /** Replies at once, or after the write of what the reply promises. */
+  #reply(
+    campaign: Campaign,
+    { write, reply: answer }: BudgetOutcome<LeaseAnswer['answer']>,
+    replyTo: ActorRef<LeaseAnswer> | undefined,
+  ): Next {
+    const send = (): void => replyTo?.tell({ type: 'LeaseAnswer', campaignId: this.#id, answer })
+    if (write === 'BeforeReply') {
+      this.#writes.soon(send)
+      return this.#store(campaign)
+    }
+    if (write === 'Later') this.#writes.later()
+    send()
+    return Effect.none
+  }
+
+  #store(campaign: Campaign): Next {
+    const record = campaign.record(this.#scenarioNow(), this.#entity.epoch, ++this.#revision)
+    const waiting = this.#writes.start(this.#now())
+    const state = campaign.state(record.revision)
+    return Effect.persist<Stored, Stored>(state, () => {
+      this.#publish(record)
+      this.#storedBatch = state.ledger?.batch
+      this.#report(campaign)
+      for (const then of waiting) then()
+    })
+  }
+
+  /** Sends the stored batch of the ledger to the report, until that has confirmed it. */
+  #report({ ledger: { batch }, source }: Campaign): void {
+    if (batch === undefined || batch !== this.#storedBatch || this.#isReporting) return
+    this.#isReporting = true
+    this.#context.pipeToSelf(
+      this.#parts.report(...source, batch),
+      () => ({ type: 'Reported', number: batch.number }),
+      () => ({ type: 'Reported', number: undefined }),
+    )
+  }
+
+  #publish(record: CampaignRecord): void {
+    this.#published = record
+    this.#parts.publish(record)
+  }
+
+  #passivateIfUnlisted(isListed: boolean): void {
+    this.#unlistedMs = isListed ? 0 : this.#unlistedMs + TICK_MS
+    if (this.#unlistedMs >= LINGER_MS && this.#campaign?.ledger.isEmpty !== false)
+      this.#entity.passivate()
+  }
+
+  #now(): number {
+    return this.#context.system.platform.clock.monotonicMs()
+  }
+
+  #scenarioNow(): number {
+    return this.#parts.clock.at(this.#context.system.platform.clock.wallMs())
+  }
+}
+
+function isAmount(amountMicros: number): boolean {
+  return Number.isSafeInteger(amountMicros) && amountMicros > 0
+}
+
+const TICK_MS = 500
+/** How long the entity of a removed campaign stays, to settle its leases. */
+const LINGER_MS = 900_000
+/** A crash locks a lease until it is recovered, so each is a small share of the budget. */
+const LEASE_SHARE_MAX = 0.005
+const BACKOFF = { minMs: 200, maxMs: 5_000 }

@@ -1,0 +1,90 @@
+import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
+import {
+  type DistributedData,
+  LWWMapKey,
+  type WriteConsistency,
+  writeLocal,
+} from 'troupe/replicator'
+import { FlatIndex } from './flat-index.ts'
+import {
+  type BucketEdit,
+  bucketOf,
+  type Buckets,
+  mapKey,
+  parseMapKey,
+  VersionClock,
+} from './serve-index.ts'
+import type { ServeView } from './serve-view.ts'
+
+/** Decides the edits of one slot from its current buckets. With `bucket`, `current` holds only that one. */
+export type Plan = (current: Buckets, bucket?: number) => readonly BucketEdit[]
+
+/**
+ * This node's replica of the index. It applies plans to the buckets, and keeps the flat index equal to them.
+ *
+ * A bucket that has lost its last view stays as an empty map, because the name of a deleted key cannot be reused at once.
+ */
+export class IndexReplica {
+  readonly flat: FlatIndex = new FlatIndex()
+  readonly versions: VersionClock = new VersionClock()
+  readonly #data: DistributedData
+
+  constructor(data: DistributedData) {
+    this.#data = data
+    data.subscribePrefix<ReadonlyLWWMap<string, ServeView>>(
+      '',
+      ({ name, value, changed }) => this.#copy(name, value, changed),
+      { onDeleted: (name) => this.#forget(name) },
+    )
+  }
+
+  /** The buckets of a slot that `plan` would change. Most auctions change none. */
+  bucketsChangedBy(namespace: string, plan: Plan): number[] {
+    const current = new Map<number, Map<string, ServeView>>()
+    for (const view of this.flat.viewsOf(namespace)) {
+      const bucket = bucketOf(view.creativeId)
+      current.set(
+        bucket,
+        (current.get(bucket) ?? new Map<string, ServeView>()).set(view.creativeId, view),
+      )
+    }
+    return plan(current).map(({ bucket }) => bucket)
+  }
+
+  /** Applies `plan` to one bucket on this node at once. Resolves with whether `consistency` was reached. */
+  async write(
+    namespace: string,
+    bucket: number,
+    plan: Plan,
+    consistency: WriteConsistency = writeLocal,
+  ): Promise<boolean> {
+    const name = mapKey(namespace, bucket)
+    const modify = (map: LWWMap<string, ServeView>): void => {
+      const edit = plan(new Map([[bucket, map]]), bucket).find((each) => each.bucket === bucket)
+      if (edit === undefined) return
+      for (const creativeId of edit.drops) map.remove(creativeId)
+      for (const view of edit.upserts) map.put(view.creativeId, view)
+      // Subscribers are told later, and the next request must already see this write.
+      this.#copy(name, map, [...edit.drops, ...edit.upserts.map((view) => view.creativeId)])
+    }
+    const key = LWWMapKey.create<string, ServeView>(name)
+    return (await this.#data.update(key, modify, { consistency })).type === 'UpdateSuccess'
+  }
+
+  #copy(name: string, bucket: ReadonlyLWWMap<string, ServeView>, changed: Iterable<string>): void {
+    const key = parseMapKey(name)
+    if (key === undefined) return
+    for (const creativeId of changed) {
+      const view = bucket.get(creativeId)
+      this.flat.set(key.namespace, creativeId, view)
+      this.versions.observe(view?.version ?? 0)
+    }
+  }
+
+  #forget(name: string): void {
+    const key = parseMapKey(name)
+    if (key === undefined) return
+    for (const { creativeId } of this.flat.viewsOf(key.namespace))
+      if (bucketOf(creativeId) === key.bucket) this.flat.set(key.namespace, creativeId, undefined)
+  }
+}

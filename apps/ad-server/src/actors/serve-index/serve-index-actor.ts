@@ -1,0 +1,207 @@
+import { actor, depsOf } from 'troupe'
+import { type ActorContext, type ActorRef, Behaviors } from 'troupe/actor'
+import type { Catalog } from '../../admin/catalog/catalog.ts'
+import type { ScenarioClock } from '../../scenario-clock.ts'
+import type { IndexReplica, Plan } from './index-replica.ts'
+import { REMOVE_ATTEMPTS, withMajority } from './majority.ts'
+import {
+  CANDIDATE_TTL_MS,
+  namespaceOf,
+  placeOf,
+  planAppend,
+  planPut,
+  planRemove,
+  planSweep,
+  planUpdateCpm,
+  type PutOptions,
+} from './serve-index.ts'
+import type { Candidate, ServeView } from './serve-view.ts'
+
+export type ServeIndexCommand =
+  /** Replaces a slot's candidates with the result of an auction. An empty result changes nothing. WriteLocal. */
+  | {
+      readonly type: 'Put'
+      readonly site: string
+      readonly slot: string
+      readonly candidates: readonly Candidate[]
+      readonly keepCreativeIds?: ReadonlySet<string>
+    }
+  /** Adds one candidate to a slot. WriteLocal. */
+  | {
+      readonly type: 'Append'
+      readonly site: string
+      readonly slot: string
+      readonly candidate: Candidate
+    }
+  /** Sets new prices by campaign. WriteLocal. */
+  | {
+      readonly type: 'UpdateCpm'
+      readonly scope: IndexScope
+      readonly cpmMicrosByCampaign: ReadonlyMap<string, number>
+    }
+  /** Removes what the catalog no longer allows. WriteMajority, with retries. */
+  | {
+      readonly type: 'Remove'
+      readonly scope: IndexScope
+      readonly replyTo?: ActorRef<RemoveReply>
+    }
+  /** Removes what has expired. WriteLocal. A timer sends it every two minutes. */
+  | { readonly type: 'Sweep' }
+
+/** The slots of one site, or all. */
+export interface IndexScope {
+  readonly site?: string
+}
+
+/** After `RemoveFailed`, the removals so far still spread, and each site's next auction removes the rest. */
+export type RemoveReply =
+  | { readonly type: 'Removed'; readonly entries: number }
+  | { readonly type: 'RemoveFailed'; readonly attempts: number }
+
+type Message =
+  | ServeIndexCommand
+  | { readonly type: 'BatchRemoved' | 'BatchFailed'; readonly removal: Removal }
+
+/** A `Remove` in progress. */
+interface Removal {
+  /** The slots that are still to be checked. */
+  readonly namespaces: readonly string[]
+  /** The views removed so far. */
+  readonly entries: number
+  readonly replyTo: ActorRef<RemoveReply> | undefined
+}
+
+export interface ServeIndexParts {
+  readonly catalog: Catalog
+  readonly replica: IndexReplica
+  readonly clock: ScenarioClock
+}
+
+/** Writes the index of candidates, on each node. A write applies here at once, and then spreads to the other replicas. */
+export const ServeIndex = actor<ServeIndexCommand>('serve-index', ({ system }) =>
+  Behaviors.setup<Message>((context) => {
+    context.timers.startTimerWithFixedDelay('sweep', { type: 'Sweep' }, SWEEP_MS)
+    const index = new IndexWriter(depsOf<{ ads: ServeIndexParts }>(system).ads, context)
+    return Behaviors.receive((message) => {
+      index.handle(message)
+      return Behaviors.same
+    })
+  }),
+)
+
+class IndexWriter {
+  readonly #parts: ServeIndexParts
+  readonly #context: ActorContext<Message>
+
+  constructor(parts: ServeIndexParts, context: ActorContext<Message>) {
+    this.#parts = parts
+    this.#context = context
+  }
+
+  handle(message: Message): void {
+    const { flat } = this.#parts.replica
+    switch (message.type) {
+      case 'Put': {
+        const { site, slot, candidates, keepCreativeIds } = message
+        const options = { ...this.#putOptions(), ...(keepCreativeIds && { keepCreativeIds }) }
+        return this.#write(namespaceOf(site, slot), (current, bucket) =>
+          planPut(current, candidates, { ...options, bucket }),
+        )
+      }
+      case 'Append': {
+        const { site, slot, candidate } = message
+        const options = this.#putOptions()
+        return this.#write(namespaceOf(site, slot), (current) =>
+          planAppend(current, candidate, options),
+        )
+      }
+      case 'UpdateCpm': {
+        const { scope, cpmMicrosByCampaign: prices } = message
+        for (const namespace of this.#slotsWith((view) => prices.has(view.campaignId), scope))
+          this.#write(namespace, (current) => planUpdateCpm(current, prices))
+        return
+      }
+      case 'Sweep': {
+        const now = this.#now()
+        for (const namespace of this.#slotsWith((view) => view.expiresAtMs <= now).slice(
+          0,
+          BATCH_SLOTS,
+        ))
+          this.#write(namespace, (current) => planSweep(current, now))
+        return
+      }
+      case 'Remove': {
+        const { scope, replyTo } = message
+        return this.#removeBatch({ namespaces: flat.namespaces(scope.site), entries: 0, replyTo })
+      }
+      case 'BatchRemoved':
+        return this.#removeBatch(message.removal)
+      case 'BatchFailed': {
+        const [{ entries, replyTo }, attempts] = [message.removal, REMOVE_ATTEMPTS]
+        this.#context.log.error({ entries, attempts }, 'removal not confirmed by a majority')
+        return replyTo?.tell({ type: 'RemoveFailed', attempts })
+      }
+      default:
+        return message satisfies never
+    }
+  }
+
+  #write(namespace: string, plan: Plan): void {
+    const { replica } = this.#parts
+    for (const bucket of replica.bucketsChangedBy(namespace, plan))
+      void replica.write(namespace, bucket, plan)
+  }
+
+  /** A popular ad is in thousands of slots. Removing it in batches leaves time for ad requests and heartbeats. */
+  #removeBatch({ namespaces, entries, replyTo }: Removal): void {
+    const { catalog, replica } = this.#parts
+    const writes: { namespace: string; bucket: number; plan: Plan }[] = []
+    for (const namespace of namespaces.slice(0, BATCH_SLOTS)) {
+      const [site, slot] = placeOf(namespace)
+      const views = replica.flat
+        .read(site, slot)
+        .filter((view) => !catalog.allows(site, slot, view))
+      if (views.length === 0) continue
+      entries += views.length
+      const versions = new Map(views.map((view) => [view.creativeId, view.version]))
+      const plan: Plan = (current) => planRemove(current, versions)
+      for (const bucket of replica.bucketsChangedBy(namespace, plan))
+        writes.push({ namespace, bucket, plan })
+    }
+    const removal = { namespaces: namespaces.slice(BATCH_SLOTS), entries, replyTo }
+    if (writes.length + removal.namespaces.length === 0)
+      return replyTo?.tell({ type: 'Removed', entries })
+    const confirmed = withMajority(this.#context.system, async (consistency) => {
+      const results = writes.map(({ namespace, bucket, plan }) =>
+        replica.write(namespace, bucket, plan, consistency),
+      )
+      if ((await Promise.all(results)).includes(false)) throw new Error('no majority')
+    })
+    this.#context.pipeToSelf(
+      confirmed,
+      () => ({ type: 'BatchRemoved', removal }),
+      () => ({ type: 'BatchFailed', removal }),
+    )
+  }
+
+  #slotsWith(matches: (view: ServeView) => boolean, { site }: IndexScope = {}): string[] {
+    const { flat } = this.#parts.replica
+    return flat.namespaces(site).filter((namespace) => flat.viewsOf(namespace).some(matches))
+  }
+
+  #putOptions(): PutOptions {
+    const { clock, replica } = this.#parts
+    const now = this.#now()
+    // At a high simulated speed, candidates must still outlive the real time between auctions.
+    const ttlMs = Math.max(CANDIDATE_TTL_MS, 60_000 * clock.speed)
+    return { now, ttlMs, version: replica.versions.next(now) }
+  }
+
+  #now(): number {
+    return this.#parts.clock.at(this.#context.system.platform.clock.wallMs())
+  }
+}
+
+const SWEEP_MS = 120_000
+/** The most slots in one sweep, or in one step of a removal. */
+const BATCH_SLOTS = 200
