@@ -19,6 +19,8 @@ export async function startAppNode(
   store: string,
   variables: Record<string, string> = {},
 ) {
+  const client = join(checkoutOf(side.release), 'packages/troupe/dist/client.js')
+  const released: typeof import('troupe/client') = createRequire(import.meta.url)(client)
   copyFileSync(join(import.meta.dirname, 'app.ts'), join(side.project, 'app.ts'))
   const node = await troupeStart(
     side.project,
@@ -31,9 +33,6 @@ export async function startAppNode(
     },
     side.checkout,
   )
-  const released: typeof import('troupe/client') = createRequire(
-    join(checkoutOf(side.release), 'test/package.json'),
-  )('troupe/client')
   async function own(method: string) {
     const response = await fetch(node.url, { method })
     return (await response.json()) as { members: string[]; visits?: number }

@@ -47,8 +47,8 @@ export function patienceOf(release: string): Record<string, string> {
   return isAtLeast(release, '0.3.0') ? { TROUPE_ACCEPTABLE_PAUSE_MS: '30000' } : {}
 }
 
-/** What these fields contain depends on timing: dropped messages by reason, and the results of auctions. */
-const VOLATILE = /\.(deadLetters|\w+ByReason|entries)$/
+/** What these fields contain depends on timing: counts by reason, and the results of auctions. */
+const VOLATILE = /\.(deadLetters|noContent|\w+ByReason|entries)$/
 
 /** The path and type of each value in a JSON document, such as `.nodes[].name: string`. */
 export function fieldsOf(value: unknown, path = ''): string[] {
