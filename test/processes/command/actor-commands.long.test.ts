@@ -40,6 +40,7 @@ it('holds a partition, shows replicas that differ, and heals', { timeout: 120_00
   expect(await run('ask voting {"type":"Majority"} --node 3')).toBe('"UpdateTimeout"')
   expect(await run('data votes')).toMatch(/node-2 +-\nnode-3 +2\nThe replicas differ/)
   expect(await run('inspect gauge')).toBe('<b>')
+  expect(await run('inspect gauge/<b>')).toMatch(/^node +node-\d\nactivity/)
   const url = /node-3 +up, isolated, held.* (http:\S+)/.exec(await run('status'))?.[1]
   expect(await dev.run('ask', 'voting', '{"type":"Throw"}', '--timeout', '500ms')).toEqual({
     code: 1,

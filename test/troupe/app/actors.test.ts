@@ -1,5 +1,5 @@
 import { actor, defineApp, depsOf, entity, refOf } from 'troupe'
-import { type ActorRef, Behaviors } from 'troupe/actor'
+import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { ClusterSingleton } from 'troupe/cluster'
 import { GCounterKey } from 'troupe/replicator'
 import { type EntityRef, EntityType } from 'troupe/sharding'
@@ -257,6 +257,43 @@ describe('refOf', () => {
     expect([await via(refOf(b, Local)), await via(refOf(b, Sharded, 'x'))]).toEqual(['b1', 'x1'])
     const real = refOf({ system: b.system }, Local)
     expect([real.equals(refOf(b, Local)), refOf(b, Local).equals(real)]).toEqual([true, true])
+  })
+
+  it('lists the ids of an entity() type, from an actor and from a test', async () => {
+    const Lister = actor('lister', (node) =>
+      Behaviors.receive<{ replyTo: ActorRef<string> }>(async ({ replyTo }) => {
+        for await (const id of refOf(node, stored).list()) replyTo.tell(id)
+        return Behaviors.same
+      }),
+    )
+    await using t = await testApp({ ...app, entities: { other: stored }, actors: [Lister] })
+    const [a] = t.nodes
+    expectTypeOf(await refOf(a, stored)('x').add()).toEqualTypeOf<number>()
+
+    const ids = [await request(refOf(a, Lister), {})]
+    for await (const id of refOf(a, stored).list()) ids.push(id)
+    expect(ids).toEqual(['x', 'x'])
+  })
+
+  it('reaches actors from a method or task, but no entity()', async () => {
+    const sender = entity('sender', {
+      state: '',
+      methods: {
+        async ask(self) {
+          self.start('report')
+          return [await count(refOf(self, Single)), await count(refOf(self, Sharded, 'x'))]
+        },
+        // @ts-expect-error A nested call needs `self.call`.
+        call: (self) => void refOf(self, stored, 'x'),
+      },
+      tasks: { report: { run: async (task) => void (await count(refOf(task, Single))) } },
+    })
+    await using t = await testApp({ ...app, entities: { sender, stored, Sharded } }, { logger: new CapturedLogs().logger })
+
+    expect(await t.client.sender('1').ask()).toEqual(['a1', 'x1'])
+    await t.settled()
+    expect(await count(refOf(t.nodes[0], Single))).toBe('a3')
+    await expect(t.client.sender('1').call()).rejects.toThrow('use self.call')
   })
 
   it('names what is wrong with its arguments', async () => {

@@ -1,7 +1,7 @@
 import type { ActorRef, ActorSystem } from '@troupe/actor'
 import type { EntityRef, EntityType } from '@troupe/sharding'
 import { type ActorDefinition, isActorDefinition } from '../api/actor.ts'
-import { type AppNode, type Entities, typeOfEntry } from '../api/app.ts'
+import { type AppNode, type Entities, type EntityClient, typeOfEntry } from '../api/app.ts'
 import {
   type CallOptions,
   Definition,
@@ -13,7 +13,7 @@ import { TroupeError } from '../errors.ts'
 
 /**
  * The ref of an `actor()` of the app: this node's instance, or the singleton wherever it runs.
- * `where` is an actor's context, a node, or a test's node.
+ * `where` is an actor's context, a node, a test's node, or the `self` or `task` of an `entity()`.
  *
  * @example
  * ```ts
@@ -21,7 +21,7 @@ import { TroupeError } from '../errors.ts'
  * ```
  */
 export function refOf<M>(
-  where: { readonly system: ActorSystem },
+  where: { readonly system: ActorSystem } | { readonly deps: unknown },
   definition: ActorDefinition<M>,
 ): ActorRef<M>
 /**
@@ -33,7 +33,7 @@ export function refOf<M>(
  * ```
  */
 export function refOf<M>(
-  where: { readonly system: ActorSystem },
+  where: { readonly system: ActorSystem } | { readonly deps: unknown },
   definition: EntityType<M>,
   id: string,
 ): EntityRef<M>
@@ -51,18 +51,37 @@ export function refOf<Methods, Deps, S extends Shape>(
   id: string,
   options?: CallOptions<S['caller']>,
 ): Handle<Methods>
-export function refOf(
+/**
+ * The client of an `entity()` type of the app, which also lists, finds and watches its entities.
+ *
+ * @example
+ * ```ts
+ * for await (const id of refOf(context, account).list({ tag: 'overdrawn' })) console.log(id)
+ * ```
+ */
+export function refOf<Methods, Deps, S extends Shape>(
   where: { readonly system: ActorSystem },
+  definition: Entity<Methods, Deps, S> & { readonly isSingleton?: never },
+): EntityClient<Methods, S>
+export function refOf(
+  where: { readonly system?: ActorSystem; readonly deps?: unknown },
   definition: Named,
   id?: string,
   options?: CallOptions,
 ): unknown {
-  const find = directories.get(where) ?? directories.get(where?.system)
-  if (find !== undefined) return find(definition, id, options)
-  throw new TroupeError(
-    'INVALID_SETTING',
-    "the first argument of refOf must be an actor's context or a node of a running app, such as t.nodes[0] in a test. Dependencies are created before the actors: call refOf when a dependency is used, not in its factory",
-  )
+  const find = directories.get(where) ?? directories.get(where?.system ?? (where?.deps as object))
+  if (find === undefined)
+    throw new TroupeError(
+      'INVALID_SETTING',
+      "the first argument of refOf must be an actor's context, an entity's self or task, or a node of a running app, such as t.nodes[0] in a test. Dependencies are created before the actors: call refOf when a dependency is used, not in its factory",
+    )
+  // Only a nested call is deduplicated when its caller runs again.
+  if (where.system === undefined && definition instanceof Definition)
+    throw new TroupeError(
+      'INVALID_SETTING',
+      `an entity cannot reach ${definition.name} with refOf; use self.call, self.send or task.call`,
+    )
+  return find(definition, id, options)
 }
 
 interface Named {
@@ -72,7 +91,7 @@ interface Named {
 /** Does the work of `refOf` for one node. */
 export type Directory = (definition: Named, id?: string, options?: CallOptions) => object
 
-/** By actor system, and by the node object of a test. */
+/** By actor system, by the `deps` that the entities of a node share, and by the node object of a test. */
 export const directories: WeakMap<object, Directory> = new WeakMap()
 
 /** Finds a definition by its name and kind, so that the definition of another release works too. */
@@ -103,13 +122,14 @@ export function directoryOf(
         'the second argument of refOf must come from actor(), EntityType.create() or entity()'
       throw new TroupeError('INVALID_DEFINITION', message)
     }
+    if (definition instanceof Definition) {
+      const byId = find(stored, name, 'entity()')
+      return id === undefined ? byId : byId(id, options)
+    }
     if (isActorDefinition(definition) !== (id === undefined)) {
       const problem = id === undefined ? 'is an entity type; pass an' : 'is an actor(); pass no'
       throw new TroupeError('INVALID_ENTITY_ID', `${name} ${problem} id to refOf`)
     }
-    if (id === undefined) return find(actors, name, 'actor()')
-    return definition instanceof Definition
-      ? find(stored, name, 'entity()')(id, options)
-      : find(sharded, name, 'EntityType')(id)
+    return id === undefined ? find(actors, name, 'actor()') : find(sharded, name, 'EntityType')(id)
   }
 }

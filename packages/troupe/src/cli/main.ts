@@ -232,7 +232,7 @@ remote('data', 'list the replicated keys, or show one on each node and whether t
 remote('status', 'show the members and their shards').option('--json', 'print JSON').action(status)
 
 remote('inspect', 'list the ids of a type, or show one entity or running actor')
-  .argument('<type>', 'the entity type, or the name of a top-level actor')
+  .argument('<type>', 'the entity type, TYPE/ID, or the name of a top-level actor')
   .argument('[id]', 'the entity id')
   .option('--tag <tag>', 'list only ids with this tag')
   .option('--json', 'print JSON')
@@ -241,7 +241,8 @@ remote('inspect', 'list the ids of a type, or show one entity or running actor')
       'tag',
     ),
   )
-  .action((type: string, id: string | undefined, options, command: Command) => {
+  .action((target: string, given: string | undefined, options, command: Command) => {
+    const [, type = target, id = given] = (given === undefined && /^(.+?)\/(.+)$/.exec(target)) || []
     if (!options.raw) return inspectAny(type, id, options)
     return id === undefined
       ? command.error('error: --raw needs an id')

@@ -168,7 +168,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     await node.#createDeps(options.deps ?? {})
     node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
     node.actors = startActors(node, app.actors ?? [], node.timers)
-    directories.set(node.system, directoryOf(node, app.entities, node.actors))
+    const directory = directoryOf(node, app.entities, node.actors)
+    directories.set(node.system, directory).set(node.deps, directory)
     node.#drainTasks(options.drainMs ?? DRAIN_MS)
     // Only a warning depends on it, so its failure must not count against the health of the store.
     node.mismatches.checkTypes(options.store, new Set(definitionsOf(app).keys())).catch(() => {})

@@ -304,8 +304,10 @@ function testDirectory(router: Router): Directory {
     const refOn = ({ system }: RunningNode): EntityRef<never> =>
       directories.get(system)?.(definition, id) as EntityRef<never>
     let ref = refOn(running(router.machine))
-    if (definition instanceof Definition)
-      return entityClient(router, definition.name)(id as string, options)
+    if (definition instanceof Definition) {
+      const byId = entityClient(router, definition.name)
+      return id === undefined ? byId : byId(id, options)
+    }
     const senders: Pick<EntityRef<never>, 'tell' | 'ask' | 'start'> = {
       tell: (message) => refOn(running(router.machine)).tell(message),
       ask: (...args) => router.ask(refOn, ...args),
