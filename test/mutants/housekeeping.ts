@@ -212,4 +212,18 @@ export const housekeepingMutants: readonly Mutant[] = [
     replacement: '[]',
     ...tested,
   },
+  {
+    name: 'housekeeping: concurrent callers request rights for only one of them',
+    file: replicator('bounded-counters'),
+    search: 'this.#sum - counter.rights',
+    replacement: 'Math.min(1, this.#sum - counter.rights)',
+    tests: ['test/replicator/bounded-counters.test'],
+  },
+  {
+    name: 'housekeeping: a node grants the rights that its own callers wait for',
+    file: replicator('bounded-counters'),
+    search: 'demands.get(data)?.get(key.name)?.serve()',
+    replacement: '',
+    tests: ['test/replicator/bounded-counters.test'],
+  },
 ]

@@ -4,6 +4,8 @@ import {
   grantOnDemand,
   writeMajority,
 } from '@troupe/replicator'
+import { CapturedLogs } from '@troupe/testkit'
+import type { SimulatedNode } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
 import { dataOf, replicatedCluster } from './fixture.ts'
 
@@ -27,7 +29,8 @@ describe('a counter that never goes below 0, on several nodes', () => {
   })
 
   it('says no at once when there is not as much, and in time when nobody answers', async () => {
-    await using cluster = await replicatedCluster()
+    const logs = new CapturedLogs()
+    await using cluster = await replicatedCluster({ logger: () => logs.logger })
     const [a, b] = cluster.nodes
     void dataOf(a).update(Seats, (seats) => seats.increment(1))
     await cluster.clock.advance('100ms')
@@ -37,9 +40,61 @@ describe('a counter that never goes below 0, on several nodes', () => {
     await cluster.clock.advance('2s')
 
     expect(await unanswered).toBe(false)
+    expect(logs.records.filter(({ phrase }) => phrase.includes('run grantOnDemand'))).toMatchObject(
+      [{ level: 'warn', fields: { key: 'seats', amount: 1 } }],
+    )
     await expect(decrementOnDemand(dataOf(b), Seats, -1, { timeoutMs: 1_000 })).rejects.toThrow(
       'must be an integer',
     )
+  })
+
+  it.each([
+    [100, 30],
+    [20, 20],
+  ])('serves concurrent callers: of %i seats, %i of 30 get one', async (stock, sold) => {
+    await using cluster = await replicatedCluster()
+    const [a, b] = cluster.nodes
+    for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
+    await cluster.run(dataOf(a).update(Seats, (counter) => counter.increment(stock)))
+    await cluster.clock.advance('1s')
+
+    const sales = Array.from({ length: 30 }, () =>
+      decrementOnDemand(dataOf(b), Seats, 1, { timeoutMs: 20 }),
+    )
+    expect((await cluster.run(Promise.all(sales))).filter(Boolean)).toHaveLength(sold)
+    expect(dataOf(b).read(Seats)).toMatchObject({ value: stock - sold, rights: 0 })
+  })
+
+  it('requests rights again if their holder passes them on instead', async () => {
+    await using cluster = await replicatedCluster()
+    const [a, b, c] = cluster.nodes
+    grantOnDemand(dataOf(a), Seats)
+    await cluster.run(dataOf(c).update(Seats, (stock) => stock.increment(100)))
+    await cluster.clock.advance('1s')
+
+    const sale = decrementOnDemand(dataOf(b), Seats, 5, { timeoutMs: 5_000 })
+    void dataOf(c).update(Seats, (stock) => stock.transfer(dataOf(a).self, 100))
+    expect(await cluster.run(sale)).toBe(true)
+  })
+
+  it('sells out before any timeout when all nodes compete for the last seats', async () => {
+    for (let seed = 1; seed <= 5; seed++) {
+      await using cluster = await replicatedCluster({ nodes: 4, seed })
+      for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
+      await cluster.run(dataOf(cluster.nodes[0]).update(Seats, (seats) => seats.increment(50)))
+      await cluster.clock.advance('1s')
+      const startedAt = cluster.clock.now
+      const buy = async (node: SimulatedNode): Promise<number> =>
+        (await decrementOnDemand(dataOf(node), Seats, 1, { timeoutMs: 10_000 }))
+          ? 1 + (await buy(node))
+          : 0
+      const sold = await cluster.run(
+        Promise.all(cluster.nodes.slice(1).flatMap((node) => [buy(node), buy(node)])),
+      )
+
+      expect(sold.reduce((sum, each) => sum + each)).toBe(50)
+      expect(cluster.clock.now - startedAt).toBeLessThan(10_000)
+    }
   })
 
   it('sells no seat twice when a seller is gone for good that waited for majorities', async () => {

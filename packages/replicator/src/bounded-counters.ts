@@ -11,14 +11,17 @@ export function grantOnDemand(
   data: DistributedData,
   key: Key<BoundedCounter, ReadonlyBoundedCounter>,
 ): () => void {
-  return data.subscribe(key, () => void data.update(key, (counter) => counter.grant()))
+  return data.subscribe(key, () => {
+    // Callers on this node come first. Otherwise two nodes could pass the last rights back and forth.
+    demands.get(data)?.get(key.name)?.serve()
+    void data.update(key, (counter) => counter.grant())
+  })
 }
 
 /**
- * Takes away `amount`: at once if this node has the right to, otherwise by asking the others for it first
- * and waiting for up to `timeoutMs`. False, and nothing is taken away, when there is not as much left,
- * or it did not come in time: what still comes stays here for the next one. The others hear of it
- * afterwards: should this node be gone for good before, it counts as not taken. Throws `INVALID_INCREMENT`.
+ * Decrements by `amount`. If this node lacks the rights, it requests them from the others, and waits for up to
+ * `timeoutMs`. Returns false, and decrements nothing, if too little is left or the rights did not arrive in time.
+ * The decrement is a local write, so it is lost if this node is lost before it spreads. Throws `INVALID_INCREMENT`.
  */
 export async function decrementOnDemand(
   data: DistributedData,
@@ -26,29 +29,78 @@ export async function decrementOnDemand(
   amount: number,
   { timeoutMs }: { readonly timeoutMs: number },
 ): Promise<boolean> {
-  if (await decrement(data, key, amount)) return true
-  if ((data.read(key)?.value ?? 0) < amount) return false
-  // A departed member may hold the most rights, and grants none.
-  await data.update(key, (counter) =>
-    counter.request(amount - counter.rights, (id) => data.isPeer(id)),
-  )
+  let isDone = false
+  const reply = await data.update(key, (counter) => (isDone = counter.decrement(amount)))
+  if (reply.type === 'ModifyFailure') throw reply.cause
+  if (isDone || (data.read(key)?.value ?? 0) < amount) return isDone
+
+  const caller: Caller = { amount, isServed: false }
+  const demand = demands.get(data)?.get(key.name) ?? new Demand(data, key)
   try {
-    await data.whenReached(key, ({ rights }) => rights >= amount, { timeoutMs })
+    const isOver = ({ value }: ReadonlyBoundedCounter): boolean => caller.isServed || value < amount
+    const waiting = data.whenReached(key, isOver, { timeoutMs })
+    demand.add(caller)
+    await waiting
   } catch (error) {
-    if (error instanceof ReplicatorError && error.code === 'THRESHOLD_NOT_REACHED') return false
-    throw error
+    if (!(error instanceof ReplicatorError && error.code === 'THRESHOLD_NOT_REACHED')) throw error
+    if (!caller.isServed) data.limitedLog.warn({ key: key.name, amount, timeoutMs }, NO_RIGHTS)
+  } finally {
+    demand.remove(caller)
   }
-  // Somebody else on this node may have been faster.
-  return decrement(data, key, amount)
+  // For a durable key, this waits until the decrement is stored.
+  if (caller.isServed) await data.update(key, () => {})
+  return caller.isServed
 }
 
-async function decrement(
-  data: DistributedData,
-  key: Key<BoundedCounter, ReadonlyBoundedCounter>,
-  by: number,
-): Promise<boolean> {
-  let isDone = false
-  const reply = await data.update(key, (counter) => (isDone = counter.decrement(by)))
-  if (reply.type === 'ModifyFailure') throw reply.cause
-  return isDone
+interface Caller {
+  readonly amount: number
+  isServed: boolean
 }
+
+/** The callers on one node that wait for rights of one counter. It requests their sum, again after each change. */
+class Demand {
+  readonly #data: DistributedData
+  readonly #key: Key<BoundedCounter, ReadonlyBoundedCounter>
+  readonly #callers = new Set<Caller>()
+  readonly #unsubscribe: () => void
+  /** The amounts of the callers that are not served yet. */
+  #sum = 0
+
+  constructor(data: DistributedData, key: Key<BoundedCounter, ReadonlyBoundedCounter>) {
+    this.#data = data
+    this.#key = key
+    this.#unsubscribe = data.subscribe(key, () => this.serve())
+    demands.set(data, (demands.get(data) ?? new Map<string, Demand>()).set(key.name, this))
+  }
+
+  add(caller: Caller): void {
+    this.#callers.add(caller)
+    this.#sum += caller.amount
+    this.serve()
+  }
+
+  remove(caller: Caller): void {
+    this.#callers.delete(caller)
+    if (!caller.isServed) this.#sum -= caller.amount
+    if (this.#callers.size > 0) return
+    this.#unsubscribe()
+    demands.get(this.#data)?.delete(this.#key.name)
+  }
+
+  serve(): void {
+    void this.#data.update(this.#key, (counter) => {
+      for (const caller of this.#callers) {
+        if (counter.rights === 0) break
+        if (caller.isServed || !counter.decrement(caller.amount)) continue
+        caller.isServed = true
+        this.#sum -= caller.amount
+      }
+      // A departed member may hold the most rights, and grants none.
+      counter.request(this.#sum - counter.rights, (id) => this.#data.isPeer(id))
+    })
+  }
+}
+
+const demands = new WeakMap<DistributedData, Map<string, Demand>>()
+const NO_RIGHTS =
+  'bounded counter has stock, but its rights did not arrive in time; run grantOnDemand on every node. After a crash, or a restart of all nodes, rights pass on after pruneAfterMs'

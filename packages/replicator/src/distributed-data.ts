@@ -1,5 +1,5 @@
 import { ActorError, type ActorRef, type ActorSystem, type Extension } from '@troupe/actor'
-import { checkNames, MetricSources } from '@troupe/actor/spi'
+import { checkNames, MetricSources, type SparingLog } from '@troupe/actor/spi'
 import { type Crdt, formatDigest } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
 import type { AnySource } from './dataflow/derived.ts'
@@ -117,6 +117,11 @@ export class DistributedData {
   /** @internal Whether this replica id is that of another member. */
   isPeer(replica: string): boolean {
     return this.#replicator.members.others.some(({ uid }) => uid === replica)
+  }
+
+  /** @internal For failures that can repeat. */
+  get limitedLog(): SparingLog {
+    return this.#replicator.limitedLog
   }
 
   /** @internal Stores the keys with this prefix too, if the node has a durable store. */

@@ -261,6 +261,10 @@ export class Replicator {
     })
   }
 
+  get limitedLog(): Environment['limitedLog'] {
+    return this.#env.limitedLog
+  }
+
   #quorumFor(consistency: WriteConsistency | ReadConsistency): ReturnType<MemberView['quorumFor']> {
     return this.members.quorumFor(consistency, (bound) => this.#env.below(bound), this.#env.now())
   }

@@ -288,7 +288,10 @@ describe('refOf', () => {
       },
       tasks: { report: { run: async (task) => void (await count(refOf(task, Single))) } },
     })
-    await using t = await testApp({ ...app, entities: { sender, stored, Sharded } }, { logger: new CapturedLogs().logger })
+    await using t = await testApp(
+      { ...app, entities: { sender, stored, Sharded } },
+      { logger: new CapturedLogs().logger },
+    )
 
     expect(await t.client.sender('1').ask()).toEqual(['a1', 'x1'])
     await t.settled()

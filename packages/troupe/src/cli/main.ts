@@ -242,7 +242,8 @@ remote('inspect', 'list the ids of a type, or show one entity or running actor')
     ),
   )
   .action((target: string, given: string | undefined, options, command: Command) => {
-    const [, type = target, id = given] = (given === undefined && /^(.+?)\/(.+)$/.exec(target)) || []
+    const [, type = target, id = given] =
+      (given === undefined && /^(.+?)\/(.+)$/.exec(target)) || []
     if (!options.raw) return inspectAny(type, id, options)
     return id === undefined
       ? command.error('error: --raw needs an id')
