@@ -266,9 +266,11 @@ describe('refOf', () => {
         return Behaviors.same
       }),
     )
-    await using t = await testApp({ ...app, entities: { other: stored }, actors: [Lister] })
+    await using t = await testApp(
+      defineApp({ name: 'shop', entities: { other: stored }, actors: [Lister] }),
+    )
     const [a] = t.nodes
-    expectTypeOf(await refOf(a, stored)('x').add()).toEqualTypeOf<number>()
+    await refOf(a, stored, 'x').add()
 
     const ids = [await request(refOf(a, Lister), {})]
     for await (const id of refOf(a, stored).list()) ids.push(id)
@@ -289,7 +291,7 @@ describe('refOf', () => {
       tasks: { report: { run: async (task) => void (await count(refOf(task, Single))) } },
     })
     await using t = await testApp(
-      { ...app, entities: { sender, stored, Sharded } },
+      defineApp({ name: 'shop', entities: { sender, stored, Sharded }, actors: [Single] }),
       { logger: new CapturedLogs().logger },
     )
 

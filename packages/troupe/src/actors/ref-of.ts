@@ -51,8 +51,9 @@ export function refOf<Methods, Deps, S extends Shape>(
   id: string,
   options?: CallOptions<S['caller']>,
 ): Handle<Methods>
+// With a callable result, TypeScript would not infer the message type of `request(refOf(…), …)`.
 /**
- * The client of an `entity()` type of the app, which also lists, finds and watches its entities.
+ * Lists, finds and watches the entities of an `entity()` type of the app.
  *
  * @example
  * ```ts
@@ -61,8 +62,11 @@ export function refOf<Methods, Deps, S extends Shape>(
  */
 export function refOf<Methods, Deps, S extends Shape>(
   where: { readonly system: ActorSystem },
-  definition: Entity<Methods, Deps, S> & { readonly isSingleton?: never },
-): EntityClient<Methods, S>
+  definition: Entity<Methods, Deps, S> & {
+    readonly isSingleton?: never
+    readonly behavior?: never
+  },
+): Pick<EntityClient<Methods, S>, 'list' | 'find' | 'watch' | 'stream'>
 export function refOf(
   where: { readonly system?: ActorSystem; readonly deps?: unknown },
   definition: Named,
