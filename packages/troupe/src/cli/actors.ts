@@ -57,6 +57,9 @@ export async function inspectAny(
     return await inspect(name, id, options)
   } catch (error) {
     if ((error as TroupeError).code !== 'UNKNOWN_ENTITY' || options.tag !== undefined) throw error
+    // The key of an entity() type may contain a slash, so TYPE/ID is tried second.
+    const [, type, rest] = /^(.+?)\/(.+)$/.exec(name) ?? []
+    if (id === undefined && type !== undefined) return inspectAny(type, rest, options)
     report = await clientOf(options)
       .request<ActorsReport>(withQuery('actors', { name, id }))
       .catch((cause: Error) => explainOldNode(cause, error as TroupeError))

@@ -241,9 +241,7 @@ remote('inspect', 'list the ids of a type, or show one entity or running actor')
       'tag',
     ),
   )
-  .action((target: string, given: string | undefined, options, command: Command) => {
-    const [, type = target, id = given] =
-      (given === undefined && /^(.+?)\/(.+)$/.exec(target)) || []
+  .action((type: string, id: string | undefined, options, command: Command) => {
     if (!options.raw) return inspectAny(type, id, options)
     return id === undefined
       ? command.error('error: --raw needs an id')
