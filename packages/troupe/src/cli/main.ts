@@ -17,7 +17,7 @@ program
   .command('init')
   .description('create a project with an app and a test; overwrites nothing')
   .argument('[dir]', 'the project folder', '.')
-  .option('--example <name>', 'start from an example, such as checkout or back-office')
+  .option('--example <name>', 'start from an example, such as auction or checkout')
   .action(async (folder: string, options) => (await import('./init.ts')).init(folder, options))
 
 program
