@@ -41,9 +41,11 @@ const clerk = entity('clerk', {
     side: () => side,
     send: (self, to: string, entry: string) => void self.send(ledger, to).note(entry, side),
     call: (self, to: string, entry: string) => self.call(ledger, to).note(entry, side),
-    /** Notes the clerk's id in the ledger `to`, once a node of the other side hosts the clerk. */
-    noteAfterMove: (self, to: string) =>
-      self.remind('moved', 0, { every: 500, key: `${side} ${to}` }),
+    /** If `from` hosts the clerk, notes its id in the ledger `to` once the other side does. */
+    noteAfterMove(self, from: string, to: string) {
+      if (from === side) self.remind('moved', 0, { every: 500, key: `${from} ${to}` })
+      return from === side
+    },
     remindLater: (self) => self.remind('moved', '30d'),
   },
   reminders: {

@@ -26,14 +26,11 @@ async function expectMembers(...nodes: AppNode[]) {
     await expect.poll(async () => (await node.view()).members, POLL).toEqual(nodes.map(() => 'Up'))
 }
 
-/** The clerks that nodes of `side` host. Waits for the rebalance to give it one. */
-async function clerksOn(side: Side, { client }: AppNode) {
-  const hosted = async () => {
-    const hosts = await Promise.all(IDS.map((id) => client.clerk(id).side()))
-    return IDS.filter((_, index) => hosts[index] === side.name)
-  }
-  await expect.poll(hosted, POLL).not.toEqual([])
-  return hosted()
+/** Waits until the rebalance has given `side` a clerk. */
+async function expectClerkOn(side: Side, { client }: AppNode) {
+  await expect
+    .poll(() => Promise.all(IDS.map((id) => client.clerk(id).side())), POLL)
+    .toContain(side.name)
 }
 
 describe.each(COMPARED_APPS)('an app on release %s', (release) => {
@@ -62,8 +59,11 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
       }
       /** Stops `leaving`, and checks that `staying` completes the reminders that were set there. */
       async function handOver(side: Side, leaving: AppNode, staying: AppNode) {
-        const clerks = await clerksOn(side, staying)
-        for (const id of clerks) await staying.client.clerk(id).noteAfterMove(side.name)
+        // A rebalance may be moving clerks, so each says itself whether it is on `side`.
+        const clerks: string[] = []
+        for (const id of IDS)
+          if (await staying.client.clerk(id).noteAfterMove(side.name, side.name)) clerks.push(id)
+        expect(clerks).not.toEqual([])
         expect((await underTraffic(staying, leaving.stop())).code).toBe(0)
         await expectMembers(staying)
         await expectLedger(staying, side.name, clerks)
@@ -73,7 +73,7 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
       await old.visit()
       const canary = await underTraffic(old, join(current))
       await expectMembers(old, canary)
-      await clerksOn(current, old)
+      await expectClerkOn(current, old)
       expect((await canary.visit()).visits).toBe(2)
       expect((await old.view()).visits).toBe(2)
       await expectAllRoutes(old, 'call')
@@ -102,16 +102,16 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
         await expectMembers(node)
         for (let earlier = 0; earlier < turn; earlier++) await expectData(node, earlier)
         expect((await node.visit()).visits).toBe(turn + 1)
-        await writeData(node, turn)
+        await writeData(node, side, turn)
         await node.stop('SIGKILL')
       }
     },
   )
 
-  async function writeData({ client }: AppNode, turn: number) {
+  async function writeData({ client }: AppNode, side: Side, turn: number) {
     const id = `turn ${turn}`
     await client.box(id, { idempotencyKey: 'once' }).put(VALUE)
-    await client.clerk('reminder').noteAfterMove(`${turn}`)
+    await client.clerk('reminder').noteAfterMove(side.name, `${turn}`)
     if (!hasRows(release)) return
     await client.shelf('shared').put(id, VALUE)
     await client.shelf('task').noteAfterMove(`${turn}`)
@@ -132,10 +132,11 @@ describe.each(COMPARED_APPS)('an app on release %s', (release) => {
   }
 })
 
-/** Each clerk calls or sends to a row of ledgers, so that messages go from either version to either. */
+/** Each clerk calls or sends to one new ledger after another, until messages have gone from either side to either. */
 async function expectAllRoutes(node: AppNode, method: 'call' | 'send') {
   const routes = new Set<string>()
-  for (const ledger of IDS.map((id) => `${method} ${id}`)) {
+  for (let round = 0; round < 100 && routes.size < 4; round++) {
+    const ledger = `${method} ${round}`
     await Promise.all(IDS.map((id) => node.client.clerk(id)[method](ledger, id)))
     await expectLedger(node, ledger, IDS)
     for (const { route } of await node.client.ledger(ledger).get()) routes.add(route)
