@@ -39,7 +39,7 @@ const clerk = entity('clerk', {
   state: {},
   methods: {
     side: () => side,
-    send: (self, to: string, entry: string) => void self.send(ledger, to).note(entry, side),
+    send: (self, to: string, entry: string) => self.send(ledger, to).note(entry, side),
     call: (self, to: string, entry: string) => self.call(ledger, to).note(entry, side),
     /** If `from` hosts the clerk, notes its id in the ledger `to` once the other side does. */
     noteAfterMove(self, from: string, to: string) {

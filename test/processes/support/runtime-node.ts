@@ -79,7 +79,7 @@ const commands = {
       SAMPLES.map(({ name, type }) => [name, contentOf(data.read(keyOf(name, type)) ?? null)]),
     ),
   digest: () => data.digest(),
-  leave: async () => void (await system.terminate()),
+  leave: () => system.terminate(),
 }
 export type RuntimeCommands = typeof commands
 
