@@ -24,9 +24,9 @@ const SCRIPTS = {
   test: 'vitest run --testTimeout 30000',
   types: 'tsc',
 }
-const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '4.1.0' }
+const TOOLS = { '@types/node': '^20.19.0', typescript: '^5.9.0', vitest: '^4.1.0' }
 /** A native addon that makes links cheaper. `ws` works without it. */
-const OPTIONAL = { bufferutil: '^4.1.0' }
+const OPTIONAL = { bufferutil: '4.1.0' }
 
 /** The packages that an example needs besides Troupe. */
 interface Needs {
