@@ -1,6 +1,7 @@
 import type { AcceptanceTest } from './acceptance-test.ts'
 import { appTests } from './app-tests.ts'
 import { arbiterAtScale } from './arbiter-at-scale.ts'
+import { clusterSize } from './cluster-size.ts'
 import { linkTests } from './links.ts'
 import { memoryTests } from './memory.ts'
 import { overloadTests } from './overload.ts'
@@ -14,6 +15,7 @@ import { suites } from './suites.ts'
 export const acceptanceTests: readonly AcceptanceTest[] = [
   ...simulatedTests,
   ...arbiterAtScale,
+  clusterSize,
   ...linkTests,
   ...memoryTests,
   ...replicatedTests,

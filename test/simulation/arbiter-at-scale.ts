@@ -30,8 +30,8 @@ export const FAULTS = {
 export type Fault = keyof typeof FAULTS
 
 /** The time until the singleton and all entities reply again, and the requests to the store a second. */
-export async function failoverAtScale(fault: Fault, seed: number) {
-  const run = await arbitrated(NODES, seed)
+export async function failoverAtScale(fault: Fault, seed: number, nodes = NODES) {
+  const run = await arbitrated(nodes, seed)
   const { clock, cluster, store, byAge } = run
   const [count, inject] = FAULTS[fault]
   const survivors = byAge.slice(count)
