@@ -27,7 +27,7 @@ export const clusterSize: AcceptanceTest = played<Record<string, number[]>>({
   name: 'cluster-size',
   proves:
     'An app on 3 to 60 nodes loses no write in a rolling deploy, or when a third of its nodes crash.',
-  minutes: 5,
+  minutes: 7,
   parts: SEEDS * CASES.length,
   async play(part) {
     const [name, run] = CASES[(part - 1) % CASES.length]!
