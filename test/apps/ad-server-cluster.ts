@@ -70,6 +70,26 @@ export function scenarioOf(...campaigns: readonly CampaignData[]): CatalogData {
   }
 }
 
+/** Site N has `pages[N]` pages with one slot each. */
+export function manySites(
+  pages: readonly number[],
+  ...campaigns: readonly CampaignData[]
+): CatalogData {
+  const catalog = scenarioOf(...campaigns)
+  const site = catalog.sites[0]!
+  const page = site.pages[0]!
+  const sites = pages.map((length, i) => ({
+    ...site,
+    siteId: `site-${i}`,
+    pages: Array.from({ length }, (_, k) => ({
+      ...page,
+      url: `/${k}`,
+      slots: [{ ...page.slots[0]!, slotId: `slot-${k}` }],
+    })),
+  }))
+  return { ...catalog, sites }
+}
+
 /** Serving nodes on a simulated cluster, gates open unless told otherwise. A node that is restarted serves again. */
 export class AdCluster implements AsyncDisposable {
   readonly cluster: TestCluster

@@ -1,33 +1,15 @@
 /** How the auctions of many sites share a node. */
 import { refOf } from 'troupe'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { AuctioneerEntity } from '../../apps/ad-server/src/actors/auctioneer/auctioneer-entity.ts'
 import {
   type RemoveReply,
   ServeIndex,
 } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
-import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog-data.ts'
-import { AdCluster, campaignOf, scenarioOf } from './ad-server-cluster.ts'
-
-/** Site N has `pages[N]` pages with one slot each. The campaigns `shoes` and `hats` bid on all of them. */
-function catalogOf(pages: readonly number[]): CatalogData {
-  const catalog = scenarioOf(campaignOf('shoes'), campaignOf('hats'))
-  const site = catalog.sites[0]!
-  const page = site.pages[0]!
-  const sites = pages.map((length, i) => ({
-    ...site,
-    siteId: `site-${i}`,
-    pages: Array.from({ length }, (_, k) => ({
-      ...page,
-      url: `/${k}`,
-      slots: [{ ...page.slots[0]!, slotId: `slot-${k}` }],
-    })),
-  }))
-  return { ...catalog, sites }
-}
+import { AdCluster, campaignOf, manySites, SHOES } from './ad-server-cluster.ts'
 
 async function start(pages: readonly number[]) {
-  const catalog = catalogOf(pages)
+  const catalog = manySites(pages, campaignOf('shoes'), campaignOf('hats'))
   const ads = await AdCluster.start(catalog, { nodes: 1 })
   const node = ads.at(0)
   await ads.cluster.clock.until(() => node.flat.size === 2 * pages.reduce((a, b) => a + b), '60s')
@@ -73,6 +55,41 @@ it('runs two auctions at a time after a change of a campaign, and all in the end
   expect(new Set(t.auctioned()).size).toBe(8)
 })
 
+it('does not write a bid that was lowered during the auction', async () => {
+  await using t = await start([50])
+  refOf(t.node, AuctioneerEntity, 'site-0').tell({
+    type: 'RunAuction',
+    replyTo: t.node.system.ignoreRef,
+  })
+  const slow = await t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|hats' })
+  t.rebid(2e6)
+  await t.cluster.clock.until(() => t.node.directory.recordOf(SHOES)?.maxCpmMicros === 2e6)
+  slow.deliver()
+
+  for (let ms = 0; ms < 1_500; ms += 50) {
+    await t.cluster.clock.advance('50ms')
+    const views = t.node.flat.namespaces().flatMap((slot) => t.node.flat.viewsOf(slot))
+    const prices = views.filter((view) => view.campaignId === SHOES).map((view) => view.cpmMicros)
+    expect(new Set(prices)).toEqual(new Set([2e6]))
+  }
+})
+
+it('frees the turn of an auctioneer that fails', async () => {
+  await using t = await start([1])
+  const failure = vi.spyOn(t.node.directory, 'records').mockImplementationOnce(() => {
+    throw new Error('a bug in the auction')
+  })
+  refOf(t.node, AuctioneerEntity, 'site-0').tell({
+    type: 'RunAuction',
+    replyTo: t.node.system.ignoreRef,
+  })
+  await t.cluster.clock.advance('30s')
+
+  expect(failure.mock.results[0]?.type).toBe('throw')
+  expect(t.auctioned()).toEqual(['site-0']) // after its restart
+  expect(t.node.auctions.size).toBe(0)
+})
+
 it('auctions only the site that was edited', async () => {
   await using t = await start(EIGHT_SITES)
   const sites = t.catalog.sites.map((site, i) => (i === 5 ? { ...site, floorCpmMicros: 1 } : site))
@@ -94,7 +111,7 @@ it('gives a requested auction its turn while two large sites are being written',
 it('repeats an auction less and less often while a campaign stays silent', async () => {
   await using t = await start([1])
   for (let i = 0; i < 20; i++)
-    t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' }, '1m').then(
+    t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' }).then(
       (bid) => bid.drop(),
       () => {},
     )
@@ -116,4 +133,18 @@ it('removes a paused campaign from more slots than one batch holds', async () =>
 
   await reply.expectMessage({ type: 'Removed', entries: 450 })
   expect(Object.fromEntries(t.node.flat.campaigns)).toEqual({ 'adv|hats': 450 })
+})
+
+it('confirms a removal only when a majority has it', async () => {
+  await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
+  const [node, reply] = [ads.at(0), ads.cluster.nodes[0].createProbe<RemoveReply>()]
+  await ads.cluster.clock.until(() => node.flat.size === 3, '60s')
+  ads.cluster.network.partition([ads.cluster.nodes[0].name])
+  node.load(manySites([3], campaignOf('shoes', { status: 'Paused' })))
+  refOf(node, ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: reply.ref })
+
+  await reply.expectNoMessage('1s')
+  expect(node.flat.size).toBe(0)
+  ads.cluster.network.heal()
+  await reply.expectMessage({ type: 'Removed', entries: 3 }, '5s')
 })

@@ -11,6 +11,11 @@ export class AuctionQueue {
   readonly #urgent = new Set<Auctioneer>()
   readonly #waiting = new Set<Auctioneer>()
 
+  /** The auctioneers that work or wait. */
+  get size(): number {
+    return this.#running.size + this.#waiting.size
+  }
+
   /** The auctioneer gets `TurnStarted` when it may work, and must then call `leave`. Urgent ones go first. */
   join(auctioneer: Auctioneer, isUrgent: boolean): void {
     if (this.#running.has(auctioneer)) return

@@ -10,7 +10,7 @@ import type { CampaignBidResponse } from '../campaign/campaign-protocol.ts'
 import { targets } from '../campaign/campaign-record.ts'
 import type { FlatIndex } from '../serve-index/flat-index.ts'
 import { ServeIndex } from '../serve-index/serve-index-actor.ts'
-import type { CreativeCounts } from '../serve-index/serve-view.ts'
+import type { Candidate, CreativeCounts } from '../serve-index/serve-view.ts'
 import type { AuctionQueue } from './auction-queue.ts'
 import { bidRequestFor, REAUCTION_MS, runAuction, turnAt } from './auction.ts'
 import { staggerMs } from './stagger.ts'
@@ -198,9 +198,9 @@ class Auctioneer {
     const index = refOf(this.#context, ServeIndex)
     for (const slot of page.slots) {
       const place = { site: site.siteId, slot: slot.slotId }
-      const candidates = runAuction(site, page, slot, responses, countsOf, this.#rotation).filter(
-        (candidate) => catalog.allows(place.site, place.slot, candidate),
-      )
+      const candidates = runAuction(site, page, slot, responses, countsOf, this.#rotation)
+        .map((candidate) => this.#atCurrentPrice(candidate))
+        .filter((candidate) => catalog.allows(place.site, place.slot, candidate))
       const held = flat.read(place.site, place.slot)
       // A newcomer is appended to its own bucket. Put then writes only what else has changed.
       for (const candidate of held.length > 0 ? candidates : []) {
@@ -210,6 +210,12 @@ class Auctioneer {
       const kept = held.filter((view) => silent.has(view.campaignId)).map((view) => view.creativeId)
       index.tell({ type: 'Put', ...place, candidates, keepCreativeIds: new Set(kept) })
     }
+  }
+
+  /** A campaign may have lowered its bid during the auction. Writing the earlier bid would undo `UpdateCpm`. */
+  #atCurrentPrice(candidate: Candidate): Candidate {
+    const cpmMicros = this.#parts.directory.recordOf(candidate.campaignId)?.maxCpmMicros ?? Infinity
+    return cpmMicros < candidate.cpmMicros ? { ...candidate, cpmMicros } : candidate
   }
 
   #endTurn(): void {
