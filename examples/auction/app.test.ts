@@ -3,7 +3,7 @@ import { exploreApp, testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import app from './app.ts'
 import type { AuctionResult } from './auctioneer-entity.ts'
-import { bucketsOf, findAd, ServeIndex } from './serve-index.ts'
+import { bucketsOf, findAds, ServeIndex } from './serve-index.ts'
 
 // On the site "news", tea bids 5 cents and has a budget of 50. Coffee bids 3, and cocoa 2.
 
@@ -17,7 +17,7 @@ async function start() {
 }
 
 /** The campaign that each node would serve on "news". */
-const served = (t: Pick<Cluster, 'nodes'>) => t.nodes.map((node) => findAd(node, 'news')?.campaign)
+const served = (t: Pick<Cluster, 'nodes'>) => t.nodes.map((node) => findAds(node, 'news')[0]?.campaign)
 
 it('puts the winners of an auction on every node', async () => {
   await using t = await start()
@@ -71,8 +71,8 @@ it('serves on both sides of a partition, and removes an ad everywhere once it he
   t.network.partition([isolated.name])
   await owner.client.campaign('tea').pause()
   await t.clock.advance('1s')
-  expect(findAd(owner, 'news')?.campaign).toBe('coffee')
-  expect(findAd(isolated, 'news')?.campaign).toBe('tea')
+  expect(findAds(owner, 'news')[0]?.campaign).toBe('coffee')
+  expect(findAds(isolated, 'news')[0]?.campaign).toBe('tea')
 
   t.network.heal()
   await t.clock.advance('5s')

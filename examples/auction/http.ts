@@ -1,7 +1,7 @@
 import { type HttpListener, type NodeContext, refOf } from 'troupe'
 import { CampaignEntity } from './campaign-entity.ts'
 import { BIDDERS } from './catalog.ts'
-import { findAd } from './serve-index.ts'
+import { findAds } from './serve-index.ts'
 
 const USAGE = `Try GET ${[...BIDDERS.keys()].map((site) => `/ads/${site}`).join(' or ')}\n`
 
@@ -13,7 +13,8 @@ export function adRoute(node: NodeContext): HttpListener {
     if (!BIDDERS.has(site)) return response.writeHead(404).end(USAGE)
     if (request.method !== 'GET') return response.writeHead(405, { allow: 'GET' }).end(USAGE)
 
-    const ad = findAd(node, site)
+    // Rules for one viewer, such as a frequency cap, would choose among these ads here.
+    const [ad] = findAds(node, site)
     if (ad === undefined) return response.writeHead(204).end()
     const { campaign, text, priceCents } = ad
     response.writeHead(200, { 'content-type': 'application/json' })

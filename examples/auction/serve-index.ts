@@ -75,16 +75,16 @@ export const ServeIndex = actor<Put | Remove>('serve-index', (node) =>
   }),
 )
 
-/** The best ad for a site. It reads this node's replica: no message, network or database. */
-export function findAd({ data, system }: Node, site: string): Ad | undefined {
+/** A site's ads, best first. It reads this node's replica: no message, network or database. */
+export function findAds({ data, system }: Node, site: string): Ad[] {
   // A starting node may have received an ad, and not yet its removal.
-  if (!data.isComplete) return undefined
+  if (!data.isComplete) return []
   const now = system.platform.clock.wallMs() // virtual time in a test
   return bucketsOf(site)
     .flatMap((key) => [...(data.read(key)?.values() ?? [])])
     .filter((ad) => ad.expiresAt > now)
     .filter((ad) => ad.version >= (data.read(minVersionKey(ad.campaign))?.value ?? 0))
-    .toSorted(byPrice)[0]
+    .toSorted(byPrice)
 }
 
 /** Highest price first. The campaign's id breaks a tie, so that all nodes choose the same ad. */
