@@ -1,5 +1,6 @@
 import { askingMutants } from './asking.ts'
 import { brokenLinkMutants } from './broken-links.ts'
+import { auctionMutants } from './auctions.ts'
 import { budgetMutants } from './budgets.ts'
 import { callMutants } from './calls.ts'
 import { crashGuardMutants } from './crash-guard.ts'
@@ -38,6 +39,7 @@ import { watchingMutants } from './watching.ts'
 export const mutants: readonly Mutant[] = [
   ...askingMutants,
   ...brokenLinkMutants,
+  ...auctionMutants,
   ...budgetMutants,
   ...callMutants,
   ...crashGuardMutants,
