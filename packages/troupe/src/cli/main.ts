@@ -17,7 +17,7 @@ program
   .command('init')
   .description('create a project with an app and a test; overwrites nothing')
   .argument('[dir]', 'the project folder', '.')
-  .option('--example <name>', 'start from an example, such as checkout or back-office')
+  .option('--example <name>', 'start from an example, such as auction or checkout')
   .action(async (folder: string, options) => (await import('./init.ts')).init(folder, options))
 
 program
@@ -232,7 +232,7 @@ remote('data', 'list the replicated keys, or show one on each node and whether t
 remote('status', 'show the members and their shards').option('--json', 'print JSON').action(status)
 
 remote('inspect', 'list the ids of a type, or show one entity or running actor')
-  .argument('<type>', 'the entity type, or the name of a top-level actor')
+  .argument('<type>', 'the entity type, TYPE/ID, or the name of a top-level actor')
   .argument('[id]', 'the entity id')
   .option('--tag <tag>', 'list only ids with this tag')
   .option('--json', 'print JSON')
