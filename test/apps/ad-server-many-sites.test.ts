@@ -138,8 +138,8 @@ it('removes a paused campaign from more slots than one batch holds', async () =>
 it('confirms a removal only when a majority has it', async () => {
   await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
   const [node, reply] = [ads.at(0), ads.cluster.nodes[0].createProbe<RemoveReply>()]
-  await ads.cluster.clock.until(() => node.flat.size === 3, '60s')
-  ads.cluster.network.partition([ads.cluster.nodes[0].name])
+  await ads.cluster.clock.until(() => [0, 1, 2].every((i) => ads.at(i).flat.size === 3), '60s')
+  ads.cluster.network.partition(['a'], ['b', 'c'])
   node.load(manySites([3], campaignOf('shoes', { status: 'Paused' })))
   refOf(node, ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: reply.ref })
 

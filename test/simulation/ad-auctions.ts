@@ -61,6 +61,8 @@ export async function indexFollowsCatalog(seed: number) {
       for (const action of ['pause', 'resume'])
         await edit(`POST ${path}/${action}`, undefined, (cutOff + 1) % 3)
       cluster.network.heal()
+      await wait(10) // it may have been downed meanwhile, and then restarts
+      await cluster.clock.until(() => cluster.nodes[cutOff].isRunning)
     },
     async () => {
       await reprice()
