@@ -17,7 +17,8 @@ async function start() {
 }
 
 /** The campaign that each node would serve on "news". */
-const served = (t: Pick<Cluster, 'nodes'>) => t.nodes.map((node) => findAds(node, 'news')[0]?.campaign)
+const served = (t: Pick<Cluster, 'nodes'>) =>
+  t.nodes.map((node) => findAds(node, 'news')[0]?.campaign)
 
 it('puts the winners of an auction on every node', async () => {
   await using t = await start()

@@ -49,13 +49,13 @@ export const auctionMutants: readonly Mutant[] = [
     '',
   ),
   tested('all sites run at once', QUEUE, ' || this.#running.size >= RUNNING_MAX', ''),
-  tested('a stopped auctioneer keeps its turn', AUCTIONEER, '() => parts.auctions.leave(self),', ''),
   tested(
-    'an auction undoes a lowered bid',
+    'a stopped auctioneer keeps its turn',
     AUCTIONEER,
-    'cpmMicros < candidate.cpmMicros',
-    'false',
+    '() => parts.auctions.leave(self),',
+    '',
   ),
+  tested('an auction undoes a lowered bid', AUCTIONEER, 'cpmMicros < candidate.cpmMicros', 'false'),
   tested(
     'a removal ends after its first batch',
     INDEX,

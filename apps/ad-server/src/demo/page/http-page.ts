@@ -74,7 +74,9 @@ export class HttpPage {
       .all('*', async (c) => {
         const target = clusterUrl()
         if (target === undefined)
-          return c.json({ error: 'the nodes are starting; retry in a moment' }, 503)
+          return c.req.header('accept')?.includes('text/html')
+            ? c.html(STARTING_PAGE, 503)
+            : c.json({ error: 'the nodes are starting; retry in a moment' }, 503)
         await proxy
           .web(c.env.incoming, c.env.outgoing, { target })
           .catch(() => c.env.outgoing.destroy())
@@ -113,3 +115,7 @@ export class HttpPage {
     this.#server.close().closeAllConnections()
   }
 }
+
+/** The link to the dashboard is shown before the nodes are up. A `Refresh` header would not reload a URL with a `#`. */
+const STARTING_PAGE =
+  '<!doctype html><p>The nodes are starting.</p><script>setTimeout(() => location.reload(), 1000)</script>'

@@ -1,0 +1,16 @@
+import { expect, it, onTestFinished } from 'vitest'
+import type { HttpLoad } from '../load/http-load.ts'
+import { HttpPage } from './http-page.ts'
+
+it('has a browser reload the dashboard while the nodes start', async () => {
+  const page = new HttpPage({} as HttpLoad, () => undefined)
+  await page.listen(0, 0)
+  onTestFinished(() => page.close())
+
+  const browser = await fetch(`${page.url}_troupe/`, { headers: { accept: 'text/html' } })
+  const program = await fetch(`${page.url}v1/serve`)
+
+  expect([browser.status, program.status]).toEqual([503, 503])
+  expect(await browser.text()).toContain('location.reload()')
+  expect(await program.json()).toEqual({ error: 'the nodes are starting; retry in a moment' })
+})
