@@ -44,13 +44,17 @@ export async function indexFollowsCatalog(seed: number) {
     () => edit(`POST ${campaign()}/${pick(['pause', 'resume', 'resume'])}`),
     () => edit(`POST ${site()}/auction`),
     async () => {
+      // Above every bid, so that the site needs all bids of its next auction.
+      const emptied = site()
+      await edit(`PATCH ${emptied}`, { floorCpmMicros: 7e6 })
+      await wait(1)
       const held: { drop(): void; deliver(): void }[] = []
-      for (let i = 0; i < 4; i++)
+      for (let i = 0; i < 2; i++)
         cluster.intercept({ type: 'CampaignBidResponse' }).then(
-          (bid) => (i % 2 === 0 ? bid.drop() : held.push(bid)),
+          (bid) => (i === 0 ? bid.drop() : held.push(bid)),
           () => {},
         )
-      await reprice()
+      await edit(`PATCH ${emptied}`, { floorCpmMicros: 1e6 })
       await cluster.clock.advance(500 + random.below(1_000))
       for (const bid of held) bid.deliver()
     },
