@@ -148,3 +148,21 @@ it('confirms a removal only when a majority has it', async () => {
   ads.cluster.network.heal()
   await reply.expectMessage({ type: 'Removed', entries: 3 }, '5s')
 })
+
+it("restores ads that another node removed for a pause that the auctioneer's node never saw", async () => {
+  await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
+  const sizes = () => [0, 1, 2].map((i) => ads.at(i).flat.size)
+  await ads.cluster.clock.until(() => sizes().join() === '3,3,3', '60s')
+  await ads.cluster.clock.advance('5s')
+  const owner = ads.cluster.messages({ to: 'auctioneer/site-0', type: 'BidsCollected' }).at(-1)!
+  const i = ads.cluster.nodes.findIndex(({ name }) => name !== owner.node)
+  const reply = ads.cluster.nodes[i]!.createProbe<RemoveReply>()
+
+  ads.at(i).load(manySites([3], campaignOf('shoes', { status: 'Paused' })))
+  refOf(ads.at(i), ServeIndex).tell({ type: 'Remove', scope: {}, replyTo: reply.ref })
+  await reply.expectMessage({ type: 'Removed', entries: 3 })
+  ads.at(i).load(manySites([3], campaignOf('shoes')))
+  await ads.cluster.clock.advance('2s')
+
+  expect(sizes()).toEqual([3, 3, 3])
+})

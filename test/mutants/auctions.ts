@@ -48,6 +48,12 @@ export const auctionMutants: readonly Mutant[] = [
     'if (silent.size > 0) this.#reauctionIn(this.#retryMs)',
     '',
   ),
+  tested(
+    'ads stay removed after a pause that the auctioneer missed',
+    AUCTIONEER,
+    'if (parts.catalog.allows(entity.id, slot, view))',
+    'if (false)',
+  ),
   tested('all sites run at once', QUEUE, ' || this.#running.size >= RUNNING_MAX', ''),
   tested(
     'a stopped auctioneer keeps its turn',

@@ -8,7 +8,7 @@ import type { CampaignChange, CampaignDirectory } from '../campaign/campaign-dir
 import { CampaignEntity } from '../campaign/campaign-entity.ts'
 import type { CampaignBidResponse } from '../campaign/campaign-protocol.ts'
 import { targets } from '../campaign/campaign-record.ts'
-import type { FlatIndex } from '../serve-index/flat-index.ts'
+import type { IndexReplica } from '../serve-index/index-replica.ts'
 import { ServeIndex } from '../serve-index/serve-index-actor.ts'
 import type { Candidate, CreativeCounts } from '../serve-index/serve-view.ts'
 import type { AuctionQueue } from './auction-queue.ts'
@@ -41,7 +41,7 @@ export interface AuctioneerParts {
   readonly catalog: Catalog
   readonly directory: CampaignDirectory
   readonly auctions: AuctionQueue
-  readonly flat: FlatIndex
+  readonly replica: IndexReplica
   readonly clock: ScenarioClock
   readonly countsOf: (creativeId: string) => CreativeCounts
 }
@@ -57,6 +57,10 @@ export const AuctioneerEntity = EntityType.create<AuctioneerCommand>('auctioneer
     const open = (): (() => void)[] => [
       parts.directory.onChange((change) => self.tell({ type: 'CampaignChanged', change })),
       parts.catalog.onLoad(() => self.tell({ type: 'CatalogChanged' })),
+      // After a short pause of a campaign, this node may see the removal of its ads but no change of the catalog.
+      parts.replica.onRemoteRemoval(entity.id, (slot, view) => {
+        if (parts.catalog.allows(entity.id, slot, view)) self.tell({ type: 'Reauction' })
+      }),
       () => parts.auctions.leave(self),
     ]
     return Behaviors.withResource({ open, close: (ends) => ends.forEach((end) => end()) }, () => {
@@ -194,14 +198,14 @@ class Auctioneer {
   }
 
   #putCandidates(site: SiteData, page: PageData, { responses, silent }: Bids): void {
-    const { catalog, flat, countsOf } = this.#parts
+    const { catalog, replica, countsOf } = this.#parts
     const index = refOf(this.#context, ServeIndex)
     for (const slot of page.slots) {
       const place = { site: site.siteId, slot: slot.slotId }
       const candidates = runAuction(site, page, slot, responses, countsOf, this.#rotation)
         .map((candidate) => this.#atCurrentPrice(candidate))
         .filter((candidate) => catalog.allows(place.site, place.slot, candidate))
-      const held = flat.read(place.site, place.slot)
+      const held = replica.flat.read(place.site, place.slot)
       // A newcomer is appended to its own bucket. Put then writes only what else has changed.
       for (const candidate of held.length > 0 ? candidates : []) {
         if (!held.some((view) => view.creativeId === candidate.creativeId))

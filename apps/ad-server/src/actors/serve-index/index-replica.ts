@@ -12,6 +12,7 @@ import {
   type Buckets,
   mapKey,
   parseMapKey,
+  placeOf,
   VersionClock,
 } from './serve-index.ts'
 import type { ServeView } from './serve-view.ts'
@@ -28,14 +29,21 @@ export class IndexReplica {
   readonly flat: FlatIndex = new FlatIndex()
   readonly versions: VersionClock = new VersionClock()
   readonly #data: DistributedData
+  readonly #listeners = new Map<string, (slot: string, view: ServeView) => void>()
 
   constructor(data: DistributedData) {
     this.#data = data
     data.subscribePrefix<ReadonlyLWWMap<string, ServeView>>(
       '',
-      ({ name, value, changed }) => this.#copy(name, value, changed),
+      ({ name, value, changed }) => this.#copy(name, value, changed, true),
       { onDeleted: (name) => this.#forget(name) },
     )
+  }
+
+  /** Reports each view of a site that another node removes, until the returned function is called. One listener for a site. */
+  onRemoteRemoval(site: string, listener: (slot: string, view: ServeView) => void): () => void {
+    this.#listeners.set(site, listener)
+    return () => void (this.#listeners.get(site) === listener && this.#listeners.delete(site))
   }
 
   /** The buckets of a slot that `plan` would change. Most auctions change none. */
@@ -71,14 +79,27 @@ export class IndexReplica {
     return (await this.#data.update(key, modify, { consistency })).type === 'UpdateSuccess'
   }
 
-  #copy(name: string, bucket: ReadonlyLWWMap<string, ServeView>, changed: Iterable<string>): void {
+  #copy(
+    name: string,
+    bucket: ReadonlyLWWMap<string, ServeView>,
+    changed: Iterable<string>,
+    isNotified = false,
+  ): void {
     const key = parseMapKey(name)
     if (key === undefined) return
     for (const creativeId of changed) {
       const view = bucket.get(creativeId)
+      // This node's own removals have left the flat index before their notification.
+      if (isNotified && view === undefined) this.#reportRemoval(key.namespace, creativeId)
       this.flat.set(key.namespace, creativeId, view)
       this.versions.observe(view?.version ?? 0)
     }
+  }
+
+  #reportRemoval(namespace: string, creativeId: string): void {
+    const [site, slot] = placeOf(namespace)
+    const view = this.flat.read(site, slot).find((each) => each.creativeId === creativeId)
+    if (view !== undefined) this.#listeners.get(site)?.(slot, view)
   }
 
   #forget(name: string): void {
