@@ -13,7 +13,6 @@ export default defineApp({
     campaign: CampaignEntity,
   },
   actors: [ServeIndex],
-  deps: { system: ({ system }) => system },
   http: adRoute,
   // Every node runs this at each start. The key covers nodes that start at the same time.
   async setup(node) {

@@ -1,5 +1,5 @@
 import { entity, refOf, type Self } from 'troupe'
-import { type ActorSystem, request } from 'troupe/actor'
+import { request } from 'troupe/actor'
 import { z } from 'zod'
 import { type Ad, ServeIndex } from './serve-index.ts'
 
@@ -35,7 +35,6 @@ export const CampaignEntity = entity('campaign', {
     isPaused: false,
     version: 0,
   } as Campaign,
-  deps: {} as { system: ActorSystem },
   schemas: { configure: [Terms], charge: [Cents] },
   methods: {
     configure(self, terms) {
@@ -67,11 +66,11 @@ export const CampaignEntity = entity('campaign', {
   tasks: {
     // A task is stored with the state that started it, and runs again after a throw or a crash.
     removeAds: {
-      async run({ id, state, deps }) {
-        const outcome = await request(refOf(deps, ServeIndex), {
+      async run(task) {
+        const outcome = await request(refOf(task, ServeIndex), {
           type: 'Remove',
-          campaign: id,
-          belowVersion: state.version,
+          campaign: task.id,
+          belowVersion: task.state.version,
         })
         if (outcome !== 'Removed') throw new Error('no majority of nodes has confirmed the removal')
       },

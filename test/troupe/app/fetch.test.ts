@@ -186,3 +186,16 @@ it('reports an app without routes, and an http option that returns none', async 
   )
   await expect(wrong.fetch('/')).rejects.toMatchObject({ code: 'INVALID_DEFINITION' })
 })
+
+it("sends the request of a node's fetch to that node", async () => {
+  const named = defineApp({
+    name: 'named',
+    entities: {},
+    http: (node) => (_, response) => response.end(node.name),
+  })
+  await using t = await testApp(named)
+
+  for (const node of t.nodes) expect(await (await node.fetch('/')).text()).toBe(node.name)
+  t.nodes[1].crash()
+  await expect(t.nodes[1].fetch('/')).rejects.toMatchObject({ code: 'NODE_STOPPED' })
+})

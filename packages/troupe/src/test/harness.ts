@@ -26,7 +26,7 @@ export function harness(app: App, backend: Backend): AppHarness {
   const any = new Router(backend, subscriptions, machines, () => deploys.latest)
   const clientFor = (release: App): object =>
     clientOf(release, new Router(backend, subscriptions, machines, () => release))
-  const routes = new Routes(backend, () => any.machine)
+  const routes = new Routes(backend)
   const settler = new Settler(backend)
   const stop = async (): Promise<void> => {
     record.close()
@@ -54,6 +54,7 @@ export function harness(app: App, backend: Backend): AppHarness {
       return running(machine).deps
     },
     createProbe: (name) => backend.messages.createProbe(running(machine).system, name),
+    fetch: (path, init) => routes.fetch(() => machine, path, init),
     crash: () => machine.crash(),
     leave: () => machine.leave(),
     async restart() {
@@ -130,7 +131,7 @@ export function harness(app: App, backend: Backend): AppHarness {
     },
     errors: record.errors,
     settled: () => settler.settled(),
-    fetch: (path, init) => routes.fetch(path, init),
+    fetch: (path, init) => routes.fetch(() => any.machine, path, init),
     run: (promise) => backend.run(promise),
     async restart() {
       for (const machine of machines) machine.crash()

@@ -20,16 +20,18 @@ interface Outgoing {
 
 export class Routes {
   readonly #backend: Backend
-  readonly #choose: () => Machine
   /** Each incarnation of a node runs the app's `http` at its first request. */
   readonly #servers = new WeakMap<RunningNode, Promise<Server>>()
 
-  constructor(backend: Backend, choose: () => Machine) {
+  constructor(backend: Backend) {
     this.#backend = backend
-    this.#choose = choose
   }
 
-  async fetch(path: string | URL, init: RequestInit = {}): Promise<Response> {
+  async fetch(
+    choose: () => Machine,
+    path: string | URL,
+    init: RequestInit = {},
+  ): Promise<Response> {
     if (!(path instanceof URL) && (typeof path !== 'string' || !/^(\/|https?:)/.test(path)))
       throw new TroupeError('INVALID_SETTING', `fetch needs a path such as /orders/1, got ${path}`)
     const url = new URL(String(path).replace(/^\//, 'http://localhost/'))
@@ -43,7 +45,7 @@ export class Routes {
       signal: init.signal ?? undefined,
     }
     for (let redirects = 0; ; redirects++) {
-      const response = await this.#send(outgoing)
+      const response = await this.#send(choose, outgoing)
       const location = REDIRECTS.has(response.status) ? response.headers.get('location') : null
       if (location === null || request.redirect === 'manual') {
         const properties = {
@@ -64,9 +66,12 @@ export class Routes {
     }
   }
 
-  async #send({ url, method, headers, body, signal }: Outgoing): Promise<Response> {
+  async #send(
+    choose: () => Machine,
+    { url, method, headers, body, signal }: Outgoing,
+  ): Promise<Response> {
     signal?.throwIfAborted()
-    const machine = this.#choose()
+    const machine = choose()
     const { node } = machine
     if (node === undefined) throw nodeStopped(machine)
     const [client, accepted] = MemorySocket.pair()

@@ -70,6 +70,8 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
 export interface HarnessNode<E = unknown, Deps = unknown> extends TestNode<E, Deps> {
   /** Starts a probe on this node. Its expectations run virtual time. It ends when the node goes down. */
   createProbe<M>(name?: string): TestProbe<M>
+  /** Sends a request to the app's `http` routes on this node. It fails with NODE_STOPPED while the node is down. */
+  fetch(path: string | URL, init?: RequestInit): Promise<Response>
 }
 
 /**
