@@ -82,18 +82,11 @@ export async function startNodes(catalog: CatalogData, count = 1, checkout = roo
   const server = programs === undefined ? undefined : await startPostgres(programs, 'on')
   cleanUps.push(() => server?.stop())
   writeFileSync(join(folder, 'catalog.json'), JSON.stringify(catalog))
-  const args = [
-    ...[
-      '--expose-gc',
-      '--import',
-      HEAP_PROBE,
-      join(checkout, 'apps/ad-server/bin/troupe-ad-server.js'),
-    ],
-    ...'node --host 127.0.0.1 --advertised-host 127.0.0.1 --port 0 --cluster-port 0 --admin-token bench'.split(
-      ' ',
-    ),
-    ...['--store', server?.url ?? folder, '--catalog', join(folder, 'catalog.json')],
-  ]
+  const program = join(checkout, 'apps/ad-server/bin/troupe-ad-server.js')
+  const flags = '--host 127.0.0.1 --advertised-host 127.0.0.1 --port 0 --cluster-port 0'.split(' ')
+  const args = ['--expose-gc', '--import', HEAP_PROBE, program, 'node', ...flags]
+  args.push('--admin-token', 'bench', '--store', server?.url ?? folder)
+  args.push('--catalog', join(folder, 'catalog.json'))
   return Promise.all(
     Array.from({ length: count }, async (_, i) => {
       const node = owned(

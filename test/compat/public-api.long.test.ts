@@ -11,17 +11,6 @@ const released = RELEASES.map((release) => join(FIXTURES, release, 'api.txt'))
   .filter((file) => existsSync(file))
   .flatMap((file) => readFileSync(file, 'utf8').trim().split('\n'))
 
-/** Not released yet, and still to be moved to `spi`. Do not add to this list. */
-const TOLERATED = [
-  'actor type CoordinatedShutdown.addStep',
-  'actor type CoordinatedShutdown.delay',
-  'cluster type ClusterSingleton.endSetup',
-  'replicator type DistributedData.awaitsStateOf',
-  'replicator type DistributedData.isPeer',
-  'replicator type DistributedData.limitedLog',
-  'sharding type ClusterSharding.beginStandby',
-]
-
 it('has all public API that was released', () => {
   const lines = new Set(current.lines)
   expect(released.length).toBeGreaterThan(8_000)
@@ -29,7 +18,7 @@ it('has all public API that was released', () => {
 })
 
 it('adds no @internal member to a public class', () => {
-  const known = new Set([...released, ...TOLERATED])
+  const known = new Set(released)
   expect(current.internal).toContain('replicator type DistributedData.isDurable')
   expect(
     current.internal.filter((line) => !known.has(line)),

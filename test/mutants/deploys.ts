@@ -9,7 +9,7 @@ export const deployMutants: readonly Mutant[] = [
   {
     name: 'app actors: a node declines a singleton during its setup',
     file: 'packages/cluster/src/singleton/cluster-singleton.ts',
-    search: 'else if (this.#hasEndedSetup)',
+    search: "else if (appSetups.get(cluster.system) === 'Ended')",
     replacement: 'else',
     tests: ['test/troupe/app/actors'],
   },
@@ -30,8 +30,8 @@ export const deployMutants: readonly Mutant[] = [
   {
     name: 'app actors: behaviors do not wait for setup',
     file: 'packages/sharding/src/cluster-sharding.ts',
-    search: 'this.#isInSetup = true',
-    replacement: '',
+    search: "appSetups.get(this.#cluster.system) === 'Running'",
+    replacement: 'false',
     tests: ['test/troupe/app/actors'],
   },
   {

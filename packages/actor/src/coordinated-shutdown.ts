@@ -53,6 +53,18 @@ export interface PhaseReport {
   readonly unfinished: readonly string[]
 }
 
+/** Adds a task that runs after the phase's tasks of lower steps. Each step has the whole time of the phase. */
+export let addShutdownStep: (
+  shutdown: CoordinatedShutdown,
+  phase: ShutdownPhase,
+  step: number,
+  name: string,
+  work: ShutdownTask,
+) => () => boolean
+
+/** Keeps the phases that stop actors from ending until the returned function is called. The caller needs its own time limit. */
+export let delayShutdown: (shutdown: CoordinatedShutdown) => () => void
+
 /**
  * Takes a system down in order. The tasks of a phase run side by side; the next phase begins when
  * all are done, have failed, or the phase's time is up. Runs once: later calls join the first run,
@@ -112,11 +124,15 @@ export class CoordinatedShutdown {
    * true when it was still waiting to be run. A task for a phase that has begun is not run any more.
    */
   addTask(phase: ShutdownPhase, name: string, work: ShutdownTask): () => boolean {
-    return this.addStep(phase, 0, name, work)
+    return this.#addStep(phase, 0, name, work)
   }
 
-  /** Adds a task that runs after the phase's tasks of lower steps. Each step has the whole time of the phase. @internal */
-  addStep(phase: ShutdownPhase, step: number, name: string, work: ShutdownTask): () => boolean {
+  static {
+    addShutdownStep = (shutdown, ...task) => shutdown.#addStep(...task)
+    delayShutdown = (shutdown) => shutdown.#delay()
+  }
+
+  #addStep(phase: ShutdownPhase, step: number, name: string, work: ShutdownTask): () => boolean {
     if (SHUTDOWN_PHASES.indexOf(phase) <= this.#at) {
       this.#log.warn(
         { phase, task: name },
@@ -176,11 +192,7 @@ export class CoordinatedShutdown {
     this.#timeoutsMin.set(phase, Math.max(timeoutMs, this.#timeoutsMin.get(phase) ?? 0))
   }
 
-  /**
-   * Keeps the phases that stop actors from ending until the returned function is called. The caller must
-   * have a time limit of its own. @internal
-   */
-  delay(): () => void {
+  #delay(): () => void {
     let end!: () => void
     const delay = new Promise<void>((resolve) => (end = resolve))
     this.#delays.add(delay)

@@ -79,3 +79,4 @@ export {
   type WriteListener,
 } from './telemetry/traced.ts'
 export { oldGenerationLimit, oldGenerationUsed } from './node/old-generation.ts'
+export { addShutdownStep, delayShutdown } from './coordinated-shutdown.ts'

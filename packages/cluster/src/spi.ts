@@ -19,3 +19,4 @@ export { isWireValue, registerWireValue, type WireValue } from './serialization/
 export { InstanceLease, type LeaseAnswered } from './singleton/instance-lease.ts'
 export { PacedSender } from './singleton/paced-sender.ts'
 export { clusterSettings } from './settings.ts'
+export { appSetups } from './app-setups.ts'

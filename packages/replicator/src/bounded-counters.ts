@@ -1,5 +1,5 @@
 import type { BoundedCounter, ReadonlyBoundedCounter } from '@troupe/crdt'
-import type { DistributedData } from './distributed-data.ts'
+import { type DistributedData, replicatorOf } from './distributed-data.ts'
 import { ReplicatorError } from './errors.ts'
 import type { Key } from './key.ts'
 
@@ -43,7 +43,8 @@ export async function decrementOnDemand(
     await waiting
   } catch (error) {
     if (!(error instanceof ReplicatorError && error.code === 'THRESHOLD_NOT_REACHED')) throw error
-    if (!caller.isServed) data.limitedLog.warn({ key: key.name, amount, timeoutMs }, NO_RIGHTS)
+    if (!caller.isServed)
+      replicatorOf(data).limitedLog.warn({ key: key.name, amount, timeoutMs }, NO_RIGHTS)
   } finally {
     demand.remove(caller)
   }
@@ -96,7 +97,8 @@ class Demand {
         this.#sum -= caller.amount
       }
       // A departed member may hold the most rights, and grants none.
-      counter.request(this.#sum - counter.rights, (id) => this.#data.isPeer(id))
+      const { others } = replicatorOf(this.#data).members
+      counter.request(this.#sum - counter.rights, (id) => others.some(({ uid }) => uid === id))
     })
   }
 }

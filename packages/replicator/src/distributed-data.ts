@@ -1,5 +1,5 @@
 import { ActorError, type ActorRef, type ActorSystem, type Extension } from '@troupe/actor'
-import { checkNames, MetricSources, type SparingLog } from '@troupe/actor/spi'
+import { checkNames, MetricSources } from '@troupe/actor/spi'
 import { type Crdt, formatDigest } from '@troupe/crdt'
 import type { ReplicatorCommand } from './commands.ts'
 import type { AnySource } from './dataflow/derived.ts'
@@ -53,6 +53,9 @@ export interface UpdateOptions {
   readonly readFirst?: ReadConsistency
 }
 
+/** The protocol behind the facade, for Troupe's own packages. */
+export let replicatorOf: (data: DistributedData) => Replicator
+
 /**
  * A node's replicator. Every node holds a replica of every key, reads it synchronously, and writes without a
  * leader. An app gets it as `data`.
@@ -77,6 +80,10 @@ export class DistributedData {
       counts: () => ({ ...this.metrics, ...this.health }),
       figures: REPLICATOR_FIGURES,
     })
+  }
+
+  static {
+    replicatorOf = (data) => data.#replicator
   }
 
   get #replicator(): Replicator {
@@ -107,21 +114,6 @@ export class DistributedData {
   /** @internal Whether the key of this name is stored on disk. */
   isDurable(name: string): boolean {
     return this.#replicator.durable?.isDurable(name) ?? false
-  }
-
-  /** @internal Whether this node is incomplete because it lacks the data of the member with this node key. */
-  awaitsStateOf(node: string): boolean {
-    return this.#replicator.members.awaited.includes(node)
-  }
-
-  /** @internal Whether this replica id is that of another member. */
-  isPeer(replica: string): boolean {
-    return this.#replicator.members.others.some(({ uid }) => uid === replica)
-  }
-
-  /** @internal For failures that can repeat. */
-  get limitedLog(): SparingLog {
-    return this.#replicator.limitedLog
   }
 
   /** @internal Stores the keys with this prefix too, if the node has a durable store. */

@@ -8,7 +8,14 @@ import {
   SupervisorStrategy,
   type TimerService,
 } from '@troupe/actor'
-import { internal, predecessorsOf, SparingLog, tracerOf, ValueAudit } from '@troupe/actor/spi'
+import {
+  addShutdownStep,
+  internal,
+  predecessorsOf,
+  SparingLog,
+  tracerOf,
+  ValueAudit,
+} from '@troupe/actor/spi'
 import { Cluster, type ClusterEvent } from '@troupe/cluster'
 import { FEATURES, sameNode } from '@troupe/cluster/spi'
 import { type Crdt, HybridClock } from '@troupe/crdt'
@@ -136,8 +143,12 @@ export class ReplicatorActor {
       this.#drained(),
     )
     // Singletons and the actors of an app can write until they stop, in steps 0 and 1.
-    system.coordinatedShutdown.addStep('cluster-exiting', 2, 'hand over replicated data', () =>
-      this.#handOver(),
+    addShutdownStep(
+      system.coordinatedShutdown,
+      'cluster-exiting',
+      2,
+      'hand over replicated data',
+      () => this.#handOver(),
     )
     system.coordinatedShutdown.addTask('before-actor-system-terminate', 'close the store', () =>
       replicator.close(this.#isLast),

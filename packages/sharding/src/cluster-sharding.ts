@@ -1,7 +1,7 @@
 import type { ActorSystem, Extension } from '@troupe/actor'
 import { checkNames, MetricSources } from '@troupe/actor/spi'
 import { Cluster, type Lease, type UniqueAddress } from '@troupe/cluster'
-import { DeadRef, differingOptions, registerWireValue } from '@troupe/cluster/spi'
+import { appSetups, DeadRef, differingOptions, registerWireValue } from '@troupe/cluster/spi'
 import { DistributedData } from '@troupe/replicator'
 import { leastShards } from './allocation/least-shards.ts'
 import type { AllocationStrategy } from './allocation/shard-allocation.ts'
@@ -62,7 +62,6 @@ export interface StartOptions {
 export class ClusterSharding {
   readonly #cluster: Cluster
   readonly #started = new Map<string, Started>()
-  #isInSetup = false
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster
@@ -96,22 +95,11 @@ export class ClusterSharding {
   }
 
   /**
-   * Until `endStandby`, this node gets shards only while no other node is ready. It keeps those shards, because a
-   * handoff would erase the memory of their entities. Call it before starting a type.
-   *
-   * @internal
-   */
-  beginStandby(): void {
-    this.#isInSetup = true
-  }
-
-  /**
    * From now on this node takes its share of the types that were started on standby.
    *
    * @internal
    */
   endStandby(): void {
-    this.#isInSetup = false
     for (const started of this.#started.values()) started.endStandby()
   }
 
@@ -174,7 +162,7 @@ export class ClusterSharding {
       settings,
       role,
       isHosting,
-      awaitsSetup: this.#isInSetup || options.standby === true,
+      awaitsSetup: appSetups.get(this.#cluster.system) === 'Running' || options.standby === true,
       givesBackShards: options.standby === true,
       finishing: options.finishing,
       coordinatorRole,

@@ -1,3 +1,4 @@
+import { delayShutdown } from '../coordinated-shutdown.ts'
 import { ActorError } from '../errors.ts'
 import { timerTask } from '../platform.ts'
 import { SystemMessage } from '../refs/internal-ref.ts'
@@ -47,7 +48,7 @@ export class ResourceLayer {
   /** Closes the resource, now or when it has opened. Idempotent. */
   close(): void {
     const { system, path } = this.#cell
-    this.#onEnded ??= system.coordinatedShutdown.delay()
+    this.#onEnded ??= delayShutdown(system.coordinatedShutdown)
     if (this.#state !== 'Open') return
     this.#state = 'Closing'
     const close = (): unknown => this.#kind.close(this.#value)

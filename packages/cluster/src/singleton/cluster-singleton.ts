@@ -1,5 +1,6 @@
 import type { ActorRef, ActorSystem, Behavior, Extension } from '@troupe/actor'
 import { checkName, checkNames } from '@troupe/actor/spi'
+import { appSetups } from '../app-setups.ts'
 import { Cluster } from '../cluster.ts'
 import { differingOptions } from '../differing-options.ts'
 import { clusterError, ClusterError } from '../errors.ts'
@@ -54,20 +55,14 @@ export class ClusterSingleton {
   /** Others were promised that these never run here. */
   readonly #promised = new Set<string>()
   #exitMs = 0
-  #hasEndedSetup = false
 
   private constructor(cluster: Cluster) {
     this.#cluster = cluster
     cluster.remoting.register(searchProtocol, (from, name) => {
       if (this.#singletons.get(name)?.manager !== undefined)
         this.#dispatch(from, { name, message: { type: 'WhereIs' } })
-      else if (this.#hasEndedSetup) this.#decline(from, name)
+      else if (appSetups.get(cluster.system) === 'Ended') this.#decline(from, name)
     })
-  }
-
-  /** The app on this node has started its singletons, so those of other releases need not wait for it. @internal */
-  endSetup(): void {
-    this.#hasEndedSetup = true
   }
 
   /** The singletons of a system that was started with `Cluster.start`, else CLUSTER_NOT_STARTED. */

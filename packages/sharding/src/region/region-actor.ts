@@ -10,6 +10,7 @@ import {
 import { type EpochRefused, EpochRefusedEvents, SparingLog } from '@troupe/actor/spi'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
 import { type Isolated, Isolation, type LeaseAnswered, nodeKey } from '@troupe/cluster/spi'
+import { replicatorOf } from '@troupe/replicator/spi'
 import { termOf } from '../coordinator/stored-homes.ts'
 import type { Environment } from '../environment.ts'
 import { hasSuccessor, hostingMembers, reachableByAge } from '../hosting-members.ts'
@@ -667,7 +668,7 @@ class RegionDriver<M> {
     if (standby === undefined || cluster.selfMember === undefined) return
     const awaited = cluster.state.members
       .map(({ node }) => node)
-      .filter((node) => data.awaitsStateOf(nodeKey(node)))
+      .filter((node) => replicatorOf(data).members.awaited.includes(nodeKey(node)))
     if (!this.#awaitsSetup && (data.isComplete || standby.awaitsNoHost(awaited))) {
       this.#standby = undefined
       this.#region.endStandby()

@@ -1,6 +1,8 @@
 import { type ActorRef, type Behavior, Behaviors, SupervisorStrategy } from '@troupe/actor'
 import {
   type ActorCell,
+  addShutdownStep,
+  delayShutdown,
   internal,
   isBusy,
   limitMailbox,
@@ -48,8 +50,8 @@ export function startActors(
   const { coordinatedShutdown: shutdown } = system
   // Singletons stop in step 0, and the replicator sends its last writes in step 2.
   if (local.length > 0)
-    shutdown.addStep('cluster-exiting', 1, 'stop the actors of the app', () =>
-      stopInReverse(local, timers).finally(shutdown.delay()),
+    addShutdownStep(shutdown, 'cluster-exiting', 1, 'stop the actors of the app', () =>
+      stopInReverse(local, timers).finally(delayShutdown(shutdown)),
     )
   return refs
 }

@@ -6,7 +6,8 @@ import {
   oldGenerationUsed,
   tracerOf,
 } from '@troupe/actor/spi'
-import { type Cluster, type ClusterSettings, ClusterSingleton } from '@troupe/cluster'
+import type { Cluster, ClusterSettings } from '@troupe/cluster'
+import { appSetups } from '@troupe/cluster/spi'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
 import {
@@ -164,7 +165,7 @@ export class RunningNode implements AppNode, Environment, Transport {
   static async start(app: App, cluster: Cluster, options: NodeOptions): Promise<RunningNode> {
     checkStore(app, options.store, options.mismatchLog ?? cluster.system.log)
     const node = new RunningNode(app, cluster, options)
-    ClusterSharding.get(node.system).beginStandby()
+    appSetups.set(node.system, 'Running')
     await node.#createDeps(options.deps ?? {})
     node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
     node.actors = startActors(node, app.actors ?? [], node.timers)
@@ -226,8 +227,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.caller.isInSetup = false
     if (this.caller.types.size > 0) new Scheduler(this).start()
     this.filler.start()
+    appSetups.set(this.system, 'Ended')
     ClusterSharding.get(this.system).endStandby()
-    ClusterSingleton.get(this.system).endSetup()
   }
 
   /** Until `open`. Meanwhile the node gets shards only if no other node is ready. */

@@ -1,0 +1,2 @@
+// For Troupe's own packages. It may change in any release.
+export { replicatorOf } from './distributed-data.ts'
