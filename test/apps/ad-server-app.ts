@@ -14,9 +14,10 @@ const START_MS = Date.UTC(2026, 0, 1)
 /** The whole app on three simulated nodes, with its routes but without sockets. */
 export async function startAds(
   catalog: CatalogData,
-  { speed = 1, isPaced = false, seed = 1, stableAfterMs = 3_000 } = {},
+  { speed = 1, isPaced = false, seed = 1, candidatesMax = 50, stableAfterMs = 3_000 } = {},
 ) {
   const settings = {
+    candidatesMax,
     origin: { realStartMs: START_MS, scenarioStartMs: START_MS, speed },
     ...(!isPaced && { pacing: { lead: 0.02, fixedThrottle: 0 } }),
   }

@@ -1,4 +1,5 @@
 /** How the auctions of many sites share a node. */
+import { CapturedLogs } from '@troupe/testkit'
 import { refOf } from 'troupe'
 import { expect, it, vi } from 'vitest'
 import { AuctioneerEntity } from '../../apps/ad-server/src/actors/auctioneer/auctioneer-entity.ts'
@@ -6,7 +7,9 @@ import {
   type RemoveReply,
   ServeIndex,
 } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
-import { AdCluster, campaignOf, manySites, SHOES } from './ad-server-cluster.ts'
+import { readSettings } from '../../apps/ad-server/src/settings-file.ts'
+import { startAds } from './ad-server-app.ts'
+import { AdCluster, campaignOf, manySites, scenarioOf, SHOES } from './ad-server-cluster.ts'
 
 async function start(pages: readonly number[]) {
   const catalog = manySites(pages, campaignOf('shoes'), campaignOf('hats'))
@@ -165,4 +168,47 @@ it("restores ads that another node removed for a pause that the auctioneer's nod
   await ads.cluster.clock.advance('2s')
 
   expect(sizes()).toEqual([3, 3, 3])
+})
+
+it('indexes only candidatesMax bids, and serves a lower one when those cannot pay', async () => {
+  const poor = ['a', 'b'].map((id) =>
+    campaignOf(id, { maxCpmMicros: 9e6, dailyBudgetMicros: 50_000 }),
+  )
+  const { node, serve, wait } = await startAds(
+    scenarioOf(...poor, campaignOf('shoes', { dailyBudgetMicros: 1e11 })),
+    { candidatesMax: 2, isPaced: true },
+  )
+  expect([...node().flat.campaigns.keys()].toSorted()).toEqual(['adv|a', 'adv|b'])
+
+  for (let i = 0; i < 10; i++, await wait(0.02)) serve()
+  expect(serve()?.creativeId).toBe('shoes-1')
+})
+
+it('warns once when the index is large', async () => {
+  const logs = new CapturedLogs()
+  await using ads = await AdCluster.start(manySites([1]), { nodes: 1, logger: () => logs.logger })
+  vi.spyOn(ads.at(0).flat, 'size', 'get').mockReturnValue(300_000)
+  await ads.cluster.clock.advance('3s')
+  for (let i = 0; i < 2; i++)
+    refOf(ads.at(0), ServeIndex).tell({
+      type: 'Put',
+      site: 'site-0',
+      slot: 'slot-0',
+      candidates: [],
+    })
+  await ads.cluster.clock.advance('1s')
+
+  expect(
+    logs.withPhrase(
+      'the index is large, and garbage collection may pause this node for seconds. Lower --candidates-max on every node',
+    ),
+  ).toHaveLength(1)
+})
+
+it.each(['0', '51', '1.5', 'many'])('refuses --candidates-max %s by name', async (value) => {
+  vi.stubEnv('AD_CANDIDATES_MAX', value)
+  const settings = readSettings()
+  vi.unstubAllEnvs()
+
+  await expect(settings).rejects.toThrow(`from 1 to 50, got ${value}`)
 })

@@ -7,23 +7,34 @@ import type { BenchCase, Suite } from './harness/bench-case.ts'
 import { alsoAtMost } from './harness/goals.ts'
 import { verify } from './harness/measure.ts'
 
-/** The ad server with a large catalog. Every campaign bids on every slot, so each slot has its 50 candidates. */
+/** The ad server with a large catalog. Every campaign bids on every slot, so each slot has all its candidates. */
 export const suite: Suite = ({ quick }) =>
-  (quick ? [1] : [1, 3]).map((count) => catalogCase(count, quick ? 4 : 800, quick ? 60 : 600))
+  quick
+    ? [catalogCase(1, 50, 4, 60)]
+    : [50, 16].flatMap((candidates) =>
+        [1, 3].map((count) => catalogCase(count, candidates, 800, 600)),
+      )
 
-function catalogCase(count: number, sites: number, campaigns: number): BenchCase {
+function catalogCase(
+  count: number,
+  candidates: number,
+  sites: number,
+  campaigns: number,
+): BenchCase {
   const catalog = catalogOf(sites, campaigns)
   const slots = 15 * sites
   return {
-    name: `${count === 1 ? 'one node' : 'three nodes'}, ${slots} slots, until at rest`,
+    name: `${count === 1 ? 'one node' : 'three nodes'}, ${slots} slots of ${candidates} candidates, until at rest`,
     unit: 's',
     rounds: { rounds: 1, warmUps: 0 },
     goals: [alsoAtMost('takedown ms', 2_000), alsoAtMost('heap kB/slot', 30)],
     async ours() {
       const emptyBytes = await (await startNodes(catalogOf(0, 0)))[0]!.heapBytes()
       await close()
-      const nodes = await startNodes(catalog, count)
-      const value = await secondsUntilRest(nodes, 50 * slots)
+      const nodes = await startNodes(catalog, count, undefined, {
+        AD_CANDIDATES_MAX: String(candidates),
+      })
+      const value = await secondsUntilRest(nodes, candidates * slots)
       const heapBytes = []
       for (const node of nodes) heapBytes.push(await node.heapBytes())
 
@@ -32,7 +43,7 @@ function catalogCase(count: number, sites: number, campaigns: number): BenchCase
       const { status } = await nodes[0]!.get(`/v1/admin/campaigns/c${campaigns - 1}/pause`, 'POST')
       const takedownMs = performance.now() - startedAt
       verify('the takedown', status, 200)
-      const refillSeconds = await secondsUntilRest(nodes, 50 * slots)
+      const refillSeconds = await secondsUntilRest(nodes, candidates * slots)
       for (const node of nodes) {
         const copies = await (await node.get('/v1/admin/nodes')).text()
         verify('the paused campaign is indexed', copies.includes(`|c${campaigns - 1}"`), false)

@@ -76,7 +76,7 @@ export class AdProcess {
 }
 
 /** Starts nodes on default settings. The store is PostgreSQL, or a folder on a machine without it. */
-export async function startNodes(catalog: CatalogData, count = 1, checkout = root) {
+export async function startNodes(catalog: CatalogData, count = 1, checkout = root, env = {}) {
   const folder = scratch()
   const programs = postgresPrograms()
   const server = programs === undefined ? undefined : await startPostgres(programs, 'on')
@@ -90,7 +90,7 @@ export async function startNodes(catalog: CatalogData, count = 1, checkout = roo
   return Promise.all(
     Array.from({ length: count }, async (_, i) => {
       const node = owned(
-        new Command([...args, '--name', `node-${i + 1}`], { TROUPE_SECRET: folder }),
+        new Command([...args, '--name', `node-${i + 1}`], { TROUPE_SECRET: folder, ...env }),
       )
       return new AdProcess(node, Number((await node.says(/"port":(\d+).*node is ready/))[1]))
     }),

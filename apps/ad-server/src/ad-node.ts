@@ -11,6 +11,7 @@ import { type Cluster, ClusterSingleton } from 'troupe/cluster'
 import type { DistributedData } from 'troupe/replicator'
 import type { EntityRef } from 'troupe/sharding'
 import { AuctionQueue } from './actors/auctioneer/auction-queue.ts'
+import { CANDIDATES_MAX } from './actors/auctioneer/auction.ts'
 import type { AuctioneerParts } from './actors/auctioneer/auctioneer-entity.ts'
 import { defaultLeaseSettings, Leases } from './serving/leases/lease.ts'
 import { SpendJournal } from './serving/leases/spend-journal.ts'
@@ -54,6 +55,7 @@ export class AdNode implements AuctioneerParts, CampaignEntityParts, ServeIndexP
   readonly cluster: Cluster
   readonly data: DistributedData
   readonly clock: ScenarioClock
+  readonly candidatesMax: number
   readonly catalog = new Catalog()
   readonly takedowns: Takedowns
   readonly copies: NodeCopies = new NodeCopies(this)
@@ -85,6 +87,7 @@ export class AdNode implements AuctioneerParts, CampaignEntityParts, ServeIndexP
     this.replica = new IndexReplica(data)
     this.flat = this.replica.flat
     this.clock = new ScenarioClock(settings.origin)
+    this.candidatesMax = settings.candidatesMax ?? CANDIDATES_MAX
     this.pacing = new Pacing(settings.pacing)
     const { directory, catalog, flat, pacing } = this
     // The release that reads client sessions, 0.4.0, is also the first that reads totals without lines.
@@ -101,7 +104,7 @@ export class AdNode implements AuctioneerParts, CampaignEntityParts, ServeIndexP
     this.#path = new ServePath({
       index: flat,
       catalog,
-      outbid: new OutbidCampaigns(catalog),
+      outbid: new OutbidCampaigns(catalog, this.candidatesMax),
       directory,
       leases,
       stats: this.#stats,

@@ -1,3 +1,5 @@
+import { CANDIDATES_MAX } from './actors/auctioneer/auction.ts'
+import { AdServerError } from './errors.ts'
 import { realTime, type ScenarioOrigin } from './scenario-clock.ts'
 import type { PacingSettings } from './serving/pacing.ts'
 import type { CatalogData } from './admin/catalog/catalog-data.ts'
@@ -9,14 +11,24 @@ export interface Settings {
   readonly catalog?: CatalogData | undefined
   /** The simulator's catalog replaces the stored one at each start. */
   readonly isSimulated?: boolean
+  /** The most candidates that the index holds for a slot. Default 50. */
+  readonly candidatesMax?: number
   readonly origin: ScenarioOrigin
   readonly pacing?: PacingSettings
 }
 
-/** From `AD_ADMIN_TOKEN` and `AD_CATALOG`. Only the traffic simulator sets `AD_CLOCK`. */
+/** From `AD_ADMIN_TOKEN`, `AD_CATALOG` and `AD_CANDIDATES_MAX`. Only the traffic simulator sets `AD_CLOCK`. */
 export async function readSettings(): Promise<Settings> {
   const { AD_ADMIN_TOKEN: token, AD_CATALOG: file, AD_CLOCK: clock } = process.env
+  const candidates = process.env['AD_CANDIDATES_MAX'] || String(CANDIDATES_MAX)
+  const candidatesMax = Number(candidates)
+  if (!Number.isInteger(candidatesMax) || candidatesMax < 1 || candidatesMax > CANDIDATES_MAX)
+    throw new AdServerError(
+      'NODE_FAILED',
+      `--candidates-max (AD_CANDIDATES_MAX) must be a whole number from 1 to ${CANDIDATES_MAX}, got ${candidates}`,
+    )
   return {
+    candidatesMax,
     adminToken: token?.trim() || undefined,
     catalog: file
       ? await (await import('./admin/catalog/catalog-file.ts')).readCatalog(file)

@@ -8,6 +8,7 @@ import { migrateFolder } from './migrate-folder.ts'
 const VARIABLES = {
   'admin-token': 'AD_ADMIN_TOKEN',
   catalog: 'AD_CATALOG',
+  'candidates-max': 'AD_CANDIDATES_MAX',
   store: 'TROUPE_STORE',
   data: 'TROUPE_STORE',
 }
@@ -41,6 +42,7 @@ const HELP = `troupe-ad-server node [options] runs one node in real time, withou
 
   --admin-token TOKEN  protects /v1/admin (default: generated and logged; env: AD_ADMIN_TOKEN)
   --catalog FILE       imports campaigns and sites from JSON or YAML (env: AD_CATALOG)
+  --candidates-max N   the most ads that compete for a slot (default: 50; env: AD_CANDIDATES_MAX)
 
 It also takes the options of troupe start:
 

@@ -1,10 +1,4 @@
-import {
-  candidateOf,
-  CANDIDATES_MAX,
-  tieBreak,
-  topCategories,
-  turnAt,
-} from '../actors/auctioneer/auction.ts'
+import { candidateOf, tieBreak, topCategories, turnAt } from '../actors/auctioneer/auction.ts'
 import { type CampaignRecord, targets } from '../actors/campaign/campaign-record.ts'
 import type { Catalog } from '../admin/catalog/catalog.ts'
 import type { CatalogData, CampaignData } from '../admin/catalog/catalog-data.ts'
@@ -17,14 +11,17 @@ import { type ServeView, serveView } from '../actors/serve-index/serve-view.ts'
  */
 export class OutbidCampaigns {
   readonly #catalog: Catalog
+  /** Fewer campaigns all have a place in the index. Below its size, since takedowns may follow an auction. */
+  readonly #crowd: number
   /** By the size of their creatives, highest bid first. */
   #bySize = new Map<string, Entry[]>()
   /** Of those, the ones that target a site and its page's categories. */
   readonly #byPlace = new Map<string, readonly Entry[]>()
   #sorted: { readonly data: CatalogData | undefined; readonly turn: number } | undefined
 
-  constructor(catalog: Catalog) {
+  constructor(catalog: Catalog, candidatesMax: number) {
     this.#catalog = catalog
+    this.#crowd = candidatesMax / 2
   }
 
   /** The views of each eligible campaign that `admit` returns a record for, highest bid first. */
@@ -39,7 +36,7 @@ export class OutbidCampaigns {
     const { page, slot, floorMicros } = place
     const size = `${slot.width}x${slot.height}`
     const fitting = this.#fitting(size, scenarioMs)
-    if (fitting.length < CROWD) return
+    if (fitting.length < this.#crowd) return
     const categories = topCategories(page)
     const names = categories.map(([name]) => name)
     const key = `${siteId}|${size}|${names.join('|')}`
@@ -49,7 +46,7 @@ export class OutbidCampaigns {
       eligible = fitting.filter(([, campaign]) => targets(campaign, siteId, names))
       this.#byPlace.set(key, eligible)
     }
-    if (eligible.length < CROWD) return
+    if (eligible.length < this.#crowd) return
     for (const [campaignId, campaign] of eligible) {
       const record = admit(campaignId)
       if (record === null || record.maxCpmMicros < floorMicros) continue
@@ -92,8 +89,6 @@ export class OutbidCampaigns {
 
 type Entry = readonly [entityId: string, campaign: CampaignData]
 
-/** Fewer campaigns all have a place in the index. Below its size, since takedowns may follow an auction. */
-const CROWD = CANDIDATES_MAX / 2
 const PLACES_MAX = 2_000
 const CREATIVES_MAX = 5
 const UNSEEN = { impressions: 0, clicks: 0 }

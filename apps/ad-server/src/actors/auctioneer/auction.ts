@@ -31,6 +31,7 @@ export function runAuction(
   responses: readonly CampaignBidResponse[],
   countsOf: (creativeId: string) => CreativeCounts,
   turn = 0,
+  candidatesMax = CANDIDATES_MAX,
 ): Candidate[] {
   const floorMicros = slot.floorCpmMicros ?? site.floorCpmMicros
   const categories = topCategories(page)
@@ -51,7 +52,7 @@ export function runAuction(
   // Each campaign gets one place before any gets a second.
   return offers
     .sort((a, b) => a.rank - b.rank || b.bid.cpmMicros - a.bid.cpmMicros || tieOf(a) - tieOf(b))
-    .slice(0, CANDIDATES_MAX)
+    .slice(0, candidatesMax)
     .map(({ response, creative, bid, categoryScore }) =>
       candidateOf(
         response,
@@ -73,6 +74,7 @@ interface Offer {
   tie: number | undefined
 }
 
+/** The default number of candidates for a slot. */
 export const CANDIDATES_MAX = 50
 /** In scenario time. */
 export const REAUCTION_MS = 300_000

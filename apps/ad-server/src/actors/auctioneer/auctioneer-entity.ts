@@ -43,6 +43,7 @@ export interface AuctioneerParts {
   readonly auctions: AuctionQueue
   readonly replica: IndexReplica
   readonly clock: ScenarioClock
+  readonly candidatesMax: number
   readonly countsOf: (creativeId: string) => CreativeCounts
 }
 
@@ -198,11 +199,19 @@ class Auctioneer {
   }
 
   #putCandidates(site: SiteData, page: PageData, { responses, silent }: Bids): void {
-    const { catalog, replica, countsOf } = this.#parts
+    const { catalog, replica, countsOf, candidatesMax } = this.#parts
     const index = refOf(this.#context, ServeIndex)
     for (const slot of page.slots) {
       const place = { site: site.siteId, slot: slot.slotId }
-      const candidates = runAuction(site, page, slot, responses, countsOf, this.#rotation)
+      const candidates = runAuction(
+        site,
+        page,
+        slot,
+        responses,
+        countsOf,
+        this.#rotation,
+        candidatesMax,
+      )
         .map((candidate) => this.#atCurrentPrice(candidate))
         .filter((candidate) => catalog.allows(place.site, place.slot, candidate))
       const held = replica.flat.read(place.site, place.slot)

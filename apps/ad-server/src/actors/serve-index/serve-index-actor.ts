@@ -92,6 +92,7 @@ export const ServeIndex = actor<ServeIndexCommand>('serve-index', ({ system }) =
 class IndexWriter {
   readonly #parts: ServeIndexParts
   readonly #context: ActorContext<Message>
+  #hasWarned = false
 
   constructor(parts: ServeIndexParts, context: ActorContext<Message>) {
     this.#parts = parts
@@ -102,6 +103,7 @@ class IndexWriter {
     const { flat } = this.#parts.replica
     switch (message.type) {
       case 'Put': {
+        this.#warnIfLarge(flat.size)
         const { site, slot, candidates, keepCreativeIds } = message
         const options = { ...this.#putOptions(), ...(keepCreativeIds && { keepCreativeIds }) }
         return this.#write(namespaceOf(site, slot), (current, bucket) =>
@@ -184,6 +186,15 @@ class IndexWriter {
     )
   }
 
+  #warnIfLarge(entries: number): void {
+    if (entries < LARGE_ENTRIES || this.#hasWarned) return
+    this.#hasWarned = true
+    this.#context.log.warn(
+      { entries },
+      'the index is large, and garbage collection may pause this node for seconds. Lower --candidates-max on every node',
+    )
+  }
+
   #slotsWith(matches: (view: ServeView) => boolean, { site }: IndexScope = {}): string[] {
     const { flat } = this.#parts.replica
     return flat.namespaces(site).filter((namespace) => flat.viewsOf(namespace).some(matches))
@@ -203,5 +214,7 @@ class IndexWriter {
 }
 
 const SWEEP_MS = 120_000
+/** About 400 MB of heap. */
+const LARGE_ENTRIES = 300_000
 /** The most slots in one sweep, or in one step of a removal. */
 const BATCH_SLOTS = 200

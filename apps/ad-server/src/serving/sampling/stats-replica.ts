@@ -14,6 +14,8 @@ export class StatsReplica {
   readonly #self: string
   readonly #key: Key<LWWMap<string, MinuteCounts>, ReadonlyLWWMap<string, MinuteCounts>>
   readonly #shared = new SharedCounts()
+  /** The keys of the other nodes. Searching all keys of a large index would delay requests. */
+  readonly #others = new Set<string>()
   #purgedAt = -1
 
   /** `self`: this incarnation of the node. A node that starts again counts from nothing, in a new map. */
@@ -42,6 +44,7 @@ export class StatsReplica {
       PREFIX,
       ({ name, value, changed }) => {
         if (name === this.#self) return
+        this.#others.add(name)
         const now = wallMs()
         for (const place of changed) {
           const counts = value.get(place)
@@ -50,15 +53,20 @@ export class StatsReplica {
           this.#stats.replaceOthers(sum.creativeId, sum.minute, sum, now)
         }
       },
-      { onDeleted: (name) => this.#shared.forget(name) },
+      {
+        onDeleted: (name) => {
+          this.#others.delete(name)
+          this.#shared.forget(name)
+        },
+      },
     )
   }
 
   /** Forgets maps of nodes that are gone once nothing in them counts any more. For one node to call. */
   forgetGone(isMember: (nodeId: string) => boolean, wallMs: number): void {
     const oldest = Math.floor(wallMs / 60_000) - 60
-    for (const name of this.#data.keys()) {
-      if (!name.startsWith(PREFIX) || isMember(name.slice(PREFIX.length))) continue
+    for (const name of this.#others) {
+      if (isMember(name.slice(PREFIX.length))) continue
       const key = LWWMapKey.create<string, MinuteCounts>(name)
       const counts = this.#data.read(key)?.values() ?? []
       if ([...counts].every(({ minute }) => minute < oldest)) void this.#data.delete(key)
