@@ -342,3 +342,21 @@ const Stuck = EntityType.create<Question | 'End'>('stuck', () =>
   Behaviors.receive((message) => (message === 'End' ? Behaviors.stopped : new Promise(() => {}))),
 )
 const Silent = EntityType.create<Question>('silent', () => Behaviors.ignore)
+
+it('does not keep the last result that an entity has piped to itself', async () => {
+  let handled: { message: object; cell: object } | undefined
+  const type = EntityType.create<{ type: 'Load' | 'Loaded' }>('loader', () =>
+    Behaviors.receive((message, context) => {
+      const loaded = () => ({ type: 'Loaded' }) as const
+      if (message.type === 'Load') context.pipeToSelf(Promise.resolve(), loaded, loaded)
+      else handled = { message, cell: context }
+      return Behaviors.same
+    }),
+  )
+  await using t = await TestCluster.start({ nodes: 1 })
+  ClusterSharding.get(t.nodes[0].system).start(type).entityRef('a').tell({ type: 'Load' })
+  await t.clock.until(() => handled !== undefined)
+
+  // The test cluster records every message, so garbage collection cannot show this.
+  expect(Object.values(handled!.cell)).not.toContain(handled!.message)
+})

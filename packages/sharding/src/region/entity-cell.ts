@@ -21,6 +21,12 @@ export class EntityCell extends ActorCell {
     else tap.tell(this, message)
   }
 
+  override run(throughput: number): void {
+    super.run(throughput)
+    // Only a handler that is still running can stash it. An idle entity must not keep a large result alive.
+    if (this.extras?.held === undefined) this.direct = undefined
+  }
+
   override tell(message: unknown): void {
     if (message === undefined || this.isTerminated) this.enqueue(message)
     else if (this.dispatcher.tap?.tracer?.holds(this, message) !== true)
