@@ -20,6 +20,7 @@ import { impressionMicros, isMoney } from '../../money.ts'
 import { DAY_MS, type ScenarioClock } from '../../scenario-clock.ts'
 import type { Batch } from './ledger.ts'
 import type { Source } from '../../admin/report/report-entity.ts'
+import { fnv1a32 } from '../serve-index/fnv-1a.ts'
 import { Campaign, type CampaignState, freshCampaign } from './campaign.ts'
 import type { CampaignDirectory } from './campaign-directory.ts'
 import type {
@@ -105,7 +106,12 @@ export function campaignBehavior(
   const { id, epoch } = entity
   const campaign = Behaviors.setup<Message>((context) => {
     const owner = new CampaignOwner(entity, parts, context)
-    context.timers.startTimerWithFixedDelay('tick', { type: 'Tick' }, TICK_MS)
+    context.timers.startTimerWithFixedDelay(
+      'tick',
+      { type: 'Tick' },
+      TICK_MS,
+      fnv1a32(id) % TICK_MS,
+    )
     return DurableState.behavior<Message, Stored>({
       id: `campaign|${id}`,
       epoch,
@@ -122,7 +128,7 @@ class CampaignOwner {
   readonly #entity: EntityContext
   readonly #parts: CampaignEntityParts
   readonly #context: ActorContext<Message>
-  readonly #writes = new WriteSchedule()
+  readonly #writes: WriteSchedule
   #campaign: Campaign | undefined
   #revision = 0
   /** The last record that was published. */
@@ -135,6 +141,7 @@ class CampaignOwner {
   constructor(entity: EntityContext, parts: CampaignEntityParts, context: ActorContext<Message>) {
     this.#id = entity.id
     this.#entity = entity
+    this.#writes = new WriteSchedule(fnv1a32(entity.id))
     this.#parts = parts
     this.#context = context
   }

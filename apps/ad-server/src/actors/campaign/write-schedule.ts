@@ -1,9 +1,15 @@
 /** Decides when a campaign's tick stores its state, and holds what has to wait for that write. */
 export class WriteSchedule {
+  readonly #phaseMs: number
   /** The first tick writes, to publish what the previous owner has left. */
   #dueAt = -Infinity
   #startedAt = 0
   readonly #waiting: (() => void)[] = []
+
+  /** Campaigns with different values of `phase` write at different times, so that no request waits for all of them. */
+  constructor(phase: number) {
+    this.#phaseMs = phase % LATER_MS
+  }
 
   /** The next tick writes, and then calls `then`. */
   soon(then?: () => void): void {
@@ -11,9 +17,10 @@ export class WriteSchedule {
     if (then !== undefined) this.#waiting.push(then)
   }
 
-  /** Spend is in the journal too, so it may wait until five seconds after the last write. */
+  /** Spend is in the journal too, so it may wait for up to five seconds after the last write. */
   later(): void {
-    this.#dueAt = Math.min(this.#dueAt, this.#startedAt + LATER_MS)
+    const waitMs = LATER_MS - ((this.#startedAt + this.#phaseMs) % LATER_MS)
+    this.#dueAt = Math.min(this.#dueAt, this.#startedAt + waitMs)
   }
 
   isDue(now: number): boolean {
