@@ -86,12 +86,15 @@ function latencyCase(
   const { roundMs, against } = options
   const paths = pathsOf(catalog)
   let nodes: AdProcess[]
-  let rawPorts: number[]
+  let others: AdProcess[] | undefined
+  let staticPort: number
   const latency = (loads: { times: number[] }[]) => {
     const all = loads.flatMap((each) => each.times)
     verify('the rate', all.length > 0.9 * roundMs || options.warmUpMs === 0, true)
     return { value: 1e3 * percentile(all, 0.99), also: { p50: 1e3 * percentile(all, 0.5) } }
   }
+  const latencyOf = async (all: AdProcess[]) =>
+    latency(await Promise.all(all.map((node) => checkedLoad(node, paths, roundMs, 1_000 / count))))
   return {
     name: `${name} at 1,000 requests/s, p99 at the client`,
     unit: 'us',
@@ -100,20 +103,12 @@ function latencyCase(
     goals: count === 1 ? [valueAtMost(1_000)] : [],
     async open() {
       nodes = await warmNodes(catalog, count, options)
-      rawPorts = against
-        ? (await warmNodes(catalog, count, options, against)).map(({ port }) => port)
-        : [await startStatic(nodes[0]!, paths[0]!)]
+      if (against === undefined) staticPort = await startStatic(nodes[0]!, paths[0]!)
+      else others = await warmNodes(catalog, count, options, against)
     },
-    ours: async () =>
-      latency(
-        await Promise.all(nodes.map((node) => checkedLoad(node, paths, roundMs, 1_000 / count))),
-      ),
+    ours: () => latencyOf(nodes),
     raw: async () =>
-      latency(
-        await Promise.all(
-          rawPorts.map((port) => load(port, paths, roundMs, 1_000 / rawPorts.length)),
-        ),
-      ),
+      others ? latencyOf(others) : latency([await load(staticPort, paths, roundMs, 1_000)]),
   }
 }
 
