@@ -169,7 +169,13 @@ describe('CampaignEntity', () => {
     })
     const { answer } = await node.expectMessageType('LeaseAnswer')
     const leaseId = answer.type === 'LeaseGranted' ? answer.leaseId : 'none'
+    // Each campaign has its own time for these writes. Start just after one.
+    const granted = f.writes
+    const first = { leaseId, spentMicros: 1_000, isFinal: false }
+    campaign.tell({ type: 'ReportLease', report: first, replyTo: node.ref })
+    for (let i = 0; i < 11 && f.writes === granted; i++) await f.kit.clock.advance('500ms')
     const before = f.writes
+    expect(before).toBe(granted + 1)
 
     const report = { leaseId, spentMicros: 5_000, isFinal: false }
     campaign.tell({ type: 'ReportLease', report, replyTo: node.ref })

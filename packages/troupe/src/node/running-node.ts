@@ -6,7 +6,7 @@ import {
   oldGenerationUsed,
   tracerOf,
 } from '@troupe/actor/spi'
-import type { Cluster, ClusterSettings } from '@troupe/cluster'
+import { type Cluster, type ClusterSettings, ClusterSingleton } from '@troupe/cluster'
 import { appSetups } from '@troupe/cluster/spi'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
@@ -229,6 +229,8 @@ export class RunningNode implements AppNode, Environment, Transport {
     this.filler.start()
     appSetups.set(this.system, 'Ended')
     ClusterSharding.get(this.system).endStandby()
+    // A node without singletons also has to tell other releases that it lacks theirs.
+    ClusterSingleton.get(this.system)
   }
 
   /** Until `open`. Meanwhile the node gets shards only if no other node is ready. */
