@@ -16,7 +16,7 @@ import { inspectActors } from './inspect-actors.ts'
 import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
-import type { AppHarness, HarnessNode, TestHarness } from './types.ts'
+import type { AppHarness, AppHarnessNode } from './types.ts'
 
 /** What a test sees of a backend. */
 export function harness(app: App, backend: Backend): AppHarness {
@@ -35,7 +35,7 @@ export function harness(app: App, backend: Backend): AppHarness {
     record.check()
   }
   const note = (event: string): void => record.timeline.note(backend.now(), '', event)
-  const nodeOf = (machine: Machine): HarnessNode => ({
+  const nodeOf = (machine: Machine): AppHarnessNode => ({
     name: machine.name,
     client: clientOf(app, new Router(backend, subscriptions, [machine])),
     get isRunning() {
@@ -78,7 +78,7 @@ export function harness(app: App, backend: Backend): AppHarness {
       await deploys.deploy(release, options)
       return clientFor(release as unknown as App) as never
     },
-    nodes: nodes as unknown as TestHarness['nodes'],
+    nodes: nodes as unknown as AppHarness['nodes'],
     network: {
       partition(...groups) {
         const all = machines.map(({ name }) => name)

@@ -27,6 +27,7 @@ export type { ExploreAppOptions, ExploredFault } from './explore.ts'
 export type {
   AppFaultOptions,
   AppHarness,
+  AppHarnessNode,
   DeployOptions,
   HarnessNode,
   SimulatedApp,

@@ -70,6 +70,10 @@ export interface TestNode<E = unknown, Deps = unknown> extends NodeContext {
 export interface HarnessNode<E = unknown, Deps = unknown> extends TestNode<E, Deps> {
   /** Starts a probe on this node. Its expectations run virtual time. It ends when the node goes down. */
   createProbe<M>(name?: string): TestProbe<M>
+}
+
+/** A node of `AppHarness`. */
+export interface AppHarnessNode<E = unknown, Deps = unknown> extends HarnessNode<E, Deps> {
   /** Sends a request to the app's `http` routes on this node. It fails with NODE_STOPPED while the node is down. */
   fetch(path: string | URL, init?: RequestInit): Promise<Response>
 }
@@ -193,6 +197,9 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
 
 /** What `testApp` returns, and what a scenario gets. */
 export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, Deps> {
+  /** All nodes, including those that are down. */
+  readonly nodes: readonly AppHarnessNode<E, Deps>[] &
+    Readonly<Record<0 | 1 | 2, AppHarnessNode<E, Deps>>>
   /** The ids of a type that are running, sorted. */
   inspect(type: keyof E & string): Promise<string[]>
   /** A top-level actor or singleton, on each node that runs it. */
