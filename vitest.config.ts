@@ -15,6 +15,7 @@ const fromSources = {
 }
 const loading = suite === undefined ? fromSources : { plugins: [useBuilds()] }
 const build = 'scripts/lib/build-before-tests.mjs'
+const exampleDatabase = 'test/processes/support/example-database.ts'
 const releases = 'test/compat/releases/releases.ts'
 
 // Many tests of the long suite wait for real time. An additional worker uses the cores meanwhile, and no project
@@ -116,7 +117,7 @@ export default defineConfig({
           name: 'processes',
           tags,
           include: testsIn(['test/processes', 'test/compat/releases', 'examples']),
-          globalSetup: suite === undefined ? [build] : [],
+          globalSetup: suite === undefined ? [build] : suite === 'long' ? [exampleDatabase] : [],
           pool: 'forks',
           maxWorkers: isLong ? maxWorkers : 2,
           testTimeout: 120_000,
