@@ -1,3 +1,4 @@
+import { addShutdownStep } from '@troupe/actor/spi'
 import {
   BoundedCounterKey,
   decrementOnDemand,
@@ -67,8 +68,11 @@ describe('expiry', () => {
     const [a, b] = cluster.nodes
     await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
     await cluster.clock.advance('50s')
-    b.system.coordinatedShutdown.addTask(
+    // The handover is step 2 of this phase.
+    addShutdownStep(
+      b.system.coordinatedShutdown,
       'cluster-exiting',
+      3,
       'read',
       () => void dataOf(b).read(Session),
     )
