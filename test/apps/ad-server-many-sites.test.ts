@@ -1,4 +1,5 @@
 /** How the auctions of many sites share a node. */
+import { LWWMapKey } from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
 import { refOf } from 'troupe'
 import { expect, it, vi } from 'vitest'
@@ -7,6 +8,7 @@ import {
   type RemoveReply,
   ServeIndex,
 } from '../../apps/ad-server/src/actors/serve-index/serve-index-actor.ts'
+import { placeOf } from '../../apps/ad-server/src/serving/sampling/shared-counts.ts'
 import { readSettings } from '../../apps/ad-server/src/settings-file.ts'
 import { startAds } from './ad-server-app.ts'
 import { AdCluster, campaignOf, manySites, scenarioOf, SHOES } from './ad-server-cluster.ts'
@@ -211,4 +213,36 @@ it.each(['0', '51', '1.5', 'many'])('refuses --candidates-max %s by name', async
   vi.unstubAllEnvs()
 
   await expect(settings).rejects.toThrow(`from 1 to 50, got ${value}`)
+})
+
+it('logs a write to the index that the replicator refuses', async () => {
+  const logs = new CapturedLogs()
+  const catalog = scenarioOf(campaignOf('shoes'))
+  await using ads = await AdCluster.start(catalog, { nodes: 1, logger: () => logs.logger })
+  const node = ads.at(0)
+  await ads.cluster.clock.until(() => node.flat.size > 0)
+  vi.spyOn(node.data, 'update').mockResolvedValue({ type: 'ModifyFailure' } as never)
+  const candidates = node.flat.read('site-1', 'top')
+  refOf(node, ServeIndex).tell({ type: 'Put', site: 'site-1', slot: 'other', candidates })
+  await ads.cluster.clock.advance('10ms')
+
+  expect(logs.withPhrase('index update failed')).toHaveLength(1)
+})
+
+it('deletes the statistics of a departed node once they are an hour old', async () => {
+  await using ads = await AdCluster.start(manySites([1]), { nodes: 1 })
+  const { data } = ads.at(0)
+  const minute = Math.floor(ads.at(0).moment().wallMs / 60_000)
+  for (const [uid, age] of Object.entries({ old: 62, recent: 0 }))
+    void data.update(LWWMapKey.create<string, object>(`creative-stats|${uid}`), (map) =>
+      map.put(placeOf('shoes-1', minute - age), {
+        minute: minute - age,
+        impressions: 1,
+        clicks: 0,
+      }),
+    )
+  await ads.cluster.clock.advance('11s')
+
+  const kept = [...data.keys()].filter((name) => name.startsWith('creative-stats|'))
+  expect(kept).toEqual(['creative-stats|recent'])
 })

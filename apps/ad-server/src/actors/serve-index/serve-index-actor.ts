@@ -150,8 +150,14 @@ class IndexWriter {
 
   #write(namespace: string, plan: Plan): void {
     const { replica } = this.#parts
-    for (const bucket of replica.bucketsChangedBy(namespace, plan))
-      void replica.write(namespace, bucket, plan)
+    const { log } = this.#context
+    const writes = replica
+      .bucketsChangedBy(namespace, plan)
+      .map((bucket) => replica.write(namespace, bucket, plan))
+    if (writes.length === 0) return
+    void Promise.all(writes).then((results) => {
+      if (results.includes(false)) log.error({ buckets: writes.length }, 'index update failed')
+    })
   }
 
   /** A popular ad is in thousands of slots. Removing it in batches leaves time for ad requests and heartbeats. */
