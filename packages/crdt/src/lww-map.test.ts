@@ -180,3 +180,52 @@ describe('a map of the last writers', () => {
     expect(({} as { polluted?: unknown }).polluted).toBeUndefined()
   })
 })
+
+describe('a map that outgrows its small form', () => {
+  it.each([2, 6, 7, 20])('agrees with a plain Map on %i keys, in content and order', (keys) => {
+    for (let seed = 1; seed <= 20; seed++) {
+      const { a, b, advance } = fixture()
+      const model = new Map<string, number>()
+      const removed = new Set<string>()
+      let draw = seed
+      const below = (limit: number) => (draw = (draw * 48_271) % 2_147_483_647) % limit
+      for (let step = 0; step < 60; step++) {
+        const [key, action] = [`k${below(keys)}`, below(10)]
+        advance(1)
+        if (action < 6) {
+          a.put(key, step)
+          model.set(key, step)
+          removed.delete(key)
+        } else if (action < 9) {
+          a.remove(key)
+          model.delete(key)
+          removed.add(key)
+        } else {
+          merge(b, a)
+          expect(b.toJSON()).toEqual(Object.fromEntries(model))
+          expect(a.forgetTombstones(Infinity)).toBe(removed.size)
+          removed.clear()
+        }
+
+        expect([[...a.entries()], [...a.keys()]]).toEqual([[...model], [...model.keys()]])
+        expect([a.size, a.tombstones]).toEqual([model.size, removed.size])
+        expect([a.get(key), a.has(key)]).toEqual([model.get(key), model.has(key)])
+        merge(b, a)
+      }
+    }
+  })
+
+  it.each([3, 20])('skips the entries that are removed while %i are iterated', (keys) => {
+    const { a } = fixture()
+    const seen = []
+    for (const iterate of [() => a.keys(), () => a.values(), () => a.entries()]) {
+      for (let i = 0; i < keys; i++) a.put(`k${i}`, `k${i}`)
+      for (const item of iterate()) {
+        seen.push([item].flat()[0])
+        for (let i = 0; i < keys; i++) a.remove(`k${i}`)
+      }
+    }
+
+    expect(seen).toEqual(['k0', 'k0', 'k0'])
+  })
+})

@@ -1,7 +1,7 @@
 import { type Crdt, type Digest, type Replica, type Stamp, VALUE_BYTES_MAX } from './crdt.ts'
 import { compareStamps } from './hybrid-clock.ts'
 import { ChangeIndex, type Tracked } from './internal/change-index.ts'
-import { hashBytes } from './internal/hash.ts'
+import { type EntryHash, hashBytes } from './internal/hash.ts'
 import { Indexed } from './internal/indexed.ts'
 import { checkMapKey, readMapKey } from './internal/map-key.ts'
 import { StampReader, StampWriter } from './internal/stamp-wire.ts'
@@ -53,18 +53,9 @@ export class LWWMap<K extends string, V>
   /** What nodes call the type. */
   static readonly typeName = 'LWWMap'
   readonly #replica: Replica
-  readonly #live = new Map<K, Entry<K, V>>()
-  /** Made at the first removal: an app can have hundreds of thousands of small maps. */
-  #removed: Map<K, Entry<K, V>> | undefined
-  protected readonly index: ChangeIndex<Entry<K, V>> = new ChangeIndex<Entry<K, V>>(
-    (entry, hash) => {
-      if (entry.isRemoved && entry.stamp.wallMs < this.#comparedSinceWallMs) return false
-      hashStamped(entry, hash.text(entry.key))
-      return true
-    },
-    keyOf,
-  )
-  #comparedSinceWallMs = 0
+  /** A small map searches its index instead: an app can have hundreds of thousands of them. */
+  #tables: Record<'live' | 'removed', Map<K, Entry<K, V>>> | undefined
+  protected readonly index: EntryIndex<K, V> = new EntryIndex<K, V>(hashEntry, keyOf)
 
   private constructor(replica: Replica) {
     super()
@@ -83,36 +74,36 @@ export class LWWMap<K extends string, V>
 
   /** Keys that have a value. */
   get size(): number {
-    return this.#live.size
+    return this.#tables?.live.size ?? this.#listed(false).length
   }
 
   /** Removals that are remembered. */
   get tombstones(): number {
-    return this.#removed?.size ?? 0
+    return this.#tables?.removed.size ?? this.#listed(true).length
   }
 
   renewRemovals(): void {
-    for (const entry of this.#removed?.values() ?? []) this.index.touch(entry)
+    for (const entry of this.#removed()) this.index.touch(entry)
   }
 
   get(key: K): V | undefined {
-    return this.#live.get(key)?.value
+    return this.#findLive(key)?.value
   }
 
   has(key: K): boolean {
-    return this.#live.has(key)
+    return this.#findLive(key) !== undefined
   }
 
   keys(): IterableIterator<K> {
-    return this.#live.keys()
+    return this.#tables?.live.keys() ?? liveKeysOf(this.#listed(false))
   }
 
   *values(): Generator<V> {
-    for (const entry of this.#live.values()) yield entry.value as V
+    for (const entry of this.#live()) if (!entry.isRemoved) yield entry.value as V
   }
 
   *entries(): Generator<[K, V]> {
-    for (const entry of this.#live.values()) yield [entry.key, entry.value as V]
+    for (const entry of this.#live()) if (!entry.isRemoved) yield [entry.key, entry.value as V]
   }
 
   /**
@@ -140,9 +131,9 @@ export class LWWMap<K extends string, V>
    */
   forgetTombstones(olderThanWallMs: number): number {
     let forgotten = 0
-    for (const entry of this.#removed?.values() ?? []) {
+    for (const entry of this.#removed()) {
       if (entry.stamp.wallMs >= olderThanWallMs) continue
-      this.#removed?.delete(entry.key)
+      this.#tables?.removed.delete(entry.key)
       this.index.drop(entry)
       forgotten++
     }
@@ -150,9 +141,9 @@ export class LWWMap<K extends string, V>
   }
 
   compareRemovalsSince(wallMs: number): void {
-    const before = this.#comparedSinceWallMs
-    this.#comparedSinceWallMs = wallMs
-    for (const entry of this.#removed?.values() ?? []) {
+    const before = this.index.comparedSinceWallMs ?? 0
+    this.index.comparedSinceWallMs = wallMs
+    for (const entry of this.#removed()) {
       const at = entry.stamp.wallMs
       if (at < before !== at < wallMs) this.index.recount(entry)
     }
@@ -169,8 +160,7 @@ export class LWWMap<K extends string, V>
 
   writeState(writer: ByteWriter): void {
     const stamps = new StampWriter()
-    const entries = [...this.#live.values(), ...(this.#removed?.values() ?? [])]
-    for (const entry of entries.sort((a, b) => (a.key < b.key ? -1 : 1))) {
+    for (const entry of [...this.index.all()].sort((a, b) => (a.key < b.key ? -1 : 1))) {
       writeEntry(writer, stamps, entry)
     }
     writer.byte(END)
@@ -210,15 +200,13 @@ export class LWWMap<K extends string, V>
   }
 
   addedSince(key: K, since: number): boolean {
-    return (this.#live.get(key)?.addedAt ?? 0) > since
+    return (this.#findLive(key)?.addedAt ?? 0) > since
   }
 
   includes(other: LWWMap<K, V>): boolean {
-    for (const entries of [other.#live, other.#removed]) {
-      for (const theirs of entries?.values() ?? []) {
-        const mine = this.#find(theirs.key)
-        if (mine === undefined || isLater(theirs, mine)) return false
-      }
+    for (const theirs of other.index.all()) {
+      const mine = this.#find(theirs.key)
+      if (mine === undefined || isLater(theirs, mine)) return false
     }
     return true
   }
@@ -239,7 +227,32 @@ export class LWWMap<K extends string, V>
   }
 
   #find(key: K): Entry<K, V> | undefined {
-    return this.#live.get(key) ?? this.#removed?.get(key)
+    const tables = this.#tables
+    if (tables !== undefined) return tables.live.get(key) ?? tables.removed.get(key)
+    let entry = this.index.firstAfter(0)
+    while (entry !== undefined && entry.key !== key) entry = entry.newer
+    return entry
+  }
+
+  #findLive(key: K): Entry<K, V> | undefined {
+    const entry = this.#tables === undefined ? this.#find(key) : this.#tables.live.get(key)
+    return entry?.isRemoved === false ? entry : undefined
+  }
+
+  #live(): Iterable<Entry<K, V>> {
+    return this.#tables?.live.values() ?? this.#listed(false)
+  }
+
+  #removed(): Iterable<Entry<K, V>> {
+    return this.#tables?.removed.values() ?? this.#listed(true)
+  }
+
+  /** The live or the removed entries of a small map, in the order in which they were added. */
+  #listed(isRemoved: boolean): Entry<K, V>[] {
+    const entries: Entry<K, V>[] = []
+    for (let entry = this.index.firstAfter(0); entry !== undefined; entry = entry.newer)
+      if (entry.isRemoved === isRemoved) entries.push(entry)
+    return entries.length > 1 ? entries.sort((a, b) => a.addedAt - b.addedAt) : entries
   }
 
   #write(known: Entry<K, V> | undefined, key: K, value: V | undefined, isRemoved: boolean): void {
@@ -249,16 +262,17 @@ export class LWWMap<K extends string, V>
   }
 
   #insert(entry: Entry<K, V>): void {
-    const entries = entry.isRemoved ? (this.#removed ??= new Map()) : this.#live
-    entries.set(entry.key, entry)
+    if (this.index.count >= SMALL_ENTRIES_MAX)
+      this.#tables ??= { live: byKey(this.#listed(false)), removed: byKey(this.#listed(true)) }
+    this.#tables?.[entry.isRemoved ? 'removed' : 'live'].set(entry.key, entry)
     this.index.touch(entry)
     entry.addedAt = entry.change
   }
 
   #overwrite(entry: Entry<K, V>, value: V | undefined, isRemoved: boolean, stamp: Stamp): void {
-    if (entry.isRemoved !== isRemoved) {
-      const removed = (this.#removed ??= new Map())
-      const [from, to] = isRemoved ? [this.#live, removed] : [removed, this.#live]
+    if (entry.isRemoved !== isRemoved && this.#tables !== undefined) {
+      const { live, removed } = this.#tables
+      const [from, to] = isRemoved ? [live, removed] : [removed, live]
       from.delete(entry.key)
       to.set(entry.key, entry)
     }
@@ -308,8 +322,31 @@ class Entry<K, V> implements StampedEntry, Tracked<Entry<K, V>> {
   }
 }
 
+class EntryIndex<K, V> extends ChangeIndex<Entry<K, V>> {
+  /** Older removals are left out of the digest. */
+  comparedSinceWallMs: number | undefined
+}
+
+function hashEntry<V>(
+  this: EntryIndex<string, V>,
+  entry: Entry<string, V>,
+  hash: EntryHash,
+): boolean {
+  if (entry.isRemoved && entry.stamp.wallMs < (this.comparedSinceWallMs ?? 0)) return false
+  hashStamped(entry, hash.text(entry.key))
+  return true
+}
+
 function keyOf({ key }: { readonly key: string }): string {
   return key
+}
+
+function* liveKeysOf<K, V>(entries: readonly Entry<K, V>[]): Generator<K> {
+  for (const entry of entries) if (!entry.isRemoved) yield entry.key
+}
+
+function byKey<K, V>(entries: readonly Entry<K, V>[]): Map<K, Entry<K, V>> {
+  return new Map(entries.map((entry) => [entry.key, entry]))
 }
 
 function writeEntry<K extends string, V>(
@@ -323,6 +360,7 @@ function writeEntry<K extends string, V>(
   if (!entry.isRemoved) writeValueOf(writer, entry)
 }
 
+const SMALL_ENTRIES_MAX = 6
 const END = 0
 const PUT = 1
 const REMOVAL = 2

@@ -19,8 +19,6 @@ export class Entry implements Hashed {
   readonly name: string
   /** Undefined for a key that was deleted before its value was ever seen here. */
   readonly type: CrdtType<Crdt> | undefined
-  /** A hash of the name. */
-  readonly id: Digest
   /** Undefined once deleted. */
   value: Crdt | undefined
   /** Up to this number all others have been sent every change from here, or will be, whoever made it. */
@@ -40,12 +38,22 @@ export class Entry implements Hashed {
   /** It went because nobody used it, not because somebody deleted it. */
   isExpired = false
   #deletedAs = 0
+  // Signed, so that V8 stores them in the entry itself.
+  readonly #idHigh: number
+  readonly #idLow: number
 
   constructor(name: string, type: CrdtType<Crdt> | undefined, value: Crdt | undefined) {
     this.name = name
     this.type = type
     this.value = value
-    this.id = hashName(name)
+    const { high, low } = hashName(name)
+    this.#idHigh = high | 0
+    this.#idLow = low | 0
+  }
+
+  /** A hash of the name. */
+  get id(): Digest {
+    return { high: this.#idHigh >>> 0, low: this.#idLow >>> 0 }
   }
 
   /** Grows with everything that happens to the key. */

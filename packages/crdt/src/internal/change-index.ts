@@ -32,8 +32,8 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
   #resume: T | undefined
 
   /**
-   * `hashOf` feeds the content of an entry into the hash; false: this one does not count. `nameOf`: under
-   * which name replicas compare it; undefined: not on its own.
+   * `hashOf` feeds the content of an entry into the hash; false: this one does not count. Its `this` is the index.
+   * `nameOf`: under which name replicas compare it; undefined: not on its own.
    */
   constructor(
     hashOf: (entry: T, hash: EntryHash) => boolean,
@@ -46,6 +46,10 @@ export class ChangeIndex<T extends Tracked<T>> extends DigestTree<T> {
 
   get changes(): number {
     return this.#changes
+  }
+
+  get count(): number {
+    return this.#count
   }
 
   /** The entry is new, or has changed. */

@@ -59,7 +59,8 @@ export function placeOf(namespace: string): [site: string, slot: string] {
 
 /** Key of the replicated map of one bucket: `site-123|slot-banner-top|bucket-7`. */
 export function mapKey(namespace: string, bucket: number): string {
-  return `${namespace}${BUCKET_MARK}${bucket}`
+  // `join` makes a flat string, which takes less memory than a concatenation.
+  return [namespace, bucket].join(BUCKET_MARK)
 }
 
 /** The namespace and bucket of a key, or undefined when the key is not one of the index. */
