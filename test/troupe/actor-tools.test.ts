@@ -75,6 +75,11 @@ describe('actors', () => {
     expect(await t.inspect('voting')).toHaveLength(3)
   })
 
+  it('are not inspected by TYPE/ID in one string, and the error shows the two arguments', async () => {
+    await using t = await started()
+    await expect(t.inspect('gauge/a/7')).rejects.toThrow('two arguments: inspect("gauge", "a/7")')
+  })
+
   it("of the runtime are no targets, and an error lists the app's", async () => {
     await using t = await started()
     ShardedDaemonProcess.init(t.nodes[0].system, {

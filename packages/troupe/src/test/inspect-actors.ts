@@ -9,6 +9,12 @@ export async function inspectActors(
   name: string,
   id?: string,
 ): Promise<unknown> {
+  const slash = name.indexOf('/')
+  if (id === undefined && slash >= 0 && !machines.some(({ node }) => node?.shards.has(name))) {
+    const parts = [name.slice(0, slash), name.slice(slash + 1)].map((each) => JSON.stringify(each))
+    const message = `inspect takes the type and the id as two arguments: inspect(${parts.join(', ')})`
+    throw new TroupeError('UNKNOWN_ENTITY', message)
+  }
   const answers = machines.flatMap(({ node }) =>
     node ? { name: node.name, state: 'up' as const, answer: actorGroups(node, { name, id }) } : [],
   )
