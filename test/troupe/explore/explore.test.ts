@@ -52,6 +52,22 @@ describe('exploreApp', () => {
     expect({ runs, results }).toEqual({ runs: 3, results: expected })
   })
 
+  it.each([
+    ['delay', true],
+    ['lose', false],
+  ] as const)('says after a failed %s run whether retries were held', async (fault, isHeld) => {
+    const error = await exploreApp(
+      app,
+      { nodes: 1, faults: [fault], delayMs: 3_000 },
+      async (t) => {
+        await write(t)
+        expect(noted).toHaveLength(3)
+      },
+    ).catch((thrown) => thrown)
+    expect(error.id).toContain(fault)
+    expect(/lasts 3000 ms, and also holds .* retries/.test(error.message)).toBe(isHeld)
+  })
+
   it("keeps the test's probes and asks through the crash of any node", async () => {
     const restarted: string[] = []
     await exploreApp(app, { faults: ['crash'] }, async (t) => {

@@ -73,9 +73,13 @@ export async function explore(
         failure,
         id,
       )
+    const held =
+      run.fault === 'delay'
+        ? `. The delay lasts ${delayMs} ms, and also holds the sender's later messages to that actor, including retries`
+        : ''
     if (failure !== undefined)
       throw failed(
-        `${sentence}, and the scenario failed (run ${index + 1} of ${runs.length}). Repeat it with { only: '${id}' }${run.isDefault ? '' : `. ${SELECTED}`}`,
+        `${sentence}, and the scenario failed (run ${index + 1} of ${runs.length}). Repeat it with { only: '${id}' }${held}${run.isDefault ? '' : `. ${SELECTED}`}`,
         failure,
         id,
       )
