@@ -162,9 +162,8 @@ function cellOf({ bits }: { readonly bits: number }, id: Digest): number {
 function put<T>(cells: Cells<T>, item: T, id: Digest | undefined): void {
   if (id === undefined) return
   const cell = cellOf(cells, id)
-  const items = cells.items[cell]
-  if (items === undefined) cells.items[cell] = [item]
-  else items.push(item)
+  // `push` would reserve room for 17 items, where most cells have a few.
+  cells.items[cell] = cells.items[cell]?.concat([item]) ?? [item]
   cells.size++
 }
 

@@ -10,8 +10,10 @@ export class AuditBudget {
   admits(entry: { auditedAt: number | undefined }, now: number): boolean {
     this.#credit = Math.min(BURST, this.#credit + (now - this.#refilledAt) * VALUES_PER_MS)
     this.#refilledAt = now
-    if (now - (entry.auditedAt ?? -Infinity) >= QUIET_MS) entry.auditedAt = now
-    if (this.#credit < 1) return entry.auditedAt === now || ++this.#skipped % SAMPLE_EVERY === 0
+    // V8 stores a whole number in the entry itself.
+    const nowMs = Math.floor(now)
+    if (nowMs - (entry.auditedAt ?? -Infinity) >= QUIET_MS) entry.auditedAt = nowMs
+    if (this.#credit < 1) return entry.auditedAt === nowMs || ++this.#skipped % SAMPLE_EVERY === 0
     this.#credit--
     return true
   }

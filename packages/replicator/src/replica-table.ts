@@ -31,13 +31,9 @@ export class Entry implements Hashed {
   weight = 0
   hashHigh = 0
   hashLow = 0
-  /** When somebody deleted it, on the wall clock of his node; 0: not known, so long ago. */
-  deletedAt = 0
   /** `Expiry` tracks its uses. */
   canExpire = false
-  /** It went because nobody used it, not because somebody deleted it. */
-  isExpired = false
-  #deletedAs = 0
+  #deletion: { readonly change: number; readonly at: number | 'Expired' } | undefined
   // Signed, so that V8 stores them in the entry itself.
   readonly #idHigh: number
   readonly #idLow: number
@@ -58,11 +54,21 @@ export class Entry implements Hashed {
 
   /** Grows with everything that happens to the key. */
   get changes(): number {
-    return this.value?.changes ?? this.#deletedAs
+    return this.value?.changes ?? this.#deletion?.change ?? 0
   }
 
   get isDeleted(): boolean {
     return this.value === undefined
+  }
+
+  /** When it was deleted, on the wall clock of the node that deleted it; 0: not known, so long ago. */
+  get deletedAt(): number {
+    return typeof this.#deletion?.at === 'number' ? this.#deletion.at : 0
+  }
+
+  /** It was removed because it was unused, and not deleted by a caller. */
+  get isExpired(): boolean {
+    return this.#deletion?.at === 'Expired'
   }
 
   /** Equal on replicas with equal content; zero for a key without content, as if it were not there. */
@@ -70,8 +76,8 @@ export class Entry implements Hashed {
     return this.value?.digest ?? DELETED
   }
 
-  delete(): void {
-    this.#deletedAs = this.changes + 1
+  delete(at: number | 'Expired'): void {
+    this.#deletion = { change: this.changes + 1, at }
     this.value = undefined
   }
 }
@@ -247,8 +253,7 @@ export class ReplicaTable {
       this.#add(entry)
     } else if (entry.isDeleted) return undefined
     const from = entry.changes
-    entry.delete()
-    entry.deletedAt = deletedAt
+    entry.delete(deletedAt)
     this.#deleted.add(entry)
     this.#changed(entry, from, now)
     return entry
@@ -278,8 +283,7 @@ export class ReplicaTable {
   /** Drops a key that nobody uses any more, as if it had never been there. */
   expire(entry: Entry): void {
     const from = entry.changes
-    entry.delete()
-    entry.isExpired = true
+    entry.delete('Expired')
     this.#drop(entry)
     this.#onChange(entry, from)
   }

@@ -80,7 +80,7 @@ describe('an image', () => {
     const all = Derive.union(Left, Right)
     add(Left, 'apple', 'pear')
     read(all)
-    entries.get('left')?.delete()
+    entries.get('left')?.delete(0)
     expect(read(all)).toEqual([])
     entries.delete('left')
     add(Left, 'plum', 'pear')

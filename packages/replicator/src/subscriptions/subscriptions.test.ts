@@ -105,7 +105,7 @@ it('keeps the failure of one listener from the others', () => {
 it('names nothing as changed in a key that was deleted', () => {
   const entry = counter('k')
   count(entry)
-  entry.delete()
+  entry.delete(0)
 
   expect([...heardOf(entry, 0).changed]).toEqual([])
 })
