@@ -345,7 +345,7 @@ export class DistributedData {
 
   // ---- the whole ----
 
-  /** Names of all keys that are not deleted. */
+  /** The names of all keys that are not deleted, including the runtime's own, such as `sharding|cart`. */
   keys(): IterableIterator<string> {
     return this.#replicator.names()
   }
