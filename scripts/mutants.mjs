@@ -74,16 +74,11 @@ async function runAll() {
 
 /** Whether the tests pass without any mutant: otherwise they can find none. */
 async function areSound(copy) {
-  const fast = chosen.filter((mutant) => projectOf(mutant) === 'fast')
-  const real = chosen.filter((mutant) => projectOf(mutant) === 'processes')
-  const runs = [fast, real].map((each) => ({
-    tests: [...new Set(each.flatMap(({ tests }) => tests))],
-  }))
-  const stories = new Map(chosen.map((each) => [each.simulation, each]))
-  for (const [simulation, { tests }] of stories) {
-    if (simulation !== undefined) runs.push({ tests, simulation })
-  }
-  for (const run of runs.filter(({ tests }) => tests.length > 0)) {
+  // One run for each selection of tests, since all of them together could exceed the timeout.
+  const runs = new Map(
+    chosen.map(({ tests, simulation }) => [simulation ?? tests.join(' '), { tests, simulation }]),
+  )
+  for (const run of runs.values()) {
     const { outcome, output } = await runTests(copy, run, SOUND_SEEDS)
     if (outcome === 'passed') continue
     console.error(output)
@@ -151,8 +146,9 @@ async function plant(copy, mutant) {
 }
 
 function projectOf({ tests, simulation }) {
-  if (simulation !== undefined) return 'simulation'
-  return tests.some((each) => each.startsWith('test/processes')) ? 'processes' : 'fast'
+  const isIn = (folder) => tests.some((each) => each.startsWith(folder))
+  if (simulation !== undefined || isIn('test/simulation')) return 'simulation'
+  return isIn('test/processes') ? 'processes' : 'fast'
 }
 
 /**
