@@ -24,6 +24,8 @@ import {
 } from '../../apps/ad-server/src/serving/routes/beacon-token.ts'
 import { addSender } from '../../packages/cluster/src/links/message-context.ts'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
+import { encodeHeader } from '../../packages/replicator/src/durable/durable-record.ts'
+import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
 import {
   frameOf,
@@ -35,6 +37,8 @@ import { postgresPrograms, startPostgres } from '../processes/support/postgres-s
 import { writeBooks } from './ad-books.ts'
 import { enterCampaigns, runAdServer } from './ad-server.ts'
 import { takeDown } from './ad-takedowns.ts'
+import { AGE_MESSAGES, HEADER } from './ages.ts'
+import { crashAgain } from './crashed-task.ts'
 import { fillDepot } from './depot.ts'
 import { contentAfter, type Format, NEXT_STEP, type Place } from './formats.ts'
 import {
@@ -86,7 +90,10 @@ const savePlace = (name: string, { folder, url }: Place): void => {
 }
 
 const record = async (name: string, format: Format, place: Place): Promise<void> => {
-  const stored = await contentAfter(format, place, [...Array(NEXT_STEP).keys()])
+  const steps = [...Array(NEXT_STEP).keys()]
+  // After a restart, the header of the durable keys has the ages of the previous process.
+  if (format === 'durable-keys') await contentAfter(format, place, steps.splice(0, 3))
+  const stored = await contentAfter(format, place, steps)
   const recordedAt = Date.now()
   savePlace(name, place)
   saveExpected(name, {
@@ -144,6 +151,14 @@ saveExpected('live-protocol', {
 })
 
 saveExpected('links', { features: FEATURES, sender: hex(addSender(undefined, SENDER)!) })
+
+const replicatorCodec = replicatorProtocol.codec(undefined as never)
+saveExpected('replica-ages', {
+  frames: AGE_MESSAGES.map((message) => hex(encode(replicatorCodec, message))),
+  header: hex(encodeHeader(HEADER)),
+})
+
+saveExpected('crashed-task', crashAgain(crashAgain(crashAgain())))
 
 const tokensFor = (target: ClickTarget): object => {
   const ad = describeAd(target)

@@ -8,6 +8,9 @@ import { SpendJournal } from '../../apps/ad-server/src/serving/leases/spend-jour
 import { Ledger } from '../../apps/ad-server/src/actors/campaign/ledger.ts'
 import { decodeContext, takeSender } from '../../packages/cluster/src/links/message-context.ts'
 import { FEATURES } from '../../packages/cluster/src/links/protocol.ts'
+import { decodeHeader } from '../../packages/replicator/src/durable/durable-record.ts'
+import { replicatorProtocol } from '../../packages/replicator/src/protocol.ts'
+import { keepsCrashing } from '../../packages/troupe/src/record/work/stored-task.ts'
 import { replicaIdOf, toClient, toNode } from '../../packages/troupe/src/edge/protocol.ts'
 import { parseRequest } from '../../packages/troupe/src/server/live/parse-request.ts'
 import {
@@ -17,6 +20,8 @@ import {
   SERVICE_PATH,
 } from '../../packages/troupe/src/client/live-protocol.ts'
 import { CHARGES, JOURNAL, LATEST_MICROS, LEASE_ID, SPEND, startBooks, TOTALS } from './ad-books.ts'
+import { AGE_MESSAGES, HEADER } from './ages.ts'
+import { crashAgain } from './crashed-task.ts'
 import { APP_RELEASES, expectCompatible, RELEASES, releasesSince, unpack } from './fixture.ts'
 import {
   BEACON,
@@ -158,5 +163,19 @@ describe.each(releasesSince('0.4.0'))('release %s', (release) => {
     const reader = new SpendJournal(data)
     expect(reader.spendOf(LEASE_ID, 0)).toEqual(SPEND)
     expect(reader.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, spentMicros: LATEST_MICROS })
+  })
+})
+
+describe.each(releasesSince('0.5.0'))('release %s', (release) => {
+  it('sent and stored ages that keep their meaning', () => {
+    const { frames, header } = unpack(release, 'replica-ages').expected
+    expectFrames(replicatorProtocol.codec(undefined as never), AGE_MESSAGES, frames)
+    expect(decodeHeader(Buffer.from(header, 'hex'))).toEqual(HEADER)
+  })
+
+  it('stored the three crashes of a task, which still count', () => {
+    const task = unpack(release, 'crashed-task').expected
+    expect(keepsCrashing(task)).toBe(true)
+    expect(crashAgain(task)).toMatchObject({ streak: 4, suspicion: 1 })
   })
 })
