@@ -137,7 +137,9 @@ class Family {
     const { actorsStarted } = this.#bench.system.metrics
     verify('actors started', actorsStarted - this.#startedBefore, this.#count + 1)
     this.#last?.tell(1)
-    await this.#bench.turn()
+    // After slow runs, the dispatcher leaves several turns of the event loop to I/O.
+    const deadline = performance.now() + 10_000
+    while (this.#heard === 0 && performance.now() < deadline) await this.#bench.turn()
     verify('heard by the last', this.#heard, this.#count)
     const parent = this.#parent as ActorRef<'Stop'>
     parent.tell('Stop')
