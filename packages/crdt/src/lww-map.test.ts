@@ -207,25 +207,46 @@ describe('a map that outgrows its small form', () => {
           removed.clear()
         }
 
-        expect([[...a.entries()], [...a.keys()]]).toEqual([[...model], [...model.keys()]])
+        expect([...a.entries()]).toEqual([...model])
         expect([a.size, a.tombstones]).toEqual([model.size, removed.size])
         expect([a.get(key), a.has(key)]).toEqual([model.get(key), model.has(key)])
         merge(b, a)
       }
+      expect([...a.keys()]).toEqual([...model.keys()])
     }
   })
 
-  it.each([3, 20])('skips the entries that are removed while %i are iterated', (keys) => {
+  it.each(['keys', 'values', 'entries'] as const)(
+    'sees changes during %s(), as a Map does',
+    (method) => {
+      const { a } = fixture()
+      const seen = []
+      for (const key of ['k0', 'k1', 'k2']) a.put(key, key)
+      for (const item of a[method]()) {
+        seen.push([item].flat()[0])
+        a.remove('k1')
+        a.put('new', 'new')
+      }
+
+      expect(seen).toEqual(['k0', 'k2', 'new'])
+    },
+  )
+
+  it('visits each entry once when it grows during the iteration', () => {
     const { a } = fixture()
     const seen = []
-    for (const iterate of [() => a.keys(), () => a.values(), () => a.entries()]) {
-      for (let i = 0; i < keys; i++) a.put(`k${i}`, `k${i}`)
-      for (const item of iterate()) {
-        seen.push([item].flat()[0])
-        for (let i = 0; i < keys; i++) a.remove(`k${i}`)
-      }
-    }
+    a.put('k0', 0)
+    for (const value of a.values()) if (seen.push(value) < 10) a.put(`k${seen.length}`, seen.length)
 
-    expect(seen).toEqual(['k0', 'k0', 'k0'])
+    expect(seen).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
+  })
+
+  it('resumes keys() after an early exit', () => {
+    const { a } = fixture()
+    for (const key of ['k0', 'k1', 'k2']) a.put(key, 1)
+    const keys = a.keys()
+    const [first] = keys
+
+    expect([first, ...keys]).toEqual(['k0', 'k1', 'k2'])
   })
 })

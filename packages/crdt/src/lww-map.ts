@@ -1,4 +1,11 @@
-import { type Crdt, type Digest, type Replica, type Stamp, VALUE_BYTES_MAX } from './crdt.ts'
+import {
+  type Crdt,
+  type Digest,
+  type RecordSample,
+  type Replica,
+  type Stamp,
+  VALUE_BYTES_MAX,
+} from './crdt.ts'
 import { compareStamps } from './hybrid-clock.ts'
 import { ChangeIndex, type Tracked } from './internal/change-index.ts'
 import { type EntryHash, hashBytes } from './internal/hash.ts'
@@ -54,7 +61,7 @@ export class LWWMap<K extends string, V>
   static readonly typeName = 'LWWMap'
   readonly #replica: Replica
   /** A small map searches its index instead: an app can have hundreds of thousands of them. */
-  #tables: Record<'live' | 'removed', Map<K, Entry<K, V>>> | undefined
+  #tables: Tables<K, V> | undefined
   protected readonly index: EntryIndex<K, V> = new EntryIndex<K, V>(hashEntry, keyOf)
 
   private constructor(replica: Replica) {
@@ -82,6 +89,10 @@ export class LWWMap<K extends string, V>
     return this.#tables?.removed.size ?? this.#listed(true).length
   }
 
+  override sample(): RecordSample {
+    return this.#tables === undefined ? this.index.sample(200, 100) : super.sample()
+  }
+
   renewRemovals(): void {
     for (const entry of this.#removed()) this.index.touch(entry)
   }
@@ -95,15 +106,16 @@ export class LWWMap<K extends string, V>
   }
 
   keys(): IterableIterator<K> {
-    return this.#tables?.live.keys() ?? liveKeysOf(this.#listed(false))
+    // Unlike a generator, the iterator of a Map can be resumed after a `break`.
+    return this.#builtTables().live.keys()
   }
 
   *values(): Generator<V> {
-    for (const entry of this.#live()) if (!entry.isRemoved) yield entry.value as V
+    for (const entry of this.#live()) yield entry.value as V
   }
 
   *entries(): Generator<[K, V]> {
-    for (const entry of this.#live()) if (!entry.isRemoved) yield [entry.key, entry.value as V]
+    for (const entry of this.#live()) yield [entry.key, entry.value as V]
   }
 
   /**
@@ -240,7 +252,26 @@ export class LWWMap<K extends string, V>
   }
 
   #live(): Iterable<Entry<K, V>> {
-    return this.#tables?.live.values() ?? this.#listed(false)
+    return this.#tables?.live.values() ?? this.#walkLive()
+  }
+
+  /** Like the iterator of a Map, this sees the changes that are made between its steps. */
+  *#walkLive(): Generator<Entry<K, V>> {
+    let after = 0
+    while (this.#tables === undefined) {
+      const next = this.#listed(false).find((entry) => entry.addedAt > after)
+      if (next === undefined) return
+      after = next.addedAt
+      yield next
+    }
+    for (const entry of this.#tables.live.values()) if (entry.addedAt > after) yield entry
+  }
+
+  #builtTables(): Tables<K, V> {
+    return (this.#tables ??= {
+      live: byKey(this.#listed(false)),
+      removed: byKey(this.#listed(true)),
+    })
   }
 
   #removed(): Iterable<Entry<K, V>> {
@@ -262,8 +293,7 @@ export class LWWMap<K extends string, V>
   }
 
   #insert(entry: Entry<K, V>): void {
-    if (this.index.count >= SMALL_ENTRIES_MAX)
-      this.#tables ??= { live: byKey(this.#listed(false)), removed: byKey(this.#listed(true)) }
+    if (this.index.count >= SMALL_ENTRIES_MAX) this.#builtTables()
     this.#tables?.[entry.isRemoved ? 'removed' : 'live'].set(entry.key, entry)
     this.index.touch(entry)
     entry.addedAt = entry.change
@@ -322,6 +352,8 @@ class Entry<K, V> implements StampedEntry, Tracked<Entry<K, V>> {
   }
 }
 
+type Tables<K, V> = Record<'live' | 'removed', Map<K, Entry<K, V>>>
+
 class EntryIndex<K, V> extends ChangeIndex<Entry<K, V>> {
   /** Older removals are left out of the digest. */
   comparedSinceWallMs: number | undefined
@@ -339,10 +371,6 @@ function hashEntry<V>(
 
 function keyOf({ key }: { readonly key: string }): string {
   return key
-}
-
-function* liveKeysOf<K, V>(entries: readonly Entry<K, V>[]): Generator<K> {
-  for (const entry of entries) if (!entry.isRemoved) yield entry.key
 }
 
 function byKey<K, V>(entries: readonly Entry<K, V>[]): Map<K, Entry<K, V>> {

@@ -46,6 +46,9 @@ it('holds a partition, shows replicas that differ, and heals', { timeout: 120_00
     code: 1,
     output: expect.stringMatching(/no reply from voting.*\nThrow failed with Error: out of stock/),
   })
+  expect(await run('ask gauge 7 {}')).toMatch(
+    /too many arguments.*\nFor example: troupe ask cart\/7/,
+  )
   const foreign = { ...post, headers: { origin: 'http://localhost:1' } }
   expect((await api('actors/tell?target=voting', foreign)).error.code).toBe('FORBIDDEN')
   if (chromiumPath !== undefined) await checkDashboard(dev.url)

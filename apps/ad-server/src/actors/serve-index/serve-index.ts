@@ -23,7 +23,6 @@ export const SWEEP_MAX = 500
 /** What one bucket holds, by creative: a replicated map, or any other. */
 export interface BucketEntries {
   get(creativeId: string): ServeView | undefined
-  keys(): Iterable<string>
   values(): Iterable<ServeView>
 }
 
@@ -101,7 +100,7 @@ export function planPut(
     plan.upsert(viewOf(candidate, options))
   }
   for (const [bucket, entries] of current) {
-    for (const creativeId of entries.keys()) {
+    for (const { creativeId } of entries.values()) {
       const kept = put.has(creativeId) || options.keepCreativeIds?.has(creativeId) === true
       if (!kept) plan.drop(bucket, creativeId)
     }
