@@ -81,6 +81,8 @@ export const liveMutants: readonly Mutant[] = [
     'a page goes beyond the state on which its rule has run',
     'entity/data/stream-reader',
     'before = Math.min(before ?? Infinity, end.last + 1)',
+    '',
+    { tests: ['test/troupe/app/stream-access.test'] },
   ),
   mutant(
     'a tail overtakes a revocation',
