@@ -95,14 +95,16 @@ it('metrics.md has every metric with its help text', () => {
 
 it('commands.md has every command, and every flag with its variable and default', () => {
   const main = readFileSync(join(root, 'packages/troupe/src/cli/main.ts'), 'utf8')
-  const flags = main.split(/\.(?=option\(|addOption\(|action\()/).flatMap((call) => {
-    const [, flag, name = ''] = /'(--([\w-]+)[^']*)'/.exec(call) ?? []
-    if (flag === undefined) return []
-    const variable = `TROUPE_${name.toUpperCase().replaceAll('-', '_')}`
-    const [, value = ''] =
-      /\.default\(\s*'?([^')]+)/.exec(call) ?? /, '?([\w.]+)'?\)\s*$/.exec(call) ?? []
-    return [[flag, call.includes('fromEnv') ? variable : '', value.replaceAll('_', '')]]
-  })
+  const flags = main
+    .split(/\.(?=option\(|addOption\(|showHelpAfterError\(|action\()/)
+    .flatMap((call) => {
+      const [, flag, name = ''] = /'(--([\w-]+)[^']*)'/.exec(call) ?? []
+      if (flag === undefined) return []
+      const variable = `TROUPE_${name.toUpperCase().replaceAll('-', '_')}`
+      const [, value = ''] =
+        /\.default\(\s*'?([^')]+)/.exec(call) ?? /, '?([\w.]+)'?\)\s*$/.exec(call) ?? []
+      return [[flag, call.includes('fromEnv') ? variable : '', value.replaceAll('_', '')]]
+    })
   const rows = page('commands').match(/^\| `.*/gm) ?? []
   const literals = rows.map((row) =>
     row
