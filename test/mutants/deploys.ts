@@ -145,7 +145,7 @@ export const deployMutants: readonly Mutant[] = [
     file: at('hand-off-asks'),
     search: ' + 2 * handlerMs',
     replacement: '',
-    tests: gracefulStop,
+    tests: ['src/region/hand-off-asks.test'],
   },
   {
     name: 'a new coordinator sends regions back to a shard that is stopping',
