@@ -9,6 +9,7 @@ const COMMITS: Record<string, string> = {
   '0.2.0': 'fb5a1f37c0c4',
   '0.3.0': '26f12dedd542',
   '0.4.0': '78b5118ec25d',
+  '0.5.0': '4b56084c1b4a',
 }
 
 /** The latest release, or all of them with `TROUPE_ALL_RELEASES=1`. */
