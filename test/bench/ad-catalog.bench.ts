@@ -26,7 +26,7 @@ function catalogCase(
   return {
     name: `${count === 1 ? 'one node' : 'three nodes'}, ${slots} slots of ${candidates} candidates, until at rest`,
     unit: 's',
-    rounds: { rounds: 1, warmUps: 0 },
+    rounds: { rounds: 3, warmUps: 0 },
     goals: [alsoAtMost('takedown ms', 2_000), alsoAtMost('heap kB/slot', 30)],
     async ours() {
       const emptyBytes = await (await startNodes(catalogOf(0, 0)))[0]!.heapBytes()
@@ -57,6 +57,7 @@ function catalogCase(
         'lease lapses': warnings.filter((line) => line.includes('node lease expired')).length,
         'ask timeouts': (await Promise.all(nodes.map(askTimeouts))).reduce((a, b) => a + b),
       }
+      await close()
       return { value, also }
     },
     close,

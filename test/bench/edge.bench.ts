@@ -14,7 +14,7 @@ import { verify } from './harness/measure.ts'
 /** Edge clients on real sockets with storage in memory, against node processes with LMDB. */
 export const suite: Suite = ({ quick }) => {
   const [clients, views] = quick ? [64, 24] : [1_024, 180]
-  const rounds = { rounds: 1, warmUps: 0 }
+  const rounds = { rounds: 3, warmUps: 0 }
   return [
     {
       name: `traffic-${clients}`,

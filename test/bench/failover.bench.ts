@@ -19,7 +19,7 @@ export const suite: Suite = () =>
     unit: 'ms',
     ours: () => failoverMs(victim),
     goals: [valueAtMost(8_000)],
-    rounds: { rounds: 1, warmUps: 0 },
+    rounds: { rounds: 3, warmUps: 0 },
   }))
 
 /** From kill -9 until each of 300 entities has acknowledged a write on top of its earlier state. */

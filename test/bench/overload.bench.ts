@@ -51,13 +51,18 @@ export const suite: Suite = ({ quick }) => {
   ]
 }
 
+/** Each round has a new node and database. */
 function onNode(heapMb: number | undefined, run: (nodes: Nodes) => ReturnType<BenchCase['ours']>) {
-  let nodes: Nodes
   return {
-    rounds: { rounds: 1, warmUps: 0 },
-    open: async () => void (nodes = await startNodes(1, heapMb)),
-    ours: () => run(nodes),
-    close: () => nodes.stop(),
+    rounds: { rounds: 3, warmUps: 0 },
+    async ours() {
+      const nodes = await startNodes(1, heapMb)
+      try {
+        return await run(nodes)
+      } finally {
+        await nodes.stop()
+      }
+    },
   }
 }
 
@@ -143,5 +148,6 @@ function onSmallHeap(
       const value = (count * 1_000) / (performance.now() - startedAt)
       return { value, also: { rssMb: (await nodes.metric('process_resident_memory_bytes')) / 1e6 } }
     }),
+    rounds: { rounds: 1, warmUps: 0 },
   }
 }

@@ -1,17 +1,22 @@
 import type { Also, BenchCase, Contender, Rounds } from './bench-case.ts'
 
+/** The lowest and the highest round. */
+export type Range = readonly [lowest: number, highest: number]
+
 /** One case measured: medians of all rounds, ratios as medians of the ratios within each round. */
 export interface Measured {
   readonly name: string
   readonly unit: string
   readonly value: number
-  /** Lowest and highest of ours: how steady the machine was. */
-  readonly range: readonly [number, number]
+  readonly rounds: number
+  readonly range: Range
   /** Medians of what our rounds measured beside their value. */
   readonly also: Also
+  readonly alsoRanges: Readonly<Record<string, Range>>
   readonly raw: number | undefined
   readonly rawName: string
   readonly ratioToRaw: number | undefined
+  readonly ratioRange: Range | undefined
   readonly goals: readonly MeasuredGoal[]
 }
 
@@ -46,15 +51,19 @@ export async function measure(
       measured.also.push(ourRound.also)
       if (rawRound !== undefined) measured.raw.push(rawRound.value)
     }
+    const ratios = measured.raw.map((base, i) => (measured.ours[i] ?? Number.NaN) / base)
     const figures: Measured = {
       name: benchCase.name,
       unit: benchCase.unit,
       value: median(measured.ours),
-      range: [Math.min(...measured.ours), Math.max(...measured.ours)],
-      also: medians(measured.also),
+      rounds,
+      range: rangeOf(measured.ours),
+      also: byName(measured.also, median),
+      alsoRanges: byName(measured.also, rangeOf),
       raw: raw === undefined ? undefined : median(measured.raw),
       rawName,
-      ratioToRaw: raw === undefined ? undefined : medianRatio(measured.ours, measured.raw),
+      ratioToRaw: raw === undefined ? undefined : median(ratios),
+      ratioRange: raw === undefined ? undefined : rangeOf(ratios),
       goals: [],
     }
     return {
@@ -79,9 +88,9 @@ async function oneRound(
   return { value, also }
 }
 
-function medians(all: readonly Also[]): Also {
+function byName<T>(all: readonly Also[], summary: (values: number[]) => T): Record<string, T> {
   return Object.fromEntries(
-    Object.keys(all[0] ?? {}).map((name) => [name, median(all.map((also) => also[name] ?? NaN))]),
+    Object.keys(all[0] ?? {}).map((name) => [name, summary(all.map((also) => also[name] ?? NaN))]),
   )
 }
 
@@ -92,8 +101,8 @@ function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? Number.NaN) + upper) / 2
 }
 
-function medianRatio(values: readonly number[], bases: readonly number[]): number {
-  return median(values.map((value, i) => value / (bases[i] ?? Number.NaN)))
+function rangeOf(values: readonly number[]): Range {
+  return [Math.min(...values), Math.max(...values)]
 }
 
 /** Nanoseconds for each of `operations` that `work` does. */

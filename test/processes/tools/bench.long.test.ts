@@ -70,8 +70,11 @@ describe.concurrent('npm run bench', () => {
       case: 'idle-actor-bytes',
       value,
       unit: 'bytes/actor',
+      rounds: 3,
+      range: [value, value],
       raw: 'a closure in a Map under its name',
       ratioToRaw: value,
+      ratioRange: [value, value],
       goals: [{ goal: 'at most 300', actual: value, met: expect.any(Boolean) }],
     })
     // Bytes hardly depend on the machine; ten thousand actors weigh a little more each than a million.
@@ -126,7 +129,7 @@ describe('a suite', () => {
     expect(code).toBe(1)
     expect(err).toContain('planted, lazy: Error: nothing was sent')
     expect(out).toBe(
-      '{"suite":"planted","case":"fine","value":4,"unit":"ns/op","raw":"trampoline","ratioToRaw":2}\n',
+      '{"suite":"planted","case":"fine","value":4,"unit":"ns/op","rounds":3,"range":[4,4],"raw":"trampoline","ratioToRaw":2,"ratioRange":[2,2]}\n',
     )
   })
 
@@ -152,8 +155,32 @@ describe('a suite', () => {
 
     expect(code).toBe(0)
     // One round to warm up and three that count: numbers 2, 3 and 4.
-    expect(out).toMatch(/paired +90 +60 to 120 +30 +3 x +ns\/op/)
+    expect(out).toMatch(/paired +90 +60 to 120 +30 +3 x +3 to 3 +ns\/op/)
   })
+
+  it.each([
+    [[], /uneven +20 +10 to 60 +5 +5 x +2 to 6 +ns\/op\n +p99 +200 +100 to 600\n/],
+    [['--markdown'], /\| 20 \| 10 to 60 \|.*\| 5 \| 2 to 6 \|.*\n.*p99 \| 200 \| 100 to 600 \|/],
+    [['--json'], /"range":\[10,60\].*"ratioRange":\[2,6\].*"alsoRanges":\{"p99":\[100,600\]\}/],
+  ])(
+    'gives each figure the range of its rounds without the warm-up, with %j',
+    async (flags, text) => {
+      const { out } = await runSuite(
+        `(() => {
+        const [ours, raw] = [[900, 60, 10, 20], [1, 10, 5, 4]]
+        return {
+          name: 'uneven',
+          unit: 'ns/op',
+          raw: () => raw.shift(),
+          ours: () => ({ also: { p99: 10 * ours[0] }, value: ours.shift() }),
+        }
+      })()`,
+        ...flags,
+      )
+
+      expect(out).toMatch(text)
+    },
+  )
 
   it('says of each goal what was reached, and fails nothing that misses one', async () => {
     const goals = JSON.stringify(join(root, 'test/bench/harness/goals.ts'))
