@@ -69,6 +69,7 @@ export { followAwaits, type MessageTracer, outsideActors } from './telemetry/mes
 export {
   type Arrival,
   type CallsIn,
+  isTagged,
   messageBytes,
   messageText,
   type Sender,

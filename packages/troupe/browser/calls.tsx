@@ -55,7 +55,7 @@ export function Calls({
 }): JSX.Element {
   const totals = [...countsOf(cluster).values()]
   const recent = history.slice(-10)
-  const kinds = new Map(totals.map((each) => [`${each.type}.${each.name}`, each]))
+  const kinds = new Map(totals.map((each) => [labelOf(each), each]))
   const rows = Array.from(kinds, ([label, { type, name }]) => {
     const isSame = (each: MessageReport): boolean => each.type === type && each.name === name
     const all = totals.filter(isSame)
@@ -172,6 +172,11 @@ export function countsOf({ nodes }: ClusterReport): Map<string, MessageReport> {
   return counts
 }
 
+/** A name in parentheses, such as `(reply)`, describes messages that have no type. */
+function labelOf({ type, name }: MessageReport): string {
+  return `${type}${name.startsWith('(') ? ' ' : '.'}${name}`
+}
+
 function quantile(methods: readonly MethodReport[], share: number): string {
   let left = sum(methods, 'calls') * share
   if (left === 0) return '–'
@@ -185,6 +190,6 @@ function sum<Key extends string>(items: readonly Record<Key, number>[], key: Key
   return items.reduce((total, item) => total + item[key], 0)
 }
 
-const HEAD = ['Method', 'Calls/s', 'p50', 'p99', 'Calls', 'Errors']
+const HEAD = ['Method or message', 'Calls/s', 'p50', 'p99', 'Calls', 'Errors']
 const NONE: MethodReport = { name: '', calls: 0, errors: 0, buckets: [] }
 const ROWS_MIN = 8

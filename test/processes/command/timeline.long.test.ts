@@ -61,6 +61,23 @@ const door = entity('door', { state: 0, methods: { ring: (self, text) => void pa
 export default defineApp({ name: 'post', entities: { door, relay }, setup: (node) => void (system = node.system) })
 `
 
+const ASKING = `
+import { defineApp, refOf } from 'troupe'
+import { Behaviors, request } from 'troupe/actor'
+import { EntityType } from 'troupe/sharding'
+
+const price = EntityType.create('price', () =>
+  Behaviors.receive(({ replyTo }) => (replyTo.tell(250), Behaviors.same)),
+)
+const basket = EntityType.create('basket', () =>
+  Behaviors.receive(async ({ replyTo }, context) => {
+    replyTo.tell(await request(refOf(context, price, 'tea'), { type: 'Quote' }))
+    return Behaviors.same
+  }),
+)
+export default defineApp({ name: 'shop', entities: { basket, price } })
+`
+
 function projectOf(app: string) {
   const folder = mkdtempSync(join(tmpdir(), 'troupe-timeline-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
@@ -154,5 +171,20 @@ describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => 
 
     const byDefault = await (await fetch(`${dev.url}/_troupe/timeline`)).text()
     expect([byDefault.includes('door'), byDefault.includes('relay')]).toEqual([true, false])
+  })
+
+  it('lists a reply that is a bare number as a reply, and shows its value', async () => {
+    await using dev = await troupeDev(projectOf(ASKING), '--nodes', '1')
+    await using browser = await launchChromium()
+    const page = await browser.newPage()
+    const texts = (selector: string) =>
+      expect.poll(() => page.locator(selector).allInnerTexts(), { timeout: 60_000 })
+    await dev.run('ask', 'basket/1', '{"type":"Total"}')
+    await page.goto(`${dev.url}/_troupe/`)
+    await texts('td code').toEqual(
+      expect.arrayContaining(['basket.Total', 'price.Quote', 'basket (reply)']),
+    )
+    await page.getByRole('link', { name: 'basket (reply)' }).click()
+    await texts('.entries code').toEqual(['(reply) 250'])
   })
 })

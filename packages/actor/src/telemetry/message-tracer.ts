@@ -51,7 +51,7 @@ export class MessageTracer {
   /** By reply address or message adapter: the actor that receives its messages. */
   readonly #owners = new WeakMap<
     Ref,
-    { readonly owner: Sender; readonly asked?: string | undefined }
+    { readonly owner: Sender; readonly asked?: string | undefined; readonly isAsk: boolean }
   >()
   /** By reply address: the caller and the target of an `entity()` call. */
   readonly #calls = new WeakMap<Ref, { readonly owner: Sender; readonly asked: string }>()
@@ -144,7 +144,7 @@ export class MessageTracer {
     if (owner === undefined) return
     const asked = target && this.#behaviorName(target)
     if (target === undefined || asked !== undefined || isProxy(target))
-      this.#owners.set(ref, { owner, asked })
+      this.#owners.set(ref, { owner, asked, isAsk: target !== undefined })
     else if (this.listener.isIntercepting && target.path.startsWith('entity:'))
       this.#calls.set(ref, { owner, asked: actorName(target) as string })
   }
@@ -225,11 +225,12 @@ export class MessageTracer {
 
   /** Describes a message that is being told to `recipient`. Empty for one of the runtime. */
   #arriving(recipient: Ref, message: unknown): readonly TracedMessage[] {
-    const { owner, asked } = this.#owners.get(recipient) ?? {}
+    const { owner, asked, isAsk } = this.#owners.get(recipient) ?? {}
     const to = owner?.name ?? actorName(recipient)
     if (to === undefined) return []
     let sender = this.#host.sender()
     if (asked !== undefined) sender ??= { ...owner, name: asked, node: '' }
+    if (isAsk) return [{ ...this.#traced(to, message, sender), isReply: true }]
     const callsIn = owner ? undefined : this.callTypes.get(familyOf(to))
     if (callsIn === undefined) return [this.#traced(to, message, sender)]
     if (this.listener.callEnded === undefined) return []

@@ -22,6 +22,8 @@ export interface TracedMessage {
   readonly message: unknown
   readonly type: string
   readonly flow: string
+  /** True for the reply to an actor's ask. */
+  readonly isReply?: boolean
   outcome: 'Handled' | 'Unhandled' | 'Failed' | 'Dropped'
   /** What the handler threw, or why the message was dropped. */
   problem?: unknown
@@ -98,13 +100,22 @@ export function untraced(carried: unknown): unknown {
   return carried instanceof Traced ? carried.carried : carried
 }
 
+/** Whether a message has a `type` field that names it. Never throws. */
+export function isTagged(message: unknown): boolean {
+  try {
+    return typeof (message as { readonly type?: unknown } | null)?.type === 'string'
+  } catch {
+    return false
+  }
+}
+
 /** The content of a message besides its `type`, on one line. A ref is shown as its path. Never throws. */
 export function messageText(message: unknown, lengthMax: number): string {
   if (typeof message === 'string' && message.length <= TYPE_LENGTH_MAX) return ''
   try {
-    const isTagged = typeof (message as { readonly type?: unknown } | null)?.type === 'string'
-    const { type: _type, ...fields } = isTagged ? (message as Record<string, unknown>) : {}
-    const text = inspect(isTagged ? fields : message, {
+    const hasType = isTagged(message)
+    const { type: _type, ...fields } = hasType ? (message as Record<string, unknown>) : {}
+    const text = inspect(hasType ? fields : message, {
       depth: 4,
       breakLength: Infinity,
       compact: true,

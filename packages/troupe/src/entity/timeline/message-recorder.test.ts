@@ -96,3 +96,42 @@ it('lists a cause first although its node is collected last', () => {
   b.collect()
   expect(a.collect().entries).toMatchObject([{ name: 'Pause', writes: 1 }, { name: 'WriteLocal' }])
 })
+
+it('names the replies and messages that have no type, and shows their values', () => {
+  const { recorder, begin, collect } = nodeOf('a')
+  for (const [type, message] of [
+    ['number', 3],
+    ['id-1', 'id-1'],
+    ['id-2', 'id-2'],
+    ['Array', [1]],
+    ['Bid', { type: 'Bid' }],
+  ])
+    begin(type as string, { message, isReply: true })()
+  for (const [type, message] of [
+    ['number', 4],
+    ['Tick', 'Tick'],
+    ['object', { type: 'object' }],
+  ])
+    begin(type as string, { message })()
+  expect(recorder.reports.map(({ name, calls }) => `${name} ${calls}`)).toEqual([
+    '(reply) 4',
+    'Bid 1',
+    '(number) 1',
+    'Tick 1',
+    'object 1',
+  ])
+  expect(
+    collect()
+      .entries.map(({ name, args }) => `${name} ${args}`.trim())
+      .sort(),
+  ).toEqual([
+    '(number) 4',
+    '(reply) "id-1"',
+    '(reply) "id-2"',
+    '(reply) 3',
+    '(reply) [ 1 ]',
+    'Bid',
+    'Tick',
+    'object',
+  ])
+})

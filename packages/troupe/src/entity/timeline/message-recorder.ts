@@ -1,6 +1,7 @@
 import { type ActorSystem, type Clock, reasonOf } from '@troupe/actor'
 import {
   familyOf,
+  isTagged,
   messageBytes,
   messageText,
   type Sender,
@@ -149,8 +150,12 @@ export class MessageRecorder implements TraceListener {
     if (record.traced.outcome !== 'Handled') this.#failed(record)
   }
 
-  #countsOf({ to, type }: TracedMessage): MethodMetrics {
-    return bounded(this.#counts, `${familyOf(to)}/${type}`, () => new MethodMetrics())
+  #countsOf(traced: TracedMessage): MethodMetrics {
+    return bounded(
+      this.#counts,
+      `${familyOf(traced.to)}/${nameOf(traced)}`,
+      () => new MethodMetrics(),
+    )
   }
 
   #failed(record: Recorded): void {
@@ -189,8 +194,12 @@ export class MessageRecorder implements TraceListener {
 }
 
 function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): TimelineEvent[] {
-  const { id: run, node, to, type: name, flow, sender, message, problem } = traced
-  const type = familyOf(to)
+  const { id: run, node, to, flow, sender, message, problem } = traced
+  const [type, name] = [familyOf(to), nameOf(traced)]
+  const text =
+    traced.isReply && typeof message === 'string'
+      ? JSON.stringify(message.slice(0, TEXT_LENGTH_MAX))
+      : messageText(message, TEXT_LENGTH_MAX)
   const begun: Begun = {
     run,
     at: Math.floor(at),
@@ -202,7 +211,7 @@ function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): Timel
     flow,
     work: '',
     link: sender?.cause ?? '',
-    args: JSON.stringify([messageText(message, TEXT_LENGTH_MAX)]),
+    args: JSON.stringify([text]),
     from: sender && { name: sender.name, node: sender.node },
   }
   const progress = { run, acknowledgements, durationMs }
@@ -212,6 +221,12 @@ function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): Timel
     return [begun, { ...progress, status: 'failed', error: errorOf(traced) }]
   const error = { name: problem as string, message: UNCONFIRMED }
   return [begun, { ...progress, status: 'unconfirmed', error }]
+}
+
+/** A message without a name of its own is described in parentheses, so that it does not look like a method. */
+function nameOf({ type, message, isReply }: TracedMessage): string {
+  if (isReply) return isTagged(message) ? type : '(reply)'
+  return NAMELESS.test(type) && message !== type && !isTagged(message) ? `(${type})` : type
 }
 
 /** Names can be made of data, so those beyond a limit share one entry. */
@@ -230,6 +245,8 @@ function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
   return { name: problem.name, message, stack: problem.stack?.slice(0, 2_000) }
 }
 
+/** The types of messages that have neither a `type` field nor a class of the app. */
+const NAMELESS = /^(bigint|boolean|null|number|object|string|undefined|Array)$/
 const UNCONFIRMED = 'it is applied on this node, and still spreads'
 /** The keys in which the runtime stores where each shard runs. */
 const SHARD_HOMES = 'sharding|'
