@@ -1,37 +1,18 @@
-import { actor, type App, defineApp, entity, refOf } from 'troupe'
-import { type ActorRef, askAgain, Behaviors } from 'troupe/actor'
+import { type App, refOf } from 'troupe'
+import { askAgain } from 'troupe/actor'
 import type { Arbiter } from 'troupe/cluster'
 import { memoryStore } from 'troupe/persistence'
-import { GCounterKey } from 'troupe/replicator'
 import { type SimulatedNode, TestCluster } from 'troupe/testkit/cluster'
 import { expect } from 'vitest'
 import { LINK_SETTINGS } from '../../packages/troupe/src/node/running-node.ts'
 import { withMethods } from '../../packages/troupe/src/store/open-store.ts'
 import { virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
+import app, { ENTITIES, KEYS, type Ping, Single } from './cluster-size-app.ts'
 
-const ENTITIES = 200
-const KEYS = Array.from({ length: 20 }, (_, i) => GCounterKey.create(`starts-${i}`))
 const IDLE_SECONDS = 10
 const CALL_EVERY_MS = 50
 /** Simulated links leave out the MAC that ends each frame of a cluster with a secret. */
 const MAC_BYTES = 16
-
-type Ping = { replyTo: ActorRef<null> }
-
-const Single = actor<Ping>(
-  'single',
-  () => Behaviors.receive(({ replyTo }) => (replyTo.tell(null), Behaviors.same)),
-  { singleton: true },
-)
-const counter = entity('counter', { state: 0, methods: { add: (self) => ++self.state } })
-const app = defineApp({
-  name: 'sized',
-  entities: { counter },
-  actors: [Single],
-  async setup({ data }) {
-    await Promise.all(KEYS.map((key) => data.update(key, (starts) => starts.increment(1))))
-  },
-}) as unknown as App
 
 /**
  * An app on `size` nodes with production's default settings, and as many spare nodes for a deploy. `testApp` allows 26
@@ -78,7 +59,7 @@ async function runningApp(size: number, seed: number, hasArbiter: boolean) {
       },
     })
   const store = counted(withMethods(memory, { rows: counted(memory.rows!) }))
-  const { machines } = await virtualBackend(app, cluster, store, {})
+  const { machines } = await virtualBackend(app as unknown as App, cluster, store, {})
   const appOn = (node: SimulatedNode) => machines[cluster.nodes.indexOf(node)]!.node
   const isReady = (node: SimulatedNode) => appOn(node)?.isReady === true
 

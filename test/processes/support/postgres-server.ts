@@ -66,6 +66,12 @@ export async function startPostgres(
       settings.push('-c', 'ssl=on')
       stop = await run()
     },
+    /** Restarts the server with these settings, each as `name=value`. */
+    async configure(...more: string[]): Promise<void> {
+      await stop('SIGINT')
+      settings.push(...more.flatMap((setting) => ['-c', setting]))
+      stop = await run()
+    },
     /** Ends the server without a checkpoint, so that `restart` has to recover. */
     crash: () => stop('SIGQUIT'),
     async restart(): Promise<void> {
