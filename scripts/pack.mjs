@@ -1,9 +1,10 @@
-// Assembles lib/, the content of the `troupe` tarball: all workspaces as one package, with relative
+// Assembles lib/, the code of the `troupe` tarball: all workspaces as one package, with relative
 // imports between them. npm runs this for `npm pack` and for an install from git.
+// The sources are packed at their paths in the checkout, which the manual links to.
 //   --manifest   instead, copies the workspaces' entries and dependencies into the root package.json
 //   --check      instead, fails if that would change anything
 import * as fs from 'node:fs'
-import { basename, join, posix } from 'node:path'
+import { basename, dirname, join, posix, relative, sep } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import { build } from './lib/build.mjs'
 import { root, tools } from './lib/run.mjs'
@@ -62,6 +63,7 @@ function assemble() {
   for (const file of workspaces.flatMap(filesOf)) {
     const target = join(root, 'lib', file)
     fs.cpSync(join(root, file), target)
+    if (file.endsWith('.map')) pointAtSources(target)
     if (!/\/dist\/.*\.(js|d\.ts)$/.test(file)) continue
     const text = fs
       .readFileSync(target, 'utf8')
@@ -90,15 +92,25 @@ function assemble() {
   )
 }
 
-function filesOf({ folder, files = ['dist', 'src'] }) {
+/** Makes a source map in lib/ name the sources outside it. */
+function pointAtSources(path) {
+  const map = JSON.parse(fs.readFileSync(path, 'utf8'))
+  const original = dirname(join(root, relative(join(root, 'lib'), path)))
+  const sources = map.sources.map((source) =>
+    relative(dirname(path), join(original, source)).replaceAll(sep, '/'),
+  )
+  fs.writeFileSync(path, JSON.stringify({ ...map, sources }))
+}
+
+function filesOf({ folder, files = ['dist'] }) {
   const under = (path) =>
     fs.statSync(join(root, path)).isFile()
       ? [path]
       : fs.readdirSync(join(root, path)).flatMap((name) => under(`${path}/${name}`))
   return files
-    .filter((name) => !name.startsWith('!'))
+    .filter((name) => !name.startsWith('!') && !['src', 'README.md'].includes(name))
     .flatMap((name) => under(`${folder}/${name}`))
-    .filter((file) => !/\/(src|dist)\/.*\.test(-support)?\./.test(file) && !isLeftOver(file))
+    .filter((file) => !/\/dist\/.*\.test(-support)?\./.test(file) && !isLeftOver(file))
 }
 
 /** The compiler does not remove the output of a deleted source file. */

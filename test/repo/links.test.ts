@@ -1,6 +1,7 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, relative } from 'node:path'
+import { readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { isBroken, linksOf } from './links.ts'
 import { root, sourcesIn } from './repository.ts'
 
 const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
@@ -9,6 +10,7 @@ const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8'
 const packages = readdirSync(join(root, 'packages')).map((name) => `packages/${name}/README.md`)
 const pages = [
   'README.md',
+  'CHANGELOG.md',
   'CONTRIBUTING.md',
   'SECURITY.md',
   'test/README.md',
@@ -68,29 +70,3 @@ describe('the pages', () => {
     expect(missing).toEqual([])
   })
 })
-
-/** Whether a link on `page` names a file or heading that does not exist. */
-function isBroken(target: string, page: string): boolean {
-  const [path = '', anchor] = target.split('#')
-  const file = path === '' ? page : relative(root, join(root, dirname(page), path))
-  if (!existsSync(join(root, file))) return true
-  return anchor !== undefined && !anchorsOf(file).includes(anchor)
-}
-
-/** Relative links; code is left out, and so is the web. */
-function linksOf(page: string): string[] {
-  const text = readFileSync(join(root, page), 'utf8').replaceAll(/^```[\s\S]*?^```$/gm, '')
-  return [...text.matchAll(/\]\(([^)\s]+)\)/g)]
-    .map(([, target = '']) => target)
-    .filter((target) => !/^[a-z]+:/.test(target))
-}
-
-function anchorsOf(file: string): string[] {
-  const text = readFileSync(join(root, file), 'utf8').replaceAll(/^```[\s\S]*?^```$/gm, '')
-  return [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) =>
-    heading
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
-      .replaceAll(' ', '-'),
-  )
-}

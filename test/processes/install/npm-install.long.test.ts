@@ -1,7 +1,8 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { isBroken, linksOf } from '../../repo/links.ts'
 import { root } from '../../repo/repository.ts'
 import {
   expectBufferutil,
@@ -39,6 +40,38 @@ it('installs the changelog and the security page, also from the copy that init m
     )
   }
 })
+
+// `tool` has the tarball of the checkout, and `shop` the one that init packs from that installation.
+it.each(['tool', 'shop'])(
+  'installs every file that a page or a source map names, in %s',
+  (name) => {
+    const troupe = join(scratch, name, 'node_modules/troupe')
+    const files = readdirSync(troupe, { recursive: true, encoding: 'utf8' }).filter(
+      (file) => !file.includes('node_modules'),
+    )
+    // CONTRIBUTING.md is about a clone. The pages in lib/ are copied into new projects.
+    const pages = files.filter((file) => file.endsWith('.md') && !/^(lib|CONTRIBUTING)/.test(file))
+    const maps = files.filter((file) => file.endsWith('.map'))
+    expect(pages).toContain('docs/three-actors.md')
+    expect(maps).toContain('lib/packages/actor/dist/index.d.ts.map')
+
+    for (const page of pages) {
+      expect
+        .soft(
+          linksOf(page, troupe).filter((link) => isBroken(link, page, troupe)),
+          page,
+        )
+        .toEqual([])
+    }
+    const sources = maps.flatMap((map) =>
+      JSON.parse(readFileSync(join(troupe, map), 'utf8')).sources.map((source: string) =>
+        join(dirname(map), source),
+      ),
+    )
+    expect(sources.filter((source) => !existsSync(join(troupe, source)))).toEqual([])
+    expect(files.filter((file) => /^(packages|apps).*\.test[.-]/.test(file))).toEqual([])
+  },
+)
 
 it('gives a new project bufferutil, and adds it to no other', async () => {
   await expectBufferutil(shop, true)

@@ -18,6 +18,20 @@ import { type PackageManager, packageManagerOf, textOf } from './package-manager
 
 const TEMPLATE = fileURLToPath(new URL('../../template', import.meta.url))
 const EXAMPLES = fileURLToPath(new URL('../../../../examples', import.meta.url))
+/** What the tarball holds at its top, besides package.json. */
+const PACKED = [
+  'lib',
+  'docs',
+  'examples',
+  'packages',
+  'apps',
+  'test',
+  'LICENSE',
+  'README.md',
+  'CHANGELOG.md',
+  'CONTRIBUTING.md',
+  'SECURITY.md',
+]
 const SCRIPTS = {
   dev: 'troupe dev',
   start: 'troupe start',
@@ -153,7 +167,9 @@ function filesIn(source: string): [name: string, path: string][] {
 /** Yarn may run this command from a zip file, in which `cpSync` and a recursive `readdirSync` do not work. */
 function pathsUnder(path: string): string[] {
   if (statSync(path).isFile()) return [path]
-  return readdirSync(path).flatMap((name) => pathsUnder(join(path, name)))
+  return readdirSync(path).flatMap((name) =>
+    name === 'node_modules' ? [] : pathsUnder(join(path, name)),
+  )
 }
 
 function installSteps(command: string, packages: Needs['dependencies'] = {}): string[] {
@@ -168,8 +184,7 @@ function packInstallation(): Buffer {
     // An installed copy is already built, and lacks what its own scripts need. A checkout packs itself.
     if (existsSync(join(folder, 'lib'))) {
       cwd = join(scratch, 'package')
-      const names = ['lib', 'LICENSE', 'README.md', 'CHANGELOG.md', 'SECURITY.md', 'docs']
-      for (const path of names.flatMap((name) => pathsUnder(join(folder, name)))) {
+      for (const path of PACKED.flatMap((name) => pathsUnder(join(folder, name)))) {
         const copy = join(cwd, relative(folder, path))
         mkdirSync(dirname(copy), { recursive: true })
         writeFileSync(copy, readFileSync(path), { mode: statSync(path).mode })
