@@ -70,8 +70,12 @@ const price = EntityType.create('price', () =>
   Behaviors.receive(({ replyTo }) => (replyTo.tell(250), Behaviors.same)),
 )
 const basket = EntityType.create('basket', () =>
-  Behaviors.receive(async ({ replyTo }, context) => {
-    replyTo.tell(await request(refOf(context, price, 'tea'), { type: 'Quote' }))
+  Behaviors.receive(async ({ type, replyTo }, context) => {
+    if (type !== 'Total') return Behaviors.same
+    const tea = refOf(context, price, 'tea')
+    const cents = request(tea, { type: 'Quote' })
+    tea.tell({ type: 'Quote', replyTo: context.messageAdapter(() => ({ type: 'Quoted' })) })
+    replyTo.tell(await cents)
     return Behaviors.same
   }),
 )
@@ -185,6 +189,6 @@ describe.skipIf(chromiumPath === undefined)('the timeline of troupe dev', () => 
       expect.arrayContaining(['basket.Total', 'price.Quote', 'basket (reply)']),
     )
     await page.getByRole('link', { name: 'basket (reply)' }).click()
-    await texts('.entries code').toEqual(['(reply) 250'])
+    await texts('.entries code').toEqual(['(reply) 250', '(reply) 250'])
   })
 })

@@ -51,7 +51,7 @@ export class MessageTracer {
   /** By reply address or message adapter: the actor that receives its messages. */
   readonly #owners = new WeakMap<
     Ref,
-    { readonly owner: Sender; readonly asked?: string | undefined; readonly isAsk: boolean }
+    { readonly owner: Sender; readonly asked?: string | undefined }
   >()
   /** By reply address: the caller and the target of an `entity()` call. */
   readonly #calls = new WeakMap<Ref, { readonly owner: Sender; readonly asked: string }>()
@@ -95,7 +95,8 @@ export class MessageTracer {
     const from = isOwn ? { name: to, node } : known?.sender
     const reported =
       known?.stashed ?? (from?.name === to ? this.#takeReply(message, to) : undefined)
-    const traced = reported ?? this.#traced(to, known?.original ?? message, from)
+    const isAdapted = known?.original !== undefined
+    const traced = reported ?? this.#traced(to, known?.original ?? message, from, isAdapted)
     const finished = reported
       ? () => this.listener.handledLater?.(traced)
       : this.listener.received(traced)
@@ -144,7 +145,7 @@ export class MessageTracer {
     if (owner === undefined) return
     const asked = target && this.#behaviorName(target)
     if (target === undefined || asked !== undefined || isProxy(target))
-      this.#owners.set(ref, { owner, asked, isAsk: target !== undefined })
+      this.#owners.set(ref, { owner, asked })
     else if (this.listener.isIntercepting && target.path.startsWith('entity:'))
       this.#calls.set(ref, { owner, asked: actorName(target) as string })
   }
@@ -225,14 +226,13 @@ export class MessageTracer {
 
   /** Describes a message that is being told to `recipient`. Empty for one of the runtime. */
   #arriving(recipient: Ref, message: unknown): readonly TracedMessage[] {
-    const { owner, asked, isAsk } = this.#owners.get(recipient) ?? {}
+    const { owner, asked } = this.#owners.get(recipient) ?? {}
     const to = owner?.name ?? actorName(recipient)
     if (to === undefined) return []
     let sender = this.#host.sender()
     if (asked !== undefined) sender ??= { ...owner, name: asked, node: '' }
-    if (isAsk) return [{ ...this.#traced(to, message, sender), isReply: true }]
     const callsIn = owner ? undefined : this.callTypes.get(familyOf(to))
-    if (callsIn === undefined) return [this.#traced(to, message, sender)]
+    if (callsIn === undefined) return [this.#traced(to, message, sender, owner !== undefined)]
     if (this.listener.callEnded === undefined) return []
     return callsIn(message).map(({ id, from, message: call }) => ({
       ...this.#traced(
@@ -245,12 +245,17 @@ export class MessageTracer {
     }))
   }
 
-  #traced(to: string, message: unknown, sender: Sender | undefined): TracedMessage {
+  #traced(
+    to: string,
+    message: unknown,
+    sender: Sender | undefined,
+    isReply = false,
+  ): TracedMessage {
     const type =
       typeof message === 'string' && message.length <= TYPE_LENGTH_MAX ? message : typeOf(message)
     const id = `${this.#host.uid}@${++this.#count}`
     const flow = sender?.flow ?? `${familyOf(to)}.${type}`
-    return { id, node: this.node, to, sender, message, type, flow, outcome: 'Handled' }
+    return { id, node: this.node, to, sender, message, type, flow, isReply, outcome: 'Handled' }
   }
 
   /** Undefined for the actors of the runtime and of `entity()` types. */

@@ -22,7 +22,7 @@ export interface TracedMessage {
   readonly message: unknown
   readonly type: string
   readonly flow: string
-  /** True for the reply to an actor's ask. */
+  /** True for the reply to an actor's ask, and for a message to its adapter. */
   readonly isReply?: boolean
   outcome: 'Handled' | 'Unhandled' | 'Failed' | 'Dropped'
   /** What the handler threw, or why the message was dropped. */

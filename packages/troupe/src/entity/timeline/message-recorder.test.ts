@@ -105,19 +105,25 @@ it('names the replies and messages that have no type, and shows their values', (
     ['id-2', 'id-2'],
     ['Array', [1]],
     ['Bid', { type: 'Bid' }],
+    ['Charged', 'Charged'],
   ])
     begin(type as string, { message, isReply: true })()
   for (const [type, message] of [
     ['number', 4],
     ['Tick', 'Tick'],
+    ['id-3', 'id-3'],
+    ['', ''],
+    ['string', 'x'.repeat(101)],
     ['object', { type: 'object' }],
   ])
     begin(type as string, { message })()
   expect(recorder.reports.map(({ name, calls }) => `${name} ${calls}`)).toEqual([
     '(reply) 4',
     'Bid 1',
+    'Charged 1',
     '(number) 1',
     'Tick 1',
+    '(string) 3',
     'object 1',
   ])
   expect(
@@ -130,7 +136,11 @@ it('names the replies and messages that have no type, and shows their values', (
     '(reply) "id-2"',
     '(reply) 3',
     '(reply) [ 1 ]',
+    '(string) ""',
+    '(string) "id-3"',
+    `(string) "${'x'.repeat(101)}"`,
     'Bid',
+    'Charged',
     'Tick',
     'object',
   ])

@@ -112,7 +112,7 @@ export class MessageRecorder implements TraceListener {
       node: this.#node,
       to: `replicator/${key}`,
       sender,
-      message: '',
+      message: type,
       type,
       flow: sender?.flow ?? type,
       outcome: 'Handled',
@@ -197,7 +197,7 @@ function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): Timel
   const { id: run, node, to, flow, sender, message, problem } = traced
   const [type, name] = [familyOf(to), nameOf(traced)]
   const text =
-    traced.isReply && typeof message === 'string'
+    typeof message === 'string' && message !== name
       ? JSON.stringify(message.slice(0, TEXT_LENGTH_MAX))
       : messageText(message, TEXT_LENGTH_MAX)
   const begun: Begun = {
@@ -225,8 +225,10 @@ function eventsOf({ traced, at, acknowledgements, durationMs }: Recorded): Timel
 
 /** A message without a name of its own is described in parentheses, so that it does not look like a method. */
 function nameOf({ type, message, isReply }: TracedMessage): string {
-  if (isReply) return isTagged(message) ? type : '(reply)'
-  return NAMELESS.test(type) && message !== type && !isTagged(message) ? `(${type})` : type
+  if (isTagged(message) || (message === type && WORD.test(type))) return type
+  if (isReply) return '(reply)'
+  if (typeof message === 'string') return '(string)'
+  return NAMELESS.test(type) ? `(${type})` : type
 }
 
 /** Names can be made of data, so those beyond a limit share one entry. */
@@ -246,7 +248,9 @@ function errorOf({ outcome, problem }: TracedMessage): Progress['error'] {
 }
 
 /** The types of messages that have neither a `type` field nor a class of the app. */
-const NAMELESS = /^(bigint|boolean|null|number|object|string|undefined|Array)$/
+const NAMELESS = /^(bigint|boolean|null|number|object|undefined|Array)$/
+/** A string such as `Tick` names a message. Others, such as ids, are data. */
+const WORD = /^[a-z][a-z_-]*$/i
 const UNCONFIRMED = 'it is applied on this node, and still spreads'
 /** The keys in which the runtime stores where each shard runs. */
 const SHARD_HOMES = 'sharding|'
