@@ -49,8 +49,8 @@ it.each(['tool', 'shop'])(
     const files = readdirSync(troupe, { recursive: true, encoding: 'utf8' }).filter(
       (file) => !file.includes('node_modules'),
     )
-    // CONTRIBUTING.md is about a clone. The pages in lib/ are copied into new projects.
-    const pages = files.filter((file) => file.endsWith('.md') && !/^(lib|CONTRIBUTING)/.test(file))
+    // The pages in lib/ are copied into new projects.
+    const pages = files.filter((file) => file.endsWith('.md') && !file.startsWith('lib'))
     const maps = files.filter((file) => file.endsWith('.map'))
     expect(pages).toContain('docs/three-actors.md')
     expect(maps).toContain('lib/packages/actor/dist/index.d.ts.map')

@@ -29,7 +29,6 @@ const PACKED = [
   'LICENSE',
   'README.md',
   'CHANGELOG.md',
-  'CONTRIBUTING.md',
   'SECURITY.md',
 ]
 const SCRIPTS = {
@@ -152,24 +151,21 @@ function checkNoOtherApp(path: string, example: string): void {
   )
 }
 
-/** The name in the project and the path of each file, without what an install or a run has left. */
+/** The name in the project and the path of each file. */
 function filesIn(source: string): [name: string, path: string][] {
-  return readdirSync(source).flatMap((name) => {
-    if (/^(\.|node_modules)/.test(name)) return []
-    // npm does not pack `.gitignore`, so the template writes a leading dot as `_`.
-    return pathsUnder(join(source, name)).map((path): [string, string] => [
-      relative(source, path).replace(/^_/, '.'),
-      path,
-    ])
-  })
+  // npm does not pack `.gitignore`, so the template writes a leading dot as `_`.
+  return pathsUnder(source).map((path) => [relative(source, path).replace(/^_/, '.'), path])
 }
 
-/** Yarn may run this command from a zip file, in which `cpSync` and a recursive `readdirSync` do not work. */
+/**
+ * Leaves out what an install, a run or an editor has left. Yarn may run this command from a zip file, in which `cpSync`
+ * and a recursive `readdirSync` do not work.
+ */
 function pathsUnder(path: string): string[] {
   if (statSync(path).isFile()) return [path]
-  return readdirSync(path).flatMap((name) =>
-    name === 'node_modules' ? [] : pathsUnder(join(path, name)),
-  )
+  return readdirSync(path)
+    .filter((name) => !/^(\.|node_modules)/.test(name))
+    .flatMap((name) => pathsUnder(join(path, name)))
 }
 
 function installSteps(command: string, packages: Needs['dependencies'] = {}): string[] {
