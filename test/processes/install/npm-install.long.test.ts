@@ -1,4 +1,12 @@
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import {
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
@@ -19,6 +27,8 @@ const shop = join(scratch, 'shop')
 
 beforeAll(async () => {
   const { tool } = await installCommand(scratch)
+  // An editor's lock file can be a dangling link. init must skip it when it packs this installation.
+  symlinkSync('missing', join(tool, 'node_modules/troupe/examples/chat/.#app.ts'))
   await succeed(tool, ['node_modules/.bin/troupe', 'init', shop])
   await succeed(shop, INSTALL)
 })
