@@ -1,5 +1,6 @@
 import type { Link, LinkHandlers, Listener, Network } from '@troupe/actor'
 import { webSocketNetwork } from '@troupe/cluster/spi'
+import { DelayedLink } from './delayed-link.ts'
 
 /**
  * The real network of one local node, with injected faults. A node sends only on links that it has
@@ -8,8 +9,9 @@ import { webSocketNetwork } from '@troupe/cluster/spi'
 export class CuttableNetwork implements Network {
   readonly #network = webSocketNetwork()
   /** With the port that each was dialled to. */
-  readonly #dialled = new Map<Link, number>()
+  readonly #dialled = new Map<DelayedLink, number>()
   #isCut: (port: number) => boolean = () => false
+  #delayMsTo: (port: number) => number = () => 0
 
   readonly #onListening: ((port: number) => void) | undefined
 
@@ -24,8 +26,9 @@ export class CuttableNetwork implements Network {
   }
 
   connect(host: string, port: number, handlers: LinkHandlers): Link {
-    const link = this.#network.connect(host, port, {
-      onOpen: () => (this.#isCut(port) ? link.close(GOING_AWAY, 'partition') : handlers.onOpen()),
+    const dial = (inner: LinkHandlers): Link => this.#network.connect(host, port, inner)
+    const link: DelayedLink = new DelayedLink(dial, {
+      onOpen: () => (this.#isCut(port) ? link.abort(GOING_AWAY, 'partition') : handlers.onOpen()),
       onFrame: (frame) => {
         if (!this.#isCut(port)) handlers.onFrame(frame)
       },
@@ -35,6 +38,7 @@ export class CuttableNetwork implements Network {
         handlers.onClose(reason)
       },
     })
+    link.delay(this.#delayMsTo(port))
     this.#dialled.set(link, port)
     return link
   }
@@ -42,7 +46,13 @@ export class CuttableNetwork implements Network {
   /** Replaces the previous cut. `cut(() => false)` heals. */
   cut(isCut: (port: number) => boolean): void {
     this.#isCut = isCut
-    for (const [link, port] of this.#dialled) if (isCut(port)) link.close(GOING_AWAY, 'partition')
+    for (const [link, port] of this.#dialled) if (isCut(port)) link.abort(GOING_AWAY, 'partition')
+  }
+
+  /** Replaces the previous delay, which applies in each direction of a dialled link. `delay(() => 0)` heals. */
+  delay(delayMsTo: (port: number) => number): void {
+    this.#delayMsTo = delayMsTo
+    for (const [link, port] of this.#dialled) link.delay(delayMsTo(port))
   }
 }
 

@@ -1,0 +1,96 @@
+import type { Link, LinkHandlers } from '@troupe/actor'
+import { detached } from '@troupe/actor/spi'
+
+/**
+ * A dialled link whose frames and close can be delayed in both directions. They keep their order.
+ * Held frames count in `bufferedBytes`, so the sender's backpressure bounds them. The other end of a
+ * cluster link sends only its handshake and periodic receipts.
+ */
+export class DelayedLink implements Link {
+  readonly #link: Link
+  readonly #handlers: LinkHandlers
+  /** Both directions, oldest first. */
+  readonly #held: { readonly since: number; readonly pass: () => void }[] = []
+  #heldBytes = 0
+  #delayMs = 0
+  #timer: NodeJS.Timeout | undefined
+
+  constructor(dial: (handlers: LinkHandlers) => Link, handlers: LinkHandlers) {
+    this.#handlers = handlers
+    this.#link = dial({
+      onOpen: () => handlers.onOpen(),
+      onFrame: (frame) => {
+        if (this.#isDirect) return handlers.onFrame(frame)
+        const copy = Buffer.from(frame)
+        this.#hold(() => handlers.onFrame(copy))
+      },
+      onDrain: () => handlers.onDrain(),
+      onClose: (reason) => this.#hold(() => handlers.onClose(reason)),
+    })
+  }
+
+  get remote(): string {
+    return this.#link.remote
+  }
+
+  get bufferedBytes(): number {
+    return this.#link.bufferedBytes + this.#heldBytes
+  }
+
+  get #isDirect(): boolean {
+    return this.#delayMs === 0 && this.#held.length === 0
+  }
+
+  /** A dialled link already has its handlers. */
+  attach(): void {}
+
+  send(frame: Uint8Array): void {
+    if (this.#isDirect) return this.#link.send(frame)
+    this.#heldBytes += frame.length
+    this.#hold(() => {
+      this.#heldBytes -= frame.length
+      this.#link.send(frame)
+      this.#handlers.onDrain()
+    })
+  }
+
+  close(code: number, reason: string): void {
+    this.#hold(() => this.#link.close(code, reason))
+  }
+
+  /** Closes at once. Held frames are not sent. */
+  abort(code: number, reason: string): void {
+    this.#link.close(code, reason)
+    this.delay(0)
+  }
+
+  /** Also applies to the frames that are already held. */
+  delay(delayMs: number): void {
+    this.#delayMs = delayMs
+    this.#passDue()
+  }
+
+  #hold(pass: () => void): void {
+    if (this.#held.push({ since: performance.now(), pass }) === 1) this.#passDue()
+  }
+
+  #passDue(): void {
+    for (let next = this.#held[0]; next !== undefined; next = this.#held[0]) {
+      clearTimeout(this.#timer)
+      const leftMs = Math.ceil(next.since + this.#delayMs - performance.now())
+      if (leftMs > 0) {
+        this.#timer = detached(() => setTimeout(() => this.#passDue(), leftMs).unref())
+        return
+      }
+      this.#held.shift()
+      try {
+        next.pass()
+      } catch (error) {
+        // As on a link without a delay, a handler's exception ends the link, not the process.
+        this.#link.close(INTERNAL_ERROR, `internal error: ${(error as Error).message}`)
+      }
+    }
+  }
+}
+
+const INTERNAL_ERROR = 1011
