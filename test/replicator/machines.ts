@@ -58,6 +58,7 @@ export class Node implements TimerService {
       post: (to, message) => void this.sent.push({ to, message }),
       hasRoom: () => true,
       sharesAges: () => true,
+      isCutOff: () => false,
       soon: () => void (this.wantsFlush = true),
       next: (act) => void this.#next.push(act),
       settings: replicatorSettings(settings),

@@ -287,6 +287,15 @@ export class Cluster {
   }
 
   /**
+   * True while this node may have been evicted without being able to learn it: a voting member has been silent for
+   * a second, and the store has not replied for a second or the node lease has expired. Majority writes and reads
+   * wait meanwhile. Always false without an arbiter.
+   */
+  get isCutOff(): boolean {
+    return this.#node.isCutOff
+  }
+
+  /**
    * As `isFenced`, for an actor that asks before each of its messages: cheaper, because not each time is the
    * clock looked at. What that means stands at `Fence.isClosedIn`.
    *
@@ -360,6 +369,8 @@ export class Cluster {
   }
 
   async #confirmExit(): Promise<void> {
+    // An expelled node has handed nothing over. Its exit would impose the removal margin, and its eviction does not.
+    if (this.#arbiter !== undefined && this.#node.isShutDown) return
     this.#node.isShutDown = true
     await this.#membership?.ask<'Done'>((replyTo) => ({ type: 'ExitingDone', replyTo }), {
       timeoutMs: 1_000,

@@ -56,6 +56,11 @@ export class LocalNode {
     return this.#guard?.isFenced(now) === true || this.#lacksLease(now)
   }
 
+  get isCutOff(): boolean {
+    const { arbitration, state } = this
+    return arbitration?.isCutOff(state.members, livenessMs(this.#system.platform.clock)) === true
+  }
+
   #lacksLease(now: number): boolean {
     return this.arbitration !== undefined && now >= this.arbitration.leaseUntil
   }

@@ -7,6 +7,7 @@ export const CLUSTER_FIGURES: readonly Figure<{
   state: ClusterState
   metrics: LinkMetrics
   isFenced: boolean
+  isCutOff: boolean
 }>[] = [
   [
     'cluster_members',
@@ -27,6 +28,11 @@ export const CLUSTER_FIGURES: readonly Figure<{
     'cluster_fenced',
     'Whether entities and singletons wait because the node has no lease or was paused: 0 or 1.',
     ({ isFenced }) => Number(isFenced),
+  ],
+  [
+    'cluster_cut_off',
+    'Whether majority writes and reads wait because the node has lost a member and the store: 0 or 1.',
+    ({ isCutOff }) => Number(isCutOff),
   ],
   [
     'cluster_messages_sent_total',

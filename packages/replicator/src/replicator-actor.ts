@@ -107,6 +107,7 @@ export class ReplicatorActor {
       post: (to, message) => cluster.remoting.post(to, replicatorProtocol, message),
       hasRoom: (to) => cluster.remoting.hasRoom(to.address, replicatorProtocol.stream),
       sharesAges: (node) => ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.ReplicaAges) !== 0,
+      isCutOff: () => cluster.isCutOff,
       soon: () => {
         if (this.#isFlushDue) return
         this.#isFlushDue = true

@@ -18,13 +18,16 @@ export class ArbiterDriver {
   readonly #store: Arbiter
   readonly #shared: SharedStore
   readonly #node: LocalNode
-  readonly #timer: TimerTask = timerTask(() => this.#tick())
+  readonly #timer: TimerTask = timerTask(() => this.#tick(), 'Postpone')
   #membership: ActorRef<ArbiterEffect> | undefined
   #running: Promise<void> | undefined
   #phase: 'New' | 'Active' | 'Stopped' = 'New'
   #hasWritten = false
   #failure: string | undefined
+  readonly #leaseMs: number
   #isLapsed = false
+  /** Consecutive ticks at which the node was cut off. */
+  #cutOffTicks = 0
   #ticks = 0
 
   constructor(remoting: Remoting, store: Arbiter, leaseMs: number, node: LocalNode) {
@@ -32,6 +35,7 @@ export class ArbiterDriver {
     this.#system = remoting.system
     this.#remoting = remoting
     this.#store = store
+    this.#leaseMs = leaseMs
     this.#shared = SharedStore.get(remoting.system)
     this.#node = node
     node.arbitration = this.machine
@@ -45,7 +49,7 @@ export class ArbiterDriver {
   /** Why this node has not joined yet. */
   get obstacle(): string {
     if (this.#failure !== undefined) return `the store is unavailable: ${this.#failure}`
-    const [peer] = this.machine.cutOff(this.#now())
+    const [peer] = this.machine.unheard(this.#now())
     if (peer === undefined) return 'it is waiting for the other nodes that use the store'
     const failure =
       this.#remoting.failureOf(peer.address) ?? `it cannot reach ${this.#remoting.self.address}`
@@ -106,7 +110,10 @@ export class ArbiterDriver {
     const { own, leaseUntil } = this.machine
     const { log, platform } = this.#system
     platform.timers.start(this.#timer, ROUND_MS)
+    for (const { address } of this.machine.toRedial(this.#now()))
+      this.#remoting.redial(address, this.#leaseMs)
     this.#beatAll()
+    this.#reportCutOff()
     if (own === undefined && ++this.#ticks % WARN_EVERY_TICKS === 0)
       log.warn({ reason: this.obstacle }, 'node cannot register in the store yet; retrying')
     if (own?.isMember && this.#now() >= leaseUntil && !this.#isLapsed) {
@@ -117,6 +124,20 @@ export class ArbiterDriver {
       )
     }
     this.#run()
+  }
+
+  /** The first tick after a process pause finds the node cut off, so only a second one is logged. */
+  #reportCutOff(): void {
+    const { log } = this.#system
+    if (!this.#node.isCutOff) {
+      if (this.#cutOffTicks > 1)
+        log.info({}, 'node is no longer cut off; majority writes and reads resume')
+      this.#cutOffTicks = 0
+    } else if (++this.#cutOffTicks === 2)
+      log.warn(
+        { reason: this.#failure ?? 'the store does not reply or commit' },
+        'node is cut off from a member and the store, and may have been evicted; majority writes and reads wait. Check its network',
+      )
   }
 
   #beatAll(): void {
@@ -175,7 +196,7 @@ export class ArbiterDriver {
     if (this.machine.own === undefined) {
       this.#beatAll()
       // Only a running peer counts: the address of a crashed one may now belong to another cluster.
-      const [peer] = this.machine.cutOff(this.#now())
+      const [peer] = this.machine.unheard(this.#now())
       if (peer !== undefined && REFUSAL.test(this.#remoting.failureOf(peer.address) ?? ''))
         all.push({ type: 'ShutDown', reason: this.obstacle })
     }

@@ -32,6 +32,8 @@ interface Peer {
   isProven: boolean
   isHeard: boolean
   heardAt: number
+  /** The first beat after its last silence. */
+  resumedAt: number
   hadStoreAt: number
   suspectedAt: number
   refutedAt: number
@@ -70,7 +72,7 @@ export class Arbitration {
   #committedAt = -Infinity
   /** A write has been proposed since the last confirmed round. */
   #hasProposed = false
-  #hasRead = false
+  #readAt = -Infinity
   /** Since when rounds have succeeded without a gap. An outage of the store counts against no peer. */
   #contactSince = 0
   #losers = { uids: '', since: 0 }
@@ -113,8 +115,35 @@ export class Arbitration {
     return now - this.#confirmedAt < this.#leaseMs
   }
 
+  /**
+   * Whether this node may have been evicted without being able to learn it: a voting member is silent, and the
+   * roster cannot be read or has not renewed the lease.
+   */
+  isCutOff(members: readonly Member[], now: number): boolean {
+    const hasLease = this.#own?.isMember !== true || now < this.#leaseUntil
+    if (hasLease && now - this.#readAt <= SILENT_MS) return false
+    return members.some((member) => {
+      if (!isVoting(member) || member.node.uid === this.#self.uid) return false
+      const peer = this.#peers.get(member.node.uid)
+      // A healed link first delivers the beats that were sent before an eviction. Only a later beat is current.
+      return (
+        peer === undefined ||
+        now - peer.heardAt > SILENT_MS ||
+        peer.heardAt - peer.resumedAt < ROUND_MS
+      )
+    })
+  }
+
+  /** Running peers whose links may be dead: they are silent, or report that this node is. */
+  toRedial(now: number): readonly Entry[] {
+    const silent = this.unheard(now, this.#leaseMs)
+    return this.peers.filter(
+      (entry) => silent.includes(entry) || entry.cutFrom.includes(this.#self.uid),
+    )
+  }
+
   /** Peers that keep refuting suspicions, but have not been heard for `silentMs`. */
-  cutOff(now: number, silentMs: number = SILENT_MS): readonly Entry[] {
+  unheard(now: number, silentMs: number = SILENT_MS): readonly Entry[] {
     return [...this.#peers.values()]
       .filter(({ heardAt, refutedAt }) => now - heardAt > silentMs && now - refutedAt < ALIVE_MS)
       .map(({ entry }) => entry)
@@ -126,6 +155,7 @@ export class Arbitration {
     if (peer === undefined) return false
     const isFirst = !peer.isHeard
     peer.isHeard = true
+    if (now - peer.heardAt > SILENT_MS) peer.resumedAt = now
     peer.heardAt = now
     if (hasStore) peer.hadStoreAt = now
     return isFirst
@@ -142,6 +172,7 @@ export class Arbitration {
     this.#committedAt = this.#committedAfter(read, round)
     this.#last = { version: read.version, startedAt: round.startedAt }
     this.#observe(read, now)
+    this.#readAt = now
     if (this.#whyOut(read) !== undefined) return read
     const version = read.version + 1
     const losers = this.#settledLosers(read, now)
@@ -239,9 +270,10 @@ export class Arbitration {
       if (entry.uid === this.#self.uid) continue
       const peer = this.#peers.get(entry.uid) ?? {
         entry,
-        isProven: this.#hasRead,
+        isProven: this.#readAt > -Infinity,
         isHeard: false,
         heardAt: now,
+        resumedAt: -Infinity,
         hadStoreAt: now,
         suspectedAt: now,
         refutedAt: -Infinity,
@@ -254,7 +286,6 @@ export class Arbitration {
       peer.entry = entry
       this.#peers.set(entry.uid, peer)
     }
-    this.#hasRead = true
   }
 
   #ownIn({ nodes }: Roster): Entry | undefined {
@@ -288,7 +319,7 @@ export class Arbitration {
       ...own,
       suspectedIn: 0,
       refutations: own.refutations + (own.suspectedIn === 0 ? 0 : 1),
-      cutFrom: this.cutOff(now, this.#leaseMs).map(({ uid }) => uid),
+      cutFrom: this.unheard(now, this.#leaseMs + REDIAL_MS).map(({ uid }) => uid),
     }
   }
 
@@ -336,6 +367,8 @@ const RENEWAL_MS = 2.5 * ROUND_MS
 const GAP_MS = 3 * ROUND_MS
 /** How long a refutation counts as a sign of life. */
 const ALIVE_MS = 4 * ROUND_MS
+/** How long new links get to reach a silent peer, before the silence is reported in the roster. */
+const REDIAL_MS = 3 * ROUND_MS
 const SETTLE_MS = 5 * ROUND_MS
 /** How much longer than this node a peer that is still heard may take to reach the store again. */
 const RECONNECT_MS = 10_000

@@ -71,6 +71,7 @@ export class OutboundStream {
   #failure: string | undefined
   /** The incarnation that has told us that we were removed. It says so on every link. */
   #removedBy: string | undefined
+  #dialedAt = 0
   #usedAt = 0
   /** The frames with a single message since the last one with several. */
   #loneFrames = LONE_FRAMES
@@ -201,6 +202,7 @@ export class OutboundStream {
       platform.random.bytes(32),
     )
     platform.timers.start(this.#timer, settings.handshakeTimeoutMs)
+    this.#dialedAt = platform.clock.monotonicMs()
     const handlers: LinkHandlers = {
       onOpen: () => link.send(handshake.start()),
       onFrame: (frame) => {
@@ -306,6 +308,22 @@ export class OutboundStream {
     if (state.at !== 'Open' || state.pulse?.isAlive() !== false) return
     const { linkSilenceMs } = this.#env.settings
     this.#giveUp(state, 4001, `no acknowledgement for ${linkSilenceMs} ms`)
+  }
+
+  /**
+   * The peer is running but silent. Replaces an open link that is older than `youngMs`. Also repeats a pending dial
+   * every second, because TCP's backoff would notice a healed network too late.
+   */
+  redial(youngMs: number): void {
+    const state = this.#state
+    const { clock, timers } = this.#env.platform
+    const ageMs = clock.monotonicMs() - this.#dialedAt
+    if (state.at === 'Open' && ageMs >= youngMs)
+      this.#giveUp(state, 4001, 'the node is running but silent')
+    else if (state.at === 'Dialling' && ageMs >= REDIAL_MS) this.#giveUp(state, 4001, 'timed out')
+    else return
+    timers.cancel(this.#timer)
+    this.#timeIsUp()
   }
 
   /** `peer` runs at the address now: a link to the one before it leads nowhere, whatever its socket says. */
@@ -434,6 +452,8 @@ function isRemoved({ sealer }: Open, reason: string): boolean {
 }
 
 const IDLE = 'idle'
+/** Just under a second, so that a caller's timer that fires early does not skip a round. */
+const REDIAL_MS = 900
 /** How many usual pauses pass before a node is dialled again that has removed us. */
 const REMOVED_PAUSES = 20
 /** Below what an answer takes, so that who asks one question after the other never waits. */

@@ -276,6 +276,10 @@ export class Association {
     this.#looksAtRest = this.#isAtRest ? this.#looksAtRest + 1 : 0
   }
 
+  redial(youngMs: number): void {
+    for (const stream of this.#streams.values()) stream.redial(youngMs)
+  }
+
   /** At how many looks in a row there was nothing here that would be missed. */
   get looksAtRest(): number {
     return this.#looksAtRest

@@ -226,6 +226,11 @@ export class Remoting implements RefTransport {
     return new RemoteRef(this, node, path, uid)
   }
 
+  /** Replaces the links to a silent node, on every stream, unless they were dialed within `youngMs`. */
+  redial(address: string, youngMs: number): void {
+    this.#associations.known(address)?.redial(youngMs)
+  }
+
   /** Counts and logs a connection that was turned away. */
   linkRefused(remote: string, reason: string): void {
     linkRefused(this.#env, remote, reason)

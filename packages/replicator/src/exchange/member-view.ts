@@ -43,6 +43,8 @@ export class MemberView {
   hasRecovered = true
   /** False with an arbiter: a crashed node is evicted before it restarts, so no successor takes its seat. */
   keepsPlaces = true
+  /** The size of a majority before the latest evictions, and until when reads keep it. */
+  #beforeEviction = { majority: 0, until: -Infinity }
   /** Undefined until this node is a member itself. */
   #awaited: Set<string> | undefined
 
@@ -59,7 +61,9 @@ export class MemberView {
     now: number,
   ): readonly MemberViewChange[] {
     if (this.keepsPlaces) this.#keptPlaces.update(members, now)
+    const before = this.#members
     this.#members = new Map(members.map((member) => [nodeKey(member.node), member]))
+    if (!this.keepsPlaces) this.#noteEvictions(before, now)
     this.#unreachable = new Set(unreachable.map(({ node }) => nodeKey(node)))
     const changes: MemberViewChange[] = []
     for (const [key, { uid }] of this.#taking) {
@@ -85,6 +89,23 @@ export class MemberView {
     }
     this.#judgeClock()
     return changes
+  }
+
+  /**
+   * Of five members, three have a write and two of those are evicted. A majority of the remaining three may then lack
+   * the write until repair has spread it. So for that time reads ask as many replicas as before.
+   */
+  #noteEvictions(before: ReadonlyMap<string, Member>, now: number): void {
+    const voters = [...before].filter(([, member]) => isVoting(member))
+    const isEvicted = ([key, { status }]: [string, Member]): boolean =>
+      status !== 'Leaving' && (this.#members.get(key)?.status ?? 'Down') === 'Down'
+    if (!voters.some(isEvicted)) return
+    const majority = Math.max(Math.floor(voters.length / 2) + 1, this.#readMinCap(now))
+    this.#beforeEviction = { majority, until: now + REPAIR_MS }
+  }
+
+  #readMinCap(now: number): number {
+    return now < this.#beforeEviction.until ? this.#beforeEviction.majority : 0
   }
 
   /** Whether messages of `node` are taken: of all members that are not Down, joining ones included. */
@@ -230,7 +251,11 @@ export class MemberView {
       consistency.type === 'WriteTo' || (isMember && (isWrite || this.isComplete))
     const kept = 'minCap' in consistency ? this.#keptPlaces.at(now) : []
     const replicas = { others: others.length, isMember, hasOwnAnswer, kept: kept.length }
-    const needed = Math.max(neededAnswers(consistency, replicas), 0)
+    const level =
+      consistency.type === 'ReadMajority'
+        ? { ...consistency, minCap: Math.max(consistency.minCap, this.#readMinCap(now)) }
+        : consistency
+    const needed = Math.max(neededAnswers(level, replicas), 0)
     return { others: kept.length === 0 ? others : [...others, ...kept], needed }
   }
 
@@ -262,6 +287,8 @@ function takesPart(member: Member | undefined): boolean {
   return counts(member) || member?.status === 'WeaklyUp' || member?.status === 'Exiting'
 }
 
+/** Five rounds of repair at the default interval. */
+const REPAIR_MS = 10_000
 /** Refusals this close to each other are about the same clock. */
 const TOGETHER_MS = 60_000
 const STILL_REFUSED_MS = 30_000

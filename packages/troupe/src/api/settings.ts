@@ -27,16 +27,22 @@ export interface AppSettings extends Pick<ActorSystemOptions, 'logger' | 'observ
   readonly waitingBytesMax?: number | undefined
   /** A method, reminder or send that runs for this many milliseconds is logged. Default 1,000. */
   readonly slowCallMs?: number | undefined
+  /** With false, the readiness probe fails while the node is cut off and its node lease has expired. Default true. */
+  readonly readyWhenCutOff?: boolean | undefined
 }
 
 /** Throws INVALID_SETTING. The cluster, sharding and the replicator check their own settings when a node starts. */
 export function checkSettings(settings: AppSettings): void {
   if (!isObject(settings)) throw invalid('settings', 'an object', settings)
-  checkNames(settings, { ...OBJECTS, ...MINIMUMS }, TroupeError)
-  for (const [name, value] of Object.entries(settings)) {
+  checkNames(settings, { ...OBJECTS, ...MINIMUMS, readyWhenCutOff: true }, TroupeError)
+  const { readyWhenCutOff = true, ...others } = settings
+  if (typeof readyWhenCutOff !== 'boolean')
+    throw invalid('settings.readyWhenCutOff', 'true or false', readyWhenCutOff)
+  for (const [name, value] of Object.entries<unknown>(others)) {
     if (value === undefined) continue
     const min = MINIMUMS[name]
-    if (min === undefined ? isObject(value) : Number.isSafeInteger(value) && value >= min) continue
+    if (min === undefined ? isObject(value) : Number.isSafeInteger(value) && Number(value) >= min)
+      continue
     const expected = min === undefined ? 'an object' : `a whole number of at least ${min}`
     throw invalid(`settings.${name}`, expected, value)
   }

@@ -34,6 +34,14 @@ groups:
         annotations:
           summary: A node cannot use the store.
           description: Search its log for "store unavailable".
+      - alert: TroupeNodeCutOff
+        expr: troupe_cluster_cut_off == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: A node has lost a member and the store. It may have been evicted, and serves stale replicas.
+          description: Its majority writes and reads time out. Restore its network, or take it out of the load balancer.
       # Set the threshold to what your users accept. The bounds of the buckets near it are 0.5, 1 and 2.5 s.
       - alert: TroupeCallsSlow
         expr: |

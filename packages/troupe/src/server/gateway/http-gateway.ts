@@ -52,9 +52,10 @@ export function gateway(backend: Backend, access: Access): HttpListener {
   routes.get('/alive', (c) =>
     backend.hasFailed?.() ? c.json({ alive: false }, 503) : c.json({ alive: true }),
   )
-  routes.get('/ready', (c) =>
-    backend.isReady() ? c.json({ ready: true }) : c.json({ ready: false }, 503),
-  )
+  routes.get('/ready', (c) => {
+    const ready = backend.isReady()
+    return c.json({ ready, ...(backend.isCutOff?.() && { cutOff: true }) }, ready ? 200 : 503)
+  })
   routes.get('/metrics', async (c) => {
     const text = await backend.metrics()
     const type = text.endsWith('\n# EOF\n')

@@ -18,6 +18,7 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   /** A failure, such as an eviction, has stopped the node. */
   hasFailed?(): boolean
   isReady(): boolean
+  isCutOff?(): boolean
   /** The wall clock that deadlines refer to. */
   now(): number
   metrics(): Promise<string>

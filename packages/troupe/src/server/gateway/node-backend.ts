@@ -35,7 +35,13 @@ export function backendOf(current: () => Served | undefined): Backend {
   }
   return {
     hasFailed: () => current()?.node.system.coordinatedShutdown.isFailure ?? false,
-    isReady: () => current()?.node.isReady ?? false,
+    isReady() {
+      const node = current()?.node
+      if (node?.isReady !== true) return false
+      const { app, cluster } = node
+      return app.settings?.readyWhenCutOff !== false || !(cluster.isCutOff && cluster.isFenced)
+    },
+    isCutOff: () => current()?.node.cluster.isCutOff ?? false,
     now: () => current()?.node.timers.now() ?? Date.now(),
     call: (call) => started().node.callEncoded(call),
     refusalOf: (call, timeoutMs) => started().node.refusalOf(call, timeoutMs),
