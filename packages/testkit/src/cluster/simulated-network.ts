@@ -46,12 +46,13 @@ export class SimulatedNetwork {
   #frames = 0
   #faultCount = 0
 
-  constructor(world: NetworkHost) {
+  constructor(world: NetworkHost, retransmits = false) {
     this.#world = world
     const random = world.random.fork('network')
     this.#host = {
       world,
       isHeldUp: (way, to) => this.#cuts.has(way) || this.#paused.has(to),
+      losesPackets: (way) => retransmits && this.#cuts.has(way),
       isRefused: (way) => this.#refused.has(way),
       bytesPerMs: (way, to) => {
         let lowest = Infinity

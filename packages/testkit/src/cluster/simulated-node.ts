@@ -1,9 +1,10 @@
 import { type ActorRef, ActorSystem, Behaviors, type Logger } from '@troupe/actor'
-import { internal, type LocalRef } from '@troupe/actor/spi'
+import { internal, type LocalRef, timerTask } from '@troupe/actor/spi'
 import { Cluster, type ClusterSettings } from '@troupe/cluster'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
 import type { TestProbe } from '../test-probe.ts'
+import { rosters } from './memory-roster.ts'
 import { type DiskTrouble, SimulatedDisk } from './simulated-disk.ts'
 import type { Undo } from './simulated-network.ts'
 import type { Machine, SimulatedPlatform } from './simulated-platform.ts'
@@ -166,7 +167,10 @@ export class SimulatedNode implements Machine {
       if (this.#process === process) this.#endedByItself(process.isStopping)
     })
     const { settings, seedNodes } = this.#options
+    const travel = (): Promise<void> =>
+      new Promise((resolve) => platform.timers.start(timerTask(resolve), STORE_TRAVEL_MS))
     const cluster = await Cluster.start(system, {
+      arbiter: rosters.get(this.#world)?.arbiterOf(this.name, travel),
       // Nobody listens in a simulation; a MAC of each frame would only take time.
       disabledFeatures: ['FrameMac'],
       tolerateUnsealedFrames: true,
@@ -306,3 +310,4 @@ export function addressOf(name: string): string {
 
 const SYSTEM_NAME = 'test'
 const PORT = 2551
+const STORE_TRAVEL_MS = 0.5

@@ -1,6 +1,7 @@
 import type { Random } from '@troupe/actor'
 import { type Duration, durationMs } from '../duration.ts'
 import { TestKitError } from '../errors.ts'
+import { MemoryRoster, rosters } from './memory-roster.ts'
 import type { MessageTools } from './message-types.ts'
 import type { SimulatedNetwork } from './simulated-network.ts'
 import { addressOf, SimulatedNode, type SimulatedNodeOptions } from './simulated-node.ts'
@@ -13,6 +14,11 @@ export interface TestClusterOptions extends SimulatedNodeOptions {
   readonly nodes?: number | readonly string[]
   /** The same seed gives the same run. Default 1. */
   readonly seed?: number
+  /**
+   * A store in memory is the arbiter, in place of seeds and downing. After a partition, a link stays silent until its
+   * next TCP retransmission. Default false.
+   */
+  readonly arbiter?: boolean | undefined
   /**
    * Draw which actor has the next turn, of all that have work, instead of the one that has waited
    * longest. Each actor still gets its messages in order. Default false.
@@ -79,8 +85,10 @@ export class TestCluster implements MessageTools, AsyncDisposable {
       isTraced: options.isTraced ?? false,
       drawsTurns: options.drawsTurns ?? false,
       virtualGlobals: options.virtualGlobals ?? false,
+      retransmits: options.arbiter === true,
     })
-    const seeds = names.slice(0, SEEDS_MAX).map(addressOf)
+    if (options.arbiter === true) rosters.set(world, new MemoryRoster())
+    const seeds = options.arbiter === true ? [] : names.slice(0, SEEDS_MAX).map(addressOf)
     this.world = world
     this.#startWithinMs = durationMs(options.startWithin ?? 0)
     if (options.start !== undefined) this.#starts.push(options.start)

@@ -14,6 +14,8 @@ export interface WireHost {
   readonly world: NetworkHost
   /** Whether nothing arrives at `to` on the way: it is cut, or `to` stands still. `way`: see `wayOf`. */
   isHeldUp(way: string, to: string): boolean
+  /** Whether what waits on the way was dropped, and arrives only with a later retransmission. */
+  losesPackets(way: string): boolean
   /** Whether requests to connect on that way are turned away, although somebody listens. */
   isRefused(way: string): boolean
   /** How many bytes arrive at `to` on the way in one millisecond at most; Infinity where nothing limits them. */
@@ -175,6 +177,10 @@ class Way {
   #isWaiting = false
   /** Whether the first arrival was slowed down by a limit of bytes. */
   #isLimited = false
+  /** When the first arrival was first dropped by a cut. */
+  #lostAt: number | undefined
+  /** The first retransmission timeout. It is longer until the connection is established. */
+  #retransmitMs = CONNECT_RETRANSMIT_MS
   /** How many faults hold up this way of this wire alone. */
   holds = 0
   bytes = 0
@@ -202,6 +208,7 @@ class Way {
     this.bytes = 0
     this.#epoch++
     this.#isWaiting = false
+    this.#lostAt = undefined
   }
 
   resume(): void {
@@ -209,11 +216,20 @@ class Way {
     if (first === undefined || this.isHeldUp) return
     if (this.#isWaiting) {
       this.#isWaiting = false
-      this.#await(this.#host.world.now + this.#host.delayMs(this.name, this.#random), first.bytes)
+      this.#await(this.#resumesAt + this.#host.delayMs(this.name, this.#random), first.bytes)
     } else if (this.#isLimited) {
       this.#epoch++
       this.#await(first.atMs, first.bytes)
     }
+  }
+
+  /** TCP doubles the time between retransmissions, so a link can stay silent for as long again as its cut lasted. */
+  get #resumesAt(): number {
+    const { now } = this.#host.world
+    if (this.#lostAt === undefined) return now
+    let sinceMs = this.#retransmitMs
+    while (this.#lostAt + sinceMs < now) sinceMs += Math.min(sinceMs, RETRANSMIT_MS_MAX)
+    return this.#lostAt + sinceMs
   }
 
   /** Waits for the first arrival, due at `atMs`, or later when its bytes take longer to pass. */
@@ -230,8 +246,11 @@ class Way {
   #arrived(): void {
     if (this.isHeldUp) {
       this.#isWaiting = true
+      if (this.#host.losesPackets(this.name)) this.#lostAt ??= this.#host.world.now
       return
     }
+    this.#lostAt = undefined
+    this.#retransmitMs = RETRANSMIT_MS
     const arrival = this.#arrivals.shift()
     if (arrival === undefined) return
     this.bytes -= arrival.bytes
@@ -240,6 +259,11 @@ class Way {
     if (!this.#end.isClosed) arrival.happen()
   }
 }
+
+/** The defaults of Linux. */
+const RETRANSMIT_MS = 200
+const CONNECT_RETRANSMIT_MS = 1_000
+const RETRANSMIT_MS_MAX = 120_000
 
 class WireEnd implements Link {
   /** Whose end it is. */

@@ -72,6 +72,8 @@ export class World implements PlatformHost {
       readonly isTraced?: boolean
       readonly drawsTurns?: boolean
       readonly virtualGlobals?: boolean
+      /** Whether a link that was cut resumes only with its next TCP retransmission. Default false: at once. */
+      readonly retransmits?: boolean
       /** How long an ask may wait that nobody runs the world for, in milliseconds of real time. Default 3000. */
       readonly waitMs?: number
     } = {},
@@ -83,7 +85,7 @@ export class World implements PlatformHost {
     const clock: Clock = { monotonicMs: () => this.#now, wallMs: () => this.#now }
     this.#timers = new HeapTimers(clock, (task) => this.#asks.started(task, !this.isRunning))
     this.trace = new Trace(clock, options.isTraced ?? false)
-    this.network = new SimulatedNetwork(this)
+    this.network = new SimulatedNetwork(this, options.retransmits)
     const time = {
       clock: { ...clock, wallMs: () => Math.floor(WALL_START_MS + this.#now) },
       timers: this.#timers,

@@ -12,6 +12,7 @@ export interface Backend {
   readonly store: TestStore
   readonly record: TestRecord
   readonly messages: MessageLog
+  readonly hasArbiter: boolean
   /** Under `exploreApp`: the system of the test's probes and asks, which no crash ends. */
   readonly outside?: ActorSystem
   /** The wall clock. */
@@ -27,6 +28,8 @@ export interface Backend {
   timeoutHint(): string | undefined
   run<T>(promise: Promise<T>): Promise<T>
   partition(groups: readonly (readonly string[])[]): void
+  /** Replaces the delays of all links. A link gets the larger delay of its two nodes. */
+  delay(msByNode: ReadonlyMap<string, number>): void
   heal(): void
   stop(): Promise<void>
 }
@@ -59,6 +62,17 @@ export function machineNamed({ machines }: Backend, node: string | Pick<Machine,
   if (machine !== undefined) return machine
   const all = machines.map((each) => each.name).join(', ')
   throw new TroupeError('INVALID_SETTING', `there is no node ${name}; the nodes are ${all}`)
+}
+
+/** Throws INVALID_SETTING. `method` names the caller in the error. */
+export function namesOf(
+  backend: Backend,
+  nodes: readonly (string | Pick<Machine, 'name'>)[],
+  method: string,
+): string[] {
+  if (!Array.isArray(nodes as unknown))
+    throw new TroupeError('INVALID_SETTING', `${method} takes an array of nodes, such as ['a']`)
+  return nodes.map((node) => machineNamed(backend, node).name)
 }
 
 /** Runs the cluster until the condition holds. Resolves with false after `timeoutMs`. */

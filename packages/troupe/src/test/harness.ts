@@ -10,16 +10,23 @@ import type { TimelineEntry } from '../entity/timeline/types.ts'
 import { TroupeError } from '../errors.ts'
 import { CALL_TIMEOUT_MS, entityClient, type Transport } from '../client/handles.ts'
 import type { RunningNode } from '../node/running-node.ts'
-import { type Backend, type Machine, machineNamed, nodeStopped, waitFor } from './backend.ts'
+import {
+  type Backend,
+  type Machine,
+  machineNamed,
+  namesOf,
+  nodeStopped,
+  waitFor,
+} from './backend.ts'
 import { Deploys } from './deploy.ts'
 import { inspectActors } from './inspect-actors.ts'
 import { Routes } from './routes.ts'
 import { Settler } from './settled.ts'
 import { TestSubscriptions } from './subscription.ts'
-import type { AppHarness, AppHarnessNode } from './types.ts'
+import type { AppHarness, AppHarnessNode, ClusterHarness } from './types.ts'
 
 /** What a test sees of a backend. */
-export function harness(app: App, backend: Backend): AppHarness {
+export function harness(app: App, backend: Backend): ClusterHarness {
   const { machines, store, record } = backend
   const subscriptions = new TestSubscriptions(backend)
   const deploys = new Deploys(app, backend)
@@ -35,6 +42,8 @@ export function harness(app: App, backend: Backend): AppHarness {
     record.check()
   }
   const note = (event: string): void => record.timeline.note(backend.now(), '', event)
+  const all = machines.map(({ name }) => name)
+  const delays = new Map<string, number>()
   const nodeOf = (machine: Machine): AppHarnessNode => ({
     name: machine.name,
     client: clientOf(app, new Router(backend, subscriptions, [machine])),
@@ -81,24 +90,38 @@ export function harness(app: App, backend: Backend): AppHarness {
     nodes: nodes as unknown as AppHarness['nodes'],
     network: {
       partition(...groups) {
-        const all = machines.map(({ name }) => name)
         const names = groups.map((group) => group.map((node) => machineNamed(backend, node).name))
         if (names.length === 1) names.push(all.filter((name) => !names[0]?.includes(name)))
         backend.partition(names)
         record.hasFaults = true
         note(`network partition: ${names.map((group) => group.join(' ')).join(' | ')}`)
       },
+      delay(duration, slow = all) {
+        const ms = durationMs(duration, 'the duration of network.delay')
+        const names = namesOf(backend, slow, 'network.delay')
+        for (const name of names) delays.set(name, ms)
+        backend.delay(delays)
+        record.hasFaults = true
+        note(`network delay of ${ms} ms: ${names.join(' ')}`)
+      },
       heal() {
+        delays.clear()
         backend.heal()
         note('network healed')
       },
     },
     store: {
       fail(share = 1) {
-        store.failingShare = share
+        store.fail(share)
         record.hasFaults = true
       },
-      heal: () => void (store.failingShare = 0),
+      cutOff(cut) {
+        const names = namesOf(backend, cut, 'store.cutOff')
+        store.cutOff(names)
+        record.hasFaults = true
+        note(`cut off from the store: ${names.join(' ')}`)
+      },
+      heal: () => store.heal(),
     },
     clock: {
       now: () => backend.now(),

@@ -16,7 +16,7 @@ import { harness, startOrStop, whenAllReady } from './harness.ts'
 import { injectFaults } from './inject-faults.ts'
 import { RealBackend } from './real-time.ts'
 import { TestRecord } from './test-record.ts'
-import type { AppHarness, SimulatedApp, TestAppOptions, TestDeps } from './types.ts'
+import type { ClusterHarness, SimulatedApp, TestAppOptions, TestDeps } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
 
 export type { CollectionSample, DataSamples, StreamSample } from '../entity/data/samples.ts'
@@ -28,6 +28,7 @@ export type {
   AppFaultOptions,
   AppHarness,
   AppHarnessNode,
+  ClusterHarness,
   DeployOptions,
   HarnessNode,
   SimulatedApp,
@@ -53,7 +54,7 @@ export type {
 export async function testApp<E, Deps>(
   app: App<E, Deps>,
   given: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
-): Promise<AppHarness<E, Deps>> {
+): Promise<ClusterHarness<E, Deps>> {
   const definition = checked(app, given, { seed: true, real: true, store: true })
   const options = withLogger(definition, given)
   const { real = false, store = memoryStore() } = options
@@ -72,7 +73,7 @@ export async function testApp<E, Deps>(
         record,
       )
   await startOrStop(backend, () => real && backend.store.readDueTimes())
-  return harness(definition, backend) as AppHarness<E, Deps>
+  return harness(definition, backend) as ClusterHarness<E, Deps>
 }
 
 /** A second test app on one store continues the clock of the first, and must not repeat its call ids. */
@@ -110,7 +111,7 @@ export interface SimulateAppOptions<Deps = unknown>
 export async function simulateApp<E, Deps>(
   app: App<E, Deps>,
   given: SimulateAppOptions<NoInfer<TestDeps<E, Deps>>>,
-  scenario: (app: AppHarness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
+  scenario: (app: ClusterHarness<E, Deps> & SimulatedApp<E, Deps>) => Promise<void>,
 ): Promise<void> {
   const definition = checked(app, given, {
     name: true,
@@ -133,7 +134,7 @@ export async function simulateApp<E, Deps>(
     let rounds = 0
     try {
       await scenario({
-        ...(harness(definition, backend) as AppHarness<E, Deps>),
+        ...(harness(definition, backend) as ClusterHarness<E, Deps>),
         seed: simulation.seed,
         random: simulation.random('scenario'),
         workload: simulation.workload,
@@ -183,7 +184,7 @@ export async function simulateApp<E, Deps>(
 export async function exploreApp<E, Deps>(
   app: App<E, Deps>,
   given: ExploreAppOptions<NoInfer<TestDeps<E, Deps>>>,
-  scenario: (t: AppHarness<E, Deps>) => Promise<void>,
+  scenario: (t: ClusterHarness<E, Deps>) => Promise<void>,
 ): Promise<{ readonly runs: number }> {
   const names = {
     seed: true,
@@ -224,6 +225,7 @@ function checked(app: unknown, options: TestAppOptions, names: object): App {
     options,
     {
       nodes: true,
+      arbiter: true,
       deps: true,
       logger: true,
       cluster: true,
@@ -233,7 +235,12 @@ function checked(app: unknown, options: TestAppOptions, names: object): App {
     },
     TroupeError,
   )
-  const { nodes = 3, strict } = options
+  const { nodes = 3, strict, arbiter = false } = options
+  if (typeof arbiter !== 'boolean')
+    throw new TroupeError(
+      'INVALID_SETTING',
+      `arbiter must be true or false, got ${JSON.stringify(arbiter)}`,
+    )
   if (typeof strict === 'string' && strict !== 'all')
     globalThis.console.warn(`strict: ${JSON.stringify(strict)} has no effect; use true or 'all'`)
   if (Number.isInteger(nodes) && nodes >= 1 && nodes <= 26) return app

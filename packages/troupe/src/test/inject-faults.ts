@@ -1,4 +1,4 @@
-import { faults, type Simulation } from '@troupe/testkit/simulator'
+import { type FaultPlan, faults, type Simulation } from '@troupe/testkit/simulator'
 import type { Backend } from './backend.ts'
 import { whenAllReady } from './harness.ts'
 import type { AppFaultOptions } from './types.ts'
@@ -22,12 +22,22 @@ export async function injectFaults(
     share: [0.1, 0.3, 1][random.below(3)] as number,
     stallMsMax: STALL_MS_MAX[stalls.below(3)] as number,
   }))
+  const cuts =
+    store && backend.hasArbiter
+      ? simulation.workload(`store cuts ${round}`, drawStoreCuts(simulation, plan, round))
+      : []
   await Promise.all([
     faults.play(simulation, plan),
+    ...cuts.map(async (cut) => {
+      await clock.advance(cut.atMs)
+      const end = backend.store.cutOff(cut.nodes)
+      await clock.advance(cut.forMs)
+      end()
+    }),
     ...simulation.workload(`store faults ${round}`, outages).map(async (outage) => {
       const { atMs, forMs, share, stallMsMax } = outage
       await clock.advance(atMs)
-      backend.store.failingShare = share
+      backend.store.fail(share)
       if (stallMsMax > 0) backend.store.stall = () => clock.advance(stalls.below(stallMsMax))
       await clock.advance(forMs)
       backend.store.failingShare = 0
@@ -37,6 +47,24 @@ export async function injectFaults(
   await backend.store.drained()
   await clock.until(() => cluster.isFormed(), '5m', 'a cluster of all nodes')
   await whenAllReady(backend)
+}
+
+interface StoreCut {
+  readonly atMs: number
+  readonly forMs: number
+  readonly nodes: readonly string[]
+}
+
+/** One node loses only the store. In every second partition, one side also loses it. */
+function drawStoreCuts(simulation: Simulation, plan: FaultPlan, round: number): StoreCut[] {
+  const random = simulation.random(`store cuts ${round}`)
+  const pick = <T>(items: readonly T[]): T => items[random.below(items.length)] as T
+  const half = (): number => Math.floor((random.next() / 2) * plan.durationMs)
+  const cuts: StoreCut[] = [{ atMs: half(), forMs: half(), nodes: [pick(simulation.nodes).name] }]
+  for (const fault of plan.faults)
+    if (fault.type === 'Partition' && random.below(2) === 0)
+      cuts.push({ atMs: fault.atMs, forMs: fault.forMs, nodes: pick(fault.groups) })
+  return cuts
 }
 
 /** None, within the 10 s for which a node waits for the store, and beyond. */

@@ -4,6 +4,7 @@ import { Cluster, localClusterSettings } from '@troupe/cluster'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore } from '@troupe/testkit'
 import { MessageLog } from '@troupe/testkit/cluster'
+import { MemoryRoster } from '@troupe/testkit/spi'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { App } from '../api/app.ts'
 import { portableCluster } from '../api/settings.ts'
@@ -11,6 +12,7 @@ import { TroupeError } from '../errors.ts'
 import { CuttableNetwork } from '../launcher/cuttable-network.ts'
 import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
 import { type Backend, type Machine, nodeStopped, type Release } from './backend.ts'
+import { SlotKeys } from './slot-keys.ts'
 import type { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
@@ -25,6 +27,10 @@ export class RealBackend implements Backend {
   starting: Promise<unknown> = Promise.resolve()
   isStopped = false
   readonly stallMsMax = 60_000
+  readonly hasArbiter: boolean
+  readonly roster: MemoryRoster = new MemoryRoster()
+  readonly slots: SlotKeys = new SlotKeys()
+  #delays: ReadonlyMap<string, number> = new Map()
   #offsetMs = 0
   #partitions: (readonly (readonly string[])[])[] = []
 
@@ -32,7 +38,8 @@ export class RealBackend implements Backend {
     this.record = record
     record.watch(this.messages)
     this.options = options
-    this.store = new TestStore(opened, nodePlatform().random)
+    this.hasArbiter = options.arbiter === true
+    this.store = new TestStore(opened, nodePlatform().random, this.roster)
     this.machines = Array.from(
       { length: options.nodes ?? 3 },
       (_, i) => new RealMachine(String.fromCharCode(97 + i), this, { app, deps: options.deps }),
@@ -67,15 +74,29 @@ export class RealBackend implements Backend {
 
   partition(groups: readonly (readonly string[])[]): void {
     this.#partitions.push(groups)
-    for (const machine of this.machines) machine.applyPartitions()
+    for (const machine of this.machines) machine.applyFaults()
+  }
+
+  delay(msByNode: ReadonlyMap<string, number>): void {
+    this.#delays = msByNode
+    for (const machine of this.machines) machine.applyFaults()
   }
 
   heal(): void {
     this.#partitions = []
+    this.delay(new Map())
+  }
+
+  delayMs(from: string, port: number): number {
+    return Math.max(this.#delays.get(from) ?? 0, this.#delays.get(this.#nameAt(port)) ?? 0)
+  }
+
+  #nameAt(port: number): string {
+    return this.machines.find((machine) => machine.port === port)?.name ?? ''
   }
 
   isCut(from: string, port: number): boolean {
-    const to = this.machines.find((machine) => machine.port === port)?.name ?? ''
+    const to = this.#nameAt(port)
     return this.#partitions.some((groups) => {
       const [a, b] = [from, to].map((name) => groups.find((group) => group.includes(name)))
       return a !== undefined && b !== undefined && a !== b
@@ -128,9 +149,10 @@ class RealMachine implements Machine {
     const { node } = this
     if (node === undefined || this.#incarnation === undefined) return
     this.#incarnation.hasCrashed = true
-    this.applyPartitions()
+    this.applyFaults()
     this.#down()
     void node.system.coordinatedShutdown.run('crashed by the test', 'cluster-shutdown')
+    if (this.#backend.hasArbiter) return
     // As under `troupe dev`, the others need not wait for their failure detectors.
     for (const other of this.#backend.machines) {
       other.node?.cluster.down(node.cluster.self.address, { hasStopped: true })
@@ -149,11 +171,12 @@ class RealMachine implements Machine {
     await this.start()
   }
 
-  applyPartitions(): void {
+  applyFaults(): void {
     const incarnation = this.#incarnation
     incarnation?.network.cut(
       (port) => incarnation.hasCrashed || this.#backend.isCut(this.name, port),
     )
+    incarnation?.network.delay((port) => this.#backend.delayMs(this.name, port))
   }
 
   async #launch(): Promise<void> {
@@ -167,7 +190,7 @@ class RealMachine implements Machine {
     await this.ended
     if (backend.isStopped) return
     const incarnation = (this.#incarnation = { network: new CuttableNetwork(), hasCrashed: false })
-    this.applyPartitions()
+    this.applyFaults()
     const clock = { monotonicMs: () => performance.now(), wallMs: () => backend.now() }
     const system = ActorSystem.create(Behaviors.empty, app.name, {
       platform: { ...nodePlatform(), clock, network: incarnation.network },
@@ -189,23 +212,26 @@ class RealMachine implements Machine {
     })
     try {
       const seeds = backend.machines.flatMap(({ node }) => node?.cluster.self.address ?? [])
-      const cluster = await Cluster.start(system, {
-        ...localClusterSettings(),
-        ...LINK_SETTINGS,
-        ...portableCluster(app.settings),
-        ...settings,
-        seeds,
-      })
-      backend.messages.nodeNames.set(cluster.self.address, name)
-      this.port = Number(cluster.self.address.split(':').at(-1))
       const travel = async (): Promise<void> => {
         if (incarnation.hasCrashed) throw nodeStopped(this)
       }
+      const cluster = await Cluster.start(system, {
+        ...(backend.hasArbiter
+          ? { arbiter: backend.roster.arbiterOf(name, travel) }
+          : localClusterSettings()),
+        ...LINK_SETTINGS,
+        ...portableCluster(app.settings),
+        ...settings,
+        seeds: backend.hasArbiter ? [] : seeds,
+      })
+      backend.messages.nodeNames.set(cluster.self.address, name)
+      this.port = Number(cluster.self.address.split(':').at(-1))
+      const keys = backend.hasArbiter ? backend.slots.storeOf(cluster, travel) : this.#keyStore
       backend.record.follow(this, system, () => backend.now())
       this.node = await RunningNode.start(app, cluster, {
         name,
-        store: backend.store.viewOf(travel),
-        keyStore: backend.store.keysOf(this.#keyStore, travel),
+        store: backend.store.viewOf(travel, name),
+        keyStore: backend.store.keysOf(keys, travel, name),
         ...release,
         sharding,
         timeline: backend.record,

@@ -8,7 +8,14 @@ import type {
   WriteOutcome,
 } from '@troupe/persistence'
 import type { DurableStore } from '@troupe/replicator'
+import type { MemoryRoster } from '@troupe/testkit/spi'
 import { withMethods } from '../store/open-store.ts'
+
+interface Cut {
+  readonly nodes: readonly string[]
+  readonly ended: Promise<void>
+  readonly end: () => void
+}
 
 /** The store that the nodes of a test share. It injects faults and tracks when work falls due. */
 export class TestStore {
@@ -21,16 +28,42 @@ export class TestStore {
   readonly changed: Set<string> = new Set()
   /** The last state of each entity, if the store cannot `peek`. */
   readonly #states = new Map<string, Stored | undefined>()
+  readonly #cuts = new Set<Cut>()
   writes = 0
   failingShare = 0
   /** While set, half of the failing calls stall for as long as this takes. It must outlast the caller's node. */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined
+  /** Called when `fail` or `cutOff` begins a fault. */
+  onFault: (() => void) | undefined
 
-  /** `store` is open. */
-  constructor(store: PersistenceStore, random: Random) {
+  /** `store` is open. `roster` fails with it. */
+  constructor(store: PersistenceStore, random: Random, roster?: MemoryRoster) {
     this.#store = store
     this.#random = random
+    if (roster !== undefined)
+      roster.serve = (node, act, travel) =>
+        this.#reach(node, travel, () => this.#unreliably(act, travel))
+  }
+
+  fail(share: number): void {
+    this.failingShare = share
+    this.onFault?.()
+  }
+
+  /** The requests of these nodes wait until the result or `heal` is called. */
+  cutOff(nodes: readonly string[]): () => void {
+    let resolve!: () => void
+    const ended = new Promise<void>((each) => (resolve = each))
+    const cut: Cut = { nodes, ended, end: () => (this.#cuts.delete(cut), resolve()) }
+    this.#cuts.add(cut)
+    this.onFault?.()
+    return cut.end
+  }
+
+  heal(): void {
+    this.failingShare = 0
+    for (const { end } of this.#cuts) end()
   }
 
   /** Finds the work that was pending before the test. */
@@ -57,10 +90,10 @@ export class TestStore {
   }
 
   /** The view of one node. `travel` precedes each load and write and its reply; it does not resolve after a crash. */
-  viewOf(travel: () => Promise<void>): PersistenceStore {
+  viewOf(travel: () => Promise<void>, node = ''): PersistenceStore {
     const store = this.#store
     const read = <T>(act: () => Promise<T>): Promise<T> =>
-      this.#fails() ? this.#failure(travel) : act()
+      this.#reach(node, travel, () => (this.#fails() ? this.#failure(travel) : act()))
     const remote = async <T>(act: () => Promise<T>): Promise<T> => {
       await travel()
       try {
@@ -75,7 +108,7 @@ export class TestStore {
     return withMethods(store, {
       close: async () => {},
       load: (...args) => remote(() => read(() => store.load(...args))),
-      write: (write) => remote(() => this.#write(write, travel)),
+      write: (write) => remote(() => this.#reach(node, travel, () => this.#write(write, travel))),
       events: (id, after, limit) => read(() => store.events(id, after, limit)),
       ids: (query) => read(() => store.ids(query)),
       ...(due && { due: (query) => read(() => due(query)) }),
@@ -100,14 +133,12 @@ export class TestStore {
   }
 
   /** One node's durable keys. They fail with the entities, as they do in one database. */
-  keysOf(keys: DurableStore, travel: () => Promise<void>): DurableStore {
+  keysOf(keys: DurableStore, travel: () => Promise<void>, node = ''): DurableStore {
     return {
-      load: () => (this.#fails() ? this.#failure(travel) : keys.load()),
-      write: (changes) => {
-        if (!this.#fails()) return keys.write(changes)
-        if (this.#random.below(2) === 0) return this.#failure(travel)
-        return keys.write(changes).then(() => this.#failure(travel))
-      },
+      load: () =>
+        this.#reach(node, travel, () => (this.#fails() ? this.#failure(travel) : keys.load())),
+      write: (changes) =>
+        this.#reach(node, travel, () => this.#unreliably(() => keys.write(changes), travel)),
       close: () => keys.close(),
     }
   }
@@ -119,6 +150,20 @@ export class TestStore {
 
   close(): Promise<void> {
     return this.#store.close()
+  }
+
+  /** Runs `act` when `node` is not cut off: at once, or after the cut if the process still runs. */
+  #reach<T>(node: string, travel: () => Promise<void>, act: () => Promise<T>): Promise<T> {
+    for (const { nodes, ended } of this.#cuts)
+      if (nodes.includes(node)) return ended.then(travel).then(() => this.#reach(node, travel, act))
+    return act()
+  }
+
+  /** Half of the failing requests take effect nonetheless. */
+  #unreliably<T>(act: () => Promise<T>, travel: () => Promise<void>): Promise<T> {
+    if (!this.#fails()) return act()
+    if (this.#random.below(2) === 0) return this.#failure(travel)
+    return act().then(() => this.#failure(travel))
   }
 
   async #write(write: Write, travel: () => Promise<void>): Promise<WriteOutcome> {

@@ -20,6 +20,11 @@ export interface TestAppOptions<Deps = unknown> {
   readonly seed?: number
   /** Uses real time and sockets, so that methods can do I/O. Default false. */
   readonly real?: boolean
+  /**
+   * The store decides who survives a partition, as under `troupe start`, and its faults also hit the roster. Default
+   * false: the nodes decide by downing.
+   */
+  readonly arbiter?: boolean
   /** Dependencies to use in place of the app's factories. All nodes share them. */
   readonly deps?: Partial<Deps>
   /** A store object, or with `real` also a folder or PostgreSQL URL. Default: a new store in memory. */
@@ -115,7 +120,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
   readonly network: {
     /**
      * Cuts the links between groups of nodes or node names, until `heal`. A single group is cut from the rest. If
-     * the partition lasts, the minority is downed.
+     * the partition lasts, one side ends, normally the smaller one.
      *
      * @example
      * ```ts
@@ -123,7 +128,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
      * ```
      */
     partition(...groups: readonly (readonly (string | TestNode)[])[]): void
-    /** Ends all partitions. */
+    /** Ends all partitions and delays. */
     heal(): void
   }
   /** Store faults. */
@@ -133,7 +138,7 @@ export interface TestApp<E = unknown, Deps = unknown> extends AsyncDisposable {
      * writes are stored nonetheless.
      */
     fail(share?: number): void
-    /** Ends the failures. */
+    /** Ends all faults of the store. */
     heal(): void
   }
   /** The time that entities see. */
@@ -195,7 +200,7 @@ export interface TestHarness<E = unknown, Deps = unknown> extends TestApp<E, Dep
   readonly errors: Error[]
 }
 
-/** What `testApp` returns, and what a scenario gets. */
+/** Most of `ClusterHarness`, which has more members, so that objects written to this type stay valid. */
 export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, Deps> {
   /** All nodes, including those that are down. */
   readonly nodes: readonly AppHarnessNode<E, Deps>[] &
@@ -220,6 +225,27 @@ export interface AppHarness<E = unknown, Deps = unknown> extends TestHarness<E, 
   }
 }
 
+/** What `testApp` returns, and what a scenario gets. */
+export interface ClusterHarness<E = unknown, Deps = unknown> extends AppHarness<E, Deps> {
+  /** Network faults. */
+  readonly network: TestApp['network'] & {
+    /**
+     * Delays what these nodes (default: all) send to and receive from other nodes, until `heal`.
+     *
+     * @example
+     * ```ts
+     * t.network.delay('40ms', ['a']) // a round trip from a takes 80 ms
+     * ```
+     */
+    delay(duration: Duration, nodes?: readonly (string | TestNode)[]): void
+  }
+  /** Store faults. */
+  readonly store: TestApp['store'] & {
+    /** These nodes get no reply from the store, until `heal`. With `arbiter: true`, the others evict them. */
+    cutOff(nodes: readonly (string | TestNode)[]): void
+  }
+}
+
 /** An app in one seed of `simulateApp`. */
 export interface SimulatedApp<E = unknown, Deps = unknown> extends TestApp<E, Deps> {
   /** The seed of this run. */
@@ -234,6 +260,6 @@ export interface SimulatedApp<E = unknown, Deps = unknown> extends TestApp<E, De
 
 /** Which faults `SimulatedApp.faults` injects. */
 export interface AppFaultOptions extends Omit<FaultOptions, 'nodes' | 'healsCoreOnly'> {
-  /** Whether the store fails too: calls are refused or hang, and failed writes may land late. Default true. */
+  /** Whether the store fails too: calls are refused or hang, failed writes may land late, and with `arbiter: true` nodes are cut off from it. Default true. */
   readonly store?: boolean
 }

@@ -1,12 +1,15 @@
+import { timerTask } from '@troupe/actor/spi'
 import type { PersistenceStore } from '@troupe/persistence'
 import { MemoryStore, TestKitError } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster, TestClusterOptions } from '@troupe/testkit/cluster'
+import { rosters } from '@troupe/testkit/spi'
 import type { App } from '../api/app.ts'
 import { portableCluster } from '../api/settings.ts'
 import { LINK_SETTINGS, RunningNode } from '../node/running-node.ts'
 import { POLL_MS } from '../entity/work/scheduler.ts'
 import { Timers } from '../timers.ts'
 import type { Backend, Machine, Release } from './backend.ts'
+import { SlotKeys } from './slot-keys.ts'
 import { TestRecord } from './test-record.ts'
 import { TestStore } from './test-store.ts'
 import type { TestAppOptions } from './types.ts'
@@ -15,11 +18,12 @@ import type { TestAppOptions } from './types.ts'
 const deployed = new WeakMap<SimulatedNode, Release>()
 
 export function clusterOptions(
-  { nodes = 3, cluster, logger }: TestAppOptions,
+  { nodes = 3, arbiter, cluster, logger }: TestAppOptions,
   app?: App,
 ): TestClusterOptions {
   return {
     nodes,
+    arbiter,
     virtualGlobals: true,
     settings: (node) => ({
       ...LINK_SETTINGS,
@@ -40,7 +44,18 @@ export async function virtualBackend(
 ): Promise<Backend> {
   const { world, network } = cluster
   const random = cluster.random('store')
-  const store = new TestStore(opened, random)
+  const roster = rosters.get(world)
+  const store = new TestStore(opened, random, roster)
+  const slots = roster && new SlotKeys()
+  // Skipped time does not count toward a node lease, so none is skipped until a fault of the store has had its effect.
+  if (roster !== undefined)
+    store.onFault = () => {
+      for (const node of cluster.nodes.filter(({ isRunning }) => isRunning))
+        node.system.platform.timers.start(
+          timerTask(() => {}, 'Forbid'),
+          60_000,
+        )
+    }
   const origin = cluster.nodes[0].wall.at(world.now) - world.now
   const now = (): number => Math.floor(origin + world.now)
   world.messages.now = now
@@ -63,13 +78,13 @@ export async function virtualBackend(
     const timers = new Timers(system)
     const travel = (): Promise<void> =>
       timers.sleep(store.failingShare > 0 ? random.below(50) : 0.5)
-    const keyStore = store.keysOf(new MemoryStore(disk), travel)
+    const keys = slots?.storeOf(node.cluster, travel) ?? new MemoryStore(disk)
     const options = {
       ...releaseOf(node),
       name,
       sharding,
-      store: store.viewOf(travel),
-      keyStore,
+      store: store.viewOf(travel, name),
+      keyStore: store.keysOf(keys, travel, name),
       timeline: record,
       // Fixed, so that a seed gives the same run on every machine.
       resources: { heapBytes: 2 ** 31, heapUsed: () => 0 },
@@ -111,6 +126,7 @@ export async function virtualBackend(
     store,
     record: record ?? new TestRecord({}, new Set()),
     messages: world.messages,
+    hasArbiter: roster !== undefined,
     now,
     sleep: (ms) => cluster.clock.advance(ms),
     skip: (ms) => (ms <= 60_000 ? cluster.clock.advance(ms) : cluster.fastForward(ms)),
@@ -121,6 +137,13 @@ export async function virtualBackend(
       `Virtual time may have run ahead of ${world.unawaitedWork}; stub it, or pass { real: true } to testApp`,
     run: (promise) => cluster.run(promise),
     partition: (groups) => void network.partition(...groups),
+    delay(msByNode) {
+      for (const [i, a] of cluster.nodes.entries())
+        for (const b of cluster.nodes.slice(i + 1)) {
+          const ms = Math.max(msByNode.get(a.name) ?? 0, msByNode.get(b.name) ?? 0)
+          network.delay({ minMs: ms + 0.5, meanExtraMs: 0.5 }, a, b)
+        }
+    },
     heal: () => network.heal(),
     async stop() {
       cluster.stop()
