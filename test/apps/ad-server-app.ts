@@ -14,7 +14,14 @@ const START_MS = Date.UTC(2026, 0, 1)
 /** The whole app on three simulated nodes, with its routes but without sockets. */
 export async function startAds(
   catalog: CatalogData,
-  { speed = 1, isPaced = false, seed = 1, candidatesMax = 50, stableAfterMs = 3_000 } = {},
+  {
+    speed = 1,
+    isPaced = false,
+    seed = 1,
+    candidatesMax = 50,
+    stableAfterMs = 3_000,
+    arbiter = false,
+  } = {},
 ) {
   const settings = {
     candidatesMax,
@@ -24,7 +31,8 @@ export async function startAds(
   const cluster = await testApp(app, {
     seed,
     deps: { settings },
-    cluster: { ...localClusterSettings(), stableAfterMs },
+    arbiter,
+    cluster: arbiter ? {} : { ...localClusterSettings(), stableAfterMs },
   })
   onTestFinished(() => cluster.stop())
   const node = (i = 0) => cluster.nodes[i as 0].deps.ads

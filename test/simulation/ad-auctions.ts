@@ -3,6 +3,7 @@ import type { CatalogData } from '../../apps/ad-server/src/admin/catalog/catalog
 import { SeededRandom } from '../../apps/ad-server/src/serving/sampling/random.ts'
 import { startAds } from '../apps/ad-server-app.ts'
 import { campaignOf, manySites } from '../apps/ad-server-cluster.ts'
+import { arbiter } from './seeds.ts'
 
 const CAMPAIGNS = ['shoes', 'hats', 'tea']
 /** The first site needs two turns for an auction. */
@@ -30,7 +31,7 @@ export async function indexFollowsCatalog(seed: number) {
   const random = new SeededRandom(seed)
   const pick = <T>(items: readonly T[]) => items[random.below(items.length)] as T
   const catalog = manySites(PAGES, ...CAMPAIGNS.map((name) => campaignOf(name)))
-  const { cluster, node, admin, wait } = await startAds(catalog, { seed })
+  const { cluster, node, admin, wait } = await startAds(catalog, { seed, arbiter: arbiter(seed) })
   // An edit may be refused or unconfirmed. The stored catalog is what counts.
   const edit = (route: string, input?: unknown, through: number = pick(NODES)) =>
     admin(route, input, through)

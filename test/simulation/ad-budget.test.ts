@@ -6,27 +6,27 @@ import {
   budgetHoldsThroughIsolation,
   budgetHoldsWhateverClocksSay,
 } from './ad-budget.ts'
-import { seeds } from './seeds.ts'
+import { arbiter, seeds } from './seeds.ts'
 
-// Nobody is downed here: members change by crashes and restarts only, so there is always a majority.
+// Without the arbiter no node is downed here: members change by crashes and restarts only, so there is always a majority.
 const STABLE = { nodes: 3, settings: { stableAfterMs: 3_600_000 } }
 const DOWNING = { nodes: 3, settings: localClusterSettings() }
 
 simulation(
   'a budget is never overspent, whatever breaks',
-  { ...STABLE, seeds: seeds(100) },
+  { ...STABLE, arbiter, seeds: seeds(100) },
   (world) => budgetHolds(world),
 )
 
 simulation(
   'a budget is never overspent while two owners believe in it',
-  { ...DOWNING, seeds: seeds(30) },
+  { ...DOWNING, arbiter, seeds: seeds(30) },
   (world) => budgetHoldsThroughIsolation(world),
 )
 
 simulation(
   'a budget is never overspent, whatever clocks say',
-  { ...STABLE, seeds: seeds(30) },
+  { ...STABLE, arbiter, seeds: seeds(30) },
   (world) => budgetHoldsWhateverClocksSay(world),
 )
 

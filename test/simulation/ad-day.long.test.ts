@@ -7,7 +7,11 @@ import { startAds } from '../apps/ad-server-app.ts'
 it('over a day with crashes, each campaign is charged what was shown, reports that, delivers 95 % and lasts until 23:00', async () => {
   const [speed, rate] = [240, 100]
   const { scenario, traffic } = builtInDrive({ slotsPerDay: rate * 3 * (86_400 / speed) })
-  const { admin, cluster, node, wait } = await startAds(scenario, { speed, isPaced: true })
+  const { admin, cluster, node, wait } = await startAds(scenario, {
+    speed,
+    isPaced: true,
+    arbiter: true,
+  })
   const random = new SeededRandom(1)
   const served: { server: unknown; at: number; id: string; spentMicros: number }[] = []
   const beforeCrashes: typeof served = []

@@ -1,10 +1,11 @@
 import { it } from 'vitest'
 import { seedsOf } from '../../packages/testkit/src/simulation/seeds.ts'
 import { adsOutlastOutage, reportEqualsCharges } from './ad-outage.ts'
+import { seeds as countOf } from './seeds.ts'
 
 const seeds = (count: number) => [...seedsOf(process.env, count).seeds]
 
-it.each(seeds(1))(
+it.each(seeds(countOf(2)))(
   'ads are served through five minutes without the store, seed %i',
   adsOutlastOutage,
 )

@@ -2,12 +2,14 @@ import { expect } from 'vitest'
 import { SeededRandom } from '../../apps/ad-server/src/serving/sampling/random.ts'
 import { startAds } from '../apps/ad-server-app.ts'
 import { campaignOf, creativeOf, scenarioOf } from '../apps/ad-server-cluster.ts'
+import { arbiter } from './seeds.ts'
 
 /** Traffic on three nodes that books what each creative was paid. */
-async function traffic(seed: number, dailyBudgetMicros: number) {
+async function traffic(seed: number, dailyBudgetMicros: number, hasArbiter = arbiter(seed)) {
   const creatives = Array.from({ length: 40 }, (_, i) => creativeOf(`c${i}`))
   const ads = await startAds(scenarioOf(campaignOf('shoes', { dailyBudgetMicros, creatives })), {
     seed,
+    arbiter: hasArbiter,
   })
   const paid = new Map<string, number>()
   /** Each running node gets `perSecond` requests. Resolves with the share that got an ad. */
@@ -41,9 +43,9 @@ async function traffic(seed: number, dailyBudgetMicros: number) {
   return { ...ads, run, check }
 }
 
-/** The rate is 7 times what the smallest reserve pays for. */
+/** The rate is 7 times what the smallest reserve pays for. Odd seeds run on the arbiter. */
 export async function adsOutlastOutage(seed: number) {
-  const { cluster, run, check } = await traffic(seed, 1e9)
+  const { cluster, run, check } = await traffic(seed, 1e9, seed % 2 === 1)
   await run(20 + new SeededRandom(seed).below(130), 25)
   cluster.store.fail()
   expect(await run(300, 25)).toBe(1)

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { defineApp, entity, UserError } from 'troupe'
-import { type SimulateAppOptions, simulateApp } from 'troupe/test'
+import type { SimulateAppOptions } from 'troupe/test'
+import { simulateBoth } from './simulate-both.ts'
 
 const account = entity('account', {
   state: {
@@ -31,7 +32,7 @@ const sorted = (ids: number[]) => ids.toSorted((a, b) => a - b)
 /** Transfers through the outbox under crashes, partitions, pauses and store faults. Counts the outcomes. */
 export async function simulateBank(options: SimulateAppOptions) {
   const counts = { confirmed: 0, refused: 0, unknown: 0 }
-  await simulateApp(defineApp({ name: 'bank', entities: { account } }), options, async (bank) => {
+  await simulateBoth(defineApp({ name: 'bank', entities: { account } }), options, async (bank) => {
     const { random } = bank
     const drawn = Array.from({ length: 60 }, (_, id) => ({
       id,

@@ -40,10 +40,11 @@ import {
   QUIET_BOXES,
   Workload,
 } from './app-data-workload.ts'
+import { arbiter } from './seeds.ts'
 
 const STORM_MS = 30_000
 /** So that several failovers fit into the storm. */
-const QUICK_FAILOVER = { acceptablePauseMs: 1_500, stableAfterMs: 2_000, stallLimitMs: 1_500 }
+const QUICK_FAILOVER = { acceptablePauseMs: 2_000, stableAfterMs: 2_000, stallLimitMs: 1_500 }
 /** Long enough for the other nodes to replace a paused one, and too short for its tasks to renew their lease. */
 const FREEZE_MS = 11_000
 
@@ -55,6 +56,7 @@ export async function simulateData(options: PlayOptions): Promise<Record<string,
     'app-data',
     {
       ...clusterOptions({}),
+      arbiter,
       settings: (node) => ({
         ...LINK_SETTINGS,
         ...QUICK_FAILOVER,

@@ -1,8 +1,9 @@
 /** Four releases of one app are deployed and rolled back under faults, while clients change and find its entities. */
 import { defineApp, entity, type Self } from 'troupe'
-import { type SimulateAppOptions, simulateApp } from 'troupe/test'
+import type { SimulateAppOptions } from 'troupe/test'
 import { expect } from 'vitest'
 import { complaints } from '../troupe/app/watched-store.ts'
+import { simulateBoth } from './simulate-both.ts'
 
 interface Board {
   owner: string
@@ -86,7 +87,7 @@ export async function simulateDeploys(options: SimulateAppOptions) {
   const count = (situation: string) => void (reached[situation] = (reached[situation] ?? 0) + 1)
   const releases = [1, 2, 3, 4].map(releaseOf)
   const name = 'loses no confirmed change in deploys and rollbacks, and find agrees with the states'
-  await simulateApp(releases[0]!, { name, logger: complaints().logger, ...options }, async (t) => {
+  await simulateBoth(releases[0]!, { name, logger: complaints().logger, ...options }, async (t) => {
     const { random } = t
     /** By entity, then by operation: the release that has confirmed it, or undefined while it is in doubt. */
     const model = new Map(IDS.map((id) => [id, new Map<number, number | undefined>()]))

@@ -28,10 +28,11 @@ import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/v
 import { Checks, type Client, type Reading, type Rooms } from './app-live-clients.ts'
 import { History, roomOf, ROOMS, type Step, USERS } from './app-live-history.ts'
 import { Device } from './app-live-sockets.ts'
+import { arbiter } from './seeds.ts'
 
 const STORM_MS = 15_000
 /** So that several failovers fit into the storm. */
-const QUICK_FAILOVER = { acceptablePauseMs: 1_500, stableAfterMs: 2_000, stallLimitMs: 1_500 }
+const QUICK_FAILOVER = { acceptablePauseMs: 2_000, stableAfterMs: 2_000, stallLimitMs: 1_500 }
 /** Long enough for the other nodes to replace a paused one. */
 const FREEZE_MS = 11_000
 
@@ -56,7 +57,7 @@ export async function simulateLive(options: PlayOptions): Promise<Record<string,
   try {
     await checkSimulation(
       'app-live',
-      { ...clusterOptions({}), settings, virtualTimeMax: '1h', ...options },
+      { ...clusterOptions({}), arbiter, settings, virtualTimeMax: '1h', ...options },
       (simulation) => (run = new Run(simulation, reached)).play(),
     )
   } finally {

@@ -9,6 +9,7 @@ import { whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { Device } from './app-live-sockets.ts'
+import { arbiter } from './seeds.ts'
 
 const STORM_MS = 25_000
 const TILLS = Array.from({ length: 12 }, (_, i) => `${i}`)
@@ -66,7 +67,7 @@ const app = defineApp({
 export async function simulateOverload(options: PlayOptions): Promise<Record<string, number>> {
   const reached: Record<string, number> = {}
   const count = (name: string, times = 1) => void (reached[name] = (reached[name] ?? 0) + times)
-  const world = { ...clusterOptions({}), virtualTimeMax: '1h' as const, ...options }
+  const world = { ...clusterOptions({}), arbiter, virtualTimeMax: '1h' as const, ...options }
   await checkSimulation('app-overload', world, (simulation) => run(simulation, count))
   return reached
 }

@@ -11,6 +11,7 @@ import { whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { Device } from './app-live-sockets.ts'
+import { arbiter } from './seeds.ts'
 
 const STORM_MS = 20_000
 const till = entity('till', {
@@ -88,7 +89,11 @@ async function run(simulation: Simulation) {
 }
 
 const simulate = (options: PlayOptions) =>
-  checkSimulation('app-services', { ...clusterOptions({}), virtualTimeMax: '1h', ...options }, run)
+  checkSimulation(
+    'app-services',
+    { ...clusterOptions({}), arbiter, virtualTimeMax: '1h', ...options },
+    run,
+  )
 
 afterEach(() => void vi.restoreAllMocks())
 

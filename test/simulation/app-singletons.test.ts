@@ -1,9 +1,9 @@
 import { actor, type App, defineApp, type NodeContext, refOf } from 'troupe'
 import { type ActorRef, Behaviors, request } from 'troupe/actor'
 import { ClusterSingleton } from 'troupe/cluster'
-import { simulateApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import { seeds } from './seeds.ts'
+import { simulateBoth } from './simulate-both.ts'
 
 type Command = { type: 'Tick' } | { type: 'Where'; replyTo: ActorRef<string> }
 let instances = 0
@@ -34,7 +34,7 @@ const byHand = defineApp({
 })
 
 it('never runs a singleton twice while releases add and remove it under faults', async () => {
-  await simulateApp(without, { name: 'app singletons', nodes: 4, seeds: seeds(20) }, async (t) => {
+  await simulateBoth(without, { name: 'app singletons', nodes: 4, seeds: seeds(20) }, async (t) => {
     overlaps = []
     const releases: App<object>[] = [without, declared, declared, byHand]
     const faults = t.faults({ duration: '90s', store: false })

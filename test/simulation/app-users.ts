@@ -11,6 +11,7 @@ import { whenAllReady } from '../../packages/troupe/src/test/harness.ts'
 import { injectFaults } from '../../packages/troupe/src/test/inject-faults.ts'
 import { clusterOptions, virtualBackend } from '../../packages/troupe/src/test/virtual-backend.ts'
 import { Device } from './app-live-sockets.ts'
+import { arbiter } from './seeds.ts'
 
 interface Order {
   readonly op: number
@@ -92,7 +93,7 @@ export async function simulateUsers(options: PlayOptions): Promise<Record<string
   const count = (situation: string) => void (reached[situation] = (reached[situation] ?? 0) + 1)
   await checkSimulation(
     'app-users',
-    { ...clusterOptions({}), virtualTimeMax: '1h', ...options },
+    { ...clusterOptions({}), arbiter, virtualTimeMax: '1h', ...options },
     (simulation) => play(simulation, count),
   )
   return reached

@@ -29,6 +29,7 @@ import {
   releaseOf,
 } from './app-work-entities.ts'
 import { Operator } from './app-work-repairs.ts'
+import { arbiter } from './seeds.ts'
 
 const LEDGERS = ['0', '1', '2']
 const STORM_MS = 60_000
@@ -45,6 +46,7 @@ export async function simulateWork(options: PlayOptions): Promise<Record<string,
     'app-work',
     {
       ...clusterOptions({}),
+      arbiter,
       settings: (node) => ({
         ...LINK_SETTINGS,
         disabledFeatures: withoutRows.has(node) ? ['FrameMac', 'EntityRows'] : ['FrameMac'],

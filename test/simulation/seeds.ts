@@ -2,3 +2,8 @@
 export function seeds(full: number): number {
   return process.env['TROUPE_FEWER_SEEDS'] === '1' ? Math.ceil(full / 4) : full
 }
+
+/** Half of the seeds run on the arbiter: 2, 3, 6, 7 and so on, so that odd and even seeds each meet both mechanisms. */
+export function arbiter(seed: number): boolean {
+  return seed % 4 >= 2
+}

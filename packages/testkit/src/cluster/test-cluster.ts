@@ -16,9 +16,9 @@ export interface TestClusterOptions extends SimulatedNodeOptions {
   readonly seed?: number
   /**
    * A store in memory is the arbiter, in place of seeds and downing. After a partition, a link stays silent until its
-   * next TCP retransmission. Default false.
+   * next TCP retransmission. A function decides for each seed. Default false.
    */
-  readonly arbiter?: boolean | undefined
+  readonly arbiter?: boolean | ((seed: number) => boolean) | undefined
   /**
    * Draw which actor has the next turn, of all that have work, instead of the one that has waited
    * longest. Each actor still gets its messages in order. Default false.
@@ -81,14 +81,17 @@ export class TestCluster implements MessageTools, AsyncDisposable {
   /** Nodes that were not started yet; `TestCluster.start` makes a cluster of them. */
   constructor(options: TestClusterOptions = {}) {
     const names = namesOf(options.nodes ?? 3)
-    const world = new World(options.seed ?? 1, {
+    const seed = options.seed ?? 1
+    const hasArbiter =
+      typeof options.arbiter === 'function' ? options.arbiter(seed) : options.arbiter === true
+    const world = new World(seed, {
       isTraced: options.isTraced ?? false,
       drawsTurns: options.drawsTurns ?? false,
       virtualGlobals: options.virtualGlobals ?? false,
-      retransmits: options.arbiter === true,
+      retransmits: hasArbiter,
     })
-    if (options.arbiter === true) rosters.set(world, new MemoryRoster())
-    const seeds = options.arbiter === true ? [] : names.slice(0, SEEDS_MAX).map(addressOf)
+    if (hasArbiter) rosters.set(world, new MemoryRoster())
+    const seeds = hasArbiter ? [] : names.slice(0, SEEDS_MAX).map(addressOf)
     this.world = world
     this.#startWithinMs = durationMs(options.startWithin ?? 0)
     if (options.start !== undefined) this.#starts.push(options.start)
