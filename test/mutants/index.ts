@@ -1,3 +1,4 @@
+import { arbiterMutants } from './arbiter.ts'
 import { askingMutants } from './asking.ts'
 import { brokenLinkMutants } from './broken-links.ts'
 import { auctionMutants } from './auctions.ts'
@@ -37,6 +38,7 @@ import { watchingMutants } from './watching.ts'
 
 /** All of them: `npm run mutants` plants one after another. */
 export const mutants: readonly Mutant[] = [
+  ...arbiterMutants,
   ...askingMutants,
   ...brokenLinkMutants,
   ...auctionMutants,

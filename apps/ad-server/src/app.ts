@@ -6,7 +6,7 @@ import { catalogEntity } from './admin/catalog/catalog-entity.ts'
 import { httpService, newSecret } from './http-service.ts'
 import { AdNode } from './ad-node.ts'
 import { reportEntity } from './admin/report/report-entity.ts'
-import { readSettings, type Settings } from './settings-file.ts'
+import { readSettings, readyWhenCutOff, type Settings } from './settings-file.ts'
 
 /** The first proposal is kept, so all nodes agree on a secret, and it survives restarts. */
 const secret = entity('secret', {
@@ -28,6 +28,7 @@ export default defineApp({
   actors: [ServeIndex],
   // The ServeIndex is not durable: auctions rebuild it.
   durableKeys: ['shard-*', 'takedowns', 'lease-spend-durable'],
+  settings: { readyWhenCutOff: readyWhenCutOff() },
   deps: {
     settings: readSettings,
     ads: (node: NodeContext) =>

@@ -17,6 +17,13 @@ export interface Settings {
   readonly pacing?: PacingSettings
 }
 
+/** From `AD_READY_WHEN_CUT_OFF`. A node that is cut off may serve an ad whose takedown the others have confirmed. */
+export function readyWhenCutOff(): boolean {
+  const text = process.env['AD_READY_WHEN_CUT_OFF'] || 'true'
+  if (text === 'true' || text === 'false') return text === 'true'
+  throw new AdServerError('NODE_FAILED', `AD_READY_WHEN_CUT_OFF must be true or false, got ${text}`)
+}
+
 /** From `AD_ADMIN_TOKEN`, `AD_CATALOG` and `AD_CANDIDATES_MAX`. Only the traffic simulator sets `AD_CLOCK`. */
 export async function readSettings(): Promise<Settings> {
   const { AD_ADMIN_TOKEN: token, AD_CATALOG: file, AD_CLOCK: clock } = process.env

@@ -141,3 +141,13 @@ tests:
           - { labels: '{alertname="TroupeActorsFailing",system="failing"}', value: 1 }
           - { labels: '{alertname="TroupeMailboxBacklog",system="slow"}', value: 1 }
           - { labels: '{alertname="TroupeDeadLetters",system="full"}', value: 1 }
+  - name: a node that stays cut off, but not a brief cut
+    interval: 30s
+    input_series:
+      - { series: 'troupe_cluster_cut_off{system="lost"}', values: '0 1x9' }
+      - { series: 'troupe_cluster_cut_off{system="fine"}', values: '0 1 0x8' }
+    promql_expr_test:
+      - expr: count by (alertname, system) (count_over_time(ALERTS{alertstate="firing"}[5m]))
+        eval_time: 5m
+        exp_samples:
+          - { labels: '{alertname="TroupeNodeCutOff",system="lost"}', value: 1 }

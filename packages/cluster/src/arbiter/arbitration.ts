@@ -319,15 +319,15 @@ export class Arbitration {
       ...own,
       suspectedIn: 0,
       refutations: own.refutations + (own.suspectedIn === 0 ? 0 : 1),
-      cutFrom: this.unheard(now, this.#leaseMs + REDIAL_MS).map(({ uid }) => uid),
+      cutFrom: this.unheard(now, this.#leaseMs).map(({ uid }) => uid),
     }
   }
 
-  /** Waits until all nodes have had time to report their broken links, or to withdraw a report. */
+  /** Waits until all nodes have had time to report their broken links, or to replace them and withdraw the report. */
   #settledLosers(roster: Roster, now: number): readonly string[] {
     const losers = partitionLosers(roster)
     if (losers.join() !== this.#losers.uids) this.#losers = { uids: losers.join(), since: now }
-    return now - Math.max(this.#losers.since, this.#contactSince) >= SETTLE_MS ? losers : []
+    return now - Math.max(this.#losers.since, this.#contactSince) >= EXPEL_MS ? losers : []
   }
 
   /** Registers this node once all others are heard and proven, and makes it a member once it is Up or none is left. */
@@ -367,8 +367,8 @@ const RENEWAL_MS = 2.5 * ROUND_MS
 const GAP_MS = 3 * ROUND_MS
 /** How long a refutation counts as a sign of life. */
 const ALIVE_MS = 4 * ROUND_MS
-/** How long new links get to reach a silent peer, before the silence is reported in the roster. */
-const REDIAL_MS = 3 * ROUND_MS
 const SETTLE_MS = 5 * ROUND_MS
+/** How long a reported silence must last before a node is expelled. Both ends dial again meanwhile. */
+const EXPEL_MS = 8 * ROUND_MS
 /** How much longer than this node a peer that is still heard may take to reach the store again. */
 const RECONNECT_MS = 10_000

@@ -42,6 +42,8 @@ export class SimulatedNode implements Machine {
   readonly #world: World
   readonly #options: SimulatedNodeOptions
   readonly #seeds: readonly string[]
+  /** The way to the arbiter. It is shortest for the first node, which so founds the cluster, as with seeds. */
+  readonly #storeMs: number
   #incarnation = 0
   #restartMs: number | undefined
   #process: Process | undefined
@@ -50,6 +52,7 @@ export class SimulatedNode implements Machine {
     this.#world = world
     this.name = name
     this.address = addressOf(name)
+    this.#storeMs = 0.5 + world.messages.nodeNames.size / 1_000
     world.messages.nodeNames.set(this.address, name)
     this.disk = new SimulatedDisk(world, name)
     this.wall = new WallClock(WALL_START_MS, options.wallQuantumMs)
@@ -168,7 +171,7 @@ export class SimulatedNode implements Machine {
     })
     const { settings, seedNodes } = this.#options
     const travel = (): Promise<void> =>
-      new Promise((resolve) => platform.timers.start(timerTask(resolve), STORE_TRAVEL_MS))
+      new Promise((resolve) => platform.timers.start(timerTask(resolve), this.#storeMs))
     const cluster = await Cluster.start(system, {
       arbiter: rosters.get(this.#world)?.arbiterOf(this.name, travel),
       // Nobody listens in a simulation; a MAC of each frame would only take time.
@@ -310,4 +313,3 @@ export function addressOf(name: string): string {
 
 const SYSTEM_NAME = 'test'
 const PORT = 2551
-const STORE_TRAVEL_MS = 0.5

@@ -222,8 +222,11 @@ class Router implements Transport {
 
   /** The node that sees most of the cluster, as a load balancer would choose it. */
   get machine(): Machine {
-    const reach = ({ node }: Machine): number => {
+    const { store, hasArbiter } = this.#backend
+    const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
+      // An evicted side goes on seeing its own members.
+      if (store.isCutOff(name) || (hasArbiter && node.cluster.isFenced)) return 0.5
       const { members, unreachable } = node.cluster.state
       return members.length - unreachable.length + (node.app === this.#preferred?.() ? 0.5 : 0)
     }

@@ -61,6 +61,10 @@ export class TestStore {
     return cut.end
   }
 
+  isCutOff(node: string): boolean {
+    return [...this.#cuts].some(({ nodes }) => nodes.includes(node))
+  }
+
   heal(): void {
     this.failingShare = 0
     for (const { end } of this.#cuts) end()

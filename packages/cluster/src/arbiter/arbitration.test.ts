@@ -1,0 +1,76 @@
+import { expect, it } from 'vitest'
+import type { Member, MemberStatus } from '../membership/member.ts'
+import { Arbitration } from './arbitration.ts'
+import type { Entry, Roster } from './roster.ts'
+
+const nodeOf = (uid: string) => ({ address: `${uid}:1`, uid })
+const member = (uid: string, status: MemberStatus = 'Up'): Member => ({
+  node: nodeOf(uid),
+  status,
+  roles: [],
+  upNumber: 1,
+  isReplaced: false,
+})
+const entry = (uid: string, changes: Partial<Entry> = {}): Entry => ({
+  ...nodeOf(uid),
+  slot: uid,
+  leaseMs: 4_000,
+  isMember: true,
+  suspectedIn: 0,
+  refutations: 0,
+  isExpelled: false,
+  cutFrom: [],
+  ...changes,
+})
+
+/** Node a, beside b. Both are members, and have been healthy until time 0. */
+function pair() {
+  const machine = new Arbitration(nodeOf('a'), 4_000)
+  const round = (now: number, { commits = true, b = entry('b') } = {}) => {
+    const read: Roster = { version: 1, founder: 'a', nodes: [entry('a'), b], vacant: [] }
+    const started = { startedAt: now, members: [] }
+    machine.propose(read, started, now)
+    if (commits) machine.confirmed(read, true, started, now)
+  }
+  const beat = (...times: number[]) => times.forEach((at) => machine.heard(nodeOf('b'), true, at))
+  round(0)
+  beat(0)
+  return { machine, round, beat }
+}
+
+type Pair = ReturnType<typeof pair>
+
+it.each<[string, (pair: Pair) => void, number, boolean]>([
+  ['a second has not passed', () => {}, 1_000, false],
+  ['the peer and the store are silent', () => {}, 1_001, true],
+  ['only the peer is silent', ({ round }) => round(2_500), 3_000, false],
+  ['only the store is silent', ({ beat }) => beat(1_000, 2_000, 3_000, 4_000, 5_000), 5_000, false],
+  ['reads succeed within the lease', ({ round }) => round(3_500, { commits: false }), 3_999, false],
+  ['reads renew no lease', ({ round }) => round(3_500, { commits: false }), 4_000, true],
+  ['a healed link delivers old beats', ({ beat }) => beat(9_000, 9_001, 9_002), 9_100, true],
+  ['beats go on after those', ({ beat }) => beat(9_000, 9_001, 9_500), 9_600, false],
+])('if %s, isCutOff follows', (_, prepare, now, isCutOff) => {
+  const nodes = pair()
+  prepare(nodes)
+  expect(nodes.machine.isCutOff([member('a'), member('b')], now)).toBe(isCutOff)
+})
+
+it('is not cut off by the silence of a member without a vote', () => {
+  for (const status of ['Joining', 'WeaklyUp', 'Exiting', 'Down'] as const)
+    expect(pair().machine.isCutOff([member('a'), member('b', status)], 5_000)).toBe(false)
+})
+
+it('takes a member that it has not read in the roster for silent', () => {
+  expect(pair().machine.isCutOff([member('a'), member('c')], 5_000)).toBe(true)
+})
+
+it.each<[string, number, Partial<Entry>, string[]]>([
+  ['running and silent for less than the lease', 4_000, { refutations: 1 }, []],
+  ['running and silent for longer', 4_001, { refutations: 1 }, ['b']],
+  ['silent, and clears no mark', 4_001, {}, []],
+  ['heard, and reports this node as silent', 100, { cutFrom: ['a'] }, ['b']],
+])('if a peer is %s, toRedial follows', (_, now, changes, uids) => {
+  const { machine, round } = pair()
+  round(now, { b: entry('b', changes) })
+  expect(machine.toRedial(now).map(({ uid }) => uid)).toEqual(uids)
+})

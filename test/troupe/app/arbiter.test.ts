@@ -1,0 +1,241 @@
+import { pino } from 'pino'
+import { actor, type AppSettings, defineApp, entity, refOf } from 'troupe'
+import { type ActorRef, Behaviors, request } from 'troupe/actor'
+import { GSetKey, readMajority, writeLocal, writeMajority, writeTo } from 'troupe/replicator'
+import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
+import { describe, expect, it } from 'vitest'
+
+const Orders = GSetKey.create<string>('orders')
+const Stored = GSetKey.create<string>('stored')
+const counter = entity('counter', { state: 0, methods: { add: (self) => ++self.state } })
+const Office = actor<{ type: 'Where'; replyTo: ActorRef<string> }>(
+  'office',
+  ({ name }) => Behaviors.receive(({ replyTo }) => (replyTo.tell(name), Behaviors.same)),
+  { singleton: true },
+)
+const appWith = (settings: AppSettings = {}) =>
+  defineApp({
+    name: 'shop',
+    entities: { counter },
+    actors: [Office],
+    durableKeys: ['stored'],
+    settings,
+  })
+const app = appWith()
+type Harness = Pick<ClusterHarness, 'run' | 'network' | 'store' | 'clock'> & {
+  nodes: readonly Pick<ClusterHarness['nodes'][0], 'data' | 'cluster' | 'isRunning'>[]
+}
+
+const majority = writeMajority({ timeoutMs: 800 })
+const write = async (t: Harness, node: number, consistency = majority, key = Orders) =>
+  (await t.run(t.nodes[node]!.data.update(key, (set) => set.add(`${node}`), { consistency }))).type
+const membersOf = (t: Harness) => t.nodes.map(({ cluster }) => cluster.state.members.length)
+const uidsOf = (t: Harness) => t.nodes.map(({ cluster }) => cluster.self.uid)
+
+function loseZone(t: Harness) {
+  t.network.partition(['a'], ['b', 'c'])
+  t.store.cutOff(['b', 'c'])
+}
+
+describe('a node that is cut off', () => {
+  it('times out majorities, confirms other levels, and restarts when it learns of its eviction', async () => {
+    const lines: string[] = []
+    const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
+    await using t = await testApp(app, { arbiter: true, logger })
+    loseZone(t)
+    await t.clock.advance('30s')
+    expect(membersOf(t)).toEqual([1, 3, 3])
+    expect(t.nodes.map(({ cluster }) => cluster.isCutOff)).toEqual([false, true, true])
+    expect(lines.filter((line) => line.includes('node is cut off'))).toHaveLength(2)
+    expect(await write(t, 0)).toBe('UpdateSuccess')
+    const startedAt = t.clock.now()
+    expect(await write(t, 1)).toBe('UpdateTimeout')
+    expect(t.clock.now() - startedAt).toBe(800)
+    expect(t.nodes[2].data.read(Orders)?.has('1')).toBe(true)
+    expect(await write(t, 1, writeTo(2, { timeoutMs: 800 }))).toBe('UpdateSuccess')
+    expect(await write(t, 1, writeLocal)).toBe('UpdateSuccess')
+    const read = t.nodes[1].data.get(Orders, { consistency: readMajority({ timeoutMs: 800 }) })
+    expect((await t.run(read)).type).toBe('GetFailure')
+    expect(await t.client.counter('x').add()).toBe(1)
+
+    t.network.heal()
+    t.store.heal()
+    await t.clock.advance('20s')
+    expect(membersOf(t)).toEqual([3, 3, 3])
+    expect([...t.nodes[1].data.read(Orders)!.values()]).toEqual(['0'])
+  })
+
+  it('confirms a waiting write when its peer is back during a store outage', async () => {
+    await using t = await testApp(app, { arbiter: true })
+    t.store.fail()
+    t.network.partition(['c'])
+    await t.clock.advance('2s')
+    const consistency = writeMajority({ timeoutMs: 60_000 })
+    let reply: string | undefined
+    void t.nodes[0].data
+      .update(Orders, (set) => set.add('x'), { consistency })
+      .then(({ type }) => (reply = type))
+    await t.clock.advance('500ms')
+    expect(reply).toBeUndefined()
+    t.network.heal()
+    await t.clock.until(() => reply === 'UpdateSuccess', '3s')
+  })
+
+  it.each([
+    [{}, 200],
+    [{ readyWhenCutOff: false }, 503],
+  ])(
+    'with settings %j is ready until its lease ends, and then replies %i',
+    async (given, status) => {
+      await using t = await testApp(appWith(given), { arbiter: true })
+      const probe = async () => {
+        const reply = await t.nodes[1].fetch('/_troupe/ready')
+        return [reply.status, await reply.json()]
+      }
+      t.store.fail()
+      await t.clock.advance('6s')
+      expect(await probe()).toEqual([200, { ready: true }])
+      t.store.heal()
+      await t.clock.advance('3s')
+      loseZone(t)
+      await t.clock.advance('2s')
+      expect(await probe()).toEqual([200, { ready: true, cutOff: true }])
+      await t.clock.advance('3s')
+      expect(await probe()).toEqual([status, { ready: status === 200, cutOff: true }])
+    },
+  )
+
+  it('does not exist under downing', async () => {
+    await using t = await testApp(app)
+    loseZone(t)
+    await t.clock.advance('3s')
+    expect(await write(t, 1)).toBe('UpdateSuccess')
+  })
+})
+
+describe('arbiter: true', () => {
+  it('stops entities in a store outage, and confirms majority writes of keys in memory', async () => {
+    await using t = await testApp(app, { arbiter: true })
+    const before = uidsOf(t)
+    t.store.fail()
+    await t.clock.advance('10s')
+    expect(t.nodes.map(({ cluster }) => cluster.isFenced)).toEqual([true, true, true])
+    expect(await write(t, 0)).toBe('UpdateSuccess')
+    expect(await write(t, 0, majority, Stored)).not.toBe('UpdateSuccess')
+    t.store.heal()
+    expect(await t.client.counter('x').add()).toBe(1)
+    expect(uidsOf(t)).toEqual(before)
+  })
+
+  it('evicts a node without the store, also while the test skips time', async () => {
+    await using t = await testApp(app, { arbiter: true })
+    await t.clock.advance('2h')
+    t.store.cutOff([t.nodes[0]])
+    await t.clock.advance('2m')
+    expect(membersOf(t).slice(1)).toEqual([2, 2])
+  })
+
+  it('gives a new node the durable keys of a vacant slot', async () => {
+    await using t = await testApp(app, { arbiter: true, nodes: 4 })
+    await t.nodes[3]!.leave()
+    t.network.partition(['c'])
+    expect(await write(t, 2, writeLocal, Stored)).toBe('UpdateSuccess')
+    t.nodes[2].crash()
+    t.network.heal()
+    await t.clock.advance('10s')
+    expect(t.nodes[0].data.read(Stored)).toBeUndefined()
+    await t.nodes[3]!.restart()
+    await t.clock.until(() => t.nodes[0].data.read(Stored)?.has('2') === true)
+  })
+
+  it('loses no message in a cut of 3 s, and delivers them with a retransmission', async () => {
+    await using t = await testApp(app, { arbiter: true })
+    const probe = t.nodes[1].createProbe<string>()
+    const where = () => refOf(t.nodes[1], Office).tell({ type: 'Where', replyTo: probe.ref })
+    where()
+    await probe.expectMessage('a')
+    t.network.partition(['b'])
+    for (let i = 0; i < 30; i++) {
+      where()
+      await t.clock.advance(100)
+    }
+    t.network.heal()
+    await probe.expectNoMessage(150)
+    expect(await probe.receiveMessages(30)).toEqual(Array(30).fill('a'))
+  })
+
+  it('moves the singleton at once if the network heals as its node is expelled', async () => {
+    const lines: string[] = []
+    const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
+    await using t = await testApp(app, { arbiter: true, logger })
+    t.network.partition(['a'])
+    await t.clock.until(() => lines.some((line) => line.includes('expelling a node')))
+    t.network.heal()
+    await t.clock.advance('3s')
+    expect(await request(refOf(t.nodes[1], Office), { type: 'Where' })).toBe('b')
+  })
+
+  it('works in simulateApp and exploreApp', { tags: 'long' }, async () => {
+    let wasFenced = false
+    await simulateApp(app, { arbiter: true, seeds: 3 }, async (t) => {
+      const faults = t.faults({ duration: '40s', count: 0 })
+      for (let second = 0; second < 40; second++) {
+        await t.clock.advance('1s')
+        const fenced = t.nodes.filter((node) => node.isRunning && node.cluster.isFenced)
+        wasFenced ||= fenced.length === 1
+      }
+      await faults
+    })
+    expect(wasFenced).toBe(true)
+    const { runs } = await exploreApp(app, { arbiter: true }, async (t) => {
+      expect(t.nodes[0].cluster.settings.arbiter).toBeDefined()
+      expect(await t.client.counter('x').add()).toBe(1)
+    })
+    expect(runs).toBeGreaterThan(0)
+  })
+
+  it('works on real time, with delays', { tags: 'long' }, async () => {
+    await using t = await testApp(app, { arbiter: true, real: true })
+    t.network.delay(50, ['a'])
+    const startedAt = performance.now()
+    expect(await write(t, 0, writeMajority({ timeoutMs: 30_000 }))).toBe('UpdateSuccess')
+    expect(performance.now() - startedAt).toBeGreaterThan(95)
+    loseZone(t)
+    await t.clock.until(() => membersOf(t)[0] === 1)
+    expect(await write(t, 1)).toBe('UpdateTimeout')
+  })
+})
+
+it.each([false, true])(
+  'network.delay costs a majority a round trip, arbiter: %s',
+  async (arbiter) => {
+    await using t = await testApp(app, { arbiter })
+    const tookMs = async (node: number, consistency = majority) => {
+      await t.clock.advance('1s')
+      const startedAt = t.clock.now()
+      const update = t.nodes[node]!.data.update(Orders, (set) => set.add(`${startedAt}`), {
+        consistency,
+      })
+      expect((await t.run(update)).type).toBe('UpdateSuccess')
+      return 10 * Math.floor((t.clock.now() - startedAt) / 10)
+    }
+    t.network.delay('40ms', ['a'])
+    expect([await tookMs(0), await tookMs(0, writeLocal), await tookMs(1)]).toEqual([80, 0, 0])
+    t.network.delay(100)
+    expect(await tookMs(1)).toBe(200)
+    t.network.heal()
+    t.network.delay(20, ['b'])
+    expect([await tookMs(0), await tookMs(1)]).toEqual([0, 40])
+  },
+)
+
+it('refuses bad nodes, durations and settings by name', async () => {
+  await using t = await testApp(app, { nodes: 1, arbiter: true })
+  expect(() => t.store.cutOff(['x'])).toThrow('there is no node x; the nodes are a')
+  expect(() => t.store.cutOff('a' as never)).toThrow('store.cutOff takes an array of nodes')
+  expect(() => t.network.delay(5, ['x'])).toThrow('there is no node x')
+  expect(() => t.network.delay('soon' as never)).toThrow(/network.delay must be .* got soon/)
+  expect(() => t.network.delay(-1)).toThrow('got -1')
+  await expect(testApp(app, { arbiter: 'yes' as never })).rejects.toThrow('arbiter must be true')
+  expect(() => appWith({ readyWhenCutOff: 'no' as never })).toThrow('settings.readyWhenCutOff')
+})
