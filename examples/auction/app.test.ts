@@ -11,7 +11,7 @@ type Cluster = Awaited<ReturnType<typeof start>>
 
 /** Three nodes on virtual time, after their first auctions. An actor that throws fails the test. */
 async function start() {
-  const t = await testApp(app, { strict: 'all' })
+  const t = await testApp(app, { arbiter: true, strict: 'all' })
   await t.clock.advance('15s')
   return t
 }
@@ -164,7 +164,7 @@ it('charges once at most and removes a paused ad, under every single fault', asy
 
   const { runs } = await exploreApp(
     app,
-    { strict: 'all', messages: (m) => m.isDefault && !isChecking },
+    { arbiter: true, strict: 'all', messages: (m) => m.isDefault && !isChecking },
     async (t) => {
       t.client.auctioneer('news').tell({ type: 'RunAuction', replyTo: t.createProbe().ref })
       await t.clock.advance('2s')

@@ -7,7 +7,7 @@ import { openReports } from './reports.ts'
 
 /** Three nodes on virtual time. Ada has placed the orders 1 to 25, each for that many cents. */
 async function shopWithOrders() {
-  const t = await testApp(app)
+  const t = await testApp(app, { arbiter: true })
   onTestFinished(() => t.stop())
   for (let i = 1; i <= 25; i++) {
     await t.client.order(`${i}`).setLine('pin', i, 1)
@@ -46,7 +46,7 @@ it('books each order and payment once, although every node crashed', async () =>
 })
 
 it('keeps the total in step with the lines', async () => {
-  await using t = await testApp(app)
+  await using t = await testApp(app, { arbiter: true })
   const order = t.client.order('1')
   await order.setLine('mug', 1, 900)
   await order.setLine('pin', 5, 100)
@@ -59,7 +59,7 @@ it('keeps the total in step with the lines', async () => {
 })
 
 it('serves its routes, and says that totals need PostgreSQL', async () => {
-  await using t = await testApp(app, { deps: { reports: openReports(undefined) } })
+  await using t = await testApp(app, { arbiter: true, deps: { reports: openReports(undefined) } })
   const get = async (path: string) => {
     const response = await t.fetch(path)
     return [response.status, await response.json()]
@@ -81,7 +81,13 @@ const server = process.env['TEST_DATABASE_URL']
 it.skipIf(!server)('sums the lines of orders in SQL', async () => {
   const url = await newDatabase(server as string)
   await using reports = openReports(url)
-  await using t = await testApp(app, { real: true, nodes: 1, store: url, deps: { reports } })
+  await using t = await testApp(app, {
+    arbiter: true,
+    real: true,
+    nodes: 1,
+    store: url,
+    deps: { reports },
+  })
   for (const id of ['1', '2', '3']) {
     await t.client.order(id).setLine('mug', 2, 900)
     await t.client.order(id).setLine('pin', Number(id), 100)

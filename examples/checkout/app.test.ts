@@ -30,7 +30,7 @@ function flakyPayments() {
 /** Three nodes on virtual time. Order 1 has reserved two of three mugs, and waits for its payment. */
 async function shopWithOrder() {
   const service = flakyPayments()
-  const t = await testApp(app, { deps: { payments: service.payments } })
+  const t = await testApp(app, { arbiter: true, deps: { payments: service.payments } })
   onTestFinished(() => t.stop())
   const [order, mugs] = [t.client.order('1'), t.client.stock('mug')]
   await mugs.add(3, 900)
@@ -94,7 +94,7 @@ it('refuses a negative quantity', async () => {
 
 it('keeps stock and money right through crashes, partitions and store outages', async () => {
   const { payments, charges, refunds, reset } = flakyPayments()
-  await simulateApp(app, { seeds: 2, deps: { payments } }, async (t) => {
+  await simulateApp(app, { arbiter: true, seeds: 2, deps: { payments } }, async (t) => {
     reset()
     const order = (id: string) => t.client.order(id, { timeout: '10m' })
     const ids = ['1', '2', '3', '4', '5', '6']
@@ -125,7 +125,10 @@ it('keeps stock and money right through crashes, partitions and store outages', 
 }, 120_000)
 
 it('accepts only signed webhooks', async () => {
-  await using t = await testApp(app, { deps: { payments: flakyPayments().payments } })
+  await using t = await testApp(app, {
+    arbiter: true,
+    deps: { payments: flakyPayments().payments },
+  })
   const { client } = t
   const status = async () => (await client.order('1').get()).status
   const post = async (secret: string, type = 'paid') => {

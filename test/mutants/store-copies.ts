@@ -11,7 +11,7 @@ export const storeCopyMutants: readonly Mutant[] = [
   {
     name: 'the nodes in a copied roster need no proof',
     file: arbitration,
-    search: 'isProven: this.#hasRead,',
+    search: 'isProven: this.#readAt > -Infinity,',
     replacement: 'isProven: true,',
     tests: simulated,
   },

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import app from './app.ts'
 
 it('cancels an unpaid order after a deploy and a crash of every node', async () => {
-  await using shop = await testApp(app, { strict: true }) // three nodes on virtual time
+  await using shop = await testApp(app, { arbiter: true, strict: true }) // three nodes on virtual time
   await shop.client.order('1').place(500)
   await shop.deploy(app) // one node at a time; to test a change, pass the previous release to testApp
   await shop.restart()

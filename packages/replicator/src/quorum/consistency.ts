@@ -58,7 +58,8 @@ export function writeTo(replicas: number, { timeoutMs }: Timeout): WriteConsiste
 }
 /**
  * Confirms a write once more than half of the members have it, counting unreachable ones. The write then survives
- * the loss of a minority, and every later `readMajority` sees it.
+ * the loss of a minority, and every later `readMajority` sees it. An arbiter can evict a majority that has lost the
+ * store, with the writes of its first second; after that, it confirms none (`cluster.isCutOff`).
  *
  * Without a majority in `timeoutMs`, the reply is `UpdateTimeout`. The write is not undone, and still spreads.
  *
