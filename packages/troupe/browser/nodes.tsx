@@ -1,6 +1,12 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { ClusterReport, Fault, NodeAnswer, NodeReport } from '../src/client/node-reports.ts'
+import {
+  type ClusterReport,
+  DELAY_MS_MAX,
+  type Fault,
+  type NodeAnswer,
+  type NodeReport,
+} from '../src/client/node-reports.ts'
 import { api, type ApiError } from './api.ts'
 import { Card, Problem, Table } from './parts.tsx'
 
@@ -11,30 +17,46 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
   const types = [
     ...new Set(nodes.flatMap(({ answer }) => answer?.types.map(({ name }) => name) ?? [])),
   ]
+  const inject = (path: string, node: string | undefined): void => {
+    setError(undefined)
+    api()
+      .request(`nodes/${path}${node ? `node=${encodeURIComponent(node)}` : ''}`, { method: 'POST' })
+      .catch(setError)
+  }
   const button = (fault: Fault | 'hold', node?: string, label: string = fault): JSX.Element => {
-    const inject = (): void => {
-      setError(undefined)
-      const path = fault === 'hold' ? 'isolate?hold=true&' : `${fault}?`
-      api()
-        .request(`nodes/${path}${node ? `node=${encodeURIComponent(node)}` : ''}`, {
-          method: 'POST',
-        })
-        .catch(setError)
-    }
+    const path = fault === 'hold' ? 'isolate?hold=true&' : `${fault}?`
     return (
-      <button class="fault" aria-label={node && `${fault} ${node}`} onClick={inject}>
+      <button
+        class="fault"
+        aria-label={node && `${fault} ${node}`}
+        onClick={() => inject(path, node)}
+      >
         {label}
       </button>
     )
   }
   const rows = nodes.map((node) => {
-    const { name, state, isIsolated, answer } = node
+    const { name, state, isIsolated, delayMs, answer } = node
     const faults = (
       <div class="row">
         {button(state === 'down' ? 'restart' : 'kill', name)}
         {state !== 'down' && button(state === 'paused' ? 'resume' : 'pause', name)}
         {button(isIsolated ? 'heal' : 'isolate', name)}
         {state === 'up' && !isIsolated && button('hold', name)}
+        <select
+          class="fault"
+          aria-label={`slow ${name}`}
+          value={DELAYS_MS.find((ms) => ms === delayMs) ?? ''}
+          onChange={({ currentTarget }) => inject(`slow?delay=${currentTarget.value}&`, name)}
+        >
+          <option value="" disabled>
+            Slow
+          </option>
+          {DELAYS_MS.map((ms) => (
+            <option value={ms}>{ms} ms</option>
+          ))}
+        </select>
+        {delayMs && !isIsolated && button('heal', name)}
       </div>
     )
     return [
@@ -42,6 +64,7 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
       [
         stateOf(node),
         node.isHeld && 'held',
+        delayMs && `slow ${delayMs}\u00a0ms`,
         answer?.isLeader && 'leader',
         answer?.storeProblem && `store: ${answer.storeProblem}`,
       ]
@@ -147,6 +170,7 @@ function Picture({
           <text x={x} y={y + radius + 17}>
             {node.name}
             {stateOf(node) !== 'up' && ` (${stateOf(node)})`}
+            {node.delayMs && ` +${node.delayMs} ms`}
           </text>
         </g>
       ))}
@@ -174,5 +198,6 @@ function colorOf(index: number): string {
   return `hsl(${90 + ((130 + index * 124) % 200)} 60% ${index % 2 === 0 ? 55 : 38}%)`
 }
 
+const DELAYS_MS: readonly number[] = [10, 50, 100, 250, DELAY_MS_MAX]
 const GOLDEN_ANGLE = 2.39996
 const DOTS_MAX = 600

@@ -5,7 +5,7 @@ export type Duration = number | `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`
 
 /** Whole milliseconds. `name` identifies the setting in the error. */
 export function durationMs(duration: Duration, name: string, minMs = 0): number {
-  const ms = typeof duration === 'number' ? duration : parse(duration)
+  const ms = typeof duration === 'number' ? duration : parseDuration(duration)
   if (ms >= minMs && ms <= DURATION_MS_MAX) return Math.ceil(ms)
   throw new TroupeError(
     'INVALID_SETTING',
@@ -13,7 +13,8 @@ export function durationMs(duration: Duration, name: string, minMs = 0): number 
   )
 }
 
-function parse(text: string): number {
+/** NaN if `text` is not a number with a unit. */
+export function parseDuration(text: string): number {
   const [, amount, unit = ''] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? []
   return Number(amount) * (UNIT_MS[unit] ?? Number.NaN)
 }

@@ -1,6 +1,6 @@
 /** The `troupe` command. Each subcommand loads only its own code. */
 import { Argument, Command, InvalidArgumentError, Option } from 'commander'
-import { FAULTS } from '../client/node-reports.ts'
+import { DELAY_MS_MAX, FAULTS } from '../client/node-reports.ts'
 import { explain } from '../launcher/explain.ts'
 import { data, inspectAny, send } from './actors.ts'
 import { installation } from './installation.ts'
@@ -280,6 +280,7 @@ remote('purge', 'erase everything that is stored for one entity')
 remote('node', 'inject a fault into a troupe dev cluster')
   .addArgument(new Argument('<fault>', 'what to do').choices(FAULTS))
   .argument('[node]', 'a node name or number (default: the last one that the fault applies to)')
+  .argument('[delay]', `with slow: milliseconds in each direction, from 1 to ${DELAY_MS_MAX}`)
   .option('--hold', 'with isolate: down and fence no node until heal')
   .action(fault)
 

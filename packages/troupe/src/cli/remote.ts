@@ -6,7 +6,7 @@ import { watchedValues } from '../client/live-client.ts'
 import type { User } from '../api/live-types.ts'
 import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../client/http-client.ts'
-import { type ClusterReport, type Fault, hotEntities } from '../client/node-reports.ts'
+import { type AnyFault, type ClusterReport, hotEntities } from '../client/node-reports.ts'
 import { listIds, type Transport } from '../client/handles.ts'
 import { serviceTransport } from '../client/websocket-client.ts'
 import { decode, encode } from '../values.ts'
@@ -98,19 +98,24 @@ export function parsed(text: string, name: string): unknown {
 
 export async function status(options: Options): Promise<void> {
   const { nodes } = await clientOf(options).request<ClusterReport>('status')
-  const members = nodes.map(({ name, state, isIsolated = false, isHeld, url, answer }) => ({
-    name,
-    state,
-    isIsolated,
-    isHeld,
-    url,
-    address: answer?.address,
-    pid: answer?.pid,
-    appVersion: answer?.appVersion,
-    isLeader: answer?.isLeader ?? false,
-    shards: Object.fromEntries(answer?.types.map((type) => [type.name, type.shards.length]) ?? []),
-    entities: answer?.types.reduce((sum, type) => sum + type.entities, 0) ?? 0,
-  }))
+  const members = nodes.map(
+    ({ name, state, isIsolated = false, isHeld, delayMs, url, answer }) => ({
+      name,
+      state,
+      isIsolated,
+      isHeld,
+      delayMs,
+      url,
+      address: answer?.address,
+      pid: answer?.pid,
+      appVersion: answer?.appVersion,
+      isLeader: answer?.isLeader ?? false,
+      shards: Object.fromEntries(
+        answer?.types.map((type) => [type.name, type.shards.length]) ?? [],
+      ),
+      entities: answer?.types.reduce((sum, type) => sum + type.entities, 0) ?? 0,
+    }),
+  )
   // The leader fills indexes and looks most often. During a deploy only other nodes may declare one.
   const reports = nodes
     .toSorted((a, b) => Number(a.answer?.isLeader === true) - Number(b.answer?.isLeader === true))
@@ -142,6 +147,7 @@ export async function status(options: Options): Promise<void> {
         state,
         isIsolated,
         isHeld,
+        delayMs,
         url = '',
         isLeader,
         address = '',
@@ -154,6 +160,7 @@ export async function status(options: Options): Promise<void> {
         state +
           (isIsolated ? ', isolated' : '') +
           (isHeld ? ', held' : '') +
+          (delayMs ? `, slow ${delayMs} ms` : '') +
           (isLeader ? ', leader' : ''),
         address,
         String(pid),
@@ -235,11 +242,12 @@ export async function inspect(
 }
 
 export async function fault(
-  name: Fault,
+  name: AnyFault,
   node: string | undefined,
+  delay: string | undefined,
   options: Options,
 ): Promise<void> {
-  const path = withQuery(`nodes/${name}`, { node, hold: options.hold })
+  const path = withQuery(`nodes/${name}`, { node, hold: options.hold, delay })
   const target = await clientOf(options).request<string | null>(path, { method: 'POST' })
   console.log(`${name.replace(/e?$/, 'ed')} ${target ?? 'all nodes'}`)
   if (options.hold) console.log('No node is downed or fenced until you run: troupe node heal')

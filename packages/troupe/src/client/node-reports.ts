@@ -24,9 +24,11 @@ export const KEYS_MAX = 200
 export interface NodeAnswer<T = unknown> {
   readonly name: string
   readonly state: NodeState
-  /** These three exist only under `troupe dev`. */
+  /** These four exist only under `troupe dev`. */
   readonly isIsolated?: boolean
   readonly isHeld?: boolean
+  /** Missing unless the node is slow. */
+  readonly delayMs?: number | undefined
   readonly url?: string | undefined
   /** Missing when the node did not reply. */
   readonly answer?: T | undefined
@@ -141,6 +143,20 @@ export interface DeadLetterReport {
   readonly latest: string | undefined
 }
 
-export const FAULTS = ['kill', 'restart', 'pause', 'resume', 'add', 'isolate', 'heal'] as const
-/** What can be done to the nodes of a local cluster. */
+export const FAULTS = [
+  'kill',
+  'restart',
+  'pause',
+  'resume',
+  'add',
+  'isolate',
+  'slow',
+  'heal',
+] as const
+/** What can be done to the nodes of a local cluster, besides `slow`. */
 export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' | 'heal'
+/** `Fault` gets no further members, because programs may handle it exhaustively. */
+export type AnyFault = Fault | 'slow'
+
+/** The longest delay of a slow node. A link's handshake takes three delays, and must end within `helloTimeoutMs`. */
+export const DELAY_MS_MAX = 500

@@ -25,6 +25,8 @@ export interface NodeApi extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   /** The process of the member at `address` has ended. */
   stopped(address: string): void
   cut(ports: readonly number[] | 'all'): void
+  /** The delay of this node, and those of all nodes by cluster port. A link gets the larger one. */
+  delay(ownMs: number, msByPort: ReadonlyMap<number | undefined, number>): void
   suspendDowning(isSuspended: boolean): void
   send(message: ActorMessage): Promise<string>
   /** Returns the port. From now on the node runs on granted time. */

@@ -4,7 +4,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { Timeline } from '../entity/timeline/timeline.ts'
 import { TroupeError } from '../errors.ts'
-import type { Fault } from '../client/node-reports.ts'
+import { type AnyFault, DELAY_MS_MAX, type Fault } from '../client/node-reports.ts'
+import { type Duration, parseDuration } from '../duration.ts'
 import { readAdditions } from '../loader/snapshot.ts'
 import { listen } from '../server/http-listen.ts'
 import { Child } from './child.ts'
@@ -23,6 +24,8 @@ export interface Slot {
   /** The HTTP port of its latest process. The next one reuses it, so that a printed URL stays valid. */
   httpPort?: number
   isIsolated: boolean
+  /** Set while the node is slow. Like isolation, it outlasts the node's process. */
+  delayMs?: number | undefined
   /** The processes that it joins through; none for a founder. Undefined until it has been told. */
   seeds: readonly Child[] | undefined
   /** Consecutive processes that ended soon after their start. */
@@ -115,7 +118,7 @@ export class Fleet {
       await this.#release()
       this.#ended.clear()
       for (const { slot, child } of fresh) {
-        slot.isIsolated = false
+        heal(slot)
         this.#adopt(slot, child)
       }
       await Promise.all(fresh.map(({ slot, child }) => this.#join(slot, child)))
@@ -138,19 +141,27 @@ export class Fleet {
     for (const slot of this.slots) this.#spares.set(slot, this.#takeSpare(slot))
   }
 
-  async fault(fault: Fault, name: string | undefined, hold = false): Promise<string | undefined> {
+  async fault(
+    fault: AnyFault,
+    name: string | undefined,
+    hold = false,
+    delay?: Duration,
+  ): Promise<string | undefined> {
     if (hold && fault !== 'isolate')
       throw new TroupeError('BAD_REQUEST', `--hold applies only to isolate, not to ${fault}`)
+    if (fault === 'slow') return this.#slow(delayMsOf(delay), this.#find(fault, name))
+    if (delay !== undefined)
+      throw new TroupeError('BAD_REQUEST', `a delay applies only to slow, not to ${fault}`)
     const slot =
       fault === 'add'
         ? this.#addSlot()
         : fault === 'heal' && name === undefined
           ? undefined
           : this.#find(fault, name)
-    if (slot === undefined) for (const each of this.slots) each.isIsolated = false
+    if (slot === undefined) for (const each of this.slots) heal(each)
     else await this.#apply(fault, slot, hold)
     if (slot === undefined) this.timeline.note(Date.now(), '', 'The network was healed')
-    this.#applyCuts()
+    this.#applyLinkFaults()
     if (!this.slots.some(({ isIsolated }) => isIsolated)) await this.#release()
     this.#options.onEvent?.({ event: 'node', node: slot?.name ?? 'all', message: fault })
     return slot?.name
@@ -159,6 +170,8 @@ export class Fleet {
   async stop(): Promise<void> {
     this.#isStopped = true
     void this.#release()
+    // A delay would only prolong the stop.
+    for (const { child } of this.slots) child?.tell('delay', 0, new Map())
     // No node can leave gracefully while the clock waits for one.
     const isStuck = this.slots.some(({ child }) => this.debugging?.isStopped(child, 1_000))
     const leaving = this.slots.map(async (slot) => {
@@ -171,13 +184,26 @@ export class Fleet {
     this.debugging?.stop()
   }
 
+  /** A held partition stays, because a slow node needs no downing. */
+  #slow(delayMs: number, slot: Slot): string {
+    slot.delayMs = delayMs
+    this.#applyLinkFaults()
+    this.#report(slot, `was slowed by ${delayMs} ms in each direction`)
+    return slot.name
+  }
+
   async #apply(fault: Fault, slot: Slot, hold: boolean): Promise<void> {
     const expected = fault === 'pause' || hold ? 'up' : fault === 'resume' ? 'paused' : slot.state
     if (slot.state !== expected)
       throw new TroupeError('BAD_REQUEST', `cannot ${fault} ${slot.name}: it is ${slot.state}`)
     if (hold) await this.#hold()
     else if (fault !== 'heal') await this.#release()
-    this.timeline.note(Date.now(), slot.name, FAULT_EVENTS[fault])
+    const endsOnlyDelay = fault === 'heal' && slot.delayMs !== undefined && !slot.isIsolated
+    this.timeline.note(
+      Date.now(),
+      slot.name,
+      endsOnlyDelay ? 'is no longer slow' : FAULT_EVENTS[fault],
+    )
     switch (fault) {
       case 'kill':
         return this.#kill(slot)
@@ -199,8 +225,10 @@ export class Fleet {
         this.debugging?.add(slot.child as Child)
         return slot.child?.resume()
       case 'isolate':
+        slot.isIsolated = true
+        return
       case 'heal':
-        slot.isIsolated = fault === 'isolate'
+        return heal(slot)
     }
   }
 
@@ -225,14 +253,14 @@ export class Fleet {
     }
   }
 
-  /** Heals a held partition, if there is one. Every other fault needs downing. */
+  /** Heals a held partition, if there is one. Every other fault but `slow` needs downing. */
   async #release(): Promise<void> {
     if (this.isHolding) {
       for (const slot of this.slots.filter(({ isIsolated }) => isIsolated)) {
         slot.isIsolated = false
         this.#report(slot, 'was reconnected: the held partition has ended')
       }
-      this.#applyCuts()
+      this.#applyLinkFaults()
       // A node that does not reply has ended, or gets the request later.
       this.#released = setSuspended(this.#held, false).catch(() => {})
       this.#held = []
@@ -241,7 +269,7 @@ export class Fleet {
   }
 
   /** Without a name, the last node that the fault applies to. */
-  #find(fault: Fault, name: string | undefined): Slot {
+  #find(fault: AnyFault, name: string | undefined): Slot {
     if (name !== undefined) return this.named(name)
     const state = fault === 'resume' ? 'paused' : fault === 'restart' ? 'down' : 'up'
     return this.slots.findLast((slot) => slot.state === state) ?? (this.slots.at(-1) as Slot)
@@ -375,10 +403,10 @@ export class Fleet {
     slot.seeds = seeds
     await this.debugging?.openInspector(child, this.slots.indexOf(slot))
     await Promise.all(seeds.map(({ listening }) => listening))
-    this.#applyCuts()
+    this.#applyLinkFaults()
     void child.listening.then(() => {
       this.#ended.delete(addressOf(child))
-      this.#applyCuts()
+      this.#applyLinkFaults()
     })
     const [httpPort, clusterPort] = this.#options.nodePorts?.(this.slots.indexOf(slot)) ?? [
       await portIfFree(slot.httpPort),
@@ -423,17 +451,39 @@ export class Fleet {
     await child?.kill()
   }
 
-  #applyCuts(): void {
+  #applyLinkFaults(): void {
     const ports = this.slots.flatMap(({ isIsolated, child }) =>
       isIsolated ? (child?.clusterPort ?? []) : [],
     )
-    for (const { child, isIsolated } of this.slots) child?.tell('cut', isIsolated ? 'all' : ports)
+    const delays = new Map(
+      this.slots.map(({ child, delayMs = 0 }) => [child?.clusterPort, delayMs]),
+    )
+    for (const { child, isIsolated, delayMs = 0 } of this.slots) {
+      child?.tell('cut', isIsolated ? 'all' : ports)
+      child?.tell('delay', delayMs, delays)
+    }
   }
 
   #report({ name }: Slot, message: string): void {
     this.timeline.note(Date.now(), name, message.slice(0, 500))
     this.#options.onEvent?.({ event: 'node', node: name, message })
   }
+}
+
+function heal(slot: Slot): void {
+  slot.isIsolated = false
+  slot.delayMs = undefined
+}
+
+/** The command and the route pass plain milliseconds as text. */
+function delayMsOf(delay: Duration | undefined): number {
+  const text = String(delay)
+  const ms = parseDuration(/^[\d.]+$/.test(text) ? `${text}ms` : text)
+  if (ms >= 1 && ms <= DELAY_MS_MAX) return Math.ceil(ms)
+  throw new TroupeError(
+    'BAD_REQUEST',
+    `slow needs a delay from 1 to ${DELAY_MS_MAX} ms, as in "troupe node slow 3 50ms"; got ${delay === undefined ? 'none' : `"${text}"`}`,
+  )
 }
 
 function vacate(slot: Slot): void {

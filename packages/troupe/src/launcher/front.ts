@@ -10,10 +10,10 @@ import { CALL_TIMEOUT_MS } from '../client/handles.ts'
 import { serveWithoutUpgrade } from '../server/websocket-upgrades.ts'
 import type { Child } from './child.ts'
 import type { Fleet, Slot } from './fleet.ts'
-import type { LocalCluster } from './types.ts'
+import type { LaunchedCluster } from './types.ts'
 
 /** The one port in front of a local cluster. Requests wait during a reload; entity calls also survive the loss of a node. */
-export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server {
+export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Server {
   let turn = 0
   const isRunning = ({ state, child }: Slot): boolean =>
     state === 'up' && !fleet.debugging?.isStopped(child)
@@ -79,7 +79,7 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
     gather: (query) =>
       Promise.all(
         fleet.slots.map(async (slot) => {
-          const { name, state, isIsolated, child, url } = slot
+          const { name, state, isIsolated, delayMs, child, url } = slot
           const answer = isRunning(slot)
             ? await Promise.race([
                 child?.request(2_000, 'answer', query).catch(() => undefined),
@@ -90,7 +90,15 @@ export function frontServer(fleet: Fleet, fault: LocalCluster['fault']): Server 
           // Among other reports, a node that is up without an answer would pass for an earlier release.
           const isSilent = state === 'up' && answer === undefined && query.type !== 'Status'
           const isHeld = isIsolated && fleet.isHolding
-          return { name, state: isSilent ? 'unreachable' : state, isIsolated, isHeld, url, answer }
+          return {
+            name,
+            state: isSilent ? 'unreachable' : state,
+            isIsolated,
+            isHeld,
+            delayMs,
+            url,
+            answer,
+          }
         }),
       ),
     fault,

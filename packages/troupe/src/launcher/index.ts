@@ -10,14 +10,20 @@ import { explain } from './explain.ts'
 import { Fleet, NODES_MAX } from './fleet.ts'
 import { frontServer } from './front.ts'
 import { lockStore, storeOf } from './local-store.ts'
-import type { LaunchOptions, LocalCluster, LocalNode } from './types.ts'
+import type { LaunchedCluster, LaunchOptions, LocalNode } from './types.ts'
 import { Versions } from './versions.ts'
 
 export type { Fault } from '../client/node-reports.ts'
-export type { LaunchEvent, LaunchOptions, LocalCluster, LocalNode } from './types.ts'
+export type {
+  LaunchedCluster,
+  LaunchEvent,
+  LaunchOptions,
+  LocalCluster,
+  LocalNode,
+} from './types.ts'
 
 /** Starts the app that `file` exports by default. Resolves when all nodes serve calls. No node outlives this process. */
-export async function launch(file: string, options: LaunchOptions = {}): Promise<LocalCluster> {
+export async function launch(file: string, options: LaunchOptions = {}): Promise<LaunchedCluster> {
   const { nodes: count = 3, port = 7070, onEvent, signal } = options
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new TroupeError(
@@ -43,8 +49,8 @@ export async function launch(file: string, options: LaunchOptions = {}): Promise
     queue = done.catch(() => {})
     return done
   }
-  const fault: LocalCluster['fault'] = (name, node, how) =>
-    inTurn(() => fleet.fault(name, node, how?.hold))
+  const fault: LaunchedCluster['fault'] = (name, node, how) =>
+    inTurn(() => fleet.fault(name, node, how?.hold, how?.delay))
   const server = frontServer(fleet, fault)
   const url = `http://127.0.0.1:${await listen(server, '127.0.0.1', port)}`
 

@@ -82,6 +82,7 @@ const api: NodeApi = {
   answer: (query) => served.monitor.answer(query),
   stopped: (address) => served.node.cluster.down(address, { hasStopped: true }),
   cut: (ports) => network.cut((port) => ports === 'all' || ports.includes(port)),
+  delay: (ownMs, msByPort) => network.delay((port) => Math.max(ownMs, msByPort.get(port) ?? 0)),
   suspendDowning: (isSuspended) =>
     void downingSuspended[isSuspended ? 'add' : 'delete'](served.node.cluster.remoting),
   send: (message) => sendMessage(served.node, message),

@@ -1,4 +1,5 @@
 import type { Fault } from '../client/node-reports.ts'
+import type { Duration } from '../duration.ts'
 
 /** Options of `launch`. */
 export interface LaunchOptions {
@@ -71,4 +72,19 @@ export interface LocalCluster extends AsyncDisposable {
   ): Promise<string | undefined>
   /** Stops all nodes. Those that take more than 5 seconds are killed. */
   stop(): Promise<void>
+}
+
+/** What `launch` returns: a local cluster that also has the fault `slow`. */
+export interface LaunchedCluster extends LocalCluster {
+  /** Does what `troupe node` does. Resolves with the name of the node. */
+  fault(
+    fault: Fault | 'slow',
+    node?: string,
+    options?: {
+      /** With `isolate`: no node is downed or fenced until `heal`, a reload or another fault except `slow`. */
+      readonly hold?: boolean
+      /** Required with `slow`: the delay of the node's links in each direction, from 1 to 500 ms. It lasts until `heal` or a reload. */
+      readonly delay?: Duration | undefined
+    },
+  ): Promise<string | undefined>
 }

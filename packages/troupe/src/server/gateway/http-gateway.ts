@@ -23,6 +23,7 @@ import {
   wholeNumber,
 } from './http-replies.ts'
 import { type ClusterReport, FAULTS } from '../../client/node-reports.ts'
+import type { Duration } from '../../duration.ts'
 
 export type { Backend }
 
@@ -179,8 +180,9 @@ function addClusterRoutes(routes: Hono, backend: Backend): void {
         `fault controls (${FAULTS.join(', ')}) exist only under troupe dev`,
       )
     }
-    const { node, hold } = c.req.query()
-    return reply(c, (await fault(name, node, { hold: hold === 'true' })) ?? null)
+    const { node, hold, delay } = c.req.query()
+    const options = { hold: hold === 'true', delay: delay as Duration | undefined }
+    return reply(c, (await fault(name, node, options)) ?? null)
   })
 }
 

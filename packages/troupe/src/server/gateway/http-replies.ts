@@ -6,7 +6,8 @@ import type { ActorMessage } from '../../node/actor-tools.ts'
 import type { RunningNode } from '../../node/running-node.ts'
 import { encode } from '../../values.ts'
 import type { Access } from '../access.ts'
-import type { Fault, NodeAnswer, Query } from '../../client/node-reports.ts'
+import type { AnyFault, NodeAnswer, Query } from '../../client/node-reports.ts'
+import type { Duration } from '../../duration.ts'
 
 /** What the routes serve: one node, or the launcher in front of several. */
 export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 'repair'> {
@@ -24,9 +25,9 @@ export interface Backend extends Pick<RunningNode, 'ids' | 'page' | 'inspect' | 
   gather(query: Query): Promise<readonly NodeAnswer[]>
   /** Resolves with the name of the node. */
   fault?: (
-    fault: Fault,
+    fault: AnyFault,
     node: string | undefined,
-    options: { hold: boolean },
+    options: { hold: boolean; delay: Duration | undefined },
   ) => Promise<string | undefined>
   /** Only under `troupe dev`. Resolves with the encoded reply. */
   send?(message: ActorMessage, node: string | undefined): Promise<string>
