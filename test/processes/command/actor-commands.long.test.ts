@@ -21,12 +21,16 @@ async function checkDashboard(url: string) {
   await page.getByRole('button', { name: 'gauge' }).click()
   await page.getByRole('button', { name: '<b>' }).click()
   await shows(/held partition isolates node-3[^]*billing\s+singleton\s+node-1[^]*flush: Flush/)
+  await page.getByRole('link', { name: 'Cluster' }).click()
+  await page.getByLabel('slow node-1').selectOption('10')
+  await shows(/node-1\s+up, slow 10\sms/)
+  await page.getByRole('button', { name: 'heal node-1' }).click()
   await page.getByRole('link', { name: 'Replicated data' }).click()
   await page.getByRole('button', { name: 'votes' }).click()
   await shows(/The replicas differ/)
 }
 
-it('holds a partition, shows replicas that differ, and heals', { timeout: 120_000 }, async () => {
+it('holds a partition, slows a node, and heals both', { timeout: 120_000 }, async () => {
   await using dev = await troupeDev(folder)
   const run = async (line: string) => (await dev.run(...line.split(' '))).output
   const api = async (path: string, init = {}) =>
@@ -51,19 +55,46 @@ it('holds a partition, shows replicas that differ, and heals', { timeout: 120_00
   )
   const foreign = { ...post, headers: { origin: 'http://localhost:1' } }
   expect((await api('actors/tell?target=voting', foreign)).error.code).toBe('FORBIDDEN')
+  for (const [query, message] of [
+    ['slow?node=9&delay=50', 'there is no node 9'],
+    [
+      'slow?node=2',
+      'slow needs a delay from 1 to 75 ms, as in "troupe node slow 3 50ms"; got none',
+    ],
+    ...['0', '76', '1s', '-5', 'soon', ''].map((bad) => [`slow?delay=${bad}`, `got "${bad}"`]),
+    ['slow?delay=50&hold=true', '--hold applies only to isolate, not to slow'],
+    ['kill?node=2&delay=50', 'a delay applies only to slow, not to kill'],
+  ])
+    expect((await api(`nodes/${query}`, post)).error.message).toContain(message)
+  expect(await run('node slow 2 50ms')).toBe('slowed node-2')
+  expect(await run('status')).toMatch(/node-2 +up, slow 50 ms.*\nnode-3 +up, isolated, held/)
+  // Without node-3, each of the others needs the slow link for its majority.
+  for (const node of [1, 2]) {
+    const startedAt = performance.now()
+    const reply = await api(`actors/ask?target=voting&node=${node}`, {
+      ...post,
+      body: '{"type":"Majority"}',
+    })
+    expect(reply).toEqual({ result: 'UpdateSuccess' })
+    expect(performance.now() - startedAt).toBeGreaterThanOrEqual(100)
+  }
+  expect(JSON.stringify(await api('timeline?actors=true'))).toContain('was slowed by 50 ms')
   if (chromiumPath !== undefined) await checkDashboard(dev.url)
   await pastDowning
   await api('nodes/heal', post)
-  const nodes = dev.nodes.map(({ name }) => ({ node: name, value: 2 }))
+  const nodes = dev.nodes.map(({ name }) => ({ node: name, value: 4 }))
   await expect
     .poll(() => api('data?key=votes'), { timeout: 30_000 })
     .toEqual({ result: { agree: true, nodes } })
 
+  await api('nodes/slow?node=3&delay=1', post)
   await api('nodes/isolate?node=2&hold=true', post)
   await api('nodes/restart?node=3', post)
   await dev.line('the held partition has ended')
   await dev.line('"is up"')
-  expect((await api('status')).result.nodes).toMatchObject([{}, { isIsolated: false }, { url }])
+  const after = (await api('status')).result.nodes
+  expect(after).toMatchObject([{}, { isIsolated: false }, { url, delayMs: 1 }])
+  expect(after[1]).not.toHaveProperty('delayMs')
 })
 
 it('inspects under troupe start only with the token, and refuses messages', async () => {
