@@ -38,13 +38,12 @@ export function Nodes({ cluster: { nodes, isDev } }: { cluster: ClusterReport })
   const rows = nodes.map((node) => {
     const { name, state, isIsolated, delayMs, answer } = node
     const faults = (
-      <div class="row">
+      <div class="row faults">
         {button(state === 'down' ? 'restart' : 'kill', name)}
         {state !== 'down' && button(state === 'paused' ? 'resume' : 'pause', name)}
         {button(isIsolated ? 'heal' : 'isolate', name)}
         {state === 'up' && !isIsolated && button('hold', name)}
         <select
-          class="fault"
           aria-label={`slow ${name}`}
           value={DELAYS_MS.find((ms) => ms === delayMs) ?? ''}
           onChange={({ currentTarget }) => inject(`slow?delay=${currentTarget.value}&`, name)}
@@ -198,6 +197,6 @@ function colorOf(index: number): string {
   return `hsl(${90 + ((130 + index * 124) % 200)} 60% ${index % 2 === 0 ? 55 : 38}%)`
 }
 
-const DELAYS_MS: readonly number[] = [10, 50, 100, 250, DELAY_MS_MAX]
+const DELAYS_MS: readonly number[] = [10, 25, 50, DELAY_MS_MAX]
 const GOLDEN_ANGLE = 2.39996
 const DOTS_MAX = 600

@@ -158,5 +158,8 @@ export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' 
 /** `Fault` gets no further members, because programs may handle it exhaustively. */
 export type AnyFault = Fault | 'slow'
 
-/** The longest delay of a slow node. A link's handshake takes three delays, and must end within `helloTimeoutMs`. */
-export const DELAY_MS_MAX = 500
+/**
+ * The longest delay of a slow node. A shard coordinator waits twice its `retryMs` for a majority, which is
+ * 200 ms under `troupe dev`. With a longer round trip it places no shard, and a node cannot finish its start.
+ */
+export const DELAY_MS_MAX = 75

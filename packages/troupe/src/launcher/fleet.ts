@@ -170,8 +170,6 @@ export class Fleet {
   async stop(): Promise<void> {
     this.#isStopped = true
     void this.#release()
-    // A delay would only prolong the stop.
-    for (const { child } of this.slots) child?.tell('delay', 0, new Map())
     // No node can leave gracefully while the clock waits for one.
     const isStuck = this.slots.some(({ child }) => this.debugging?.isStopped(child, 1_000))
     const leaving = this.slots.map(async (slot) => {
