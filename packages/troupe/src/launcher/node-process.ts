@@ -48,6 +48,7 @@ const api: NodeApi = {
       name,
       store,
       cluster,
+      // `retryMs` limits `DELAY_MS_MAX`.
       sharding: { retryMs: 100, rebalanceMs: 1_000, ...app.settings?.sharding },
       platform: { ...platform(), network },
       logger:
@@ -82,6 +83,7 @@ const api: NodeApi = {
   answer: (query) => served.monitor.answer(query),
   stopped: (address) => served.node.cluster.down(address, { hasStopped: true }),
   cut: (ports) => network.cut((port) => ports === 'all' || ports.includes(port)),
+  delay: (ownMs, msByPort) => network.delay((port) => Math.max(ownMs, msByPort.get(port) ?? 0)),
   suspendDowning: (isSuspended) =>
     void downingSuspended[isSuspended ? 'add' : 'delete'](served.node.cluster.remoting),
   send: (message) => sendMessage(served.node, message),
