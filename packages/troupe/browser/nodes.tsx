@@ -197,6 +197,6 @@ function colorOf(index: number): string {
   return `hsl(${90 + ((130 + index * 124) % 200)} 60% ${index % 2 === 0 ? 55 : 38}%)`
 }
 
-const DELAYS_MS: readonly number[] = [10, 25, 50, DELAY_MS_MAX]
+const DELAYS_MS: readonly number[] = [10, 50, 200, DELAY_MS_MAX]
 const GOLDEN_ANGLE = 2.39996
 const DOTS_MAX = 600

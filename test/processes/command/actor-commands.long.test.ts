@@ -59,9 +59,9 @@ it('holds a partition, slows a node, and heals both', { timeout: 120_000 }, asyn
     ['slow?node=9&delay=50', 'there is no node 9'],
     [
       'slow?node=2',
-      'slow needs a delay from 1 to 75 ms, as in "troupe node slow 3 50ms"; got none',
+      'slow needs a delay from 1 to 500 ms, as in "troupe node slow 3 50ms"; got none',
     ],
-    ...['0', '76', '1s', '-5', 'soon', ''].map((bad) => [`slow?delay=${bad}`, `got "${bad}"`]),
+    ...['0', '501', '1s', '-5', 'soon', ''].map((bad) => [`slow?delay=${bad}`, `got "${bad}"`]),
     ['slow?delay=50&hold=true', '--hold applies only to isolate, not to slow'],
     ['kill?node=2&delay=50', 'a delay applies only to slow, not to kill'],
   ])

@@ -23,18 +23,20 @@ import {
 export class ReplicatedHomes {
   readonly #data: DistributedData
   readonly #key: ReturnType<typeof ORMapKey.create<string, Entry>>
-  readonly #timeoutMs: number
+  readonly #firstTimeoutMs: number
+  #timeoutMs: number
 
   constructor(data: DistributedData, typeName: string, timeoutMs: number) {
     this.#data = data
     this.#key = ORMapKey.create<string, Entry>(`sharding|${typeName}`, MVRegister)
-    this.#timeoutMs = timeoutMs
+    this.#firstTimeoutMs = this.#timeoutMs = timeoutMs
   }
 
   /** Undefined without a majority. */
   async load(): Promise<StoredHomes | undefined> {
     const consistency = readMajority({ timeoutMs: this.#timeoutMs })
     const reply = await this.#data.get(this.#key, { consistency })
+    this.#adaptTimeout(reply.type === 'GetFailure')
     if (reply.type === 'GetSuccess') {
       const entries = [...reply.value.entries()]
       return readHomes(entries.flatMap(([key, { values }]) => values.map((value) => [key, value])))
@@ -63,9 +65,18 @@ export class ReplicatedHomes {
     const reply = await this.#data.update(this.#key, (map) => modify(writable(map)), {
       consistency,
     })
+    this.#adaptTimeout(reply.type === 'UpdateTimeout')
     return reply.type === 'UpdateSuccess'
   }
+
+  /** A short timeout doubles after each failure. Otherwise no request would ever succeed over a slow link. */
+  #adaptTimeout(hasTimedOut: boolean): void {
+    const longerMs = hasTimedOut ? Math.min(2 * this.#timeoutMs, GROWN_TIMEOUT_MS_MAX) : 0
+    this.#timeoutMs = Math.max(this.#firstTimeoutMs, longerMs)
+  }
 }
+
+const GROWN_TIMEOUT_MS_MAX = 2_000
 
 /** Only one node writes under a key, so there is one value as a rule. */
 type Entry = MVRegister<StoredValue>

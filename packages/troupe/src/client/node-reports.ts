@@ -158,8 +158,5 @@ export type Fault = 'kill' | 'restart' | 'pause' | 'resume' | 'add' | 'isolate' 
 /** `Fault` gets no further members, because programs may handle it exhaustively. */
 export type AnyFault = Fault | 'slow'
 
-/**
- * The longest delay of a slow node. A shard coordinator waits twice its `retryMs` for a majority, which is
- * 200 ms under `troupe dev`. With a longer round trip it places no shard, and a node cannot finish its start.
- */
-export const DELAY_MS_MAX = 75
+/** The longest delay of a slow node. The handshake of a new link takes three delays, and has `helloTimeoutMs` (2 s). */
+export const DELAY_MS_MAX = 500

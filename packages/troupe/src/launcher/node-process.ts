@@ -48,7 +48,6 @@ const api: NodeApi = {
       name,
       store,
       cluster,
-      // `retryMs` limits `DELAY_MS_MAX`.
       sharding: { retryMs: 100, rebalanceMs: 1_000, ...app.settings?.sharding },
       platform: { ...platform(), network },
       logger:

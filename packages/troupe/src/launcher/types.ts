@@ -83,7 +83,7 @@ export interface LaunchedCluster extends LocalCluster {
     options?: {
       /** With `isolate`: no node is downed or fenced until `heal`, a reload or another fault except `slow`. */
       readonly hold?: boolean
-      /** Required with `slow`: the delay of the node's links in each direction, from 1 to 75 ms. It lasts until `heal` or a reload. */
+      /** Required with `slow`: the delay of the node's links in each direction, from 1 to 500 ms. It lasts until `heal` or a reload. */
       readonly delay?: Duration | undefined
     },
   ): Promise<string | undefined>
