@@ -105,6 +105,12 @@ describe('a node that is cut off', () => {
     },
   )
 
+  it('confirms no durable write, at any level', async () => {
+    await using t = await testApp(app, { arbiter: true })
+    loseZone(t)
+    expect(await write(t, 1, writeLocal, Stored)).toBe('StoreFailure')
+  })
+
   it('does not exist under downing', async () => {
     await using t = await testApp(app)
     loseZone(t)
@@ -228,6 +234,12 @@ it.each([false, true])(
     expect([await tookMs(0), await tookMs(1)]).toEqual([0, 40])
   },
 )
+
+it('places shards over links whose round trip exceeds twice retryMs', async () => {
+  await using t = await testApp(app, { sharding: { retryMs: 100 } })
+  t.network.delay(400)
+  expect(await t.client.counter('x').add()).toBe(1)
+})
 
 it('refuses bad nodes, durations and settings by name', async () => {
   await using t = await testApp(app, { nodes: 1, arbiter: true })

@@ -13,7 +13,11 @@ export class MemoryRoster {
   arbiterOf(node: string, travel: () => Promise<void>): Arbiter {
     const request = async <T>(act: () => T): Promise<T> => {
       await travel()
-      return await this.serve(node, async () => act(), travel).finally(travel)
+      try {
+        return await this.serve(node, async () => act(), travel)
+      } finally {
+        await travel()
+      }
     }
     return {
       read: () => request(() => this.#record),

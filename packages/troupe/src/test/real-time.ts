@@ -40,6 +40,7 @@ export class RealBackend implements Backend {
     this.options = options
     this.hasArbiter = options.arbiter === true
     this.store = new TestStore(opened, nodePlatform().random, this.roster)
+    this.store.after = (ms, happen) => void setTimeout(happen, ms).unref()
     this.machines = Array.from(
       { length: options.nodes ?? 3 },
       (_, i) => new RealMachine(String.fromCharCode(97 + i), this, { app, deps: options.deps }),

@@ -13,8 +13,8 @@ import { withMethods } from '../store/open-store.ts'
 
 interface Cut {
   readonly nodes: readonly string[]
-  readonly ended: Promise<void>
-  readonly end: () => void
+  /** Wakes the requests that wait for its end. */
+  readonly waiting: Set<() => void>
 }
 
 /** The store that the nodes of a test share. It injects faults and tracks when work falls due. */
@@ -34,6 +34,8 @@ export class TestStore {
   /** While set, half of the failing calls stall for as long as this takes. It must outlast the caller's node. */
   stall: (() => Promise<void>) | undefined
   onDue: ((id: string, dueAt: number) => void) | undefined
+  /** Starts a timer that outlasts the nodes. The backend sets it. */
+  after: (ms: number, happen: () => void) => void = () => {}
   /** Called when `fail` or `cutOff` begins a fault. */
   onFault: (() => void) | undefined
 
@@ -51,14 +53,12 @@ export class TestStore {
     this.onFault?.()
   }
 
-  /** The requests of these nodes wait until the result or `heal` is called. */
+  /** The requests of these nodes wait until the result or `heal` is called, or time out. */
   cutOff(nodes: readonly string[]): () => void {
-    let resolve!: () => void
-    const ended = new Promise<void>((each) => (resolve = each))
-    const cut: Cut = { nodes, ended, end: () => (this.#cuts.delete(cut), resolve()) }
+    const cut: Cut = { nodes, waiting: new Set() }
     this.#cuts.add(cut)
     this.onFault?.()
-    return cut.end
+    return () => this.#end(cut)
   }
 
   isCutOff(node: string): boolean {
@@ -67,7 +67,12 @@ export class TestStore {
 
   heal(): void {
     this.failingShare = 0
-    for (const { end } of this.#cuts) end()
+    for (const cut of this.#cuts) this.#end(cut)
+  }
+
+  #end(cut: Cut): void {
+    this.#cuts.delete(cut)
+    for (const wake of cut.waiting) wake()
   }
 
   /** Finds the work that was pending before the test. */
@@ -158,8 +163,15 @@ export class TestStore {
 
   /** Runs `act` when `node` is not cut off: at once, or after the cut if the process still runs. */
   #reach<T>(node: string, travel: () => Promise<void>, act: () => Promise<T>): Promise<T> {
-    for (const { nodes, ended } of this.#cuts)
-      if (nodes.includes(node)) return ended.then(travel).then(() => this.#reach(node, travel, act))
+    for (const { nodes, waiting } of this.#cuts) {
+      if (!nodes.includes(node)) continue
+      return new Promise<void>((wake) => {
+        waiting.add(wake)
+        this.after(TIMEOUT_MS, () => (waiting.delete(wake), wake()))
+      })
+        .then(travel)
+        .then(() => (this.isCutOff(node) ? Promise.reject(noReply()) : act()))
+    }
     return act()
   }
 
@@ -222,6 +234,13 @@ export class TestStore {
   #fails(): boolean {
     return this.failingShare > 0 && this.#random.next() < this.failingShare
   }
+}
+
+/** As for a request to PostgreSQL. */
+const TIMEOUT_MS = 10_000
+
+function noReply(): Error {
+  return new Error('no reply from the store: the test has cut this node off')
 }
 
 function injected(): Error {

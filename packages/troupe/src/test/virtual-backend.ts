@@ -46,6 +46,7 @@ export async function virtualBackend(
   const random = cluster.random('store')
   const roster = rosters.get(world)
   const store = new TestStore(opened, random, roster)
+  store.after = (ms, happen) => world.after(ms, happen)
   const slots = roster && new SlotKeys()
   // Skipped time does not count toward a node lease, so none is skipped until a fault of the store has had its effect.
   if (roster !== undefined)
