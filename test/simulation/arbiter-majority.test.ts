@@ -26,7 +26,7 @@ async function started({ cluster, clock, random: randomFor }: Simulation) {
   let doubtUntil = 0
   let writes = 0
   /** Every node writes and reads twice a second. A timeout outlasts a short fault, so requests wait through its end. */
-  async function load(ms: number) {
+  async function load(ms: number, { hasReads = true, everyMs = 500 } = {}) {
     for (const end = clock.now + ms; clock.now < end;) {
       for (const node of t.nodes.filter(({ isRunning }) => isRunning)) {
         const { data, name, cluster: member } = node
@@ -37,12 +37,13 @@ async function started({ cluster, clock, random: randomFor }: Simulation) {
             consistency: writeMajority({ timeoutMs: 8_000 }),
           })
           .then(({ type }) => type === 'UpdateSuccess' && confirmed.push(id))
+        if (!hasReads) continue
         void data.get(Orders, { consistency: readMajority({ timeoutMs: 8_000 }) }).then((reply) => {
           if (reply.type !== 'GetSuccess') return
           missed.push(...before.filter((each) => !reply.value.has(each)))
         })
       }
-      await clock.advance(Math.min(500, end - clock.now))
+      await clock.advance(Math.min(everyMs, end - clock.now))
     }
   }
   /** Resolves with the number of nodes that have ended. */
@@ -88,7 +89,12 @@ simulation(
   async (world) => {
     const { t, names, load, check } = await started(world)
     t.network.partition(names.slice(0, 2), names.slice(2, 4))
-    await load(14_000)
+    // A read would repair the replicas, so there is none until the majority has shrunk.
+    const hasShrunk = () =>
+      t.nodes.some((node) => node.isRunning && node.cluster.state.members.length === 3)
+    await load(6_000, { hasReads: false })
+    while (!hasShrunk()) await load(100, { hasReads: false })
+    await load(1_000, { everyMs: 100 })
     t.network.heal()
     assert.equal(await check(), 2)
   },
