@@ -64,7 +64,7 @@ export const arbiterMutants: readonly Mutant[] = [
     file: 'packages/cluster/src/links/outbound-stream.ts',
     search: 'ageMs >= REDIAL_MS',
     replacement: 'ageMs < 0',
-    ...shortCuts,
+    tests: ['src/links/outbound-stream'],
   },
   {
     name: 'arbiter: a node that is reported as silent does not dial again',

@@ -469,7 +469,12 @@ class Run {
 
   /** Unlike a call, an inspection does not run overdue reminders. */
   async #stateOf<State>(type: 'ledger' | 'worker' | 'wallet' | 'note' | 'audit', id: string) {
-    return (await this.#app.inspect(type, id)).state as State
+    const inspection = () => this.#app.inspect(type, id)
+    // A harmful job may have blocked the node that is asked.
+    const { state } = await inspection().catch((error) =>
+      error.code === 'NODE_STOPPED' ? inspection() : Promise.reject(error),
+    )
+    return state as State
   }
 
   #ledgers(): Promise<LedgerState[]> {

@@ -160,6 +160,7 @@ describe('arbiter: true', () => {
     const where = () => refOf(t.nodes[1], Office).tell({ type: 'Where', replyTo: probe.ref })
     where()
     await probe.expectMessage('a')
+    await t.clock.advance('5s')
     t.network.partition(['b'])
     for (let i = 0; i < 30; i++) {
       where()
@@ -170,15 +171,13 @@ describe('arbiter: true', () => {
     expect(await probe.receiveMessages(30)).toEqual(Array(30).fill('a'))
   })
 
-  it('moves the singleton at once if the network heals as its node is expelled', async () => {
-    const lines: string[] = []
-    const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
-    await using t = await testApp(app, { arbiter: true, logger })
-    t.network.partition(['a'])
-    await t.clock.until(() => lines.some((line) => line.includes('expelling a node')))
-    t.network.heal()
+  it('moves the singleton at once from an expelled node that still reaches the others', async () => {
+    await using t = await testApp(app, { arbiter: true })
+    const office = refOf(t.nodes[1], Office)
+    expect(await request(office, { type: 'Where' })).toBe('a')
+    t.nodes[1].cluster.down(t.nodes[0].cluster.self.address)
     await t.clock.advance('3s')
-    expect(await request(refOf(t.nodes[1], Office), { type: 'Where' })).toBe('b')
+    expect(await request(office, { type: 'Where' }, { timeoutMs: 500 })).toBe('b')
   })
 
   it('works in simulateApp and exploreApp', { tags: 'long' }, async () => {

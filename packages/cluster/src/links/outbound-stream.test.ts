@@ -322,3 +322,38 @@ describe('the end of a stream', () => {
     expect(drops).toEqual(['NodeRemoved', 'LinkClosed'])
   })
 })
+
+describe('a stream to a node that is running but silent', () => {
+  it('replaces its link unless that is young, and dials again without a pause', () => {
+    const { stream: out, links, open, advance } = stream()
+    out.tell(target(), 'one')
+    open()
+    advance(3_999)
+    out.redial(4_000)
+    expect(links[0]?.closedWith).toBeUndefined()
+
+    advance(1)
+    out.redial(4_000)
+    out.tell(target(), 'two')
+
+    expect(links.map(({ closedWith }) => closedWith)).toEqual([
+      'the node is running but silent',
+      undefined,
+    ])
+  })
+
+  it('repeats a pending dial after a second, and keeps the queued messages', () => {
+    const { stream: out, links, open, advance, turn } = stream()
+    out.tell(target(), 'one')
+    for (const count of [1, 2, 2, 3]) {
+      advance(500)
+      out.redial(4_000)
+      expect(links).toHaveLength(count)
+    }
+
+    open()
+    turn()
+
+    expect(links[2]?.messages).toEqual(['one'])
+  })
+})

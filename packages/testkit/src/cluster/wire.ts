@@ -179,8 +179,7 @@ class Way {
   #isLimited = false
   /** When the first arrival was first dropped by a cut. */
   #lostAt: number | undefined
-  /** The first retransmission timeout. It is longer until the connection is established. */
-  #retransmitMs = CONNECT_RETRANSMIT_MS
+  #isConnected = false
   /** How many faults hold up this way of this wire alone. */
   holds = 0
   bytes = 0
@@ -227,9 +226,11 @@ class Way {
   get #resumesAt(): number {
     const { now } = this.#host.world
     if (this.#lostAt === undefined) return now
-    let sinceMs = this.#retransmitMs
-    while (this.#lostAt + sinceMs < now) sinceMs += Math.min(sinceMs, RETRANSMIT_MS_MAX)
-    return this.#lostAt + sinceMs
+    let timeoutMs = this.#isConnected ? RETRANSMIT_MS : CONNECT_RETRANSMIT_MS
+    // An open connection first sends a loss probe, after about the same time.
+    let atMs = this.#lostAt + (this.#isConnected ? RETRANSMIT_MS : 0)
+    for (; atMs < now; timeoutMs = Math.min(2 * timeoutMs, RETRANSMIT_MS_MAX)) atMs += timeoutMs
+    return atMs
   }
 
   /** Waits for the first arrival, due at `atMs`, or later when its bytes take longer to pass. */
@@ -250,7 +251,7 @@ class Way {
       return
     }
     this.#lostAt = undefined
-    this.#retransmitMs = RETRANSMIT_MS
+    this.#isConnected = true
     const arrival = this.#arrivals.shift()
     if (arrival === undefined) return
     this.bytes -= arrival.bytes
