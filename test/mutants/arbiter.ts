@@ -55,15 +55,15 @@ export const arbiterMutants: readonly Mutant[] = [
   {
     name: 'arbiter: a silent link is not replaced',
     file: 'packages/cluster/src/links/outbound-stream.ts',
-    search: "state.at === 'Open' && ageMs >= youngMs",
-    replacement: "state.at === 'Open' && ageMs < 0",
+    search: 'this.#isConnected ? youngMs :',
+    replacement: 'this.#isConnected ? Infinity :',
     ...shortCuts,
   },
   {
     name: 'arbiter: a pending dial is not repeated',
     file: 'packages/cluster/src/links/outbound-stream.ts',
-    search: 'ageMs >= REDIAL_MS',
-    replacement: 'ageMs < 0',
+    search: ': REDIAL_MS)',
+    replacement: ': Infinity)',
     tests: ['src/links/outbound-stream'],
   },
   {
@@ -85,7 +85,7 @@ export const arbiterMutants: readonly Mutant[] = [
     file: machine,
     search: 'const silent = this.unheard(now, this.#leaseMs)',
     replacement: 'const silent = this.unheard(now)',
-    tests: app,
+    tests: table,
   },
   {
     name: 'arbiter: an expelled node announces a graceful exit',

@@ -14,6 +14,7 @@ export { payloadRoundTrip, sendCheck } from './serialization/payload-round-trip.
 export { FEATURES, type Protocol, type StreamName } from './links/protocol.ts'
 export { type Remoting } from './remote/remoting.ts'
 export { BusyPoll } from './transport/busy-poll.ts'
+export { injectedDelayMs } from './transport/injected-delay.ts'
 export { webSocketNetwork } from './transport/websocket-network.ts'
 export { isWireValue, registerWireValue, type WireValue } from './serialization/wire-values.ts'
 export { InstanceLease, type LeaseAnswered } from './singleton/instance-lease.ts'

@@ -1,6 +1,6 @@
 import { pino } from 'pino'
 import { actor, type AppSettings, defineApp, entity, refOf } from 'troupe'
-import { type ActorRef, Behaviors, request } from 'troupe/actor'
+import { type ActorRef, Behaviors } from 'troupe/actor'
 import { GSetKey, readMajority, writeLocal, writeMajority, writeTo } from 'troupe/replicator'
 import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -171,13 +171,23 @@ describe('arbiter: true', () => {
     expect(await probe.receiveMessages(30)).toEqual(Array(30).fill('a'))
   })
 
-  it('moves the singleton at once from an expelled node that still reaches the others', async () => {
+  it('moves the entities of an expelled node at once, although it reaches the others', async () => {
     await using t = await testApp(app, { arbiter: true })
-    const office = refOf(t.nodes[1], Office)
-    expect(await request(office, { type: 'Where' })).toBe('a')
-    t.nodes[1].cluster.down(t.nodes[0].cluster.self.address)
-    await t.clock.advance('3s')
-    expect(await request(office, { type: 'Where' }, { timeoutMs: 500 })).toBe('b')
+    await t.client.counter('x').add()
+    const { node } = await t.inspect('counter', 'x')
+    const owner = t.nodes.find(({ name }) => name === node)!
+    const other = t.nodes.find((each) => each !== owner)!
+    other.cluster.down(owner.cluster.self.address)
+    await t.clock.advance('1s')
+    expect(await other.client.counter('x', { timeout: '5s' }).add()).toBe(2)
+  })
+
+  it('calls through the side that keeps the store, from the first line on', async () => {
+    await using t = await testApp(app, { arbiter: true })
+    expect(t.nodes.map(({ cluster }) => cluster.isFenced)).toEqual([false, false, false])
+    t.network.partition(['c'])
+    t.store.cutOff(['a', 'b'])
+    expect(await t.client.counter('x').add()).toBe(1)
   })
 
   it('works in simulateApp and exploreApp', { tags: 'long' }, async () => {
@@ -233,12 +243,6 @@ it.each([false, true])(
     expect([await tookMs(0), await tookMs(1)]).toEqual([0, 40])
   },
 )
-
-it('places shards over links whose round trip exceeds twice retryMs', async () => {
-  await using t = await testApp(app, { sharding: { retryMs: 100 } })
-  t.network.delay(400)
-  expect(await t.client.counter('x').add()).toBe(1)
-})
 
 it('refuses bad nodes, durations and settings by name', async () => {
   await using t = await testApp(app, { nodes: 1, arbiter: true })

@@ -342,6 +342,17 @@ describe('a stream to a node that is running but silent', () => {
     ])
   })
 
+  it('lets a slow handshake finish', () => {
+    const { stream: out, links, open, advance } = stream()
+    out.tell(target(), 'one')
+    links[0]!.send = () => {}
+    open()
+    advance(3_000)
+    out.redial(4_000)
+
+    expect(links.map(({ closedWith }) => closedWith)).toEqual([undefined])
+  })
+
   it('repeats a pending dial after a second, and keeps the queued messages', () => {
     const { stream: out, links, open, advance, turn } = stream()
     out.tell(target(), 'one')

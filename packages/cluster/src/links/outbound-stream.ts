@@ -72,6 +72,8 @@ export class OutboundStream {
   /** The incarnation that has told us that we were removed. It says so on every link. */
   #removedBy: string | undefined
   #dialedAt = 0
+  /** The latest dial has reached the other node. Its handshake may still be running. */
+  #isConnected = false
   #usedAt = 0
   /** The frames with a single message since the last one with several. */
   #loneFrames = LONE_FRAMES
@@ -203,8 +205,12 @@ export class OutboundStream {
     )
     platform.timers.start(this.#timer, settings.handshakeTimeoutMs)
     this.#dialedAt = platform.clock.monotonicMs()
+    this.#isConnected = false
     const handlers: LinkHandlers = {
-      onOpen: () => link.send(handshake.start()),
+      onOpen: () => {
+        this.#isConnected = true
+        link.send(handshake.start())
+      },
       onFrame: (frame) => {
         const state = this.#state
         if (state.at === 'Dialling' && state.link === link) this.#answered(link, handshake, frame)
@@ -311,17 +317,16 @@ export class OutboundStream {
   }
 
   /**
-   * The peer is running but silent. Replaces an open link that is older than `youngMs`. Also repeats a pending dial
-   * every second, because TCP's backoff would notice a healed network too late.
+   * The peer is running but silent. Replaces a link that is older than `youngMs`. A dial that has not connected is
+   * repeated every second, because TCP's backoff would notice a healed network too late.
    */
   redial(youngMs: number): void {
     const state = this.#state
     const { clock, timers } = this.#env.platform
     const ageMs = clock.monotonicMs() - this.#dialedAt
-    if (state.at === 'Open' && ageMs >= youngMs)
-      this.#giveUp(state, 4001, 'the node is running but silent')
-    else if (state.at === 'Dialling' && ageMs >= REDIAL_MS) this.#giveUp(state, 4001, 'timed out')
-    else return
+    if (state.at !== 'Open' && state.at !== 'Dialling') return
+    if (ageMs < (this.#isConnected ? youngMs : REDIAL_MS)) return
+    this.#giveUp(state, 4001, state.at === 'Open' ? 'the node is running but silent' : 'timed out')
     timers.cancel(this.#timer)
     this.#timeIsUp()
   }

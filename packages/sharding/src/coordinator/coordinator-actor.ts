@@ -1,6 +1,11 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import type { ClusterEvent, UniqueAddress } from '@troupe/cluster'
-import { configDifferences, describeDifferences, nodeKey } from '@troupe/cluster/spi'
+import {
+  configDifferences,
+  describeDifferences,
+  nodeKey,
+  injectedDelayMs,
+} from '@troupe/cluster/spi'
 import { guardedAllocation } from '../allocation/guarded-allocation.ts'
 import type { Environment } from '../environment.ts'
 import {
@@ -103,7 +108,11 @@ class CoordinatorDriver {
     this.#context = context
     this.#env = env
     this.#status = status
-    this.#stored = new ReplicatedHomes(data, type.name, settings.retryMs * 2)
+    const { network } = context.system.platform
+    // Under `troupe dev`, `retryMs` is shorter than a round trip to a slow node.
+    const timeoutMs = (): number =>
+      2 * (settings.retryMs + ((network && injectedDelayMs.get(network)) ?? 0))
+    this.#stored = new ReplicatedHomes(data, type.name, timeoutMs)
     this.#removedNodes = new RemovedNodes(cluster.settings.stableAfterMs)
     this.#succession = new Succession(cluster.self, (node) => isMember(cluster.state, node))
   }

@@ -23,20 +23,18 @@ import {
 export class ReplicatedHomes {
   readonly #data: DistributedData
   readonly #key: ReturnType<typeof ORMapKey.create<string, Entry>>
-  readonly #firstTimeoutMs: number
-  #timeoutMs: number
+  readonly #timeoutMs: () => number
 
-  constructor(data: DistributedData, typeName: string, timeoutMs: number) {
+  constructor(data: DistributedData, typeName: string, timeoutMs: () => number) {
     this.#data = data
     this.#key = ORMapKey.create<string, Entry>(`sharding|${typeName}`, MVRegister)
-    this.#firstTimeoutMs = this.#timeoutMs = timeoutMs
+    this.#timeoutMs = timeoutMs
   }
 
   /** Undefined without a majority. */
   async load(): Promise<StoredHomes | undefined> {
-    const consistency = readMajority({ timeoutMs: this.#timeoutMs })
+    const consistency = readMajority({ timeoutMs: this.#timeoutMs() })
     const reply = await this.#data.get(this.#key, { consistency })
-    this.#adaptTimeout(reply.type === 'GetFailure')
     if (reply.type === 'GetSuccess') {
       const entries = [...reply.value.entries()]
       return readHomes(entries.flatMap(([key, { values }]) => values.map((value) => [key, value])))
@@ -61,22 +59,13 @@ export class ReplicatedHomes {
   }
 
   async #update(modify: (map: WritableMap) => void): Promise<boolean> {
-    const consistency = writeMajority({ timeoutMs: this.#timeoutMs })
+    const consistency = writeMajority({ timeoutMs: this.#timeoutMs() })
     const reply = await this.#data.update(this.#key, (map) => modify(writable(map)), {
       consistency,
     })
-    this.#adaptTimeout(reply.type === 'UpdateTimeout')
     return reply.type === 'UpdateSuccess'
   }
-
-  /** A short timeout doubles after each failure. Otherwise no request would ever succeed over a slow link. */
-  #adaptTimeout(hasTimedOut: boolean): void {
-    const longerMs = hasTimedOut ? Math.min(2 * this.#timeoutMs, GROWN_TIMEOUT_MS_MAX) : 0
-    this.#timeoutMs = Math.max(this.#firstTimeoutMs, longerMs)
-  }
 }
-
-const GROWN_TIMEOUT_MS_MAX = 2_000
 
 /** Only one node writes under a key, so there is one value as a rule. */
 type Entry = MVRegister<StoredValue>

@@ -2,7 +2,7 @@
 import { nodePlatform } from '@troupe/actor'
 import { followAwaits } from '@troupe/actor/spi'
 import { localClusterSettings } from '@troupe/cluster'
-import { downingSuspended } from '@troupe/cluster/spi'
+import { downingSuspended, injectedDelayMs } from '@troupe/cluster/spi'
 import { readSync } from 'node:fs'
 import { Worker } from 'node:worker_threads'
 import { pino } from 'pino'
@@ -82,7 +82,10 @@ const api: NodeApi = {
   answer: (query) => served.monitor.answer(query),
   stopped: (address) => served.node.cluster.down(address, { hasStopped: true }),
   cut: (ports) => network.cut((port) => ports === 'all' || ports.includes(port)),
-  delay: (ownMs, msByPort) => network.delay((port) => Math.max(ownMs, msByPort.get(port) ?? 0)),
+  delay(ownMs, msByPort) {
+    network.delay((port) => Math.max(ownMs, msByPort.get(port) ?? 0))
+    injectedDelayMs.set(network, Math.max(ownMs, ...msByPort.values()))
+  },
   suspendDowning: (isSuspended) =>
     void downingSuspended[isSuspended ? 'add' : 'delete'](served.node.cluster.remoting),
   send: (message) => sendMessage(served.node, message),

@@ -187,7 +187,10 @@ export async function startOrStop(backend: Backend, prepare: () => unknown): Pro
 }
 
 export async function whenAllReady(backend: Backend): Promise<void> {
-  const late = (): Machine[] => backend.machines.filter(({ node }) => !node?.isReady)
+  const late = (): Machine[] =>
+    backend.machines.filter(
+      ({ node }) => !node?.isReady || (backend.hasArbiter && node.cluster.isFenced),
+    )
   if (await waitFor(backend, () => late().length === 0, 300_000)) return
   const names = late()
     .map(({ name }) => name)
@@ -226,7 +229,8 @@ class Router implements Transport {
     const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
       // An evicted side goes on seeing its own members.
-      if (store.isCutOff(name) || (hasArbiter && node.cluster.isFenced)) return 0.5
+      if (store.isCutOff(name)) return 0.25
+      if (hasArbiter && node.cluster.isFenced) return 0.5
       const { members, unreachable } = node.cluster.state
       return members.length - unreachable.length + (node.app === this.#preferred?.() ? 0.5 : 0)
     }

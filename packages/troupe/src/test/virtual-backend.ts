@@ -51,10 +51,10 @@ export async function virtualBackend(
   // Skipped time does not count toward a node lease, so none is skipped until a fault of the store has had its effect.
   if (roster !== undefined)
     store.onFault = () => {
-      for (const node of cluster.nodes.filter(({ isRunning }) => isRunning))
+      for (const node of cluster.nodes.filter(({ isStarted }) => isStarted))
         node.system.platform.timers.start(
           timerTask(() => {}, 'Forbid'),
-          60_000,
+          60_000 + 2 * node.cluster.settings.acceptablePauseMs,
         )
     }
   const origin = cluster.nodes[0].wall.at(world.now) - world.now
