@@ -1,6 +1,8 @@
+import { injectedDelayMs } from '@troupe/cluster/spi'
 import { pino } from 'pino'
 import { actor, type AppSettings, defineApp, entity, refOf } from 'troupe'
 import { type ActorRef, Behaviors } from 'troupe/actor'
+import type { ClusterEvent } from 'troupe/cluster'
 import { GSetKey, readMajority, writeLocal, writeMajority, writeTo } from 'troupe/replicator'
 import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
 import { describe, expect, it } from 'vitest'
@@ -171,15 +173,15 @@ describe('arbiter: true', () => {
     expect(await probe.receiveMessages(30)).toEqual(Array(30).fill('a'))
   })
 
-  it('moves the entities of an expelled node at once, although it reaches the others', async () => {
+  it('removes an expelled node as stopped, without the removal margin of a graceful exit', async () => {
     await using t = await testApp(app, { arbiter: true })
-    await t.client.counter('x').add()
-    const { node } = await t.inspect('counter', 'x')
-    const owner = t.nodes.find(({ name }) => name === node)!
-    const other = t.nodes.find((each) => each !== owner)!
-    other.cluster.down(owner.cluster.self.address)
-    await t.clock.advance('1s')
-    expect(await other.client.counter('x', { timeout: '5s' }).add()).toBe(2)
+    const [a, b] = t.nodes
+    const events = b.createProbe<ClusterEvent>()
+    b.cluster.subscribe(events.ref)
+    b.cluster.down(a.cluster.self.address)
+    await t.clock.advance('2s')
+    const removed = t.messages({ type: 'MemberRemoved' }).map(({ message }) => message)
+    expect(removed).toMatchObject([{ previousStatus: 'Down', isReplaced: true }])
   })
 
   it('calls through the side that keeps the store, from the first line on', async () => {
@@ -243,6 +245,14 @@ it.each([false, true])(
     expect([await tookMs(0), await tookMs(1)]).toEqual([0, 40])
   },
 )
+
+it('lets a shard coordinator take over on the slow links of a local cluster', async () => {
+  await using t = await testApp(app, { sharding: { retryMs: 100 } })
+  for (const { system } of t.nodes) injectedDelayMs.set(system.platform.network!, 400)
+  t.network.delay(400)
+  await t.nodes[0].leave()
+  expect(await t.client.counter('x').add()).toBe(1)
+})
 
 it('refuses bad nodes, durations and settings by name', async () => {
   await using t = await testApp(app, { nodes: 1, arbiter: true })
