@@ -11,16 +11,16 @@ const shortCuts = { tests: simulated, simulation: 'short cuts and dead connectio
 export const arbiterMutants: readonly Mutant[] = [
   {
     name: 'arbiter: a cut-off node confirms majority writes',
-    file: 'packages/replicator/src/quorum/cut-off.ts',
-    search: "consistency.type !== 'WriteMajority' && ",
-    replacement: '',
+    file: 'packages/replicator/src/replicator.ts',
+    search: "isMajority: consistency.type === 'WriteMajority'",
+    replacement: 'isMajority: false',
     ...lostZone,
   },
   {
     name: 'arbiter: a cut-off node confirms majority reads',
-    file: 'packages/replicator/src/quorum/cut-off.ts',
-    search: " && consistency.type !== 'ReadMajority'",
-    replacement: '',
+    file: 'packages/replicator/src/replicator.ts',
+    search: "isMajority: consistency.type === 'ReadMajority'",
+    replacement: 'isMajority: false',
     ...lostZone,
   },
   {
@@ -35,6 +35,13 @@ export const arbiterMutants: readonly Mutant[] = [
     file: machine,
     search: 'peer.heardAt - peer.resumedAt < ROUND_MS',
     replacement: 'false',
+    ...lostZone,
+  },
+  {
+    name: 'arbiter: a held majority counts the replies of evicted members',
+    file: 'packages/replicator/src/quorum/quorum.ts',
+    search: '    this.#answered.delete(by)\n    this.#refused.add(by)',
+    replacement: '    this.#refused.add(by)',
     ...lostZone,
   },
   {

@@ -61,7 +61,8 @@ async function started({ cluster, clock, random: randomFor }: Simulation) {
     assert.ok(confirmed.length > before, 'no write was confirmed after the fault')
     return cluster.nodes.filter(({ incarnation }) => incarnation > 1).length
   }
-  await load(1_000 + random.below(500))
+  await load(1_000)
+  await clock.advance(random.below(500))
   return { t, names, random, load, check, doubt: () => (doubtUntil = clock.now + DOUBT_MS) }
 }
 
@@ -74,9 +75,11 @@ simulation(
     t.network.partition(side)
     t.store.cutOff(side)
     doubt()
-    await load(2_000 + random.below(10_000))
+    // In every third seed, the fault ends at about the moment of the evictions.
+    const isClose = world.seed % 3 === 0
+    await load(isClose ? 4_500 + random.below(1_500) : 2_000 + random.below(10_000))
     const heals = [() => t.network.heal(), () => t.store.heal()]
-    heals.splice(random.below(4) === 0 ? 1 : 0, 1)[0]!()
+    heals.splice(random.below(isClose ? 2 : 4) === 0 ? 1 : 0, 1)[0]!()
     await load(random.below(8_000))
     heals[0]!()
     await check()

@@ -30,7 +30,7 @@ export interface Environment {
   /** Whether this node and that one both have the feature `ReplicaAges`. False before their first handshake. */
   sharesAges(node: UniqueAddress): boolean
   /** See `Cluster.isCutOff`. */
-  isCutOff(): boolean
+  readonly isCutOff: () => boolean
   /** Requests one `Replicator.flush` at the end of the turn, however often it is called until then. */
   soon(): void
   /** Calls `act` right after the running code, before the event loop polls sockets and timers. */

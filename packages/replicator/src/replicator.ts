@@ -22,11 +22,9 @@ import { RemovalMemory } from './housekeeping/removal-memory.ts'
 import { type AnyKey, LWWRegisterKey } from './key.ts'
 import type { MessageOf, ReplicatorMessage } from './protocol.ts'
 import { type ReadConsistency, writeAll, type WriteConsistency } from './quorum/consistency.ts'
-import { unlessCutOff } from './quorum/cut-off.ts'
 import { PendingReads, ReadReplies } from './quorum/pending-reads.ts'
 import { WatchedWrites } from './quorum/watched-writes.ts'
 import { PendingWrites } from './quorum/pending-writes.ts'
-import type { Outcome } from './quorum/quorum.ts'
 import { type Entry, isRefusal, type MergeOutcome, ReplicaTable } from './replica-table.ts'
 import { type ReadResult, resultOf, type WriteResult } from './replies.ts'
 import { isRuntimeKey, MESSAGE_BYTES_LIMIT } from './settings.ts'
@@ -253,16 +251,14 @@ export class Replicator {
       done({ type: 'Success' })
       return
     }
-    const now = this.#env.now()
-    const { others, needed } = this.#quorumFor(consistency, now)
+    const { others, needed } = this.#quorumFor(consistency)
     this.#reads.start({
       name,
       others,
       needed,
       timeoutMs: consistency.timeoutMs,
-      done: unlessCutOff<Outcome>(this.#env, consistency, now, (outcome) =>
-        done(resultOf(outcome)),
-      ),
+      isMajority: consistency.type === 'ReadMajority',
+      done: (outcome) => done(resultOf(outcome)),
     })
   }
 
@@ -270,11 +266,8 @@ export class Replicator {
     return this.#env.limitedLog
   }
 
-  #quorumFor(
-    consistency: WriteConsistency | ReadConsistency,
-    now: number,
-  ): ReturnType<MemberView['quorumFor']> {
-    return this.members.quorumFor(consistency, (bound) => this.#env.below(bound), now)
+  #quorumFor(consistency: WriteConsistency | ReadConsistency): ReturnType<MemberView['quorumFor']> {
+    return this.members.quorumFor(consistency, (bound) => this.#env.below(bound), this.#env.now())
   }
 
   #written(entry: Entry, from: number): void {
@@ -314,8 +307,7 @@ export class Replicator {
       doneHere({ type: 'Success' })
       return
     }
-    const now = this.#env.now()
-    const { others, needed } = this.#quorumFor(consistency, now)
+    const { others, needed } = this.#quorumFor(consistency)
     this.#writes.start({
       entry,
       from,
@@ -323,7 +315,8 @@ export class Replicator {
       others,
       needed,
       timeoutMs: consistency.timeoutMs,
-      done: unlessCutOff(this.#env, consistency, now, (outcome) => doneHere(resultOf(outcome))),
+      isMajority: consistency.type === 'WriteMajority',
+      done: (outcome) => doneHere(resultOf(outcome)),
     })
     this.#hurry()
   }

@@ -21,6 +21,7 @@ export interface ReadPlan {
   readonly others: readonly string[]
   readonly needed: number
   readonly timeoutMs: number
+  readonly isMajority: boolean
   readonly done: (outcome: Outcome) => void
 }
 
@@ -58,6 +59,7 @@ export class PendingReads {
       // As few as can do it: each may send the whole value.
       atOnce: needed,
       timeoutMs,
+      mustWait: plan.isMajority ? this.#env.isCutOff : undefined,
       ask: (node) => {
         const question = { read, digest: digest(), parts: new Set<number>(), total: -1 }
         const id = ++this.#ids

@@ -13,6 +13,7 @@ export interface WritePlan {
   readonly others: readonly string[]
   readonly needed: number
   readonly timeoutMs: number
+  readonly isMajority: boolean
   readonly done: (outcome: Outcome | 'StoreFailure') => void
 }
 
@@ -48,6 +49,7 @@ export class PendingWrites {
       others,
       needed,
       timeoutMs,
+      mustWait: plan.isMajority ? this.#env.isCutOff : undefined,
       // A write goes to all members anyway, and the fastest decide.
       atOnce: others.length,
       ask: (node, attempt) => {

@@ -83,7 +83,9 @@ describe('a quorum that asks no more than it needs', () => {
     const many = Array.from({ length: 15 }, (_, i) => `n${i}`)
     const quorum = new Quorum(many, 2, 2)
     const askedBy = (effects: readonly QuorumEffect[]) =>
-      effects.map((effect) => (effect.type === 'Send' ? effect.to : effect.outcome))
+      effects.map((effect) =>
+        effect.type === 'Send' ? effect.to : 'outcome' in effect && effect.outcome,
+      )
 
     expect(askedBy(quorum.start())).toEqual(['n0', 'n1'])
     quorum.answered('n1')
@@ -110,4 +112,27 @@ it('fails at once when there are too few, and asks them nevertheless', () => {
     { type: 'Send', to: 'b' },
     { type: 'Done', outcome: 'Failure' },
   ])
+})
+
+describe('a quorum whose success has to wait', () => {
+  function held() {
+    const node = { isCutOff: true }
+    const quorum = new Quorum(['b', 'c', 'd', 'e'], 2, 4, () => node.isCutOff)
+    quorum.start()
+    quorum.answered('b')
+    expect(quorum.answered('c')).toEqual([{ type: 'Held' }])
+    node.isCutOff = false
+    return quorum
+  }
+
+  it('succeeds when the wait has ended', () => {
+    expect(held().check()).toEqual([{ type: 'Done', outcome: 'Success' }])
+  })
+
+  it('needs another reply if a node that replied was removed meanwhile', () => {
+    const quorum = held()
+    quorum.refused('c')
+    expect(quorum.check()).toEqual([])
+    expect(quorum.answered('d')).toEqual([{ type: 'Done', outcome: 'Success' }])
+  })
 })

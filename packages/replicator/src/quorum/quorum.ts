@@ -1,7 +1,10 @@
 import type { TimerService, TimerTask } from '@troupe/actor'
+import { timerTask } from '@troupe/actor/spi'
 
 export type QuorumEffect =
   | { readonly type: 'Send'; readonly to: string }
+  /** Enough have replied, but the success has to wait. Call `check` later. */
+  | { readonly type: 'Held' }
   | { readonly type: 'Done'; readonly outcome: 'Success' | 'Timeout' | 'Failure' }
 
 /**
@@ -16,6 +19,7 @@ export type QuorumEffect =
 export class Quorum {
   readonly #others: readonly string[]
   readonly #needed: number
+  readonly #mustWait: (() => boolean) | undefined
   #asked: number
   readonly #answered = new Set<string>()
   readonly #refused = new Set<string>()
@@ -24,8 +28,10 @@ export class Quorum {
   /**
    * `others`: all replicas but ours, by node key, best first. `needed`: how many of them have to answer.
    * `atOnce`: how many of them are asked at the start, and not only when these do not suffice.
+   * `mustWait`: while it returns true, enough replies are not a success yet.
    */
-  constructor(others: readonly string[], needed: number, atOnce: number) {
+  constructor(others: readonly string[], needed: number, atOnce: number, mustWait?: () => boolean) {
+    this.#mustWait = mustWait
     this.#others = others
     this.#needed = needed
     this.#asked = Math.min(atOnce, others.length)
@@ -40,7 +46,13 @@ export class Quorum {
   answered(by: string): readonly QuorumEffect[] {
     if (this.#isDone || !this.#others.includes(by) || this.#refused.has(by)) return []
     this.#answered.add(by)
-    return this.#answered.size >= this.#needed ? this.#done('Success') : []
+    return this.check()
+  }
+
+  /** Counts the replies again, so those of nodes that were removed during a wait no longer count. */
+  check(): readonly QuorumEffect[] {
+    if (this.#isDone || this.#answered.size < this.#needed) return []
+    return this.#mustWait?.() === true ? [{ type: 'Held' }] : this.#done('Success')
   }
 
   /** What `by` has answered does not count any more: it is asked again at once. */
@@ -94,6 +106,8 @@ export interface QuorumPlan {
   /** How many of them are asked at once. */
   readonly atOnce: number
   readonly timeoutMs: number
+  /** Set for a majority. A node that is cut off may belong to a majority that has been evicted. */
+  readonly mustWait?: (() => boolean) | undefined
   /** Asks one node; `attempt` counts from 1. */
   readonly ask: (node: string, attempt: number) => void
   readonly done: (outcome: Outcome) => void
@@ -110,13 +124,15 @@ export class PendingQuorum implements TimerTask {
   readonly #timers: TimerService
   readonly #plan: QuorumPlan
   readonly #quorum: Quorum
+  /** Runs while the success has to wait. */
+  #poll: TimerTask | undefined
   #attempt = 1
   #isDone = false
 
   constructor(timers: TimerService, plan: QuorumPlan) {
     this.#timers = timers
     this.#plan = plan
-    this.#quorum = new Quorum(plan.others, plan.needed, plan.atOnce)
+    this.#quorum = new Quorum(plan.others, plan.needed, plan.atOnce, plan.mustWait)
   }
 
   get others(): readonly string[] {
@@ -160,8 +176,14 @@ export class PendingQuorum implements TimerTask {
         case 'Send':
           this.#plan.ask(effect.to, this.#attempt)
           break
+        case 'Held':
+          this.#poll ??= timerTask(() => this.#perform(this.#quorum.check()))
+          this.#timers.cancel(this.#poll)
+          this.#timers.start(this.#poll, POLL_MS)
+          break
         case 'Done':
           this.#isDone = true
+          if (this.#poll !== undefined) this.#timers.cancel(this.#poll)
           this.#timers.cancel(this)
           this.#plan.done(effect.outcome)
           break
@@ -173,3 +195,4 @@ export class PendingQuorum implements TimerTask {
 }
 
 const ATTEMPTS = 5
+const POLL_MS = 100
