@@ -42,7 +42,7 @@ export const arbiterMutants: readonly Mutant[] = [
     file: 'packages/replicator/src/quorum/quorum.ts',
     search: '    this.#answered.delete(by)\n    this.#refused.add(by)',
     replacement: '    this.#refused.add(by)',
-    ...lostZone,
+    tests: ['src/quorum/quorum'],
   },
   {
     name: 'arbiter: reads of an old primary end the cut-off',
