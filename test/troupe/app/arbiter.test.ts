@@ -5,7 +5,8 @@ import { type ActorRef, Behaviors } from 'troupe/actor'
 import type { ClusterEvent } from 'troupe/cluster'
 import { GSetKey, readMajority, writeLocal, writeMajority, writeTo } from 'troupe/replicator'
 import { type ClusterHarness, exploreApp, simulateApp, testApp } from 'troupe/test'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { TestStore } from '../../../packages/troupe/src/test/test-store.ts'
 
 const Orders = GSetKey.create<string>('orders')
 const Stored = GSetKey.create<string>('stored')
@@ -68,10 +69,17 @@ describe('a node that is cut off', () => {
   })
 
   it('confirms a waiting write when its peer is back during a store outage', async () => {
-    await using t = await testApp(app, { arbiter: true })
+    const lines: string[] = []
+    const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
+    await using t = await testApp(app, { arbiter: true, logger })
+    const metric = async () => {
+      const text = await (await t.nodes[0].fetch('/_troupe/metrics')).text()
+      return /^troupe_cluster_cut_off\S* (\d)$/m.exec(text)?.[1]
+    }
     t.store.fail()
     t.network.partition(['c'])
     await t.clock.advance('2s')
+    expect(await metric()).toBe('1')
     const consistency = writeMajority({ timeoutMs: 60_000 })
     let reply: string | undefined
     void t.nodes[0].data
@@ -81,6 +89,8 @@ describe('a node that is cut off', () => {
     expect(reply).toBeUndefined()
     t.network.heal()
     await t.clock.until(() => reply === 'UpdateSuccess', '3s')
+    expect(await metric()).toBe('0')
+    await t.clock.until(() => lines.some((line) => line.includes('no longer cut off')), '1s')
   })
 
   it.each([
@@ -193,6 +203,8 @@ describe('arbiter: true', () => {
   })
 
   it('works in simulateApp and exploreApp', { tags: 'long' }, async () => {
+    const cutOff = vi.spyOn(TestStore.prototype, 'cutOff')
+    onTestFinished(() => cutOff.mockRestore())
     let wasFenced = false
     await simulateApp(app, { arbiter: true, seeds: 3 }, async (t) => {
       const faults = t.faults({ duration: '40s', count: 0 })
@@ -204,6 +216,7 @@ describe('arbiter: true', () => {
       await faults
     })
     expect(wasFenced).toBe(true)
+    expect(cutOff).toHaveBeenCalledTimes(3)
     const { runs } = await exploreApp(app, { arbiter: true }, async (t) => {
       expect(t.nodes[0].cluster.settings.arbiter).toBeDefined()
       expect(await t.client.counter('x').add()).toBe(1)

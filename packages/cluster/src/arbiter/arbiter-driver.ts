@@ -18,13 +18,13 @@ export class ArbiterDriver {
   readonly #store: Arbiter
   readonly #shared: SharedStore
   readonly #node: LocalNode
+  readonly #leaseMs: number
   readonly #timer: TimerTask = timerTask(() => this.#tick(), 'Postpone')
   #membership: ActorRef<ArbiterEffect> | undefined
   #running: Promise<void> | undefined
   #phase: 'New' | 'Active' | 'Stopped' = 'New'
   #hasWritten = false
   #failure: string | undefined
-  readonly #leaseMs: number
   #isLapsed = false
   /** Consecutive ticks at which the node was cut off. */
   #cutOffTicks = 0

@@ -58,8 +58,8 @@ export function writeTo(replicas: number, { timeoutMs }: Timeout): WriteConsiste
 }
 /**
  * Confirms a write once more than half of the members have it, counting unreachable ones. The write then survives
- * the loss of a minority, and every later `readMajority` sees it. An arbiter can evict a majority that has lost the
- * store, with the writes of its first second; after that, it confirms none (`cluster.isCutOff`).
+ * the loss of a minority, and every later `readMajority` sees it. A majority that loses its peers and the store
+ * can be evicted. The writes that it confirms in its first second are then lost; later ones time out.
  *
  * Without a majority in `timeoutMs`, the reply is `UpdateTimeout`. The write is not undone, and still spreads.
  *

@@ -42,7 +42,7 @@ export class SimulatedNode implements Machine {
   readonly #world: World
   readonly #options: SimulatedNodeOptions
   readonly #seeds: readonly string[]
-  /** The way to the arbiter. It is shortest for the first node, which so founds the cluster, as with seeds. */
+  /** The delay to the arbiter. The first node has the shortest, so it founds the cluster, as it does with seeds. */
   readonly #storeMs: number
   #incarnation = 0
   #restartMs: number | undefined

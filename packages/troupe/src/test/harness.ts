@@ -228,7 +228,8 @@ class Router implements Transport {
     const { store, hasArbiter } = this.#backend
     const reach = ({ name, node }: Machine): number => {
       if (!node?.isReady) return node === undefined ? -1 : 0
-      // An evicted side goes on seeing its own members.
+      // An evicted side still sees all members. So a node without a lease ranks below every node that has one, and a
+      // node without the store ranks lowest.
       if (store.isCutOff(name)) return 0.25
       if (hasArbiter && node.cluster.isFenced) return 0.5
       const { members, unreachable } = node.cluster.state

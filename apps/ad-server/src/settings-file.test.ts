@@ -1,0 +1,19 @@
+import { afterEach, expect, it, vi } from 'vitest'
+import { readyWhenCutOff } from './settings-file.ts'
+
+afterEach(() => void vi.unstubAllEnvs())
+
+it.each([
+  [undefined, true],
+  ['', true],
+  ['true', true],
+  ['false', false],
+])('reads AD_READY_WHEN_CUT_OFF=%s as %s', (text, isReady) => {
+  vi.stubEnv('AD_READY_WHEN_CUT_OFF', text)
+  expect(readyWhenCutOff()).toBe(isReady)
+})
+
+it('refuses another value of AD_READY_WHEN_CUT_OFF by name', () => {
+  vi.stubEnv('AD_READY_WHEN_CUT_OFF', 'no')
+  expect(readyWhenCutOff).toThrow('AD_READY_WHEN_CUT_OFF must be true or false, got no')
+})
