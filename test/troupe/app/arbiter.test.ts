@@ -194,6 +194,20 @@ describe('arbiter: true', () => {
     expect(removed).toMatchObject([{ previousStatus: 'Down', isReplaced: true }])
   })
 
+  it.each([50, 800])(
+    'reads from a majority within %i ms if a third node fails just after two evictions',
+    async (timeoutMs) => {
+      await using t = await testApp(app, { arbiter: true, nodes: 5 })
+      const [a, , c, ...evicted] = t.nodes
+      expect(await write(t, 0)).toBe('UpdateSuccess')
+      for (const node of evicted) node.crash()
+      await t.clock.until(() => a.cluster.state.members.length === 3)
+      c.crash()
+      const read = a.data.get(Orders, { consistency: readMajority({ timeoutMs }) })
+      expect((await t.run(read)).type).toBe('GetSuccess')
+    },
+  )
+
   it('calls through the side that keeps the store, from the first line on', async () => {
     await using t = await testApp(app, { arbiter: true })
     expect(t.nodes.map(({ cluster }) => cluster.isFenced)).toEqual([false, false, false])

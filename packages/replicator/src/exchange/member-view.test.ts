@@ -155,17 +155,15 @@ describe('a majority read after two of five members have gone', () => {
   const three = [a, b, c].map((node) => member(node, 'Up'))
 
   it.each([
-    ['asks all three until repair has run, if they were evicted', 'Up', [2, 1]],
-    ['asks two, if they left gracefully', 'Leaving', [1, 1]],
-  ] as const)('%s', (_, status, needed) => {
+    ['asks all three until repair has run, if they were evicted', 'Up', [2, 0]],
+    ['asks no further node, if they left gracefully', 'Leaving', [0, 0]],
+  ] as const)('%s', (_, status, wanted) => {
     const view = new MemberView(a)
     view.keepsPlaces = false
     view.update([...three, member(d, status), member(e, status)], [], 0)
     for (const node of [b, c, d, e]) view.gotAllFrom(nodeKey(node))
     view.update([...three, member(e, status)], [], 1_000)
     view.update(three, [], 2_000)
-    const neededAt = (now: number) =>
-      view.quorumFor(readMajority({ timeoutMs: 1 }), () => 0, now).needed
-    expect([neededAt(11_999), neededAt(12_000)]).toEqual(needed)
+    expect([11_999, 12_000].map((now) => view.repliesAfterEviction(now))).toEqual(wanted)
   })
 })

@@ -91,20 +91,16 @@ export class MemberView {
     return changes
   }
 
-  /**
-   * Of five members, three have a write and two of those are evicted. A majority of the remaining three may then lack
-   * the write until repair has spread it. So for that time reads ask as many replicas as before.
-   */
   #noteEvictions(before: ReadonlyMap<string, Member>, now: number): void {
     const voters = [...before].filter(([, member]) => isVoting(member))
     const isEvicted = ([key, { status }]: [string, Member]): boolean =>
       status !== 'Leaving' && (this.#members.get(key)?.status ?? 'Down') === 'Down'
     if (!voters.some(isEvicted)) return
-    const majority = Math.max(Math.floor(voters.length / 2) + 1, this.#readMinCap(now))
+    const majority = Math.max(Math.floor(voters.length / 2) + 1, this.#formerMajority(now))
     this.#beforeEviction = { majority, until: now + REPAIR_MS }
   }
 
-  #readMinCap(now: number): number {
+  #formerMajority(now: number): number {
     return now < this.#beforeEviction.until ? this.#beforeEviction.majority : 0
   }
 
@@ -251,12 +247,20 @@ export class MemberView {
       consistency.type === 'WriteTo' || (isMember && (isWrite || this.isComplete))
     const kept = 'minCap' in consistency ? this.#keptPlaces.at(now) : []
     const replicas = { others: others.length, isMember, hasOwnAnswer, kept: kept.length }
-    const level =
-      consistency.type === 'ReadMajority'
-        ? { ...consistency, minCap: Math.max(consistency.minCap, this.#readMinCap(now)) }
-        : consistency
-    const needed = Math.max(neededAnswers(level, replicas), 0)
+    const needed = Math.max(neededAnswers(consistency, replicas), 0)
     return { others: kept.length === 0 ? others : [...others, ...kept], needed }
+  }
+
+  /**
+   * How many other nodes a majority read should hear from after evictions; 0 at other times.
+   *
+   * Of five members, three have a write and two of those are evicted. A majority of the remaining three may lack the
+   * write until repair has spread it. So for that time a read asks as many replicas as before.
+   */
+  repliesAfterEviction(now: number): number {
+    const majority = this.#formerMajority(now)
+    if (majority === 0) return 0
+    return Math.min(majority - Number(this.isMember && this.isComplete), this.counted.length)
   }
 
   #bestFirst(below: (bound: number) => number): readonly string[] {

@@ -53,13 +53,18 @@ export class PendingReads {
     const { name, others, needed, timeoutMs } = plan
     const digest = (): Digest => this.#table.find(name)?.digest ?? NO_CONTENT
     const ids: number[] = []
+    const now = this.#env.now()
+    // Further replies are awaited only briefly, so that one more failed node does not fail the read.
+    const wanted = plan.isMajority ? this.#members.repliesAfterEviction(now) : 0
+    const mustWait = (replies: number): boolean =>
+      this.#env.isCutOff() || (replies < wanted && this.#env.now() < now + timeoutMs / 5)
     const quorum = new PendingQuorum(this.#env.timers, {
       others,
       needed,
       // As few as can do it: each may send the whole value.
-      atOnce: needed,
+      atOnce: Math.max(needed, wanted),
       timeoutMs,
-      mustWait: plan.isMajority ? this.#env.isCutOff : undefined,
+      mustWait: plan.isMajority ? mustWait : undefined,
       ask: (node) => {
         const question = { read, digest: digest(), parts: new Set<number>(), total: -1 }
         const id = ++this.#ids

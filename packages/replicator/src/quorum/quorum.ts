@@ -19,7 +19,7 @@ export type QuorumEffect =
 export class Quorum {
   readonly #others: readonly string[]
   readonly #needed: number
-  readonly #mustWait: (() => boolean) | undefined
+  readonly #mustWait: ((replies: number) => boolean) | undefined
   #asked: number
   readonly #answered = new Set<string>()
   readonly #refused = new Set<string>()
@@ -30,7 +30,12 @@ export class Quorum {
    * `atOnce`: how many of them are asked at the start, and not only when these do not suffice.
    * `mustWait`: while it returns true, enough replies are not a success yet.
    */
-  constructor(others: readonly string[], needed: number, atOnce: number, mustWait?: () => boolean) {
+  constructor(
+    others: readonly string[],
+    needed: number,
+    atOnce: number,
+    mustWait?: (replies: number) => boolean,
+  ) {
     this.#mustWait = mustWait
     this.#others = others
     this.#needed = needed
@@ -52,7 +57,9 @@ export class Quorum {
   /** Counts the replies again, so those of nodes that were removed during a wait no longer count. */
   check(): readonly QuorumEffect[] {
     if (this.#isDone || this.#answered.size < this.#needed) return []
-    return this.#mustWait?.() === true ? [{ type: 'Held' }] : this.#done('Success')
+    return this.#mustWait?.(this.#answered.size) === true
+      ? [{ type: 'Held' }]
+      : this.#done('Success')
   }
 
   /** What `by` has answered does not count any more: it is asked again at once. */
@@ -107,7 +114,7 @@ export interface QuorumPlan {
   readonly atOnce: number
   readonly timeoutMs: number
   /** Set for a majority. A node that is cut off may belong to a majority that has been evicted. */
-  readonly mustWait?: (() => boolean) | undefined
+  readonly mustWait?: ((replies: number) => boolean) | undefined
   /** Asks one node; `attempt` counts from 1. */
   readonly ask: (node: string, attempt: number) => void
   readonly done: (outcome: Outcome) => void
@@ -161,6 +168,8 @@ export class PendingQuorum implements TimerTask {
   }
 
   fire(): void {
+    this.#perform(this.#quorum.check())
+    if (this.#isDone) return
     if (this.#attempt === ATTEMPTS) {
       this.#perform(this.#quorum.timedOut())
       return
