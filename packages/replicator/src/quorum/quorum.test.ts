@@ -129,6 +129,13 @@ describe('a quorum whose success has to wait', () => {
     expect(held().check()).toEqual([{ type: 'Done', outcome: 'Success' }])
   })
 
+  it('asks the others again only when a reply no longer counts', () => {
+    const quorum = held()
+    expect(quorum.again()).toEqual([])
+    quorum.refused('c')
+    expect(quorum.again()).toEqual(['d', 'e'].map((to) => ({ type: 'Send', to })))
+  })
+
   it('needs another reply if a node that replied was removed meanwhile', () => {
     const quorum = held()
     quorum.refused('c')

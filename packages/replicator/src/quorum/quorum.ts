@@ -80,7 +80,8 @@ export class Quorum {
 
   /** Asks again whoever has said nothing yet, and some who were not asked before. */
   again(): readonly QuorumEffect[] {
-    if (this.#isDone) return []
+    // A held success needs no further reply, and each repeated write would be encoded again.
+    if (this.#isDone || this.#answered.size >= this.#needed) return []
     this.#asked = Math.min(this.#asked + SECONDARIES_MAX, this.#others.length)
     return this.#others
       .slice(0, this.#asked)
