@@ -248,6 +248,24 @@ describe('arbiter: true', () => {
     await t.clock.until(() => membersOf(t)[0] === 1)
     expect(await write(t, 1)).toBe('UpdateTimeout')
   })
+
+  it('leaves no store timeout behind on real time', { tags: 'long' }, async () => {
+    const t = await testApp(app, { arbiter: true, real: true, nodes: 1 })
+    const [started, cleared] = [
+      vi.spyOn(globalThis, 'setTimeout'),
+      vi.spyOn(globalThis, 'clearTimeout'),
+    ]
+    onTestFinished(() => void vi.restoreAllMocks())
+    const timeouts = () =>
+      started.mock.results
+        .filter((_, i) => started.mock.calls[i]![1] === 10_000)
+        .map(({ value }) => value)
+    t.store.cutOff(['a'])
+    await t.clock.until(() => timeouts().length > 0)
+    await t.stop()
+    const ended = cleared.mock.calls.flat()
+    expect(timeouts().filter((timer) => !ended.includes(timer))).toHaveLength(0)
+  })
 })
 
 it.each([false, true])(

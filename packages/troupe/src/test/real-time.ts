@@ -32,6 +32,9 @@ export class RealBackend implements Backend {
   readonly slots: SlotKeys = new SlotKeys()
   #delays: ReadonlyMap<string, number> = new Map()
   #offsetMs = 0
+  readonly #platform = nodePlatform()
+  /** Of the store's requests that wait for their timeout. */
+  readonly #timers = new Set<NodeJS.Timeout>()
   #partitions: (readonly (readonly string[])[])[] = []
 
   constructor(app: App, opened: PersistenceStore, options: TestAppOptions, record: TestRecord) {
@@ -39,16 +42,20 @@ export class RealBackend implements Backend {
     record.watch(this.messages)
     this.options = options
     this.hasArbiter = options.arbiter === true
-    this.store = new TestStore(opened, nodePlatform().random, this.roster)
-    this.store.after = (ms, happen) => void setTimeout(happen, ms).unref()
+    this.store = new TestStore(opened, this.#platform.random, this.roster)
+    this.store.after = (ms, happen) => {
+      const timer = setTimeout(() => (this.#timers.delete(timer), happen()), ms).unref()
+      this.#timers.add(timer)
+    }
     this.machines = Array.from(
       { length: options.nodes ?? 3 },
       (_, i) => new RealMachine(String.fromCharCode(97 + i), this, { app, deps: options.deps }),
     )
   }
 
+  /** Reads the platform's clock, which a simulation that runs later in this process allows. */
   now(): number {
-    return Date.now() + this.#offsetMs
+    return this.#platform.clock.wallMs() + this.#offsetMs
   }
 
   async sleep(ms: number): Promise<void> {
@@ -109,6 +116,7 @@ export class RealBackend implements Backend {
     await this.starting
     for (const machine of this.machines) machine.crash()
     await Promise.all(this.machines.map(({ ended }) => ended))
+    for (const timer of this.#timers) clearTimeout(timer)
     await this.store.close()
   }
 }
@@ -192,9 +200,10 @@ class RealMachine implements Machine {
     if (backend.isStopped) return
     const incarnation = (this.#incarnation = { network: new CuttableNetwork(), hasCrashed: false })
     this.applyFaults()
-    const clock = { monotonicMs: () => performance.now(), wallMs: () => backend.now() }
+    const platform = nodePlatform()
+    const clock = { ...platform.clock, wallMs: () => backend.now() }
     const system = ActorSystem.create(Behaviors.empty, app.name, {
-      platform: { ...nodePlatform(), clock, network: incarnation.network },
+      platform: { ...platform, clock, network: incarnation.network },
       logger: logger.child({ node: name }),
       observer,
     })
