@@ -114,8 +114,8 @@ export const deployMutants: readonly Mutant[] = [
   },
   {
     name: 'a leaving node starts new methods until its deadline',
-    file: at('region-actor'),
-    search: 'if (!this.#isDraining) this.entities.finishRunning()',
+    file: at('leave'),
+    search: "if (this.#stage === 'HandingOver') effects.push({ type: 'FinishRunning' })",
     replacement: '',
     tests: gracefulStop,
   },
@@ -135,9 +135,9 @@ export const deployMutants: readonly Mutant[] = [
   },
   {
     name: 'the last node closes its shards while methods run',
-    file: at('region-actor'),
-    search: 'if (isWorking || this.#awaitsHandlers) {',
-    replacement: 'if (isWorking) {',
+    file: at('leave'),
+    search: 'this.#awaitsHandlers(elapsed, facts) ? [] : ',
+    replacement: '',
     tests: gracefulStop,
   },
   {

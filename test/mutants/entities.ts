@@ -131,9 +131,9 @@ export const entityMutants: readonly Mutant[] = [
   },
   {
     name: 'pending work: the last node stops its entities at once',
-    file: at('region/region-actor'),
-    search: 'else this.#giveUpHandOver(false)',
-    replacement: 'else this.#giveUpHandOver(true)',
+    file: at('region/leave'),
+    search: '[] : this.#giveUp(false)',
+    replacement: '[] : this.#giveUp(true)',
     tests: acceptedWork,
   },
   {

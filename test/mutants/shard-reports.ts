@@ -85,7 +85,7 @@ export const shardReportMutants: readonly Mutant[] = [
     name: 'a node leaves before its shards have moved',
     report: 'akka #30120',
     file: at('region/region-actor'),
-    search: '        this.#beginHandOver(message.replyTo)\n',
+    search: '        this.#handOver = message\n',
     replacement: "        message.replyTo.tell('Done')\n",
     tests: ['test/sharding/rolling-restart.long.test'],
   },
@@ -100,9 +100,9 @@ export const shardReportMutants: readonly Mutant[] = [
   {
     name: 'the last node waits until nobody has a message for it',
     report: 'pekko #3552',
-    file: at('region/region-actor'),
-    search: '    const hasHandedOn = this.#isTimeUp || this.#router.keptMessages === 0\n',
-    replacement: '    const hasHandedOn = this.#router.keptMessages === 0\n',
+    file: at('region/leave'),
+    search: "this.#stage === 'GivenUp' || !facts.hasBufferedMessages",
+    replacement: '!facts.hasBufferedMessages',
     tests: ['test/sharding/accepted-work.test'],
   },
   {

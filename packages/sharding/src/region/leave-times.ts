@@ -14,6 +14,10 @@ export interface LeaveTimes {
   readonly transfer: number
   /** When no node takes over, entities work off their mailboxes until then. */
   readonly drain: number
+  /** `leaveTimeoutMs`. After it, the leave waits only for stopping entities and moving backlogs. */
+  readonly timeout: number
+  /** `handOffTimeoutMs`: how long backlogs may move after the last wait. A duration. */
+  readonly handOff: number
   /** Entities that still run are stopped by force. */
   readonly deadline: number
   /** Backlogs that are still on their way are given up. */
@@ -29,6 +33,8 @@ export function leaveTimes(
   return {
     transfer: leaveTimeoutMs * 0.6,
     drain: leaveTimeoutMs * 0.9,
+    timeout: leaveTimeoutMs,
+    handOff: handOffTimeoutMs,
     deadline,
     end: finishing === undefined ? end : Math.max(end, deadline + LAST_TRANSFER_MS),
   }

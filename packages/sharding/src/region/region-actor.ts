@@ -28,7 +28,8 @@ import { CarriedTimer } from './carried-timer.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
 import type { EnvelopeRouter, Route } from './envelope-router.ts'
 import { admits, HandOffAsks } from './hand-off-asks.ts'
-import { type LeaveTimes, leaveTimes } from './leave-times.ts'
+import { Leave, type LeaveEffect, type LeaveFacts } from './leave.ts'
+import { leaveTimes } from './leave-times.ts'
 import type { Wake } from './parked-work.ts'
 import type { Region } from './region.ts'
 import type { CoordinatorTalk } from './registration.ts'
@@ -44,8 +45,13 @@ export type RegionCommand =
   | HostAnswered
   | { readonly type: 'SetupEnded' }
   | { readonly type: 'ReplicaTick' }
-  /** Hand over all shards, and stop what is left after the timeout; answered when none is left. */
-  | { readonly type: 'HandOverAll'; readonly replyTo: ActorRef<'Done'> }
+  | HandOverAll
+
+/** Hand over all shards, and stop what is left after the timeout. The reply comes when none is left. */
+interface HandOverAll {
+  readonly type: 'HandOverAll'
+  readonly replyTo: ActorRef<'Done'>
+}
 
 /** All that a region hears. */
 type RegionActorMessage =
@@ -77,9 +83,7 @@ type RegionActorMessage =
   | LeaseAnswered
   | EpochRefused
   | { readonly type: 'StopShardsTick' }
-  | { readonly type: 'DrainTick' }
-  | { readonly type: 'FinishRunning' }
-  | { readonly type: 'HandOverTimeout' }
+  | { readonly type: 'LeaveTick' }
 
 /** Somebody wants all entities of these shards to end that run now. */
 interface StopShardsCommand {
@@ -130,7 +134,7 @@ export function regionActor<M>(
  * Hosting → isolated → hosting, when the node finds itself in the minority; closed in the end, when it is
  * no member any more.
  */
-class RegionDriver<M> {
+class RegionDriver<M> implements LeaveFacts {
   readonly #context: ActorContext<RegionActorMessage>
   readonly #env: Environment<M>
   readonly #log: Logger
@@ -149,18 +153,8 @@ class RegionDriver<M> {
   #isPollDue = false
   /** Retry ticks for which asks are still tracked for the handoff of another node. */
   #trackingTicks = 0
-  /** Set while this node hands over its shards in order to leave. */
-  #handOverReplyTo: ActorRef<'Done'> | undefined
-  /** The coordinator knows that this node leaves, and allocates no more shards to it. */
-  #isAnnounced = false
-  #isTimeUp = false
-  #leaveBeganAt = 0
-  readonly #leaveTimes: LeaveTimes
-  /** When handlers were last seen running after `leaveTimeoutMs`, in milliseconds since the leave began. */
-  #overranAt: number | undefined
-  #hasLeft = false
-  /** No node takes over: the entities work off their mailboxes here. */
-  #isDraining = false
+  readonly #leave: Leave
+  #handOver: HandOverAll | undefined
   /** Stopped shards whose backlog was announced, with the uids of the hosts that have not replied. */
   readonly #announced = new Map<ShardId, { readonly peers: Set<string>; readonly until: number }>()
   /** The uids of the hosts that have ever replied. Nodes of the first release do not. */
@@ -185,7 +179,7 @@ class RegionDriver<M> {
     this.#coordinator = coordinator
     this.entities = new EntityHost(context, env)
     this.#asks = new HandOffAsks(settings.handOffTimeoutMs, env.finishing?.extraMs)
-    this.#leaveTimes = leaveTimes(settings, env.finishing)
+    this.#leave = new Leave(leaveTimes(settings, env.finishing), env.finishing !== undefined)
     this.#isolation = new Isolation(context, cluster)
     const { hostsMin, retryMs } = settings
     this.#awaitsSetup = env.awaitsSetup
@@ -266,12 +260,6 @@ class RegionDriver<M> {
         if (this.#region.isOpen(message.shard))
           this.entities.wake(message, this.#region.epochOf(message.shard) ?? 0)
         return
-      case 'DrainTick':
-        this.#stopWhenDrained()
-        return
-      case 'FinishRunning':
-        if (!this.#isDraining) this.entities.finishRunning()
-        return
       case 'StoppingTick':
         this.#isPollDue = false
         this.entities.stopOverdue()
@@ -340,10 +328,12 @@ class RegionDriver<M> {
         this.#reviewStandby(false)
         return
       case 'HandOverAll':
-        this.#beginHandOver(message.replyTo)
+        this.#handOver = message
+        this.#advanceLeave(this.#leave.begin(this.#now(), this.#hasSuccessor, this))
         return
-      case 'HandOverTimeout':
-        this.#handOverTimedOut()
+      case 'LeaveTick':
+        this.entities.stopOverdue()
+        this.#advanceLeave(this.#leave.tick(this.#now(), this))
         return
       default:
         return message satisfies never
@@ -585,10 +575,10 @@ class RegionDriver<M> {
         return
       }
       case 'LeavingAck':
-        this.#isAnnounced = true
+        this.#leave.acknowledged()
         break
       case 'NobodyTakesOver':
-        this.#drain()
+        this.#advanceLeave(this.#leave.noSuccessor(this.#now(), this))
         return
       case 'StoppingShards':
         this.#stopAnswered(heard)
@@ -729,101 +719,48 @@ class RegionDriver<M> {
     ended?.replyTo.tell(ended.shards)
   }
 
-  // ---- leaving: done when shards and buffers have moved, or, after giving up, when entities have stopped ----
+  // ---- leaving ----
 
-  #beginHandOver(replyTo: ActorRef<'Done'>): void {
-    const { settings, finishing } = this.#env
-    const { timers } = this.#context
-    const { transfer, deadline } = this.#leaveTimes
-    const now = (this.#leaveBeganAt = this.#now())
-    this.entities.leaveBy(now + transfer, now + deadline)
-    this.#asks.leaveBy(now + deadline)
-    this.#handOverReplyTo = replyTo
-    timers.startSingleTimer('hand-over', { type: 'HandOverTimeout' }, settings.leaveTimeoutMs)
-    if (finishing !== undefined)
-      timers.startSingleTimer('finish', { type: 'FinishRunning' }, transfer)
-    if (this.#hasSuccessor) this.#announceLeaving()
-    else this.#drain()
+  #advanceLeave(effects: readonly LeaveEffect[]): void {
+    this.#performLeave(effects)
     this.#finishHandOverIfDone()
   }
 
-  #drain(): void {
-    if (this.#handOverReplyTo === undefined || this.#isDraining) return
-    this.#isDraining = true
-    this.entities.leaveBy(Infinity, this.#leaveBeganAt + this.#leaveTimes.deadline)
-    this.#stopWhenDrained()
+  /** To be called when something has ended, moved or closed. */
+  #finishHandOverIfDone(): void {
+    this.#performLeave(this.#leave.finish(this))
   }
 
-  /** Shards stay open while entities of any type are working, because those may call each other. */
-  #stopWhenDrained(): void {
-    const { system, timers } = this.#context
-    const hasTime = this.#leavingMs < this.#leaveTimes.drain
-    const isWorking = hasTime && system.extension(regionsOfNode).some((region) => region.isWorking)
-    if (!isWorking) this.entities.finishRunning()
-    if (isWorking || this.#awaitsHandlers) {
-      timers.startSingleTimer('drain', { type: 'DrainTick' }, STOPPING_POLL_MS)
-    } else this.#giveUpHandOver(false)
+  #performLeave(effects: readonly LeaveEffect[]): void {
+    for (const effect of effects) {
+      switch (effect.type) {
+        case 'Announce':
+          this.#announceLeaving()
+          break
+        case 'LimitEntities':
+          this.entities.leaveBy(effect.transferAt, effect.deadline)
+          this.#asks.leaveBy(effect.deadline)
+          break
+        case 'FinishRunning':
+          this.entities.finishRunning()
+          break
+        case 'EndHosting':
+          this.#perform(this.#region.endHosting(effect.isHard))
+          break
+        case 'Tick':
+          this.#context.timers.startSingleTimer('leave', { type: 'LeaveTick' }, effect.afterMs)
+          break
+        case 'Done':
+          this.#handOver?.replyTo.tell('Done')
+          break
+        default:
+          effect satisfies never
+      }
+    }
   }
 
-  get isWorking(): boolean {
-    // Buffered messages get an owner here only until the coordinator knows of the leave.
-    const awaitsShards =
-      !this.#isAnnounced && this.#coordinator.isRegistered && this.#router.keptMessages > 0
-    return awaitsShards || this.#router.hasQueued || this.entities.hasBacklog
-  }
-
-  get #leavingMs(): number {
-    return this.#now() - this.#leaveBeganAt
-  }
-
-  /** Handlers that the leave waits for may still run here. */
-  get isFinishing(): boolean {
-    const isOver = this.#hasLeft || this.#router.isClosed || this.entities.hasFinished
-    return this.#env.finishing !== undefined && !isOver
-  }
-
-  /** Such handlers, of any type, may still make nested calls to this one. */
-  get #awaitsHandlers(): boolean {
-    if (this.#env.finishing === undefined || this.#leavingMs >= this.#leaveTimes.deadline)
-      return false
-    return this.#context.system.extension(regionsOfNode).some((region) => region.isFinishing)
-  }
-
-  /** Returns whether the leave waits for handlers, now that `leaveTimeoutMs` is over. */
-  #overruns(): boolean {
-    if (this.#awaitsHandlers) return true
-    if (this.#env.finishing === undefined || !this.entities.hasEnding) return false
-    // No handoff has begun. Open shards would serve the nested calls of other nodes without end.
-    if (this.#region.hostedShards.some((shard) => this.#region.isOpen(shard)))
-      this.#giveUpHandOver(false)
-    return true
-  }
-
-  /** Backlogs that are on their way get another `handOffTimeoutMs`, counted from the last handler that overran. */
-  #handOverTimedOut(): void {
-    const { leaveTimeoutMs, handOffTimeoutMs } = this.#env.settings
-    const leavingMs = this.#leavingMs
-    this.entities.stopOverdue()
-    const overruns = this.#overruns()
-    if (overruns) this.#overranAt = leavingMs
-    const limitMs = (this.#overranAt ?? leaveTimeoutMs) + handOffTimeoutMs
-    const isMoving =
-      this.entities.hasEnding ||
-      this.#announced.size > 0 ||
-      this.#router.extraRoom > 0 ||
-      (this.#overranAt !== undefined && this.#router.keptMessages > 0)
-    if (leavingMs < Math.min(limitMs, this.#leaveTimes.end) && (overruns || isMoving)) {
-      this.#context.timers.startSingleTimer(
-        'hand-over',
-        { type: 'HandOverTimeout' },
-        STOPPING_POLL_MS,
-      )
-    } else this.#giveUpHandOver(true)
-  }
-
-  /** To be said again until it is known. */
   #announceLeaving(): void {
-    if (this.#handOverReplyTo === undefined || (this.#isDraining && !this.#isTimeUp)) return
+    if (!this.#leave.announces) return
     this.#region.leave()
     this.#coordinator.tell({ type: 'Leaving' })
   }
@@ -832,29 +769,48 @@ class RegionDriver<M> {
     return hasSuccessor(this.#env.cluster.state, this.#env.role, this.#env.cluster.self)
   }
 
-  /** Nobody takes our shards, or not in time. */
-  #giveUpHandOver(isHard: boolean): void {
-    if (this.#handOverReplyTo === undefined) return
-    this.#isAnnounced = true
-    this.#isTimeUp = true
-    // A coordinator that does not know of the leave would keep allocating the shards here.
-    this.#announceLeaving()
-    this.#perform(this.#region.endHosting(isHard))
-    this.#finishHandOverIfDone()
+  get isWorking(): boolean {
+    const awaitsShards =
+      this.#leave.getsShards && this.#coordinator.isRegistered && this.hasBufferedMessages
+    return awaitsShards || this.#router.hasQueued || this.entities.hasBacklog
   }
 
-  /** To be called when something has ended, moved or closed. */
-  #finishHandOverIfDone(): void {
-    const replyTo = this.#handOverReplyTo
-    if (replyTo === undefined) return
-    const hasHandedOn = this.#isTimeUp || this.#router.keptMessages === 0
-    const isEmpty = this.#isAnnounced && this.#region.hostedShards.length === 0 && hasHandedOn
-    if (!this.#router.isClosed && !isEmpty) return
-    this.#handOverReplyTo = undefined
-    this.#hasLeft = true
-    // From here on this node only sends; it may do so until it has left.
-    this.#perform(this.#region.endHosting())
-    replyTo.tell('Done')
+  /** Handlers that the leave waits for may still run here. */
+  get isFinishing(): boolean {
+    const isOver = this.#leave.stage === 'Left' || this.isClosed || this.entities.hasFinished
+    return this.#env.finishing !== undefined && !isOver
+  }
+
+  get isNodeWorking(): boolean {
+    return this.#context.system.extension(regionsOfNode).some((region) => region.isWorking)
+  }
+
+  get isNodeFinishing(): boolean {
+    return this.#context.system.extension(regionsOfNode).some((region) => region.isFinishing)
+  }
+
+  get hasStoppingEntities(): boolean {
+    return this.entities.hasEnding
+  }
+
+  get hasShards(): boolean {
+    return this.#region.hostedShards.length > 0
+  }
+
+  get hasOpenShards(): boolean {
+    return this.#region.hostedShards.some((shard) => this.#region.isOpen(shard))
+  }
+
+  get hasMovingBacklog(): boolean {
+    return this.#announced.size > 0 || this.#router.extraRoom > 0
+  }
+
+  get hasBufferedMessages(): boolean {
+    return this.#router.keptMessages > 0
+  }
+
+  get isClosed(): boolean {
+    return this.#router.isClosed
   }
 
   // ---- the cluster ----
@@ -878,7 +834,7 @@ class RegionDriver<M> {
       this.#region.resumeHosting()
       this.#coordinator.register()
     }
-    if (!this.#hasSuccessor) this.#drain()
+    if (!this.#hasSuccessor) this.#advanceLeave(this.#leave.noSuccessor(this.#now(), this))
   }
 
   #close(reason: string): void {

@@ -1,0 +1,86 @@
+import { describe, expect, it } from 'vitest'
+import { defaultShardingSettings } from '../settings.ts'
+import { Leave, type LeaveEffect, type LeaveFacts } from './leave.ts'
+import { leaveTimes } from './leave-times.ts'
+
+const BEGAN_AT = 1_000
+const QUIET: LeaveFacts = {
+  isNodeWorking: false,
+  isNodeFinishing: false,
+  hasStoppingEntities: false,
+  hasShards: true,
+  hasOpenShards: false,
+  hasMovingBacklog: false,
+  hasBufferedMessages: false,
+  isClosed: false,
+}
+
+/** An event, the milliseconds since the leave began, and the facts that differ from `QUIET`. */
+type Step = readonly [
+  'begin' | 'beginAlone' | 'ack' | 'noSuccessor' | 'tick' | 'finish',
+  number?,
+  Partial<LeaveFacts>?,
+]
+
+/** Returns the stage and the effects of the last step. */
+function run(steps: readonly Step[], letsFinish: boolean): string {
+  const finishing = letsFinish ? { extraMs: 34_000, isNested: () => false } : undefined
+  const leave = new Leave(leaveTimes(defaultShardingSettings, finishing), letsFinish)
+  let effects: readonly LeaveEffect[] = []
+  for (const [event, ms = 0, changed] of steps) {
+    const [now, facts] = [BEGAN_AT + ms, { ...QUIET, ...changed }]
+    if (event === 'ack') leave.acknowledged()
+    else if (event === 'finish') effects = leave.finish(facts)
+    else if (event === 'tick' || event === 'noSuccessor') effects = leave[event](now, facts)
+    else effects = leave.begin(now, event === 'begin', facts)
+  }
+  return `${leave.stage}: ${effects.map((effect) => Object.values(effect).join(' ')).join(', ')}`
+}
+
+const begin: Step = ['begin']
+const draining: Step = ['beginAlone', 0, { isNodeWorking: true }]
+const empty = { hasShards: false }
+const stopping = { hasStoppingEntities: true }
+const finishing = { isNodeFinishing: true }
+const GIVEN_UP = 'GivenUp: Announce, EndHosting true'
+const LEFT = 'Left: EndHosting true, Done'
+const WAITS = 'HandingOver: Tick 20'
+
+describe('Leave', () => {
+  // prettier-ignore
+  it.each<[string, Step[], string]>([
+    ['ignores a missing successor while the node stays', [['noSuccessor']], 'Staying: '],
+    ['is not done by a close while the node stays', [['finish', 0, { isClosed: true }]], 'Staying: '],
+    ['announces itself', [begin], 'HandingOver: LimitEntities 6400 10000, Announce, Tick 9000'],
+    ['waits for the acknowledgement', [begin, ['finish', 1, empty]], 'HandingOver: '],
+    ['waits for its shards', [begin, ['ack'], ['finish']], 'HandingOver: '],
+    ['waits for its buffers', [begin, ['ack'], ['finish', 1, { ...empty, hasBufferedMessages: true }]], 'HandingOver: '],
+    ['is done when all has moved', [begin, ['ack'], ['finish', 1, empty]], LEFT],
+    ['is done when the region closes', [begin, ['finish', 1, { isClosed: true }]], LEFT],
+    ['is done only once', [begin, ['ack'], ['finish', 1, empty], ['finish', 2, empty]], 'Left: '],
+    ['ignores a late tick', [begin, ['ack'], ['finish', 1, empty], ['tick', 9_000]], 'Left: '],
+    ['gives up at the timeout if nothing moves', [begin, ['tick', 9_000]], GIVEN_UP],
+    ['does not wait for its buffers after giving up', [begin, ['tick', 9_000], ['finish', 9_000, { ...empty, hasBufferedMessages: true }]], LEFT],
+    ['waits for stopping entities after the timeout', [begin, ['tick', 13_999, stopping]], WAITS],
+    ['waits for a moving backlog after the timeout', [begin, ['tick', 13_999, { hasMovingBacklog: true }]], WAITS],
+    ['gives up a moving backlog after handOffTimeoutMs', [begin, ['tick', 14_000, { hasMovingBacklog: true }]], GIVEN_UP],
+    ['drains without a successor', [draining], 'Draining: LimitEntities Infinity 10000, Tick 20'],
+    ['drains when its successor goes', [begin, ['noSuccessor', 500, { isNodeWorking: true }]], 'Draining: LimitEntities Infinity 10000, Tick 20'],
+    ['begins to drain only once', [draining, ['noSuccessor', 5]], 'Draining: '],
+    ['stops gracefully when it has drained', [draining, ['tick', 20]], 'GivenUp: FinishRunning, Announce, EndHosting false, Tick 8980'],
+    ['ends a drain that takes too long', [draining, ['tick', 8_100, { isNodeWorking: true }]], 'GivenUp: FinishRunning, Announce, EndHosting false, Tick 900'],
+  ])('%s', (_, steps, expected) => expect(run(steps, false)).toBe(expected))
+
+  // prettier-ignore
+  it.each<[string, Step[], string]>([
+    ['wakes when backlogs move', [begin], 'HandingOver: LimitEntities 6400 44000, Announce, Tick 5400'],
+    ['then starts no further handlers', [begin, ['tick', 5_400]], 'HandingOver: FinishRunning, Tick 3600'],
+    ['waits for them after the timeout', [begin, ['tick', 42_999, finishing]], WAITS],
+    ['does not wait for them after the deadline', [begin, ['tick', 43_000, finishing]], GIVEN_UP],
+    ['then gives its buffers time to move', [begin, ['tick', 20_000, finishing], ['tick', 24_999, { hasBufferedMessages: true }]], WAITS],
+    ['limits that time', [begin, ['tick', 20_000, finishing], ['tick', 25_000, { hasBufferedMessages: true }]], GIVEN_UP],
+    ['ends a second after the deadline', [begin, ['tick', 44_000, stopping]], GIVEN_UP],
+    ['closes open shards that only serve nested calls', [begin, ['tick', 9_000, { ...stopping, hasOpenShards: true }]], 'GivenUp: Announce, EndHosting false, Tick 20'],
+    ['keeps the shards of the last node open for them', [draining, ['tick', 20, finishing]], 'Draining: FinishRunning, Tick 20'],
+  ])('if handlers may finish, %s', (_, steps, expected) => expect(run(steps, true)).toBe(expected))
+})
