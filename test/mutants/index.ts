@@ -1,5 +1,6 @@
 import { arbiterMutants } from './arbiter.ts'
 import { askingMutants } from './asking.ts'
+import { backlogMutants } from './backlogs.ts'
 import { brokenLinkMutants } from './broken-links.ts'
 import { auctionMutants } from './auctions.ts'
 import { budgetMutants } from './budgets.ts'
@@ -40,6 +41,7 @@ import { watchingMutants } from './watching.ts'
 export const mutants: readonly Mutant[] = [
   ...arbiterMutants,
   ...askingMutants,
+  ...backlogMutants,
   ...brokenLinkMutants,
   ...auctionMutants,
   ...budgetMutants,

@@ -1,4 +1,5 @@
 import type { ActorRef } from '@troupe/actor'
+import { delayShutdown } from '@troupe/actor/spi'
 import {
   coordinatorActor,
   type CoordinatorCommand,
@@ -107,19 +108,26 @@ export class StartedShards<M> implements Shards<M> {
   /** Before the node leaves the cluster, it hands off its shards and then the coordinator. */
   #handOverAtShutdown(coordinator: ActorRef<CoordinatorCommand> | undefined): void {
     const { settings, cluster, type, finishing } = this.#env
-    const handOverMs = leaveTimes(settings, finishing).end + STOP_MS
+    const times = leaveTimes(settings, finishing, cluster.system.settings.handlerTimeoutMs)
     const resignMs = settings.retryMs * 2 + STOP_MS
     const { coordinatedShutdown } = cluster.system
-    const phaseMs = Math.max(handOverMs + resignMs, phaseTimeouts.get(cluster) ?? 0)
+    const phaseMs = Math.max(times.end + STOP_MS + resignMs, phaseTimeouts.get(cluster) ?? 0)
     phaseTimeouts.set(cluster, phaseMs)
     coordinatedShutdown.phaseTimeout(PHASE, phaseMs)
     coordinatedShutdown.addTask(PHASE, `hand over ${type.name}`, async () => {
-      await this.#actor.ask<'Done'>((replyTo) => ({ type: 'HandOverAll', replyTo }), {
-        timeoutMs: handOverMs,
-      })
-      await coordinator?.ask<'Done'>((replyTo) => ({ type: 'Resign', replyTo }), {
-        timeoutMs: resignMs,
-      })
+      // The phase waits for closing resources beyond its timeout, and then has to wait for their backlogs too.
+      let endDelay: (() => void) | undefined
+      const onDelay = (): void => void (endDelay = delayShutdown(coordinatedShutdown))
+      try {
+        await this.#actor.ask<'Done'>((replyTo) => ({ type: 'HandOverAll', replyTo, onDelay }), {
+          timeoutMs: times.resourceEnd + STOP_MS,
+        })
+        await coordinator?.ask<'Done'>((replyTo) => ({ type: 'Resign', replyTo }), {
+          timeoutMs: resignMs,
+        })
+      } finally {
+        endDelay?.()
+      }
     })
   }
 

@@ -219,6 +219,9 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     putBack(this, messages)
   }
 
+  /** Called with an entry that the full mailbox drops. For cells that count their messages. */
+  overflowed(_entry: unknown): void {}
+
   // ---- its turns ----
 
   run(throughput: number): void {

@@ -225,7 +225,7 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
     case 'Resume':
       return
     case 'Stop':
-      beginStop(cell, new Failure(error, messageIn(message)))
+      beginStop(cell, new Failure(error, messageIn(message), layer !== undefined))
       return
     case 'Restart':
       extras.layers = layers.filter((each, at) => at <= index || each.type === 'Resource')

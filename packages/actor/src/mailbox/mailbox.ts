@@ -43,6 +43,7 @@ export function boundMailbox(cell: ActorCell, capacity: number): void {
 /** The mailbox is full, and this is what does not fit. */
 export function dropFull(cell: ActorCell, entry: unknown): void {
   if (entry instanceof Special) cell.specials--
+  cell.overflowed(entry)
   dropEntry(cell, entry, 'MailboxFull')
 }
 

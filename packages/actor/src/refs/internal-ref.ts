@@ -87,9 +87,12 @@ export class Failure {
   readonly cause: unknown
   /** What it failed at; undefined when it was no message. */
   readonly message: unknown
-  constructor(cause: unknown, message?: unknown) {
+  /** A supervisor chose the stop, or gave up. */
+  readonly isSupervised: boolean
+  constructor(cause: unknown, message?: unknown, isSupervised = false) {
     this.cause = cause
     this.message = message
+    this.isSupervised = isSupervised
   }
 }
 

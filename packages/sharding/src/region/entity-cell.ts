@@ -9,16 +9,20 @@ export class EntityCell extends ActorCell {
   /** The direct message that was handled last, in case the handler stashes it. */
   direct: unknown = undefined
   intake: { admits(message: unknown): boolean; readonly hasWork?: boolean } | undefined = undefined
-  /** Whether routed messages may be unhandled; or the marker queued behind them. */
-  private routed: boolean | Gate = false
+  /** How many routed messages the mailbox has accepted. It wraps around, to stay a small integer. */
+  routed = 0
 
   route(message: unknown): void {
     const { tap } = this.dispatcher
     tap?.tracer?.routed(this, message)
     if (this.intake?.admits(message) === false) return
-    this.routed = true
+    this.routed = (this.routed + 1) & 0x3fff_ffff
     if (tap === null) this.enqueue(message)
     else tap.tell(this, message)
+  }
+
+  override overflowed(entry: unknown): void {
+    if (isRouted(entry)) this.routed--
   }
 
   override run(throughput: number): void {
@@ -50,16 +54,18 @@ export class EntityCell extends ActorCell {
 
   /** To be polled. False once the routed messages have been handled. */
   hasRouted(): boolean {
-    if (this.routed === true) {
-      const marker: Gate = {
-        keeps: () => {
-          if (this.routed === marker) this.routed = (this.extras?.stash?.size ?? 0) > 0
-          return true
-        },
-      }
-      stopAfterMailbox(this, (this.routed = marker))
+    const last = markers.get(this) ?? { routed: 0, isQueued: false }
+    if (last.routed === this.routed) return last.isQueued
+    const marker = { routed: this.routed, isQueued: true }
+    markers.set(this, marker)
+    const keeps = (): boolean => {
+      marker.isQueued = false
+      // Stashed messages are not handled yet, so the next poll queues another marker.
+      if ((this.extras?.stash?.size ?? 0) > 0) marker.routed = -1
+      return true
     }
-    return this.routed !== false
+    stopAfterMailbox(this, { keeps })
+    return true
   }
 
   /** Empties the mailbox. Entries of the runtime must be returned with `putBack`. */
@@ -77,6 +83,9 @@ export class EntityCell extends ActorCell {
 export function isRouted(entry: unknown): boolean {
   return !(entry instanceof Special) || (entry.type === 'Observed' && entry.subject === undefined)
 }
+
+/** The last marker that `hasRouted` has queued in a cell, and the count of routed messages ahead of it. */
+const markers = new WeakMap<EntityCell, { routed: number; isQueued: boolean }>()
 
 const DIRECT: Gate = {
   keeps: ({ value }, cell) => {

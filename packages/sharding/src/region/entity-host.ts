@@ -11,6 +11,7 @@ import {
   nameFor,
   type ActorTimer,
   failAsk,
+  type Failure,
   mailboxSize,
   remainingMs,
   singleTimers,
@@ -33,8 +34,9 @@ import { AskTracker, type Blocker } from './ask-tracker.ts'
 import { Entities, type Entity } from './entities.ts'
 import { CarriedTimer, inheritedTimers, resumeTimers } from './carried-timer.ts'
 import { EntityCell } from './entity-cell.ts'
-import { BRIEF_MS, GracefulStop, type StopCause } from './graceful-stop.ts'
+import { BRIEF_MS, GracefulStop, isAsk, type StopCause } from './graceful-stop.ts'
 import { ParkedWork, type Wake } from './parked-work.ts'
+import { Restarts } from './restarts.ts'
 
 /** A request of an entity to its region. */
 export interface Passivate {
@@ -60,8 +62,8 @@ export interface Ended {
  *
  * An entity that has to end gets what it was told before, then the stop message or its end; what comes
  * meanwhile waits for the next entity of that id. So passivation loses and reorders nothing. What an
- * entity leaves undone is parked for its next incarnation. Only one that fails, stops by itself, or may be
- * running elsewhere already loses its mailbox, to dead letters.
+ * entity leaves undone is parked for its next incarnation, also if it fails. An entity loses its mailbox, to
+ * dead letters, only if it stops itself, its supervisor stops it, or it may be running elsewhere already.
  *
  * When the node has stood still for long, entities wait with all their messages until it is known to be
  * a member still: others may have started them meanwhile.
@@ -92,6 +94,8 @@ export class EntityHost<M> {
   readonly #parked: ParkedWork
   /** The first timer of each key that has kept an entity from passivating since its last message. */
   readonly #idleTimers = new WeakMap<Entity, { usedAt: number; first: Map<string, ActorTimer> }>()
+  /** For incarnations that were started with the backlog of one that failed. */
+  readonly #restarts = new WeakMap<Entity, Restarts>()
   /** For types whose entities come back by themselves. */
   readonly #remembering: Remembering | undefined
 
@@ -199,6 +203,8 @@ export class EntityHost<M> {
       else this.#resume(running, [envelope])
       return
     }
+    if (running === undefined && this.#awaitsRestart(envelope))
+      return this.#parked.add(envelope, Infinity)
     if (running === undefined && this.#remembering?.claim(entityId, shard, epoch) === false) {
       this.#entities.wait(envelope)
       return
@@ -211,6 +217,13 @@ export class EntityHost<M> {
       return
     }
     this.#handOn(entity, envelope)
+  }
+
+  /** During the pause after a failure, tells wait too. An ask ends the pause, and so does a full buffer. */
+  #awaitsRestart({ entityId, message }: Envelope): boolean {
+    const { restarts, size } = this.#parked
+    const isPaused = restarts.size > 0 && (restarts.get(entityId)?.pauseMs ?? 0) > 0
+    return isPaused && size < this.#env.settings.bufferMax && !isAsk(message)
   }
 
   #handOn(entity: Entity, { message, carried, isBacklog }: Envelope): void {
@@ -241,7 +254,12 @@ export class EntityHost<M> {
     const entity = this.#entities.started(entityId, shard, ref)
     const tooMany = this.#entities.makeRoomFor(entity, hasPendingWork)
     if (tooMany !== undefined) this.#end(tooMany, 'Evicted')
-    if (this.#parked.size > 0) this.#resume(entity, this.#parked.take(shard, entityId))
+    if (this.#parked.size === 0) return entity
+    const restarts = this.#parked.restarts.get(entityId)
+    this.#resume(entity, this.#parked.take(shard, entityId))
+    if (restarts === undefined) return entity
+    restarts.inherited = ref.routed
+    this.#restarts.set(entity, restarts)
     return entity
   }
 
@@ -259,11 +277,13 @@ export class EntityHost<M> {
       this.#remembering?.claim(entityId, shard, epoch) !== false
     ) {
       const entity = this.#start(entityId, shard, epoch)
-      entity.usedAt = ~entity.usedAt
-    } else {
-      const message = new StartEntity(this.#context.system.ignoreRef)
-      this.#entities.wait({ shard, entityId, message })
-    }
+      if (!this.#restarts.has(entity)) entity.usedAt = ~entity.usedAt
+    } else this.#entities.wait(this.#wakeUp(entityId, shard))
+  }
+
+  /** A message that only starts its entity. */
+  #wakeUp(entityId: string, shard: ShardId): Envelope {
+    return { shard, entityId, message: new StartEntity(this.#context.system.ignoreRef) }
   }
 
   hasParked(shard: ShardId): boolean {
@@ -281,9 +301,8 @@ export class EntityHost<M> {
       isWorking = true
       if (cell.hasRouted()) this.#routedAt = now
     }
-    return (
-      (isWorking && now - (this.#routedAt ??= now) < BRIEF_MS) || this.#entities.waitingCount > 0
-    )
+    const hasWaiting = this.#entities.waitingCount > 0 || this.#parked.restarts.size > 0
+    return (isWorking && now - (this.#routedAt ??= now) < BRIEF_MS) || hasWaiting
   }
 
   // ---- ending ----
@@ -390,6 +409,11 @@ export class EntityHost<M> {
     return this.#entities.ending.size > 0
   }
 
+  /** Whether an entity has stopped, except for a resource that is still opening or closing. */
+  get hasClosing(): boolean {
+    return [...this.#entities.ending].some(({ ref }) => isClosing(ref))
+  }
+
   /** The node is leaving: stopping entities give up their backlog at `transferAt`, and must stop by `deadline`. */
   leaveBy(transferAt: number, deadline: number): void {
     this.#transferAt = transferAt
@@ -448,10 +472,11 @@ export class EntityHost<M> {
       if (now >= this.#transferAt || this.#unfinished !== undefined) ending.cutShort(now)
       const isStuck = ending.poll(now, this.#entities.isAwaited(entity.id)) >= this.#endTimeoutMs
       if (!isStuck && now < this.#leaveDeadline) continue
-      this.#log.warn(
-        { entity: entity.id, setting: isStuck ? 'handOffTimeoutMs' : 'leaveTimeoutMs' },
-        'entity did not stop in time and is stopped by force; its queued messages go to its next incarnation, if there is one. Raise the named sharding setting if it needs longer',
-      )
+      if (!isClosing(entity.ref))
+        this.#log.warn(
+          { entity: entity.id, setting: isStuck ? 'handOffTimeoutMs' : 'leaveTimeoutMs' },
+          'entity did not stop in time and is stopped by force; its queued messages go to its next incarnation, if there is one. Raise the named sharding setting if it needs longer',
+        )
       this.#stop(entity, false)
     }
   }
@@ -462,7 +487,8 @@ export class EntityHost<M> {
     const ending = entity?.ending
     // While an entity that stopped by itself closes its resource, new messages wait for the next one.
     if (entity !== undefined && holdsResource(entity.ref)) this.#end(entity, 'Idle')
-    if (entity === undefined || this.#type.isDaemon === true || ending?.stopping() !== true) return
+    if (entity === undefined || this.#type.isDaemon === true) return
+    if (ending?.stopping() !== true) return this.#failing(entity)
     const cell = entity.ref
     const { cause, isStopped, isAbandoned } = ending
     if (isStopped && !isAbandoned) {
@@ -484,9 +510,23 @@ export class EntityHost<M> {
     ending.unhandled = [...timers, ...ending.unhandled]
   }
 
+  /** Keeps the backlog of an entity that stops because of a failure which no supervisor has handled. */
+  #failing(entity: Entity): void {
+    const failure = entity.ref.extras?.failure as Failure | undefined
+    if (failure === undefined || failure.isSupervised) return
+    this.#end(entity, 'Idle')
+    const restarts = this.#restarts.get(entity) ?? new Restarts()
+    const messages = entity.ending?.failed(failure, restarts, this.#now()) ?? 0
+    if (messages === 0) return
+    this.#log.warn(
+      { entity: entity.id, messages },
+      'entity failed at each start; its waiting messages are dead letters. Supervise it with restartWithBackoff to keep them',
+    )
+  }
+
   #park(
     { id: entityId, shard }: Entity,
-    { unhandled, cause, isStopped, isAbandoned }: GracefulStop,
+    { unhandled, cause, isStopped, isAbandoned, restarts }: GracefulStop,
   ): void {
     const work = unhandled.map((entry) => ({
       shard,
@@ -498,7 +538,10 @@ export class EntityHost<M> {
     // Restarting an evicted entity at once for its stash would evict the next one, in a busy loop.
     const rests = cause === 'Evicted' && !isStopped
     if (isAbandoned) this.#drop(work, 'ShardRegionStopped')
-    else if (rests && this.#parked.size >= this.#env.settings.bufferMax)
+    else if (restarts !== undefined) {
+      for (const each of work) this.#parked.add(each, restarts.pauseMs)
+      this.#parked.restarts.set(entityId, restarts)
+    } else if (rests && this.#parked.size >= this.#env.settings.bufferMax)
       this.#drop(work, 'ShardBufferFull')
     else for (const each of work) this.#parked.add(each, rests ? this.#endTimeoutMs : 0)
   }
@@ -557,6 +600,10 @@ export class EntityHost<M> {
       for (const each of waiting) this.#parked.add(each, 0)
       return { shard, waiting: [], isStopped: ending.isStopped }
     }
+    // A stopping shard ignores `Wake`, but its other entities may be waiting for this backlog.
+    const mustGoOn = ending?.restarts?.pauseMs === 0 && this.#now() < this.#transferAt
+    if (mustGoOn && !ending.isStopped && waiting.length === 0)
+      return { shard, waiting: [this.#wakeUp(id, shard)], isStopped: false }
     if (ending?.isStopped !== true || ending.isAbandoned)
       return { shard, waiting, isStopped: ending?.isStopped === true }
     for (const each of waiting) this.#parked.add(each, 0)
@@ -572,6 +619,10 @@ export class EntityHost<M> {
   #now(): number {
     return this.#context.system.platform.clock.monotonicMs()
   }
+}
+
+function isClosing(cell: ActorCell): boolean {
+  return cell.extras?.held === 'Stopping' && holdsResource(cell)
 }
 
 function hasStash({ extras }: ActorCell): boolean {

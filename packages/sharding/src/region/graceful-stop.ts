@@ -1,4 +1,6 @@
 import {
+  addressIn,
+  type Failure,
   type Gate,
   isBusy,
   holdsResource,
@@ -9,6 +11,7 @@ import {
 } from '@troupe/actor/spi'
 import type { EntityType } from '../entity-type.ts'
 import { type EntityCell, isRouted } from './entity-cell.ts'
+import type { Restarts } from './restarts.ts'
 
 /** Why an entity stops. `Wish`: it called `passivate`. `Shard`: its shard moves or stops. */
 export type StopCause = 'Idle' | 'Evicted' | 'Wish' | 'Shard'
@@ -28,6 +31,8 @@ export class GracefulStop implements Gate {
   isAbandoned = false
   /** Mailbox entries for the next incarnation, oldest first. */
   unhandled: readonly unknown[] = []
+  /** Set if the entity has failed, and `unhandled` waits for its restart. */
+  restarts: Restarts | undefined
   readonly #cell: EntityCell
   readonly #type: EntityType<never>
   readonly #beganAt: number
@@ -118,6 +123,26 @@ export class GracefulStop implements Gate {
     return this.isStopped || this.#isDone || this.#stopMessage?.opened !== undefined
   }
 
+  /**
+   * Called when the entity begins to stop because of `failure`. Takes its backlog, except for messages that are
+   * given up: those stay in the mailbox, and become dead letters. Returns how many of them are tells.
+   */
+  failed({ message }: Failure, restarts: Restarts, now: number): number {
+    this.#takeBacklog()
+    const backlog = this.unhandled
+    const hasConsumed = backlog.length !== this.#cell.routed
+    // The handler may have stashed the ask that it failed on. Its caller is told of the failure.
+    const isRefused = (entry: unknown): boolean =>
+      (!hasConsumed || untold(entry) === message) && isAsk(untold(entry))
+    const kept = backlog.filter((entry) => !isRefused(entry))
+    if (hasConsumed) restarts.failed(kept.length)
+    const tells = kept.splice(0, hasConsumed ? 0 : restarts.failedToStart(kept.length, now))
+    this.#cell.putBack([...tells, ...backlog.filter(isRefused)])
+    this.unhandled = kept
+    if (kept.length > 0) this.restarts = restarts
+    return tells.length
+  }
+
   /** Takes the routed messages out of the stash and `mailbox`. */
   #takeBacklog(mailbox: readonly unknown[] = this.#cell.takeMailbox()): void {
     const entries = [...(this.#cell.extras?.stash?.drain() ?? []), ...mailbox]
@@ -125,6 +150,15 @@ export class GracefulStop implements Gate {
     this.unhandled = this.unhandled.concat(
       entries.filter((entry) => isRouted(entry) && untold(entry) !== this.#type.stopMessage),
     )
+  }
+}
+
+export function isAsk(message: unknown): boolean {
+  try {
+    return addressIn(message) !== undefined
+  } catch {
+    // A getter of the message threw.
+    return false
   }
 }
 

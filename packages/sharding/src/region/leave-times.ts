@@ -22,11 +22,14 @@ export interface LeaveTimes {
   readonly deadline: number
   /** Backlogs that are still on their way are given up. */
   readonly end: number
+  /** The same, if the leave has waited for a resource. One may have to open before it can close. */
+  readonly resourceEnd: number
 }
 
 export function leaveTimes(
   { leaveTimeoutMs, handOffTimeoutMs }: ShardingSettings,
   finishing: Finishing | undefined,
+  handlerTimeoutMs: number,
 ): LeaveTimes {
   const deadline = leaveTimeoutMs + (finishing?.extraMs ?? 0)
   const end = leaveTimeoutMs + handOffTimeoutMs
@@ -37,6 +40,7 @@ export function leaveTimes(
     handOff: handOffTimeoutMs,
     deadline,
     end: finishing === undefined ? end : Math.max(end, deadline + LAST_TRANSFER_MS),
+    resourceEnd: deadline + 2 * handlerTimeoutMs + handOffTimeoutMs,
   }
 }
 

@@ -8,6 +8,7 @@ const QUIET: LeaveFacts = {
   isNodeWorking: false,
   isNodeFinishing: false,
   hasStoppingEntities: false,
+  hasClosingResources: false,
   hasShards: true,
   hasOpenShards: false,
   hasMovingBacklog: false,
@@ -25,7 +26,7 @@ type Step = readonly [
 /** Returns the stage and the effects of the last step. */
 function run(steps: readonly Step[], letsFinish: boolean): string {
   const finishing = letsFinish ? { extraMs: 34_000, isNested: () => false } : undefined
-  const leave = new Leave(leaveTimes(defaultShardingSettings, finishing), letsFinish)
+  const leave = new Leave(leaveTimes(defaultShardingSettings, finishing, 30_000), letsFinish)
   let effects: readonly LeaveEffect[] = []
   for (const [event, ms = 0, changed] of steps) {
     const [now, facts] = [BEGAN_AT + ms, { ...QUIET, ...changed }]
@@ -41,6 +42,7 @@ const begin: Step = ['begin']
 const draining: Step = ['beginAlone', 0, { isNodeWorking: true }]
 const empty = { hasShards: false }
 const stopping = { hasStoppingEntities: true }
+const closing = { ...stopping, hasClosingResources: true }
 const finishing = { isNodeFinishing: true }
 const GIVEN_UP = 'GivenUp: Announce, EndHosting true'
 const LEFT = 'Left: EndHosting true, Done'
@@ -64,6 +66,13 @@ describe('Leave', () => {
     ['waits for stopping entities after the timeout', [begin, ['tick', 13_999, stopping]], WAITS],
     ['waits for a moving backlog after the timeout', [begin, ['tick', 13_999, { hasMovingBacklog: true }]], WAITS],
     ['gives up a moving backlog after handOffTimeoutMs', [begin, ['tick', 14_000, { hasMovingBacklog: true }]], GIVEN_UP],
+    ['delays the shutdown for a resource', [begin, ['tick', 9_000, closing]], 'HandingOver: DelayShutdown, Tick 20'],
+    ['waits for a resource that opens and closes', [begin, ['tick', 9_000, closing], ['tick', 69_000, closing]], WAITS],
+    ['limits the wait for resources', [begin, ['tick', 9_000, closing], ['tick', 74_000, closing]], GIVEN_UP],
+    ['gives a backlog time to move after the resource', [begin, ['tick', 20_000, closing], ['tick', 24_999, { hasMovingBacklog: true }]], WAITS],
+    ['limits that time', [begin, ['tick', 20_000, closing], ['tick', 25_000, { hasMovingBacklog: true }]], GIVEN_UP],
+    ['gains no time from a resource if no node takes over', [draining, ['tick', 20], ['tick', 14_000, closing]], GIVEN_UP],
+    ['lets time pass after a rounding error', [begin, ['tick', 8_999.999_999]], 'HandingOver: FinishRunning, Tick 1'],
     ['drains without a successor', [draining], 'Draining: LimitEntities Infinity 10000, Tick 20'],
     ['drains when its successor goes', [begin, ['noSuccessor', 500, { isNodeWorking: true }]], 'Draining: LimitEntities Infinity 10000, Tick 20'],
     ['begins to drain only once', [draining, ['noSuccessor', 5]], 'Draining: '],

@@ -14,6 +14,8 @@ export interface LeaveFacts {
   /** Handlers of any type that a leave waits for still run on this node. They may make nested calls. */
   readonly isNodeFinishing: boolean
   readonly hasStoppingEntities: boolean
+  /** A stopping entity waits for a resource to open or close. The node cannot stop before that. */
+  readonly hasClosingResources: boolean
   readonly hasShards: boolean
   readonly hasOpenShards: boolean
   /** A backlog is announced or on its way to its new owner. */
@@ -32,6 +34,8 @@ export type LeaveEffect =
   | { readonly type: 'FinishRunning' }
   /** Stop all shards. `isHard`: at once, and their backlogs are lost. */
   | { readonly type: 'EndHosting'; readonly isHard: boolean }
+  /** The leave may outlast its shutdown phase, which has to wait for it. */
+  | { readonly type: 'DelayShutdown' }
   /** Call `tick` after this delay. Replaces an earlier request. */
   | { readonly type: 'Tick'; readonly afterMs: number }
   | { readonly type: 'Done' }
@@ -47,8 +51,9 @@ export class Leave {
   #stage: LeaveStage = 'Staying'
   #isAcknowledged = false
   #beganAt = 0
-  /** When handlers were last seen running after `leaveTimeoutMs`, in milliseconds since the leave began. */
+  /** When handlers or resources were last seen busy after `leaveTimeoutMs`, in milliseconds since the leave began. */
   #overranAt: number | undefined
+  #awaitsResources = false
 
   constructor(times: LeaveTimes, letsFinish: boolean) {
     this.#times = times
@@ -98,7 +103,7 @@ export class Leave {
     const { timeout } = this.#times
     const effects = this.#stage === 'Draining' ? this.#drain(elapsed, facts) : []
     if (elapsed >= timeout) return [...effects, ...this.#overtime(elapsed, facts)]
-    const afterMs = this.#stage === 'Draining' ? POLL_MS : timeout - elapsed
+    const afterMs = this.#stage === 'Draining' ? POLL_MS : Math.ceil(timeout - elapsed)
     if (this.#stage === 'HandingOver') effects.push({ type: 'FinishRunning' })
     return [...effects, { type: 'Tick', afterMs }]
   }
@@ -123,19 +128,26 @@ export class Leave {
 
   /** After `leaveTimeoutMs`, moving backlogs get another `handOffTimeoutMs`, counted from the last overrun. */
   #overtime(elapsed: number, facts: LeaveFacts): readonly LeaveEffect[] {
-    const { timeout, handOff, end } = this.#times
+    const { timeout, handOff, end, resourceEnd } = this.#times
     const awaitsHandlers = this.#awaitsHandlers(elapsed, facts)
     const overruns = awaitsHandlers || (this.#letsFinish && facts.hasStoppingEntities)
-    if (overruns) this.#overranAt = elapsed
+    const isClosing = this.#stage === 'HandingOver' && facts.hasClosingResources
+    const delay: LeaveEffect[] =
+      isClosing && !this.#awaitsResources ? [{ type: 'DelayShutdown' }] : []
+    this.#awaitsResources ||= isClosing
+    if (overruns || isClosing) this.#overranAt = elapsed
     const isMoving =
       facts.hasStoppingEntities ||
       facts.hasMovingBacklog ||
       (this.#overranAt !== undefined && facts.hasBufferedMessages)
-    const limit = Math.min((this.#overranAt ?? timeout) + handOff, end)
+    const limit = Math.min(
+      (this.#overranAt ?? timeout) + handOff,
+      this.#awaitsResources ? resourceEnd : end,
+    )
     if (elapsed >= limit || !(overruns || isMoving)) return this.#giveUp(true)
     // If no handoff has begun, open shards would serve the nested calls of other nodes without end.
     const mustClose = overruns && !awaitsHandlers && facts.hasOpenShards
-    return [...(mustClose ? this.#giveUp(false) : []), { type: 'Tick', afterMs: POLL_MS }]
+    return [...delay, ...(mustClose ? this.#giveUp(false) : []), { type: 'Tick', afterMs: POLL_MS }]
   }
 
   #awaitsHandlers(elapsed: number, facts: LeaveFacts): boolean {

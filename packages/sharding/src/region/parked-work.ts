@@ -2,6 +2,7 @@ import type { ActorContext } from '@troupe/actor'
 import type { Envelope } from '../messages.ts'
 import type { ShardId } from '../shard-id.ts'
 import { CarriedTimer } from './carried-timer.ts'
+import type { Restarts } from './restarts.ts'
 
 /** The parked work of an entity is due. */
 export interface Wake {
@@ -18,6 +19,8 @@ export class ParkedWork {
   size = 0
   readonly #context: ActorContext<Wake>
   readonly #shards = new Map<ShardId, Map<string, { work: Envelope[]; dueAt: number }>>()
+  /** By id, for entities whose work is parked because they failed. */
+  readonly restarts: Map<string, Restarts> = new Map()
   /** If set, only such work is given to entities on this node. The rest moves with its shard. */
   #isDue: ((message: unknown) => boolean) | undefined
 
@@ -79,6 +82,7 @@ export class ParkedWork {
     const work = entities?.get(entityId)?.work ?? []
     if (entities?.delete(entityId) === true) this.#context.timers.cancel(`wake ${entityId}`)
     this.size -= work.length
+    this.restarts.delete(entityId)
     return work
   }
 

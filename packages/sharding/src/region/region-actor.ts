@@ -51,6 +51,8 @@ export type RegionCommand =
 interface HandOverAll {
   readonly type: 'HandOverAll'
   readonly replyTo: ActorRef<'Done'>
+  /** Called at most once, if the leave has to wait for resources. */
+  readonly onDelay: () => void
 }
 
 /** All that a region hears. */
@@ -179,7 +181,8 @@ class RegionDriver<M> implements LeaveFacts {
     this.#coordinator = coordinator
     this.entities = new EntityHost(context, env)
     this.#asks = new HandOffAsks(settings.handOffTimeoutMs, env.finishing?.extraMs)
-    this.#leave = new Leave(leaveTimes(settings, env.finishing), env.finishing !== undefined)
+    const times = leaveTimes(settings, env.finishing, cluster.system.settings.handlerTimeoutMs)
+    this.#leave = new Leave(times, env.finishing !== undefined)
     this.#isolation = new Isolation(context, cluster)
     const { hostsMin, retryMs } = settings
     this.#awaitsSetup = env.awaitsSetup
@@ -747,6 +750,9 @@ class RegionDriver<M> implements LeaveFacts {
         case 'EndHosting':
           this.#perform(this.#region.endHosting(effect.isHard))
           break
+        case 'DelayShutdown':
+          this.#handOver?.onDelay()
+          break
         case 'Tick':
           this.#context.timers.startSingleTimer('leave', { type: 'LeaveTick' }, effect.afterMs)
           break
@@ -791,6 +797,10 @@ class RegionDriver<M> implements LeaveFacts {
 
   get hasStoppingEntities(): boolean {
     return this.entities.hasEnding
+  }
+
+  get hasClosingResources(): boolean {
+    return this.entities.hasClosing
   }
 
   get hasShards(): boolean {

@@ -1,0 +1,86 @@
+import type { Mutant } from './mutant.ts'
+
+const at = (name: string): string => `packages/sharding/src/region/${name}.ts`
+const failing = { tests: ['test/sharding/failing-entities'] }
+const simulated = { tests: ['test/simulation/app-messages'], simulation: 'once and in order' }
+
+/** The backlog of a sharded actor that throws, cannot start, or has a slow resource. */
+export const backlogMutants: readonly Mutant[] = [
+  {
+    name: 'backlog: a throw drops the mailbox',
+    file: at('entity-host'),
+    search: 'if (failure === undefined || failure.isSupervised) return',
+    replacement: 'if (failure === undefined || !failure.isSupervised) return',
+    ...simulated,
+  },
+  {
+    name: 'backlog: a supervisor that gives up keeps the mailbox',
+    file: at('entity-host'),
+    search: ' || failure.isSupervised',
+    replacement: '',
+    ...failing,
+  },
+  {
+    name: 'backlog: tells get one more start',
+    file: at('restarts'),
+    search: 'const STARTS = 5',
+    replacement: 'const STARTS = 2',
+    ...simulated,
+  },
+  {
+    name: 'backlog: a tell during the pause overtakes the waiting ones',
+    file: at('parked-work'),
+    search: 'parked.work.push(envelope)',
+    replacement: "parked.work[restMs === Infinity ? 'unshift' : 'push'](envelope)",
+    ...simulated,
+  },
+  {
+    name: 'backlog: a failed start counts as progress',
+    file: at('graceful-stop'),
+    search: 'backlog.length !== this.#cell.routed',
+    replacement: 'true',
+    ...failing,
+  },
+  {
+    name: 'backlog: an overflow counts as progress',
+    file: at('entity-cell'),
+    search: 'if (isRouted(entry)) this.routed--',
+    replacement: 'void entry',
+    ...failing,
+  },
+  {
+    name: 'backlog: an ask waits for the pause',
+    file: at('entity-host'),
+    search: ' && !isAsk(message)',
+    replacement: '',
+    ...failing,
+  },
+  {
+    name: 'backlog: the last node does not wait for a restart',
+    file: at('entity-host'),
+    search: ' || this.#parked.restarts.size > 0',
+    replacement: '',
+    ...failing,
+  },
+  {
+    name: 'backlog: a failed entity is not restarted in a stopping shard',
+    file: at('entity-host'),
+    search: 'if (mustGoOn && ',
+    replacement: 'if (!mustGoOn && mustGoOn && ',
+    ...failing,
+  },
+  {
+    name: 'backlog: a leave does not wait for a resource',
+    file: at('leave'),
+    search: "this.#stage === 'HandingOver' && facts.hasClosingResources",
+    replacement: 'false',
+    ...simulated,
+  },
+  {
+    name: 'backlog: the shutdown goes on while a backlog moves',
+    file: at('region-actor'),
+    search: 'this.#handOver?.onDelay()',
+    replacement: '',
+    ...failing,
+  },
+]
