@@ -27,7 +27,7 @@ describe('Restarts', () => {
   it.each<[string, [number, number][], number[]]>([
     ['restarts at once while the backlog shrinks', [[9, 8], [8, 7], [7, 6], [6, 5], [5, 4]], [0, 0, 0, 0, 0]],
     ['slows down while it does not', [[1, 1], [1, 1], [1, 1], [1, 1], [1, 1], [9, 8]], [0, 0, 0, 10, 20, 0]],
-    ['pauses in proportion to a long backlog', [[50_001, 50_000]], [100]],
+    ['pauses in proportion to a long backlog', [[50_001, 50_000]], [50]],
   ])('%s', (_, failures, pauses) => {
     const restarts = new Restarts()
     const pause = ([inherited, left]: [number, number]) => {

@@ -46,4 +46,4 @@ const STARTS = 5
 const PAUSE_MS = 250
 const FREE_LOOPS = 3
 const LOOP_STEP_MS = 10
-const COPIED_PER_MS = 500
+const COPIED_PER_MS = 1_000
