@@ -1,4 +1,4 @@
-import { type ActorRef, type ActorSystem, request } from '@troupe/actor'
+import { type ActorRef, type ActorSystem, Behaviors, request } from '@troupe/actor'
 import type { EntityRef } from '@troupe/sharding'
 import { ActorTestKit } from '@troupe/testkit'
 import { expect, expectTypeOf, test } from 'vitest'
@@ -38,6 +38,40 @@ test('rejects when it is aborted, or the message is not an object', async () => 
   for (const message of ['Get', null, [], () => ({ type: 'Get' })]) {
     await expect(request(ref, message as never)).rejects.toThrow('needs a message object')
   }
+})
+
+test('with attempts, sends the original message again after each timeout', async () => {
+  const kit = ActorTestKit.create()
+  const probe = kit.createProbe<Extract<Command, { type: 'Get' }>>()
+  const message = { type: 'Get' as const, currency: 'EUR' }
+  const reply = request(probe.ref, message, { timeoutMs: 100, attempts: 3 })
+  message.currency = 'USD'
+  await probe.receiveMessage()
+  await kit.clock.advance(101)
+  const { replyTo, currency } = await probe.receiveMessage()
+  replyTo.tell(7)
+  expect([currency, await reply]).toEqual(['EUR', 7])
+})
+
+test.each([
+  [undefined, 1],
+  [1, 1],
+  [3, 3],
+])('with attempts %s, gives up after %i', async (attempts, expected) => {
+  const kit = ActorTestKit.create()
+  let count = 0
+  const silent = kit.spawn(Behaviors.receive<Command>(() => (count++, Behaviors.same)))
+  const failure = request(silent, { type: 'Get' }, { timeoutMs: 100, attempts }).catch((e) => e)
+  await kit.clock.advance(1_000)
+  expect([count, await failure]).toMatchObject([expected, { code: 'ASK_TIMED_OUT' }])
+})
+
+test.each([0, -1, 1.5, NaN, Infinity, '2', null])('refuses attempts %s', async (attempts) => {
+  const probe = ActorTestKit.create().createProbe<Command>()
+  await expect(request(probe.ref, { type: 'Get' }, { attempts } as never)).rejects.toMatchObject({
+    code: 'INVALID_SETTING',
+    message: `attempts must be a whole number >= 1, got ${attempts}`,
+  })
 })
 
 declare const actor: ActorRef<Command>

@@ -71,7 +71,7 @@ export type {
   TimerService,
   TimerTask,
 } from './platform.ts'
-export { request } from './patterns/request.ts'
+export { request, type RequestOptions } from './patterns/request.ts'
 export { retry, type RetryOptions } from './patterns/retry.ts'
 export { type ActorSettings, defaultActorSettings } from './settings.ts'
 export type {

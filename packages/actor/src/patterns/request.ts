@@ -1,6 +1,13 @@
 import type { Askable } from '../actor-context.ts'
 import type { ActorRef, AskOptions } from '../actor-ref.ts'
 import { wrongType } from '../errors.ts'
+import { askAgain } from './retry.ts'
+
+/** How long a request waits, and how often it is sent. */
+export interface RequestOptions extends Partial<AskOptions> {
+  /** Most attempts, the first one included: a whole number >= 1. Default 1. Each has its own `timeoutMs`. */
+  readonly attempts?: number | undefined
+}
 
 /** The messages of `M` that have a `replyTo`, without it. Each field also accepts `Other`. */
 type Requests<M, Other = never> = M extends unknown
@@ -26,7 +33,8 @@ type ReplyTo<M> = M extends { readonly replyTo?: ActorRef<infer R> | undefined }
  * type is inferred from the message's `replyTo`; a message without one does not compile.
  *
  * Rejects as `ref.ask` does: with ASK_TIMED_OUT after `timeoutMs` (default 10 s), or sooner if the
- * message is known to be lost. It does not retry.
+ * message is known to be lost. With `attempts`, it sends the message again after a timeout or a failed
+ * delivery, at most once per `timeoutMs`. The handler may then run more than once.
  *
  * @example
  * type Command = { type: 'GetBalance'; currency: string; replyTo: ActorRef<number> }
@@ -35,16 +43,19 @@ type ReplyTo<M> = M extends { readonly replyTo?: ActorRef<infer R> | undefined }
 export function request<M, const Sent extends Requests<M, object>>(
   ref: Askable<M>,
   message: Checked<M, Sent>,
-  options?: Partial<AskOptions>,
+  options?: RequestOptions,
 ): Promise<ReplyTo<Matching<M, Sent>>>
 export function request(
   ref: Askable<unknown>,
   message: unknown,
-  options: Partial<AskOptions> = {},
+  options: RequestOptions = {},
 ): Promise<unknown> {
   if (typeof message !== 'object' || message === null || Array.isArray(message)) {
     return Promise.reject(wrongType("request needs a message object, such as { type: 'Get' }"))
   }
-  const { timeoutMs = 10_000, signal } = options
-  return ref.ask((replyTo) => ({ ...message, replyTo }), { timeoutMs, signal })
+  const { timeoutMs = 10_000, signal, attempts = 1 } = options
+  if (attempts === 1) return ref.ask((replyTo) => ({ ...message, replyTo }), { timeoutMs, signal })
+  // The caller may change its object between attempts.
+  const fields = { ...message }
+  return askAgain(ref, (replyTo) => ({ ...fields, replyTo }), { timeoutMs, signal, attempts })
 }

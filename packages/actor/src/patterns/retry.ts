@@ -126,13 +126,22 @@ export function askAgain<const T, Reply = never>(
     if (!isPassing(error)) return false
     if (system === undefined) return true
     const leftMs = timeoutMs - (system.platform.clock.monotonicMs() - beganMs)
-    if (leftMs > 0) await pause(system, leftMs, signal)
+    if (leftMs <= 0) return true
+    const paused = pause(system, leftMs, signal)
+    await ((target as RunsTime)[RUN_TIME]?.(paused) ?? paused)
     return true
   }
   return repeat(attempts, ask, goesOn).catch((error: unknown) => {
     if (attempts === 1 || !isPassing(error)) throw error
     throw new ActorError(error.code, `asked ${attempts} times: ${error.message}`, { cause: error })
   })
+}
+
+/** The `ask` of a test's ref runs virtual time. Its method of this name does so between attempts. */
+export const RUN_TIME: unique symbol = Symbol('runTime')
+
+interface RunsTime {
+  [RUN_TIME]?(until: Promise<void>): Promise<void>
 }
 
 /** It may be over by the next attempt. */

@@ -1,5 +1,5 @@
 import type { ActorRef, AskOptions } from '@troupe/actor'
-import { PromiseRef, type SystemCore } from '@troupe/actor/spi'
+import { PromiseRef, RUN_TIME, type SystemCore } from '@troupe/actor/spi'
 import { TestKitError } from '@troupe/testkit'
 import type { EntityRef } from '@troupe/sharding'
 import { directories, type Directory } from '../actors/ref-of.ts'
@@ -282,6 +282,8 @@ class Router implements Transport {
 
   readonly ids: Transport['ids'] = (...args) => this.on((node) => node.ids(...args))
 
+  readonly run = (until: Promise<void>): Promise<void> => this.#backend.run(until)
+
   async ask<Reply>(
     refOn: (node: RunningNode) => EntityRef<never>,
     create: (replyTo: ActorRef<Reply>) => never,
@@ -314,12 +316,13 @@ class Router implements Transport {
 function clientOf(app: App, router: Router): object {
   const behaviorClient =
     (key: string) =>
-    (id: string): Pick<EntityRef<never>, 'tell' | 'ask'> => {
+    (id: string): Pick<EntityRef<never>, 'tell' | 'ask'> & { [RUN_TIME]: Router['run'] } => {
       const ref = (node: RunningNode): EntityRef<never> =>
         node.shards.get(key)?.entityRef(id) as EntityRef<never>
       return {
         tell: (message) => ref(running(router.machine)).tell(message),
         ask: (create, options) => router.ask(ref, create, options),
+        [RUN_TIME]: router.run,
       }
     }
   return Object.fromEntries(
@@ -353,6 +356,7 @@ function testDirectory(router: Router): Directory {
     return new Proxy(ref, {
       get(target, key) {
         if (key === 'guardianRef') return current()
+        if (key === RUN_TIME) return router.run
         const owner = Object.hasOwn(senders, key) && key in target ? senders : current()
         const value: unknown = Reflect.get(owner, key)
         return typeof value === 'function' && key !== 'constructor' ? value.bind(owner) : value
