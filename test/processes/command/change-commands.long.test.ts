@@ -1,7 +1,11 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { defineApp, start } from 'troupe'
+import { request } from 'troupe/actor'
 import { connect } from 'troupe/client'
+import { EntityType } from 'troupe/sharding'
 import { describe, expect, it } from 'vitest'
+import { account } from '../../persistence/account.ts'
 import { contentOf, KINDS, useStores } from '../support/transfers.ts'
 import { troupe, troupeStart } from '../support/troupe-command.ts'
 
@@ -150,6 +154,18 @@ it('explains what a new index would do during a deploy', { timeout: 60_000 }, as
   const { output } = await troupe(next, ['check', '--store', store]).ended
   expect.soft(output).toMatch(/INDEX_CHANGED order.byNotes.*\n.*FIELD_MISSING/)
   expect(output).toMatch(/Note on order.all.*\n.*UNKNOWN_INDEX/)
+})
+
+it('names the records that it did not check, and still exits with 0', async () => {
+  const [folder, store] = [project(), newPath()]
+  const purse = EntityType.create('purse', ({ id, epoch }) => account(`purse|${id}`, { epoch }))
+  const node = await start(defineApp({ name: 'shop', entities: { purse } }), { store })
+  await request(node.client.purse('ann'), { type: 'Deposit', amount: 5 })
+  await node.stop()
+  expect(await troupe(folder, ['check', '--store', store]).ended).toMatchObject({
+    code: 0,
+    output: expect.stringContaining('Note on purse: 1 record ("ann")\n  Not checked'),
+  })
 })
 
 it('resumes an interrupted backfill, and calls each entity once', { timeout: 60_000 }, async () => {

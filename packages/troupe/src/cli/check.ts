@@ -78,11 +78,20 @@ function describe(finding: Finding): string {
   const { code, type, name, count, examples } = finding
   const subject = name === null ? type : `${type}.${name}`
   const ids = examples.map(quoted).join(', ') + (count > examples.length ? ', …' : '')
-  const head = `${NOTES.has(code) ? 'Note on' : code} ${subject}: ${counted(count, 'entity', 'entities')} (${ids})`
+  const size = code.endsWith('_UNCHECKED')
+    ? counted(count, 'record')
+    : counted(count, 'entity', 'entities')
+  const head = `${NOTES.has(code) ? 'Note on' : code} ${subject}: ${size} (${ids})`
   return [head, ...ADVICE[code](finding)].map(printable).join('\n  ')
 }
 
-const NOTES: ReadonlySet<FindingCode> = new Set(['INDEX_UNFILLED', 'STATE_OUTDATED'])
+const NOTES: ReadonlySet<FindingCode> = new Set([
+  'INDEX_UNFILLED',
+  'STATE_OUTDATED',
+  'BEHAVIOR_UNCHECKED',
+  'KEYS_UNCHECKED',
+  'LIMIT_REACHED',
+])
 
 /** What would happen after the deploy, and what to do. */
 const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string[]>> = {
@@ -131,4 +140,10 @@ const ADVICE: Readonly<Record<FindingCode, (finding: Finding) => readonly string
   STATE_OUTDATED: ({ type }) => [
     `They still need migrate or defaults. To store the result, run troupe backfill ${type} after the deploy.`,
   ],
+  BEHAVIOR_UNCHECKED: () => [
+    'Not checked: DurableState or EventSourced actors have stored them, and only a running actor knows its id and codecs.',
+    'Make sure that the release uses the same ids and decodes the same data. Under a new id, an actor starts empty.',
+  ],
+  KEYS_UNCHECKED: () => ['Not checked: they hold replicated data.'],
+  LIMIT_REACHED: () => ['Not checked: they are beyond --limit.'],
 }

@@ -22,7 +22,7 @@ import { WorkItems } from '../record/work/work-items.ts'
 import { APP } from '../store/coordination/records.ts'
 import type { Entity, Item, Row } from '../store/transfer/items.ts'
 
-/** The last two are notes, which do not fail the check. */
+/** The last five are notes, which do not fail the check. */
 export type FindingCode =
   | 'TYPE_MISSING'
   | 'ROWS_UNDECLARED'
@@ -34,6 +34,9 @@ export type FindingCode =
   | 'INDEX_CHANGED'
   | 'INDEX_UNFILLED'
   | 'STATE_OUTDATED'
+  | 'BEHAVIOR_UNCHECKED'
+  | 'KEYS_UNCHECKED'
+  | 'LIMIT_REACHED'
 
 export interface Finding {
   readonly code: FindingCode
@@ -59,6 +62,8 @@ export class StoreCheck {
   readonly #sampled = new Set<string>()
   /** The current era of each entity whose rows from before a deletion are still being erased. */
   readonly #eras = new Map<string, string | undefined>()
+  /** The id prefixes of persistent behaviors. */
+  readonly #prefixes = new Set<string>()
 
   /** Checks the first `limit` entities of each type. */
   constructor(app: App, limit: number = Infinity) {
@@ -78,6 +83,12 @@ export class StoreCheck {
       throw new Error(
         `it belongs to the app ${JSON.stringify(item.value)}, so no node of ${this.#app.name} would start on it; check --store, or run troupe migrate --rename-app`,
       )
+    if (item.kind === 'key')
+      return this.#report('KEYS_UNCHECKED', {
+        type: 'durable keys',
+        id: `${item.slot}/${item.number}`,
+      })
+    if (item.kind === 'entity' && this.#isOfBehavior(item)) return this.#noteUnchecked(item)
     if ((item.kind !== 'entity' && item.kind !== 'row') || !item.id.includes('|')) return
     const entity = unqualified(item.id)
     const definition = this.#definitions.get(entity.type)
@@ -91,13 +102,28 @@ export class StoreCheck {
     }
   }
 
+  /** Persistent behaviors share the store. One that has only events has no bytes. */
+  #isOfBehavior({ id, bytes }: Entity): boolean {
+    if (bytes === undefined || !id.includes('|')) return true
+    return !this.#definitions.has(unqualified(id).type) && !isEntityRecord(bytes)
+  }
+
+  /** A behavior chooses its ids freely, so only the first prefixes get a note of their own. */
+  #noteUnchecked({ id, deleted, revision }: Entity): void {
+    if (deleted || revision === 0) return
+    const target = unqualified(id)
+    if (id.includes('|') && this.#prefixes.size < PREFIXES_MAX) this.#prefixes.add(target.type)
+    const isListed = id.includes('|') && this.#prefixes.has(target.type)
+    this.#report('BEHAVIOR_UNCHECKED', isListed ? target : { type: 'other ids', id })
+  }
+
   /** Throws where a node would fail to load the entity. */
   #checkEntity(definition: Definition | undefined, entity: Target, item: Entity): void {
     const { id, bytes, version = 1 } = item
     const count = this.counts.get(entity.type) ?? 0
-    if (bytes === undefined || count >= this.#limit) return
-    // Persistent behaviors share the store.
-    if (definition === undefined && !isEntityRecord(bytes)) return
+    if (bytes === undefined) return
+    if (count >= this.#limit)
+      return item.deleted ? undefined : this.#report('LIMIT_REACHED', entity)
     this.counts.set(entity.type, count + 1)
     const stored = decodeRecordAndState(bytes, id)
     const { record } = stored
@@ -192,3 +218,4 @@ export class StoreCheck {
 }
 
 const EXAMPLES_MAX = 5
+const PREFIXES_MAX = 50

@@ -1,0 +1,50 @@
+import { expect, it } from 'vitest'
+import { defineApp } from '../api/app.ts'
+import { entity } from '../api/entity.ts'
+import type { Entity } from '../store/transfer/items.ts'
+import { StoreCheck } from './store-check.ts'
+
+const app = defineApp({ name: 'bank', entities: { jar: entity('jar', { state: 0, methods: {} }) } })
+const JAR = Buffer.from('{"troupe":1,"state":5}')
+
+function check(items: readonly (Partial<Entity> & { id: string })[], limit?: number): string[] {
+  const checker = new StoreCheck(app, limit)
+  for (const item of items) checker.add({ kind: 'entity', revision: 1, tags: [], ...item })
+  return checker.findings.map(({ code, type, count, examples }) =>
+    [code, type, count, ...examples].join(' '),
+  )
+}
+
+it('notes the records of behaviors, with or without a state, unless they hold nothing', () => {
+  expect(
+    check([
+      { id: 'jar|ann', bytes: JAR },
+      { id: 'purse|ann', bytes: Buffer.from('{}') },
+      { id: 'purse|gone', deleted: true },
+      { id: 'purse|only-read', revision: 0 },
+      { id: 'ledger|ann' },
+      { id: 'office', bytes: Buffer.from('{}') },
+    ]),
+  ).toEqual([
+    'BEHAVIOR_UNCHECKED ledger 1 ann',
+    'BEHAVIOR_UNCHECKED other ids 1 office',
+    'BEHAVIOR_UNCHECKED purse 1 ann',
+  ])
+})
+
+it('counts all records in a bounded number of notes', () => {
+  const notes = check(Array.from({ length: 1_000 }, (_, i) => ({ id: `${i}|cart` })))
+  expect(notes).toHaveLength(51)
+  expect(notes.at(-1)).toMatch(/other ids 950 50\|cart/)
+})
+
+it('notes the records of durable keys', () => {
+  const checker = new StoreCheck(app)
+  checker.add({ kind: 'key', slot: 'a', number: 1, bytes: Buffer.alloc(1) })
+  expect(checker.findings).toMatchObject([{ code: 'KEYS_UNCHECKED', count: 1 }])
+})
+
+it('notes the entities beyond the limit', () => {
+  const jars = ['a', 'b', 'c'].map((id) => ({ id: `jar|${id}`, bytes: JAR }))
+  expect(check(jars, 1)).toEqual(['LIMIT_REACHED jar 2 b c'])
+})
