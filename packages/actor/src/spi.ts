@@ -24,7 +24,7 @@ export { limitHandlers, limitMailbox, renewHandlerLimit } from './cell/control.t
 export { type OwnAskOptions, PromiseRef } from './refs/promise-ref.ts'
 export { RUN_TIME } from './patterns/retry.ts'
 export { markReported } from './fault-tolerance/reported-error.ts'
-export { signalBeforeStop, signalSelf } from './cell/control.ts'
+export { setPersistent, signalSelf } from './cell/control.ts'
 export { type Gate, isTold, Special, untold } from './mailbox/special.ts'
 export { SystemCore } from './system/system-core.ts'
 export { Failure, SystemMessage } from './refs/internal-ref.ts'

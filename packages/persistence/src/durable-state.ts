@@ -57,7 +57,7 @@ function recipe<Command, State>(
         throw new Error('it has events, and its state is made of them: start it with EventSourced')
       }
       return {
-        type: 'Recovered',
+        type: state ? 'Recovered' : 'Empty',
         revision,
         state: state ? stateCodec.decode(state) : copyOfEmpty(options, persistence),
       }

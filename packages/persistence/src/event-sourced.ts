@@ -104,7 +104,7 @@ function recipe<Command, Event, State>(
         if (now.type === 'Fenced') return now
         if (now.revision !== revision) return this.recover(persistence)
       }
-      return { type: 'Recovered', state, revision }
+      return { type: snapshot || readUpTo > 0 ? 'Recovered' : 'Empty', state, revision }
     },
     next(current, values) {
       // Encoded first: onEvent may put an event into the state, where the next one changes it.

@@ -17,8 +17,9 @@ import {
   limitMailbox,
   nameFor,
   renewHandlerLimit,
-  signalBeforeStop,
+  setPersistent,
   signalSelf,
+  tracerOf,
   withCarried,
 } from '@troupe/actor/spi'
 import type { Codec } from './codec.ts'
@@ -121,7 +122,8 @@ export type OnCommand<Command, Persisted, State> = (
 
 /** What an actor knows of its entity. */
 export interface Recovered<out State> {
-  readonly type: 'Recovered'
+  /** `Empty`: the store holds no state or event, because none was written or they were deleted. */
+  readonly type: 'Recovered' | 'Empty'
   readonly state: State
   /** Of the last write. */
   readonly revision: number
@@ -150,7 +152,7 @@ export function persistentActor<Command, Persisted, State>(
     const actor = new PersistentActor(recipe, context)
     // So that it loads its state though nobody has a command for it.
     signalSelf(context, LOAD_STATE)
-    if (recipe.pipelining === true) signalBeforeStop(context, DRAIN)
+    setPersistent(context, actor)
     return Behaviors.receive(
       (message) => actor.receive(message),
       // The runtime takes a promise from this one as it does from the handler of messages.
@@ -181,6 +183,19 @@ class PersistentActor<Command, Persisted, State> {
     this.#context = context
     this.#persistence = Persistence.get(context.system)
     this.#pipeline = recipe.pipelining === true ? new Pipeline() : undefined
+  }
+
+  get beforeStop(): typeof DRAIN | undefined {
+    return this.#pipeline && DRAIN
+  }
+
+  get confirmed(): Recovered<State> | undefined {
+    return this.#current
+  }
+
+  get isStored(): boolean | undefined {
+    if (this.#current?.type === 'Recovered') return true
+    return this.#isCertain && this.#pipeline?.latest === undefined ? false : undefined
   }
 
   receive(message: Command | LoadState): Next<Command> {
@@ -312,6 +327,7 @@ class PersistentActor<Command, Persisted, State> {
     this.#isCertain = outcome.type === 'Written' || outcome.type === 'Refused'
     switch (outcome.type) {
       case 'Written':
+        this.#storing()?.(change.next)
         return this.#follow(this.#written(change), turn, effect)
       case 'Refused':
         return this.#refused(turn.command, outcome.reason)
@@ -344,9 +360,14 @@ class PersistentActor<Command, Persisted, State> {
     })
   }
 
-  #written({ next, events }: Change<State>): Recovered<State> {
+  #written({ next, events, state }: Change<State>): Recovered<State> {
     const revision = revisionAfter({ after: this.#durable.revision, events })
-    return (this.#current = { type: 'Recovered', state: next, revision })
+    return (this.#current = { type: state === null ? 'Empty' : 'Recovered', state: next, revision })
+  }
+
+  /** Reports the current command's change to the timeline of `troupe dev`. */
+  #storing(): ((state: State) => void) | undefined {
+    return tracerOf(this.#context.system)?.storing(this.#context.self)
   }
 
   /** Only for use after a recovery. */
@@ -441,7 +462,13 @@ class PersistentActor<Command, Persisted, State> {
         this.#isTainted = true
         return this.#drain(turn, () => this.#notEncoded(turn, error))
       }
-      pipeline.add(change, { command, effect, state: change.next, carried })
+      pipeline.add(change, {
+        command,
+        effect,
+        state: change.next,
+        carried,
+        stored: this.#storing(),
+      })
       // After a change in place, later commands would alter what this one's callback sees.
       if (change.next === state && typeof state === 'object') return this.#drain(turn)
       // Commands that are already in the mailbox join this write.
@@ -511,7 +538,8 @@ class PersistentActor<Command, Persisted, State> {
     }
   }
 
-  #deliver({ command, effect, state }: Held<Command, Persisted, State>): void {
+  #deliver({ command, effect, state, stored }: Held<Command, Persisted, State>): void {
+    stored?.(state)
     watchEffects()
     const following = effect.type === 'Persist' ? effect.afterwards?.(state) : effect
     this.#checkReturned(following)
@@ -608,7 +636,7 @@ function unconfirmed(id: string, cause: string): AskFailure {
   )
 }
 
-/** `askAgain` retries this code, as it does a timeout. */
+/** `request` with `attempts` retries this code, as it does a timeout. */
 function outcomeUnknown(cause: unknown): AskFailure {
   return { code: 'OUTCOME_UNKNOWN', message: reasonOf(cause) }
 }
@@ -659,6 +687,7 @@ interface Held<Command, Persisted, State> extends Turn<Command> {
   readonly effect: Effect<Persisted, State>
   readonly state: State
   readonly carried: unknown
+  readonly stored?: ((state: State) => void) | undefined
 }
 
 interface LoadState {

@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { type ActorsReport, timerText } from '../src/client/actor-reports.ts'
+import { type ActorsReport, storedText, timerText } from '../src/client/actor-reports.ts'
 import { usePolled } from './api.ts'
 import { Card, Choices, Problem, Table } from './parts.tsx'
 
@@ -31,7 +31,9 @@ export function Actors(): JSX.Element {
       </Card>
       <Card title={chosen ?? 'Actor'}>
         {chosen === undefined ? (
-          <p class="muted">Choose a name to see mailboxes and timers. That starts no actor.</p>
+          <p class="muted">
+            Choose a name to see mailboxes, timers and stored state. That starts no actor.
+          </p>
         ) : (
           <Details key={chosen} path={`actors?name=${encodeURIComponent(chosen)}`} />
         )}
@@ -62,15 +64,31 @@ function Ids({ path }: { path: string }): JSX.Element {
 function Instances({ path }: { path: string }): JSX.Element {
   const { value, error } = usePolled<ActorsReport>(path, 1_000)
   if (error) return <Problem error={error} />
-  const rows = (value?.groups ?? [])
-    .flatMap(({ actor }) => actor ?? [])
-    .map(({ node, activity, mailboxSize, stashSize, timers }) => [
-      node,
-      activity,
-      mailboxSize,
-      stashSize,
-      timers.map((timer) => <div>{timerText(timer)}</div>),
-    ])
+  const actors = (value?.groups ?? []).flatMap(({ actor }) => actor ?? [])
+  const rows = actors.map(({ node, activity, mailboxSize, stashSize, timers }) => [
+    node,
+    activity,
+    mailboxSize,
+    stashSize,
+    timers.map((timer) => <div>{timerText(timer)}</div>),
+  ])
   const head = ['Node', 'Activity', 'Mailbox', 'Stash', 'Timers']
-  return <Table head={head} rows={rows} empty={value ? 'Not running.' : 'Loading…'} />
+  return (
+    <>
+      <Table head={head} rows={rows} empty={value ? 'Not running.' : 'Loading…'} />
+      {actors.map(
+        (actor) =>
+          actor.state !== undefined && (
+            <>
+              <h3>
+                State <span class="muted">on {actor.node}</span>
+              </h3>
+              <pre tabIndex={0} aria-label="State">
+                {storedText(actor)}
+              </pre>
+            </>
+          ),
+      )}
+    </>
+  )
 }

@@ -42,6 +42,19 @@ export interface Bare {
   readonly silence: Silence | undefined
 }
 
+/** What the runtime and its tools know of a `DurableState` or `EventSourced` behavior. */
+export interface Persistent {
+  /**
+   * Delivered when the stop of `stopAfterMailbox` reaches the head of the mailbox. If the signal
+   * handler returns a promise, the actor stops once that has resolved.
+   */
+  readonly beforeStop: { readonly type: string } | undefined
+  /** Holds the last state that the store has confirmed. Undefined until it is loaded. */
+  readonly confirmed: { readonly state: unknown } | undefined
+  /** Undefined while that is not known. */
+  readonly isStored: boolean | undefined
+}
+
 /** A ref we watch, and the message that replaces the signal, if any. */
 export interface Watched {
   readonly ref: InternalRef
@@ -93,8 +106,8 @@ export class CellExtras {
   loggerName: string | undefined = undefined
   /** What `withLogFields` adds for the moment. */
   logFields: object | undefined = undefined
-  /** See `signalBeforeStop`. */
-  beforeStop: { readonly type: string } | undefined = undefined
+  /** Set by a behavior that keeps its state in a store. */
+  persistent: Persistent | undefined = undefined
   /** Runs after PostStop. */
   afterwards: (() => void) | undefined = undefined
   isPublished = false

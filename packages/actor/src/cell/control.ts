@@ -4,6 +4,7 @@ import { boundMailbox, mailboxSize } from '../mailbox/mailbox.ts'
 import { type Gate, Special } from '../mailbox/special.ts'
 import { internal } from '../refs/internal-ref.ts'
 import type { ActorCell } from './actor-cell.ts'
+import type { Persistent } from './cell-extras.ts'
 import { limitWait } from './lifecycle.ts'
 
 // Control over a running actor for sharding, singletons and persistence, through `spi.ts`.
@@ -50,15 +51,9 @@ export function signalSelf(context: ActorContext<never>, signal: { readonly type
   ;(context as unknown as ActorCell).tellSpecial(new Special('Signal', undefined, signal))
 }
 
-/**
- * Delivers `signal` when the stop of `stopAfterMailbox` reaches the head of the mailbox. If the signal
- * handler returns a promise, the actor stops once that has resolved.
- */
-export function signalBeforeStop(
-  context: ActorContext<never>,
-  signal: { readonly type: string },
-): void {
-  ;(context as unknown as ActorCell).extra().beforeStop = signal
+/** Registers the actor's persistent behavior, in place of an earlier one. */
+export function setPersistent(context: ActorContext<never>, persistent: Persistent): void {
+  ;(context as unknown as ActorCell).extra().persistent = persistent
 }
 
 /** Stops a local actor once it has handled everything it was told before; `stop` would drop that. `gate` can defer the stop. */

@@ -201,7 +201,7 @@ export function open(cell: ActorCell, special: Special): unknown {
 
 /** A failure of the signal handler is logged, not supervised: a restart would lose the stop. */
 function stopAfterSignal(cell: ActorCell): unknown {
-  const signal = cell.extras?.beforeStop
+  const signal = cell.extras?.persistent?.beforeStop
   if (signal === undefined) return Behaviors.stopped
   const failed = (err: unknown): unknown => {
     logQuietly(cell, 'error', { err, signal: signal.type }, 'signal handler failed')

@@ -57,6 +57,8 @@ export class MessageTracer {
   readonly #calls = new WeakMap<Ref, { readonly owner: Sender; readonly asked: string }>()
   /** The replies that were reported, which `context.ask` may pass on unchanged. */
   readonly #replies = new WeakMap<object, TracedMessage>()
+  /** By actor, while its handler runs. Unlike a scope, it always outlasts an `await`. */
+  readonly #handling = new WeakMap<Ref, Sender>()
   #count = 0
 
   constructor(host: TracerHost, node: string, listener: TraceListener) {
@@ -97,20 +99,25 @@ export class MessageTracer {
       known?.stashed ?? (from?.name === to ? this.#takeReply(message, to) : undefined)
     const isAdapted = known?.original !== undefined
     const traced = reported ?? this.#traced(to, known?.original ?? message, from, isAdapted)
-    const finished = reported
+    const report = reported
       ? () => this.listener.handledLater?.(traced)
       : this.listener.received(traced)
+    const sender = { name: to, node, cause: traced.id, flow: traced.flow }
+    if (this.listener.stored !== undefined) this.#handling.set(actor, sender)
+    const finished = (): void => {
+      if (this.#handling.get(actor) === sender) this.#handling.delete(actor)
+      report?.()
+    }
     const returned = (next: unknown): void => {
       if (this.#host.isUnhandled(next, message)) traced.outcome = 'Unhandled'
-      finished?.()
+      finished()
     }
     const failed = (error: unknown): void => {
       traced.outcome = 'Failed'
       traced.problem = error
-      finished?.()
+      finished()
     }
     try {
-      const sender = { name: to, node, cause: traced.id, flow: traced.flow }
       const next = runIn({ actor, sender, traced }, run)
       if (next instanceof Promise) next.then(returned, failed)
       else returned(next)
@@ -119,6 +126,12 @@ export class MessageTracer {
       failed(error)
       throw error
     }
+  }
+
+  /** The message that `actor` is handling changes its state. Call the result once the store has confirmed that. */
+  storing(actor: Ref): ((state: unknown) => void) | undefined {
+    const sender = this.#handling.get(actor)
+    return sender && ((state) => this.listener.stored?.(sender, state))
   }
 
   /** Runs a method or task of an `entity()` actor. `cause` identifies that run. */

@@ -67,6 +67,8 @@ export interface TraceListener {
   callEnded?(id: string, outcome: 'Failed' | 'Dropped', problem: unknown): void
   /** The running actor has made the `entity()` call `id`. */
   called?(sender: Sender, id: string): void
+  /** The store has confirmed `state`, which the message `sender.cause` led to. */
+  stored?(sender: Sender, state: unknown): void
   /** Returns undefined for a write that it does not follow. */
   wrote?(key: string, consistency: string, sender: Sender | undefined): WriteListener | undefined
 }

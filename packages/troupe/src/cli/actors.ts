@@ -4,6 +4,7 @@ import {
   inspected,
   type KeyReport,
   problemOf,
+  storedText,
   timerText,
   verdictOf,
 } from '../client/actor-reports.ts'
@@ -77,6 +78,7 @@ export async function inspectAny(
       printTable([
         ...(i > 0 ? [[]] : []),
         ['node', each.node],
+        ...(each.state === undefined ? [] : [['state', storedText(each)]]),
         ['activity', each.activity],
         ['mailbox', String(each.mailboxSize)],
         ['stash', String(each.stashSize)],

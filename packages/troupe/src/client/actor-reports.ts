@@ -15,6 +15,10 @@ export interface ActorInspection {
   readonly stashSize: number
   /** Its next 50 timers, earliest first. */
   readonly timers: readonly InspectedTimer[]
+  /** Only for `DurableState` and `EventSourced`: the last state that the store confirmed, as text of up to 10,000 characters. */
+  readonly state?: unknown
+  /** For those: false before the first write and after a deletion. Undefined while that is not known. */
+  readonly isStored?: boolean | undefined
 }
 
 /** A timer of an actor. */
@@ -86,6 +90,10 @@ export function verdictOf({ agree, nodes }: KeyReport): string {
   if (problems.length > 0) return `The replicas are not known to agree. ${problems.join('. ')}.`
   const isSame = new Set(nodes.map(({ value }) => encode(value, 'value'))).size === 1
   return `The replicas differ${isSame ? ': the values look equal, but hold different updates' : ''}.`
+}
+
+export function storedText({ state, isStored }: ActorInspection): string {
+  return `${String(state)}${isStored === false ? ' (initial state, not stored)' : ''}`
 }
 
 export function timerText({ key, message, dueInMs }: InspectedTimer): string {

@@ -4,6 +4,7 @@ import {
   type ActorCell,
   ActorTimer,
   doing,
+  isBusy,
   isRuntimeName,
   mailboxSize,
   nameFor,
@@ -19,6 +20,7 @@ import {
   problemOf,
 } from '../client/actor-reports.ts'
 import type { ActorQuery, NodeAnswer } from '../client/node-reports.ts'
+import { stateText } from '../entity/state-text.ts'
 import { TroupeError } from '../errors.ts'
 import { choices, shortened } from '../terminal.ts'
 import type { RunningNode } from './running-node.ts'
@@ -154,7 +156,27 @@ function inspect(cell: ActorCell, node: string): ActorInspection {
     )
       .sort((a, b) => a.dueInMs - b.dueInMs)
       .slice(0, 50),
+    ...storedOf(cell),
   }
+}
+
+/** Adds nothing for an actor that is known to have no stored state. */
+function storedOf(cell: ActorCell): Pick<ActorInspection, 'state' | 'isStored'> {
+  const persistent = cell.extras?.persistent
+  if (persistent === undefined) return mayBeStored(cell) ? { isStored: undefined } : {}
+  const { confirmed, isStored } = persistent
+  return {
+    isStored,
+    state: confirmed ? stateText(confirmed.state, STATE_LENGTH_MAX) : '(not loaded)',
+  }
+}
+
+/** An actor that is starting or waiting may be about to become persistent, and a child may hold its state. */
+function mayBeStored(cell: ActorCell): boolean {
+  const { persistent, stash, children } = cell.extras ?? {}
+  if (persistent || stash?.size || isBusy(cell) || doing(cell) !== 'idle') return true
+  for (const child of children?.values() ?? []) if (mayBeStored(child)) return true
+  return false
 }
 
 function unknown(
@@ -171,3 +193,4 @@ function unknown(
 /** Both keep a report within one message. */
 const GROUPS_MAX = 500
 const IDS_BYTES_MAX = 200_000
+const STATE_LENGTH_MAX = 10_000

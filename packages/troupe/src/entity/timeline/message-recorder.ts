@@ -11,6 +11,7 @@ import {
 } from '@troupe/actor/spi'
 import type { MessageReport } from '../../client/node-reports.ts'
 import { MethodMetrics } from '../metrics.ts'
+import { stateText } from '../state-text.ts'
 import type { Acknowledgement, Begun, Progress, TimelineEvent } from './types.ts'
 
 /** A message or a write. It becomes text only if it is collected, which most never are. */
@@ -28,7 +29,7 @@ interface Recorded {
   isWaiting: boolean
 }
 
-/** A handler has made an `entity()` call. */
+/** A handler has made an `entity()` call, or has stored a state. */
 interface Called {
   readonly event: Progress
   readonly bytes: number
@@ -103,6 +104,15 @@ export class MessageRecorder implements TraceListener {
     // A method or task has no flow, and reports its own calls.
     if (run !== undefined && flow !== undefined)
       this.#keep(flow, { event: { run, starts: [id] }, bytes: RECORD_BYTES })
+  }
+
+  stored({ cause: run = '', flow = '' }: Sender, state: unknown): void {
+    // Made now, because the next event may change the state in place.
+    const text = stateText(state, TEXT_LENGTH_MAX)
+    this.#keep(flow, {
+      event: { run, effects: [`state is now ${text}`] },
+      bytes: RECORD_BYTES + text.length,
+    })
   }
 
   wrote(key: string, type: string, sender: Sender | undefined): WriteListener | undefined {
