@@ -234,30 +234,59 @@ it.each([
   [0, 10_000, 15_400],
   [0, 29_000, 34_400],
   [25_000, 25_000, 50_000],
-])('a backlog survives an open of %i ms and a close of %i ms', async (openMs, closeMs, stopMs) => {
-  const seen: number[] = []
-  const { t, ref, logged } = await start(
-    (sleep) => {
-      const inner = worker(
-        seen,
-        () => false,
-        () => sleep(100),
+])(
+  'a backlog survives an open of %i ms and a close of %i ms',
+  { tags: 'long' },
+  async (openMs, closeMs, stopMs) => {
+    const seen: number[] = []
+    const { t, ref, logged } = await start(
+      (sleep) => {
+        const inner = worker(
+          seen,
+          () => false,
+          () => sleep(100),
+        )
+        return resource(
+          () => sleep(openMs),
+          () => sleep(closeMs),
+          inner,
+        )
+      },
+      { nodes: 2 },
+    )
+    for (const n of range(100)) ref.tell({ n })
+    await t.clock.advance(50)
+    const beganAt = t.clock.now
+    await t.nodes[0].stop()
+    expect(t.clock.now - beganAt).toBeLessThan(stopMs + 1_000)
+    ref.tell({ n: 100 })
+    await t.clock.advance('40s')
+    expect(seen).toEqual(range(101))
+    if (openMs === 0) expect(logged(/by force/)).toEqual([])
+  },
+)
+
+it(
+  'a node that has waited for a resource also waits for a backlog on a slow link',
+  { tags: 'long' },
+  async () => {
+    const seen: number[] = []
+    const behavior = (sleep: Sleep) =>
+      resource(
+        () => {},
+        () => sleep(20_000),
+        worker(
+          seen,
+          () => false,
+          () => sleep(1_000),
+        ),
       )
-      return resource(
-        () => sleep(openMs),
-        () => sleep(closeMs),
-        inner,
-      )
-    },
-    { nodes: 2 },
-  )
-  for (const n of range(100)) ref.tell({ n })
-  await t.clock.advance(50)
-  const beganAt = t.clock.now
-  await t.nodes[0].stop()
-  expect(t.clock.now - beganAt).toBeLessThan(stopMs + 1_000)
-  ref.tell({ n: 100 })
-  await t.clock.advance('40s')
-  expect(seen).toEqual(range(101))
-  if (openMs === 0) expect(logged(/by force/)).toEqual([])
-})
+    const { t, shards } = await start(behavior, { nodes: 2 })
+    t.network.limitBandwidth(5e6, 'a', 'b')
+    const padding = 'x'.repeat(500_000)
+    for (const n of range(40)) shards[0]!.entityRef('x').tell({ n, padding } as Job)
+    await t.nodes[0].stop()
+    await t.clock.advance('40s')
+    expect(seen).toEqual(range(40))
+  },
+)
