@@ -18,6 +18,7 @@ export {
 } from './cell/behavior-kind.ts'
 export { holdsResource } from './cell/resource.ts'
 export { predecessorsOf } from './refs/succession.ts'
+export { TempRef } from './refs/temp-ref.ts'
 export { FunctionRef } from './refs/function-ref.ts'
 export { internal, type InternalRef, type LocalRef, printAsText } from './refs/internal-ref.ts'
 export { limitHandlers, limitMailbox, renewHandlerLimit } from './cell/control.ts'
@@ -60,7 +61,7 @@ export {
   postgresMigrationSql,
 } from './storage/postgres-schema.ts'
 export { SparingLog } from './telemetry/log-limit.ts'
-export { mailboxSize } from './mailbox/mailbox.ts'
+export { mailboxSize, takeGated } from './mailbox/mailbox.ts'
 export { lossIn, ValueAudit } from './telemetry/value-audit.ts'
 export { BoundedQueue } from './mailbox/bounded-queue.ts'
 export { Heap } from './mailbox/heap.ts'

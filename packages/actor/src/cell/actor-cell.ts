@@ -364,7 +364,10 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
 
   /** The form in which a message is stashed. */
   stashEntry(message: unknown): unknown {
-    return this.dispatcher.tap?.entryOf(this, message) ?? message
+    const { tap } = this.dispatcher
+    const gate = this.extras?.gatekeeper?.stashing?.(message)
+    if (gate === undefined) return tap?.entryOf(this, message) ?? message
+    return new Special('Observed', gate, message, tap?.stashed(this, message))
   }
 
   messageAdapter<R>(adapt: (reply: R) => unknown): ActorRef<R> {
@@ -400,6 +403,7 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
       (error: unknown) => tell(onError, error),
     )
     extras.pendingPipes++
+    extras.gatekeeper?.piping?.()
   }
 
   scheduleOnce<T>(delayMs: number, target: ActorRef<T>, message: T): void {

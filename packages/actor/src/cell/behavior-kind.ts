@@ -2,6 +2,7 @@ import type { ActorContext } from '../actor-context.ts'
 import type { Behavior, Next } from '../behavior.ts'
 import { ActorError } from '../errors.ts'
 import type { Interceptor } from '../interceptor.ts'
+import type { Gate } from '../mailbox/special.ts'
 import type { Signal } from '../signal.ts'
 import type { SupervisorStrategy } from '../supervision.ts'
 
@@ -139,6 +140,10 @@ export interface Gatekeeper<M> {
   keep(message: M, context: ActorContext<M>, receive: (message: M) => Next<M>): Next<M>
   /** Called when the actor begins to stop, while it still has its mailbox, stash and timers. */
   stopping?(context: ActorContext<M>): void
+  /** Called when the actor stashes a message. Returns the gate that the message keeps, if any. */
+  stashing?(message: M): Gate | undefined
+  /** Called at each `pipeToSelf` and `context.ask`. */
+  piping?(): void
 }
 
 /** A behavior with a gatekeeper, for as long as its actor lives. */

@@ -1,7 +1,7 @@
 import type { ActorCell } from '../cell/actor-cell.ts'
 import { BoundedQueue } from './bounded-queue.ts'
 import { Ring } from './ring.ts'
-import { isTold, observedAmong, Special, untold } from './special.ts'
+import { type Gate, isTold, observedAmong, Special, untold } from './special.ts'
 
 /**
  * What is rarely done with the mailbox of a cell. What is done for each message stands in the cell
@@ -61,6 +61,18 @@ export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
   cell.first = undefined
   for (let i = messages.length - 1; i >= 0; i--) queue.pushFront(messages[i])
   cell.specials += observedAmong(messages)
+}
+
+/** For a cell that is stopping: removes the messages that have `gate` from its stash and mailbox, oldest first. */
+export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): Special[] {
+  const entries = withStash ? [...(cell.extras?.stash?.drain() ?? [])] : []
+  if (cell.first !== undefined) entries.push(cell.first)
+  cell.first = undefined
+  while ((cell.queue?.size ?? 0) > 0) entries.push(cell.queue?.take())
+  const isGated = (each: unknown): each is Special =>
+    each instanceof Special && each.subject === gate
+  cell.putBack(entries.filter((each) => !isGated(each)))
+  return entries.filter(isGated)
 }
 
 /** Empties the lane of users; what nobody will handle becomes dead letters. */

@@ -53,6 +53,8 @@ export class SystemCore implements ActorSystem<unknown> {
   readonly dispatcher: Dispatcher
   /** Actors that pass on all they get to one other actor, and where that is: who asks them asks that one. */
   readonly standIns: Map<ActorRef<never>, Whereabouts> = new Map()
+  /** By an actor's path: a second address for it, with uid 0. Singletons have one. */
+  readonly inlets: Map<string, LocalRef> = new Map()
   actorsStopped = 0
   failures = 0
   restarts = 0

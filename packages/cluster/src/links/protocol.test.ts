@@ -12,6 +12,7 @@ describe('what nodes must agree on', () => {
       EntityRows: 16,
       ClientSessions: 32,
       ReplicaAges: 64,
+      SingletonBacklog: 128,
     })
   })
 

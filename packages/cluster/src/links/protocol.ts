@@ -54,6 +54,7 @@ export type FeatureName =
   | 'EntityRows'
   | 'ClientSessions'
   | 'ReplicaAges'
+  | 'SingletonBacklog'
 export const FEATURES: Readonly<Record<FeatureName, number>> = {
   /** Frames may carry context (of tracing) beside a message. */
   MessageContext: 0b1,
@@ -69,6 +70,8 @@ export const FEATURES: Readonly<Record<FeatureName, number>> = {
   ClientSessions: 0b10_0000,
   /** The replicator passes on the ages of uses, deletions and departures. */
   ReplicaAges: 0b100_0000,
+  /** The node passes on the unhandled messages of a singleton, and accepts them. */
+  SingletonBacklog: 0b1000_0000,
 }
 
 /** All that this version can do, but those. */

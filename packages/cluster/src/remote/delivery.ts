@@ -68,7 +68,8 @@ export class Delivery {
 
   /** A local actor can be reached from outside only if its ref has left the process before. */
   find(path: string, uid: number): LocalRef | DeadRef {
-    const ref = (this.#system as SystemCore).find(path)
+    const system = this.#system as SystemCore
+    const ref = (uid === 0 ? system.inlets.get(path) : undefined) ?? system.find(path)
     if (ref !== undefined && ref.uid === uid && ref.isPublished) return ref
     return new DeadRef(this.#system, path, uid)
   }

@@ -1,15 +1,20 @@
 import type { ActorRef, ActorSystem, Behavior, Extension } from '@troupe/actor'
-import { checkName, checkNames } from '@troupe/actor/spi'
+import { addShutdownStep, captureCarried, checkName, checkNames } from '@troupe/actor/spi'
 import { appSetups } from '../app-setups.ts'
 import { Cluster } from '../cluster.ts'
 import { differingOptions } from '../differing-options.ts'
 import { clusterError, ClusterError } from '../errors.ts'
 import type { Lease } from '../lease.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
-import { searchProtocol, type SingletonMessage, singletonProtocol } from './messages.ts'
+import {
+  backlogProtocol,
+  searchProtocol,
+  type SingletonMessage,
+  singletonProtocol,
+} from './messages.ts'
 import { SingletonLocation } from './singleton-location.ts'
 import { type ManagerCommand, singletonManagerActor } from './singleton-manager-actor.ts'
-import { ProxyNews, singletonProxyActor } from './singleton-proxy-actor.ts'
+import { ProxyNews, singletonProxyActor, WhenFlushed } from './singleton-proxy-actor.ts'
 
 /** What runs once in the cluster, and how. */
 export interface SingletonOptions<M> {
@@ -38,7 +43,7 @@ export interface SingletonOptions<M> {
   readonly lease?: (owner: UniqueAddress) => Lease
   /**
    * How many messages wait on each node while nobody takes them; with more, the oldest are dropped
-   * (dead letter, SingletonBufferFull). 0 to 10,000; default 1,000.
+   * (dead letter, SingletonBufferFull). 0 to 1,000,000; default 50,000.
    */
   readonly bufferSize?: number
   /** It comes from `actor()`, and runs on the oldest member whose release has it. @internal */
@@ -107,6 +112,12 @@ export class ClusterSingleton {
     // Not before: who only looks at `locations` must not promise others that nothing runs here.
     if (this.#singletons.size === 0) {
       cluster.remoting.register(singletonProtocol, (from, message) => this.#dispatch(from, message))
+      cluster.remoting.register(backlogProtocol, (from, { name, message }) => {
+        const manager = this.#singletons.get(name)?.manager
+        const isMoved = manager !== undefined && message.type === 'Backlog'
+        const carried = isMoved ? captureCarried(system, manager, message.value) : undefined
+        manager?.tell({ type: 'FromBacklog', from, message, carried })
+      })
     }
     const location = new SingletonLocation(role)
     const say = (to: UniqueAddress, message: SingletonMessage['message']): void => {
@@ -143,7 +154,24 @@ export class ClusterSingleton {
       location,
     })
     if (manager !== undefined) this.#handOverAtExit(name, manager, stopTimeoutMs)
+    this.#flushAtExit(name, proxy as ActorRef<WhenFlushed>, stopTimeoutMs)
     return proxy as ActorRef<M>
+  }
+
+  /** Shares the time of the handover, and comes after the app's actors, which can send until they stop. */
+  #flushAtExit(name: string, proxy: ActorRef<WhenFlushed>, stopTimeoutMs: number): void {
+    const { coordinatedShutdown: shutdown, platform } = this.#cluster.system
+    let deadline = 0
+    shutdown.addTask('cluster-exiting', `time the buffer of singleton ${name}`, () => {
+      deadline = platform.clock.monotonicMs() + stopTimeoutMs + HAND_OVER_MS
+    })
+    const task = `send the buffer of singleton ${name}`
+    addShutdownStep(shutdown, 'cluster-exiting', 2, task, async (phase) => {
+      const leftMs = Math.max(deadline - platform.clock.monotonicMs(), FLUSH_MIN_MS)
+      const timeoutMs = Math.min(leftMs, phase.timeoutMs)
+      // The proxy logs what it still has when it stops.
+      await proxy.ask<'Flushed'>((to) => new WhenFlushed(to), { timeoutMs }).catch(() => {})
+    })
   }
 
   #handOverAtExit(name: string, manager: ActorRef<ManagerCommand>, stopTimeoutMs: number): void {
@@ -175,6 +203,7 @@ export class ClusterSingleton {
     if (message.type === 'InstanceAt' || message.type === 'InstanceGone') {
       known?.proxy.tell(new ProxyNews(from, message))
     }
+    if (message.type === 'HandOverDone') known?.location.declined(from)
     if (known?.manager !== undefined) {
       known.manager.tell({ type: 'FromManager', from, message })
     } else if (message.type === 'HandOverToMe') this.#decline(from, name)
@@ -196,13 +225,19 @@ interface Started {
 }
 
 function refuseOthers(name: string, first: object, second: object): void {
-  const others = differingOptions({ ...DEFAULTS, ...first }, { ...DEFAULTS, ...second }, OPTIONS)
+  const others = differingOptions(comparable(first), comparable(second), OPTIONS)
   if (others.length === 0) return
   throw clusterError(
     'SINGLETON_STARTED_OTHERWISE',
     `the singleton ${name} was started on this node with other options (${others.join(', ')}); ` +
       'give it the same ones, or another name',
   )
+}
+
+/** A program may name the former default of `bufferSize` in one call, and leave it out in another. */
+function comparable(options: object): object {
+  const all = { ...DEFAULTS, ...options }
+  return all.bufferSize === 1_000 ? { ...all, bufferSize: DEFAULTS.bufferSize } : all
 }
 
 function check(name: string, value: number, max: number): void {
@@ -218,12 +253,14 @@ const singletonExtension: Extension<ClusterSingleton> = {
   create: (system) => ClusterSingleton.create(system),
 }
 
-const BUFFER_MAX = 10_000
+const BUFFER_MAX = 1_000_000
 const STOP_TIMEOUT_MAX = 3_600_000
 /** What a hand-over takes beyond stopping the instance: a few tries. */
 const HAND_OVER_MS = 5_000
+/** For the buffer, after a slow resource has used up the time of the handover. */
+const FLUSH_MIN_MS = 1_000
 
-const DEFAULTS = { stopTimeoutMs: 10_000, bufferSize: 1_000 }
+const DEFAULTS = { stopTimeoutMs: 10_000, bufferSize: 50_000 }
 
 const OPTIONS: Readonly<Record<keyof SingletonOptions<never>, true>> = {
   name: true,

@@ -26,6 +26,15 @@ export type LocationMessage =
   /** The instance of that epoch takes no messages any more. */
   | { readonly type: 'InstanceGone'; readonly epoch: number }
 
+/** Moves the unhandled messages of a stopped instance to the next node. Needs the feature `SingletonBacklog`. */
+export type BacklogMessage =
+  | { readonly type: 'Backlog'; readonly value: unknown }
+  | { readonly type: 'BacklogEnd' }
+  /** The receiver is now responsible for the messages. */
+  | { readonly type: 'BacklogTaken' }
+  /** The receiver is leaving too, and has discarded its copy. */
+  | { readonly type: 'BacklogRefused' }
+
 /** Everything that is said about singletons, with the name of the one that is meant. */
 export interface SingletonMessage {
   readonly name: string
@@ -62,6 +71,31 @@ export const searchProtocol: Protocol<string> = {
   codec: () => string({ maxBytes: TEXT_BYTES_MAX }),
   expiresAfterMs: 5_000,
   isRepeated: true,
+}
+
+export const backlogProtocol: Protocol<{
+  readonly name: string
+  readonly message: BacklogMessage
+}> = {
+  name: 'singleton-backlog',
+  stream: 'ordinary',
+  codec: (payload) =>
+    record({
+      name: string({ maxBytes: TEXT_BYTES_MAX }),
+      message: union<BacklogMessage>({
+        Backlog: record({ type: literal('Backlog'), value: payload }),
+        BacklogEnd: record({ type: literal('BacklogEnd') }),
+        BacklogTaken: record({ type: literal('BacklogTaken') }),
+        BacklogRefused: record({ type: literal('BacklogRefused') }),
+      }),
+    }),
+  lostAs: ({ name, message }) =>
+    message.type === 'Backlog' ? { path: proxyPath(name), message: message.value } : undefined,
+}
+
+/** The path of a singleton's ref, on every node. An ask fails at once if its dead letter names this path. */
+export function proxyPath(name: string): string {
+  return `/system/singleton-proxy-${name}`
 }
 
 export const singletonProtocol: Protocol<SingletonMessage> = {

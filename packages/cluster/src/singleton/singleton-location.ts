@@ -1,5 +1,5 @@
 import { compareAge, isLeavingForGood, type Member, UP_NUMBER_NONE } from '../membership/member.ts'
-import { sameNode, type UniqueAddress } from '../node-address.ts'
+import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 
 /** An instance that can be told things. */
 export interface FoundInstance {
@@ -15,6 +15,8 @@ export class SingletonLocation {
   readonly #role: string | undefined
   #found: FoundInstance | undefined
   #goneEpoch = 0
+  /** By node key: the members that are Up or Leaving and may run it, and whether each has promised not to. */
+  #successors = new Map<string, boolean>()
   #oldest: UniqueAddress | undefined
 
   constructor(role: string | undefined) {
@@ -30,14 +32,28 @@ export class SingletonLocation {
     return this.#oldest
   }
 
-  /** These are the members now. */
-  viewed(members: readonly Member[]): void {
+  /** Whether a member that stays can run an instance. */
+  get hasSuccessor(): boolean {
+    return [...this.#successors.values()].includes(false)
+  }
+
+  /** `node` will never run an instance. */
+  declined(node: UniqueAddress): void {
+    this.#successors.set(nodeKey(node), true)
+  }
+
+  /** These are the members now. `servesWhileExiting`: the host loses no message, and says when it takes no more. */
+  viewed(members: readonly Member[], servesWhileExiting = false): void {
     const candidates = members.filter((member) => this.#mayRun(member)).sort(compareAge)
     this.#oldest = candidates[0]?.node
-    const node = this.#found?.node
-    if (node !== undefined && !candidates.some((member) => sameNode(member.node, node))) {
-      this.gone(this.#found?.epoch ?? 0)
-    }
+    const staying = candidates.filter(({ status }) => status === 'Up' || status === 'Leaving')
+    const keys = staying.map(({ node }) => nodeKey(node))
+    this.#successors = new Map(keys.map((key) => [key, this.#successors.get(key) ?? false]))
+    const found = this.#found
+    if (found === undefined) return
+    const host = members.find(({ node }) => sameNode(node, found.node))
+    const isServing = servesWhileExiting && host?.status === 'Exiting'
+    if (!isServing && (host === undefined || !this.#mayRun(host))) this.gone(found.epoch)
   }
 
   /** An instance of `epoch` runs on `node`. False when that is no news. */

@@ -5,7 +5,6 @@ import {
   gated,
   internal,
   isBusy,
-  holdsResource,
   mailboxSize,
   stopAfterMailbox,
 } from '@troupe/actor/spi'
@@ -15,8 +14,15 @@ import type { Lease } from '../lease.ts'
 import { HeldMessages } from '../fencing/held-messages.ts'
 import { type Isolated, Isolation } from '../fencing/isolation.ts'
 import { nodeKey, type UniqueAddress } from '../node-address.ts'
+import { Backlog, type Kept } from './backlog.ts'
 import { InstanceLease, type LeaseAnswered } from './instance-lease.ts'
-import type { HandOverMessage, LocationMessage, SingletonMessage } from './messages.ts'
+import {
+  type BacklogMessage,
+  backlogProtocol,
+  type HandOverMessage,
+  type LocationMessage,
+  type SingletonMessage,
+} from './messages.ts'
 import { type ManagerEffect, SingletonManager } from './singleton-manager.ts'
 
 /** What a manager needs to know. */
@@ -39,14 +45,24 @@ export type ManagerCommand =
       readonly from: UniqueAddress
       readonly message: HandOverMessage | LocationMessage
     }
+  | FromBacklog
   /** This node goes. Answered when it may, as far as the singleton is concerned. */
   | { readonly type: 'WhenHandedOver'; readonly replyTo: ActorRef<'HandedOver'> }
+
+interface FromBacklog {
+  readonly type: 'FromBacklog'
+  readonly from: UniqueAddress
+  readonly message: BacklogMessage
+  /** The trace of a moved message. */
+  readonly carried: unknown
+}
 
 type Message =
   | ManagerCommand
   | Isolated
   | { readonly type: 'ClusterChanged'; readonly event: ClusterEvent }
   | { readonly type: 'Tick' }
+  | { readonly type: 'BacklogChanged' }
   | { readonly type: 'RetryStop' }
   | { readonly type: 'StopTimedOut' }
   | LeaseAnswered
@@ -64,6 +80,7 @@ export function singletonManagerActor<M>(
         return Behaviors.same
       },
       (signal) => {
+        if (signal.type === 'PostStop') driver.stopped()
         if (signal.type !== 'Terminated') return Behaviors.unhandled
         driver.instanceEnded()
         return Behaviors.same
@@ -83,13 +100,21 @@ class Driver<M> {
   #isViewStale = false
   /** An instance whose node stood still waits until that one is known to be a member still. */
   readonly #held: HeldMessages<M>
+  readonly #backlog: Backlog
+  /** By node key: the part of that node's backlog that has arrived. */
+  readonly #incoming = new Map<string, Kept[]>()
   #isRefused = false
   #instance: { readonly ref: ActorRef<M>; readonly epoch: number } | undefined
   /** The stop waits for piped results, or for messages that are stashed behind one. */
   #isStopPostponed = false
   /** When to stop waiting for results: an instance may pipe in an endless loop. */
   #resultsDeadline = 0
+  /** The latest `#resultsDeadline` for an instance that still takes messages while it waits. */
+  #servingDeadline: number | undefined
+  /** The instance has started a `pipeToSelf` or `context.ask` since it was told to stop. */
+  #hasNewResults = false
   #isStopping = false
+  #forced: 'TimedOut' | 'Killed' | undefined
   #waiting: ActorRef<'HandedOver'>[] = []
 
   constructor(context: ActorContext<Message>, cluster: Cluster, singleton: ManagedSingleton<M>) {
@@ -104,7 +129,12 @@ class Driver<M> {
       removalMarginMs,
       restartAfterMs: RESTART_AFTER_MS,
       retriesMax: Math.max(RETRIES_MIN, Math.ceil(removalMarginMs / RETRY_MS) + 3),
+      backlogMs: singleton.stopTimeoutMs + BACKLOG_MS,
     })
+    const inFlightMs = Math.min(IN_FLIGHT_MS, (singleton.stopTimeoutMs + BACKLOG_MS) / 2)
+    this.#backlog = new Backlog(cluster, singleton.name, inFlightMs, () =>
+      context.self.tell({ type: 'BacklogChanged' }),
+    )
     const { lease } = singleton
     this.#lease = lease && new InstanceLease(lease, context, 'lease')
     cluster.subscribe(
@@ -117,6 +147,11 @@ class Driver<M> {
     switch (message.type) {
       case 'FromManager':
         this.#fromManager(message.from, message.message)
+        break
+      case 'FromBacklog':
+        this.#fromBacklog(message)
+        break
+      case 'BacklogChanged':
         break
       case 'WhenHandedOver':
         this.#waiting.push(message.replyTo)
@@ -139,9 +174,9 @@ class Driver<M> {
       case 'StopTimedOut':
         this.#context.log.warn(
           { singleton: this.#singleton.name },
-          'singleton did not stop in time and is stopped by force; its queued messages become dead letters. Raise stopTimeoutMs if it needs longer',
+          'singleton did not stop in time and is stopped by force; its queued messages go to its successor. Raise stopTimeoutMs if it needs longer',
         )
-        this.#stopNow()
+        this.#stopNow('TimedOut')
         break
       case 'Isolated':
         this.#isolation.timeIsUp()
@@ -166,10 +201,15 @@ class Driver<M> {
     else log.warn({ epoch }, 'singleton stopped unexpectedly; restarting it')
     this.#announceGone()
     this.#instance = undefined
-    this.#isStopping = false
+    this.#isStopping = this.#hasNewResults = false
+    this.#forced = this.#servingDeadline = undefined
     this.#lease?.release()
     this.#perform(this.#manager.stopped(this.#now()))
     this.#settle()
+  }
+
+  stopped(): void {
+    this.#backlog.drop()
   }
 
   #clusterChanged(event: ClusterEvent): void {
@@ -194,11 +234,9 @@ class Driver<M> {
       case 'InstanceGone':
         this.#manager.heard(message.epoch)
         return
-      case 'WhereIs': {
-        const at = this.#location()
-        if (at !== undefined) this.#singleton.say(from, at)
+      case 'WhereIs':
+        this.#announceAt(from)
         return
-      }
       case 'HandOverToMe':
       case 'HandOverInProgress':
       case 'HandOverDone':
@@ -208,6 +246,25 @@ class Driver<M> {
       default:
         message satisfies never
     }
+  }
+
+  #fromBacklog({ from, message, carried }: FromBacklog): void {
+    const key = nodeKey(from)
+    const incoming = this.#incoming.get(key) ?? []
+    if (message.type === 'Backlog') {
+      if (incoming.push({ value: message.value, carried }) === 1) this.#incoming.set(key, incoming)
+    } else if (message.type === 'BacklogEnd') {
+      const { acceptsBacklog } = this.#manager
+      this.#incoming.delete(key)
+      if (acceptsBacklog) this.#backlog.inherit(incoming)
+      this.#cluster.remoting.post(from, backlogProtocol, {
+        name: this.#singleton.name,
+        message: { type: acceptsBacklog ? 'BacklogTaken' : 'BacklogRefused' },
+      })
+    } else if (message.type === 'BacklogTaken') {
+      this.#backlog.clear()
+      this.#manager.backlogTaken(from)
+    } else this.#manager.backlogRefused(from)
   }
 
   #perform(effects: readonly ManagerEffect[]): void {
@@ -228,6 +285,12 @@ class Driver<M> {
         case 'Kill':
           this.#stopNow()
           break
+        case 'PassOn':
+          if (!this.#backlog.passOn(effect.to)) this.#backlog.drop()
+          break
+        case 'DropBacklog':
+          this.#backlog.drop()
+          break
         case 'Stuck':
           this.#context.log.error(
             { waitingFor: effect.waitingFor.map(nodeKey), singleton: this.#singleton.name },
@@ -245,16 +308,45 @@ class Driver<M> {
     log.info({ epoch, singleton: this.#singleton.name }, 'singleton started')
     // Inside the instance, so that a factory that throws does not stop the manager.
     const instance = Behaviors.setup<M>(() => this.#singleton.behavior({ epoch }))
-    // While a failed instance closes its resource, proxies buffer for the next one.
-    const stopping = ({ self }: ActorContext<M>): void => {
-      if (holdsResource(self as ActorCell)) this.#announceGone()
-    }
-    const behavior = gated(instance, { ...this.#held.gatekeeper, stopping })
+    const behavior = gated(instance, {
+      ...this.#held.gatekeeper,
+      stopping: ({ self }) => this.#instanceStopping(self as ActorCell),
+      stashing: (message) => this.#backlog.stashing(message),
+      piping: () => this.#instancePiping(),
+    })
     const ref = this.#context.spawn(behavior, `${this.#singleton.instanceName}-${epoch}`)
     this.#context.watch(ref)
     this.#instance = { ref, epoch }
-    const at = this.#location()
-    if (at !== undefined) this.#tellAll(at)
+    this.#incoming.clear()
+    this.#backlog.open(ref as ActorCell)
+    for (const { node } of this.#cluster.state.members) this.#announceAt(node)
+  }
+
+  /** Runs in the instance's turn, and decides whether its messages outlive it. */
+  #instanceStopping(cell: ActorCell): void {
+    const { failure, layers = [] } = cell.extra()
+    // Each failure must consume a message, or the same backlog would fail one instance after another.
+    const isRetried =
+      failure !== undefined &&
+      this.#backlog.consumed > 0 &&
+      !layers.some(({ type }) => type === 'Supervision')
+    if (this.#forced === 'Killed' || !(this.#isStopping || isRetried))
+      return this.#backlog.end('Ended')
+    // The handler of a stop message may have dealt with the stash. Without a successor, `PostStop` still can.
+    const hasObeyed =
+      this.#singleton.stopMessage !== undefined && failure === undefined && !this.#forced
+    this.#announceGone()
+    this.#backlog.collect(!this.#isStopping || (!hasObeyed && this.#manager.hasSuccessor))
+  }
+
+  /** New work ends the serving, because it could go on forever. It gets its own time for results. */
+  #instancePiping(): void {
+    if (!this.#isStopping || this.#hasNewResults) return
+    this.#hasNewResults = true
+    if (this.#servingDeadline === undefined) return
+    const deadline = this.#now() + this.#singleton.stopTimeoutMs / 2
+    this.#resultsDeadline = Math.min(deadline, this.#servingDeadline)
+    this.#context.self.tell({ type: 'RetryStop' })
   }
 
   // ---- the lease ----
@@ -302,7 +394,7 @@ class Driver<M> {
       this.#stopNow()
       return
     }
-    this.#announceGone()
+    if (stopMessage !== undefined) this.#announceGone()
     this.#isStopping = true
     this.#resultsDeadline = this.#now() + stopTimeoutMs / 2
     this.#context.timers.startTimerWithFixedDelay('retry stop', { type: 'RetryStop' }, STOP_POLL_MS)
@@ -314,6 +406,15 @@ class Driver<M> {
   #stopAfterMailbox(): void {
     if (this.#instance === undefined) return
     const cell = internal(this.#instance.ref) as ActorCell
+    // An instance that only waits for earlier results, such as a long poll, goes on handling messages.
+    const { pendingPipes } = cell.extra()
+    const isWaiting = pendingPipes > 0 && !this.#hasNewResults
+    if (isWaiting && !this.#backlog.senders.isGone && this.#now() < this.#resultsDeadline) {
+      this.#servingDeadline ??= this.#now() + this.#singleton.stopTimeoutMs * SERVING_SHARE
+      this.#isStopPostponed = true
+      return
+    }
+    this.#announceGone()
     let isFirst = true
     const keeps = (): boolean => {
       // Messages that were in flight are queued behind the stop. Only once: timers can refill a mailbox endlessly.
@@ -329,7 +430,7 @@ class Driver<M> {
     stopAfterMailbox(cell, { keeps })
   }
 
-  #stopNow(): void {
+  #stopNow(cause: 'TimedOut' | 'Killed' = 'Killed'): void {
     if (this.#instance === undefined) {
       // It was about to start.
       this.#lease?.release()
@@ -338,6 +439,7 @@ class Driver<M> {
     }
     this.#announceGone()
     this.#isStopping = true
+    this.#forced = cause
     failAsk((internal(this.#instance.ref) as ActorCell).extras?.awaited, {
       code: 'OUTCOME_UNKNOWN',
       message: `singleton ${this.#singleton.name} was stopped by force while it handled the request, which may or may not take effect; see its node's log`,
@@ -347,28 +449,29 @@ class Driver<M> {
 
   /** Proxies keep what they get from now on. */
   #announceGone(): void {
-    if (this.#instance === undefined || this.#isStopping) return
-    this.#tellAll({ type: 'InstanceGone', epoch: this.#instance.epoch })
+    const { senders } = this.#backlog
+    if (this.#instance === undefined || senders.isGone) return
+    senders.gone(this.#now())
+    const gone = { type: 'InstanceGone', epoch: this.#instance.epoch } as const
+    for (const { node } of this.#cluster.state.members) this.#singleton.say(node, gone)
   }
 
-  #location(): LocationMessage | undefined {
-    if (this.#instance === undefined || this.#isStopping) return undefined
-    const local = internal(this.#instance.ref) as ActorCell
-    if (local.extras?.held === 'Stopping') return undefined
-    local.publish()
-    return {
-      type: 'InstanceAt',
-      epoch: this.#instance.epoch,
-      path: local.path,
-      uid: local.uid,
-    }
-  }
-
-  #tellAll(message: LocationMessage): void {
-    for (const { node } of this.#cluster.state.members) this.#singleton.say(node, message)
+  #announceAt(to: UniqueAddress): void {
+    const { senders } = this.#backlog
+    if (this.#instance === undefined || senders.isGone) return
+    const { ref, epoch } = this.#instance
+    if ((ref as ActorCell).extras?.held === 'Stopping') return
+    senders.told(nodeKey(to), this.#now())
+    this.#singleton.say(to, { type: 'InstanceAt', epoch, path: ref.path, uid: 0 })
   }
 
   #settle(): void {
+    const now = this.#now()
+    for (let isSettled = false; !isSettled;) {
+      const effects = this.#manager.backlogIs(this.#backlog.state(now), now)
+      this.#perform(effects)
+      isSettled = effects.length === 0
+    }
     if (this.#waiting.length === 0 || !this.#manager.isHandedOver) return
     for (const replyTo of this.#waiting) replyTo.tell('HandedOver')
     this.#waiting = []
@@ -383,3 +486,9 @@ const RETRY_MS = 1_000
 const STOP_POLL_MS = 100
 const RETRIES_MIN = 15
 const RESTART_AFTER_MS = 1_000
+/** How long proxies have to send their last messages. */
+const IN_FLIGHT_MS = 5_000
+/** How long the backlog may take after the forced stop. The node waits two seconds longer. */
+const BACKLOG_MS = 3_000
+/** Of `stopTimeoutMs`. The rest is for the mailbox, so that a long poll never leads to a forced stop. */
+const SERVING_SHARE = 0.9

@@ -19,7 +19,7 @@ function members(...statuses: readonly (MemberStatus | '-')[]): readonly Member[
 
 function managerOf(self: UniqueAddress): SingletonManager {
   const rules = { role: undefined, removalMarginMs: MARGIN, restartAfterMs: 1_000, retriesMax: 3 }
-  return new SingletonManager(self, rules)
+  return new SingletonManager(self, { ...rules, backlogMs: 13_000 })
 }
 
 function said(effects: readonly ManagerEffect[]): string {

@@ -13,7 +13,18 @@ export interface ManagerRules {
   readonly restartAfterMs: number
   /** How often another manager is asked in vain before that is reported. */
   readonly retriesMax: number
+  /** How long after the start of a handover its backlog is given up. */
+  readonly backlogMs: number
 }
+
+/** The messages that this node has accepted for the singleton and not handled. */
+export type BacklogState =
+  /** An instance takes them. */
+  | 'Open'
+  /** The instance takes no more, and some may still be in flight. */
+  | 'Growing'
+  | 'Complete'
+  | 'None'
 
 /** Where a manager stands. */
 export type ManagerPhase =
@@ -35,6 +46,9 @@ export type ManagerEffect =
   | { readonly type: 'Stop' }
   /** At once: this node is no member any more. */
   | { readonly type: 'Kill' }
+  /** Send the backlog; `backlogTaken` or `backlogRefused` is called with the reply. */
+  | { readonly type: 'PassOn'; readonly to: UniqueAddress }
+  | { readonly type: 'DropBacklog' }
   /** These do not answer. The hand-over begins anew; nothing is started without it. */
   | { readonly type: 'Stuck'; readonly waitingFor: readonly UniqueAddress[] }
 
@@ -51,6 +65,9 @@ export type ManagerEffect =
  * Each instance has an epoch, higher than those before it: each is on a younger node than the last, or on
  * the same. So the epochs of a node begin with its age, and no clock and no message is needed to
  * know that those of its predecessors were lower.
+ *
+ * A node promises nothing while it has a backlog, and accepts none once it is leaving. So the backlog has one owner,
+ * and the next instance cannot start without it.
  */
 export class SingletonManager {
   readonly #self: UniqueAddress
@@ -69,6 +86,10 @@ export class SingletonManager {
   /** Who wants to hear when the instance has stopped. */
   readonly #asking = new Map<string, UniqueAddress>()
   readonly #answered = new Set<string>()
+  #backlog: BacklogState = 'None'
+  #backlogDeadline: number | undefined
+  /** The node that the backlog was sent to. */
+  #heir: UniqueAddress | undefined
   #hasInstance = false
   #isAborted = false
   /** The cluster as a whole is going to be shut down: what is moved now would be stopped a moment later. */
@@ -96,9 +117,19 @@ export class SingletonManager {
 
   /** True when this node may go: it runs none, and its successor, if there is one, knows. */
   get isHandedOver(): boolean {
-    if (this.#hasInstance) return false
+    if (this.#hasInstance || this.#backlog !== 'None') return false
     const next = this.#successor()
     return this.#isAborted || next === undefined || this.#answered.has(nodeKey(next.node))
+  }
+
+  /** False once this node has started an instance, or is leaving. */
+  get acceptsBacklog(): boolean {
+    return this.#phase === 'Younger' || this.#phase === 'BecomingOldest'
+  }
+
+  /** Whether another node can take over. */
+  get hasSuccessor(): boolean {
+    return !this.#isAborted && (this.#asking.size > 0 || this.#successor() !== undefined)
   }
 
   /** For an instance that starts now. */
@@ -196,6 +227,47 @@ export class SingletonManager {
     return hasInstance ? [{ type: how }] : []
   }
 
+  // ---- passing on the backlog ----
+
+  /** To be called after every other call, and whenever the state changes. */
+  backlogIs(state: BacklogState, now: number): readonly ManagerEffect[] {
+    const wasHeld = this.#backlog !== 'None'
+    this.#backlog = state
+    if (this.#phase !== 'HandingOver' && this.#phase !== 'End') return []
+    if (state === 'None') return wasHeld && !this.#hasInstance ? this.#end() : []
+    this.#backlogDeadline ??= now + this.#rules.backlogMs
+    if (state === 'Open') return []
+    const heir = this.#heir
+    // An heir that has not replied may have the messages, so no other node gets them.
+    const isLost = heir === undefined ? !this.hasSuccessor : this.#member(heir) === undefined
+    if (isLost || this.#isAborted || now >= this.#backlogDeadline) return [{ type: 'DropBacklog' }]
+    if (state === 'Growing' || heir !== undefined) return []
+    const [to] = this.#asking.values()
+    this.#heir = to
+    return to === undefined ? [] : [{ type: 'PassOn', to }]
+  }
+
+  /** The members before `heir` are leaving. They get no promise, or one of them could start without the backlog. */
+  backlogTaken(heir: UniqueAddress): void {
+    const taker = this.#member(heir)
+    for (const member of this.#members)
+      if (taker !== undefined && compareAge(member, taker) < 0) this.#passOver(member.node)
+  }
+
+  backlogRefused(heir: UniqueAddress): void {
+    this.#heir = undefined
+    this.#passOver(heir)
+  }
+
+  #passOver(node: UniqueAddress): void {
+    this.#done.add(nodeKey(node))
+    this.#asking.delete(nodeKey(node))
+  }
+
+  #member(address: UniqueAddress): Member | undefined {
+    return this.#members.find(({ node }) => sameNode(node, address))
+  }
+
   // ---- becoming the oldest ----
 
   #proceed(now: number, isTick: boolean): readonly ManagerEffect[] {
@@ -268,6 +340,7 @@ export class SingletonManager {
   }
 
   #askedBy(from: UniqueAddress): readonly ManagerEffect[] {
+    if (this.#done.has(nodeKey(from))) return []
     if (!this.#hasInstance) {
       this.#asking.set(nodeKey(from), from)
       return this.#end()
@@ -282,6 +355,7 @@ export class SingletonManager {
   /** We run none, and never will: a promise that others build on. */
   #end(): readonly ManagerEffect[] {
     this.#phase = 'End'
+    if (this.#backlog !== 'None') return this.#nudge()
     const answers: ManagerEffect[] = []
     for (const [key, to] of this.#asking) {
       this.#answered.add(key)

@@ -2,6 +2,7 @@ import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@tro
 import { captureCarried, type SystemCore, withCarried } from '@troupe/actor/spi'
 import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
+import { FEATURES } from '../links/protocol.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
 import type { LocationMessage, SingletonMessage } from './messages.ts'
 import { PacedSender } from './paced-sender.ts'
@@ -10,7 +11,7 @@ import type { SingletonLocation } from './singleton-location.ts'
 /** What a proxy needs to know. */
 export interface ProxiedSingleton {
   readonly role: string | undefined
-  /** Changed by the proxy alone. */
+  /** Shared with the node's `ClusterSingleton`. */
   readonly location: SingletonLocation
   readonly bufferSize: number
   say(to: UniqueAddress, message: SingletonMessage['message']): void
@@ -23,6 +24,14 @@ export class ProxyNews {
   constructor(from: UniqueAddress, message: LocationMessage) {
     this.from = from
     this.message = message
+  }
+}
+
+/** This node is leaving. Answered when the buffer is sent, or has no instance to wait for. */
+export class WhenFlushed {
+  readonly replyTo: ActorRef<'Flushed'>
+  constructor(replyTo: ActorRef<'Flushed'>) {
+    this.replyTo = replyTo
   }
 }
 
@@ -41,7 +50,7 @@ export function singletonProxyActor<M>(
   cluster: Cluster,
   singleton: ProxiedSingleton,
 ): Behavior<M | ProxyNews> {
-  type Message = M | ProxyNews | MembersChanged | Tick
+  type Message = M | ProxyNews | WhenFlushed | MembersChanged | Tick
   return Behaviors.setup<Message>((context) => {
     const proxy = new Proxy<M>(context as ActorContext<never>, cluster, singleton)
     cluster.subscribe(context.messageAdapter<ClusterEvent>(() => new MembersChanged()))
@@ -51,6 +60,7 @@ export function singletonProxyActor<M>(
         if (message instanceof ProxyNews) proxy.heard(message.from, message.message)
         else if (message instanceof MembersChanged) proxy.membersChanged()
         else if (message instanceof Tick) proxy.tick()
+        else if (message instanceof WhenFlushed) proxy.whenFlushed(message)
         else proxy.pass(message)
         return Behaviors.same
       },
@@ -75,6 +85,10 @@ class Proxy<M> {
   #flush: PacedSender<Buffered<M>> | undefined
   /** For how many seconds messages have waited while the same member, or none, was to run the singleton. */
   #ticksInVain = 0
+  /** An instance has announced its end, and the next one is not known yet. */
+  #isMoving = false
+  /** When the buffer was last given to a link. */
+  #flushedAt = -Infinity
 
   constructor(context: ActorContext<never>, cluster: Cluster, singleton: ProxiedSingleton) {
     this.#context = context
@@ -103,10 +117,13 @@ class Proxy<M> {
     if (message.type === 'InstanceGone') {
       this.#location.gone(message.epoch)
       this.#forgetUnlessFound()
+      this.#isMoving = this.#instance === undefined
     } else if (message.type === 'InstanceAt' && this.#location.isAt(from, message.epoch)) {
       const ref = this.#refTo(from, message.path, message.uid)
       this.#forget()
       this.#instance = ref
+      this.#isMoving = false
+      if (this.#waiting.length > 0) this.#flushedAt = this.#now()
       const { system, self } = this.#context
       // It stays until the next one is found: questions that this one has had may still come back.
       const whereabouts = { node: from, localPath: ref.path, actorPath: message.path }
@@ -125,13 +142,16 @@ class Proxy<M> {
 
   #refTo(node: UniqueAddress, path: string, uid: number): ActorRef<M> {
     const { remoting, self, system } = this.#cluster
-    const local = sameNode(node, self) ? (system as SystemCore).find(path) : undefined
+    const local = sameNode(node, self) ? (system as SystemCore).inlets.get(path) : undefined
     return (local ?? remoting.remoteRef(node, path, uid)) as ActorRef<M>
   }
 
   membersChanged(): void {
     const before = this.#location.oldest
-    this.#location.viewed(this.#cluster.state.members)
+    const { remoting, self, state } = this.#cluster
+    const host = this.#location.found?.node ?? self
+    const features = sameNode(host, self) ? ~0 : (remoting.featuresOf(host) ?? 0)
+    this.#location.viewed(state.members, (features & FEATURES.SingletonBacklog) !== 0)
     this.#forgetUnlessFound()
     if (this.#location.oldest?.uid === before?.uid) return
     this.#ticksInVain = 0
@@ -189,7 +209,33 @@ class Proxy<M> {
 
   stopped(): void {
     this.#bufferAgain()
+    if (this.#waiting.length === 0) return
+    this.#context.log.warn(
+      { messages: this.#waiting.length },
+      'node stopped before its singleton was available; the buffered messages are dead letters',
+    )
     for (const { message } of this.#waiting) this.#drop(message, 'SingletonUnavailable')
+  }
+
+  whenFlushed(request: WhenFlushed): void {
+    if (!this.#isFlushing()) request.replyTo.tell('Flushed')
+    else this.#context.timers.startSingleTimer('flush', request as never, FLUSH_POLL_MS)
+  }
+
+  #isFlushing(): boolean {
+    const { selfMember, isShutDown, remoting } = this.#cluster
+    if (selfMember?.status !== 'Exiting' || isShutDown) return false
+    const { found, hasSuccessor } = this.#location
+    if (found === undefined) return this.#waiting.length > 0 && this.#isMoving && hasSuccessor
+    if (this.#flush?.size !== 0) return true
+    // The link to a new host may take longer to open than a stopping node waits for its links.
+    const link = remoting.associations.find(({ address }) => address === found.node.address)
+    const isQueued = link?.streams.some(({ queued }) => queued > 0) === true
+    return isQueued && this.#now() < this.#flushedAt + this.#cluster.settings.handshakeTimeoutMs
+  }
+
+  #now(): number {
+    return this.#context.system.platform.clock.monotonicMs()
   }
 
   #forgetUnlessFound(): void {
@@ -213,5 +259,6 @@ class Proxy<M> {
 }
 
 const ASK_MS = 1_000
+const FLUSH_POLL_MS = 10
 /** As long as a node with the role may take to come. */
 const OWNERLESS_TICKS = 10

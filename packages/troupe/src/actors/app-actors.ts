@@ -35,14 +35,27 @@ export function startActors(
   const { system } = node
   const refs = new Map<string, ActorRef<never>>()
   const local: ActorCell[] = []
-  for (const { name, create, isSingleton, mailboxCapacity } of definitions) {
+  for (const {
+    name,
+    create,
+    isSingleton,
+    mailboxCapacity,
+    stopTimeoutMs,
+    bufferSize,
+  } of definitions) {
     const start = Behaviors.setup<never>((context) => {
       if (mailboxCapacity !== undefined) limitMailbox(context, mailboxCapacity)
       return create(node)
     })
     const behavior = (): Behavior<never> => Behaviors.supervise(start).onFailure(RESTART)
     const ref = isSingleton
-      ? ClusterSingleton.get(system).init({ name, behavior, isAppActor: true })
+      ? ClusterSingleton.get(system).init({
+          name,
+          behavior,
+          isAppActor: true,
+          ...(stopTimeoutMs !== undefined && { stopTimeoutMs }),
+          ...(bufferSize !== undefined && { bufferSize }),
+        })
       : system.systemActorOf(behavior(), name)
     refs.set(name, ref)
     if (!isSingleton) local.push(internal(ref) as ActorCell)

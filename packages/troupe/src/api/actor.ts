@@ -10,6 +10,10 @@ export interface ActorOptions {
   readonly singleton?: boolean | undefined
   /** The most messages that wait. Further ones are dropped, and their asks fail with MAILBOX_FULL. Default: no limit. */
   readonly mailboxCapacity?: number | undefined
+  /** For a singleton: its time for its mailbox at a handover, in milliseconds. The rest goes to its successor. Default 10 s. */
+  readonly stopTimeoutMs?: number | undefined
+  /** For a singleton: the most messages that each node buffers while no instance runs. Default 50,000. */
+  readonly bufferSize?: number | undefined
 }
 
 /** A result of `actor`. List it in the `actors` of `defineApp`, and get its ref with `refOf`. */
@@ -22,6 +26,10 @@ export interface ActorDefinition<in M> {
   readonly isSingleton: boolean
   /** The most messages that wait, if there is a limit. */
   readonly mailboxCapacity: number | undefined
+  /** A singleton's time for its mailbox at a handover, if it is set. */
+  readonly stopTimeoutMs?: number
+  /** The most messages that each node buffers for a singleton, if it is set. */
+  readonly bufferSize?: number
 }
 
 /**
@@ -41,7 +49,7 @@ export function actor<M>(
   options: ActorOptions = {},
 ): ActorDefinition<M> {
   checkName(name, 'an actor')
-  checkNames(options, { singleton: true, mailboxCapacity: true }, TroupeError)
+  checkNames(options, OPTIONS, TroupeError)
   const { singleton = false, mailboxCapacity } = options
   if (typeof create !== 'function' || Object(create)[Symbol.toStringTag] === 'AsyncFunction')
     throw invalid(
@@ -58,8 +66,33 @@ export function actor<M>(
     throw invalid(
       `mailboxCapacity of actor ${name} must be a whole number of at least 1, got ${mailboxCapacity}`,
     )
-  return { name, create, isSingleton: singleton, mailboxCapacity }
+  const limits: { stopTimeoutMs?: number; bufferSize?: number } = {}
+  for (const [option, max] of SINGLETON_LIMITS) {
+    const value = options[option]
+    if (value === undefined) continue
+    if (!singleton)
+      throw invalid(
+        `${option} of actor ${name} applies only to a singleton; add singleton: true, or remove it`,
+      )
+    if (!(Number.isSafeInteger(value) && value >= 0 && value <= max))
+      throw invalid(
+        `${option} of actor ${name} must be a whole number from 0 to ${max}, got ${value}`,
+      )
+    limits[option] = value
+  }
+  return { name, create, isSingleton: singleton, mailboxCapacity, ...limits }
 }
+
+const OPTIONS = {
+  singleton: true,
+  mailboxCapacity: true,
+  stopTimeoutMs: true,
+  bufferSize: true,
+} as const
+const SINGLETON_LIMITS = [
+  ['stopTimeoutMs', 3_600_000],
+  ['bufferSize', 1_000_000],
+] as const
 
 export function isActorDefinition(value: unknown): value is ActorDefinition<never> {
   return typeof (value as ActorDefinition<never> | undefined)?.isSingleton === 'boolean'

@@ -1,0 +1,178 @@
+import {
+  type ActorCell,
+  captureCarried,
+  type Gate,
+  type InternalRef,
+  SparingLog,
+  type Special,
+  type SystemCore,
+  takeGated,
+  withCarried,
+} from '@troupe/actor/spi'
+import type { Cluster } from '../cluster.ts'
+import { FEATURES } from '../links/protocol.ts'
+import { nodeKey, type UniqueAddress } from '../node-address.ts'
+import { DeadRef, RemoteRef } from '../remote/remote-ref.ts'
+import { Inlet, type InletOwner } from './inlet.ts'
+import { backlogProtocol, proxyPath } from './messages.ts'
+import { PacedSender } from './paced-sender.ts'
+import { Senders } from './senders.ts'
+import type { BacklogState } from './singleton-manager.ts'
+
+/** A message, with its sender's trace. */
+export interface Kept {
+  readonly value: unknown
+  readonly carried: unknown
+}
+
+/**
+ * The messages that were sent through a singleton's ref to this node and are not handled yet. While an instance runs,
+ * they are in its mailbox and stash, with this object as their gate. Between two instances, they are here.
+ */
+export class Backlog implements Gate, InletOwner {
+  /** Replaced for each instance. */
+  senders: Senders
+  /** How many of these messages the instance has taken, and not stashed. */
+  consumed = 0
+  readonly #cluster: Cluster
+  readonly #system: SystemCore
+  readonly #name: string
+  readonly #waitMs: number
+  readonly #changed: () => void
+  readonly #log: SparingLog
+  /** `Ended`: the instance has stopped, and its messages with it. `Sealed`: later messages are too late. */
+  #stage: 'Open' | 'Growing' | 'Sealed' | 'Ended' = 'Sealed'
+  #cell: ActorCell | undefined
+  #inlet: Inlet | undefined
+  #kept: Kept[] = []
+  /** The message that the instance took last, in case it stashes it. */
+  #current: unknown
+  #sending: PacedSender<Kept | undefined> | undefined
+
+  /** `changed` is called when `state` may have changed. */
+  constructor(cluster: Cluster, name: string, waitMs: number, changed: () => void) {
+    this.#cluster = cluster
+    this.#system = cluster.system as SystemCore
+    this.#name = name
+    this.#waitMs = waitMs
+    this.#changed = changed
+    this.#log = new SparingLog(cluster.system.log, cluster.system.platform.clock)
+    this.senders = new Senders(waitMs)
+  }
+
+  /** Seals the backlog if all senders have finished. */
+  state(now: number): BacklogState {
+    if (this.#stage === 'Growing') {
+      const members = this.#cluster.state.members.map(({ node }) => nodeKey(node))
+      if (this.senders.haveFinished(members, now)) this.end('Sealed')
+    }
+    if (this.#stage === 'Open' || this.#stage === 'Growing') return this.#stage
+    return this.#kept.length > 0 ? 'Complete' : 'None'
+  }
+
+  /** Gives the kept messages to a new instance, before any proxy knows of it. */
+  open(cell: ActorCell): void {
+    const { inlets } = this.#system
+    this.end('Ended')
+    inlets.delete(this.#inlet?.path ?? '')
+    inlets.set(cell.path, (this.#inlet = new Inlet(cell, this)))
+    this.senders = new Senders(this.#waitMs)
+    this.consumed = 0
+    this.#cell = cell
+    this.#stage = 'Open'
+    cell.extra().inherited = this.#kept.length
+    for (const { value, carried } of this.#kept.splice(0))
+      cell.enqueueObserved(carried, value, this)
+  }
+
+  tell(message: unknown): void {
+    const cell = this.#cell as ActorCell
+    if (this.#stage === 'Ended' || message === undefined) return cell.tell(message)
+    if (cell.dispatcher.tap?.tracer?.holds(cell, message) === true) return
+    const carried = captureCarried(this.#system, cell, message)
+    if (this.#stage === 'Open') cell.enqueueObserved(carried, message, this)
+    else if (this.#stage === 'Growing') this.#kept.push({ value: message, carried })
+    else this.#lose([{ value: message, carried }])
+  }
+
+  watchChanged(proxy: InternalRef, isWatching: boolean): void {
+    const node = nodeKey(proxy instanceof RemoteRef ? proxy.node : this.#cluster.self)
+    if (isWatching) this.senders.watched(node)
+    else this.senders.unwatched(node)
+    if (this.#stage === 'Growing') this.#changed()
+  }
+
+  keeps({ value }: Special): boolean {
+    this.#current = value
+    this.consumed++
+    return false
+  }
+
+  /** The gate for a message that the instance stashes, if it is one of these. */
+  stashing(message: unknown): Gate | undefined {
+    if (message !== this.#current) return undefined
+    this.#current = undefined
+    this.consumed--
+    return this
+  }
+
+  /** Takes the messages from an instance that begins to stop, and collects those in flight. */
+  collect(withStash: boolean): void {
+    if (this.#stage !== 'Open') return
+    this.#kept = takeGated(this.#cell as ActorCell, this, withStash)
+    this.#stage = 'Growing'
+    this.#changed()
+  }
+
+  end(stage: 'Sealed' | 'Ended'): void {
+    this.#stage = stage
+    this.#inlet?.terminate()
+  }
+
+  inherit(messages: readonly Kept[]): void {
+    this.#kept = this.#kept.concat(messages)
+  }
+
+  /** Sends a copy, and keeps the messages until `clear`. False if that node cannot receive them. */
+  passOn(to: UniqueAddress): boolean {
+    const { remoting } = this.#cluster
+    if (((remoting.featuresOf(to) ?? 0) & FEATURES.SingletonBacklog) === 0) return false
+    const name = this.#name
+    this.#sending?.takeAll()
+    this.#sending = new PacedSender(this.#system, {
+      hasRoom: () => remoting.hasRoom(to.address, 'ordinary'),
+      send: (each) =>
+        withCarried(this.#system, each?.carried, () =>
+          remoting.post(to, backlogProtocol, {
+            name,
+            message: each ? { type: 'Backlog', value: each.value } : { type: 'BacklogEnd' },
+          }),
+        ),
+    })
+    for (const each of [...this.#kept, undefined]) this.#sending.send(each)
+    return true
+  }
+
+  clear(): Kept[] {
+    this.#sending?.takeAll()
+    return this.#kept.splice(0)
+  }
+
+  drop(): void {
+    if (this.#stage === 'Growing') this.end('Sealed')
+    this.#lose(this.clear())
+  }
+
+  #lose(messages: readonly Kept[]): void {
+    if (messages.length === 0) return
+    this.#log.warn(
+      { singleton: this.#name, messages: messages.length },
+      'singleton messages reached no successor and are dead letters. Keep a node of this release running while others stop',
+    )
+    const recipient = new DeadRef(this.#system, proxyPath(this.#name))
+    for (const { value, carried } of messages)
+      withCarried(this.#system, carried, () =>
+        this.#system.deadLetters.drop(value, recipient, 'ActorStopped'),
+      )
+  }
+}
