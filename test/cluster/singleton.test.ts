@@ -225,9 +225,7 @@ describe('a singleton on a node that leaves (ClusterSingletonManagerLeaveSpec)',
     await clock.advance('2s')
 
     const heard = watch.notes.map((note) => Number(note.slice(2)))
-    // What is on its way while the instance stops is a dead letter there.
-    expect(heard.length).toBeGreaterThan(40)
-    expect(new Set(heard).size).toBe(heard.length)
+    expect(heard).toEqual(Array.from({ length: 50 }, (_, i) => i))
   })
 })
 

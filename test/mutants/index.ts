@@ -11,6 +11,7 @@ import { deployMutants } from './deploys.ts'
 import { downingMutants } from './downing.ts'
 import { entityMutants } from './entities.ts'
 import { exploringMutants } from './exploring.ts'
+import { handoverMutants } from './handovers.ts'
 import { housekeepingMutants } from './housekeeping.ts'
 import { indexMutants } from './indexes.ts'
 import { lifecycleMutants } from './lifecycle.ts'
@@ -51,6 +52,7 @@ export const mutants: readonly Mutant[] = [
   ...downingMutants,
   ...entityMutants,
   ...exploringMutants,
+  ...handoverMutants,
   ...housekeepingMutants,
   ...indexMutants,
   ...lifecycleMutants,

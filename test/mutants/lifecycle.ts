@@ -59,13 +59,6 @@ export const lifecycleMutants: readonly Mutant[] = [
     tests: ['test/sharding/resources'],
   },
   {
-    name: 'lifecycle: a failed singleton takes messages while it closes',
-    file: 'packages/cluster/src/singleton/singleton-manager-actor.ts',
-    search: 'holdsResource(self as ActorCell)',
-    replacement: 'false',
-    tests: ['test/sharding/resources'],
-  },
-  {
     name: 'lifecycle: a singleton does not wait for its results',
     file: 'packages/cluster/src/singleton/singleton-manager-actor.ts',
     search: 'awaitsResults ||',

@@ -669,9 +669,13 @@ it.each(['tell', 'timer'])('an endless loop does not hold up the last node (%s)'
   expect(pair.cluster.world.now - before).toBeLessThan(2_500)
 })
 
-it('the asks of a singleton that exceeds stopTimeoutMs fail with the cause', async () => {
+it('a singleton that exceeds stopTimeoutMs fails the running ask with the cause, and passes on the next', async () => {
   await using cluster = await TestCluster.start({ nodes: 2, settings: localClusterSettings() })
-  const behavior = () => Behaviors.receive<object>(() => new Promise(() => {}))
+  let requests = 0
+  const behavior = () =>
+    Behaviors.receive<{ replyTo: ActorRef<string> }>(({ replyTo }) =>
+      ++requests === 1 ? new Promise(() => {}) : (replyTo.tell('answered'), Behaviors.same),
+    )
   const [, proxy] = cluster.nodes.map(({ system }) =>
     ClusterSingleton.get(system).init({ name: 'worker', behavior, stopTimeoutMs: 1_000 }),
   )
@@ -683,7 +687,7 @@ it('the asks of a singleton that exceeds stopTimeoutMs fail with the cause', asy
 
   expect(await cluster.run(Promise.all(failures))).toEqual([
     expect.stringContaining('stopped by force'),
-    expect.stringContaining('ActorStopped'),
+    'answered',
   ])
 })
 

@@ -27,6 +27,7 @@ describe.each(COMPARED)('a cluster with a node of release %s', (release) => {
         await expect
           .poll(async () => new Set(await node.run('hosts')), POLL)
           .toEqual(new Set([founder, joiner]))
+        expect(await node.run('singleton')).toBe(founder)
       }
 
       // A majority of two nodes is both, so the other node has each confirmed write.
@@ -43,6 +44,8 @@ describe.each(COMPARED)('a cluster with a node of release %s', (release) => {
       await expectFormed([second])
       expect(new Set(await second.run('hosts'))).toEqual(new Set([joiner]))
       expect(await second.run('read')).toEqual(beforeLeave)
+      expect(await second.run('singleton')).toBe(joiner)
+      expect(first.output()).not.toContain('singleton handover timed out')
     },
   )
 })

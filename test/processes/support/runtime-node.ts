@@ -1,7 +1,7 @@
 // A node that uses only the runtime packages, through the API of release 0.1.0. `runtime-process.ts` drives it.
 import assert from 'node:assert/strict'
 import { type ActorRef, ActorSystem, Behaviors } from '@troupe/actor'
-import { Cluster, localClusterSettings } from '@troupe/cluster'
+import { Cluster, ClusterSingleton, localClusterSettings } from '@troupe/cluster'
 import { DistributedData, keyOf, writeMajority } from '@troupe/replicator'
 import { ClusterSharding, EntityType } from '@troupe/sharding'
 import { contentOf, SAMPLES } from '../../compat/crdt-samples.ts'
@@ -48,6 +48,10 @@ const echoes = ClusterSharding.get(system).start(
     }),
   ),
 )
+const office = ClusterSingleton.get(system).init<{ readonly replyTo: ActorRef<string> }>({
+  name: 'office',
+  behavior: () => Behaviors.receive(({ replyTo }) => (replyTo.tell(name), Behaviors.same)),
+})
 await data.whenComplete(PATIENT)
 
 const commands = {
@@ -63,6 +67,8 @@ const commands = {
         return host
       }),
     ),
+  /** Asks the singleton, and returns its node. */
+  singleton: () => office.ask<string>((replyTo) => ({ replyTo }), PATIENT),
   /** Changes a key of each CRDT type on a majority. */
   async write(step: number) {
     for (const { name, type, edit } of SAMPLES) {

@@ -42,6 +42,33 @@ describe('actor()', () => {
     expect(new Set(t.messages().map(({ to }) => to))).toEqual(new Set(['local', 'single']))
   })
 
+  it.each([
+    [{ stopTimeoutMs: 1_000 }, 'stopTimeoutMs of actor jobs applies only to a singleton'],
+    [{ bufferSize: 10 }, 'bufferSize of actor jobs applies only to a singleton'],
+    [{ singleton: true, stopTimeoutMs: -1 }, 'must be a whole number from 0 to 3600000, got -1'],
+    [{ singleton: true, bufferSize: Infinity }, 'from 0 to 1000000, got Infinity'],
+  ])('refuses the options %j', (options, text) => {
+    expect(() => actor('jobs', () => Behaviors.empty, options)).toThrow(text)
+  })
+
+  it('gives a singleton its stopTimeoutMs and bufferSize', async () => {
+    const hanging = () => Behaviors.receive<string>(() => new Promise(() => {}))
+    const Jobs = actor('jobs', hanging, { singleton: true, stopTimeoutMs: 2_000, bufferSize: 3 })
+    const logs = new CapturedLogs()
+    const jobs = defineApp({ name: 'shop', entities: {}, actors: [Jobs] })
+    await using t = await testApp(jobs, { nodes: 2, logger: logs.logger, strict: false })
+    const [a, b] = t.nodes
+    refOf(b, Jobs).tell('first')
+    const left = a.leave()
+    await t.clock.until(() => !ClusterSingleton.get(b.system).locations.get('jobs'))
+    for (let i = 0; i < 5; i++) refOf(b, Jobs).tell('later')
+    await t.clock.advance('2s')
+
+    expect(b.system.deadLetters.counts.get('SingletonBufferFull')).toBe(2)
+    expect(logs.matching({ pattern: /stopped by force/ })).toHaveLength(1)
+    await left
+  })
+
   it.each([Local, Single])('restarts $name with new state, and keeps its mailbox', async (each) => {
     await using t = await testApp(app, { nodes: 1 })
     const ref = refOf({ system: t.nodes[0].system }, each)

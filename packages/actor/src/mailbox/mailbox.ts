@@ -63,7 +63,7 @@ export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
   cell.specials += observedAmong(messages)
 }
 
-/** For a cell that is stopping: removes the messages that have `gate` from its stash and mailbox, oldest first. */
+/** For a cell that is about to stop: removes the messages that have `gate` from its stash and mailbox, oldest first. */
 export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): Special[] {
   const entries = withStash ? [...(cell.extras?.stash?.drain() ?? [])] : []
   if (cell.first !== undefined) entries.push(cell.first)

@@ -40,13 +40,18 @@ export class Backlog implements Gate, InletOwner {
   readonly #waitMs: number
   readonly #changed: () => void
   readonly #log: SparingLog
-  /** `Ended`: the instance has stopped, and its messages with it. `Sealed`: later messages are too late. */
-  #stage: 'Open' | 'Growing' | 'Sealed' | 'Ended' = 'Sealed'
+  /**
+   * `Cut`: the instance still runs, and gets no further messages. `Sealed`: later messages are too late. `Ended`: the
+   * instance has stopped, and its messages with it.
+   */
+  #stage: 'Open' | 'Cut' | 'Growing' | 'Sealed' | 'Ended' = 'Sealed'
   #cell: ActorCell | undefined
   #inlet: Inlet | undefined
   #kept: Kept[] = []
   /** The message that the instance took last, in case it stashes it. */
   #current: unknown
+  /** Earlier ones, for a pipelining actor, which stashes a command after it has taken further ones. */
+  #earlier: unknown[] = []
   #sending: PacedSender<Kept | undefined> | undefined
 
   /** `changed` is called when `state` may have changed. */
@@ -66,7 +71,8 @@ export class Backlog implements Gate, InletOwner {
       const members = this.#cluster.state.members.map(({ node }) => nodeKey(node))
       if (this.senders.haveFinished(members, now)) this.end('Sealed')
     }
-    if (this.#stage === 'Open' || this.#stage === 'Growing') return this.#stage
+    if (this.#stage === 'Open' || this.#stage === 'Cut') return 'Open'
+    if (this.#stage === 'Growing') return 'Growing'
     return this.#kept.length > 0 ? 'Complete' : 'None'
   }
 
@@ -91,7 +97,7 @@ export class Backlog implements Gate, InletOwner {
     if (cell.dispatcher.tap?.tracer?.holds(cell, message) === true) return
     const carried = captureCarried(this.#system, cell, message)
     if (this.#stage === 'Open') cell.enqueueObserved(carried, message, this)
-    else if (this.#stage === 'Growing') this.#kept.push({ value: message, carried })
+    else if (this.#stage !== 'Sealed') this.#kept.push({ value: message, carried })
     else this.#lose([{ value: message, carried }])
   }
 
@@ -103,6 +109,11 @@ export class Backlog implements Gate, InletOwner {
   }
 
   keeps({ value }: Special): boolean {
+    if (
+      this.#cell?.extras?.beforeStop !== undefined &&
+      this.#earlier.push(this.#current) > EARLIER_MAX
+    )
+      this.#earlier.shift()
     this.#current = value
     this.consumed++
     return false
@@ -110,16 +121,22 @@ export class Backlog implements Gate, InletOwner {
 
   /** The gate for a message that the instance stashes, if it is one of these. */
   stashing(message: unknown): Gate | undefined {
-    if (message !== this.#current) return undefined
-    this.#current = undefined
+    if (message === this.#current) this.#current = undefined
+    else if (!this.#earlier.includes(message)) return undefined
     this.consumed--
     return this
   }
 
+  /** Takes the messages out of the mailbox, so that the instance can finish its handler and stop. */
+  cut(): void {
+    if (this.#stage !== 'Open') return
+    this.#kept = takeGated(this.#cell as ActorCell, this, false)
+    this.#stage = 'Cut'
+  }
+
   /** Takes the messages from an instance that begins to stop, and collects those in flight. */
   collect(withStash: boolean): void {
-    if (this.#stage !== 'Open') return
-    this.#kept = takeGated(this.#cell as ActorCell, this, withStash)
+    this.#kept = [...takeGated(this.#cell as ActorCell, this, withStash), ...this.#kept]
     this.#stage = 'Growing'
     this.#changed()
   }
@@ -129,8 +146,9 @@ export class Backlog implements Gate, InletOwner {
     this.#inlet?.terminate()
   }
 
-  inherit(messages: readonly Kept[]): void {
-    this.#kept = this.#kept.concat(messages)
+  /** No instance runs while a backlog moves, so a second one is a copy of the first. */
+  inherit(messages: Kept[]): void {
+    if (this.#kept.length === 0) this.#kept = messages
   }
 
   /** Sends a copy, and keeps the messages until `clear`. False if that node cannot receive them. */
@@ -176,3 +194,5 @@ export class Backlog implements Gate, InletOwner {
       )
   }
 }
+
+const EARLIER_MAX = 1_000

@@ -64,6 +64,7 @@ type Message =
   | { readonly type: 'Tick' }
   | { readonly type: 'BacklogChanged' }
   | { readonly type: 'RetryStop' }
+  | { readonly type: 'CutShort' }
   | { readonly type: 'StopTimedOut' }
   | LeaseAnswered
 
@@ -171,6 +172,9 @@ class Driver<M> {
       case 'RetryStop':
         if (this.#isStopPostponed) this.#stopAfterMailbox()
         break
+      case 'CutShort':
+        if (this.#manager.hasSuccessor) this.#backlog.cut()
+        break
       case 'StopTimedOut':
         this.#context.log.warn(
           { singleton: this.#singleton.name },
@@ -196,6 +200,7 @@ class Driver<M> {
     const epoch = this.#instance?.epoch
     timers.cancel('stop')
     timers.cancel('retry stop')
+    timers.cancel('cut')
     this.#held.allEnded()
     if (this.#isStopping) log.info({ epoch }, 'singleton stopped')
     else log.warn({ epoch }, 'singleton stopped unexpectedly; restarting it')
@@ -400,6 +405,7 @@ class Driver<M> {
     this.#context.timers.startTimerWithFixedDelay('retry stop', { type: 'RetryStop' }, STOP_POLL_MS)
     if (stopMessage === undefined) this.#stopAfterMailbox()
     else this.#instance.ref.tell(stopMessage)
+    this.#context.timers.startSingleTimer('cut', { type: 'CutShort' }, stopTimeoutMs * WORK_SHARE)
     this.#context.timers.startSingleTimer('stop', { type: 'StopTimedOut' }, stopTimeoutMs)
   }
 
@@ -410,7 +416,7 @@ class Driver<M> {
     const { pendingPipes } = cell.extra()
     const isWaiting = pendingPipes > 0 && !this.#hasNewResults
     if (isWaiting && !this.#backlog.senders.isGone && this.#now() < this.#resultsDeadline) {
-      this.#servingDeadline ??= this.#now() + this.#singleton.stopTimeoutMs * SERVING_SHARE
+      this.#servingDeadline ??= this.#now() + this.#singleton.stopTimeoutMs * WORK_SHARE
       this.#isStopPostponed = true
       return
     }
@@ -490,5 +496,5 @@ const RESTART_AFTER_MS = 1_000
 const IN_FLIGHT_MS = 5_000
 /** How long the backlog may take after the forced stop. The node waits two seconds longer. */
 const BACKLOG_MS = 3_000
-/** Of `stopTimeoutMs`. The rest is for the mailbox, so that a long poll never leads to a forced stop. */
-const SERVING_SHARE = 0.9
+/** Of `stopTimeoutMs`. The rest is for the running handler, so that neither a backlog nor a long poll forces the stop. */
+const WORK_SHARE = 0.9

@@ -26,6 +26,7 @@ function said(effects: readonly ManagerEffect[]): string {
   return effects
     .map((effect) => {
       if (effect.type === 'Send') return `${effect.to.uid} ${effect.message.type}`
+      if (effect.type === 'PassOn') return `PassOn ${effect.to.uid}`
       return effect.type === 'Start' ? `Start ${ageAndCount(effect.epoch)}` : effect.type
     })
     .join(', ')
@@ -173,5 +174,60 @@ describe('the third member', () => {
     manager.viewed(members('Up', '-', 'Up'), 500)
     manager.viewed(members('Exiting', '-', 'Up'), 1_000)
     expect(said(manager.receive(a, done(7), 1_000))).toBe('Start 3.0')
+  })
+})
+
+describe('a leaving member with a backlog', () => {
+  const ASK = { type: 'HandOverToMe' } as const
+  const steps: Record<string, (manager: SingletonManager) => readonly ManagerEffect[] | void> = {
+    'b asks': (manager) => manager.receive(b, ASK, 0),
+    'c asks': (manager) => manager.receive(c, ASK, 0),
+    'b takes': (manager) => manager.backlogTaken(b),
+    'c takes': (manager) => manager.backlogTaken(c),
+    'b refuses': (manager) => manager.backlogRefused(b),
+    'b exits': (manager) => manager.viewed(members('Exiting', 'Exiting', 'Up'), 0),
+    'b is removed': (manager) => manager.viewed(members('Exiting', '-', 'Up'), 0),
+    'all exit': (manager) => manager.viewed(members('Exiting', 'Exiting', 'Exiting'), 0),
+    downed: (manager) => manager.abort(),
+    growing: (manager) => manager.backlogIs('Growing', 0),
+    complete: (manager) => manager.backlogIs('Complete', 0),
+    late: (manager) => manager.backlogIs('Complete', 13_000),
+    none: (manager) => manager.backlogIs('None', 0),
+  }
+
+  it.each([
+    ['b asks, growing', ''],
+    ['complete', ''],
+    ['b asks, complete, complete', 'PassOn b'],
+    ['b asks, growing, none', 'b HandOverDone'],
+    ['b asks, complete, b takes, none', 'PassOn b, b HandOverDone'],
+    ['b asks, c asks, complete, b takes, none', 'PassOn b, b HandOverDone, c HandOverDone'],
+    ['b asks, c asks, complete, b refuses, complete', 'PassOn b, PassOn c'],
+    ['b asks, c asks, complete, b exits, complete, b refuses, complete', 'PassOn b, PassOn c'],
+    ['b asks, c asks, b is removed, complete', 'PassOn c'],
+    ['c asks, complete, b asks, c takes, none, b asks', 'PassOn c, c HandOverDone'],
+    ['b asks, complete, late, none', 'PassOn b, DropBacklog, b HandOverDone'],
+    ['all exit, growing', 'DropBacklog'],
+    ['b asks, downed, complete', 'DropBacklog'],
+  ])('%s: %s', (script, expected) => {
+    const manager = managerOf(a)
+    manager.viewed(members('Up', 'Up', 'Up'), 0)
+    manager.viewed(members('Exiting', 'Up', 'Up'), 0)
+    manager.backlogIs('Open', 0)
+    manager.stopped(0)
+    const effects = script.split(', ').flatMap((step) => steps[step]?.(manager) ?? [])
+
+    const isNudge = (each: ManagerEffect) =>
+      each.type === 'Send' && each.message.type === 'TakeOverFromMe'
+    expect(said(effects.filter((each) => !isNudge(each)))).toBe(expected)
+  })
+
+  it('accepts a backlog only until it leaves or starts an instance', () => {
+    const [leaving, starting] = [managerOf(b), managerOf(b)]
+    for (const manager of [leaving, starting]) manager.viewed(members('Exiting', 'Up', 'Up'), 0)
+    expect(leaving.acceptsBacklog).toBe(true)
+    leaving.viewed(members('Exiting', 'Exiting', 'Up'), 0)
+    starting.receive(a, done(), 0)
+    expect([leaving.acceptsBacklog, starting.acceptsBacklog]).toEqual([false, false])
   })
 })

@@ -66,8 +66,8 @@ export type ManagerEffect =
  * the same. So the epochs of a node begin with its age, and no clock and no message is needed to
  * know that those of its predecessors were lower.
  *
- * A node promises nothing while it has a backlog, and accepts none once it is leaving. So the backlog has one owner,
- * and the next instance cannot start without it.
+ * A node promises nothing while it has a backlog, and accepts none once it is leaving. So the next instance cannot
+ * start without it. If an heir leaves without a reply, the next one gets a copy, and may get a second from that heir.
  */
 export class SingletonManager {
   readonly #self: UniqueAddress
@@ -129,7 +129,7 @@ export class SingletonManager {
 
   /** Whether another node can take over. */
   get hasSuccessor(): boolean {
-    return !this.#isAborted && (this.#asking.size > 0 || this.#successor() !== undefined)
+    return !this.#isAborted && this.#successor() !== undefined
   }
 
   /** For an instance that starts now. */
@@ -237,13 +237,9 @@ export class SingletonManager {
     if (state === 'None') return wasHeld && !this.#hasInstance ? this.#end() : []
     this.#backlogDeadline ??= now + this.#rules.backlogMs
     if (state === 'Open') return []
-    const heir = this.#heir
-    // An heir that has not replied may have the messages, so no other node gets them.
-    const isLost = heir === undefined ? !this.hasSuccessor : this.#member(heir) === undefined
-    if (isLost || this.#isAborted || now >= this.#backlogDeadline) return [{ type: 'DropBacklog' }]
-    if (state === 'Growing' || heir !== undefined) return []
-    const [to] = this.#asking.values()
-    this.#heir = to
+    if (!this.hasSuccessor || now >= this.#backlogDeadline) return [{ type: 'DropBacklog' }]
+    if (state === 'Growing' || (this.#heir !== undefined && this.#stays(this.#heir))) return []
+    const to = (this.#heir = [...this.#asking.values()].find((node) => this.#stays(node)))
     return to === undefined ? [] : [{ type: 'PassOn', to }]
   }
 
@@ -255,13 +251,18 @@ export class SingletonManager {
   }
 
   backlogRefused(heir: UniqueAddress): void {
-    this.#heir = undefined
+    if (this.#heir !== undefined && sameNode(heir, this.#heir)) this.#heir = undefined
     this.#passOver(heir)
   }
 
   #passOver(node: UniqueAddress): void {
     this.#done.add(nodeKey(node))
     this.#asking.delete(nodeKey(node))
+  }
+
+  #stays(node: UniqueAddress): boolean {
+    const member = this.#member(node)
+    return member !== undefined && !isLeavingForGood(member)
   }
 
   #member(address: UniqueAddress): Member | undefined {

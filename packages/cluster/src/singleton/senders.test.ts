@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest'
+import { Senders } from './senders.ts'
+
+// Each step happens at time 0, except `gone`, at 1,000. The wait is 5,000.
+it.each([
+  ['the instance still takes messages', '', ['a'], 9_000, false],
+  ['no node knew of the instance', 'gone', ['a'], 1_000, true],
+  ['a node still watches', 'told watched gone', ['a'], 5_999, false],
+  ['a removed node still watches', 'told watched gone', [], 1_000, false],
+  ['a watcher stays silent', 'told watched gone', ['a'], 6_000, true],
+  ['the watcher has unwatched', 'told watched gone unwatched', ['a'], 1_000, true],
+  ['it is told again after that', 'watched unwatched told gone', ['a'], 1_000, true],
+  ['a watch may be in flight', 'told gone', ['a'], 4_999, false],
+  ['a node that was told has no proxy', 'told gone', ['a'], 5_000, true],
+  ['a node that was told is removed', 'told gone', [], 1_000, true],
+])(
+  'when %s (%s; members %j), at %i ms all senders have finished: %s',
+  (_, steps, members, now, expected) => {
+    const senders = new Senders(5_000)
+    for (const step of steps.split(' ')) {
+      if (step === 'gone') senders.gone(1_000)
+      else if (step === 'told' || step === 'watched' || step === 'unwatched') senders[step]('a', 0)
+    }
+    expect(senders.haveFinished(members, now)).toBe(expected)
+  },
+)

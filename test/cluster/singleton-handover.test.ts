@@ -1,0 +1,320 @@
+import {
+  type ActorContext,
+  type ActorRef,
+  type Behavior,
+  Behaviors,
+  SupervisorStrategy,
+} from '@troupe/actor'
+import type { ActorCell } from '@troupe/actor/spi'
+import { type ClusterSettings, ClusterSingleton, localClusterSettings } from '@troupe/cluster'
+import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persistence'
+import { CapturedLogs } from '@troupe/testkit'
+import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import { describe, expect, it } from 'vitest'
+
+interface Job {
+  readonly n: number
+  readonly [field: string]: unknown
+}
+
+interface Tools {
+  readonly context: ActorContext<Job>
+  /** Records the job as handled. */
+  done(job: Job): typeof Behaviors.same
+  sleep(ms: number): Promise<void>
+}
+
+interface Options {
+  readonly stopTimeoutMs?: number
+  readonly stopMessage?: Job
+  readonly nodes?: number
+  readonly settings?: (node: SimulatedNode) => Partial<ClusterSettings>
+}
+
+const range = (count: number, from = 0) => Array.from({ length: count }, (_, i) => from + i)
+const NO_SUCCESSOR = /reached no successor/
+
+/** Node `a` runs `first`, and later nodes record each job. */
+async function start(first: (tools: Tools) => Behavior<Job>, options: Options = {}) {
+  const { nodes = 3, settings, ...singleton } = options
+  const handled: number[] = []
+  const hosts = new Set<string>()
+  const refs: Record<string, ActorRef<Job>> = {}
+  const logs = new CapturedLogs()
+  const cluster: TestCluster = await TestCluster.start({
+    nodes,
+    settings: (node) => ({ ...localClusterSettings(), ...settings?.(node) }),
+    logger: () => logs.logger,
+    start: ({ name: node, system }) => {
+      const done = ({ n }: Job) => (handled.push(n), hosts.add(node), Behaviors.same)
+      const sleep = (ms: number) => cluster.clock.advance(ms)
+      const behavior = () =>
+        Behaviors.setup<Job>((context) =>
+          node === 'a' ? first({ context, done, sleep }) : Behaviors.receive(done),
+        )
+      refs[node] = ClusterSingleton.get(system).init({ name: 'jobs', behavior, ...singleton })
+    },
+  })
+  await cluster.clock.advance('6s')
+  const tell = (from: string, numbers: readonly number[]) => {
+    for (const n of numbers) refs[from]?.tell({ n })
+  }
+  const stop = async (index: number) => {
+    await cluster.nodes[index]?.stop()
+    await cluster.clock.advance('3s')
+  }
+  const deadLetters = cluster.nodes[0].system.deadLetters.counts
+  return Object.assign(cluster, { deadLetters, handled, hosts, refs, logs, tell, stop })
+}
+
+const quick = ({ done }: Tools) => Behaviors.receive(done)
+const slow = ({ done, sleep }: Tools) =>
+  Behaviors.receive<Job>(async (job) => (await sleep(100), done(job)))
+const stashing = ({ context }: Tools) =>
+  Behaviors.receive<Job>((job) => (context.stash(100).stash(job), Behaviors.same))
+const opening = (tools: Tools) =>
+  Behaviors.withResource({ open: () => tools.sleep(20_000), close() {} }, () => quick(tools))
+const backingOff = () =>
+  Behaviors.supervise(
+    Behaviors.setup<Job>(() => {
+      throw new Error('not ready')
+    }),
+  ).onFailure(SupervisorStrategy.restartWithBackoff({ minMs: 500, maxMs: 500 }))
+const closing = (tools: Tools) =>
+  Behaviors.withResource({ open() {}, close: () => tools.sleep(20_000) }, () => slow(tools))
+
+const LONG = { tags: ['long'] }
+
+describe('a singleton that hands over', LONG, () => {
+  it.each(Object.entries({ slow, stashing, opening, backingOff, closing }))(
+    'passes on what is left, ahead of buffered messages: %s',
+    async (_, behavior) => {
+      await using t = await start(behavior, { stopTimeoutMs: 2_000 })
+      t.tell('c', range(60))
+      await t.clock.advance(10)
+      const stopped = t.stop(0)
+      for (const n of range(40, 60)) {
+        t.tell('c', [n])
+        await t.clock.advance(100)
+      }
+      await stopped
+
+      expect(t.handled).toEqual(range(100))
+      expect(t.hosts).toContain('b')
+    },
+  )
+
+  it('finishes its running handler and its stop message within stopTimeoutMs', async () => {
+    const behavior = (tools: Tools) =>
+      Behaviors.receive<Job>(async (job) => {
+        if (job.n < 0) return (tools.context.log.info({}, 'obeyed'), Behaviors.stopped)
+        await tools.sleep(130)
+        return tools.done(job)
+      })
+    await using t = await start(behavior, { stopTimeoutMs: 2_000, stopMessage: { n: -1 } })
+    t.tell('a', range(100))
+    await t.stop(0)
+
+    expect(t.handled).toEqual(range(100))
+    expect(t.logs.matching({ pattern: /obeyed|by force/ })).toMatchObject([{ level: 'info' }])
+  })
+
+  it('does not pass on a stash that its stop message has dealt with', async () => {
+    const behavior = ({ context, done }: Tools) =>
+      Behaviors.receive<Job>((job) => {
+        if (job.n >= 0) return (context.stash(10).stash(job), Behaviors.same)
+        context.stash(10).forEach(done)
+        return Behaviors.stopped
+      })
+    await using t = await start(behavior, { stopMessage: { n: -1 } })
+    t.tell('c', range(3))
+    await t.stop(0)
+
+    expect(t.handled).toEqual(range(3))
+  })
+
+  it.each([false, true])('passes on stashed commands (pipelining: %s)', async (pipelining) => {
+    await using t = await start(({ context, done }) => {
+      Persistence.start(context.system, { store: memoryStore() })
+      return DurableState.behavior({
+        id: 'jobs|all',
+        empty: 0,
+        pipelining,
+        onCommand: (_, job: Job) =>
+          job.n >= 3 ? Effect.stash : Effect.persist(job.n, () => void done(job)),
+      })
+    })
+    t.tell('a', range(8))
+    await t.stop(0)
+
+    expect(t.handled).toEqual(range(8))
+  })
+
+  it('does not pass on timers, or what was sent to its own address from any node', async () => {
+    let self: ActorRef<Job> | undefined
+    const behavior = (tools: Tools) => {
+      self = tools.context.self
+      self.tell({ n: -1 })
+      tools.context.timers.startSingleTimer('tick', { n: -2 }, 100)
+      return stashing(tools)
+    }
+    await using t = await start(behavior)
+    const { node, path, uid } = { node: t.nodes[0].cluster.self, ...addressOf(self) }
+    t.nodes[2].cluster.remoting.remoteRef(node, path, uid).tell({ n: -3 })
+    t.tell('c', [0])
+    await t.stop(0)
+
+    expect(t.handled).toEqual([0])
+    expect(t.deadLetters.get('ActorStopped')).toBe(3)
+  })
+
+  it('keeps the messages in flight on a slow link, also from a node that has just found it', async () => {
+    await using t = await start(quick, { nodes: 4 })
+    for (const host of ['a', 'b']) t.network.delay({ minMs: 400, meanExtraMs: 0 }, host, 'd')
+    const stopped = t.nodes[0].stop().then(() => t.stop(1))
+    for (const n of range(400)) {
+      t.tell('d', [n])
+      await t.clock.advance(25)
+    }
+    await stopped
+    await t.clock.advance('2s')
+
+    expect(t.handled).toEqual(range(400))
+    expect(t.hosts).toContain('c')
+  })
+
+  it.each([0, 2_000, 6_000])(
+    'gives the backlog to the third node if the second leaves %i ms later',
+    async (laterMs) => {
+      await using t = await start(closing, { stopTimeoutMs: 5_000 })
+      t.tell('c', range(100))
+      const stopped = t.stop(0)
+      await t.clock.advance(laterMs)
+      await Promise.all([stopped, t.stop(1)])
+
+      expect(t.handled).toEqual(range(100))
+      expect([...t.hosts]).toEqual(['a', 'c'])
+    },
+  )
+
+  it.each([0, 2])('gets the buffer of node %i, which leaves too', async (sender) => {
+    await using t = await start(slow, { stopTimeoutMs: 5_000 })
+    t.tell('abc'.charAt(sender), range(100))
+    const stopped = t.stop(0)
+    await t.clock.advance('2s')
+    t.tell('abc'.charAt(sender), range(2_000, 100))
+    await Promise.all([stopped, t.stop(sender)])
+
+    expect(t.handled).toEqual(range(2_100))
+  })
+
+  it('drops only the messages that are not serializable', async () => {
+    await using t = await start(stashing)
+    for (const job of [{ n: 0 }, { n: 1, callback() {} }, { n: 2 }]) t.refs['a']?.tell(job)
+    await t.stop(0)
+
+    expect(t.handled).toEqual([0, 2])
+    expect(t.deadLetters.get('NotSerializable')).toBe(1)
+  })
+
+  it.each([
+    ['the last node stops', { nodes: 1 }],
+    [
+      'the successor has an earlier release',
+      { settings: ({ name }) => ({ disabledFeatures: name === 'a' ? [] : ['SingletonBacklog'] }) },
+    ],
+  ] satisfies [string, Options][])('warns, and fails asks at once, if %s', async (_, options) => {
+    const hanging = () =>
+      Behaviors.setup<Job>(
+        ({ self }) => (self.tell({ n: -1 }), Behaviors.receive(() => new Promise(() => {}))),
+      )
+    await using t = await start(hanging, { ...options, stopTimeoutMs: 1_000 })
+    const asked = t.refs['a']?.ask((replyTo) => ({ n: 0, replyTo }), { timeoutMs: 60_000 })
+    const outcome = asked?.catch(String)
+    t.tell('a', [1])
+    await t.stop(0)
+
+    expect(await outcome).toContain('ActorStopped')
+    expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([
+      { level: 'warn', fields: { messages: 2 } },
+    ])
+    expect(t.logs.matching({ pattern: /timed out/ })).toEqual([])
+  })
+})
+
+describe('a singleton with a pending long poll', LONG, () => {
+  const polling = ({ context, done, sleep }: Tools) => {
+    const pipe = (ms: number, job: Job) =>
+      context.pipeToSelf(
+        sleep(ms),
+        () => job,
+        () => job,
+      )
+    pipe(60_000, { n: -1 })
+    return Behaviors.receive<Job>((job) =>
+      job['workMs'] ? (pipe(job['workMs'] as number, { n: job.n }), Behaviors.same) : done(job),
+    )
+  }
+
+  it('handles messages while it waits for the result', async () => {
+    await using t = await start(polling)
+    const stopped = t.stop(0)
+    for (const n of range(30)) {
+      t.tell('c', [n])
+      await t.clock.advance(250)
+      expect(t.handled).toEqual(range(n + 1))
+    }
+    await stopped
+
+    expect([...t.hosts]).toEqual(['a', 'b'])
+  })
+
+  it('waits for the result of work that it accepts meanwhile', async () => {
+    await using t = await start(polling)
+    const stopped = t.stop(0)
+    await t.clock.advance(4_500)
+    t.refs['c']?.tell({ n: 0, workMs: 3_000 })
+    await stopped
+
+    expect([t.handled, [...t.hosts]]).toEqual([[0], ['a']])
+    expect(t.logs.matching({ pattern: /by force/ })).toEqual([])
+  })
+})
+
+describe('a singleton without a supervisor', () => {
+  it('loses only the message on which it throws', async () => {
+    await using t = await start(({ done }) =>
+      Behaviors.receive((job) => {
+        if (job.n === 4) throw new Error('bad job')
+        return done(job)
+      }),
+    )
+    t.tell('c', range(50))
+    await t.clock.advance(500)
+    t.tell('c', range(50, 50))
+    await t.clock.advance('3s')
+
+    expect(t.handled).toEqual(range(100).filter((n) => n !== 4))
+  })
+
+  it('does not fail again and again on a message that it has stashed', async () => {
+    let failures = 0
+    await using t = await start(({ context }) =>
+      Behaviors.receive((job) => {
+        context.stash(1).stash(job)
+        throw new Error(`failure ${++failures}`)
+      }),
+    )
+    t.tell('c', [0])
+    await t.clock.advance('6s')
+
+    expect(failures).toBe(1)
+  })
+})
+
+/** Publishes a local ref, as sending it to another node would. */
+function addressOf(ref: ActorRef<Job> | undefined): { path: string; uid: number } {
+  const cell = ref as unknown as ActorCell
+  cell.publish()
+  return { path: cell.path, uid: cell.uid }
+}

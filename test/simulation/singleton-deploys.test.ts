@@ -1,0 +1,75 @@
+import { actor, defineApp, refOf } from 'troupe'
+import { Behaviors } from 'troupe/actor'
+import { expect, it } from 'vitest'
+import { seeds } from './seeds.ts'
+import { simulateBoth } from './simulate-both.ts'
+
+interface Numbered {
+  readonly sender: number
+  readonly n: number
+}
+
+/** By sender: how many messages it has sent, and the numbers that were handled. */
+let senders: { sent: number; readonly handled: number[] }[] = []
+let isBusy = false
+let pick = <T>(...choices: T[]): T => choices[0] as T
+const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms))
+
+function ledger() {
+  const [openMs, workMs, closeMs] = [pick(0, 0, 500, 4_000), pick(0, 0, 60), pick(0, 0, 7_000)]
+  return Behaviors.withResource({ open: () => sleep(openMs), close: () => sleep(closeMs) }, () =>
+    Behaviors.receive<Numbered>(async ({ sender, n }) => {
+      if (isBusy && workMs > 0) await sleep(workMs)
+      senders[sender]?.handled.push(n)
+      return Behaviors.same
+    }),
+  )
+}
+
+const Ledger = actor('ledger', ledger, { singleton: true, stopTimeoutMs: 4_000 })
+const Sender = actor<'Tick'>('sender', (node) =>
+  Behaviors.setup(({ timers }) => {
+    const own = { sent: 0, handled: [] }
+    const sender = senders.push(own) - 1
+    timers.startTimerWithFixedDelay('tick', 'Tick', 100)
+    return Behaviors.receive(() => {
+      if (isBusy) refOf(node, Ledger).tell({ sender, n: own.sent++ })
+      return Behaviors.same
+    })
+  }),
+)
+const app = defineApp({ name: 'books', entities: {}, actors: [Ledger, Sender] })
+
+it('a singleton handles each message once and in order through deploys', async () => {
+  const options = { name: 'singleton deploys', nodes: 4, seeds: seeds(8) }
+  await simulateBoth(app, options, async (t) => {
+    pick = (...choices) => choices[t.random.below(choices.length)]!
+    try {
+      isBusy = true
+      t.network.delay(pick(0, 20, 150), pick(undefined, ['b'], ['d']))
+      let byAge = [...t.nodes]
+      for (let round = 0; round < 4; round++) {
+        await t.clock.advance(pick(0, 0, 300, 3_000))
+        const leaving = pick([0], [0], [0, 1], [0, 1], [0, 3], [2]).map((i) => byAge[i]!)
+        const gapMs = pick(0, 500, 2_000, 3_500, 6_000)
+        await t.run(
+          Promise.all(leaving.map((node, i) => sleep(i * gapMs).then(() => node.leave()))),
+        )
+        for (const node of leaving) await node.restart()
+        byAge = [...byAge.filter((node) => !leaving.includes(node)), ...leaving]
+      }
+      isBusy = false
+      await t.clock.advance('20s')
+
+      const outcomes = senders.map(({ sent, handled }) => ({
+        lost: sent - handled.length,
+        firstOutOfOrder: handled.findIndex((n, i) => n !== i),
+      }))
+      expect(outcomes).toEqual(senders.map(() => ({ lost: 0, firstOutOfOrder: -1 })))
+    } finally {
+      isBusy = false
+      senders = []
+      pick = (...choices) => choices[0]!
+    }
+  })
+})
