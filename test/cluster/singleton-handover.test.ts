@@ -20,8 +20,8 @@ interface Job {
 interface Tools {
   readonly context: ActorContext<Job>
   /** Records the job as handled. */
-  done(job: Job): typeof Behaviors.same
-  sleep(ms: number): Promise<void>
+  readonly done: (job: Job) => typeof Behaviors.same
+  readonly sleep: (ms: number) => Promise<void>
 }
 
 interface Options {
@@ -59,12 +59,12 @@ async function start(first: (tools: Tools) => Behavior<Job>, options: Options = 
   const tell = (from: string, numbers: readonly number[]) => {
     for (const n of numbers) refs[from]?.tell({ n })
   }
-  const stop = async (index: number) => {
+  const leave = async (index: number) => {
     await cluster.nodes[index]?.stop()
     await cluster.clock.advance('3s')
   }
   const deadLetters = cluster.nodes[0].system.deadLetters.counts
-  return Object.assign(cluster, { deadLetters, handled, hosts, refs, logs, tell, stop })
+  return Object.assign(cluster, { deadLetters, handled, hosts, refs, logs, tell, leave })
 }
 
 const quick = ({ done }: Tools) => Behaviors.receive(done)
@@ -92,7 +92,7 @@ describe('a singleton that hands over', LONG, () => {
       await using t = await start(behavior, { stopTimeoutMs: 2_000 })
       t.tell('c', range(60))
       await t.clock.advance(10)
-      const stopped = t.stop(0)
+      const stopped = t.leave(0)
       for (const n of range(40, 60)) {
         t.tell('c', [n])
         await t.clock.advance(100)
@@ -113,7 +113,7 @@ describe('a singleton that hands over', LONG, () => {
       })
     await using t = await start(behavior, { stopTimeoutMs: 2_000, stopMessage: { n: -1 } })
     t.tell('a', range(100))
-    await t.stop(0)
+    await t.leave(0)
 
     expect(t.handled).toEqual(range(100))
     expect(t.logs.matching({ pattern: /obeyed|by force/ })).toMatchObject([{ level: 'info' }])
@@ -128,7 +128,7 @@ describe('a singleton that hands over', LONG, () => {
       })
     await using t = await start(behavior, { stopMessage: { n: -1 } })
     t.tell('c', range(3))
-    await t.stop(0)
+    await t.leave(0)
 
     expect(t.handled).toEqual(range(3))
   })
@@ -145,7 +145,7 @@ describe('a singleton that hands over', LONG, () => {
       })
     })
     t.tell('a', range(8))
-    await t.stop(0)
+    await t.leave(0)
 
     expect(t.handled).toEqual(range(8))
   })
@@ -162,7 +162,7 @@ describe('a singleton that hands over', LONG, () => {
     const { node, path, uid } = { node: t.nodes[0].cluster.self, ...addressOf(self) }
     t.nodes[2].cluster.remoting.remoteRef(node, path, uid).tell({ n: -3 })
     t.tell('c', [0])
-    await t.stop(0)
+    await t.leave(0)
 
     expect(t.handled).toEqual([0])
     expect(t.deadLetters.get('ActorStopped')).toBe(3)
@@ -171,7 +171,7 @@ describe('a singleton that hands over', LONG, () => {
   it('keeps the messages in flight on a slow link, also from a node that has just found it', async () => {
     await using t = await start(quick, { nodes: 4 })
     for (const host of ['a', 'b']) t.network.delay({ minMs: 400, meanExtraMs: 0 }, host, 'd')
-    const stopped = t.nodes[0].stop().then(() => t.stop(1))
+    const stopped = t.nodes[0].stop().then(() => t.leave(1))
     for (const n of range(400)) {
       t.tell('d', [n])
       await t.clock.advance(25)
@@ -188,9 +188,9 @@ describe('a singleton that hands over', LONG, () => {
     async (laterMs) => {
       await using t = await start(closing, { stopTimeoutMs: 5_000 })
       t.tell('c', range(100))
-      const stopped = t.stop(0)
+      const stopped = t.leave(0)
       await t.clock.advance(laterMs)
-      await Promise.all([stopped, t.stop(1)])
+      await Promise.all([stopped, t.leave(1)])
 
       expect(t.handled).toEqual(range(100))
       expect([...t.hosts]).toEqual(['a', 'c'])
@@ -200,10 +200,10 @@ describe('a singleton that hands over', LONG, () => {
   it.each([0, 2])('gets the buffer of node %i, which leaves too', async (sender) => {
     await using t = await start(slow, { stopTimeoutMs: 5_000 })
     t.tell('abc'.charAt(sender), range(100))
-    const stopped = t.stop(0)
+    const stopped = t.leave(0)
     await t.clock.advance('2s')
     t.tell('abc'.charAt(sender), range(2_000, 100))
-    await Promise.all([stopped, t.stop(sender)])
+    await Promise.all([stopped, t.leave(sender)])
 
     expect(t.handled).toEqual(range(2_100))
   })
@@ -211,7 +211,7 @@ describe('a singleton that hands over', LONG, () => {
   it('drops only the messages that are not serializable', async () => {
     await using t = await start(stashing)
     for (const job of [{ n: 0 }, { n: 1, callback() {} }, { n: 2 }]) t.refs['a']?.tell(job)
-    await t.stop(0)
+    await t.leave(0)
 
     expect(t.handled).toEqual([0, 2])
     expect(t.deadLetters.get('NotSerializable')).toBe(1)
@@ -232,7 +232,7 @@ describe('a singleton that hands over', LONG, () => {
     const asked = t.refs['a']?.ask((replyTo) => ({ n: 0, replyTo }), { timeoutMs: 60_000 })
     const outcome = asked?.catch(String)
     t.tell('a', [1])
-    await t.stop(0)
+    await t.leave(0)
 
     expect(await outcome).toContain('ActorStopped')
     expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([
@@ -258,7 +258,7 @@ describe('a singleton with a pending long poll', LONG, () => {
 
   it('handles messages while it waits for the result', async () => {
     await using t = await start(polling)
-    const stopped = t.stop(0)
+    const stopped = t.leave(0)
     for (const n of range(30)) {
       t.tell('c', [n])
       await t.clock.advance(250)
@@ -271,7 +271,7 @@ describe('a singleton with a pending long poll', LONG, () => {
 
   it('waits for the result of work that it accepts meanwhile', async () => {
     await using t = await start(polling)
-    const stopped = t.stop(0)
+    const stopped = t.leave(0)
     await t.clock.advance(4_500)
     t.refs['c']?.tell({ n: 0, workMs: 3_000 })
     await stopped
