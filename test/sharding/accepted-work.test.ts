@@ -680,7 +680,9 @@ it('a singleton that exceeds stopTimeoutMs fails the running ask with the cause,
     ClusterSingleton.get(system).init({ name: 'worker', behavior, stopTimeoutMs: 1_000 }),
   )
   const failures = range(2).map(async () =>
-    proxy?.ask<string>((replyTo: ActorRef<string>) => ({ replyTo }), { timeoutMs: 20_000 }).catch(String),
+    proxy
+      ?.ask<string>((replyTo: ActorRef<string>) => ({ replyTo }), { timeoutMs: 20_000 })
+      .catch(String),
   )
   await cluster.clock.advance('2s')
   await cluster.run(cluster.nodes[0].stop())
