@@ -270,7 +270,7 @@ describe('between nodes', () => {
   })
 
   it(
-    'a node that owes more than 20,000 acknowledgements is given up, and every watch ends',
+    'a node that owes more than 20,000 acknowledgements after a minute is given up, and every watch ends',
     { tags: 'long' },
     async () => {
       await using cluster = await TestCluster.start({
@@ -283,6 +283,7 @@ describe('between nodes', () => {
 
       const { path } = c.refFor(a, speakerOn(c))
       for (let uid = 1; uid <= 20_001; uid++) {
+        if (uid === 20_001) await cluster.clock.advance('61s')
         watcher.watch(a.cluster.remoting.remoteRef(c.cluster.self, '/system/speaker', uid))
       }
       await cluster.clock.advance('1s')
@@ -290,6 +291,42 @@ describe('between nodes', () => {
       expect(watcher.heard).toEqual(Array.from({ length: 20_001 }, () => `end of ${path}`))
       expect(a.cluster.metrics.dropped.get('WatchQueueFull')).toBe(1)
       await cluster.clock.until(() => a.cluster.state.members.length === 2)
+    },
+  )
+
+  it(
+    'bursts of 25,000 watches, unwatches and stops down no node, and displace no message',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await TestCluster.start({ nodes: 2 })
+      const [a, b] = cluster.nodes
+      const local = Array.from({ length: 25_000 }, (_, i) =>
+        b.system.systemActorOf<'Stop'>(Behaviors.receive(() => Behaviors.stopped), `s${i}`),
+      )
+      const remote = local.map((ref) => b.refFor(a, ref))
+      let ended = 0
+      const watcher = a.system.systemActorOf<'watchWith' | 'unwatch' | 'Ended'>(
+        Behaviors.receive((message, context) => {
+          if (message === 'Ended') ended++
+          else for (const ref of remote) context[message](ref, 'Ended')
+          return Behaviors.same
+        }),
+        'watcher',
+      )
+      const counter = counterOn(b, a)
+
+      for (const step of ['watchWith', 'unwatch', 'watchWith'] as const) watcher.tell(step)
+      await cluster.clock.advance(0)
+      counter.ref.tell({ number: 1 })
+      await cluster.clock.advance('5s')
+      for (const ref of local) ref.tell('Stop')
+      await cluster.clock.advance('5s')
+
+      expect([ended, counter.numbers]).toEqual([25_000, [1]])
+      for (const node of [a, b]) {
+        expect(node.cluster.state.members).toHaveLength(2)
+        expect([...node.cluster.metrics.dropped]).toEqual([])
+      }
     },
   )
 

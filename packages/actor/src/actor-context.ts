@@ -32,7 +32,7 @@ export interface ActorContext<in M> {
   /** The child of that name, also while it is stopping; undefined when there is none. */
   child(name: string): ActorRef<never> | undefined
 
-  /** Asks for one `Terminated` (or `ChildFailed`) when `ref` stops; at once if it already has. */
+  /** Asks for one `Terminated` (or `ChildFailed`) when `ref` stops; at once if it already has. Throws NOT_WATCHABLE for a sharded actor's ref. */
   watch(ref: ActorRef<never>): void
   /**
    * The same with a message of our own protocol instead of the signal. Again with a message that says the

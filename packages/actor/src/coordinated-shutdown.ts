@@ -2,7 +2,7 @@ import type { ActorRef } from './actor-ref.ts'
 import { ActorError, reasonOf } from './errors.ts'
 import type { Logger } from './logger.ts'
 import { type Platform, timerTask, type TimerTask } from './platform.ts'
-import { internal, SystemMessage } from './refs/internal-ref.ts'
+import { SystemMessage, watchable } from './refs/internal-ref.ts'
 import { TerminationListener } from './refs/temp-ref.ts'
 
 /** The phases in which a system goes down, first to last. */
@@ -167,7 +167,7 @@ export class CoordinatedShutdown {
       name,
       () =>
         new Promise<void>((resolve) => {
-          const target = internal(ref as ActorRef<never>)
+          const target = watchable(ref as ActorRef<never>)
           target.tellSystem(
             new SystemMessage('Watch', new TerminationListener(resolve, 'coordinated-shutdown')),
           )

@@ -21,6 +21,7 @@ export type ActorErrorCode =
   | 'NOT_DELIVERED'
   | 'NOT_ENCODABLE'
   | 'NOT_SERIALIZABLE'
+  | 'NOT_WATCHABLE'
   | 'NO_ROUTEES'
   | 'OUTCOME_UNKNOWN'
   | 'OUTSIDE_OF_TURN'

@@ -1,5 +1,6 @@
 import type { ActorRef, AskOptions } from './actor-ref.ts'
 import type { ActorSystem, Extension } from './actor-system.ts'
+import { type Claimer, startClaims } from './receptionist/claims.ts'
 import {
   type Deregistered,
   type Listing,
@@ -55,10 +56,13 @@ export const Receptionist: {
 export class ReceptionistCore implements Receptionist {
   readonly ref: ActorRef<ReceptionistCommand>
   readonly #ref: ActorRef<ReceptionistCommand | LinkCommand>
+  readonly claim: Claimer
   #nodeAddress = ''
 
   constructor(system: ActorSystem) {
-    this.#ref = this.ref = system.systemActorOf(receptionistActor(), 'receptionist')
+    let claimer: Claimer | undefined
+    this.claim = (...args) => (claimer ??= startClaims(system, this.ref))(...args)
+    this.#ref = this.ref = system.systemActorOf(receptionistActor(this.claim), 'receptionist')
   }
 
   static of(system: ActorSystem): ReceptionistCore {

@@ -21,3 +21,4 @@ export { InstanceLease, type LeaseAnswered } from './singleton/instance-lease.ts
 export { PacedSender } from './singleton/paced-sender.ts'
 export { clusterSettings } from './settings.ts'
 export { appSetups } from './app-setups.ts'
+export { lacksServices } from './services/catch-up.ts'

@@ -11,7 +11,9 @@ import {
 import {
   addShutdownStep,
   internal,
+  isSharded,
   predecessorsOf,
+  ReceptionistCore,
   SparingLog,
   tracerOf,
   ValueAudit,
@@ -42,6 +44,7 @@ import {
   type WriteResult,
 } from './replies.ts'
 import type { ReplicatorSettings } from './settings.ts'
+import { keyFor } from './subscriptions/sent-key.ts'
 import type { Heard } from './subscriptions/subscriptions.ts'
 import { waiting, type WaitOptions } from './subscriptions/waiting.ts'
 
@@ -432,7 +435,7 @@ export class ReplicatorActor {
   }
 
   #subscribe(key: Key<Crdt, unknown>, subscriber: ActorRef<never>): void {
-    const hear = (heard: Heard): void => tell(subscriber, subscribeReply(key, heard))
+    const hear = (heard: Heard): void => tell(subscriber, subscribeReply(keyFor(subscriber, key), heard))
     try {
       this.#addSubscription(subscriber, `key ${key.name}`, () => this.replicator.hear(key, hear))
     } catch (error) {
@@ -443,7 +446,7 @@ export class ReplicatorActor {
   }
 
   #subscribePrefix(prefix: string, subscriber: ActorRef<never>): void {
-    const hear = (heard: Heard): void => tell(subscriber, subscribeReply(keyHeardOf(heard), heard))
+    const hear = (heard: Heard): void => tell(subscriber, subscribeReply(keyFor(subscriber, keyHeardOf(heard)), heard))
     this.#addSubscription(subscriber, `prefix ${prefix}`, () =>
       this.replicator.hearPrefix(prefix, hear),
     )
@@ -454,6 +457,7 @@ export class ReplicatorActor {
     const { identity } = internal(subscriber)
     const endings = this.#endings.get(identity)
     const restarts = internal(subscriber).restartCount ?? 0
+    if (isSharded(subscriber)) this.#claim(what, subscriber, () => this.#end(subscriber, what))
     if (endings?.get(what)?.restarts === restarts) return
     const ending = { end: begin(), restarts }
     for (const old of predecessorsOf(subscriber)) this.#unsubscribe(old, what)
@@ -463,17 +467,26 @@ export class ReplicatorActor {
       return
     }
     this.#endings.set(identity, new Map([[what, ending]]))
-    this.#context.watch(subscriber)
+    if (!isSharded(subscriber)) this.#context.watch(subscriber)
+  }
+
+  #claim(what: string, subscriber: ActorRef<never>, end?: () => void): void {
+    ReceptionistCore.of(this.#system).claim(what, subscriber, end)
   }
 
   #unsubscribe(subscriber: ActorRef<never>, what: string): void {
+    if (isSharded(subscriber)) this.#claim(what, subscriber)
+    this.#end(subscriber, what)
+  }
+
+  #end(subscriber: ActorRef<never>, what: string): void {
     const { identity } = internal(subscriber)
     const endings = this.#endings.get(identity)
     endings?.get(what)?.end()
     endings?.delete(what)
     if (endings?.size !== 0) return
     this.#endings.delete(identity)
-    this.#context.unwatch(subscriber)
+    if (!isSharded(subscriber)) this.#context.unwatch(subscriber)
   }
 
   #subscriberStopped(subscriber: ActorRef<never>): void {

@@ -237,7 +237,7 @@ export function keyHeardOf({ name, entry }: Heard): Key<Crdt, unknown> {
   return { name, type: entry.type ?? UNKNOWN_TYPE }
 }
 
-const UNKNOWN_TYPE: CrdtType<Crdt> = {
+export const UNKNOWN_TYPE: CrdtType<Crdt> = {
   typeName: '',
   create: () => {
     throw new Error('broken invariant: a key that was deleted before it was seen has no type')

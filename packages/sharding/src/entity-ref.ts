@@ -56,6 +56,15 @@ export class EntityRef<in M> implements Askable<M> {
   }
 
   /**
+   * Equal for all refs to this actor, on any node. Publishers tell their subscribers apart by it.
+   *
+   * @internal
+   */
+  get identity(): string {
+    return this.path
+  }
+
+  /**
    * Where its actor is on the node that has it: an ask notices by it that a mailbox was full, or the entity has failed at it.
    *
    * @internal

@@ -1,5 +1,5 @@
 import { type ActorRef, type ActorSystem, Behaviors, reasonOf } from '@troupe/actor'
-import { tracerOf, typeOf } from '@troupe/actor/spi'
+import { tracerOf, typeOf, watchable } from '@troupe/actor/spi'
 import { type Duration, durationMs } from './duration.ts'
 import { TestKitError } from './errors.ts'
 import { expectationText } from './expectation-text.ts'
@@ -257,7 +257,7 @@ export class TestProbe<in out M> {
 
   /** Watches `ref` from now on; `expectTerminated` does it by itself. */
   watch(ref: ActorRef<never>): void {
-    ;(this.ref as unknown as ActorRef<WatchRequest>).tell(new WatchRequest(ref))
+    ;(this.ref as unknown as ActorRef<WatchRequest>).tell(new WatchRequest(watchable(ref)))
   }
 
   /**

@@ -8,7 +8,7 @@ import { type MailboxQueue, Ring } from '../mailbox/ring.ts'
 import { type Gate, isTold, OwnResult, Special } from '../mailbox/special.ts'
 import { checkName } from '../refs/actor-path.ts'
 import { FunctionRef } from '../refs/function-ref.ts'
-import { internal, type LocalRef, printAsText, type SystemMessage } from '../refs/internal-ref.ts'
+import { internal, type LocalRef, printAsText, type SystemMessage, watchable } from '../refs/internal-ref.ts'
 import { PromiseRef } from '../refs/promise-ref.ts'
 import { adapterName } from '../refs/succession.ts'
 import { CellStash, type StashBuffer } from '../stash.ts'
@@ -303,12 +303,12 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
 
   watch(ref: ActorRef<never>): void {
     this.inTurn('watch')
-    watch(this, internal(ref), undefined, false)
+    watch(this, watchable(ref), undefined, false)
   }
 
   watchWith(ref: ActorRef<never>, message: unknown): void {
     this.inTurn('watchWith')
-    watch(this, internal(ref), message, true)
+    watch(this, watchable(ref), message, true)
   }
 
   unwatch(ref: ActorRef<never>): void {

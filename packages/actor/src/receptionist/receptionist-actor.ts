@@ -2,9 +2,10 @@ import type { ActorContext } from '../actor-context.ts'
 import type { ActorRef } from '../actor-ref.ts'
 import type { Behavior } from '../behavior.ts'
 import { Behaviors } from '../behaviors.ts'
-import { internal } from '../refs/internal-ref.ts'
+import { internal, isSharded } from '../refs/internal-ref.ts'
 import { predecessorsOf } from '../refs/succession.ts'
 import { SupervisorStrategy } from '../supervision.ts'
+import type { Claimer } from './claims.ts'
 import type { Listing, ReceptionistCommand } from './messages.ts'
 import { type Change, type RemoteInstance, ServiceRegistry } from './service-registry.ts'
 
@@ -30,9 +31,9 @@ export interface LocalServices {
  * The receptionist of one system. It outlives mistakes in what it is sent: everybody needs it. When
  * the link to other nodes ends, their services are forgotten.
  */
-export function receptionistActor(): Behavior<ReceptionistCommand | LinkCommand> {
+export function receptionistActor(claim: Claimer): Behavior<ReceptionistCommand | LinkCommand> {
   const behavior = Behaviors.setup<ReceptionistCommand | LinkCommand>((context) => {
-    const driver = new Driver(context)
+    const driver = new Driver(context, claim)
     return Behaviors.receive(
       (message) => {
         driver.receive(message)
@@ -51,10 +52,12 @@ export function receptionistActor(): Behavior<ReceptionistCommand | LinkCommand>
 class Driver {
   readonly #context: ActorContext<ReceptionistCommand | LinkCommand>
   readonly #registry = new ServiceRegistry()
+  readonly #claim: Claimer
   #observer: ActorRef<LocalServices> | undefined
 
-  constructor(context: ActorContext<ReceptionistCommand | LinkCommand>) {
+  constructor(context: ActorContext<ReceptionistCommand | LinkCommand>, claim: Claimer) {
     this.#context = context
+    this.#claim = claim
   }
 
   receive(message: ReceptionistCommand | LinkCommand): void {
@@ -74,18 +77,10 @@ class Driver {
         tell(message.replyTo, registry.listing(message.key.name, true))
         return
       case 'Subscribe':
-        for (const old of predecessorsOf(
-          message.subscriber,
-          registry.subscribers(message.key.name),
-        ))
-          this.receive({ ...message, type: 'Unsubscribe', subscriber: old })
-        registry.subscribe(message.key.name, message.subscriber)
-        this.#context.watch(message.subscriber)
-        tell(message.subscriber, registry.listing(message.key.name, true))
+        this.#subscribe(message.key.name, message.subscriber)
         return
       case 'Unsubscribe':
-        registry.unsubscribe(message.key.name, message.subscriber)
-        this.#unwatchUnused(message.subscriber)
+        this.#unsubscribe(message.key.name, message.subscriber)
         return
       case 'Link':
         this.#link(message.observer)
@@ -105,6 +100,24 @@ class Driver {
     for (const name of this.#registry.names()) {
       this.#publish(name, this.#registry.replaceRemote(name, []))
     }
+  }
+
+  #subscribe(name: string, subscriber: ActorRef<never>): void {
+    const registry = this.#registry
+    for (const old of predecessorsOf(subscriber, registry.subscribers(name))) this.#unsubscribe(name, old)
+    const isNew = registry.subscribe(name, subscriber)
+    if (isSharded(subscriber)) {
+      this.#claim(`service ${name}`, subscriber, () => registry.unsubscribe(name, subscriber))
+      // A listing starts the actor, which subscribes again. Another listing could start it again, without end.
+      if (!isNew) return
+    } else this.#context.watch(subscriber)
+    tell(subscriber, registry.listing(name, true))
+  }
+
+  #unsubscribe(name: string, subscriber: ActorRef<never>): void {
+    this.#registry.unsubscribe(name, subscriber)
+    if (isSharded(subscriber)) this.#claim(`service ${name}`, subscriber)
+    else this.#unwatchUnused(subscriber)
   }
 
   #register(

@@ -43,10 +43,12 @@ export class ServiceRegistry {
     return true
   }
 
-  subscribe(name: string, subscriber: ActorRef<never>): void {
+  /** False when it was subscribed before. */
+  subscribe(name: string, subscriber: ActorRef<never>): boolean {
     const { identity } = internal(subscriber)
-    this.#entry(name).subscribers.set(identity, subscriber)
+    const { subscribers } = this.#entry(name)
     this.#use(identity, name)
+    return subscribers.size < subscribers.set(identity, subscriber).size
   }
 
   unsubscribe(name: string, subscriber: ActorRef<never>): void {

@@ -1,4 +1,5 @@
 import type { ActorRef } from '../actor-ref.ts'
+import { ActorError } from '../errors.ts'
 import type { Gate } from '../mailbox/special.ts'
 
 /**
@@ -43,6 +44,21 @@ export interface LocalRef extends InternalRef {
 export function internal(ref: ActorRef<never>): InternalRef {
   return (
     (ref as { readonly guardianRef?: InternalRef }).guardianRef ?? (ref as unknown as InternalRef)
+  )
+}
+
+/** True of a sharded actor's ref. It outlives each instance of the actor, so it has no end to watch. */
+export function isSharded(ref: ActorRef<never>): boolean {
+  const inner = internal(ref)
+  return inner.tellSystem === undefined && typeof inner.identity === 'string'
+}
+
+/** As `internal`, for a ref that is about to be watched. */
+export function watchable(ref: ActorRef<never>): InternalRef {
+  if (typeof internal(ref).tellSystem === 'function') return internal(ref)
+  throw new ActorError(
+    'NOT_WATCHABLE',
+    `cannot watch ${ref.path}: it is not the ref of one running actor. A sharded actor's ref stays valid when the actor stops or moves; let the actor send its context.self, and use that`,
   )
 }
 

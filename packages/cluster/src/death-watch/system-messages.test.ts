@@ -1,10 +1,13 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import {
+  BURST_MAX,
+  BURST_MS,
   SystemInbox,
   SystemOutbox,
   UNACKNOWLEDGED_MAX,
   type WatchMessage,
+  WINDOW,
 } from './system-messages.ts'
 
 const watch = (targetPath: string): Omit<WatchMessage, 'number'> => ({
@@ -23,12 +26,14 @@ describe('what was sent and not acknowledged', () => {
 
     expect(outbox.add(watch('a'), 0)?.number).toBe(1)
     expect(outbox.add(watch('b'), 0)?.number).toBe(2)
+    expect(numbers(outbox.takeSendable())).toEqual([1, 2])
     expect(numbers(outbox.unacknowledged())).toEqual([1, 2])
   })
 
   it('is forgotten up to the number that was acknowledged', () => {
     const outbox = new SystemOutbox()
     for (const path of 'abcd') outbox.add(watch(path), 0)
+    outbox.takeSendable()
 
     outbox.acknowledged(3)
     outbox.acknowledged(1)
@@ -46,14 +51,30 @@ describe('what was sent and not acknowledged', () => {
     expect(outbox.size).toBe(1)
   })
 
-  it('is bounded: one more is refused, not forgotten, until something is acknowledged', () => {
+  it.each([
+    [BURST_MS + 1, UNACKNOWLEDGED_MAX],
+    [BURST_MS, BURST_MAX],
+  ])('is bounded: when the oldest has waited %i ms, one more than %i is refused', (now, max) => {
     const outbox = new SystemOutbox()
-    for (let i = 0; i < UNACKNOWLEDGED_MAX; i++) outbox.add(watch('a'), 0)
+    const message = watch('a')
+    for (let i = 0; i < max; i++) outbox.add(message, 0)
+    outbox.takeSendable()
 
-    expect(outbox.add(watch('one too many'), 0)).toBeUndefined()
-    expect(outbox.size).toBe(UNACKNOWLEDGED_MAX)
+    expect(outbox.add(watch('one too many'), now)).toBeUndefined()
+    expect(outbox.size).toBe(max)
     outbox.acknowledged(1)
-    expect(outbox.add(watch('fits'), 0)?.number).toBe(UNACKNOWLEDGED_MAX + 1)
+    expect(outbox.add(watch('fits'), now)?.number).toBe(max + 1)
+  })
+
+  it('is sent and repeated only within the window, which each acknowledgement moves', () => {
+    const outbox = new SystemOutbox()
+    for (let i = 0; i < WINDOW + 3; i++) outbox.add(watch('a'), 0)
+
+    expect(outbox.takeSendable()).toHaveLength(WINDOW)
+    expect(outbox.takeSendable()).toEqual([])
+    expect(outbox.unacknowledged()).toHaveLength(WINDOW)
+    outbox.acknowledged(2)
+    expect(numbers(outbox.takeSendable())).toEqual([WINDOW + 1, WINDOW + 2])
   })
 
   it('knows since when the oldest waits', () => {
@@ -61,6 +82,7 @@ describe('what was sent and not acknowledged', () => {
     expect(outbox.oldestAt).toBeUndefined()
     outbox.add(watch('a'), 100)
     outbox.add(watch('b'), 200)
+    outbox.takeSendable()
     expect(outbox.oldestAt).toBe(100)
 
     outbox.acknowledged(1)
@@ -71,6 +93,7 @@ describe('what was sent and not acknowledged', () => {
   it('can be asked for up to what still waits to be sent', () => {
     const outbox = new SystemOutbox()
     for (const path of 'abcd') outbox.add(watch(path), 0)
+    outbox.takeSendable()
 
     expect(numbers(outbox.unacknowledged(3))).toEqual([1, 2])
   })
@@ -92,6 +115,7 @@ describe('over a link that loses, doubles and delays', () => {
         for (const fate of plan) {
           const message = outbox.add(watch(`${sent.length}`), 0)
           if (message === undefined) throw new Error('there is room')
+          outbox.takeSendable()
           sent.push(message.targetPath)
           if (fate === 'deliver' || fate === 'double') arrive(message)
           if (fate === 'double') arrive(message)

@@ -19,38 +19,56 @@ export interface WatchMessage {
   readonly subjectUid: number
 }
 
-/** What the sender keeps until it is acknowledged. */
+/**
+ * What the sender keeps until it is acknowledged. At most `WINDOW` messages are in flight, so that a burst
+ * leaves room for other messages in the link's queue, and its acknowledgements in that of the peer.
+ */
 export class SystemOutbox {
-  #next = 1
-  #unacknowledged: Kept[] = []
+  /** By number. */
+  readonly #kept = new Map<number, Kept>()
+  #acknowledged = 0
+  #sent = 0
 
   get size(): number {
-    return this.#unacknowledged.length
+    return this.#kept.size
   }
 
   /** When the oldest unacknowledged message was added; undefined when there is none. */
   get oldestAt(): number | undefined {
-    return this.#unacknowledged[0]?.at
+    return this.#kept.get(this.#acknowledged + 1)?.at
   }
 
-  /** Gives the message its number and keeps it; undefined when it keeps too many already. */
+  /** Gives the message its number and keeps it; undefined when the peer is too far behind. */
   add(message: Omit<WatchMessage, 'number'>, now: number): WatchMessage | undefined {
-    if (this.#unacknowledged.length >= UNACKNOWLEDGED_MAX) return undefined
-    const numbered = { ...message, number: this.#next++ }
-    this.#unacknowledged.push({ message: numbered, at: now })
+    const isSlow = now - (this.oldestAt ?? now) > BURST_MS
+    if (this.size >= (isSlow ? UNACKNOWLEDGED_MAX : BURST_MAX)) return undefined
+    const numbered = { number: this.#acknowledged + this.size + 1, ...message }
+    this.#kept.set(numbered.number, { message: numbered, at: now })
     return numbered
+  }
+
+  /** The messages that have not been sent, as far as the window has room. They count as sent from now on. */
+  takeSendable(): readonly WatchMessage[] {
+    const before = this.#sent
+    this.#sent = this.#acknowledged + Math.min(this.size, WINDOW)
+    return this.#between(before, this.#sent)
   }
 
   /** An acknowledgement of more than was sent is not believed. */
   acknowledged(upTo: number): void {
-    if (upTo >= this.#next) return
-    const first = this.#unacknowledged.findIndex(({ message }) => message.number > upTo)
-    this.#unacknowledged.splice(0, first < 0 ? this.#unacknowledged.length : first)
+    if (upTo > this.#sent) return
+    while (this.#acknowledged < upTo) this.#kept.delete(++this.#acknowledged)
   }
 
   /** Everything before number `before` that has to be sent again, in order. */
   unacknowledged(before: number = Infinity): readonly WatchMessage[] {
-    return this.#unacknowledged.flatMap(({ message }) => (message.number < before ? [message] : []))
+    return this.#between(this.#acknowledged, Math.min(this.#sent, before - 1))
+  }
+
+  #between(after: number, upTo: number): readonly WatchMessage[] {
+    const messages: WatchMessage[] = []
+    for (let n = after + 1; n <= upTo; n++) messages.push((this.#kept.get(n) as Kept).message)
+    return messages
   }
 }
 
@@ -118,5 +136,10 @@ export const acknowledgeLargeProtocol: Protocol<{ readonly upTo: number }> = {
   name: 'watch-large-ack',
 }
 
-/** Watch messages that one node may owe another before it gives that node up. */
+/** Watch messages in flight to one node. Below half of the default `linkQueueMax`. */
+export const WINDOW = 4_000
+/** Watch messages that a node may leave unacknowledged before it is quarantined. */
 export const UNACKNOWLEDGED_MAX = 20_000
+/** The bound instead while the oldest of them has waited for at most `BURST_MS`. */
+export const BURST_MAX = 1_000_000
+export const BURST_MS = 60_000

@@ -11,7 +11,7 @@ const watch = (targetPath: string): Omit<WatchMessage, 'number'> => ({
   subjectUid: 2,
 })
 const paths = (channel: WatchChannel, uid: string): readonly string[] =>
-  channel.unacknowledgedBy(uid, undefined).map(({ targetPath }) => targetPath)
+  channel.takeSendable(uid).map(({ targetPath }) => targetPath)
 
 describe('watch messages to an address', () => {
   it('are not cleared by an acknowledgement of the previous incarnation (pekko #3175)', () => {
@@ -21,9 +21,10 @@ describe('watch messages to an address', () => {
     channel.met(node('second'))
     for (const path of 'vwxyz') channel.add(watch(path), 'second', 0)
 
+    expect(paths(channel, 'second')).toEqual(['v', 'w', 'x', 'y', 'z'])
+
     channel.acknowledged('first', 3)
 
-    expect(paths(channel, 'second')).toEqual(['v', 'w', 'x', 'y', 'z'])
     expect(channel.unacknowledged).toBe(5)
   })
 

@@ -61,6 +61,10 @@ export class WatchChannel {
     return outbox.add(message, now)
   }
 
+  takeSendable(uid: string): readonly WatchMessage[] {
+    return this.#outboxes.get(uid)?.takeSendable() ?? []
+  }
+
   unacknowledgedBy(uid: string, before: number | undefined): readonly WatchMessage[] {
     return this.#outboxes.get(uid)?.unacknowledged(before) ?? []
   }

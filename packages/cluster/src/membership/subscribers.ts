@@ -1,5 +1,5 @@
 import type { ActorContext, ActorRef } from '@troupe/actor'
-import { internal, predecessorsOf } from '@troupe/actor/spi'
+import { internal, isSharded, predecessorsOf, ReceptionistCore } from '@troupe/actor/spi'
 import { type ClusterEvent, type ClusterState, eventsUntil, stateOf } from '../cluster-events.ts'
 import type { UniqueAddress } from '../node-address.ts'
 import type { Gossip } from './gossip.ts'
@@ -24,8 +24,11 @@ export class Subscribers {
 
   add(subscriber: ActorRef<ClusterEvent>, initial: InitialState, gossip: Gossip): void {
     for (const old of predecessorsOf(subscriber, this.#refs.values())) this.remove(old)
+    if (isSharded(subscriber)) {
+      this.#claim(subscriber, () => this.stopped(subscriber))
+      if (this.#refs.has(keyOf(subscriber))) return
+    } else this.#context.watch(subscriber)
     this.#refs.set(keyOf(subscriber), subscriber)
-    this.#context.watch(subscriber)
     if (initial === 'events') {
       for (const event of eventsUntil(gossip, this.#self)) subscriber.tell(event)
       return
@@ -35,8 +38,13 @@ export class Subscribers {
   }
 
   remove(subscriber: ActorRef<ClusterEvent>): void {
-    this.#context.unwatch(subscriber)
+    if (isSharded(subscriber)) this.#claim(subscriber)
+    else this.#context.unwatch(subscriber)
     this.stopped(subscriber)
+  }
+
+  #claim(subscriber: ActorRef<never>, end?: () => void): void {
+    ReceptionistCore.of(this.#context.system).claim('cluster events', subscriber, end)
   }
 
   stopped(subscriber: ActorRef<never>): void {

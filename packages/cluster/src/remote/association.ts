@@ -206,8 +206,13 @@ export class Association {
     const channel = this.#channel(stream)
     const numbered = channel.add(message, uid, this.#env.platform.clock.monotonicMs())
     if (numbered === undefined) return 'Overflow'
-    this.#stream(stream).post(this.#reliablePost(channel, numbered, uid))
+    this.#sendMore(channel, uid)
     return 'Sent'
+  }
+
+  #sendMore(channel: WatchChannel, uid: string): void {
+    for (const message of channel.takeSendable(uid))
+      this.#stream(channel.stream).post(this.#reliablePost(channel, message, uid))
   }
 
   /**
@@ -255,7 +260,10 @@ export class Association {
   }
 
   acknowledged(stream: 'ordinary' | 'large', from: UniqueAddress, upTo: number): void {
-    this.#channels.get(stream)?.acknowledged(from.uid, upTo)
+    const channel = this.#channels.get(stream)
+    if (channel === undefined) return
+    channel.acknowledged(from.uid, upTo)
+    this.#sendMore(channel, from.uid)
   }
 
   /**

@@ -17,6 +17,7 @@ import type { ClusterEvent } from '../cluster-events.ts'
 import { isLeavingForGood, type Member } from '../membership/member.ts'
 import { nodeKey, sameNode, type UniqueAddress } from '../node-address.ts'
 import type { Remoting } from '../remote/remoting.ts'
+import { CatchUp, lacksServices } from './catch-up.ts'
 import { KnownServices, type ServiceInstance } from './known-services.ts'
 import {
   INSTANCES_MAX,
@@ -39,6 +40,8 @@ type Message =
   | { readonly type: 'FromPeer'; readonly from: UniqueAddress; readonly message: ServicesMessage }
   | { readonly type: 'PushTick' }
   | { readonly type: 'GossipTick' }
+  | { readonly type: 'Joined' }
+  | { readonly type: 'CaughtUp' }
 
 /**
  * Stands behind the receptionist of this node and makes it one with those of the other members. A
@@ -50,6 +53,7 @@ export function clusterReceptionistActor(cluster: LocalNode): Behavior<never> {
     const driver = new Driver(context, cluster)
     return Behaviors.receive((message) => {
       driver.receive(message)
+      driver.checkCatchUp()
       return Behaviors.same
     })
   })
@@ -68,6 +72,8 @@ class Driver {
   #pushed = 0
   #isPushing = false
   #isGossiping = false
+  #hasJoined = false
+  #catchUp: CatchUp | undefined
 
   constructor(context: ActorContext<Message>, cluster: LocalNode) {
     const { self, system } = context
@@ -79,6 +85,7 @@ class Driver {
     cluster.remoting.register(servicesProtocol, (from, message) =>
       self.tell({ type: 'FromPeer', from, message }),
     )
+    lacksServices.add(system)
     cluster.subscribe(self)
     this.#receptionist = ReceptionistCore.of(system).link(cluster.self.address, self)
   }
@@ -96,6 +103,13 @@ class Driver {
         return
       case 'GossipTick':
         this.#gossip()
+        return
+      case 'Joined':
+        this.#askPeers()
+        return
+      case 'CaughtUp':
+        this.#catchUp = undefined
+        lacksServices.delete(this.#context.system)
         return
       case 'CurrentClusterState': {
         const away = new Set(message.unreachable.map(({ node }) => nodeKey(node)))
@@ -133,6 +147,21 @@ class Driver {
     }
   }
 
+  /** No digest equals the empty one, so each peer replies with its versions, whatever its release. */
+  #askPeers(): void {
+    const peers = this.#some(CATCH_UP_PEERS)
+    this.#catchUp = new CatchUp(peers)
+    for (const node of peers) this.#send(node, { type: 'Status', digest: [] })
+    this.#context.timers.startSingleTimer('catch-up', { type: 'CaughtUp' }, CATCH_UP_MS)
+  }
+
+  checkCatchUp(): void {
+    if (this.#catchUp?.isDone(this.#known) !== true) return
+    this.#catchUp = undefined
+    // The new listings first have to pass the receptionist, and reach its subscribers.
+    this.#context.timers.startSingleTimer('catch-up', { type: 'CaughtUp' }, 1)
+  }
+
   #localServices({ name, instances }: LocalServices): void {
     this.#known.changeLocal(name, this.#published(name, instances))
     if (this.#isPushing || this.#known.ownVersion === this.#pushed) return
@@ -159,7 +188,12 @@ class Driver {
   /** Those who go answer nobody any more, though they are still members. */
   #member(member: Member, isReachable: boolean): void {
     const { node } = member
-    if (sameNode(node, this.#cluster.self)) return
+    if (sameNode(node, this.#cluster.self)) {
+      // The events for the other members are in the mailbox already.
+      if (!this.#hasJoined) this.#context.self.tell({ type: 'Joined' })
+      this.#hasJoined = true
+      return
+    }
     this.#peers.set(nodeKey(node), node)
     this.#publish(this.#known.memberChanged(node, isReachable && !isLeavingForGood(member)))
     this.#gossipLater()
@@ -175,6 +209,7 @@ class Driver {
         return
       }
       case 'Versions':
+        this.#catchUp?.replied(from, message.versions)
         for (const delta of known.missing(message.versions))
           this.#send(from, { type: 'Delta', delta })
         if (!message.isReply && known.lacks(message.versions)) {
@@ -245,3 +280,6 @@ class Driver {
 const PUSH_AFTER_MS = 20
 /** In larger clusters the rest hears of a change by gossip. */
 const PUSH_TO_MAX = 64
+/** A node that has joined asks this many peers for their services, and waits this long at most. */
+const CATCH_UP_PEERS = 8
+const CATCH_UP_MS = 3_000

@@ -107,6 +107,10 @@ export class KnownServices {
     return known.names()
   }
 
+  isReachable(node: UniqueAddress): boolean {
+    return this.#nodes.get(nodeKey(node))?.isReachable === true
+  }
+
   /** `node` is no member any more. Returns the names whose listings change. */
   memberRemoved(node: UniqueAddress): readonly string[] {
     const key = nodeKey(node)

@@ -7,7 +7,7 @@ import {
   tracerOf,
 } from '@troupe/actor/spi'
 import { type Cluster, type ClusterSettings, ClusterSingleton } from '@troupe/cluster'
-import { appSetups } from '@troupe/cluster/spi'
+import { appSetups, lacksServices } from '@troupe/cluster/spi'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
 import {
@@ -257,6 +257,7 @@ export class RunningNode implements AppNode, Environment, Transport {
       this.system.coordinatedShutdown.reason === undefined &&
       this.persistence.isReady &&
       this.data.isComplete &&
+      !lacksServices.has(this.system) &&
       [...this.shards.values()].every(({ isReady }) => isReady)
     )
   }

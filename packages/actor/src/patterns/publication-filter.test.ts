@@ -1,0 +1,25 @@
+import { expect, it } from 'vitest'
+import { PublicationFilter } from './publication-filter.ts'
+
+it.each([
+  ['one node', [1, 2, 3], [1, 2, 3]],
+  ['two nodes in step', [1, 1, 2, 2], [1, 2]],
+  ['two nodes, one behind', [1, 2, 3, 1, 2, 3, 4], [1, 2, 3, 4]],
+  ['a new subscription that is ahead', [1, 4, 5, 2, 3, 4, 5, 6], [1, 4, 5, 2, 3, 6]],
+  ['two nodes behind a new subscription', [1, 4, 2, 2, 3, 3, 4], [1, 4, 2, 3]],
+])('passes each publication once with %s', (_, reported, passed) => {
+  const filter = new PublicationFilter()
+  expect(reported.filter((number) => filter.passes('ann', number))).toEqual(passed)
+  expect(filter.passes('bob', 1)).toBe(true)
+})
+
+it('forgets an idle subscriber at the second sweep, and still passes nothing twice', () => {
+  const filter = new PublicationFilter()
+  filter.passes('ann', 1)
+  filter.sweep()
+  filter.passes('bob', 2)
+  expect(filter.size).toBe(2)
+  filter.sweep()
+  expect(filter.size).toBe(1)
+  expect([filter.passes('ann', 1), filter.passes('bob', 2), filter.passes('ann', 2)]).toEqual([false, false, true])
+})

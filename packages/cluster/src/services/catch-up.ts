@@ -1,0 +1,28 @@
+import type { ActorSystem } from '@troupe/actor'
+import { nodeKey, type UniqueAddress } from '../node-address.ts'
+import type { KnownServices, ServicesVersion } from './known-services.ts'
+
+/** The nodes that do not know the services of the other members yet. Such a node is not ready. */
+export const lacksServices: WeakSet<ActorSystem> = new WeakSet()
+
+/** Decides when a node that has joined knows every registration that the asked peers knew. A pure machine. */
+export class CatchUp {
+  readonly #asked: readonly UniqueAddress[]
+  readonly #replies = new Map<string, readonly ServicesVersion[]>()
+
+  constructor(asked: readonly UniqueAddress[]) {
+    this.#asked = asked
+  }
+
+  replied(from: UniqueAddress, versions: readonly ServicesVersion[]): void {
+    this.#replies.set(nodeKey(from), versions)
+  }
+
+  /** A peer that is unreachable or has left is not awaited. */
+  isDone(known: KnownServices): boolean {
+    return this.#asked.every((node) => {
+      const reply = this.#replies.get(nodeKey(node))
+      return !known.isReachable(node) || (reply !== undefined && !known.lacks(reply))
+    })
+  }
+}

@@ -1,0 +1,213 @@
+import { actor, defineApp, refOf } from 'troupe'
+import { type ActorRef, Behaviors, eventKind, Receptionist, request, ServiceKey, Topic } from 'troupe/actor'
+import { GCounterKey, Replicate } from 'troupe/replicator'
+import { EntityType, externalAllocation, shardLocations } from 'troupe/sharding'
+import { testApp } from 'troupe/test'
+import { CapturedLogs } from 'troupe/testkit'
+import { Cluster } from 'troupe/cluster'
+import { DistributedData } from 'troupe/replicator'
+import { describe, expect, it } from 'vitest'
+
+const Views = GCounterKey.create('views')
+const Workers = ServiceKey.create<never>('workers')
+const News = actor('news', () => Topic.create<{ type: 'Item'; n: number }>('news'))
+
+type Subject = 'topic' | 'key' | 'prefix' | 'service' | 'cluster'
+type Context = Parameters<Parameters<typeof Behaviors.setup>[0]>[0]
+
+function change(how: 'subscribe' | 'unsubscribe', subject: Subject, { system }: Pick<Context, 'system'>, ref: ActorRef<unknown>): void {
+  const { replicator } = DistributedData.get(system)
+  if (subject === 'key') replicator.tell(Replicate[how](Views, ref))
+  else if (subject === 'prefix') replicator.tell(Replicate[`${how}Prefix`]('vi', ref))
+  else if (subject === 'service') Receptionist.get(system)[how](Workers, ref)
+  else if (subject === 'cluster') Cluster.get(system)[how](ref)
+  else refOf({ system }, News).tell({ type: how === 'subscribe' ? 'Subscribe' : 'Unsubscribe', subscriber: ref })
+}
+
+interface Received {
+  readonly type: string
+  readonly n?: number
+  readonly key?: { readonly name: string; readonly type: unknown }
+  readonly value?: { readonly value: number }
+  readonly serviceInstances?: readonly unknown[]
+}
+
+/** The sharded actor `reader/r` subscribes with its ref at each start, or only at its first. */
+async function start(subject: Subject, { isRepeated = true, seed = 1 } = {}) {
+  const got: number[] = []
+  const received: Received[] = []
+  const starts: string[] = []
+  const Reader: EntityType<unknown> = EntityType.create('reader', ({ id, passivate }) =>
+    Behaviors.setup<unknown>((context) => {
+      if (starts.push(Cluster.get(context.system).self.address) === 1 || isRepeated)
+        change('subscribe', subject, context, refOf(context, Reader, id))
+      return Behaviors.receive((each) => {
+        const message = each as Received
+        const n = message.n ?? message.value?.value ?? message.serviceInstances?.length
+        received.push(message)
+        if (message.type === 'Passivate') passivate()
+        if (n) got.push(n)
+        return Behaviors.same
+      })
+    }),
+    { shardCount: 1 },
+  )
+  const entities = { reader: { type: Reader, allocation: externalAllocation } }
+  const t = await testApp(defineApp({ name: 'press', entities, actors: [News] }), { arbiter: true, seed })
+  let published = 0
+  const tell = async (type: string) => {
+    t.client.reader('r').tell({ type })
+    await t.clock.advance('1s')
+  }
+  const place = (node: number) => t.nodes[0].data.update(shardLocations(Reader), (map) => map.put('0', t.nodes[node]!.cluster.self.address))
+  await place(0)
+  await t.clock.advance('1s')
+  await tell('Start')
+  return {
+    t, got, received, starts, tell, place, Reader,
+    [Symbol.asyncDispose]: () => t.stop(),
+    async move(node: number) {
+      await place(node)
+      await t.clock.advance('12s')
+    },
+    async publish(node = 0, waitMs = 1_500) {
+      const at = t.nodes[node]!
+      const n = ++published
+      if (subject === 'topic') refOf(at, News).tell({ type: 'Publish', message: { type: 'Item', n } })
+      else if (subject === 'service') Receptionist.get(at.system).register(Workers, at.system.systemActorOf(Behaviors.ignore, `w${n}`))
+      else await at.data.update(Views, (views) => views.increment())
+      await t.clock.advance(waitMs)
+    },
+  }
+}
+
+describe.each(['topic', 'key', 'prefix', 'service'] as const)("a sharded actor's ref, subscribed to a %s,", (subject) => {
+  it('gets each change once through a passivation and a move, and none after it has unsubscribed', async () => {
+    await using run = await start(subject)
+    await run.publish()
+    await run.tell('Passivate')
+    await run.publish(1)
+    expect(run.got.splice(0)).toEqual([1, 2])
+
+    await run.move(1)
+    await run.tell('Start')
+    expect(run.starts).toHaveLength(3)
+    expect(new Set(run.starts).size).toBe(2)
+    // A subscription on another node begins with the current value.
+    expect(run.got.splice(0)).toEqual(subject === 'topic' ? [] : [2])
+    for (const node of [0, 1, 2]) await run.publish(node)
+    expect(run.got.splice(0)).toEqual([3, 4, 5])
+
+    const third = run.t.nodes[2]
+    change('unsubscribe', subject, third, refOf(third, run.Reader, 'r'))
+    await run.t.clock.advance('1s')
+    await run.publish()
+    expect(run.got).toEqual([])
+  })
+
+  it('is reached on its new node without subscribing again', async () => {
+    await using run = await start(subject, { isRepeated: false })
+    await run.move(1)
+    await run.publish(2)
+    expect(run.got).toEqual([1])
+    expect(new Set(run.starts).size).toBe(2)
+    if (subject === 'key') expect(run.received.at(-1)?.key).toEqual(Views)
+  })
+
+  it('gets each change once after all nodes have subscribed it at the same time', async () => {
+    await using run = await start(subject)
+    for (const node of run.t.nodes) change('subscribe', subject, node, refOf(node, run.Reader, 'r'))
+    await run.t.clock.advance('1s')
+    await run.publish()
+    expect(run.got).toEqual([1])
+  })
+})
+
+describe("a sharded actor's ref", () => {
+  it('gets each publication of a steady stream once while the actor moves twice', async () => {
+    await using run = await start('topic')
+    let count = 0
+    for (const node of [1, 2]) {
+      await run.place(node)
+      const before = run.starts.length
+      for (let after = 0; after < 20; count++) {
+        await run.publish(count % 3, run.starts.length > before ? 1 : 100)
+        if (run.starts.length > before) after++
+      }
+    }
+    await run.t.clock.advance('1s')
+    expect(run.got.toSorted((a, b) => a - b)).toEqual(Array.from({ length: count }, (_, i) => i + 1))
+  })
+
+  it('gets a cluster event once after a move', async () => {
+    await using run = await start('cluster')
+    await run.move(1)
+    await run.tell('Start')
+    await run.tell('Passivate')
+    await run.tell('Start')
+    await run.t.nodes[2].stop()
+    await run.t.clock.advance('5s')
+    const count = (type: string) => run.received.filter((each) => each.type === type).length
+    expect([count('CurrentClusterState'), count('MemberRemoved')]).toEqual([2, 1])
+  })
+
+  it('is one subscriber of the event stream, however often it is looked up', async () => {
+    await using run = await start('topic')
+    const [a] = run.t.nodes
+    const kind = eventKind<Received>('test')
+    const { eventStream } = a.system
+    const ref = () => refOf({ system: a.system }, run.Reader, 'r')
+    eventStream.subscribe(kind, ref())
+    eventStream.subscribe(kind, ref())
+    eventStream.publish(kind, { type: 'Event', n: 1 })
+    eventStream.unsubscribe(kind, ref())
+    eventStream.publish(kind, { type: 'Event', n: 2 })
+    await run.t.clock.advance('1s')
+    expect(run.got).toEqual([1])
+  })
+
+  it('cannot be watched or registered, and its watcher stops without an error', async () => {
+    const Room = EntityType.create<never>('room', () => Behaviors.ignore)
+    const Watcher = actor<{ type: 'watch' | 'watchWith'; replyTo: ActorRef<unknown> }>('watcher', () =>
+      Behaviors.receive((message, context) => {
+        try {
+          context[message.type](refOf(context, Room, 'r'), message)
+        } catch (error) {
+          message.replyTo.tell((error as { code: string }).code)
+        }
+        context.unwatch(refOf(context, Room, 'r'))
+        return message.type === 'watch' ? Behaviors.same : Behaviors.stopped
+      }),
+    )
+    const app = defineApp({ name: 'chat', entities: { room: Room }, actors: [Watcher] })
+    await using t = await testApp(app, { nodes: 1, logger: new CapturedLogs().logger })
+    const [a] = t.nodes
+    for (const type of ['watch', 'watchWith'] as const)
+      expect(await request(refOf(a, Watcher), { type })).toBe('NOT_WATCHABLE')
+    expect(() => a.createProbe().watch(refOf(a, Room, 'r'))).toThrow('context.self')
+
+    Receptionist.get(a.system).register(Workers, refOf(a, Room, 'r'))
+    await t.clock.advance('1s')
+    expect(a.system.deadLetters.counts.get('ServiceNotLocal')).toBe(1)
+  })
+})
+
+describe('a node that has just become ready', () => {
+  it.each([
+    [true, 0],
+    [false, 0],
+    [true, 150],
+  ])('publishes to the other nodes (arbiter: %s, delay: %i ms)', async (arbiter, delayMs) => {
+    const app = defineApp({ name: 'press', entities: {}, actors: [News] })
+    await using t = await testApp(app, { arbiter })
+    const display = t.nodes[2].createProbe<{ type: 'Item'; n: number }>()
+    refOf(t.nodes[2], News).tell({ type: 'Subscribe', subscriber: display.ref })
+    await t.clock.advance('1s')
+    if (delayMs > 0) t.network.delay(delayMs)
+    for (const n of [0, 1]) {
+      await t.deploy(app, { nodes: [t.nodes[n]!.name] })
+      refOf(t.nodes[n]!, News).tell({ type: 'Publish', message: { type: 'Item', n } })
+      expect(await display.receiveMessages(1)).toEqual([{ type: 'Item', n }])
+    }
+  })
+})
