@@ -301,7 +301,10 @@ describe('between nodes', () => {
       await using cluster = await TestCluster.start({ nodes: 2 })
       const [a, b] = cluster.nodes
       const local = Array.from({ length: 25_000 }, (_, i) =>
-        b.system.systemActorOf<'Stop'>(Behaviors.receive(() => Behaviors.stopped), `s${i}`),
+        b.system.systemActorOf<'Stop'>(
+          Behaviors.receive(() => Behaviors.stopped),
+          `s${i}`,
+        ),
       )
       const remote = local.map((ref) => b.refFor(a, ref))
       let ended = 0

@@ -30,6 +30,7 @@ import { routingMutants } from './routing.ts'
 import { shardReportMutants } from './shard-reports.ts'
 import { singletonAndShardMutants } from './singletons-and-shards.ts'
 import { storeCopyMutants } from './store-copies.ts'
+import { subscriberMutants } from './subscribers.ts'
 import { supervisionMutants } from './supervision.ts'
 import { taskMutants } from './tasks.ts'
 import { timeMutants } from './time.ts'
@@ -69,6 +70,7 @@ export const mutants: readonly Mutant[] = [
   ...shardReportMutants,
   ...singletonAndShardMutants,
   ...storeCopyMutants,
+  ...subscriberMutants,
   ...supervisionMutants,
   ...taskMutants,
   ...timeMutants,

@@ -223,8 +223,8 @@ export const linkMutants: readonly Mutant[] = [
   {
     name: 'the twenty thousand and first watch is forgotten',
     file: at('death-watch/system-messages'),
-    search: '    if (this.#unacknowledged.length >= UNACKNOWLEDGED_MAX) return undefined\n',
-    replacement: '',
+    search: 'isSlow ? UNACKNOWLEDGED_MAX : BURST_MAX',
+    replacement: 'BURST_MAX',
     tests: ['src/death-watch/system-messages'],
   },
 ]

@@ -44,7 +44,7 @@ import {
   type WriteResult,
 } from './replies.ts'
 import type { ReplicatorSettings } from './settings.ts'
-import { keyFor } from './subscriptions/sent-key.ts'
+import { portable } from './subscriptions/portable-reply.ts'
 import type { Heard } from './subscriptions/subscriptions.ts'
 import { waiting, type WaitOptions } from './subscriptions/waiting.ts'
 
@@ -435,7 +435,7 @@ export class ReplicatorActor {
   }
 
   #subscribe(key: Key<Crdt, unknown>, subscriber: ActorRef<never>): void {
-    const hear = (heard: Heard): void => tell(subscriber, subscribeReply(keyFor(subscriber, key), heard))
+    const hear = (heard: Heard): void => notify(subscriber, subscribeReply(key, heard))
     try {
       this.#addSubscription(subscriber, `key ${key.name}`, () => this.replicator.hear(key, hear))
     } catch (error) {
@@ -446,7 +446,8 @@ export class ReplicatorActor {
   }
 
   #subscribePrefix(prefix: string, subscriber: ActorRef<never>): void {
-    const hear = (heard: Heard): void => tell(subscriber, subscribeReply(keyFor(subscriber, keyHeardOf(heard)), heard))
+    const hear = (heard: Heard): void =>
+      notify(subscriber, subscribeReply(keyHeardOf(heard), heard))
     this.#addSubscription(subscriber, `prefix ${prefix}`, () =>
       this.replicator.hearPrefix(prefix, hear),
     )
@@ -497,6 +498,10 @@ export class ReplicatorActor {
 }
 
 type Reply = UpdateReply<Crdt, unknown> | GetReply<Crdt, unknown> | DeleteReply<Crdt, unknown>
+
+function notify(subscriber: ActorRef<never>, reply: SubscribeReply<Crdt, unknown>): void {
+  tell(subscriber, isSharded(subscriber) ? portable(reply) : reply)
+}
 
 function tell(to: ActorRef<never>, reply: Reply | SubscribeReply<Crdt, unknown>): void {
   ;(to as ActorRef<unknown>).tell(reply)

@@ -1,11 +1,19 @@
 import { actor, defineApp, refOf } from 'troupe'
-import { type ActorRef, Behaviors, eventKind, Receptionist, request, ServiceKey, Topic } from 'troupe/actor'
-import { GCounterKey, Replicate } from 'troupe/replicator'
+import {
+  type ActorRef,
+  type ActorSystem,
+  Behaviors,
+  eventKind,
+  Receptionist,
+  request,
+  ServiceKey,
+  Topic,
+} from 'troupe/actor'
+import { Cluster } from 'troupe/cluster'
+import { DistributedData, GCounterKey, Replicate } from 'troupe/replicator'
 import { EntityType, externalAllocation, shardLocations } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { CapturedLogs } from 'troupe/testkit'
-import { Cluster } from 'troupe/cluster'
-import { DistributedData } from 'troupe/replicator'
 import { describe, expect, it } from 'vitest'
 
 const Views = GCounterKey.create('views')
@@ -13,20 +21,29 @@ const Workers = ServiceKey.create<never>('workers')
 const News = actor('news', () => Topic.create<{ type: 'Item'; n: number }>('news'))
 
 type Subject = 'topic' | 'key' | 'prefix' | 'service' | 'cluster'
-type Context = Parameters<Parameters<typeof Behaviors.setup>[0]>[0]
 
-function change(how: 'subscribe' | 'unsubscribe', subject: Subject, { system }: Pick<Context, 'system'>, ref: ActorRef<unknown>): void {
+function change(
+  how: 'subscribe' | 'unsubscribe',
+  subject: Subject,
+  { system }: { system: ActorSystem },
+  ref: ActorRef<unknown>,
+): void {
   const { replicator } = DistributedData.get(system)
   if (subject === 'key') replicator.tell(Replicate[how](Views, ref))
   else if (subject === 'prefix') replicator.tell(Replicate[`${how}Prefix`]('vi', ref))
   else if (subject === 'service') Receptionist.get(system)[how](Workers, ref)
   else if (subject === 'cluster') Cluster.get(system)[how](ref)
-  else refOf({ system }, News).tell({ type: how === 'subscribe' ? 'Subscribe' : 'Unsubscribe', subscriber: ref })
+  else
+    refOf({ system }, News).tell({
+      type: how === 'subscribe' ? 'Subscribe' : 'Unsubscribe',
+      subscriber: ref,
+    })
 }
 
 interface Received {
   readonly type: string
   readonly n?: number
+  readonly changed?: Iterable<unknown>
   readonly key?: { readonly name: string; readonly type: unknown }
   readonly value?: { readonly value: number }
   readonly serviceInstances?: readonly unknown[]
@@ -50,21 +67,34 @@ async function start(subject: Subject, { isRepeated = true, seed = 1 } = {}) {
         return Behaviors.same
       })
     }),
-    { shardCount: 1 },
   )
-  const entities = { reader: { type: Reader, allocation: externalAllocation } }
-  const t = await testApp(defineApp({ name: 'press', entities, actors: [News] }), { arbiter: true, seed })
+  const entities = {
+    reader: { type: Reader, allocation: externalAllocation, settings: { shards: 1 } },
+  }
+  const t = await testApp(defineApp({ name: 'press', entities, actors: [News] }), {
+    arbiter: true,
+    seed,
+  })
   let published = 0
   const tell = async (type: string) => {
     t.client.reader('r').tell({ type })
     await t.clock.advance('1s')
   }
-  const place = (node: number) => t.nodes[0].data.update(shardLocations(Reader), (map) => map.put('0', t.nodes[node]!.cluster.self.address))
+  const place = (node: number) =>
+    t.nodes[0].data.update(shardLocations(Reader), (map) =>
+      map.put('0', t.nodes[node]!.cluster.self.address),
+    )
   await place(0)
   await t.clock.advance('1s')
   await tell('Start')
   return {
-    t, got, received, starts, tell, place, Reader,
+    t,
+    got,
+    received,
+    starts,
+    tell,
+    place,
+    Reader,
     [Symbol.asyncDispose]: () => t.stop(),
     async move(node: number) {
       await place(node)
@@ -73,55 +103,67 @@ async function start(subject: Subject, { isRepeated = true, seed = 1 } = {}) {
     async publish(node = 0, waitMs = 1_500) {
       const at = t.nodes[node]!
       const n = ++published
-      if (subject === 'topic') refOf(at, News).tell({ type: 'Publish', message: { type: 'Item', n } })
-      else if (subject === 'service') Receptionist.get(at.system).register(Workers, at.system.systemActorOf(Behaviors.ignore, `w${n}`))
+      if (subject === 'topic')
+        refOf(at, News).tell({ type: 'Publish', message: { type: 'Item', n } })
+      else if (subject === 'service')
+        Receptionist.get(at.system).register(
+          Workers,
+          at.system.systemActorOf(Behaviors.ignore, `w${n}`),
+        )
       else await at.data.update(Views, (views) => views.increment())
       await t.clock.advance(waitMs)
     },
   }
 }
 
-describe.each(['topic', 'key', 'prefix', 'service'] as const)("a sharded actor's ref, subscribed to a %s,", (subject) => {
-  it('gets each change once through a passivation and a move, and none after it has unsubscribed', async () => {
-    await using run = await start(subject)
-    await run.publish()
-    await run.tell('Passivate')
-    await run.publish(1)
-    expect(run.got.splice(0)).toEqual([1, 2])
+describe.each(['topic', 'key', 'prefix', 'service'] as const)(
+  "a sharded actor's ref, subscribed to a %s,",
+  (subject) => {
+    it('gets each change once through a passivation and a move, and none after it has unsubscribed', async () => {
+      await using run = await start(subject)
+      await run.publish()
+      await run.tell('Passivate')
+      await run.publish(1)
+      expect(run.got.splice(0)).toEqual([1, 2])
 
-    await run.move(1)
-    await run.tell('Start')
-    expect(run.starts).toHaveLength(3)
-    expect(new Set(run.starts).size).toBe(2)
-    // A subscription on another node begins with the current value.
-    expect(run.got.splice(0)).toEqual(subject === 'topic' ? [] : [2])
-    for (const node of [0, 1, 2]) await run.publish(node)
-    expect(run.got.splice(0)).toEqual([3, 4, 5])
+      await run.move(1)
+      await run.tell('Start')
+      expect(run.starts).toHaveLength(3)
+      expect(new Set(run.starts).size).toBe(2)
+      // A subscription on another node begins with the current value.
+      expect(run.got.splice(0)).toEqual(subject === 'topic' ? [] : [2])
+      for (const node of [0, 1, 2]) await run.publish(node)
+      expect(run.got.splice(0)).toEqual([3, 4, 5])
 
-    const third = run.t.nodes[2]
-    change('unsubscribe', subject, third, refOf(third, run.Reader, 'r'))
-    await run.t.clock.advance('1s')
-    await run.publish()
-    expect(run.got).toEqual([])
-  })
+      const third = run.t.nodes[2]
+      change('unsubscribe', subject, third, refOf(third, run.Reader, 'r'))
+      await run.t.clock.advance('1s')
+      await run.publish()
+      expect(run.got).toEqual([])
+    })
 
-  it('is reached on its new node without subscribing again', async () => {
-    await using run = await start(subject, { isRepeated: false })
-    await run.move(1)
-    await run.publish(2)
-    expect(run.got).toEqual([1])
-    expect(new Set(run.starts).size).toBe(2)
-    if (subject === 'key') expect(run.received.at(-1)?.key).toEqual(Views)
-  })
+    it('is reached on its new node without subscribing again', async () => {
+      await using run = await start(subject, { isRepeated: false })
+      await run.move(1)
+      await run.publish(2)
+      expect(run.got).toEqual([1])
+      expect(new Set(run.starts).size).toBe(2)
+      if (subject !== 'key') return
+      const { key, changed = [] } = run.received.at(-1)!
+      expect(key).toEqual(Views)
+      expect([...changed]).toHaveLength(1)
+    })
 
-  it('gets each change once after all nodes have subscribed it at the same time', async () => {
-    await using run = await start(subject)
-    for (const node of run.t.nodes) change('subscribe', subject, node, refOf(node, run.Reader, 'r'))
-    await run.t.clock.advance('1s')
-    await run.publish()
-    expect(run.got).toEqual([1])
-  })
-})
+    it('gets each change once after all nodes have subscribed it at the same time', async () => {
+      await using run = await start(subject)
+      for (const node of run.t.nodes)
+        change('subscribe', subject, node, refOf(node, run.Reader, 'r'))
+      await run.t.clock.advance('1s')
+      await run.publish()
+      expect(run.got).toEqual([1])
+    })
+  },
+)
 
 describe("a sharded actor's ref", () => {
   it('gets each publication of a steady stream once while the actor moves twice', async () => {
@@ -136,7 +178,9 @@ describe("a sharded actor's ref", () => {
       }
     }
     await run.t.clock.advance('1s')
-    expect(run.got.toSorted((a, b) => a - b)).toEqual(Array.from({ length: count }, (_, i) => i + 1))
+    expect(run.got.toSorted((a, b) => a - b)).toEqual(
+      Array.from({ length: count }, (_, i) => i + 1),
+    )
   })
 
   it('gets a cluster event once after a move', async () => {
@@ -145,8 +189,8 @@ describe("a sharded actor's ref", () => {
     await run.tell('Start')
     await run.tell('Passivate')
     await run.tell('Start')
-    await run.t.nodes[2].stop()
-    await run.t.clock.advance('5s')
+    run.t.nodes[2].crash()
+    await run.t.clock.advance('30s')
     const count = (type: string) => run.received.filter((each) => each.type === type).length
     expect([count('CurrentClusterState'), count('MemberRemoved')]).toEqual([2, 1])
   })
@@ -154,7 +198,7 @@ describe("a sharded actor's ref", () => {
   it('is one subscriber of the event stream, however often it is looked up', async () => {
     await using run = await start('topic')
     const [a] = run.t.nodes
-    const kind = eventKind<Received>('test')
+    const kind = eventKind<unknown>('test')
     const { eventStream } = a.system
     const ref = () => refOf({ system: a.system }, run.Reader, 'r')
     eventStream.subscribe(kind, ref())
@@ -168,16 +212,18 @@ describe("a sharded actor's ref", () => {
 
   it('cannot be watched or registered, and its watcher stops without an error', async () => {
     const Room = EntityType.create<never>('room', () => Behaviors.ignore)
-    const Watcher = actor<{ type: 'watch' | 'watchWith'; replyTo: ActorRef<unknown> }>('watcher', () =>
-      Behaviors.receive((message, context) => {
-        try {
-          context[message.type](refOf(context, Room, 'r'), message)
-        } catch (error) {
-          message.replyTo.tell((error as { code: string }).code)
-        }
-        context.unwatch(refOf(context, Room, 'r'))
-        return message.type === 'watch' ? Behaviors.same : Behaviors.stopped
-      }),
+    const Watcher = actor<{ type: 'watch' | 'watchWith'; replyTo: ActorRef<unknown> }>(
+      'watcher',
+      () =>
+        Behaviors.receive((message, context) => {
+          try {
+            context[message.type](refOf(context, Room, 'r'), message)
+          } catch (error) {
+            message.replyTo.tell((error as { code: string }).code)
+          }
+          context.unwatch(refOf(context, Room, 'r'))
+          return message.type === 'watch' ? Behaviors.same : Behaviors.stopped
+        }),
     )
     const app = defineApp({ name: 'chat', entities: { room: Room }, actors: [Watcher] })
     await using t = await testApp(app, { nodes: 1, logger: new CapturedLogs().logger })

@@ -8,7 +8,13 @@ import { type MailboxQueue, Ring } from '../mailbox/ring.ts'
 import { type Gate, isTold, OwnResult, Special } from '../mailbox/special.ts'
 import { checkName } from '../refs/actor-path.ts'
 import { FunctionRef } from '../refs/function-ref.ts'
-import { internal, type LocalRef, printAsText, type SystemMessage, watchable } from '../refs/internal-ref.ts'
+import {
+  internal,
+  type LocalRef,
+  printAsText,
+  type SystemMessage,
+  watchable,
+} from '../refs/internal-ref.ts'
 import { PromiseRef } from '../refs/promise-ref.ts'
 import { adapterName } from '../refs/succession.ts'
 import { CellStash, type StashBuffer } from '../stash.ts'

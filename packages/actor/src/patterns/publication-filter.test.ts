@@ -21,5 +21,9 @@ it('forgets an idle subscriber at the second sweep, and still passes nothing twi
   expect(filter.size).toBe(2)
   filter.sweep()
   expect(filter.size).toBe(1)
-  expect([filter.passes('ann', 1), filter.passes('bob', 2), filter.passes('ann', 2)]).toEqual([false, false, true])
+  expect([filter.passes('ann', 1), filter.passes('bob', 2), filter.passes('ann', 2)]).toEqual([
+    false,
+    false,
+    true,
+  ])
 })

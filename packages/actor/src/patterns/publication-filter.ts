@@ -37,6 +37,7 @@ export class PublicationFilter {
   sweep(): void {
     this.#floor = this.#nextFloor
     this.#nextFloor = this.#highest
-    for (const [name, { last }] of this.#progress) if (last <= this.#floor) this.#progress.delete(name)
+    for (const [name, { last }] of this.#progress)
+      if (last <= this.#floor) this.#progress.delete(name)
   }
 }

@@ -245,14 +245,15 @@ class TopicInstance<M> {
 
   #forget(subscriber: ActorRef<never>): void {
     const wasThere =
-      this.#subscribers.delete(internal(subscriber).identity) || this.#sharded.delete(subscriber.path)
-    if (wasThere && this.#count === 0)
-      this.#receptionist.deregister(this.#key, this.#context.self)
+      this.#subscribers.delete(internal(subscriber).identity) ||
+      this.#sharded.delete(subscriber.path)
+    if (wasThere && this.#count === 0) this.#receptionist.deregister(this.#key, this.#context.self)
   }
 
   /** The fresh behavior begins without subscribers, and with an adapter of its own. */
   #forgetAll(): void {
-    for (const each of [...this.#subscribers.values(), ...this.#sharded.values()]) this.#unsubscribe(each)
+    for (const each of [...this.#subscribers.values(), ...this.#sharded.values()])
+      this.#unsubscribe(each)
     this.#receptionist.unsubscribe(this.#key, this.#listings)
   }
 }

@@ -20,7 +20,10 @@ it.each([
 it('lets a node whose clock is behind end a subscription that it knows of', () => {
   const [a, b, ended] = [new ClaimTable('a'), new ClaimTable('b'), [] as string[]]
   const now = Date.UTC(2030, 0)
-  a.claimedBy('b', b.claim('x', now, () => ended.push('b')))
+  a.claimedBy(
+    'b',
+    b.claim('x', now, () => ended.push('b')),
+  )
   b.claimedBy('a', a.claim('x', now - 5_000))
   expect([ended, a.held, b.held]).toEqual([['b'], [], []])
 })

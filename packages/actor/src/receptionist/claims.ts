@@ -17,7 +17,10 @@ const CLAIMERS = ServiceKey.create<Claims>('troupe/claims')
 const CLAIMS_PER_MESSAGE = 100
 
 /** Starts the actor that exchanges claims with the other nodes that have made any. */
-export function startClaims(system: ActorSystem, receptionist: ActorRef<ReceptionistCommand>): Claimer {
+export function startClaims(
+  system: ActorSystem,
+  receptionist: ActorRef<ReceptionistCommand>,
+): Claimer {
   const table = new ClaimTable(system.uid)
   const unsent: Claim[] = []
   /** Undefined until the first listing. */
@@ -28,17 +31,23 @@ export function startClaims(system: ActorSystem, receptionist: ActorRef<Receptio
       for (const peer of to) peer.tell({ type: 'Claims', node: system.uid, claims })
     }
   }
-  const behavior = Behaviors.receive<Claims | Listing<Claims> | { readonly type: 'Send' }>((message, { self }) => {
-    if (message.type === 'Claims') for (const claim of message.claims) table.claimedBy(message.node, claim)
-    else if (message.type === 'Listing') {
-      const before = peers ?? []
-      peers = message.serviceInstances.filter((each) => !each.equals(self))
-      // A node that is new, or was unreachable, has missed the earlier claims.
-      send(peers.filter((each) => !before.some((known) => known.equals(each))), table.held)
-    }
-    if (peers !== undefined) send(peers, unsent.splice(0))
-    return Behaviors.same
-  })
+  const behavior = Behaviors.receive<Claims | Listing<Claims> | { readonly type: 'Send' }>(
+    (message, { self }) => {
+      if (message.type === 'Claims')
+        for (const claim of message.claims) table.claimedBy(message.node, claim)
+      else if (message.type === 'Listing') {
+        const before = peers ?? []
+        peers = message.serviceInstances.filter((each) => !each.equals(self))
+        // A node that is new, or was unreachable, has missed the earlier claims.
+        send(
+          peers.filter((each) => !before.some((known) => known.equals(each))),
+          table.held,
+        )
+      }
+      if (peers !== undefined) send(peers, unsent.splice(0))
+      return Behaviors.same
+    },
+  )
   const actor = system.systemActorOf(behavior, 'subscription-claims')
   receptionist.tell(ReceptionistCommand.register(CLAIMERS, actor))
   receptionist.tell(ReceptionistCommand.subscribe(CLAIMERS, actor))

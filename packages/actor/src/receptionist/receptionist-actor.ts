@@ -104,7 +104,8 @@ class Driver {
 
   #subscribe(name: string, subscriber: ActorRef<never>): void {
     const registry = this.#registry
-    for (const old of predecessorsOf(subscriber, registry.subscribers(name))) this.#unsubscribe(name, old)
+    for (const old of predecessorsOf(subscriber, registry.subscribers(name)))
+      this.#unsubscribe(name, old)
     const isNew = registry.subscribe(name, subscriber)
     if (isSharded(subscriber)) {
       this.#claim(`service ${name}`, subscriber, () => registry.unsubscribe(name, subscriber))

@@ -1,0 +1,54 @@
+import { registerWireValue } from '@troupe/cluster/spi'
+import { type Crdt, type CrdtType, crdtTypeNamed } from '@troupe/crdt'
+import { type SubscribeReply, UNKNOWN_TYPE } from '../replies.ts'
+import type { ChangedNames } from './changed-names.ts'
+
+/** The same notification in a form that can cross a link, for a sharded actor, which may run on another node. */
+export function portable(reply: SubscribeReply<Crdt, unknown>): SubscribeReply<Crdt, unknown> {
+  const key = new PortableKey(reply.key.name, reply.key.type)
+  if (reply.type !== 'Changed') return { ...reply, key }
+  return { ...reply, key, changed: new PortableNames(reply.changed) }
+}
+
+class PortableKey {
+  readonly name: string
+  readonly type: CrdtType<Crdt>
+
+  constructor(name: string, type: CrdtType<Crdt>) {
+    this.name = name
+    this.type = type
+  }
+}
+
+class PortableNames implements ChangedNames {
+  readonly added: readonly unknown[]
+  readonly updated: readonly unknown[]
+  readonly removed: readonly unknown[]
+
+  constructor({ added, updated, removed }: Omit<ChangedNames, typeof Symbol.iterator>) {
+    this.added = [...added]
+    this.updated = [...updated]
+    this.removed = [...removed]
+  }
+
+  [Symbol.iterator](): Iterator<unknown> {
+    return [...this.added, ...this.updated, ...this.removed].values()
+  }
+}
+
+registerWireValue<PortableKey>({
+  name: 'ReplicatedKey',
+  Class: PortableKey,
+  write: ({ name, type }) => [name, type.typeName],
+  read: (data) => {
+    const [name, typeName] = data as readonly unknown[]
+    return new PortableKey(String(name), crdtTypeNamed(String(typeName)) ?? UNKNOWN_TYPE)
+  },
+})
+
+registerWireValue<PortableNames>({
+  name: 'ChangedNames',
+  Class: PortableNames,
+  write: (names) => ({ ...names }),
+  read: (data) => new PortableNames(data as ChangedNames),
+})

@@ -1,0 +1,96 @@
+import type { Mutant } from './mutant.ts'
+
+/** Sharded subscribers, bursts of watch messages, and the services that a new node knows. */
+export const subscriberMutants: readonly Mutant[] = [
+  {
+    name: 'a topic sends a sharded subscriber a publication for each of its subscriptions',
+    file: 'packages/actor/src/patterns/topic.ts',
+    search: 'this.#filter.passes(each.path, number)',
+    replacement: 'number > 0',
+    tests: ['test/troupe/app/sharded-subscribers'],
+  },
+  {
+    name: 'a sharded subscriber is unsubscribed from a topic on one node only',
+    file: 'packages/actor/src/patterns/topic.ts',
+    search: 'isForwarded || !isSharded(subscriber)',
+    replacement: 'isForwarded || isSharded(subscriber)',
+    tests: ['test/troupe/app/sharded-subscribers'],
+  },
+  {
+    name: 'a new subscription skips the publications that the old one still reports',
+    file: 'packages/actor/src/patterns/publication-filter.ts',
+    search: 'number > had.last + 1',
+    replacement: 'number < 0',
+    tests: ['src/patterns/publication-filter'],
+  },
+  {
+    name: 'a forgotten publication passes again',
+    file: 'packages/actor/src/patterns/publication-filter.ts',
+    search: '    if (number <= this.#floor) return false\n',
+    replacement: '',
+    tests: ['src/patterns/publication-filter'],
+  },
+  {
+    name: 'two claims of the same time end each other',
+    file: 'packages/actor/src/receptionist/claim-table.ts',
+    search: ' || (held.at === at && this.#self > node)',
+    replacement: '',
+    tests: ['src/receptionist/claim-table'],
+  },
+  {
+    name: 'a claim from a slow clock loses against one that came before it',
+    file: 'packages/actor/src/receptionist/claim-table.ts',
+    search: '    this.#latest = Math.max(this.#latest, at)\n',
+    replacement: '',
+    tests: ['src/receptionist/claim-table'],
+  },
+  {
+    name: 'a node that is listed late gets no earlier claims',
+    file: 'packages/actor/src/receptionist/claims.ts',
+    search: 'table.held',
+    replacement: '[]',
+    tests: ['test/troupe/app/sharded-subscribers'],
+  },
+  {
+    name: 'a sharded subscriber gets a listing at each start',
+    file: 'packages/actor/src/receptionist/receptionist-actor.ts',
+    search: '      if (!isNew) return\n',
+    replacement: '',
+    tests: ['test/troupe/app/sharded-subscribers'],
+  },
+  {
+    name: 'a change of a key cannot reach a sharded actor on another node',
+    file: 'packages/replicator/src/replicator-actor.ts',
+    search: 'portable(reply) : reply',
+    replacement: 'reply : reply',
+    tests: ['test/troupe/app/sharded-subscribers'],
+  },
+  {
+    name: 'a burst of watch messages is sent at once',
+    file: 'packages/cluster/src/death-watch/system-messages.ts',
+    search: 'Math.min(this.size, WINDOW)',
+    replacement: 'this.size',
+    tests: ['src/death-watch/system-messages'],
+  },
+  {
+    name: 'an acknowledgement sends no waiting watch message',
+    file: 'packages/cluster/src/remote/association.ts',
+    search: '    this.#sendMore(channel, from.uid)\n',
+    replacement: '',
+    tests: ['test/cluster/link-regressions'],
+  },
+  {
+    name: 'a node has caught up before the services have arrived',
+    file: 'packages/cluster/src/services/catch-up.ts',
+    search: ' && !known.lacks(reply)',
+    replacement: '',
+    tests: ['src/services/catch-up'],
+  },
+  {
+    name: 'a node that has joined asks no peer for its services',
+    file: 'packages/cluster/src/services/cluster-receptionist-actor.ts',
+    search: 'this.#some(CATCH_UP_PEERS)',
+    replacement: 'this.#some(0)',
+    tests: ['test/troupe/app/sharded-subscribers'],
+  },
+]
