@@ -20,8 +20,8 @@ export const reportMutants: readonly Mutant[] = [
     name: 'the end of an actor has a faster way than its messages',
     report: 'akka #28695',
     file: at('remote/association'),
-    search: 'this.#stream(stream).post(this.#reliablePost(channel, numbered, uid))',
-    replacement: "this.#stream('control').post(this.#reliablePost(channel, numbered, uid))",
+    search: 'this.#stream(channel.stream).post(this.#reliablePost(channel, message, uid))',
+    replacement: "this.#stream('control').post(this.#reliablePost(channel, message, uid))",
     tests: between,
   },
   {

@@ -192,7 +192,7 @@ export const routingMutants: readonly Mutant[] = [
   {
     name: 'a topic is deregistered while it has subscribers',
     file: topic,
-    search: 'wasThere && this.#subscribers.size === 0',
+    search: 'wasThere && this.#count === 0',
     replacement: 'wasThere',
     tests: publishing,
   },

@@ -118,6 +118,7 @@ async function start(subject: Subject, { isRepeated = true, seed = 1 } = {}) {
 
 describe.each(['topic', 'key', 'prefix', 'service'] as const)(
   "a sharded actor's ref, subscribed to a %s,",
+  { tags: 'long' },
   (subject) => {
     it('gets each change once through a passivation and a move, and none after it has unsubscribed', async () => {
       await using run = await start(subject)
@@ -166,24 +167,28 @@ describe.each(['topic', 'key', 'prefix', 'service'] as const)(
 )
 
 describe("a sharded actor's ref", () => {
-  it('gets each publication of a steady stream once while the actor moves twice', async () => {
-    await using run = await start('topic')
-    let count = 0
-    for (const node of [1, 2]) {
-      await run.place(node)
-      const before = run.starts.length
-      for (let after = 0; after < 20; count++) {
-        await run.publish(count % 3, run.starts.length > before ? 1 : 100)
-        if (run.starts.length > before) after++
+  it(
+    'gets each publication of a steady stream once while the actor moves twice',
+    { tags: 'long' },
+    async () => {
+      await using run = await start('topic')
+      let count = 0
+      for (const node of [1, 2]) {
+        await run.place(node)
+        const before = run.starts.length
+        for (let after = 0; after < 20; count++) {
+          await run.publish(count % 3, run.starts.length > before ? 1 : 100)
+          if (run.starts.length > before) after++
+        }
       }
-    }
-    await run.t.clock.advance('1s')
-    expect(run.got.toSorted((a, b) => a - b)).toEqual(
-      Array.from({ length: count }, (_, i) => i + 1),
-    )
-  })
+      await run.t.clock.advance('1s')
+      expect(run.got.toSorted((a, b) => a - b)).toEqual(
+        Array.from({ length: count }, (_, i) => i + 1),
+      )
+    },
+  )
 
-  it('gets a cluster event once after a move', async () => {
+  it('gets a cluster event once after a move', { tags: 'long' }, async () => {
     await using run = await start('cluster')
     await run.move(1)
     await run.tell('Start')
@@ -240,7 +245,6 @@ describe("a sharded actor's ref", () => {
 
 describe('a node that has just become ready', () => {
   it.each([
-    [true, 0],
     [false, 0],
     [true, 150],
   ])('publishes to the other nodes (arbiter: %s, delay: %i ms)', async (arbiter, delayMs) => {

@@ -51,10 +51,7 @@ describe('what was sent and not acknowledged', () => {
     expect(outbox.size).toBe(1)
   })
 
-  it.each([
-    [BURST_MS + 1, UNACKNOWLEDGED_MAX],
-    [BURST_MS, BURST_MAX],
-  ])('is bounded: when the oldest has waited %i ms, one more than %i is refused', (now, max) => {
+  function expectBound(now: number, max: number): void {
     const outbox = new SystemOutbox()
     const message = watch('a')
     for (let i = 0; i < max; i++) outbox.add(message, 0)
@@ -64,7 +61,12 @@ describe('what was sent and not acknowledged', () => {
     expect(outbox.size).toBe(max)
     outbox.acknowledged(1)
     expect(outbox.add(watch('fits'), now)?.number).toBe(max + 1)
-  })
+  }
+
+  it('is bounded when the oldest is a minute old: one more is refused, not forgotten', () =>
+    expectBound(BURST_MS + 1, UNACKNOWLEDGED_MAX))
+
+  it('has a higher bound in a burst', { tags: 'long' }, () => expectBound(BURST_MS, BURST_MAX))
 
   it('is sent and repeated only within the window, which each acknowledgement moves', () => {
     const outbox = new SystemOutbox()
