@@ -54,15 +54,15 @@ async function start(subject: Subject, { isRepeated = true, seed = 1 } = {}) {
   const got: number[] = []
   const received: Received[] = []
   const starts: string[] = []
-  const Reader: EntityType<unknown> = EntityType.create('reader', ({ id, passivate }) =>
+  const Reader: EntityType<unknown> = EntityType.create('reader', (entity) =>
     Behaviors.setup<unknown>((context) => {
       if (starts.push(Cluster.get(context.system).self.address) === 1 || isRepeated)
-        change('subscribe', subject, context, refOf(context, Reader, id))
+        change('subscribe', subject, context, refOf(context, Reader, entity.id))
       return Behaviors.receive((each) => {
         const message = each as Received
         const n = message.n ?? message.value?.value ?? message.serviceInstances?.length
         received.push(message)
-        if (message.type === 'Passivate') passivate()
+        if (message.type === 'Passivate') entity.passivate()
         if (n) got.push(n)
         return Behaviors.same
       })

@@ -49,6 +49,6 @@ registerWireValue<PortableKey>({
 registerWireValue<PortableNames>({
   name: 'ChangedNames',
   Class: PortableNames,
-  write: (names) => ({ ...names }),
+  write: ({ added, updated, removed }) => ({ added, updated, removed }),
   read: (data) => new PortableNames(data as ChangedNames),
 })
