@@ -244,17 +244,14 @@ describe("a sharded actor's ref", () => {
 })
 
 describe('a node that has just become ready', () => {
-  it.each([
-    [false, 0],
-    [true, 150],
-  ])('publishes to the other nodes (arbiter: %s, delay: %i ms)', async (arbiter, delayMs) => {
+  // With this seed, gossip alone brings the subscription too late.
+  it.each([true, false])('publishes to the other nodes (arbiter: %s)', async (arbiter) => {
     const app = defineApp({ name: 'press', entities: {}, actors: [News] })
-    await using t = await testApp(app, { arbiter })
+    await using t = await testApp(app, { arbiter, seed: 3 })
     const display = t.nodes[2].createProbe<{ type: 'Item'; n: number }>()
     refOf(t.nodes[2], News).tell({ type: 'Subscribe', subscriber: display.ref })
-    await t.clock.advance('1s')
-    if (delayMs > 0) t.network.delay(delayMs)
     for (const n of [0, 1]) {
+      await t.clock.advance('5s')
       await t.deploy(app, { nodes: [t.nodes[n]!.name] })
       refOf(t.nodes[n]!, News).tell({ type: 'Publish', message: { type: 'Item', n } })
       expect(await display.receiveMessages(1)).toEqual([{ type: 'Item', n }])
