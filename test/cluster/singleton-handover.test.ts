@@ -208,6 +208,20 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.handled).toEqual(range(2_100))
   })
 
+  it('gets the buffer of a node that does not wait for the handover', async () => {
+    await using t = await start(slow, { stopTimeoutMs: 30_000 })
+    t.tell('c', range(200))
+    const stopped = t.leave(0)
+    await t.clock.advance('3s')
+    t.tell('c', range(5, 200))
+    await t.leave(2)
+    expect(t.handled.length).toBeLessThan(200)
+    await stopped
+    await t.clock.advance('5s')
+
+    expect(t.handled).toEqual(range(205))
+  })
+
   it('drops only the messages that are not serializable', async () => {
     await using t = await start(stashing)
     for (const job of [{ n: 0 }, { n: 1, callback() {} }, { n: 2 }]) t.refs['a']?.tell(job)

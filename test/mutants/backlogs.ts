@@ -83,4 +83,18 @@ export const backlogMutants: readonly Mutant[] = [
     replacement: '',
     ...failing,
   },
+  {
+    name: 'backlog: a leaving node drops its buffers',
+    file: at('region-actor'),
+    search: 'this.#perform(this.#region.relayKept(heir))',
+    replacement: 'void heir',
+    ...failing,
+  },
+  {
+    name: 'backlog: a leaving node drops its buffer for a singleton',
+    file: 'packages/cluster/src/singleton/singleton-proxy-actor.ts',
+    search: ' && this.#relay()',
+    replacement: ' && false',
+    ...simulated,
+  },
 ]

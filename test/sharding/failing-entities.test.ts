@@ -290,3 +290,24 @@ it(
     expect(seen).toEqual(range(40))
   },
 )
+
+it('a node that leaves during a slow handoff relays its buffer', { tags: 'long' }, async () => {
+  const seen: number[] = []
+  const behavior = (sleep: Sleep) =>
+    resource(
+      () => {},
+      () => sleep(25_000),
+      worker(seen, () => false),
+    )
+  const { t, ref } = await start(behavior, { nodes: 3 })
+  ref.tell({ n: 0 })
+  await t.clock.advance(100)
+  const stopped = t.nodes[0].stop()
+  await t.clock.advance('1s')
+  for (const n of range(30_000).slice(1)) ref.tell({ n })
+  await t.nodes[2].stop()
+  expect(seen).toEqual([0])
+  await stopped
+  await t.clock.advance('5s')
+  expect(seen).toEqual(range(30_000))
+})

@@ -16,7 +16,11 @@ let pick = <T>(...choices: T[]): T => choices[0] as T
 const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms))
 
 function ledger() {
-  const [openMs, workMs, closeMs] = [pick(0, 0, 500, 4_000), pick(0, 0, 60), pick(0, 0, 4_000)]
+  const [openMs, workMs, closeMs] = [
+    pick(0, 0, 500, 4_000),
+    pick(0, 0, 60),
+    pick(0, 0, 4_000, 12_000),
+  ]
   return Behaviors.withResource({ open: () => sleep(openMs), close: () => sleep(closeMs) }, () =>
     Behaviors.receive<Numbered>(async ({ sender, n }) => {
       if (isBusy && workMs > 0) await sleep(workMs)

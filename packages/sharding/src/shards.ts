@@ -1,5 +1,5 @@
 import type { ActorRef } from '@troupe/actor'
-import { delayShutdown } from '@troupe/actor/spi'
+import { addShutdownStep, delayShutdown } from '@troupe/actor/spi'
 import {
   coordinatorActor,
   type CoordinatorCommand,
@@ -91,6 +91,7 @@ export class StartedShards<M> implements Shards<M> {
       regionName(type.name),
     )
     if (isHosting || isCoordinating) this.#handOverAtShutdown(coordinator)
+    this.#relayAtExit()
     this.#stats = system.systemActorOf(
       statsActor(env, {
         stats: () => ({ entities: this.#entityCounts(), waiting: status.waiting() }),
@@ -128,6 +129,19 @@ export class StartedShards<M> implements Shards<M> {
       } finally {
         endDelay?.()
       }
+    })
+  }
+
+  /** Comes after singletons and the app's actors, which can send until they stop. */
+  #relayAtExit(): void {
+    const { cluster, type } = this.#env
+    const task = `relay the buffers of ${type.name}`
+    addShutdownStep(cluster.system.coordinatedShutdown, 'cluster-exiting', 2, task, async () => {
+      const isEmpty = this.#router.keptMessages === 0 && !this.#router.hasQueued
+      if (isEmpty || cluster.selfMember?.status !== 'Exiting') return
+      await this.#actor.ask<'Done'>((replyTo) => ({ type: 'RelayBuffers', replyTo }), {
+        timeoutMs: RELAY_MS,
+      })
     })
   }
 
@@ -231,3 +245,4 @@ const phaseTimeouts = new WeakMap<object, number>()
 const PHASE = 'cluster-sharding-shutdown-region'
 /** What entities get to stop in once the time to hand over is up. */
 const STOP_MS = 1_000
+const RELAY_MS = 5_000

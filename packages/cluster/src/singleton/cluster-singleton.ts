@@ -6,8 +6,10 @@ import { differingOptions } from '../differing-options.ts'
 import { clusterError, ClusterError } from '../errors.ts'
 import type { Lease } from '../lease.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
+import { DeadRef } from '../remote/remote-ref.ts'
 import {
   backlogProtocol,
+  proxyPath,
   searchProtocol,
   type SingletonMessage,
   singletonProtocol,
@@ -113,7 +115,9 @@ export class ClusterSingleton {
     if (this.#singletons.size === 0) {
       cluster.remoting.register(singletonProtocol, (from, message) => this.#dispatch(from, message))
       cluster.remoting.register(backlogProtocol, (from, { name, message }) => {
-        const manager = this.#singletons.get(name)?.manager
+        const { manager, proxy } = this.#singletons.get(name) ?? {}
+        if (message.type === 'Relayed')
+          return (proxy ?? new DeadRef(system, proxyPath(name))).tell(message.value as never)
         const isMoved = manager !== undefined && message.type === 'Backlog'
         const carried = isMoved ? captureCarried(system, manager, message.value) : undefined
         manager?.tell({ type: 'FromBacklog', from, message, carried })
@@ -127,7 +131,7 @@ export class ClusterSingleton {
         if (!sameNode(node, cluster.self)) cluster.remoting.post(node, searchProtocol, name)
     }
     const proxy = system.systemActorOf(
-      singletonProxyActor<M>(cluster, { role, location, bufferSize, say }),
+      singletonProxyActor<M>(cluster, { name, role, location, bufferSize, say }),
       `singleton-proxy-${name}`,
     )
     const isRunner = role === undefined || cluster.settings.roles.includes(role)
@@ -154,24 +158,25 @@ export class ClusterSingleton {
       location,
     })
     if (manager !== undefined) this.#handOverAtExit(name, manager, stopTimeoutMs)
-    this.#flushAtExit(name, proxy as ActorRef<WhenFlushed>, stopTimeoutMs)
+    this.#flushAtExit(name, proxy as ActorRef<WhenFlushed>)
     return proxy as ActorRef<M>
   }
 
-  /** Shares the time of the handover, and comes after the app's actors, which can send until they stop. */
-  #flushAtExit(name: string, proxy: ActorRef<WhenFlushed>, stopTimeoutMs: number): void {
-    const { coordinatedShutdown: shutdown, platform } = this.#cluster.system
-    let deadline = 0
-    shutdown.addTask('cluster-exiting', `time the buffer of singleton ${name}`, () => {
-      deadline = platform.clock.monotonicMs() + stopTimeoutMs + HAND_OVER_MS
-    })
+  /** Comes after the app's actors, which can send until they stop. */
+  #flushAtExit(name: string, proxy: ActorRef<WhenFlushed>): void {
     const task = `send the buffer of singleton ${name}`
-    addShutdownStep(shutdown, 'cluster-exiting', 2, task, async (phase) => {
-      const leftMs = Math.max(deadline - platform.clock.monotonicMs(), FLUSH_MIN_MS)
-      const timeoutMs = Math.min(leftMs, phase.timeoutMs)
-      // The proxy logs what it still has when it stops.
-      await proxy.ask<'Flushed'>((to) => new WhenFlushed(to), { timeoutMs }).catch(() => {})
-    })
+    addShutdownStep(
+      this.#cluster.system.coordinatedShutdown,
+      'cluster-exiting',
+      2,
+      task,
+      async () => {
+        // The proxy logs what it still has when it stops.
+        await proxy
+          .ask<'Flushed'>((to) => new WhenFlushed(to), { timeoutMs: HAND_OVER_MS })
+          .catch(() => {})
+      },
+    )
   }
 
   #handOverAtExit(name: string, manager: ActorRef<ManagerCommand>, stopTimeoutMs: number): void {
@@ -257,8 +262,6 @@ const BUFFER_MAX = 1_000_000
 const STOP_TIMEOUT_MAX = 3_600_000
 /** What a hand-over takes beyond stopping the instance: a few tries. */
 const HAND_OVER_MS = 5_000
-/** For the buffer, after a slow resource has used up the time of the handover. */
-const FLUSH_MIN_MS = 1_000
 
 const DEFAULTS = { stopTimeoutMs: 10_000, bufferSize: 50_000 }
 

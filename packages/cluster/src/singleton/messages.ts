@@ -30,6 +30,8 @@ export type LocationMessage =
 export type BacklogMessage =
   | { readonly type: 'Backlog'; readonly value: unknown }
   | { readonly type: 'BacklogEnd' }
+  /** From the buffer of a node that is about to stop. The receiver buffers it as one of its own. */
+  | { readonly type: 'Relayed'; readonly value: unknown }
   /** The receiver is now responsible for the messages. */
   | { readonly type: 'BacklogTaken' }
   /** The receiver is leaving too, and has discarded its copy. */
@@ -84,13 +86,14 @@ export const backlogProtocol: Protocol<{
       name: string({ maxBytes: TEXT_BYTES_MAX }),
       message: union<BacklogMessage>({
         Backlog: record({ type: literal('Backlog'), value: payload }),
+        Relayed: record({ type: literal('Relayed'), value: payload }),
         BacklogEnd: record({ type: literal('BacklogEnd') }),
         BacklogTaken: record({ type: literal('BacklogTaken') }),
         BacklogRefused: record({ type: literal('BacklogRefused') }),
       }),
     }),
   lostAs: ({ name, message }) =>
-    message.type === 'Backlog' ? { path: proxyPath(name), message: message.value } : undefined,
+    'value' in message ? { path: proxyPath(name), message: message.value } : undefined,
 }
 
 /** The path of a singleton's ref, on every node. An ask fails at once if its dead letter names this path. */

@@ -15,8 +15,10 @@ export class SingletonLocation {
   readonly #role: string | undefined
   #found: FoundInstance | undefined
   #goneEpoch = 0
-  /** By node key: the members that are Up or Leaving and may run it, and whether each has promised not to. */
-  #successors = new Map<string, boolean>()
+  /** The members that are Up and may run it, oldest first. */
+  #staying: readonly UniqueAddress[] = []
+  /** The keys of those that have promised not to. */
+  #declined = new Set<string>()
   #oldest: UniqueAddress | undefined
 
   constructor(role: string | undefined) {
@@ -32,23 +34,22 @@ export class SingletonLocation {
     return this.#oldest
   }
 
-  /** Whether a member that stays can run an instance. */
-  get hasSuccessor(): boolean {
-    return [...this.#successors.values()].includes(false)
+  /** The oldest member that stays and can run an instance. */
+  get successor(): UniqueAddress | undefined {
+    return this.#staying.find((node) => !this.#declined.has(nodeKey(node)))
   }
 
   /** `node` will never run an instance. */
   declined(node: UniqueAddress): void {
-    this.#successors.set(nodeKey(node), true)
+    this.#declined.add(nodeKey(node))
   }
 
   /** These are the members now. `servesWhileExiting`: the host loses no message, and says when it takes no more. */
   viewed(members: readonly Member[], servesWhileExiting = false): void {
     const candidates = members.filter((member) => this.#mayRun(member)).sort(compareAge)
     this.#oldest = candidates[0]?.node
-    const staying = candidates.filter(({ status }) => status === 'Up' || status === 'Leaving')
-    const keys = staying.map(({ node }) => nodeKey(node))
-    this.#successors = new Map(keys.map((key) => [key, this.#successors.get(key) ?? false]))
+    this.#staying = candidates.flatMap(({ status, node }) => (status === 'Up' ? node : []))
+    this.#declined = new Set(this.#staying.map(nodeKey).filter((key) => this.#declined.has(key)))
     const found = this.#found
     if (found === undefined) return
     const host = members.find(({ node }) => sameNode(node, found.node))

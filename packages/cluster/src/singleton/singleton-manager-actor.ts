@@ -52,7 +52,7 @@ export type ManagerCommand =
 interface FromBacklog {
   readonly type: 'FromBacklog'
   readonly from: UniqueAddress
-  readonly message: BacklogMessage
+  readonly message: Exclude<BacklogMessage, { readonly type: 'Relayed' }>
   /** The trace of a moved message. */
   readonly carried: unknown
 }

@@ -4,12 +4,13 @@ import type { Cluster } from '../cluster.ts'
 import type { ClusterEvent } from '../cluster-events.ts'
 import { FEATURES } from '../links/protocol.ts'
 import { sameNode, type UniqueAddress } from '../node-address.ts'
-import type { LocationMessage, SingletonMessage } from './messages.ts'
+import { backlogProtocol, type LocationMessage, type SingletonMessage } from './messages.ts'
 import { PacedSender } from './paced-sender.ts'
 import type { SingletonLocation } from './singleton-location.ts'
 
 /** What a proxy needs to know. */
 export interface ProxiedSingleton {
+  readonly name: string
   readonly role: string | undefined
   /** Shared with the node's `ClusterSingleton`. */
   readonly location: SingletonLocation
@@ -85,8 +86,10 @@ class Proxy<M> {
   #flush: PacedSender<Buffered<M>> | undefined
   /** For how many seconds messages have waited while the same member, or none, was to run the singleton. */
   #ticksInVain = 0
-  /** An instance has announced its end, and the next one is not known yet. */
-  #isMoving = false
+  /** When this node, about to stop, no longer waits for an instance. */
+  #relayAt: number | undefined
+  /** The node that gets the buffer instead. Later messages follow it, so that they do not overtake. */
+  #heir: UniqueAddress | undefined
   /** When the buffer was last given to a link. */
   #flushedAt = -Infinity
 
@@ -100,7 +103,8 @@ class Proxy<M> {
   pass(message: M): void {
     const flush = this.#flush
     if (flush?.size === 0) {
-      this.#instance?.tell(message)
+      if (this.#heir === undefined) this.#instance?.tell(message)
+      else flush.send({ message, carried: undefined })
       return
     }
     const { system, self } = this.#context
@@ -114,30 +118,32 @@ class Proxy<M> {
   }
 
   heard(from: UniqueAddress, message: LocationMessage): void {
+    if (this.#heir !== undefined) return
     if (message.type === 'InstanceGone') {
       this.#location.gone(message.epoch)
       this.#forgetUnlessFound()
-      this.#isMoving = this.#instance === undefined
     } else if (message.type === 'InstanceAt' && this.#location.isAt(from, message.epoch)) {
       const ref = this.#refTo(from, message.path, message.uid)
       this.#forget()
       this.#instance = ref
-      this.#isMoving = false
-      if (this.#waiting.length > 0) this.#flushedAt = this.#now()
       const { system, self } = this.#context
       // It stays until the next one is found: questions that this one has had may still come back.
       const whereabouts = { node: from, localPath: ref.path, actorPath: message.path }
       ;(system as SystemCore).standIns.set(self, whereabouts)
       this.#context.watch(ref)
       this.#context.log.debug({ node: from.address, epoch: message.epoch }, 'singleton found')
-      const { remoting } = this.#cluster
-      this.#flush = new PacedSender(system, {
-        hasRoom: () =>
-          remoting.hasRoom(from.address, 'ordinary') && remoting.hasRoom(from.address, 'large'),
-        send: (each) => withCarried(system, each.carried, () => ref.tell(each.message)),
-      })
-      for (const each of this.#waiting.splice(0)) this.#flush.send(each)
+      this.#flushTo(from, (each) => ref.tell(each))
     }
+  }
+
+  #flushTo({ address }: UniqueAddress, send: (message: M) => void): void {
+    const { remoting, system } = this.#cluster
+    if (this.#waiting.length > 0) this.#flushedAt = this.#now()
+    this.#flush = new PacedSender(system, {
+      hasRoom: () => remoting.hasRoom(address, 'ordinary') && remoting.hasRoom(address, 'large'),
+      send: (each) => withCarried(system, each.carried, () => send(each.message)),
+    })
+    for (const each of this.#waiting.splice(0)) this.#flush.send(each)
   }
 
   #refTo(node: UniqueAddress, path: string, uid: number): ActorRef<M> {
@@ -225,13 +231,28 @@ class Proxy<M> {
   #isFlushing(): boolean {
     const { selfMember, isShutDown, remoting } = this.#cluster
     if (selfMember?.status !== 'Exiting' || isShutDown) return false
-    const { found, hasSuccessor } = this.#location
-    if (found === undefined) return this.#waiting.length > 0 && this.#isMoving && hasSuccessor
+    const target = this.#heir ?? this.#location.found?.node
+    if (target === undefined) return this.#waiting.length > 0 && this.#relay()
     if (this.#flush?.size !== 0) return true
     // The link to a new host may take longer to open than a stopping node waits for its links.
-    const link = remoting.associations.find(({ address }) => address === found.node.address)
+    const link = remoting.associations.find(({ address }) => address === target.address)
     const isQueued = link?.streams.some(({ queued }) => queued > 0) === true
     return isQueued && this.#now() < this.#flushedAt + this.#cluster.settings.handshakeTimeoutMs
+  }
+
+  /** Waits briefly for an instance, and then gives the buffer to its next host. False if no node can take it. */
+  #relay(): boolean {
+    const { remoting } = this.#cluster
+    const heir = this.#location.successor
+    if (heir === undefined) return false
+    if (this.#now() < (this.#relayAt ??= this.#now() + RELAY_AFTER_MS)) return true
+    if (((remoting.featuresOf(heir) ?? 0) & FEATURES.SingletonBacklog) === 0) return false
+    const { name } = this.#singleton
+    this.#heir = heir
+    this.#flushTo(heir, (value) =>
+      remoting.post(heir, backlogProtocol, { name, message: { type: 'Relayed', value } }),
+    )
+    return true
   }
 
   #now(): number {
@@ -239,7 +260,7 @@ class Proxy<M> {
   }
 
   #forgetUnlessFound(): void {
-    if (this.#location.found === undefined) this.#forget()
+    if (this.#location.found === undefined && this.#heir === undefined) this.#forget()
   }
 
   #forget(): void {
@@ -260,5 +281,7 @@ class Proxy<M> {
 
 const ASK_MS = 1_000
 const FLUSH_POLL_MS = 10
+/** Lets the heir hear that the old instance has gone, so that it does not send the buffer there. */
+const RELAY_AFTER_MS = 500
 /** As long as a node with the role may take to come. */
 const OWNERLESS_TICKS = 10

@@ -46,6 +46,8 @@ export type RegionCommand =
   | { readonly type: 'SetupEnded' }
   | { readonly type: 'ReplicaTick' }
   | HandOverAll
+  /** Pass the buffered messages to a node that stays. The reply comes when a link has them all. */
+  | { readonly type: 'RelayBuffers'; readonly replyTo: ActorRef<'Done'> }
 
 /** Hand over all shards, and stop what is left after the timeout. The reply comes when none is left. */
 interface HandOverAll {
@@ -333,6 +335,9 @@ class RegionDriver<M> implements LeaveFacts {
       case 'HandOverAll':
         this.#handOver = message
         this.#advanceLeave(this.#leave.begin(this.#now(), this.#hasSuccessor, this))
+        return
+      case 'RelayBuffers':
+        this.#relayBuffers(message)
         return
       case 'LeaveTick':
         this.entities.stopOverdue()
@@ -763,6 +768,14 @@ class RegionDriver<M> implements LeaveFacts {
           effect satisfies never
       }
     }
+  }
+
+  #relayBuffers(request: RegionCommand & { readonly type: 'RelayBuffers' }): void {
+    const { cluster, role, links } = this.#env
+    const [heir] = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
+    if (heir !== undefined) this.#perform(this.#region.relayKept(heir))
+    if (heir === undefined || links.backlogSize === 0) request.replyTo.tell('Done')
+    else this.#context.timers.startSingleTimer('relay', request, STOPPING_POLL_MS)
   }
 
   #announceLeaving(): void {

@@ -221,6 +221,11 @@ export class Region {
     )
   }
 
+  /** For a node that is about to stop: `heir` keeps the messages whose shards have no owner yet, and sends them on. */
+  relayKept(heir: UniqueAddress): readonly RegionEffect[] {
+    return this.takeAllKept().map((envelope) => ({ type: 'Forward', to: heir, envelope }))
+  }
+
   /** Everything that is kept; for a region that ends. */
   takeAllKept(): readonly Envelope[] {
     const all = [...this.#kept.values()].flat().map(({ envelope }) => envelope)
