@@ -86,7 +86,7 @@ export const backlogMutants: readonly Mutant[] = [
   {
     name: 'backlog: a leaving node drops its buffers',
     file: at('region-actor'),
-    search: 'this.#perform(this.#region.relayKept(heir))',
+    search: 'this.#perform(this.#region.relayKept(heir, isOwnAsk))',
     replacement: 'void heir',
     ...failing,
   },

@@ -10,7 +10,7 @@ import { describe, expect, it } from 'vitest'
 
 type Command =
   | { type: 'Ping'; replyTo: ActorRef<string> }
-  | { type: 'Throw'; replyTo?: ActorRef<string> }
+  | { type: 'Throw' | 'Stop'; replyTo?: ActorRef<string> }
   | { type: 'Unknown' | 'Passivate' }
 
 /** Replies after an await. */
@@ -18,6 +18,7 @@ const Echo = EntityType.create<Command>('echo', (shard) =>
   Behaviors.receive(async (command) => {
     await Promise.resolve()
     if (command.type === 'Throw') throw new Error('price is undefined')
+    if (command.type === 'Stop') return Behaviors.stopped
     if (command.type === 'Ping') command.replyTo.tell('Pong')
     if (command.type === 'Passivate') shard.passivate()
     return command.type === 'Unknown' ? Behaviors.unhandled : Behaviors.same
@@ -67,9 +68,15 @@ describe('messages', () => {
 
   it('records each outcome, and no sender for the test', async () => {
     await using t = await TestCluster.start({ nodes: 1, start })
-    for (const type of ['Unknown', 'Throw', 'Passivate'] as const) echo(t.nodes[0]).tell({ type })
+    for (const type of ['Unknown', 'Throw', 'Stop', 'Passivate'] as const)
+      echo(t.nodes[0]).tell({ type })
     await t.clock.advance('5s')
-    expect(t.messages().map(({ outcome }) => outcome)).toEqual(['Unhandled', 'Failed', 'Dropped'])
+    expect(t.messages().map(({ outcome }) => outcome)).toEqual([
+      'Unhandled',
+      'Failed',
+      'Handled',
+      'Dropped',
+    ])
     expect(t.messages().filter((each) => 'from' in each)).toEqual([])
   })
 

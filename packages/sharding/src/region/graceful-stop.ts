@@ -2,6 +2,7 @@ import {
   addressIn,
   type Failure,
   type Gate,
+  type InternalRef,
   isBusy,
   holdsResource,
   Special,
@@ -154,11 +155,15 @@ export class GracefulStop implements Gate {
 }
 
 export function isAsk(message: unknown): boolean {
+  return askerOf(message) !== undefined
+}
+
+export function askerOf(message: unknown): InternalRef | undefined {
   try {
-    return addressIn(message) !== undefined
+    return addressIn(message) as InternalRef | undefined
   } catch {
     // A getter of the message threw.
-    return false
+    return undefined
   }
 }
 

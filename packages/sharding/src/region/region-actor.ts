@@ -27,6 +27,7 @@ import { AskTracker } from './ask-tracker.ts'
 import { CarriedTimer } from './carried-timer.ts'
 import { EntityHost, type HostCommand } from './entity-host.ts'
 import type { EnvelopeRouter, Route } from './envelope-router.ts'
+import { askerOf } from './graceful-stop.ts'
 import { admits, HandOffAsks } from './hand-off-asks.ts'
 import { Leave, type LeaveEffect, type LeaveFacts } from './leave.ts'
 import { leaveTimes } from './leave-times.ts'
@@ -773,7 +774,9 @@ class RegionDriver<M> implements LeaveFacts {
   #relayBuffers(request: RegionCommand & { readonly type: 'RelayBuffers' }): void {
     const { cluster, role, links } = this.#env
     const [heir] = reachableByAge(cluster.state, role).filter(({ uid }) => uid !== cluster.self.uid)
-    if (heir !== undefined) this.#perform(this.#region.relayKept(heir))
+    // A caller on this node would miss the reply. Its ask fails instead, and is known to have had no effect.
+    const isOwnAsk = (message: unknown): boolean => askerOf(message)?.isLocal === true
+    if (heir !== undefined) this.#perform(this.#region.relayKept(heir, isOwnAsk))
     if (heir === undefined || links.backlogSize === 0) request.replyTo.tell('Done')
     else this.#context.timers.startSingleTimer('relay', request, STOPPING_POLL_MS)
   }

@@ -222,8 +222,12 @@ export class Region {
   }
 
   /** For a node that is about to stop: `heir` keeps the messages whose shards have no owner yet, and sends them on. */
-  relayKept(heir: UniqueAddress): readonly RegionEffect[] {
-    return this.takeAllKept().map((envelope) => ({ type: 'Forward', to: heir, envelope }))
+  relayKept(heir: UniqueAddress, stays: (message: unknown) => boolean): readonly RegionEffect[] {
+    return this.takeAllKept().flatMap((envelope): RegionEffect[] => {
+      if (!stays(envelope.message)) return [{ type: 'Forward', to: heir, envelope }]
+      this.keep(envelope)
+      return []
+    })
   }
 
   /** Everything that is kept; for a region that ends. */
