@@ -200,6 +200,11 @@ describe("a sharded actor's ref", () => {
     expect([count('CurrentClusterState'), count('MemberRemoved')]).toEqual([2, 1])
   })
 
+  it('adds no actor of the runtime to the messages of a test', async () => {
+    await using run = await start('key')
+    expect(new Set(run.t.messages().map(({ to }) => to))).toEqual(new Set(['news', 'reader/r']))
+  })
+
   it('is one subscriber of the event stream, however often it is looked up', async () => {
     await using run = await start('topic')
     const [a] = run.t.nodes

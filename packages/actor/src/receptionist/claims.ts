@@ -48,7 +48,8 @@ export function startClaims(
       return Behaviors.same
     },
   )
-  const actor = system.systemActorOf(behavior, 'subscription-claims')
+  // The prefix hides it from tests and tools, and no `actor()` can have this name.
+  const actor = system.systemActorOf(behavior, 'troupe-subscription-claims')
   receptionist.tell(ReceptionistCommand.register(CLAIMERS, actor))
   receptionist.tell(ReceptionistCommand.subscribe(CLAIMERS, actor))
   return (subject, { path }, end) => {
