@@ -77,7 +77,7 @@ it('shows the state of each kind of persistent actor, also after it is loaded ag
   expect(await t.inspect('office')).toMatchObject([{ isStored: true, state: '{ cents: 5 }' }])
 })
 
-it('needs no store, and says that nothing is stored only if that is known', async () => {
+it('needs no store, and leaves isStored undefined only for a persistent behavior that does not know', async () => {
   await using t = await testApp(app, { nodes: 1 })
   const { ignoreRef: replyTo } = t.nodes[0].system
   await request(t.client.purse('stored'), { type: 'Add' })
@@ -93,8 +93,8 @@ it('needs no store, and says that nothing is stored only if that is known', asyn
     ['durable', undefined, '{ cents: 0 }'],
     ['pipelined', undefined, '{ cents: 0 }'],
     ['loading', undefined, '(not loaded)'],
-    ['opening', undefined, undefined],
-    ['parent', undefined, undefined],
+    ['opening', false, undefined],
+    ['parent', false, undefined],
   ])
 })
 
@@ -102,12 +102,15 @@ it("leaves an unknown isStored out of each node's report", async () => {
   const monitors: Monitor[] = []
   const setup = (node: unknown): void => void monitors.push(new Monitor(node as never))
   await using t = await testApp(defineApp({ ...app, setup }), { nodes: 2 })
-  t.client.purse('opening').tell({ type: 'Get', replyTo: t.nodes[0].system.ignoreRef })
+  t.store.cutOff(t.nodes.map(({ name }) => name))
+  t.client.purse('loading').tell({ type: 'Get', replyTo: t.nodes[0].system.ignoreRef })
   await t.clock.advance('1s')
-  const query = { type: 'Actors', name: 'purse', id: 'opening' } as const
+  const query = { type: 'Actors', name: 'purse', id: 'loading' } as const
   for (const monitor of monitors) {
     const report = actorsReport(await t.run(monitor.gather(query)), query)
-    expect(JSON.stringify(inspected(report, 'purse', 'opening'))).toMatch(/"timers":\[]}$/)
+    expect(JSON.stringify(inspected(report, 'purse', 'loading'))).toContain(
+      '"timers":[],"state":"(not loaded)"}',
+    )
   }
 })
 

@@ -10,7 +10,7 @@ import type { StoredTask } from '../record/work/stored-task.ts'
 export interface Inspection extends DataSamples, Partial<ActorInspection> {
   /** The name of the node that runs it. */
   readonly node: string
-  /** False before the first change and after `delete`. A behavior leaves it undefined while that is not known. */
+  /** False before the first change and after `delete`. A persistent behavior leaves it undefined while that is not known. */
   readonly isStored: boolean
   /** Left out when it is larger than 768 KiB. For a `DurableState` or `EventSourced` behavior, it is text. */
   readonly state?: unknown

@@ -4,7 +4,6 @@ import {
   type ActorCell,
   ActorTimer,
   doing,
-  isBusy,
   isRuntimeName,
   mailboxSize,
   nameFor,
@@ -140,7 +139,7 @@ function idsOf({ running }: Target): string[] {
 }
 
 function inspect(cell: ActorCell, node: string): ActorInspection {
-  const { timers, stash } = cell.extras ?? {}
+  const { timers, stash, persistent } = cell.extras ?? {}
   return {
     node,
     activity: doing(cell),
@@ -156,27 +155,13 @@ function inspect(cell: ActorCell, node: string): ActorInspection {
     )
       .sort((a, b) => a.dueInMs - b.dueInMs)
       .slice(0, 50),
-    ...storedOf(cell),
+    ...(persistent && {
+      isStored: persistent.isStored,
+      state: persistent.confirmed
+        ? stateText(persistent.confirmed.state, STATE_LENGTH_MAX)
+        : '(not loaded)',
+    }),
   }
-}
-
-/** Adds nothing for an actor that is known to have no stored state. */
-function storedOf(cell: ActorCell): Pick<ActorInspection, 'state' | 'isStored'> {
-  const persistent = cell.extras?.persistent
-  if (persistent === undefined) return mayBeStored(cell) ? { isStored: undefined } : {}
-  const { confirmed, isStored } = persistent
-  return {
-    isStored,
-    state: confirmed ? stateText(confirmed.state, STATE_LENGTH_MAX) : '(not loaded)',
-  }
-}
-
-/** An actor that is starting or waiting may be about to become persistent, and a child may hold its state. */
-function mayBeStored(cell: ActorCell): boolean {
-  const { persistent, stash, children } = cell.extras ?? {}
-  if (persistent || stash?.size || isBusy(cell) || doing(cell) !== 'idle') return true
-  for (const child of children?.values() ?? []) if (mayBeStored(child)) return true
-  return false
 }
 
 function unknown(

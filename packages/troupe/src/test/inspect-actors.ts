@@ -23,7 +23,7 @@ export async function inspectActors(
   return Array.isArray(result) ? result : { ...NOTHING_STORED, ...result }
 }
 
-/** With an id, the result has always been typed as an `Inspection`. An actor that may be stored overrides `isStored`. */
+/** With an id, the result has always been typed as an `Inspection`. A persistent actor overrides `isStored`. */
 const NOTHING_STORED = {
   isStored: false,
   stateBytes: 0,
