@@ -57,7 +57,6 @@ class Run {
 let run: Run | undefined
 const sleep = (ms = 0) => new Promise((resolve) => setTimeout(resolve, ms))
 
-/** Each open of a slow resource costs seconds, so actors that have one throw and passivate less. */
 function worker(name: string, isSlow: boolean, passivate?: () => void) {
   const resource = {
     async open() {
@@ -82,8 +81,8 @@ function worker(name: string, isSlow: boolean, passivate?: () => void) {
 
 const Local = actor('local', ({ name }) => worker(`local/${name}`, false))
 const Single = actor('single', () => worker('single', true), { singleton: true })
-const Room = EntityType.create<Note>('room', ({ id, passivate }) =>
-  worker(`room/${id}`, id.startsWith('slow'), passivate),
+const Room = EntityType.create<Note>('room', (room) =>
+  worker(`room/${room.id}`, room.id.startsWith('slow'), () => room.passivate()),
 )
 const account = entity('account', {
   state: { notes: 0 },
