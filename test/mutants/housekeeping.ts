@@ -12,15 +12,15 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a crash leaves the times of uses as they were',
     file: replicator('housekeeping/housekeeping'),
-    search: 'if (!this.#handedOver.delete(change.node))',
-    replacement: 'if (!this.#handedOver.delete(change.node) && false)',
+    search: 'if (!this.#handedOver.delete(node))',
+    replacement: 'if (!this.#handedOver.delete(node) && false)',
     ...simulated,
   },
   {
     name: 'housekeeping: a graceful leave counts as a use of every key',
     file: replicator('housekeeping/housekeeping'),
-    search: 'if (!this.#handedOver.delete(change.node))',
-    replacement: 'if (!this.#handedOver.delete(change.node) || true)',
+    search: 'if (!this.#handedOver.delete(node))',
+    replacement: 'if (!this.#handedOver.delete(node) || true)',
     ...simulated,
   },
   {
@@ -33,8 +33,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a handover counts under other expiry settings',
     file: replicator('housekeeping/housekeeping'),
-    search: "if (kind === 'HandedOver' && name === this.#expiryId)",
-    replacement: "if (kind === 'HandedOver')",
+    search: ' || fact.name !== this.#expiryId',
+    replacement: '',
     ...simulated,
   },
   {
@@ -60,8 +60,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'housekeeping: a member is pruned like a departed one',
-    file: replicator('housekeeping/housekeeping'),
-    search: 'if (this.isMember(replica)) return',
+    file: replicator('housekeeping/pruning'),
+    search: 'if (isMember(replica)) return',
     replacement: '',
     ...tested,
   },
@@ -82,8 +82,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a new cluster discards stored keys that expire',
     file: replicator('housekeeping/housekeeping'),
-    search: 'outlivedAt.get(writer)',
-    replacement: 'outlivedAt.get(writer) ?? 0',
+    search: "timeOf('Outlived', writer)",
+    replacement: "timeOf('Outlived', writer) ?? 0",
     ...tested,
   },
   {
@@ -123,7 +123,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'housekeeping: deleted names age only within a process',
-    file: replicator('housekeeping/housekeeping'),
+    file: replicator('replica-table'),
     search: 'Math.min(entry.changedAt, at)',
     replacement: 'Math.max(entry.changedAt, at)',
     ...tested,
@@ -137,8 +137,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'housekeeping: a stale copy counts as the newest',
-    file: replicator('housekeeping/housekeeping'),
-    search: 'survivors: [...this.#survivors]',
+    file: replicator('housekeeping/own-copy'),
+    search: 'survivors: [...this.survivors]',
     replacement: 'survivors: []',
     ...simulated,
   },
@@ -152,8 +152,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a member that has handed over counts as a survivor',
     file: replicator('housekeeping/housekeeping'),
-    search: 'this.#survivors.delete(from.uid)',
-    replacement: '',
+    search: 'this.#copy.survivors.delete(from.uid)',
+    replacement: '0',
     ...tested,
   },
   {
@@ -172,23 +172,23 @@ export const housekeepingMutants: readonly Mutant[] = [
   },
   {
     name: 'housekeeping: the leader keeps the rights of a retired replica',
-    file: replicator('housekeeping/housekeeping'),
-    search: 'heirs.set(replica, heir)',
+    file: replicator('housekeeping/pruning'),
+    search: 'this.heirs.set(replica, heir)',
     replacement: 'void heir',
     ...tested,
   },
   {
     name: 'housekeeping: a leader takes over without replies',
     file: replicator('housekeeping/housekeeping'),
-    search: 'new Set(this.#caughtUp.keys())',
-    replacement: 'new Set()',
+    search: 'this.#caughtUp.keys()',
+    replacement: '[]',
     ...tested,
   },
   {
     name: 'housekeeping: a stored copy is judged by the current expiry setting alone',
     file: replicator('durable/recovery'),
-    search: 'written?.ages ?? []',
-    replacement: '[]',
+    search: 'expireAfterMs, facts)',
+    replacement: 'expireAfterMs, [])',
     ...tested,
   },
   {
@@ -201,16 +201,23 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: ids are dropped while a copy of an earlier release is valid',
     file: replicator('housekeeping/housekeeping'),
-    search: "outlivedAt.has('')",
-    replacement: "outlivedAt.has('?')",
+    search: "timeOf('OutlivedEarlierRelease')",
+    replacement: "timeOf('Running')",
     ...tested,
   },
   {
     name: 'housekeeping: ids that an earlier release brings back stay',
     file: replicator('housekeeping/housekeeping'),
-    search: 'this.#history.forgottenAt.keys()',
-    replacement: '[]',
+    search: "if (fact.kind === 'Forgotten')",
+    replacement: "if (fact.kind === 'Deleted')",
     ...tested,
+  },
+  {
+    name: 'housekeeping: a member that refuses an expiry reports its uses to an earlier release',
+    file: replicator('housekeeping/housekeeping'),
+    search: "step.step === 'Idle' && this",
+    replacement: "step.step === 'Idle' || this",
+    tests: ['test/replicator/expiry-steps.test'],
   },
   {
     name: 'housekeeping: concurrent callers request rights for only one of them',

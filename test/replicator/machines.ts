@@ -34,6 +34,7 @@ export class Node implements TimerService {
   readonly #next: (() => void)[] = []
   now = 0
   wantsFlush = false
+  sharesAges = true
 
   constructor(name: string, settings: Partial<ReplicatorSettings> = {}) {
     this.address = { address: `${name}:1`, uid: name.toUpperCase() }
@@ -57,7 +58,7 @@ export class Node implements TimerService {
       below: () => 0,
       post: (to, message) => void this.sent.push({ to, message }),
       hasRoom: () => true,
-      sharesAges: () => true,
+      sharesAges: () => this.sharesAges,
       isCutOff: () => false,
       soon: () => void (this.wantsFlush = true),
       next: (act) => void this.#next.push(act),

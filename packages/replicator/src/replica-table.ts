@@ -259,6 +259,12 @@ export class ReplicaTable {
     return entry
   }
 
+  /** Another node has known of the deletion since `at`, on the monotonic clock. */
+  deletedSince(name: string, at: number): void {
+    const entry = this.#entries.get(name)
+    if (entry?.isDeleted === true) entry.changedAt = Math.min(entry.changedAt, at)
+  }
+
   /** Keys that were deleted and are remembered, oldest deletion first. */
   get deleted(): Iterable<Entry> {
     return this.#deleted

@@ -3,6 +3,7 @@ import { timerTask } from '@troupe/actor/spi'
 import type { Environment } from '../environment.ts'
 import { ReplicatorError } from '../errors.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
+import { factOf } from '../housekeeping/ages.ts'
 import { shortestExpiry } from '../housekeeping/expiry.ts'
 import { Entry, isRefusal, type ReplicaTable } from '../replica-table.ts'
 import type { DurableKeys } from './durable-keys.ts'
@@ -85,8 +86,9 @@ export class Recovery {
       const aside: SetAside[] = []
       const unused = new Map<string, SetAside[]>()
       this.#unsent = written?.unsent && new Set(written.unsent)
-      this.#expiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, written?.ages ?? [])
-      const ofWriter = written?.ages?.filter(({ ageMs }) => ageMs === 0) ?? []
+      const facts = written?.ages?.map((age) => factOf(age, 0)) ?? []
+      this.#expiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, facts)
+      const ofWriter = facts.filter(({ at }) => at === 0)
       this.#laterExpiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, ofWriter)
       await this.#inTurns(records, ([id, bytes]) => {
         const record = decodeRecord(bytes)

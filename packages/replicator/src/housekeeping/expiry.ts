@@ -1,6 +1,6 @@
 import type { Entry } from '../replica-table.ts'
 import { isRuntimeKey, KeyPatterns } from '../settings.ts'
-import type { Age, Fact } from './ages.ts'
+import type { Fact } from './ages.ts'
 
 type AfterMs = Readonly<Record<string, number>>
 
@@ -30,10 +30,13 @@ export class Expiry {
     return afterMs === undefined || isRuntimeKey(name) ? Infinity : afterMs
   }
 
-  /** An empty name stands for all keys. */
+  /** Any key may have been used at this time. */
+  restartAll(at: number): void {
+    this.#allUsedAt = Math.max(this.#allUsedAt, at)
+  }
+
   used(name: string, at: number): void {
-    if (name === '') this.#allUsedAt = Math.max(this.#allUsedAt, at)
-    else if (this.afterMs(name) < Infinity)
+    if (this.afterMs(name) < Infinity)
       this.#usedAt.set(name, Math.max(this.#usedAt.get(name) ?? at, at))
   }
 
@@ -62,7 +65,7 @@ export class Expiry {
 
   /** The uses that still keep these keys. Default: all keys. */
   *facts(now: number, names: Iterable<string> = this.#usedAt.keys()): Generator<Fact> {
-    if (this.#allUsedAt > -Infinity) yield { kind: 'Used', name: '', at: this.#allUsedAt }
+    if (this.#allUsedAt > -Infinity) yield { kind: 'AllUsed', at: this.#allUsedAt }
     for (const name of names) {
       const at = this.#usedAt.get(name) ?? -Infinity
       if (at > this.#allUsedAt && now - at < this.afterMs(name)) yield { kind: 'Used', name, at }
@@ -75,11 +78,10 @@ export class Expiry {
   }
 }
 
-/** The shortest expiry time of a key under the current setting and the recent ones in `ages`. */
-export function shortestExpiry(current: AfterMs, ages: readonly Age[]): (name: string) => number {
-  const recent = ages.filter(({ kind }) => kind === 'Expires')
-  const settings = [current, ...recent.map(({ name }) => JSON.parse(name) as AfterMs)]
-  const all = settings.map((afterMs) => new Expiry(afterMs, () => undefined))
+/** The shortest expiry time of a key under the current setting and the recent ones in `facts`. */
+export function shortestExpiry(current: AfterMs, facts: readonly Fact[]): (name: string) => number {
+  const recent = facts.flatMap((fact) => (fact.kind === 'Expires' ? [fact.afterMs] : []))
+  const all = [current, ...recent].map((afterMs) => new Expiry(afterMs, () => undefined))
   // JSON has null for Infinity.
   return (name) => Math.min(...all.map((expiry) => expiry.afterMs(name) ?? Infinity))
 }

@@ -5,8 +5,8 @@ import { History } from './history.ts'
 function returned(survivors: Record<string, string>): History {
   const history = new History()
   for (const [writer, ids] of Object.entries(survivors)) {
-    const name = JSON.stringify({ writer, survivors: ids.split(''), departed: [], active: [] })
-    history.learn({ kind: 'Copy', name, at: 10 })
+    const copy = { writer, survivors: ids.split(''), departed: [], active: [] }
+    history.learn({ kind: 'Copy', copy, at: 10 })
   }
   return history
 }

@@ -1,4 +1,4 @@
-import type { Fact } from './ages.ts'
+import { type Fact, nameOf } from './ages.ts'
 import type { Unpruned } from './pruning.ts'
 
 /** What a stored copy says about the cluster at the time when its process ended. */
@@ -18,25 +18,26 @@ type Returned = Copy & { readonly fact: Fact; isOverdue?: true }
  * It is also confirmed by the copies of a majority that went down together with it.
  */
 export class History {
-  readonly outlivedAt: Map<string, number> = new Map()
-  readonly forgottenAt: Map<string, number> = new Map()
-  readonly #times = new Map<Fact['kind'], Map<string, number>>([
-    ['Outlived', this.outlivedAt],
-    ['Expires', new Map()],
-    ['Forgotten', this.forgottenAt],
-  ])
+  /** The latest fact of each kind and name. */
+  readonly #latest = new Map<string, Fact>()
   /** The unconfirmed copies, by writer. */
   readonly #copies = new Map<string, Returned>()
 
   learn(fact: Fact): void {
-    const { kind, name, at } = fact
-    if (kind === 'Copy') {
-      const copy = JSON.parse(name) as Copy
+    const id = `${fact.kind} ${nameOf(fact)}`
+    if (fact.kind === 'Copy') {
+      const { copy } = fact
       if (!this.#copies.has(copy.writer)) this.#copies.set(copy.writer, { ...copy, fact })
-    } else {
-      const times = this.#times.get(kind)
-      times?.set(name, Math.max(times.get(name) ?? at, at))
-    }
+    } else if (fact.at >= (this.#latest.get(id)?.at ?? fact.at)) this.#latest.set(id, fact)
+  }
+
+  timeOf(kind: Fact['kind'], name: string = ''): number | undefined {
+    return this.#latest.get(`${kind} ${name}`)?.at
+  }
+
+  /** Another node had listed this member as outlived before it was known here. */
+  joined(replica: string): void {
+    this.#latest.delete(`Outlived ${replica}`)
   }
 
   /** Removes and returns the confirmed copies. A survivor that is still a member confirms a copy too. */
@@ -62,8 +63,7 @@ export class History {
 
   /** Returns the copies that were never confirmed. */
   forgetBefore(before: number): readonly Copy[] {
-    for (const times of this.#times.values())
-      for (const [name, at] of times) if (at < before) times.delete(name)
+    for (const [id, { at }] of this.#latest) if (at < before) this.#latest.delete(id)
     return this.#remove(({ fact, isOverdue }) => isOverdue === true && fact.at < before)
   }
 
@@ -74,8 +74,7 @@ export class History {
   }
 
   *facts(): Generator<Fact> {
-    for (const [kind, times] of this.#times)
-      for (const [name, at] of times) yield { kind, name, at }
+    yield* this.#latest.values()
     for (const { fact } of this.#copies.values()) yield fact
   }
 }

@@ -1,21 +1,23 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import type { DurableKeys } from '../durable/durable-keys.ts'
-import type { Header, HeaderNotes } from '../durable/durable-record.ts'
+import type { Header } from '../durable/durable-record.ts'
 import type { Environment } from '../environment.ts'
 import { CommonSettings } from '../exchange/common-settings.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
 import type { MemberView, MemberViewChange } from '../exchange/member-view.ts'
 import type { HousekeepingStep, MessageOf } from '../protocol.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
-import { type Age, ageOf, type Fact, pagesOf } from './ages.ts'
+import { ageOf, type Fact, factOf, pagesOf } from './ages.ts'
 import { Agreement, type StepTaken } from './agreement.ts'
 import { Expiry } from './expiry.ts'
-import { type Copy, History } from './history.ts'
+import { History } from './history.ts'
 import { Inheritance } from './inheritance.ts'
+import { OwnCopy } from './own-copy.ts'
 import { PrunedValues } from './pruned-values.ts'
 import { isSettled, Pruning, replicasByType, replicasIn, RIGHTS } from './pruning.ts'
 import type { RemovalMemory } from './removal-memory.ts'
+import { SETTLE_MS, Takeover } from './takeover.ts'
 
 /** How this node stands in the cluster. */
 export interface Standing {
@@ -53,6 +55,8 @@ export class Housekeeping {
   readonly #durable: DurableKeys | undefined
   readonly #pruning: Pruning
   readonly #history = new History()
+  readonly #takeover = new Takeover()
+  readonly #copy = new OwnCopy()
   readonly #retirement: Agreement<HousekeepingStep>
   readonly #expiration: Agreement<HousekeepingStep>
   readonly #forgetting: Agreement<HousekeepingStep>
@@ -61,20 +65,8 @@ export class Housekeeping {
   readonly #handedOver = new Set<string>()
   readonly #withoutAges = new Set<string>()
   #isLeaving = false
-  /** See `Copy`. */
-  readonly #survivors = new Set<string>()
-  /** Once the remaining members have acknowledged all writes of this leaving node: the keys written since. */
-  #unsent: Set<string> | undefined
-  /** Until recovery ends, the store holds the keys of an earlier process, and keeps its notes. */
-  #loaded: HeaderNotes | undefined
-  /** Infinity until this node has the cluster's data. */
-  #runningSince = Infinity
   /** The members that have received all data of this node. */
   readonly #caughtUp = new Map<string, UniqueAddress>()
-  /** Since when this node has led the same, reachable members. */
-  #settledSince = Infinity
-  /** An empty step, to which all members must reply before a takeover. */
-  #rollCall: { readonly round: number; readonly awaited: Set<string> } | undefined
   #rounds = 0
   #scannedAt = -Infinity
   #tickedAt: number
@@ -119,37 +111,36 @@ export class Housekeeping {
     this.#expiry.usedNow(entry.name, this.#env.now())
     if (!this.#isLeaving) return
     // The process may end before an acknowledgement, so this does not queue behind the handover.
-    const ages: Age[] = [{ kind: 'Used', name: entry.name, ageMs: 0 }]
+    const ages = [ageOf({ kind: 'Used', name: entry.name, at: 0 }, 0)]
     for (const to of this.#members.others)
       if (this.#env.sharesAges(to)) this.#env.post(to, { type: 'Ages', number: 0, ages })
   }
 
   written(entry: Entry): void {
     this.read(entry)
-    if (this.#loaded?.writer !== undefined) this.#loaded = { ages: this.#loaded.ages ?? [] }
-    else if (this.#unsent === undefined) return
-    this.#unsent?.add(entry.name)
-    this.#store()
+    if (this.#copy.written(entry.name)) this.#store()
   }
 
   // ---- what outlives the process ----
 
   memberChanged(change: MemberViewChange): void {
+    const at = this.#env.now()
     if (change.type === 'Joined') {
       this.#pruning.joined(change.node.uid)
-      this.#history.outlivedAt.delete(change.node.uid)
-      this.#survivors.add(change.node.uid)
+      this.#history.joined(change.node.uid)
+      this.#copy.survivors.add(change.node.uid)
     } else {
-      this.#pruning.departed(change.uid)
-      this.inheritance.nodeRemoved(change.node)
-      this.#caughtUp.delete(change.node)
-      if (!this.#handedOver.delete(change.node)) this.#expiry.used('', this.#env.now())
-      if (this.#withoutAges.delete(change.uid)) this.#history.outlivedAt.set('', this.#env.now())
+      const { node, uid: name } = change
+      this.#pruning.departed(name)
+      this.inheritance.nodeRemoved(node)
+      this.#caughtUp.delete(node)
+      if (!this.#handedOver.delete(node)) this.#expiry.restartAll(at)
+      if (this.#withoutAges.delete(name)) this.#learn({ kind: 'OutlivedEarlierRelease', at })
       // A node that is downed or exiting itself cannot tell which of the two ends first.
       const { isMember, status } = this.#members
       if (isMember || status === 'Joining' || status === 'WeaklyUp') {
-        this.#survivors.delete(change.uid)
-        if (this.#runningSince < Infinity) this.#history.outlivedAt.set(change.uid, this.#env.now())
+        this.#copy.survivors.delete(name)
+        if (this.#takeover.runningSince <= at) this.#history.learn({ kind: 'Outlived', name, at })
       }
     }
     this.#stopLeading()
@@ -157,8 +148,7 @@ export class Housekeeping {
   }
 
   retire(replica: string): void {
-    const name = JSON.stringify([replica, this.#env.self.uid])
-    const fact: Fact = { kind: 'Retired', name, at: this.#env.now() }
+    const fact: Fact = { kind: 'Retired', replica, heir: this.#env.self.uid, at: this.#env.now() }
     this.#learn(fact)
     for (const to of this.#members.others) this.inheritance.send(to, [fact])
     this.#store()
@@ -169,16 +159,19 @@ export class Housekeeping {
     const now = this.#env.now()
     // An earlier release does not know the uses of members that left before.
     if (!this.#env.sharesAges(node)) {
-      this.#expiry.used('', now)
+      this.#expiry.restartAll(now)
       this.#withoutAges.add(node.uid)
       // Its stored copy may have brought these back.
-      for (const name of this.#history.forgottenAt.keys()) this.#pruning.inherit(name, Infinity)
+      for (const fact of this.#history.facts())
+        if (fact.kind === 'Forgotten') this.#pruning.inherit(fact.name, Infinity)
     }
     if (this.#caughtUp.has(nodeKey(node))) return
     this.#caughtUp.set(nodeKey(node), node)
-    if (this.#members.isComplete) this.#runningSince = Math.min(this.#runningSince, now)
+    if (this.#members.isComplete) this.#takeover.running(now)
     const facts = [...this.#running(now), ...this.#past(now), ...this.#replicas(now)]
-    this.inheritance.send(node, [...facts, ...this.#deletions()])
+    for (const { name, changedAt } of this.#table.deleted)
+      facts.push({ kind: 'Deleted', name, at: changedAt })
+    this.inheritance.send(node, facts)
   }
 
   /** This node is leaving. */
@@ -192,50 +185,40 @@ export class Housekeeping {
 
   /** The remaining members have acknowledged all writes. */
   superseded(): void {
-    this.#unsent = new Set()
+    this.#copy.unsent = new Set()
     this.#store()
   }
 
   agesReceived(from: UniqueAddress, { number, ages }: MessageOf<'Ages'>): void {
     const now = this.#env.now()
-    for (const { kind, name, ageMs } of ages) {
-      if (kind === 'HandedOver' && name === this.#expiryId) {
-        this.#handedOver.add(nodeKey(from))
-        this.#survivors.delete(from.uid)
-      } else this.#learn({ kind, name, at: now - ageMs })
-    }
+    for (const age of ages) this.#learn(factOf(age, now), from)
     if (ages.some(({ kind }) => kind !== 'Used')) this.#confirmCopies()
     this.#env.post(from, { type: 'AgesTaken', number })
   }
 
   /** Takes the facts that the previous process has stored. Copies wait until their data is restored. */
-  loaded({ replica, writer = replica, unsent, notedAt = Infinity, ages = [] }: Header): void {
+  loaded(header: Header): void {
     const now = this.#env.now()
-    const awayMs = Math.max(0, this.#env.wallMs() - notedAt)
-    // An earlier release has not noted its survivors.
-    const all =
-      ages.length > 0 ? ages : [copyAge({ writer, survivors: [], departed: [writer], active: [] })]
-    this.#loaded = { writer, unsent, ages: all.filter(({ kind }) => kind !== 'HandedOver') }
+    const awayMs = Math.max(0, this.#env.wallMs() - (header.notedAt ?? Infinity))
+    this.#copy.loaded(header)
     // Downtime counts only where `RemovalMemory` decides as well.
-    for (const { kind, name, ageMs } of ages)
-      if (kind !== 'Copy')
-        this.#learn({ kind, name, at: now - ageMs - (kind === 'Inactive' ? awayMs : 0) })
+    for (const age of header.ages ?? [])
+      if (age.kind !== 'Copy')
+        this.#learn(factOf(age, age.kind === 'Inactive' ? now - awayMs : now))
     this.#store()
   }
 
   /** This node has the others' data. Returns for how long they have run on without the store's writer, if at all. */
   rejoined({ replica, writer = replica, ages = [] }: Header): number | undefined {
-    const outlivedAt = this.#history.outlivedAt.get(writer)
+    const outlivedAt = this.#history.timeOf('Outlived', writer)
     const hasUses = ages.some(({ kind, name }) => kind === 'HandedOver' && name === this.#expiryId)
-    if (outlivedAt === undefined && !hasUses) this.#expiry.used('', this.#env.now())
+    if (outlivedAt === undefined && !hasUses) this.#expiry.restartAll(this.#env.now())
     return outlivedAt === undefined ? undefined : this.#env.now() - outlivedAt
   }
 
   /** `isRestored`: false if the stored copy was too old, and was discarded. */
   recovered(isRestored: boolean): void {
-    for (const { kind, name, ageMs } of this.#loaded?.ages ?? [])
-      if (kind === 'Copy' && isRestored) this.#learn({ kind, name, at: this.#env.now() - ageMs })
-    this.#loaded = undefined
+    for (const copy of this.#copy.recovered(this.#env.now())) if (isRestored) this.#learn(copy)
     for (const to of this.#caughtUp.values()) this.inheritance.send(to, this.#history.facts())
     this.#confirmCopies()
   }
@@ -257,66 +240,64 @@ export class Housekeeping {
   #store(uses: readonly Fact[] = []): void {
     this.#durable?.note(() => {
       const now = this.#env.now()
-      const writer = this.#env.self.uid
-      const members = this.#members.others.map(({ uid }) => uid)
       const { departed, active } = this.#pruning.unpruned
-      // The bounds keep it within one message.
-      const copy = copyAge({
-        writer,
-        survivors: [...this.#survivors],
-        departed: [writer, ...members, ...departed].slice(0, 2_000),
-        active: active.slice(-5_000),
-      })
-      if (this.#loaded) return { ...this.#loaded, ages: [...(this.#loaded.ages ?? []), copy] }
-      const remnants = [...this.#pruning.facts(now)].filter(isSettled)
-      const ages = [...this.#past(now), ...remnants, ...uses].map((fact) => ageOf(fact, now))
-      const unsent = this.#unsent && [...this.#unsent]
-      return { ages: [...ages, copy], notedAt: this.#env.wallMs(), unsent }
+      const unpruned = {
+        departed: [...this.#members.others.map(({ uid }) => uid), ...departed],
+        active,
+      }
+      const facts = [
+        ...this.#past(now),
+        ...[...this.#pruning.facts(now)].filter(isSettled),
+        ...uses,
+      ]
+      return this.#copy.notes(this.#env.self.uid, unpruned, facts, now, this.#env.wallMs())
     })
   }
 
-  #learn({ kind, name, at }: Fact): void {
-    const ageMs = this.#env.now() - at
-    if (kind === 'Used') this.#expiry.used(name, at)
-    else if (kind === 'Active') this.#pruning.inherit(name, Infinity)
-    else if (kind === 'Inactive') this.#pruning.inherit(name, at)
-    else if (kind === 'Departed') {
-      if (!this.isMember(name)) this.#pruning.departed(name, ageMs)
-    } else if (kind === 'Retired') {
-      const [replica, heir] = JSON.parse(name) as [string, string]
-      if (this.isMember(replica)) return
-      this.#pruning.departed(replica)
-      const { heirs } = this.#pruning
-      if (!this.isMember(heirs.get(replica) ?? '')) heirs.set(replica, heir)
-    } else if (kind === 'Running') {
-      this.#runningSince = Math.min(this.#runningSince, at)
-      this.#removals.inheritStart(this.#env.wallMs() - ageMs)
-    } else if (kind === 'Deleted') {
-      const entry = this.#table.find(name)
-      if (entry?.isDeleted === true) entry.changedAt = Math.min(entry.changedAt, at)
-    } else if (!this.isMember(name)) this.#history.learn({ kind, name, at })
+  /** `from` is undefined for a fact from this node or its store. */
+  #learn(fact: Fact, from?: UniqueAddress): void {
+    const ageMs = this.#env.now() - fact.at
+    switch (fact.kind) {
+      case 'Used':
+        return this.#expiry.used(fact.name, fact.at)
+      case 'AllUsed':
+        return this.#expiry.restartAll(fact.at)
+      case 'Active':
+      case 'Inactive':
+        return this.#pruning.inherit(fact.name, fact.kind === 'Active' ? Infinity : fact.at)
+      case 'Departed':
+        return this.isMember(fact.name) ? undefined : this.#pruning.departed(fact.name, ageMs)
+      case 'Retired':
+        return this.#pruning.retired(fact.replica, fact.heir, this.isMember)
+      case 'Running':
+        this.#takeover.running(fact.at)
+        return this.#removals.inheritStart(this.#env.wallMs() - ageMs)
+      case 'Deleted':
+        return this.#table.deletedSince(fact.name, fact.at)
+      case 'HandedOver':
+        if (from === undefined || fact.name !== this.#expiryId) return
+        this.#handedOver.add(nodeKey(from))
+        return void this.#copy.survivors.delete(from.uid)
+      default:
+        if (fact.kind !== 'Outlived' || !this.isMember(fact.name)) this.#history.learn(fact)
+    }
   }
 
   /** Like `#replicas`, this includes the members, which may be gone before the receiver has seen them. */
   *#running(now: number): Generator<Fact> {
-    if (this.#runningSince === Infinity) return
-    yield { kind: 'Running', name: '', at: this.#runningSince }
+    if (this.#takeover.runningSince === Infinity) return
+    yield { kind: 'Running', at: this.#takeover.runningSince }
     for (const { uid } of this.#members.others) yield { kind: 'Outlived', name: uid, at: now }
   }
 
   *#past(now: number): Generator<Fact> {
-    yield { kind: 'Expires', name: JSON.stringify(this.#env.settings.expireAfterMs), at: now }
+    yield { kind: 'Expires', afterMs: this.#env.settings.expireAfterMs, at: now }
     yield* this.#history.facts()
   }
 
   *#replicas(now: number): Generator<Fact> {
     for (const { uid } of this.#members.others) yield { kind: 'Departed', name: uid, at: now }
     yield* this.#pruning.facts(now)
-  }
-
-  *#deletions(): Generator<Fact> {
-    for (const { name, changedAt } of this.#table.deleted)
-      yield { kind: 'Deleted', name, at: changedAt }
   }
 
   #uses(now: number): readonly Fact[] {
@@ -331,9 +312,9 @@ export class Housekeeping {
     this.#tickedAt = now
     this.#expiry.sweep(now)
     if (!this.#members.isComplete || this.#isLeaving) return
-    this.#runningSince = Math.min(this.#runningSince, now)
+    this.#takeover.running(now)
     this.#reviewCopies(now)
-    if (leads && isQuiet) this.#settledSince = Math.min(this.#settledSince, now)
+    if (leads && isQuiet) this.#takeover.leading(now)
     else this.#stopLeading()
     const inactive = this.#prune(now)
     if (!leads || !isQuiet) return
@@ -364,23 +345,20 @@ export class Housekeeping {
     if (!pruning.hasWork || now - this.#scannedAt < pruneAfterMs / SCANS) return []
     this.#scannedAt = now
     if (pruning.scanned(this.values.activeReplicas(), now)) this.#store()
-    // Rights must be taken over only once: an earlier leader's takeover may be in flight, or on a starting node's disk.
-    if (now - this.#settledSince < SETTLE_MS || now - this.#runningSince < pruneAfterMs) return []
-    // A leader that is cut off, and does not know it yet, would store a takeover that the next leader repeats.
+    if (!this.#takeover.isDue(now, pruneAfterMs)) return []
     const round = ++this.#rounds
-    this.#rollCall = { round, awaited: new Set(this.#caughtUp.keys()) }
+    this.#takeover.callRoll(round, this.#caughtUp.keys())
     for (const to of this.#caughtUp.values())
       this.#env.post(to, { type: 'Step', round, step: 'Idle', names: [] })
-    this.#takeOver()
+    if (this.#takeover.replied(nodeKey(this.#env.self), round)) this.#takeOver()
     if (!this.#members.others.every((node) => this.#env.sharesAges(node))) return []
     // A copy that an earlier release has stored would bring the ids back, without the facts to drop them again.
-    if (this.#durable !== undefined && this.#history.outlivedAt.has('')) return []
+    if (this.#durable !== undefined && this.#history.timeOf('OutlivedEarlierRelease') !== undefined)
+      return []
     return pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
   }
 
   #takeOver(): void {
-    if (this.#rollCall?.awaited.size !== 0) return
-    this.#rollCall = undefined
     const heirs = new Map([...this.#pruning.heirs].filter(([, heir]) => this.isMember(heir)))
     this.values.takeOver(replicasByType(this.#pruning.remnants), heirs)
   }
@@ -390,8 +368,7 @@ export class Housekeeping {
   }
 
   #stopLeading(): void {
-    this.#settledSince = Infinity
-    this.#rollCall = undefined
+    this.#takeover.stop()
     for (const agreement of this.#agreements) agreement.stop()
   }
 
@@ -427,8 +404,7 @@ export class Housekeeping {
   }
 
   stepTaken(node: string, taken: StepTaken): void {
-    if (taken.round === this.#rollCall?.round) this.#rollCall.awaited.delete(node)
-    this.#takeOver()
+    if (this.#takeover.replied(node, taken.round)) this.#takeOver()
     for (const agreement of this.#agreements) agreement.answered(node, taken)
     this.#lead()
   }
@@ -440,7 +416,7 @@ export class Housekeeping {
       this.values.forget((type) => replicas.get(type))
       for (const name of step === 'Forgotten' ? names : []) {
         this.#pruning.forgotten(name)
-        if (this.#durable !== undefined) this.#history.forgottenAt.set(name, now)
+        if (this.#durable !== undefined) this.#learn({ kind: 'Forgotten', name, at: now })
       }
       this.#store()
       return { round, refused: [], leftOver: [] }
@@ -499,15 +475,9 @@ export class Housekeeping {
   }
 }
 
-function copyAge(copy: Copy): Age {
-  return { kind: 'Copy', name: JSON.stringify(copy), ageMs: 0 }
-}
-
 const RIGHTS_STRANDED =
   'bounded counter rights are withheld because a newer stored copy may exist; start the missing nodes, or call data.retire() for these replicas'
 /** So long a deletion is remembered at least, in memory: nothing that was sent before is under way any more. */
 const DELETED_MIN_MS = 30_000
-/** Long enough for a write to reach all members, or for one of them to be found unreachable. */
-const SETTLE_MS = 20_000
 /** Passes over all values in each `pruneAfterMs`, while there is something to prune. */
 const SCANS = 10

@@ -1,7 +1,7 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import type { Environment } from '../environment.ts'
-import { ageOf, type Fact, pagesOf } from './ages.ts'
+import { ageOf, type Fact, nameOf, pagesOf } from './ages.ts'
 
 interface Outbox {
   readonly to: UniqueAddress
@@ -23,7 +23,7 @@ export class Inheritance {
   /** A node of an earlier release gets nothing. */
   send(to: UniqueAddress, facts: Iterable<Fact>): void {
     if (!this.#env.sharesAges(to)) return
-    const pages = [...pagesOf(facts, ({ name }) => name)]
+    const pages = [...pagesOf(facts, nameOf)]
     const outbox = this.#outboxes.get(nodeKey(to))
     if (outbox === undefined) this.#sendNext({ to, pages, number: 0 })
     else outbox.pages.push(...pages)

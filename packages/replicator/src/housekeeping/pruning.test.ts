@@ -56,5 +56,5 @@ it('drops and counts the oldest departure beyond its bound', () => {
   for (let i = 0; i <= 10_000; i++) pruning.departed(`node-${i}`)
 
   expect(dropped).toHaveBeenCalledOnce()
-  expect([...pruning.facts(0)][0]?.name).toBe('node-1')
+  expect([...pruning.facts(0)][0]).toMatchObject({ name: 'node-1' })
 })

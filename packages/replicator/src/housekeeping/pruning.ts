@@ -37,6 +37,13 @@ export class Pruning {
     this.#set(this.#waitedMs, replica, Math.max(this.#waitedMs.get(replica) ?? 0, waitedMs))
   }
 
+  /** The first heir that is still a member gets the rights. */
+  retired(replica: string, heir: string, isMember: (replica: string) => boolean): void {
+    if (isMember(replica)) return
+    this.departed(replica)
+    if (!isMember(this.heirs.get(replica) ?? '')) this.heirs.set(replica, heir)
+  }
+
   /** Another node had listed this member before it was known here. */
   joined(replica: string): void {
     this.#waitedMs.delete(replica)
@@ -104,7 +111,7 @@ export class Pruning {
 
   *facts(now: number): Generator<Fact> {
     for (const [name, ms] of this.#waitedMs) yield { kind: 'Departed', name, at: now - ms }
-    for (const pair of this.heirs) yield { kind: 'Retired', name: JSON.stringify(pair), at: now }
+    for (const [replica, heir] of this.heirs) yield { kind: 'Retired', replica, heir, at: now }
     for (const [name, at] of this.#inactiveAt)
       yield { kind: at === Infinity ? 'Active' : 'Inactive', name, at }
   }
@@ -134,8 +141,8 @@ export function replicasIn(all: readonly Unpruned[], type?: string): Set<string>
 }
 
 /** Whether a fact is safe to take from a stale copy, because it leads to no second takeover. */
-export function isSettled({ kind, name }: Fact): boolean {
-  return kind === 'Inactive' && partsOf(name)[0] !== RIGHTS
+export function isSettled(fact: Fact): boolean {
+  return fact.kind === 'Inactive' && partsOf(fact.name)[0] !== RIGHTS
 }
 
 function partsOf(remnant: string): readonly [type: string, replica: string] {

@@ -1,0 +1,27 @@
+import { expect, it } from 'vitest'
+import { type Age, ageOf, type Fact, factOf } from './ages.ts'
+
+const copy = { writer: 'a', survivors: ['b'], departed: ['a'], active: [] }
+const at = 70
+
+it.each<[Age['kind'], string, Fact]>([
+  ['Running', '', { kind: 'Running', at }],
+  ['Used', 'cart', { kind: 'Used', name: 'cart', at }],
+  ['Used', '', { kind: 'AllUsed', at }],
+  ['Outlived', 'a', { kind: 'Outlived', name: 'a', at }],
+  ['Outlived', '', { kind: 'OutlivedEarlierRelease', at }],
+  ['Retired', '["a","b"]', { kind: 'Retired', replica: 'a', heir: 'b', at }],
+  ['Expires', '{"s*":5}', { kind: 'Expires', afterMs: { 's*': 5 }, at }],
+  ['Copy', JSON.stringify(copy), { kind: 'Copy', copy, at }],
+])('decodes and encodes the age %s %j', (kind, name, fact) => {
+  const age = { kind, name, ageMs: 30 }
+
+  expect(factOf(age, 100)).toEqual(fact)
+  expect(ageOf(fact, 100)).toEqual(age)
+})
+
+it('passes on the fields that a later release has added to a copy', () => {
+  const age: Age = { kind: 'Copy', name: JSON.stringify({ ...copy, later: 1 }), ageMs: 0 }
+
+  expect(ageOf(factOf(age, 0), 0)).toEqual(age)
+})

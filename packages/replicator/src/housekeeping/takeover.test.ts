@@ -1,0 +1,42 @@
+import { expect, it } from 'vitest'
+import { Takeover } from './takeover.ts'
+
+it.each([
+  { runningSince: 0, leadingSince: 80_000, isDue: true },
+  { runningSince: 0, leadingSince: 80_001, isDue: false },
+  { runningSince: 40_000, leadingSince: 40_000, isDue: true },
+  { runningSince: 40_001, leadingSince: 40_001, isDue: false },
+  { runningSince: 0, leadingSince: Infinity, isDue: false },
+])('after 100 s, with a pruneAfterMs of 60 s: %j', ({ runningSince, leadingSince, isDue }) => {
+  const takeover = new Takeover()
+  for (const at of [runningSince, 100_000]) takeover.running(at)
+  for (const at of [leadingSince, 100_000]) takeover.leading(at)
+
+  expect(takeover.isDue(100_000, 60_000)).toBe(isDue)
+})
+
+it('ends a roll call once, when every member has replied in its round', () => {
+  const takeover = new Takeover()
+  takeover.callRoll(2, ['b', 'c'])
+  const replies = [
+    ['b', 2],
+    ['c', 1],
+    ['b', 2],
+    ['c', 2],
+    ['c', 2],
+  ] as const
+
+  expect(replies.map(([member, round]) => takeover.replied(member, round)).map(Number)).toEqual([
+    0, 0, 0, 1, 0,
+  ])
+})
+
+it('starts over when the members change', () => {
+  const takeover = new Takeover()
+  takeover.running(0)
+  takeover.leading(0)
+  takeover.callRoll(1, ['b'])
+  takeover.stop()
+
+  expect([takeover.replied('b', 1), takeover.isDue(100_000, 1)]).toEqual([false, false])
+})

@@ -1,0 +1,39 @@
+import { expect, it } from 'vitest'
+import { three, Views } from './machines.ts'
+
+it.each([
+  { step: 'Idle', sharesAges: true, sent: ['StepTaken to a', 'Ages to a'] },
+  { step: 'Idle', sharesAges: false, sent: ['StepTaken to a'] },
+  { step: 'Expire', sharesAges: true, sent: ['StepTaken to a', 'Delta to a', 'Delta to c'] },
+  { step: 'Ask', sharesAges: true, sent: ['StepTaken to a'] },
+] as const)('a member that refuses a step for a key in use: %j', ({ step, sharesAges, sent }) => {
+  const { nodes, a, b } = three({ expireAfterMs: { views: 60_000 } })
+  b.update(Views, (views) => views.increment())
+  nodes.deliver()
+  nodes.advance(1_000)
+  b.sharesAges = sharesAges
+  b.replicator.receive(a.address, { type: 'Step', round: 1, step, names: [Views.name] })
+  b.flush()
+
+  expect(b.types()).toEqual(sent)
+})
+
+it('the leader proposes a key that another member uses only when that use is old enough', () => {
+  const { nodes, a, b } = three({ expireAfterMs: { views: 60_000 } })
+  const proposedAt: number[] = []
+  nodes.loses = (_from, to, message) => {
+    if (to === b && message.type === 'Step' && message.step === 'Idle') proposedAt.push(a.now)
+    return false
+  }
+  a.update(Views, (views) => views.increment())
+  nodes.deliver()
+  for (let tick = 1; tick <= 12; tick++) {
+    nodes.advance(10_000)
+    if (tick === 5) b.replicator.find(Views)
+    a.replicator.housekeepingTick({ leads: true, isQuiet: true })
+    nodes.deliver()
+  }
+
+  expect(proposedAt).toEqual([60_000, 110_000])
+  expect([...b.replicator.names()]).toEqual([])
+})
