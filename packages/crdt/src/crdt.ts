@@ -26,6 +26,11 @@ export interface Replica {
    * `VALUE_BYTES_LIMIT` no replica takes from another.
    */
   readonly valueBytesMax?: number
+  /**
+   * A value that is created now numbers its events above this. Raise it by the `changes` of each value that is
+   * dropped and may be created again, or an old state takes the new events for those that it knows. Default 0.
+   */
+  readonly eventsUsed?: number
   /** A stamp later than every other this replica gave or observed. */
   stamp(): Stamp
   /** Learns of a stamp from elsewhere. False when it is too far ahead of this clock: refuse what bears it. */

@@ -127,7 +127,7 @@ export class ReplicaTable {
   /** Names of deleted keys that this node may not use again yet. */
   readonly #retired = new Set<string>()
   readonly #types = new Map<string, CrdtType<Crdt>>()
-  readonly #replica: Replica
+  readonly #replica: Replica & { eventsUsed: number }
   readonly #onChange: (entry: Entry, since: number) => void
   readonly #bytesMax: number
   readonly #keysMax: number
@@ -152,6 +152,7 @@ export class ReplicaTable {
     this.#audit = audit
     this.#replica = {
       id: replica.id,
+      eventsUsed: 0,
       valueBytesMax: settings.valueBytesMax,
       written: (value) => {
         const entry = this.#updating
@@ -294,6 +295,13 @@ export class ReplicaTable {
     this.#onChange(entry, from)
   }
 
+  /** Removes an entry and leaves it its value. Nobody is told. */
+  take(name: string): Entry | undefined {
+    const entry = this.#entries.get(name)
+    if (entry !== undefined) this.#drop(entry)
+    return entry
+  }
+
   /** The name can be used like any other. */
   release(name: string): void {
     this.#retired.delete(name)
@@ -405,6 +413,8 @@ export class ReplicaTable {
   }
 
   #drop(entry: Entry): void {
+    // Each event was a change. One sum for all keys needs no memory of those that are gone.
+    this.#replica.eventsUsed += entry.changes
     this.#entries.delete(entry.name)
     this.#deleted.delete(entry)
     this.#unhashed.delete(entry)

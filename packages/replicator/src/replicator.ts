@@ -601,7 +601,12 @@ export class Replicator {
 
   /** What the others have is here; now it can be said what the store of this node is still good for. */
   async #recover(recovery: Recovery, outlivedMs: number | undefined): Promise<void> {
-    const outcome = await recovery.decide(this.#forgottenBefore, outlivedMs)
+    const heard = this.members.others.filter((node) => this.members.hasAllOf(nodeKey(node)))
+    const outcome = await recovery.decide(
+      this.#forgottenBefore,
+      outlivedMs,
+      heard.map(({ uid }) => uid),
+    )
     this.members.hasRecovered = true
     this.#housekeeping.recovered(outcome?.isTakenBack !== false)
     this.#env.soon()

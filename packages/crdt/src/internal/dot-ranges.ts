@@ -31,12 +31,12 @@ export class DotRanges {
     return range !== undefined && range.from <= from && range.to >= to
   }
 
-  /** Adds the number after the largest one, and returns it. */
-  next(): number {
+  /** Adds the number after the largest one, or after `used` if that is larger, and returns it. */
+  next(used: number = 0): number {
     const last = this.#ranges.at(-1)
-    if (last !== undefined) return ++last.to
-    this.#ranges.push({ from: 1, to: 1 })
-    return 1
+    if (last !== undefined && last.to >= used) return ++last.to
+    this.#ranges.push({ from: used + 1, to: used + 1 })
+    return used + 1
   }
 
   add(from: number, to: number): void {

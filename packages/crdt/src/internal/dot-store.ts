@@ -37,6 +37,8 @@ export class DotStore {
   readonly #context = new CausalContext()
   readonly #authors = new Map<string, Author>()
   readonly #me: Author
+  /** Earlier values may have used the numbers up to this one. They stay unknown, since such a dot may be live elsewhere. */
+  readonly #eventsUsed: number
   readonly #reader: DotReader
   readonly #index = new ChangeIndex<Dot>((dot, hash) => {
     if (!dot.isLive) return false
@@ -62,6 +64,7 @@ export class DotStore {
 
   constructor(replica: Replica, reader: DotReader) {
     this.#me = this.#authorOf(replica.id)
+    this.#eventsUsed = replica.eventsUsed ?? 0
     this.replica = replica
     this.valueBytesMax = replica.valueBytesMax ?? VALUE_BYTES_MAX
     this.#reader = reader
@@ -133,7 +136,7 @@ export class DotStore {
 
   /** Adds something in the name of this replica. */
   add(path: Path, value: unknown): Dot {
-    const number = this.#me.known.next()
+    const number = this.#me.known.next(this.#eventsUsed)
     const dot = new Dot(this.#me, number, number, path, value)
     this.#me.insert(dot)
     this.#index.touch(dot)

@@ -5,7 +5,7 @@ import { ReplicatorError } from '../errors.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
 import { factOf } from '../housekeeping/ages.ts'
 import { shortestExpiry } from '../housekeeping/expiry.ts'
-import { Entry, isRefusal, type ReplicaTable } from '../replica-table.ts'
+import { Entry, isRefusal, ReplicaTable } from '../replica-table.ts'
 import type { DurableKeys } from './durable-keys.ts'
 import {
   decodeHeader,
@@ -14,6 +14,7 @@ import {
   type Header,
   HEADER_ID,
 } from './durable-record.ts'
+import { isEarlierLife } from './earlier-life.ts'
 
 /** What became of a store whose node was away for about as long as others remember removals. */
 export interface Return {
@@ -50,6 +51,7 @@ export class Recovery {
   /** The records of the keys that may have expired, until the key is used or decided on. */
   #unused = new Map<string, SetAside[]>()
   #aside: Iterable<SetAside> = []
+  #scratch: ReplicaTable | undefined
   #resting: TimerTask | undefined
   #hasFailed = false
   #isOver = false
@@ -129,11 +131,27 @@ export class Recovery {
     this.#keys.rewrite(name)
   }
 
-  *#undecided(): Generator<SetAside> {
+  /** The stored value of one of the `unusedNames`. It stays outside the table, so the key is not restored. */
+  storedEntry(name: string): Entry | undefined {
+    const table = (this.#scratch ??= new ReplicaTable(
+      this.#env.replica,
+      this.#env.settings,
+      () => {},
+    ))
+    for (const { record } of this.#unused.get(name) ?? [])
+      if (record.type === 'State')
+        table.merge(name, record.valueType, record.state, 0, record.layout)
+    return table.take(name)
+  }
+
+  *#undecided(members: readonly string[]): Generator<SetAside & { readonly isStale?: boolean }> {
     yield* this.#aside
     for (const [name, records] of this.#unused) {
+      const current = this.#table.find(name)?.value
+      const stored = current?.prune && this.storedEntry(name)?.value
+      const isStale = !!stored && isEarlierLife(stored, current, members, this.#env.replica)
       this.#unused.delete(name)
-      yield* records
+      for (const each of records) yield { ...each, isStale }
     }
   }
 
@@ -190,16 +208,21 @@ export class Recovery {
    * The node has everything the others have, and they may have forgotten what was removed before
    * `forgottenBefore`: decides about what was set aside. Undefined when that was only deletions.
    * `outlivedMs`: for how long the cluster is known to have run on without the store's writer.
+   * `members`: the replicas that have sent all their data.
    */
-  async decide(forgottenBefore: number, outlivedMs?: number): Promise<Return | undefined> {
+  async decide(
+    forgottenBefore: number,
+    outlivedMs?: number,
+    members: readonly string[] = [],
+  ): Promise<Return | undefined> {
     const awayMs = this.#awayMs
     const isTakenBack = forgottenBefore <= this.#aliveAt
     const names = new Set<string>()
     const restored = new Set<string>()
     const lost = new Set<string>()
-    await this.#inTurns(this.#undecided(), ({ ids, record }) => {
+    await this.#inTurns(this.#undecided(members), ({ ids, record, isStale = false }) => {
       names.add(record.name)
-      if (record.type === 'State' && this.#isObsolete(record.name, outlivedMs)) {
+      if (isStale || (record.type === 'State' && this.#isObsolete(record.name, outlivedMs))) {
         this.#keys.drop(ids)
         return
       }

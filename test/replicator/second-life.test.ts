@@ -1,0 +1,155 @@
+import { type Crdt, encodeState, mergeState } from '@troupe/crdt'
+import {
+  BoundedCounterKey,
+  DisableWinsFlagKey,
+  EnableWinsFlagKey,
+  GCounterKey,
+  type Key,
+  MVRegisterKey,
+  ORMultiMapKey,
+  ORSetKey,
+  PNCounterKey,
+  PNCounterMapKey,
+  ResettableCounterKey,
+} from '@troupe/replicator'
+import { MemoryStore } from '@troupe/testkit'
+import { describe, expect, it } from 'vitest'
+import { dataOf, replicatedCluster } from './fixture.ts'
+import { Node } from './machines.ts'
+
+type Write<T> = (value: T) => unknown
+
+/** `first`: the writes of the key's first life. `second`: the write of its second life. */
+function lives<T extends Crdt, View>(key: Key<T, View>, first: Write<T>[], second: Write<T>) {
+  return {
+    type: key.type.typeName,
+    key: key as unknown as Key<Crdt, unknown>,
+    first: first as Write<Crdt>[],
+    second: second as Write<Crdt>,
+  }
+}
+
+const TYPES = [
+  lives(
+    ORSetKey.create<string>('k'),
+    [(set) => set.add('tea'), (set) => set.remove('tea')],
+    (set) => set.add('lamp'),
+  ),
+  lives(
+    ORMultiMapKey.create<string, number>('k'),
+    [(map) => map.addBinding('tea', 1), (map) => map.remove('tea')],
+    (map) => map.addBinding('lamp', 2),
+  ),
+  lives(
+    PNCounterMapKey.create<string>('k'),
+    [(map) => map.increment('tea'), (map) => map.remove('tea')],
+    (map) => map.increment('lamp'),
+  ),
+  lives(
+    ResettableCounterKey.create('k'),
+    [(count) => count.increment(5), (count) => count.increment(5)],
+    (count) => count.increment(3),
+  ),
+  lives(
+    EnableWinsFlagKey.create('k'),
+    [(flag) => flag.enable(), (flag) => flag.disable()],
+    (flag) => flag.enable(),
+  ),
+  lives(
+    DisableWinsFlagKey.create('k'),
+    [(flag) => flag.disable(), (flag) => flag.enable()],
+    (flag) => flag.enable(),
+  ),
+]
+
+const ENDS = {
+  expired: ({ replicator: { table } }: Node) => table.expire(table.find('k')!),
+  deleted({ replicator: { table } }: Node) {
+    table.delete('k', 0)
+    table.retire('k')
+    table.release('k')
+  },
+}
+
+const valueOf = (node: Node) => node.replicator.table.find('k')!.value!
+
+describe.each(['expired', 'deleted'] as const)('a key that was %s and is written again', (end) => {
+  it.each(TYPES)(
+    'keeps that write when old states of its $type return',
+    ({ key, first, second }) => {
+      const node = new Node('a')
+      const states = [1, 2].map(() => {
+        const old = first.map((write) => (node.update(key, write), encodeState(valueOf(node))))
+        ENDS[end](node)
+        return old.at(-1)!
+      })
+      node.update(key, second)
+      const written = valueOf(node).toJSON()
+      for (const state of states) mergeState(valueOf(node), state)
+
+      expect(valueOf(node).toJSON()).toEqual(written)
+    },
+  )
+
+  it('has another digest for another value', () => {
+    const node = new Node('a')
+    const digests = ['tea', 'lamp'].map((item) => {
+      node.update(MVRegisterKey.create<string>('k'), (register) => register.set(item))
+      const { digest } = valueOf(node)
+      ENDS[end](node)
+      return digest
+    })
+
+    expect(digests[0]).not.toEqual(digests[1])
+  })
+})
+
+it('a write after an expiry removes nothing from a member that has kept the key', () => {
+  const node = new Node('a')
+  const Cart = ORSetKey.create<string>('k')
+  node.update(Cart, (cart) => cart.add('tea'))
+  const kept = valueOf(node)
+  ENDS.expired(node)
+  node.update(Cart, (cart) => cart.add('lamp'))
+  mergeState(kept, encodeState(valueOf(node)))
+
+  expect(kept.toJSON()).toEqual(expect.arrayContaining(['tea', 'lamp']))
+})
+
+it('the copy of a crashed node hides no new count behind an old one, and loses no unsent count', async () => {
+  await using cluster = await replicatedCluster({
+    nodes: 2,
+    replicator: ({ disk }) => ({
+      expireAfterMs: { '*': 10_000 },
+      durable: { keys: ['*'], store: new MemoryStore(disk) },
+    }),
+  })
+  const [a, b] = cluster.nodes
+  const [Hits, Kept] = [GCounterKey.create('hits'), GCounterKey.create('kept')]
+  const [Balance, Stock] = [PNCounterKey.create('balance'), BoundedCounterKey.create('stock')]
+  const data = dataOf(a)
+  void data.update(Hits, (hits) => hits.increment(5))
+  void data.update(Kept, (hits) => hits.increment(5))
+  void data.update(Balance, (balance) => [balance.increment(2), balance.decrement(2)])
+  void data.update(Stock, (stock) => [stock.increment(2), stock.decrement(2)])
+  await cluster.clock.advance('1s')
+  cluster.network.partition([a], [b])
+  await cluster.run(dataOf(b).update(Kept, (hits) => hits.increment()))
+  b.crash()
+  await cluster.clock.until(
+    () => data.read(Kept) !== undefined && [...data.keys()].length === 1,
+    '2m',
+  )
+  void data.update(Hits, (hits) => hits.increment(3))
+  void data.update(Balance, (balance) => balance.increment(3))
+  void data.update(Stock, (stock) => stock.increment(3))
+  cluster.network.heal()
+  await b.start()
+  await cluster.clock.until(() => dataOf(b).isComplete)
+  await cluster.clock.advance('1s')
+
+  const shown = [a, b]
+    .map(dataOf)
+    .map((each) => [each.read(Hits), each.read(Balance), each.read(Stock), each.read(Kept)])
+  expect(JSON.stringify(shown)).toBe('[[3,3,3,6],[3,3,3,6]]')
+})
