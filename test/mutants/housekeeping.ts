@@ -110,8 +110,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: the last node stores no uses',
     file: replicator('housekeeping/housekeeping'),
-    search: 'isLast ? this',
-    replacement: '!isLast ? this',
+    search: '&& isLast ? this',
+    replacement: '&& !isLast ? this',
     ...tested,
   },
   {

@@ -105,4 +105,4 @@ class Demand {
 
 const demands = new WeakMap<DistributedData, Map<string, Demand>>()
 const NO_RIGHTS =
-  'bounded counter has stock, but its rights did not arrive in time; run grantOnDemand on every node. After a crash, or a restart of all nodes, rights pass on after pruneAfterMs'
+  'bounded counter has stock, but its rights did not arrive in time; run grantOnDemand on every node. After a crash, rights pass on after pruneAfterMs'

@@ -5,6 +5,7 @@ import { BoundedCounter, type Crdt, type LWWRegister } from '@troupe/crdt'
 import { Derivations } from './dataflow/derivations.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
+import type { Header } from './durable/durable-record.ts'
 import { Recovery } from './durable/recovery.ts'
 import type { Counters, Environment } from './environment.ts'
 import { ReplicatorError } from './errors.ts'
@@ -482,6 +483,8 @@ export class Replicator {
     const entry = hasRights && this.table.find(name)
     if (entry && rightsIn(entry) > before)
       this.#housekeeping.values.returnSurplus(entry, before, this.#housekeeping.isMember)
+    // A transfer to the predecessor may arrive late, from another node's copy.
+    if (entry && outcome === 'Changed') this.#housekeeping.inheritRights([entry])
     return outcome
   }
 
@@ -595,12 +598,13 @@ export class Replicator {
     this.members.hasRecovered = false
     this.when(
       () => this.members.hasAllOfOthers,
-      () => void this.#recover(recovery, this.#housekeeping.rejoined(before)),
+      () => void this.#recover(recovery, before),
     )
   }
 
   /** What the others have is here; now it can be said what the store of this node is still good for. */
-  async #recover(recovery: Recovery, outlivedMs: number | undefined): Promise<void> {
+  async #recover(recovery: Recovery, before: Header): Promise<void> {
+    const outlivedMs = this.#housekeeping.rejoined(before)
     const heard = this.members.others.filter((node) => this.members.hasAllOf(nodeKey(node)))
     const outcome = await recovery.decide(
       this.#forgottenBefore,
@@ -608,7 +612,8 @@ export class Replicator {
       heard.map(({ uid }) => uid),
     )
     this.members.hasRecovered = true
-    this.#housekeeping.recovered(outcome?.isTakenBack !== false)
+    this.#housekeeping.recovered(before, outcome?.isTakenBack !== false)
+    if (this.#housekeeping.succession.hasPredecessorEnded) void this.#succeed()
     this.#env.soon()
     if (outcome === undefined) return
     for (const _ of outcome.lost) this.counters.refuse('AwayTooLong')
@@ -621,6 +626,17 @@ export class Replicator {
         fields,
         'stale durable keys replaced by the state of the cluster after a long downtime',
       )
+  }
+
+  async #succeed(): Promise<void> {
+    await this.durable?.drain()
+    this.#housekeeping.succession.isHeaderReplaced = this.durable?.trouble === undefined
+    this.#housekeeping.inheritRights()
+  }
+
+  /** For a launcher that has ended the process that last had this node's store. Call it before the node joins. */
+  predecessorIsGone(): void {
+    this.#housekeeping.succession.isPredecessorGone = true
   }
 
   // ---- ticks ----

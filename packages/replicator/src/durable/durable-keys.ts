@@ -46,10 +46,10 @@ export class DurableKeys {
    * keys, and remove the records that it does not overwrite.
    */
   #inDoubt: { readonly entries: ReadonlySet<Entry>; readonly lastId: number } | undefined
-  #notes: (() => HeaderNotes) | undefined
+  #notes: Notes | undefined
   /** The current header is stored, or being written. */
   #hasHeader = false
-  #onSettled: (() => void) | undefined
+  readonly #onSettled: (() => void)[] = []
   #isWriting = false
   #isTimerRunning = false
   /** The store has just refused. */
@@ -73,7 +73,7 @@ export class DurableKeys {
     this.#patience = timerTask(() => {
       this.#refused(new Error(`the store has not responded for ${STORE_TIMEOUT_MS} ms`))
       this.#giveUp(() => true)
-      this.#onSettled?.()
+      for (const resolve of this.#onSettled.splice(0)) resolve()
     })
   }
 
@@ -138,7 +138,7 @@ export class DurableKeys {
   }
 
   /** Stores the header again. `notes` is called at each write of it. */
-  note(notes: (() => HeaderNotes) | undefined): void {
+  note(notes: Notes | undefined): void {
     this.#notes = notes
     this.#hasHeader = false
     if (this.#kept.size > 0) this.#writeSoon()
@@ -195,7 +195,7 @@ export class DurableKeys {
     // The header and removals may have to wait for one write before their own.
     for (let writes = 0; writes < 2 && this.trouble === undefined; writes++) {
       this.#write()
-      if (this.#isWriting) await new Promise<void>((resolve) => (this.#onSettled = resolve))
+      if (this.#isWriting) await new Promise<void>((resolve) => this.#onSettled.push(resolve))
     }
   }
 
@@ -234,8 +234,10 @@ export class DurableKeys {
     this.#env.timers.start(this.#patience, STORE_TIMEOUT_MS)
     const changes = new Map<number, Uint8Array | undefined>()
     const replica = this.#env.self.uid
-    if (!this.#hasHeader)
-      changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt, ...this.#notes?.() }))
+    if (!this.#hasHeader) {
+      const notes = this.#notes?.(pages.length === this.#dirty.size)
+      changes.set(HEADER_ID, encodeHeader({ replica, aliveAt: this.#aliveAt, ...notes }))
+    }
     this.#hasHeader = true
     for (const id of this.#obsolete) changes.set(id, undefined)
     for (let id = this.#inDoubt?.lastId ?? 0; id > this.#lastId; id--) changes.set(id, undefined)
@@ -373,7 +375,7 @@ export class DurableKeys {
   #settled(): void {
     this.#isWriting = false
     this.#env.timers.cancel(this.#patience)
-    this.#onSettled?.()
+    for (const resolve of this.#onSettled.splice(0)) resolve()
   }
 
   #giveUp(isMeant: (entry: Entry) => boolean): void {
@@ -391,6 +393,9 @@ export class DurableKeys {
     return kept
   }
 }
+
+/** `hasAllChanges`: once this write is stored, no change is left to write. */
+type Notes = (hasAllChanges: boolean) => HeaderNotes
 
 /** What the store has of a key. */
 interface Kept {

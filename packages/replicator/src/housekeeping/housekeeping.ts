@@ -17,6 +17,7 @@ import { OwnCopy } from './own-copy.ts'
 import { PrunedValues } from './pruned-values.ts'
 import { isSettled, Pruning, replicasByType, replicasIn, RIGHTS } from './pruning.ts'
 import type { RemovalMemory } from './removal-memory.ts'
+import { Succession } from './succession.ts'
 import { SETTLE_MS, Takeover } from './takeover.ts'
 
 /** How this node stands in the cluster. */
@@ -45,6 +46,7 @@ export class Housekeeping {
   readonly inheritance: Inheritance
   readonly #expiry: Expiry
   readonly values: PrunedValues
+  readonly succession: Succession = new Succession()
   readonly isMember = (replica: string): boolean =>
     replica === this.#env.self.uid || this.#members.others.some(({ uid }) => uid === replica)
   readonly #env: Environment
@@ -65,6 +67,7 @@ export class Housekeeping {
   readonly #handedOver = new Set<string>()
   readonly #withoutAges = new Set<string>()
   #isLeaving = false
+  #isClosing = false
   /** The members that have received all data of this node. */
   readonly #caughtUp = new Map<string, UniqueAddress>()
   #rounds = 0
@@ -129,6 +132,7 @@ export class Housekeeping {
       this.#pruning.joined(change.node.uid)
       this.#history.joined(change.node.uid)
       this.#copy.survivors.add(change.node.uid)
+      this.#copy.peers.add(change.node.uid)
     } else {
       const { node, uid: name } = change
       this.#pruning.departed(name)
@@ -140,6 +144,7 @@ export class Housekeeping {
       const { isMember, status } = this.#members
       if (isMember || status === 'Joining' || status === 'WeaklyUp') {
         this.#copy.survivors.delete(name)
+        if (!isMember || (status === 'Up' && !this.#isLeaving)) this.#copy.peers.delete(name)
         if (this.#takeover.runningSince <= at) this.#history.learn({ kind: 'Outlived', name, at })
       }
     }
@@ -171,7 +176,7 @@ export class Housekeeping {
     const facts = [...this.#running(now), ...this.#past(now), ...this.#replicas(now)]
     for (const { name, changedAt } of this.#table.deleted)
       facts.push({ kind: 'Deleted', name, at: changedAt })
-    this.inheritance.send(node, facts)
+    this.inheritance.send(node, [...facts, ...this.#announcement(now)])
   }
 
   /** This node is leaving. */
@@ -192,6 +197,7 @@ export class Housekeeping {
   agesReceived(from: UniqueAddress, { number, ages }: MessageOf<'Ages'>): void {
     const now = this.#env.now()
     for (const age of ages) this.#learn(factOf(age, now), from)
+    if (ages.some(({ kind }) => kind === 'Copy')) this.inheritRights()
     if (ages.some(({ kind }) => kind !== 'Used')) this.#confirmCopies()
     this.#env.post(from, { type: 'AgesTaken', number })
   }
@@ -217,10 +223,38 @@ export class Housekeeping {
   }
 
   /** `isRestored`: false if the stored copy was too old, and was discarded. */
-  recovered(isRestored: boolean): void {
-    for (const copy of this.#copy.recovered(this.#env.now())) if (isRestored) this.#learn(copy)
-    for (const to of this.#caughtUp.values()) this.inheritance.send(to, this.#history.facts())
+  recovered({ replica, writer = replica }: Header, isRestored: boolean): void {
+    const now = this.#env.now()
+    const copies = this.#copy.recovered(now)
+    for (const fact of isRestored ? copies : []) {
+      this.#learn(fact)
+      if (fact.kind === 'Copy' && fact.copy.writer === writer) this.succession.own = fact.copy
+    }
+    const facts = [...this.#history.facts(), ...this.#announcement(now)]
+    for (const to of this.#caughtUp.values()) this.inheritance.send(to, facts)
     this.#confirmCopies()
+  }
+
+  /** Takes the predecessor's rights in these keys, if that is safe. Default: in all keys. */
+  inheritRights(entries?: readonly Entry[]): void {
+    if (!this.#isEarly || this.#isLeaving) return
+    const { predecessor } = this.succession
+    // A leader of an earlier release does not say for how long it has run.
+    if (
+      predecessor !== undefined &&
+      this.#members.others.every((node) => this.#env.sharesAges(node))
+    )
+      this.values.inherit(predecessor, entries)
+  }
+
+  get #isEarly(): boolean {
+    return this.#takeover.isEarly(this.#env.now(), this.#env.settings.pruneAfterMs)
+  }
+
+  #announcement(at: number): readonly Fact[] {
+    const { own } = this.succession
+    if (own === undefined || !this.#isEarly) return []
+    return [{ kind: 'Copy', copy: { ...own, successor: this.#env.self.uid }, at }]
   }
 
   #confirmCopies(): void {
@@ -233,13 +267,15 @@ export class Housekeeping {
 
   /** The process ends. The last member of a cluster hands its uses over to the store. */
   close(isLast: boolean): void {
-    if (this.#expiry.isEnabled && this.#members.isComplete)
-      this.#store(isLast ? this.#uses(this.#env.now()) : [])
+    if (!this.#members.isComplete) return
+    this.#isClosing = true
+    this.#store(this.#expiry.isEnabled && isLast ? this.#uses(this.#env.now()) : [])
   }
 
   #store(uses: readonly Fact[] = []): void {
-    this.#durable?.note(() => {
+    this.#durable?.note((hasAllChanges) => {
       const now = this.#env.now()
+      this.#copy.isClosed = (this.#isClosing && hasAllChanges) || undefined
       const { departed, active } = this.#pruning.unpruned
       const unpruned = {
         departed: [...this.#members.others.map(({ uid }) => uid), ...departed],
@@ -278,6 +314,10 @@ export class Housekeeping {
         if (from === undefined || fact.name !== this.#expiryId) return
         this.#handedOver.add(nodeKey(from))
         return void this.#copy.survivors.delete(from.uid)
+      case 'Copy':
+        if (from === undefined || fact.copy.successor !== from.uid) this.#history.learn(fact)
+        else if (this.#isEarly) this.succession.announced(fact.copy)
+        return
       default:
         if (fact.kind !== 'Outlived' || !this.isMember(fact.name)) this.#history.learn(fact)
     }

@@ -6,6 +6,8 @@ import type { Unpruned } from './pruning.ts'
 export class OwnCopy {
   /** See `Copy`. */
   readonly survivors: Set<string> = new Set()
+  readonly peers: Set<string> = new Set()
+  isClosed: true | undefined
   /** Once the remaining members have acknowledged all writes of this leaving node: the keys written since. */
   unsent: Set<string> | undefined
   /** Until recovery ends, the store holds the keys of an earlier process, and keeps its notes. */
@@ -37,7 +39,14 @@ export class OwnCopy {
   notes(writer: string, unpruned: Unpruned, facts: Fact[], now: number, wall: number): HeaderNotes {
     const departed = [writer, ...unpruned.departed].slice(0, 2_000)
     const active = unpruned.active.slice(-5_000)
-    const copy = { writer, survivors: [...this.survivors], departed, active }
+    const copy = {
+      writer,
+      survivors: [...this.survivors],
+      departed,
+      active,
+      peers: [...this.peers],
+      isClosed: this.isClosed,
+    }
     const own = ageOf({ kind: 'Copy', copy, at: now }, now)
     if (this.#loaded) return { ...this.#loaded, ages: [...(this.#loaded.ages ?? []), own] }
     const ages = [...facts.map((fact) => ageOf(fact, now)), own]

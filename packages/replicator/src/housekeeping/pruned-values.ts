@@ -51,6 +51,13 @@ export class PrunedValues {
     }
   }
 
+  /** Takes the rights of the process that had this node's store. */
+  inherit(predecessor: string, entries: Iterable<Entry> = this.#table.entries): void {
+    for (const entry of entries)
+      if (entry.value instanceof BoundedCounter && this.#durable?.isDurable(entry.name) === true)
+        this.#write(entry, () => entry.value?.prune?.(predecessor, this.#env.self.uid))
+  }
+
   giveRightsTo(heir: UniqueAddress): void {
     // An earlier release has no `returnSurplus`, so it gets no transfer that could arrive late from the store.
     const isSafe = this.#env.sharesAges(heir)

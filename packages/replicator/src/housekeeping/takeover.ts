@@ -26,6 +26,11 @@ export class Takeover {
     return now - this.#settledSince >= SETTLE_MS && now - this.runningSince >= pruneAfterMs
   }
 
+  /** No takeover is due on any leader yet, with a wide margin. */
+  isEarly(now: number, pruneAfterMs: number): boolean {
+    return now - this.runningSince < Math.max(pruneAfterMs, SETTLE_MS) / 2
+  }
+
   /** A leader that is cut off, and does not know it yet, would store a takeover that the next leader repeats. */
   callRoll(round: number, members: Iterable<string>): void {
     this.#rollCall = { round, awaited: new Set(members) }

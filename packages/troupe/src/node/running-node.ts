@@ -10,6 +10,7 @@ import { type Cluster, type ClusterSettings, ClusterSingleton } from '@troupe/cl
 import { appSetups } from '@troupe/cluster/spi'
 import { Persistence, type PersistenceStore } from '@troupe/persistence'
 import { DistributedData, type DurableStore } from '@troupe/replicator'
+import { replicatorOf } from '@troupe/replicator/spi'
 import {
   type AllocationStrategy,
   ClusterSharding,
@@ -115,6 +116,8 @@ export interface NodeOptions {
   readonly timeline?: TimelineSink | undefined
   /** Only under `troupe dev`. */
   readonly messages?: MessageRecorder | undefined
+  /** The launcher of `troupe dev` starts a node only after the last process with its name has exited. */
+  readonly isPredecessorGone?: boolean
   /** How long running tasks may go on after SIGTERM. Default 5 s. */
   readonly drainMs?: number | undefined
   /** For the types that have none of their own. Default `leastShards`. */
@@ -198,6 +201,7 @@ export class RunningNode implements AppNode, Environment, Transport {
         keyStore && keys.length > 0 ? { keys, store: keyStore } : undefined,
       ),
     )
+    if (options.isPredecessorGone === true) replicatorOf(this.data).predecessorIsGone()
     this.keepsRows = this.persistence.hasRows && trustsRows(app, store)
     this.hasDueIndex = store.due !== undefined
     this.timers = new Timers(system)

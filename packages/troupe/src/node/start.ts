@@ -139,6 +139,7 @@ export async function startNode(
         resources: { connections },
         guard,
         messages,
+        isPredecessorGone: isDev,
         ...internals,
       }),
     )

@@ -1,0 +1,42 @@
+import type { Copy } from './history.ts'
+
+/**
+ * Decides whether this process may take over at once the rights of its predecessor, the writer of its stored copy.
+ * Only one process has that copy, and the copy has all that its writer has sold. So it is safe if:
+ *
+ * - The predecessor has ended.
+ * - Nobody took its rights before all nodes stopped. Each of its peers, and of theirs, still names it as a peer
+ *   that is not pruned.
+ * - Nobody has taken them since. Each of those copies is announced by the next process to run on it.
+ * - The store no longer shows the predecessor's header, which would let a later process decide the same.
+ */
+export class Succession {
+  /** The predecessor's copy. */
+  own: Copy | undefined
+  /** Set by a launcher that has ended the predecessor. */
+  isPredecessorGone = false
+  isHeaderReplaced = false
+  /** The copies that members have announced, by writer. */
+  readonly #announced = new Map<string, Copy>()
+
+  announced(copy: Copy): void {
+    this.#announced.set(copy.writer, copy)
+  }
+
+  get hasPredecessorEnded(): boolean {
+    return this.own?.peers !== undefined && (this.own.isClosed ?? this.isPredecessorGone)
+  }
+
+  /** The replica whose rights this process may take. */
+  get predecessor(): string | undefined {
+    if (this.own === undefined || !this.hasPredecessorEnded || !this.isHeaderReplaced) return
+    const { writer } = this.own
+    const needed = new Set(this.own.peers)
+    for (const id of needed) {
+      const { peers, departed } = this.#announced.get(id) ?? {}
+      if (!peers?.includes(writer) || !departed?.includes(writer)) return undefined
+      for (const next of peers) if (next !== writer) needed.add(next)
+    }
+    return writer
+  }
+}

@@ -1,0 +1,106 @@
+import {
+  BoundedCounterKey,
+  decrementOnDemand,
+  DistributedData,
+  grantOnDemand,
+} from '@troupe/replicator'
+import { replicatorOf } from '@troupe/replicator/spi'
+import { MemoryStore } from '@troupe/testkit'
+import { type SimulatedNode, TestCluster, type TestClusterOptions } from '@troupe/testkit/cluster'
+import { expect, it } from 'vitest'
+import { dataOf } from './fixture.ts'
+
+const Stock = BoundedCounterKey.create('stock')
+const rightsOf = (nodes: readonly SimulatedNode[]) =>
+  nodes.reduce((sum, node) => sum + (dataOf(node).read(Stock)?.rights ?? 0), 0)
+const stopAll = (nodes: readonly SimulatedNode[]) => Promise.all(nodes.map((node) => node.stop()))
+
+/** Each node has the rights to 10 items. */
+async function shop(options: TestClusterOptions & { isLaunched?: boolean; pruneAfterMs?: number }) {
+  const { isLaunched = false, pruneAfterMs = 300_000, ...rest } = options
+  const cluster = await TestCluster.start({
+    ...rest,
+    start({ system, disk }) {
+      const durable = { keys: ['stock'], store: new MemoryStore(disk) }
+      const data = DistributedData.start(system, { durable, pruneAfterMs })
+      if (isLaunched) replicatorOf(data).predecessorIsGone()
+      grantOnDemand(data, Stock)
+    },
+  })
+  await cluster.clock.until(() => cluster.nodes.every((node) => dataOf(node).isComplete))
+  for (const node of cluster.nodes)
+    await cluster.run(dataOf(node).update(Stock, (stock) => stock.increment(10)))
+  await cluster.clock.advance('1s')
+  return cluster
+}
+
+const STOPS = {
+  together: ({ nodes }: TestCluster) => stopAll(nodes),
+  async 'in turn'({ nodes }: TestCluster) {
+    for (const node of nodes) await node.stop()
+  },
+  async 'as a prepared cluster'({ nodes, clock }: TestCluster) {
+    nodes[0].cluster.prepareForFullShutdown()
+    await clock.advance('3s')
+    await stopAll(nodes)
+  },
+  'by a launcher': ({ nodes }: TestCluster) => nodes.map((node) => node.crash()),
+}
+
+it.each([
+  [1, 'together', false],
+  [3, 'together', false],
+  [3, 'together', true],
+  [3, 'in turn', false],
+  [3, 'in turn', true],
+  [3, 'as a prepared cluster', false],
+  [3, 'by a launcher', false],
+] as const)(
+  '%i nodes that were stopped %s sell all stock within 5 s (arbiter: %s)',
+  { tags: 'long' },
+  async (nodes, how, arbiter) => {
+    await using cluster = await shop({ nodes, arbiter, isLaunched: how === 'by a launcher' })
+    for (let restart = 0; restart < 2; restart++) {
+      await STOPS[how](cluster)
+      const since = cluster.clock.now
+      await Promise.all(cluster.nodes.map((node) => node.start()))
+      await cluster.clock.until(() => rightsOf(cluster.nodes) > nodes * 10 - 1, '1m')
+      expect(cluster.clock.now - since).toBeLessThan(5_000)
+      await cluster.clock.advance('1s')
+    }
+    const sale = decrementOnDemand(dataOf(cluster.nodes[0]), Stock, nodes * 10, {
+      timeoutMs: 1_000,
+    })
+
+    expect([await cluster.run(sale), rightsOf(cluster.nodes)]).toEqual([true, 0])
+  },
+)
+
+it('a node that has crashed leaves its rights to pruning', async () => {
+  await using cluster = await shop({ nodes: 1 })
+  cluster.nodes[0].crash()
+  await cluster.form()
+  await cluster.clock.advance('10s')
+
+  expect(rightsOf(cluster.nodes)).toBe(0)
+})
+
+it('a copy takes no rights that the copy of a peer may have sold in the meantime', async () => {
+  let seed = 'b:2551'
+  await using cluster = await shop({
+    nodes: 2,
+    pruneAfterMs: 10_000,
+    seedNodes: () => Promise.resolve([seed]),
+  })
+  const [a, b] = cluster.nodes
+  await stopAll([a, b])
+  await b.start()
+  await cluster.clock.until(() => rightsOf([b]) === 20, '2m')
+  await cluster.run(dataOf(b).update(Stock, (stock) => stock.decrement(20)))
+  await b.stop()
+  seed = 'a:2551'
+  await a.start()
+  await cluster.clock.advance('8s')
+
+  expect([dataOf(a).read(Stock)?.value, rightsOf([a])]).toEqual([20, 0])
+})
