@@ -89,8 +89,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a leaving node keeps its rights',
     file: replicator('replicator'),
-    search: 'housekeeping.values.giveRightsTo(heir)',
-    replacement: 'void heir',
+    search: 'housekeeping.values.giveRightsTo(heirs)',
+    replacement: 'void heirs',
     ...tested,
   },
   {
@@ -166,8 +166,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: an earlier release inherits stored rights',
     file: replicator('housekeeping/pruned-values'),
-    search: 'if (isSafe ||',
-    replacement: 'if (true ||',
+    search: '!isDurable ||',
+    replacement: 'true ||',
     ...tested,
   },
   {

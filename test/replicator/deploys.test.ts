@@ -2,6 +2,7 @@ import { addShutdownStep } from '@troupe/actor/spi'
 import {
   BoundedCounterKey,
   decrementOnDemand,
+  DistributedData,
   GCounterKey,
   grantOnDemand,
   LWWMapKey,
@@ -210,6 +211,60 @@ describe('expiry', () => {
     expect(atStart).toEqual([[Roles.name, Session.name], 1])
   })
 
+  it.each(['before', 'after'])(
+    'shows stored keys to a prefix listener from %s the load, and restores none that expired',
+    async (when) => {
+      await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+      const [a, b] = cluster.nodes
+      const Roles = ORSetKey.create<string>('session-roles')
+      await cluster.run(dataOf(b).update(Roles, (roles) => [roles.add('admin'), roles.add('user')]))
+      await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+      await b.stop()
+      await cluster.clock.until(
+        () => dataOf(a).read(Roles) !== undefined && keysOf(a).length === 1,
+        '2m',
+      )
+      await cluster.run(dataOf(a).update(Roles, (roles) => roles.remove('admin')))
+      cluster.network.partition([a], [b])
+      const heard: string[] = []
+      const listen = (data: DistributedData) =>
+        data.subscribePrefix(
+          'session-',
+          ({ name, value, changed }) =>
+            heard.push(`${name} ${JSON.stringify(value)} -${changed.removed.join()}`),
+          { onDeleted: (name) => heard.push(`${name} gone`) },
+        )
+      await cluster.onStart(
+        ({ name, system }) =>
+          name === 'b' && when === 'before' && listen(DistributedData.get(system)),
+      )
+      await b.start()
+      await cluster.clock.advance('1s')
+      if (when === 'after') listen(dataOf(b))
+      const alone = heard.splice(0)
+      cluster.network.heal()
+      await cluster.clock.advance('20s')
+
+      expect(alone).toEqual(['session-roles ["admin","user"] -', 'session-1 1 -'])
+      expect([heard[0], heard.at(-1)]).toEqual(['session-roles ["user"] -admin', 'session-1 gone'])
+      expect([a, b].map(keysOf)).toEqual([[Roles.name], [Roles.name]])
+    },
+  )
+
+  it('hides no stored key from a listener that subscribes to it before the load', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+    await b.stop()
+    cluster.network.partition([a], [b])
+    const heard: string[] = []
+    await cluster.onStart((node) => dataOf(node).subscribe(Session, () => heard.push(node.name)))
+    await b.start()
+    await cluster.clock.advance('1s')
+
+    expect(heard).toEqual(['a', 'b'])
+  })
+
   it('keeps a stored key that a new cluster lacks', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes
@@ -230,6 +285,21 @@ describe('the rights of a bounded counter', () => {
     await deploy(cluster)
 
     expect(cluster.nodes.map((node) => dataOf(node).read(Stock)?.rights)).toEqual([100, 0])
+  })
+
+  it.each([
+    ['the leader', false, [100, 0]],
+    ['a member that sells, before the leader', true, [0, 100]],
+  ])('of a leaving node go to %s', async (_, isSelling, expected) => {
+    await using cluster = await replicatedCluster({})
+    const [a, b, c] = cluster.nodes
+    await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
+    await cluster.clock.advance('1s')
+    if (isSelling) await cluster.run(dataOf(c).update(Stock, (stock) => stock.request(1)))
+    await cluster.clock.advance('1s')
+    await b.stop()
+
+    expect(rightsOf(a, c)).toEqual(expected)
   })
 
   it('are not doubled by a node that was stopped while cut off', async () => {

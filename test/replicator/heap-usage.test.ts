@@ -1,10 +1,12 @@
-import { LWWMapKey, LWWRegisterKey } from '@troupe/replicator'
+import { GSet, type Replica } from '@troupe/crdt'
+import { keyOf, LWWMapKey, LWWRegisterKey } from '@troupe/replicator'
 import { CapturedLogs } from '@troupe/testkit'
 import { expect, it } from 'vitest'
 import type { Environment } from '../../packages/replicator/src/environment.ts'
 import { heapUsageOf, HeapWatch } from '../../packages/replicator/src/heap-usage.ts'
 import { Node } from './machines.ts'
 
+const recorded: number[] = []
 const TEXT = 'x'.repeat(10_000)
 
 it('finds one large map among many small keys', () => {
@@ -45,4 +47,19 @@ it('warns from a quarter of the heap, without a tick, and names the largest grou
   expect(warnings()).toMatchObject([
     { fields: { keys, largest: { 'page:*': expect.any(Number) } } },
   ])
+})
+
+it.each<[string, unknown]>([
+  ['returns a list', () => [12, 40]],
+  ['throws', () => JSON.parse('{') as unknown],
+  ['records a value', (ms: number) => recorded.push(ms)],
+  ['is a field', 7],
+])("estimates an application's type whose own `sample` %s", (_, sample) => {
+  const node = new Node('a')
+  const create = (replica: Replica) =>
+    Object.defineProperty(GSet.create<number>(replica), 'sample', { value: sample })
+  node.update(keyOf('latencies', { typeName: 'Latencies', create }), (set) => set.add(12))
+
+  expect(heapUsageOf(node.replicator.table).bytes).toBeGreaterThan(500)
+  expect(recorded).toEqual([])
 })

@@ -138,3 +138,32 @@ it('an actor that subscribes itself to a key again gets the value only after a r
   expect(await after(() => ref.tell('Fail'))).toEqual(['value'])
   expect(await after(publish)).toEqual(['value'])
 })
+
+it.each([
+  ['is corrected', true, ['second']],
+  ['fails only for a while', false, ['first']],
+])(
+  'a subscriber outlasts a value that %s, and then gets the current one',
+  async (_, isCorrected, expected) => {
+    const { system, publishers, seen, after } = await fixture()
+    const [subscribe, publish] = publishers.key
+    let isFailing = true
+    const filter = Behaviors.setup<{ value: { toJSON(): string[] } }>(({ self }) => {
+      subscribe(self as Ref)
+      return Behaviors.receive(({ value }) => {
+        const ads = value.toJSON()
+        if (isFailing && !ads.includes('second')) throw new Error('bad value')
+        seen.push(ads.includes('second') ? 'second' : 'first')
+        return Behaviors.same
+      })
+    })
+    const strategy = SupervisorStrategy.restart({ limit: 5, withinMs: 60_000 })
+    system.systemActorOf(Behaviors.supervise(filter).onFailure(strategy), 'filter')
+    for (let second = 0; second < 4; second++) await after(() => {})
+    const later = isCorrected
+      ? await after(publish)
+      : [...(await after(() => (isFailing = false))), ...(await after(() => {}))]
+
+    expect([...new Set(later)]).toEqual(expected)
+  },
+)

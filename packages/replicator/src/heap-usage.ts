@@ -70,10 +70,14 @@ export class HeapWatch {
 }
 
 function crdtBytes(value: Crdt): number {
-  const sample = value.sample?.()
-  if (sample !== undefined) return sample.overheadBytes + scaled(sample.values, sample.count, 0)
   try {
-    return REGISTER_BYTES + dataBytes(value.toJSON(), 0)
+    // An application's own type may have a `sample` with another meaning, such as one that records a value.
+    const sample = value.sample?.length === 0 ? value.sample() : undefined
+    const bytes =
+      sample && Array.isArray(sample.values)
+        ? sample.overheadBytes + scaled(sample.values, sample.count, 0)
+        : NaN
+    return Number.isFinite(bytes) ? bytes : REGISTER_BYTES + dataBytes(value.toJSON(), 0)
   } catch {
     // An application's own type must not fail a write or a scrape.
     return REGISTER_BYTES

@@ -42,6 +42,7 @@ import {
   type WriteResult,
 } from './replies.ts'
 import type { ReplicatorSettings } from './settings.ts'
+import { RepeatPause } from './subscriptions/repeat-pause.ts'
 import type { Heard } from './subscriptions/subscriptions.ts'
 import { waiting, type WaitOptions } from './subscriptions/waiting.ts'
 
@@ -54,6 +55,7 @@ type Message =
   | { readonly type: 'ProbeTick' }
   | { readonly type: 'HousekeepingTick' }
   | { readonly type: 'Loaded' }
+  | { readonly type: 'Repeat'; readonly subscribe: () => void }
   /** A look at whether this node lacks something. */
   | { readonly type: 'CompleteTick' }
   | { readonly type: 'Cluster'; readonly event: ClusterEvent }
@@ -71,7 +73,7 @@ export class ReplicatorActor {
   readonly #cluster: Cluster
   readonly #settings: ReplicatorSettings
   /** How to end each subscription, by subscriber and by key or prefix. */
-  readonly #endings = new Map<unknown, Map<string, { end(): void; restarts: number }>>()
+  readonly #endings = new Map<unknown, Map<string, Subscription>>()
   /** Set when the actor starts, and used only in its turns. */
   #context!: ActorContext<Message>
   #isFlushDue = false
@@ -236,10 +238,9 @@ export class ReplicatorActor {
     if (isShutDown || this.loading !== undefined) return
     this.#isLast = state.members.length === 1
     const away = [self, ...state.unreachable.map(({ node }) => node)]
-    // In a deploy, the youngest member stays longest.
-    const staying = state.members
-      .filter(({ node, status }) => status === 'Up' && !away.some((each) => sameNode(each, node)))
-      .toSorted((a, b) => b.upNumber - a.upNumber)
+    const staying = state.members.filter(
+      ({ node, status }) => status === 'Up' && !away.some((each) => sameNode(each, node)),
+    )
     const isDone = this.replicator.handOver(
       staying.map(({ node }) => node),
       this.#hasDrained,
@@ -369,6 +370,9 @@ export class ReplicatorActor {
       case 'CompleteTick':
         this.#warnOfWhatIsMissing()
         return
+      case 'Repeat':
+        message.subscribe()
+        return
       case 'Loaded':
         return
       default:
@@ -454,8 +458,13 @@ export class ReplicatorActor {
     const { identity } = internal(subscriber)
     const endings = this.#endings.get(identity)
     const restarts = internal(subscriber).restartCount ?? 0
-    if (endings?.get(what)?.restarts === restarts) return
-    const ending = { end: begin(), restarts }
+    const known = endings?.get(what)
+    if (known?.restarts === restarts) return
+    if (known !== undefined && this.#postpones(subscriber, what, known, begin)) {
+      known.restarts = restarts
+      return
+    }
+    const ending = { end: begin(), restarts, pause: known?.pause }
     for (const old of predecessorsOf(subscriber)) this.#unsubscribe(old, what)
     if (endings !== undefined) {
       endings.get(what)?.end()
@@ -464,6 +473,35 @@ export class ReplicatorActor {
     }
     this.#endings.set(identity, new Map([[what, ending]]))
     this.#context.watch(subscriber)
+  }
+
+  /** Whether a restarted subscriber gets the current value only later. It gets changes in the meantime. */
+  #postpones(
+    subscriber: ActorRef<never>,
+    what: string,
+    known: Subscription,
+    begin: () => () => void,
+  ): boolean {
+    const { identity, failedOn } = internal(subscriber)
+    known.pause ??= new RepeatPause()
+    const pauseMs = known.pause.restarted(
+      failedOn === 'Changed',
+      this.#system.platform.clock.monotonicMs(),
+    )
+    if (pauseMs === 0) return false
+    const subscribe = (): void => {
+      if (this.#endings.get(identity)?.get(what) !== known) return
+      const end = begin()
+      known.end()
+      known.end = end
+    }
+    const { path } = subscriber
+    this.#context.timers.startSingleTimer(`${path} ${what}`, { type: 'Repeat', subscribe }, pauseMs)
+    this.replicator.limitedLog.warn(
+      { subscriber: path, subscription: what, pauseMs },
+      KEEPS_FAILING,
+    )
+    return true
   }
 
   #unsubscribe(subscriber: ActorRef<never>, what: string): void {
@@ -481,6 +519,13 @@ export class ReplicatorActor {
     for (const each of this.#endings.get(identity)?.values() ?? []) each.end()
     this.#endings.delete(identity)
   }
+}
+
+interface Subscription {
+  end(): void
+  /** The subscriber's restart count when it last subscribed. */
+  restarts: number
+  pause?: RepeatPause | undefined
 }
 
 type Reply = UpdateReply<Crdt, unknown> | GetReply<Crdt, unknown> | DeleteReply<Crdt, unknown>
@@ -501,6 +546,8 @@ export const CLOCK_BEHIND =
   'clock skew: this node is more than a minute behind most others and rejects their writes. Correct its clock'
 const CLOCK_AHEAD =
   'clock skew: this node is, or was, more than a minute ahead of most others, which reject its writes. Correct its clock, then restart it'
+const KEEPS_FAILING =
+  'subscriber keeps failing on a replicated value; it gets that value again after a pause. Correct the value, or catch the error'
 const FLUSH = { type: 'Flush' } as const
 const NOT_LOADED =
   'durable keys failed to load; replicated data is unavailable on this node until a retry succeeds. Check the store'

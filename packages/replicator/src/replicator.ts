@@ -178,10 +178,19 @@ export class Replicator {
   /** The same for all keys whose names begin with `prefix`, of whatever type. */
   hearPrefix(prefix: string, hear: Hear): () => void {
     const end = this.subscriptions.subscribePrefix(prefix, hear)
-    for (const entry of Array.from(this.table.entries)) {
+    const previews = [...this.subscriptions.previews].filter(({ name }) => !this.table.find(name))
+    for (const entry of [...this.table.entries, ...previews]) {
       if (entry.name.startsWith(prefix)) this.subscriptions.tell(hear, heardOf(entry, 0))
     }
+    this.#previewStoredKeys()
     return end
+  }
+
+  /** Shows prefix listeners the stored keys that may have expired. Restoring these would bring them back everywhere. */
+  #previewStoredKeys(): void {
+    for (const name of [...(this.#recovery?.unusedNames ?? [])])
+      if (!this.table.find(name))
+        this.subscriptions.preview(name, () => this.#recovery?.storedEntry(name))
   }
 
   // ---- updates, deletions and quorum reads ----
@@ -596,6 +605,9 @@ export class Replicator {
     this.#housekeeping.loaded(before)
     this.#removals.inheritFromStore(before.aliveAt)
     this.members.hasRecovered = false
+    for (const name of recovery.unusedNames)
+      if (this.subscriptions.hasKeyListener(name)) recovery.use(name)
+    this.#previewStoredKeys()
     this.when(
       () => this.members.hasAllOfOthers,
       () => void this.#recover(recovery, before),
@@ -612,6 +624,7 @@ export class Replicator {
       heard.map(({ uid }) => uid),
     )
     this.members.hasRecovered = true
+    this.subscriptions.endPreviews((name) => this.table.find(name) !== undefined)
     this.#housekeeping.recovered(before, outcome?.isTakenBack !== false)
     if (this.#housekeeping.succession.hasPredecessorEnded) void this.#succeed()
     this.#env.soon()
@@ -730,7 +743,7 @@ export class Replicator {
   }
 
   /**
-   * This node is leaving: passes on its facts, and its rights to the first of `staying`. Returns a test of whether
+   * This node is leaving: passes on its facts, and its rights to one of `staying`. Returns a test of whether
    * the node can go. It skips members without a replicator.
    */
   handOver(staying: readonly UniqueAddress[], awaitsWrites: boolean): () => boolean {
@@ -742,8 +755,8 @@ export class Replicator {
       nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour)
     if (isSuperseded()) housekeeping.superseded()
     else this.when(isSuperseded, () => housekeeping.superseded())
-    const heir = staying.find((node) => peerOf(nodeKey(node))?.isNew === false)
-    if (heir !== undefined) housekeeping.values.giveRightsTo(heir)
+    const heirs = staying.filter((node) => peerOf(nodeKey(node))?.isNew === false)
+    housekeeping.values.giveRightsTo(heirs)
     housekeeping.handOver()
     return () =>
       nodes.every((node) => {

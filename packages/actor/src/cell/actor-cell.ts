@@ -193,6 +193,10 @@ export class ActorCell implements ActorContext<unknown>, LocalRef, LogScope, Run
     return this.status === DEAD
   }
 
+  get failedOn(): string | undefined {
+    return this.system.failedOnByActor.get(this)
+  }
+
   get restartCount(): number {
     return this.system.restartsByActor.get(this) ?? 0
   }

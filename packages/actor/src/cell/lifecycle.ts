@@ -229,6 +229,7 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
       return
     case 'Restart':
       extras.layers = layers.filter((each, at) => at <= index || each.type === 'Resource')
+      system.failedOnByActor.set(cell, message === undefined ? 'Start' : typeOf(messageIn(message)))
       beginRestart(cell, layer as SupervisionLayer, decision)
       return
     default:

@@ -58,6 +58,8 @@ export class SystemCore implements ActorSystem<unknown> {
   restarts = 0
   /** Has only the actors that have restarted, so that the others need no field for it. */
   readonly restartsByActor: WeakMap<object, number> = new WeakMap()
+  /** For the same actors: the type of the message that caused the last restart. */
+  readonly failedOnByActor: WeakMap<object, string> = new WeakMap()
   /** The actor whose `setup` is running. */
   inSetup: ActorCell | undefined = undefined
   readonly backlogs: Backlogs

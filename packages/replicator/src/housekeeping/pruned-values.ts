@@ -58,12 +58,20 @@ export class PrunedValues {
         this.#write(entry, () => entry.value?.prune?.(predecessor, this.#env.self.uid))
   }
 
-  giveRightsTo(heir: UniqueAddress): void {
-    // An earlier release has no `returnSurplus`, so it gets no transfer that could arrive late from the store.
-    const isSafe = this.#env.sharesAges(heir)
-    for (const entry of this.#table.entries)
-      if (isSafe || this.#durable?.isDurable(entry.name) !== true)
-        this.#transfer(entry, heir.uid, rightsIn(entry))
+  /**
+   * `heirs` are in address order, so the first one leads, and would get the rights after a crash too. A member
+   * that has written to the counter comes before it, since a member that only reads may never grant them.
+   */
+  giveRightsTo(heirs: readonly UniqueAddress[]): void {
+    for (const entry of this.#table.entries) {
+      if (rightsIn(entry) === 0) continue
+      // An earlier release has no `returnSurplus`, so it gets no transfer that could arrive late from the store.
+      const isDurable = this.#durable?.isDurable(entry.name) === true
+      const safe = heirs.filter((node) => !isDurable || this.#env.sharesAges(node))
+      const writers = new Set(entry.value?.changedSince(0))
+      const heir = safe.find(({ uid }) => writers.has(uid)) ?? safe[0]
+      if (heir !== undefined) this.#transfer(entry, heir.uid, rightsIn(entry))
+    }
   }
 
   /**

@@ -26,9 +26,9 @@ export type NameIn<View> = unknown extends View
       ? Element
       : string
 
-/** Of `value` since its change number `since`; nothing for a value that was deleted. */
-export function changedNames(value: Crdt | undefined, since: number): ChangedNames {
-  return new ChangesOf(value, since)
+/** Of `value` since its change number `since`; nothing for a value that was deleted. The listener may have heard `before` in its place. */
+export function changedNames(value: Crdt | undefined, since: number, before?: Crdt): ChangedNames {
+  return new ChangesOf(value, since, before)
 }
 
 class ChangesOf implements ChangedNames {
@@ -36,10 +36,13 @@ class ChangesOf implements ChangedNames {
   readonly #since: number
   readonly #names: readonly unknown[]
 
-  constructor(value: Crdt | undefined, since: number) {
+  constructor(value: Crdt | undefined, since: number, before: Crdt | undefined) {
     this.#value = value
     this.#since = since
     this.#names = value === undefined ? [] : [...value.changedSince(since)]
+    if (before === undefined) return
+    const gone = [...before.changedSince(0)].filter((name) => this.#isGone(name))
+    this.#names = [...new Set([...this.#names, ...gone])]
   }
 
   [Symbol.iterator](): Iterator<unknown> {

@@ -26,6 +26,8 @@ export class Subscriptions {
   readonly #lengths = new Map<number, number>()
   readonly #onError: (error: unknown) => void
   #changed = new Map<Entry, number>()
+  /** Stored values that prefix listeners have heard, although the table does not have their keys. */
+  readonly #previews = new Map<string, Entry>()
 
   /** `onError`: what a listener threw; the other listeners hear nothing of it. */
   constructor(onError: (error: unknown) => void) {
@@ -51,6 +53,34 @@ export class Subscriptions {
     }
   }
 
+  get previews(): Iterable<Entry> {
+    return this.#previews.values()
+  }
+
+  hasKeyListener(name: string): boolean {
+    return this.#byName.has(name)
+  }
+
+  /** Tells the prefix listeners of `name` its stored value, once. */
+  preview(name: string, load: () => Entry | undefined): void {
+    const listeners = this.#previews.has(name) ? [] : this.#listenersOf(name, [])
+    const entry = listeners.length > 0 ? load() : undefined
+    if (entry === undefined) return
+    this.#previews.set(name, entry)
+    for (const hear of listeners) this.tell(hear, heardOf(entry, 0))
+  }
+
+  /** The previewed keys that have not reached the table have expired. */
+  endPreviews(isInTable: (name: string) => boolean): void {
+    if (this.#previews.size > 0) this.flush()
+    for (const [name, entry] of this.#previews) {
+      this.#previews.delete(name)
+      if (isInTable(name)) continue
+      entry.delete('Expired')
+      for (const hear of this.#listenersOf(name, [])) this.tell(hear, heardOf(entry, 0))
+    }
+  }
+
   /** True when somebody listens to the key, or waits for something of it. */
   isHeard(name: string): boolean {
     return this.#listenersOf(name).length > 0
@@ -72,12 +102,14 @@ export class Subscriptions {
     const changed = this.#changed
     this.#changed = new Map()
     for (const [entry, since] of changed) {
+      const preview = this.#previews.get(entry.name)
+      if (preview !== undefined) this.#previews.delete(entry.name)
       const listeners = this.#listenersOf(entry.name)
       if (listeners.length === 0) {
         entry.value?.nameRemovalsSince?.(Infinity)
         continue
       }
-      const heard = heardOf(entry, since)
+      const heard = heardOf(entry, since, preview)
       for (const hear of listeners) this.tell(hear, heard)
     }
   }
@@ -94,8 +126,10 @@ export class Subscriptions {
     }
   }
 
-  #listenersOf(name: string): readonly Hear[] {
-    const listeners = [...(this.#byName.get(name) ?? [])]
+  #listenersOf(
+    name: string,
+    listeners: Hear[] = [...(this.#byName.get(name) ?? [])],
+  ): readonly Hear[] {
     for (const length of this.#lengths.keys()) {
       if (length <= name.length)
         listeners.push(...(this.#byPrefix.get(name.slice(0, length)) ?? []))
@@ -104,8 +138,8 @@ export class Subscriptions {
   }
 }
 
-export function heardOf(entry: Entry, since: number): Heard {
-  return { name: entry.name, entry, changed: changedNames(entry.value, since) }
+export function heardOf(entry: Entry, since: number, preview?: Entry): Heard {
+  return { name: entry.name, entry, changed: changedNames(entry.value, since, preview?.value) }
 }
 
 function add(all: Map<string, Set<Hear>>, name: string, hear: Hear): () => void {
