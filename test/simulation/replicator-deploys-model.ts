@@ -26,9 +26,15 @@ const DEVICE = 'Zm9vYmFyYmF6cXV4MTIzNA'
 
 export const dataOf = (node: SimulatedNode): DistributedData => DistributedData.get(node.system)
 
+interface Model {
+  work(): Promise<void>
+  check(): void
+}
+
 /** A shop's use of replicated data, and what the replicas must hold as a result. */
 export class ShopModel {
   readonly #cluster: TestCluster
+  readonly #other: Model
   readonly #random: Random
   readonly #usedAt = new Map<string, number>()
   readonly #expired = new Set<string>()
@@ -37,7 +43,9 @@ export class ShopModel {
   #views = 0
   #sold = 0
 
-  constructor(cluster: TestCluster) {
+  /** `other`: a further model, which works and is checked together with this one. */
+  constructor(cluster: TestCluster, other: Model) {
+    this.#other = other
     this.#cluster = cluster
     this.#random = cluster.random('shop')
   }
@@ -98,6 +106,7 @@ export class ShopModel {
       await this.#confirmed(
         data.update(GCounterKey.create(name), (hits) => hits.increment(), MAJORITY),
       )
+    await this.#other.work()
     await this.#cluster.clock.advance('1s')
     this.check()
   }
@@ -140,12 +149,13 @@ export class ShopModel {
     }
     const returned = this.#sessions().filter((name) => this.#expired.has(name))
     expect(returned, 'expired sessions that returned').toEqual([])
+    this.#other.check()
     this.checkRights()
   }
 
   /** No more can be sold than is left, whichever copies are running. */
   checkRights(): void {
-    expect(this.#rights, 'rights').toBeLessThanOrEqual(STOCK - DEVICE_STOCK - this.#sold)
+    expect(this.rights, 'rights').toBeLessThanOrEqual(STOCK - DEVICE_STOCK - this.#sold)
   }
 
   /** Unused sessions are gone, if no fault has occurred since `calmSince`. */
@@ -161,7 +171,7 @@ export class ShopModel {
   async checkAtRest(departed: readonly string[]): Promise<void> {
     this.check()
     expect(this.#sessions()).toEqual([])
-    expect(this.#rights, 'rights').toBe(STOCK - DEVICE_STOCK - this.#sold)
+    expect(this.rights, 'rights').toBe(STOCK - DEVICE_STOCK - this.#sold)
     for (const data of this.#replicas) {
       for (const { name, type } of [Views, Likes, Tags]) {
         const key = { name, type }
@@ -187,7 +197,7 @@ export class ShopModel {
     return [...this.#usedAt.keys()].filter((name) => keys.every((each) => each.has(name)))
   }
 
-  get #rights(): number {
+  get rights(): number {
     return this.#replicas.reduce((sum, data) => sum + (data.read(Stock)?.rights ?? 0), 0)
   }
 

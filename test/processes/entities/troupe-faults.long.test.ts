@@ -92,3 +92,34 @@ it.each(['SIGTERM', 'SIGKILL'] as const)(
     await expect.poll(states, { timeout: 30_000 }).toMatch(/^[Z\s]*$/)
   },
 )
+
+it('sells the stock of every node again right after a save', async () => {
+  const file = join(folder, 'app.ts')
+  const source = `
+    import { defineApp } from 'troupe'
+    import { BoundedCounterKey, decrementOnDemand, grantOnDemand, writeAll } from 'troupe/replicator'
+    const Stock = BoundedCounterKey.create('stock')
+    const consistency = writeAll({ timeoutMs: 20_000 })
+    export default defineApp({
+      name: 'shop',
+      entities: {},
+      durableKeys: ['stock'],
+      setup: ({ data }) => void grantOnDemand(data, Stock),
+      http: ({ data }) => async ({ url }, response) => {
+        const isSold = url === '/sell' && (await decrementOnDemand(data, Stock, 15, { timeoutMs: 20_000 }))
+        await data.update(Stock, (stock) => stock.increment(url === '/add' ? 10 : 0), { consistency })
+        response.end(String(isSold))
+      },
+    })`
+  writeFileSync(file, source)
+  await using dev = await troupeDev(folder)
+  for (const { url } of dev.nodes) await (await fetch(`${url}/add`)).text()
+  const sales: string[] = []
+  for (const save of [1, 2, 3]) {
+    writeFileSync(file, `${source}\nexport const save = ${save}`)
+    await dev.ready()
+    sales.push(await (await fetch(`${dev.url}/sell`)).text())
+  }
+
+  expect(sales).toEqual(['true', 'true', 'false'])
+})
