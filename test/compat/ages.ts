@@ -1,7 +1,7 @@
 // The values of the `replica-ages` fixture.
 import type { Header } from '../../packages/replicator/src/durable/durable-record.ts'
 import type { Age } from '../../packages/replicator/src/housekeeping/ages.ts'
-import type { Copy } from '../../packages/replicator/src/housekeeping/history.ts'
+import type { Copy } from '../../packages/replicator/src/housekeeping/copy.ts'
 import type { ReplicatorMessage } from '../../packages/replicator/src/protocol.ts'
 
 const copy: Copy = { writer: 'uid-1', survivors: ['uid-2'], departed: ['uid-1'], active: [] }

@@ -188,7 +188,7 @@ export class Replicator {
 
   /** Shows prefix listeners the stored keys that may have expired. Restoring these would bring them back everywhere. */
   #previewStoredKeys(): void {
-    for (const name of [...(this.#recovery?.unusedNames ?? [])])
+    for (const name of this.#recovery?.unusedNames ?? [])
       if (!this.table.find(name))
         this.subscriptions.preview(name, () => this.#recovery?.storedEntry(name))
   }

@@ -72,7 +72,7 @@ export async function troupeDev(folder: string, ...flags: string[]) {
   const ready = async () =>
     JSON.parse(await command.line('"event":"ready"')) as {
       url: string
-      nodes: { name: string; pid: number }[]
+      nodes: { name: string; pid: number; url: string }[]
     }
   const { url, nodes } = await ready()
   const run = (...args: string[]) => troupe(folder, [...args, '--url', url]).ended

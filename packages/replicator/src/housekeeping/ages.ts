@@ -1,4 +1,4 @@
-import type { Copy } from './history.ts'
+import type { Copy } from './copy.ts'
 
 /** What housekeeping must remember beyond the life of a process. `at` is on this node's monotonic clock. */
 export type Fact = { readonly at: number } & (

@@ -318,8 +318,12 @@ export class Housekeeping {
         if (from === undefined || fact.copy.successor !== from.uid) this.#history.learn(fact)
         else if (this.#isEarly) this.succession.announced(fact.copy)
         return
-      default:
-        if (fact.kind !== 'Outlived' || !this.isMember(fact.name)) this.#history.learn(fact)
+      case 'Outlived':
+        return this.isMember(fact.name) ? undefined : this.#history.learn(fact)
+      case 'OutlivedEarlierRelease':
+      case 'Expires':
+      case 'Forgotten':
+        return this.#history.learn(fact)
     }
   }
 

@@ -1,6 +1,6 @@
 import type { Header, HeaderNotes } from '../durable/durable-record.ts'
 import { ageOf, type Fact, factOf } from './ages.ts'
-import type { Unpruned } from './pruning.ts'
+import type { Unpruned } from './copy.ts'
 
 /** What this process notes in the header of its stored copy, so that its successor can judge that copy. */
 export class OwnCopy {

@@ -1,14 +1,9 @@
 import { BoundedCounter } from '@troupe/crdt'
 import type { Fact } from './ages.ts'
+import type { Unpruned } from './copy.ts'
 
 /** The active replicas (see `Crdt.activeReplicas`) of each type of value that can be pruned. */
 export type ActiveReplicas = ReadonlyMap<string, ReadonlySet<string>>
-
-/** What is still to be taken over: replicas, and active remnants. */
-export interface Unpruned {
-  readonly departed: readonly string[]
-  readonly active: readonly string[]
-}
 
 /**
  * Tracks departed replicas until no value mentions them. Every member does so, since any may come to lead.

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import type { Copy } from './history.ts'
+import type { Copy } from './copy.ts'
 import { Succession } from './succession.ts'
 
 /** `peers`: one letter for each. */

@@ -1,4 +1,4 @@
-import type { Copy } from './history.ts'
+import type { Copy } from './copy.ts'
 
 /**
  * Decides whether this process may take over at once the rights of its predecessor, the writer of its stored copy.
