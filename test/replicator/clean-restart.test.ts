@@ -54,6 +54,7 @@ it.each([
   [3, 'in turn', false],
   [3, 'in turn', true],
   [3, 'as a prepared cluster', false],
+  [1, 'by a launcher', false],
   [3, 'by a launcher', false],
 ] as const)(
   '%i nodes that were stopped %s sell all stock within 5 s (arbiter: %s)',

@@ -169,6 +169,7 @@ export async function replaceProcesses(world: Simulation): Promise<void> {
       for (const node of newer) node.crash()
       await found(...others)
       model.restoredBlindly(stale)
+      lives.restoredBlindly(dataOf(stale))
       await clock.advance('45s')
       model.checkRights()
       await start(...newer)

@@ -601,8 +601,8 @@ export class Replicator {
   async load(): Promise<void> {
     const recovery = this.#recovery
     const before = await recovery?.load()
-    if (recovery === undefined || before === undefined) return
     this.#housekeeping.loaded(before)
+    if (recovery === undefined || before === undefined) return
     this.#removals.inheritFromStore(before.aliveAt)
     this.members.hasRecovered = false
     for (const name of recovery.unusedNames)

@@ -203,7 +203,8 @@ export class Housekeeping {
   }
 
   /** Takes the facts that the previous process has stored. Copies wait until their data is restored. */
-  loaded(header: Header): void {
+  loaded(header: Header | undefined): void {
+    if (header === undefined) return this.#store()
     const now = this.#env.now()
     const awayMs = Math.max(0, this.#env.wallMs() - (header.notedAt ?? Infinity))
     this.#copy.loaded(header)
