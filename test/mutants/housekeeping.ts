@@ -161,7 +161,7 @@ export const housekeepingMutants: readonly Mutant[] = [
     file: replicator('replicator'),
     search: 'rightsIn(entry) > before',
     replacement: 'rightsIn(entry) < 0',
-    ...simulated,
+    ...tested,
   },
   {
     name: 'housekeeping: an earlier release inherits stored rights',

@@ -517,14 +517,14 @@ describe('the rights of a bounded counter', () => {
   it('do not go to a member without a replicator', async () => {
     await using cluster = await TestCluster.start({ nodes: 3 })
     const [a, b, c] = cluster.nodes
-    await c.stop()
-    await cluster.clock.until(() => [a, b].map(dataOf).every((data) => data.isComplete))
-    await c.start()
+    await a.stop()
+    await cluster.clock.until(() => [b, c].map(dataOf).every((data) => data.isComplete))
+    await a.start()
     await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))
     await cluster.clock.advance('10s')
     await b.stop()
 
-    expect(dataOf(a).read(Stock)?.rights).toBe(100)
+    expect(dataOf(c).read(Stock)?.rights).toBe(100)
   })
 
   it('that were stranded are freed once, on however many nodes their holders are retired', async () => {
