@@ -5,6 +5,7 @@ import { BoundedCounter, type Crdt, type LWWRegister } from '@troupe/crdt'
 import { Derivations } from './dataflow/derivations.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
+import type { Header } from './durable/durable-record.ts'
 import { Recovery } from './durable/recovery.ts'
 import type { Counters, Environment } from './environment.ts'
 import { ReplicatorError } from './errors.ts'
@@ -177,10 +178,19 @@ export class Replicator {
   /** The same for all keys whose names begin with `prefix`, of whatever type. */
   hearPrefix(prefix: string, hear: Hear): () => void {
     const end = this.subscriptions.subscribePrefix(prefix, hear)
-    for (const entry of Array.from(this.table.entries)) {
+    const previews = [...this.subscriptions.previews].filter(({ name }) => !this.table.find(name))
+    for (const entry of [...this.table.entries, ...previews]) {
       if (entry.name.startsWith(prefix)) this.subscriptions.tell(hear, heardOf(entry, 0))
     }
+    this.#previewStoredKeys()
     return end
+  }
+
+  /** Shows prefix listeners the stored keys that may have expired. Restoring these would bring them back everywhere. */
+  #previewStoredKeys(): void {
+    for (const name of this.#recovery?.unusedNames ?? [])
+      if (!this.table.find(name))
+        this.subscriptions.preview(name, () => this.#recovery?.storedEntry(name))
   }
 
   // ---- updates, deletions and quorum reads ----
@@ -482,6 +492,8 @@ export class Replicator {
     const entry = hasRights && this.table.find(name)
     if (entry && rightsIn(entry) > before)
       this.#housekeeping.values.returnSurplus(entry, before, this.#housekeeping.isMember)
+    // A transfer to the predecessor may arrive late, from another node's copy.
+    if (entry && outcome === 'Changed') this.#housekeeping.inheritRights([entry])
     return outcome
   }
 
@@ -589,21 +601,32 @@ export class Replicator {
   async load(): Promise<void> {
     const recovery = this.#recovery
     const before = await recovery?.load()
-    if (recovery === undefined || before === undefined) return
     this.#housekeeping.loaded(before)
+    if (recovery === undefined || before === undefined) return
     this.#removals.inheritFromStore(before.aliveAt)
     this.members.hasRecovered = false
+    for (const name of recovery.unusedNames)
+      if (this.subscriptions.hasKeyListener(name)) recovery.use(name)
+    this.#previewStoredKeys()
     this.when(
       () => this.members.hasAllOfOthers,
-      () => void this.#recover(recovery, this.#housekeeping.rejoined(before)),
+      () => void this.#recover(recovery, before),
     )
   }
 
   /** What the others have is here; now it can be said what the store of this node is still good for. */
-  async #recover(recovery: Recovery, outlivedMs: number | undefined): Promise<void> {
-    const outcome = await recovery.decide(this.#forgottenBefore, outlivedMs)
+  async #recover(recovery: Recovery, before: Header): Promise<void> {
+    const outlivedMs = this.#housekeeping.rejoined(before)
+    const heard = this.members.others.filter((node) => this.members.hasAllOf(nodeKey(node)))
+    const outcome = await recovery.decide(
+      this.#forgottenBefore,
+      outlivedMs,
+      heard.map(({ uid }) => uid),
+    )
     this.members.hasRecovered = true
-    this.#housekeeping.recovered(outcome?.isTakenBack !== false)
+    this.subscriptions.endPreviews((name) => this.table.find(name) !== undefined)
+    this.#housekeeping.recovered(before, outcome?.isTakenBack !== false)
+    if (this.#housekeeping.succession.hasPredecessorEnded) void this.#succeed()
     this.#env.soon()
     if (outcome === undefined) return
     for (const _ of outcome.lost) this.counters.refuse('AwayTooLong')
@@ -616,6 +639,17 @@ export class Replicator {
         fields,
         'stale durable keys replaced by the state of the cluster after a long downtime',
       )
+  }
+
+  async #succeed(): Promise<void> {
+    await this.durable?.drain()
+    this.#housekeeping.succession.isHeaderReplaced = this.durable?.trouble === undefined
+    this.#housekeeping.inheritRights()
+  }
+
+  /** For a launcher that has ended the process that last had this node's store. Call it before the node joins. */
+  predecessorIsGone(): void {
+    this.#housekeeping.succession.isPredecessorGone = true
   }
 
   // ---- ticks ----
@@ -709,7 +743,7 @@ export class Replicator {
   }
 
   /**
-   * This node is leaving: passes on its facts, and its rights to the first of `staying`. Returns a test of whether
+   * This node is leaving: passes on its facts, and its rights to one of `staying`. Returns a test of whether
    * the node can go. It skips members without a replicator.
    */
   handOver(staying: readonly UniqueAddress[], awaitsWrites: boolean): () => boolean {
@@ -721,8 +755,8 @@ export class Replicator {
       nodes.some((node) => peerOf(node)?.isUpToDate && peerOf(node)?.isNeighbour)
     if (isSuperseded()) housekeeping.superseded()
     else this.when(isSuperseded, () => housekeeping.superseded())
-    const heir = staying.find((node) => peerOf(nodeKey(node))?.isNew === false)
-    if (heir !== undefined) housekeeping.values.giveRightsTo(heir)
+    const heirs = staying.filter((node) => peerOf(nodeKey(node))?.isNew === false)
+    housekeeping.values.giveRightsTo(heirs)
     housekeeping.handOver()
     return () =>
       nodes.every((node) => {
