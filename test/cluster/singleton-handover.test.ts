@@ -119,6 +119,28 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.logs.matching({ pattern: /obeyed|by force/ })).toMatchObject([{ level: 'info' }])
   })
 
+  it('finishes the piped work that its stash waits for, and passes on the stash', async () => {
+    const behavior = ({ context, done, sleep }: Tools) => {
+      const stash = context.stash(100)
+      let isWorking = false
+      return Behaviors.receive<Job>((job) => {
+        if (job['isResult'])
+          return (done(job), (isWorking = false), stash.unstashAll(Behaviors.same))
+        if (isWorking) return (stash.stash(job), Behaviors.same)
+        const result = () => ({ n: job.n, isResult: true })
+        context.pipeToSelf(sleep(130), result, result)
+        isWorking = true
+        return Behaviors.same
+      })
+    }
+    await using t = await start(behavior, { stopTimeoutMs: 2_000 })
+    t.tell('c', range(60))
+    await t.leave(0)
+
+    expect(t.handled).toEqual(range(60))
+    expect(t.logs.matching({ pattern: /by force/ })).toEqual([])
+  })
+
   it('does not pass on a stash that its stop message has dealt with', async () => {
     const behavior = ({ context, done }: Tools) =>
       Behaviors.receive<Job>((job) => {
@@ -296,6 +318,11 @@ describe('a singleton with a pending long poll', LONG, () => {
 })
 
 describe('a singleton without a supervisor', () => {
+  const failingBelow = (min: number, done: Tools['done']) => (job: Job) => {
+    if (job.n < min) throw new Error('bad job')
+    return done(job)
+  }
+
   it('loses only the message on which it throws', async () => {
     await using t = await start(({ done }) =>
       Behaviors.receive((job) => {
@@ -309,6 +336,27 @@ describe('a singleton without a supervisor', () => {
     await t.clock.advance('3s')
 
     expect(t.handled).toEqual(range(100).filter((n) => n !== 4))
+  })
+
+  it('gets through a burst of bad messages as fast as an actor() does', async () => {
+    await using t = await start(({ done }) => Behaviors.receive(failingBelow(30, done)))
+    t.tell('c', range(40))
+    await t.clock.advance('4s')
+
+    expect(t.handled).toEqual(range(10, 30))
+  })
+
+  it('keeps its backlog if its supervisor is for another class of errors', async () => {
+    await using t = await start(({ done }) =>
+      Behaviors.supervise(Behaviors.receive(failingBelow(1, done))).onFailure(
+        SupervisorStrategy.resume,
+        RangeError,
+      ),
+    )
+    t.tell('a', range(10))
+    await t.clock.advance('3s')
+
+    expect(t.handled).toEqual(range(9, 1))
   })
 
   it('does not fail again and again on a message that it has stashed', async () => {

@@ -58,7 +58,8 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: the running handler is stopped by force',
     file: at('singleton-manager-actor'),
-    search: 'if (this.#manager.hasSuccessor) this.#backlog.cut()',
+    search:
+      'if (this.#manager.hasSuccessor) this.#backlog.cut(this.#singleton.stopMessage === undefined)',
     replacement: '',
     tests: handovers,
   },

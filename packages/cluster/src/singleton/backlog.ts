@@ -4,7 +4,7 @@ import {
   type Gate,
   type InternalRef,
   SparingLog,
-  type Special,
+  Special,
   type SystemCore,
   takeGated,
   withCarried,
@@ -109,10 +109,7 @@ export class Backlog implements Gate, InletOwner {
   }
 
   keeps({ value }: Special): boolean {
-    if (
-      this.#cell?.extras?.persistent?.beforeStop !== undefined &&
-      this.#earlier.push(this.#current) > EARLIER_MAX
-    )
+    if (isPipelining(this.#cell as ActorCell) && this.#earlier.push(this.#current) > EARLIER_MAX)
       this.#earlier.shift()
     this.#current = value
     this.consumed++
@@ -127,11 +124,17 @@ export class Backlog implements Gate, InletOwner {
     return this
   }
 
-  /** Takes the messages out of the mailbox, so that the instance can finish its handler and stop. */
-  cut(): void {
-    if (this.#stage !== 'Open') return
-    this.#kept = takeGated(this.#cell as ActorCell, this, false)
-    this.#stage = 'Cut'
+  /** Takes the messages away after the running handler, which may use the stash, so that the instance can stop. */
+  cut(withStash: boolean): void {
+    const cell = this.#cell as ActorCell
+    const keeps = (): boolean => {
+      if (this.#stage !== 'Open') return true
+      // A pipelining actor may yet stash commands that are newer than its stash.
+      this.#kept = takeGated(cell, this, withStash && !isPipelining(cell))
+      this.#stage = 'Cut'
+      return true
+    }
+    cell.giveBack(new Special('Stop', { keeps }))
   }
 
   /** Takes the messages from an instance that begins to stop, and collects those in flight. */
@@ -193,6 +196,10 @@ export class Backlog implements Gate, InletOwner {
         this.#system.deadLetters.drop(value, recipient, 'ActorStopped'),
       )
   }
+}
+
+function isPipelining({ extras }: ActorCell): boolean {
+  return extras?.persistent?.beforeStop !== undefined
 }
 
 const EARLIER_MAX = 1_000

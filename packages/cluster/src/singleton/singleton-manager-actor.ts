@@ -2,6 +2,7 @@ import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@tro
 import {
   type ActorCell,
   failAsk,
+  type Failure,
   gated,
   internal,
   isBusy,
@@ -173,7 +174,7 @@ class Driver<M> {
         if (this.#isStopPostponed) this.#stopAfterMailbox()
         break
       case 'CutShort':
-        if (this.#manager.hasSuccessor) this.#backlog.cut()
+        if (this.#manager.hasSuccessor) this.#backlog.cut(this.#singleton.stopMessage === undefined)
         break
       case 'StopTimedOut':
         this.#context.log.warn(
@@ -203,7 +204,10 @@ class Driver<M> {
     timers.cancel('cut')
     this.#held.allEnded()
     if (this.#isStopping) log.info({ epoch }, 'singleton stopped')
-    else log.warn({ epoch }, 'singleton stopped unexpectedly; restarting it')
+    else {
+      log.warn({ epoch }, 'singleton stopped unexpectedly; restarting it')
+      timers.startSingleTimer('restart', { type: 'Tick' }, BACKLOG_RESTART_MS)
+    }
     this.#announceGone()
     this.#instance = undefined
     this.#isStopping = this.#hasNewResults = false
@@ -329,12 +333,9 @@ class Driver<M> {
 
   /** Runs in the instance's turn, and decides whether its messages outlive it. */
   #instanceStopping(cell: ActorCell): void {
-    const { failure, layers = [] } = cell.extra()
+    const failure = cell.extra().failure as Failure | undefined
     // Each failure must consume a message, or the same backlog would fail one instance after another.
-    const isRetried =
-      failure !== undefined &&
-      this.#backlog.consumed > 0 &&
-      !layers.some(({ type }) => type === 'Supervision')
+    const isRetried = failure?.isSupervised === false && this.#backlog.consumed > 0
     if (this.#forced === 'Killed' || !(this.#isStopping || isRetried))
       return this.#backlog.end('Ended')
     // The handler of a stop message may have dealt with the stash. Without a successor, `PostStop` still can.
@@ -492,6 +493,8 @@ const RETRY_MS = 1_000
 const STOP_POLL_MS = 100
 const RETRIES_MIN = 15
 const RESTART_AFTER_MS = 1_000
+/** For an instance that has failed and left a backlog. An `actor()` pauses as long. */
+const BACKLOG_RESTART_MS = 100
 /** How long proxies have to send their last messages. */
 const IN_FLIGHT_MS = 5_000
 /** How long the backlog may take after the forced stop. The node waits two seconds longer. */

@@ -187,7 +187,7 @@ export class SingletonManager {
     return this.#proceed(now, false)
   }
 
-  /** To be called once a second. */
+  /** To be called once a second, and soon after an instance has failed. */
   tick(now: number): readonly ManagerEffect[] {
     if (this.#phase === 'HandingOver' || this.#phase === 'End') return this.#nudge()
     return this.#proceed(now, true)
@@ -276,7 +276,9 @@ export class SingletonManager {
     if (!this.#members.some(({ node }) => sameNode(node, this.#self))) return []
     if (this.#phase === 'End' || this.#phase === 'HandingOver' || this.#isFullShutdown) return []
     if (this.#phase === 'Oldest') {
-      return this.#hasInstance || now < this.#restartAt ? [] : this.#start()
+      // A backlog may hold many bad messages, and must not wait the whole pause for each.
+      const isDue = now >= this.#restartAt || (isTick && this.#backlog === 'Complete')
+      return this.#hasInstance || !isDue ? [] : this.#start()
     }
     const before = this.#older.filter(({ node }) => !this.#done.has(nodeKey(node)))
     const isNext = before.every(
