@@ -155,6 +155,25 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.handled).toEqual(range(3))
   })
 
+  it.each([
+    [[0, 1, -1], range(2)],
+    [[0, -1, -2, 1], range(2)],
+  ])('passes on only a stash that it has not read with forEach: %j', async (sent, handled) => {
+    const behavior = ({ context, done }: Tools) =>
+      Behaviors.receive<Job>((job) => {
+        const stash = context.stash(10)
+        if (job.n === -1) stash.forEach(done)
+        else if (job.n === -2) stash.clear()
+        else stash.stash(job)
+        return Behaviors.same
+      })
+    await using t = await start(behavior)
+    t.tell('c', sent)
+    await t.leave(0)
+
+    expect(t.handled).toEqual(handled)
+  })
+
   it.each([false, true])('passes on stashed commands (pipelining: %s)', async (pipelining) => {
     await using t = await start(({ context, done }) => {
       Persistence.start(context.system, { store: memoryStore() })

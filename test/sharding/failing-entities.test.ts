@@ -84,6 +84,26 @@ describe('a sharded actor whose handler throws', () => {
     expect(seen).toEqual([0, 1, 3, 4])
   })
 
+  it('does not pass on a stash that it has begun to handle with forEach', async () => {
+    const seen: number[] = []
+    const handle = ({ n }: Job) => {
+      if (n === 1) throw new Error('bad job')
+      seen.push(n)
+    }
+    const { t, ref } = await start(() =>
+      Behaviors.receive((job, context) => {
+        const batch = context.stash(2)
+        if (!batch.isFull) return (batch.stash(job), Behaviors.same)
+        batch.forEach(handle)
+        batch.clear()
+        return (handle(job), Behaviors.same)
+      }),
+    )
+    for (const n of range(9)) ref.tell({ n })
+    await t.clock.advance('2s')
+    expect(seen).toEqual([0, ...range(9).slice(3)])
+  })
+
   it('does not get an ask again that it stashed before the throw', async () => {
     const seen: number[] = []
     const { t, ask } = await start(() =>

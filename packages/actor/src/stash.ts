@@ -62,6 +62,8 @@ export class CellStash implements StashBuffer<unknown> {
   readonly #drop: (message: unknown) => void
   readonly #entryOf: (message: unknown) => unknown
   #entries: unknown[] = []
+  /** Whether `forEach` was called since it was last empty. */
+  #isVisited = false
 
   /** `checkTurn` throws when the actor's turn is over. */
   constructor(
@@ -111,6 +113,7 @@ export class CellStash implements StashBuffer<unknown> {
         `the stash holds ${this.capacity} messages and is full; unstash earlier or give it more capacity`,
       )
     }
+    if (this.isEmpty) this.#isVisited = false
     this.#entries.push(this.#entryOf(message))
   }
 
@@ -137,6 +140,7 @@ export class CellStash implements StashBuffer<unknown> {
   }
 
   forEach(visit: (message: never) => void): void {
+    this.#isVisited = true
     // Of a copy: `visit` may stash or unstash.
     for (const message of this.#messages()) visit(message as never)
   }
@@ -163,6 +167,11 @@ export class CellStash implements StashBuffer<unknown> {
     const entries = this.#entries
     this.#entries = []
     return entries
+  }
+
+  /** The same for another instance. It gets nothing after `forEach`, which may have handled or refused the messages. */
+  drainUnvisited(): readonly unknown[] {
+    return this.#isVisited ? [] : this.drain()
   }
 
   #messages(): unknown[] {

@@ -66,7 +66,7 @@ export function putBack(cell: ActorCell, messages: readonly unknown[]): void {
 
 /** For a cell that is about to stop: removes the messages that have `gate` from its stash and mailbox, oldest first. */
 export function takeGated(cell: ActorCell, gate: Gate, withStash: boolean): Special[] {
-  const entries = withStash ? [...(cell.extras?.stash?.drain() ?? [])] : []
+  const entries = withStash ? [...(cell.extras?.stash?.drainUnvisited() ?? [])] : []
   if (cell.first !== undefined) entries.push(cell.first)
   cell.first = undefined
   while ((cell.queue?.size ?? 0) > 0) entries.push(cell.queue?.take())

@@ -128,7 +128,7 @@ export class GracefulStop implements Gate {
    * given up: those stay in the mailbox, and become dead letters. Returns how many of them are tells.
    */
   failed({ message }: Failure, restarts: Restarts, now: number): number {
-    this.#takeBacklog()
+    this.#takeBacklog(this.#cell.takeMailbox(), this.#cell.extras?.stash?.drainUnvisited())
     const backlog = this.unhandled
     const hasConsumed = backlog.length !== this.#cell.routed
     // The handler may have stashed the ask that it failed on. Its caller is told of the failure.
@@ -143,9 +143,12 @@ export class GracefulStop implements Gate {
     return tells.length
   }
 
-  /** Takes the routed messages out of the stash and `mailbox`. */
-  #takeBacklog(mailbox: readonly unknown[] = this.#cell.takeMailbox()): void {
-    const entries = [...(this.#cell.extras?.stash?.drain() ?? []), ...mailbox]
+  /** Takes the routed messages out of `stash` and `mailbox`. */
+  #takeBacklog(
+    mailbox: readonly unknown[] = this.#cell.takeMailbox(),
+    stash: readonly unknown[] = this.#cell.extras?.stash?.drain() ?? [],
+  ): void {
+    const entries = [...stash, ...mailbox]
     this.#cell.putBack(entries.filter((entry) => !isRouted(entry)))
     this.unhandled = this.unhandled.concat(
       entries.filter((entry) => isRouted(entry) && untold(entry) !== this.#type.stopMessage),
