@@ -82,8 +82,8 @@ function worker(name: string, isSlow: boolean, passivate?: () => void) {
 
 const Local = actor('local', ({ name }) => worker(`local/${name}`, false))
 const Single = actor('single', () => worker('single', true), { singleton: true })
-const Room = EntityType.create<Note>('room', ({ id, passivate }) =>
-  worker(`room/${id}`, id.startsWith('slow'), passivate),
+const Room = EntityType.create<Note>('room', (room) =>
+  worker(`room/${room.id}`, room.id.startsWith('slow'), () => room.passivate()),
 )
 const account = entity('account', {
   state: { notes: 0 },
