@@ -178,6 +178,13 @@ describe('a sharded actor that fails before it has consumed a message', () => {
     expect(t.nodes[0].system.deadLetters.counts.get('ActorStopped')).toBe(2)
   })
 
+  it('is not kept starting by a message that its setup sends to its own ref', async () => {
+    const { t, ref, starts } = await start(() => (ref.tell({ n: 1 }), failing['in open']!()))
+    ref.tell({ n: 0 })
+    await t.clock.advance('10s')
+    expect(starts).toHaveLength(5)
+  })
+
   it('gets the tells of the last second when it can start again', async () => {
     const seen: number[] = []
     let isDown = true

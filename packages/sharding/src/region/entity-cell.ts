@@ -16,9 +16,20 @@ export class EntityCell extends ActorCell {
     const { tap } = this.dispatcher
     tap?.tracer?.routed(this, message)
     if (this.intake?.admits(message) === false) return
+    if (this.dispatcher.current === this) this.noteOwn()
     this.routed = (this.routed + 1) & 0x3fff_ffff
     if (tap === null) this.enqueue(message)
     else tap.tell(this, message)
+  }
+
+  private noteOwn(): void {
+    if (this.system.inSetup !== this) return
+    sentInSetup.set(this, (sentInSetup.get(this) ?? new Set<number>()).add(this.routed))
+  }
+
+  /** Whether the entity's own setup has sent the routed message with this index. The next setup sends it again. */
+  isFromSetup(index: number): boolean {
+    return sentInSetup.get(this)?.has(index) === true
   }
 
   override overflowed(entry: unknown): void {
@@ -86,6 +97,8 @@ export function isRouted(entry: unknown): boolean {
 
 /** The last marker that `hasRouted` has queued in a cell, and the count of routed messages ahead of it. */
 const markers = new WeakMap<EntityCell, { routed: number; isQueued: boolean }>()
+
+const sentInSetup = new WeakMap<EntityCell, Set<number>>()
 
 const DIRECT: Gate = {
   keeps: ({ value }, cell) => {

@@ -133,9 +133,11 @@ export class GracefulStop implements Gate {
     const backlog = this.unhandled
     const hasConsumed = backlog.length !== this.#cell.routed
     // The handler may have stashed the ask that it failed on. Its caller is told of the failure.
-    const isRefused = (entry: unknown): boolean =>
-      (!hasConsumed || untold(entry) === message) && isAsk(untold(entry))
-    const kept = backlog.filter((entry) => !isRefused(entry))
+    const isRefused = (entry: unknown, index: number): boolean =>
+      hasConsumed
+        ? untold(entry) === message && isAsk(message)
+        : isAsk(untold(entry)) || this.#cell.isFromSetup(index)
+    const kept = backlog.filter((entry, index) => !isRefused(entry, index))
     if (hasConsumed) restarts.failed(kept.length)
     const tells = kept.splice(0, hasConsumed ? 0 : restarts.failedToStart(kept.length, now))
     this.#cell.putBack([...tells, ...backlog.filter(isRefused)])
