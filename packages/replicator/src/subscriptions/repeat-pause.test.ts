@@ -1,20 +1,21 @@
 import { expect, it } from 'vitest'
 import { RepeatPause } from './repeat-pause.ts'
 
-/** `v`: a failure on the value. `o`: another failure. `_`: the first after three quiet minutes, on the value. */
+/** `v`: a failure on the value. `o`: another failure. `_`: a failure on a change, 2 s after the last repeat. */
 it.each([
   ['ooo', [0, 0, 0]],
   ['vvvvvv', [0, 1, 4, 16, 60, 60]],
   ['vvovv', [0, 1, 0, 0, 1]],
+  ['v___', [0, 0, 0, 0]],
   ['vvv_v', [0, 1, 4, 0, 1]],
 ])('after the restarts %s, pauses for %j seconds', (restarts, expected) => {
   const pause = new RepeatPause()
   let now = 0
-  const pauses = restarts
-    .split('')
-    .map(
-      (cause) => pause.restarted(cause !== 'o', (now += cause === '_' ? 180_000 : 60_000)) / 1_000,
-    )
+  const pauses = restarts.split('').map((cause) => {
+    const pauseMs = pause.restarted(cause !== 'o', (now += cause === '_' ? 2_000 : 10))
+    now += pauseMs
+    return pauseMs / 1_000
+  })
 
   expect(pauses).toEqual(expected)
 })
