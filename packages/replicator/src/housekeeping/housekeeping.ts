@@ -19,6 +19,7 @@ import { isSettled, Pruning, replicasByType, replicasIn, RIGHTS } from './prunin
 import type { RemovalMemory } from './removal-memory.ts'
 import { Succession } from './succession.ts'
 import { SETTLE_MS, Takeover } from './takeover.ts'
+import { type JudgedStep, verdictOn } from './verdict.ts'
 
 /** How this node stands in the cluster. */
 export interface Standing {
@@ -474,27 +475,23 @@ export class Housekeeping {
   }
 
   /** Does what the step says with one name, unless this node has a reason to keep it. */
-  #goesAlong(step: HousekeepingStep, name: string, now: number): boolean {
-    const { isComplete } = this.#members
-    if (step === 'Inactive')
-      return isComplete && this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
+  #goesAlong(step: JudgedStep, name: string, now: number): boolean {
     const entry = this.#table.find(name)
-    if (step === 'Idle' || step === 'Expire') {
-      if (entry === undefined) return isComplete
-      if (!isComplete || !this.#expiry.isIdle(entry, now)) return false
-      if (step === 'Expire') {
-        this.#table.expire(entry)
-        this.#expiry.forget(name)
-        this.#forgetKey(name)
-      }
-      return true
+    const isIdle =
+      step === 'Inactive'
+        ? this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
+        : entry !== undefined && this.#expiry.isIdle(entry, now)
+    const verdict = verdictOn(step, entry, isIdle, this.#members.isComplete)
+    if (verdict === 'Expire') {
+      this.#table.expire(entry as Entry)
+      this.#expiry.forget(name)
+    } else if (verdict === 'Retire') this.#table.retire(name)
+    else if (verdict === 'Release') this.#table.release(name)
+    if (verdict === 'Expire' || verdict === 'Retire') {
+      this.#dissemination.forget(name)
+      this.#durable?.forget(name)
     }
-    if (entry?.isDeleted === false) return false
-    if (step === 'Retire') {
-      this.#table.retire(name)
-      this.#forgetKey(name)
-    } else if (step === 'Release') this.#table.release(name)
-    return true
+    return verdict !== 'Refuse'
   }
 
   /** A stored copy from before a takeover or removal must be too old to be restored. */
@@ -502,11 +499,6 @@ export class Housekeeping {
     if (this.#durable === undefined) return SETTLE_MS
     const wallMs = this.#env.wallMs()
     return Math.max(this.#env.settings.tombstoneMs, wallMs - this.#removals.forgottenBefore(wallMs))
-  }
-
-  #forgetKey(name: string): void {
-    this.#dissemination.forget(name)
-    this.#durable?.forget(name)
   }
 
   /** Names that wait for their release, and deletions that are old enough to be forgotten. */

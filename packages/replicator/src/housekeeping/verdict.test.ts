@@ -1,0 +1,35 @@
+import { expect, it } from 'vitest'
+import { verdictOn } from './verdict.ts'
+
+const KEYS = [
+  { key: undefined, isIdle: false },
+  { key: { isDeleted: true }, isIdle: false },
+  { key: { isDeleted: false }, isIdle: false },
+  { key: { isDeleted: false }, isIdle: true },
+]
+
+it.each([
+  ['Ask', true, ['Agree', 'Agree', 'Refuse', 'Refuse']],
+  ['Ask', false, ['Agree', 'Agree', 'Refuse', 'Refuse']],
+  ['Retire', true, ['Retire', 'Retire', 'Refuse', 'Refuse']],
+  ['Release', true, ['Release', 'Release', 'Refuse', 'Refuse']],
+  ['Idle', true, ['Agree', 'Refuse', 'Refuse', 'Agree']],
+  ['Idle', false, ['Refuse', 'Refuse', 'Refuse', 'Refuse']],
+  ['Expire', true, ['Agree', 'Refuse', 'Refuse', 'Expire']],
+  ['Expire', false, ['Refuse', 'Refuse', 'Refuse', 'Refuse']],
+] as const)(
+  '%s (complete: %s) for an absent, deleted, used and idle key',
+  (step, isComplete, expected) => {
+    expect(KEYS.map(({ key, isIdle }) => verdictOn(step, key, isIdle, isComplete))).toEqual(
+      expected,
+    )
+  },
+)
+
+it.each([
+  [true, true, 'Agree'],
+  [false, true, 'Refuse'],
+  [true, false, 'Refuse'],
+])('Inactive for a remnant (idle: %s, complete: %s): %s', (isIdle, isComplete, expected) => {
+  expect(verdictOn('Inactive', undefined, isIdle, isComplete)).toBe(expected)
+})
