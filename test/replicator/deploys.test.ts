@@ -241,6 +241,7 @@ describe('expiry', () => {
       await b.start()
       await cluster.clock.advance('1s')
       if (when === 'after') listen(dataOf(b))
+      await cluster.clock.advance('10s')
       const alone = heard.splice(0)
       cluster.network.heal()
       await cluster.clock.advance('20s')
@@ -260,10 +261,32 @@ describe('expiry', () => {
     const heard: string[] = []
     await cluster.onStart((node) => dataOf(node).subscribe(Session, () => heard.push(node.name)))
     await b.start()
-    await cluster.clock.advance('1s')
+    await cluster.clock.advance('11s')
 
     expect(heard).toEqual(['a', 'b'])
   })
+
+  it.each(['key', 'prefix'])(
+    'shows no expired key to a %s listener in a normal start',
+    async (kind) => {
+      await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+      const [a, b] = cluster.nodes
+      await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+      await b.stop()
+      await cluster.clock.until(() => keysOf(a).length === 0, '2m')
+      const heard: unknown[] = []
+      await cluster.onStart((node) => {
+        const data = dataOf(node)
+        const read = () => heard.push(data.read(Session)?.value)
+        if (kind === 'key') data.subscribe(Session, read)
+        else data.subscribePrefix('session-', read)
+      })
+      await b.start()
+      await cluster.clock.advance('11s')
+
+      expect([heard, keysOf(a), keysOf(b)]).toEqual([[], [], []])
+    },
+  )
 
   it('keeps a stored key that a new cluster lacks', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })

@@ -371,6 +371,7 @@ export class ReplicatorActor {
         return
       }
       case 'CompleteTick':
+        this.replicator.showStoredKeys()
         this.#warnOfWhatIsMissing()
         return
       case 'Repeat':

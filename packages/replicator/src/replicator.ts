@@ -182,14 +182,17 @@ export class Replicator {
     for (const entry of [...this.table.entries, ...previews]) {
       if (entry.name.startsWith(prefix)) this.subscriptions.tell(hear, heardOf(entry, 0))
     }
-    this.#previewStoredKeys()
     return end
   }
 
-  /** Shows prefix listeners the stored keys that may have expired. Restoring these would bring them back everywhere. */
-  #previewStoredKeys(): void {
+  /**
+   * For a node that is slow to become complete: shows listeners the stored keys that may have expired. A prefix
+   * listener gets only a preview, because a restored key returns on all nodes.
+   */
+  showStoredKeys(): void {
     for (const name of this.#recovery?.unusedNames ?? [])
-      if (!this.table.find(name))
+      if (this.subscriptions.hasKeyListener(name)) this.#recovery?.use(name)
+      else if (!this.table.find(name))
         this.subscriptions.preview(name, () => this.#recovery?.storedEntry(name))
   }
 
@@ -605,9 +608,6 @@ export class Replicator {
     if (recovery === undefined || before === undefined) return
     this.#removals.inheritFromStore(before.aliveAt)
     this.members.hasRecovered = false
-    for (const name of recovery.unusedNames)
-      if (this.subscriptions.hasKeyListener(name)) recovery.use(name)
-    this.#previewStoredKeys()
     this.when(
       () => this.members.hasAllOfOthers,
       () => void this.#recover(recovery, before),

@@ -63,7 +63,7 @@ export class Subscriptions {
 
   /** Tells the prefix listeners of `name` its stored value, once. */
   preview(name: string, load: () => Entry | undefined): void {
-    const listeners = this.#previews.has(name) ? [] : this.#listenersOf(name, [])
+    const listeners = this.#previews.has(name) ? [] : this.#listenersOf(name)
     const entry = listeners.length > 0 ? load() : undefined
     if (entry === undefined) return
     this.#previews.set(name, entry)
@@ -77,7 +77,7 @@ export class Subscriptions {
       this.#previews.delete(name)
       if (isInTable(name)) continue
       entry.delete('Expired')
-      for (const hear of this.#listenersOf(name, [])) this.tell(hear, heardOf(entry, 0))
+      for (const hear of this.#listenersOf(name)) this.tell(hear, heardOf(entry, 0))
     }
   }
 
@@ -126,10 +126,8 @@ export class Subscriptions {
     }
   }
 
-  #listenersOf(
-    name: string,
-    listeners: Hear[] = [...(this.#byName.get(name) ?? [])],
-  ): readonly Hear[] {
+  #listenersOf(name: string): readonly Hear[] {
+    const listeners = [...(this.#byName.get(name) ?? [])]
     for (const length of this.#lengths.keys()) {
       if (length <= name.length)
         listeners.push(...(this.#byPrefix.get(name.slice(0, length)) ?? []))
