@@ -269,6 +269,13 @@ export const housekeepingMutants: readonly Mutant[] = [
     tests: ['test/replicator/clean-restart.test'],
   },
   {
+    name: 'second life: two clones of a copy both take its rights',
+    file: replicator('housekeeping/succession'),
+    search: 'if (this.#announced.has(writer)) return undefined',
+    replacement: '',
+    tests: ['test/replicator/clean-restart.test'],
+  },
+  {
     name: 'second life: a copy does not wait for its peers',
     file: replicator('housekeeping/succession'),
     search: 'new Set(this.own.peers)',

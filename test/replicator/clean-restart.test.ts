@@ -105,3 +105,33 @@ it('a copy takes no rights that the copy of a peer may have sold in the meantime
 
   expect([dataOf(a).read(Stock)?.value, rightsOf([a])]).toEqual([20, 0])
 })
+
+it('two clones of one copy do not both take its rights', async () => {
+  const disks = new Map<string, MemoryStore>()
+  await using cluster = await TestCluster.start({
+    start({ name, system }) {
+      const store = disks.get(name) ?? new MemoryStore()
+      disks.set(name, store)
+      DistributedData.start(system, { durable: { keys: ['stock'], store } })
+    },
+  })
+  const [a, b, c] = cluster.nodes
+  await cluster.run(dataOf(a).update(Stock, (stock) => stock.increment(10)))
+  for (const node of [c, b, a]) await node.stop()
+  const records = await disks.get('a')!.load()
+  for (const name of disks.keys()) disks.set(name, new MemoryStore())
+  for (const name of ['b', 'c']) await disks.get(name)!.write(records)
+  await Promise.all(cluster.nodes.map((node) => node.start()))
+  let most = 0
+  await cluster.clock.until(() => {
+    most = Math.max(most, rightsOf(cluster.nodes))
+    return cluster.nodes.every((node) => dataOf(node).isComplete)
+  })
+  for (let step = 0; step < 100; step++) {
+    await cluster.clock.advance(2)
+    most = Math.max(most, rightsOf(cluster.nodes))
+  }
+
+  expect(dataOf(a).read(Stock)?.value).toBe(10)
+  expect(most).toBeLessThanOrEqual(10)
+})

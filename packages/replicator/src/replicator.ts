@@ -461,6 +461,7 @@ export class Replicator {
         return
       case 'AgesTaken':
         this.#housekeeping.inheritance.acknowledged(node, message.number)
+        this.#housekeeping.inheritRights()
         return
       case 'Root':
         if (message.isNew) this.#dissemination.peer(node)?.startOver()

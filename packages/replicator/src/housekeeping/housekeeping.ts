@@ -151,6 +151,7 @@ export class Housekeeping {
     }
     this.#stopLeading()
     this.#store()
+    if (change.type === 'Removed') this.inheritRights()
   }
 
   retire(replica: string): void {
@@ -241,13 +242,15 @@ export class Housekeeping {
   inheritRights(entries?: readonly Entry[]): void {
     if (!this.#isEarly || this.#isLeaving) return
     const { predecessor } = this.succession
-    // A leader of an earlier release does not say for how long it has run.
-    if (
-      predecessor !== undefined &&
-      this.#members.others.every((node) => this.#env.sharesAges(node))
-    )
+    if (predecessor !== undefined && this.#members.others.every(this.#hasAnnouncement))
       this.values.inherit(predecessor, entries)
   }
+
+  /** A node of an earlier release gets no announcement, and does not say for how long it has run. */
+  readonly #hasAnnouncement = (node: UniqueAddress): boolean =>
+    this.#env.sharesAges(node) &&
+    this.#caughtUp.has(nodeKey(node)) &&
+    !this.inheritance.isSendingTo(nodeKey(node))
 
   get #isEarly(): boolean {
     return this.#takeover.isEarly(this.#env.now(), this.#env.settings.pruneAfterMs)

@@ -16,6 +16,7 @@ function successionOf(own: Copy, ...announced: Copy[]): Succession {
 
 it.each([
   ['', {}, true],
+  ['', { a: '' }, false],
   ['b', {}, false],
   ['b', { b: 'a' }, true],
   ['b', { b: '' }, false],

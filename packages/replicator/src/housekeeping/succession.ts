@@ -2,13 +2,15 @@ import type { Copy } from './copy.ts'
 
 /**
  * Decides whether this process may take over at once the rights of its predecessor, the writer of its stored copy.
- * Only one process has that copy, and the copy has all that its writer has sold. So it is safe if:
+ * The copy has all that its writer has sold. So it is safe if:
  *
  * - The predecessor has ended.
  * - Nobody took its rights before all nodes stopped. Each of its peers, and of theirs, still names it as a peer
  *   that is not pruned.
  * - Nobody has taken them since. Each of those copies is announced by the next process to run on it.
  * - The store no longer shows the predecessor's header, which would let a later process decide the same.
+ * - No member has announced a clone of the copy. The driver first has all members acknowledge its own announcement,
+ *   so of two clones at least one hears of the other in time.
  */
 export class Succession {
   /** The predecessor's copy. */
@@ -31,6 +33,7 @@ export class Succession {
   get predecessor(): string | undefined {
     if (this.own === undefined || !this.hasPredecessorEnded || !this.isHeaderReplaced) return
     const { writer } = this.own
+    if (this.#announced.has(writer)) return undefined
     const needed = new Set(this.own.peers)
     for (const id of needed) {
       const { peers, departed } = this.#announced.get(id) ?? {}
