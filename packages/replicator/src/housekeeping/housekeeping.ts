@@ -19,6 +19,7 @@ import { isSettled, Pruning, replicasByType, replicasIn, RIGHTS } from './prunin
 import type { RemovalMemory } from './removal-memory.ts'
 import { Succession } from './succession.ts'
 import { SETTLE_MS, Takeover } from './takeover.ts'
+import { type JudgedStep, verdictOn } from './verdict.ts'
 
 /** How this node stands in the cluster. */
 export interface Standing {
@@ -150,6 +151,7 @@ export class Housekeeping {
     }
     this.#stopLeading()
     this.#store()
+    if (change.type === 'Removed') this.inheritRights()
   }
 
   retire(replica: string): void {
@@ -240,13 +242,15 @@ export class Housekeeping {
   inheritRights(entries?: readonly Entry[]): void {
     if (!this.#isEarly || this.#isLeaving) return
     const { predecessor } = this.succession
-    // A leader of an earlier release does not say for how long it has run.
-    if (
-      predecessor !== undefined &&
-      this.#members.others.every((node) => this.#env.sharesAges(node))
-    )
+    if (predecessor !== undefined && this.#members.others.every(this.#hasAnnouncement))
       this.values.inherit(predecessor, entries)
   }
+
+  /** A node of an earlier release gets no announcement, and does not say for how long it has run. */
+  readonly #hasAnnouncement = (node: UniqueAddress): boolean =>
+    this.#env.sharesAges(node) &&
+    this.#caughtUp.has(nodeKey(node)) &&
+    !this.inheritance.isSendingTo(nodeKey(node))
 
   get #isEarly(): boolean {
     return this.#takeover.isEarly(this.#env.now(), this.#env.settings.pruneAfterMs)
@@ -474,27 +478,23 @@ export class Housekeeping {
   }
 
   /** Does what the step says with one name, unless this node has a reason to keep it. */
-  #goesAlong(step: HousekeepingStep, name: string, now: number): boolean {
-    const { isComplete } = this.#members
-    if (step === 'Inactive')
-      return isComplete && this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
+  #goesAlong(step: JudgedStep, name: string, now: number): boolean {
     const entry = this.#table.find(name)
-    if (step === 'Idle' || step === 'Expire') {
-      if (entry === undefined) return isComplete
-      if (!isComplete || !this.#expiry.isIdle(entry, now)) return false
-      if (step === 'Expire') {
-        this.#table.expire(entry)
-        this.#expiry.forget(name)
-        this.#forgetKey(name)
-      }
-      return true
+    const isIdle =
+      step === 'Inactive'
+        ? this.#pruning.isInactiveSince(name, now - this.#inactiveMinMs)
+        : entry !== undefined && this.#expiry.isIdle(entry, now)
+    const verdict = verdictOn(step, entry, isIdle, this.#members.isComplete)
+    if (verdict === 'Expire') {
+      this.#table.expire(entry as Entry)
+      this.#expiry.forget(name)
+    } else if (verdict === 'Retire') this.#table.retire(name)
+    else if (verdict === 'Release') this.#table.release(name)
+    if (verdict === 'Expire' || verdict === 'Retire') {
+      this.#dissemination.forget(name)
+      this.#durable?.forget(name)
     }
-    if (entry?.isDeleted === false) return false
-    if (step === 'Retire') {
-      this.#table.retire(name)
-      this.#forgetKey(name)
-    } else if (step === 'Release') this.#table.release(name)
-    return true
+    return verdict !== 'Refuse'
   }
 
   /** A stored copy from before a takeover or removal must be too old to be restored. */
@@ -502,11 +502,6 @@ export class Housekeeping {
     if (this.#durable === undefined) return SETTLE_MS
     const wallMs = this.#env.wallMs()
     return Math.max(this.#env.settings.tombstoneMs, wallMs - this.#removals.forgottenBefore(wallMs))
-  }
-
-  #forgetKey(name: string): void {
-    this.#dissemination.forget(name)
-    this.#durable?.forget(name)
   }
 
   /** Names that wait for their release, and deletions that are old enough to be forgotten. */
