@@ -76,7 +76,7 @@ export const replicationMutants: readonly Mutant[] = [
   {
     name: 'a deletion on disk counts however old it is',
     file: replicator('durable/recovery'),
-    search: 'forgottenBefore + this.#reserveMs <= record.deletedAt',
+    search: 'forgottenBefore + reserveMs <= record.deletedAt',
     replacement: 'forgottenBefore <= Infinity',
     tests: ['test/replicator/deleting.test'],
   },

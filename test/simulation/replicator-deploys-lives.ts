@@ -61,11 +61,6 @@ export class LivesModel {
     if (this.#random.below(4) === 0) await this.deleteWishes()
   }
 
-  /** `data` has started while no newer copy was running. If it has restored a deletion, that deletion wins. */
-  restoredBlindly(data: DistributedData): void {
-    if (replicatorOf(data).table.find(Wishes.name)?.isDeleted) this.#expected.delete(Wishes.name)
-  }
-
   async deleteWishes(): Promise<void> {
     await this.#cluster.run(this.#any.delete(Wishes, MAJORITY))
     this.#expected.delete(Wishes.name)

@@ -37,7 +37,6 @@ export class ShopModel {
   readonly #other: Model
   readonly #random: Random
   readonly #usedAt = new Map<string, number>()
-  readonly #deletedAt = new Map<string, number>()
   readonly #expired = new Set<string>()
   readonly #early: string[] = []
   #rounds = 0
@@ -102,7 +101,6 @@ export class ShopModel {
       data.update(Prices, (map) => [map.remove(old), map.put(item, 1)], MAJORITY),
     )
     await this.#confirmed(data.delete(GCounterKey.create(old), MAJORITY))
-    this.#deletedAt.set(old, this.#cluster.clock.now)
     this.#usedAt.set(`session-${item}`, this.#cluster.clock.now)
     for (const name of [item, `session-${item}`])
       await this.#confirmed(
@@ -129,15 +127,6 @@ export class ShopModel {
    */
   restoredBlindly(node: SimulatedNode): void {
     for (const name of dataOf(node).keys()) this.#expired.delete(name)
-  }
-
-  /** After all nodes were down, a copy can bring back a key that was deleted `ageMs` ago or earlier. */
-  async deleteAgain(ageMs: number): Promise<void> {
-    for (const [name, at] of this.#deletedAt) {
-      const data = this.#replicas.find((each) => [...each.keys()].includes(name))
-      if (data !== undefined && this.#cluster.clock.now - at >= ageMs)
-        await this.#confirmed(data.delete(GCounterKey.create(name), MAJORITY))
-    }
   }
 
   richest(nodes: readonly SimulatedNode[]): SimulatedNode {

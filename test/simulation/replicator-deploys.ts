@@ -10,8 +10,6 @@ import { arbiter } from './seeds.ts'
 /** Nodes that neither send nor get ages, like those of release 0.4. */
 const withoutAges = new WeakSet<SimulatedNode>()
 
-const TOMBSTONE_MS = 150_000
-
 export const DEPLOYS: SimulationOptions = {
   nodes: 6,
   arbiter,
@@ -47,7 +45,6 @@ export async function replaceProcesses(world: Simulation): Promise<void> {
   const found = async (...joiners: SimulatedNode[]) => {
     if (arbiter(world.seed)) await start(nodes[0])
     await start(...[nodes[0], ...joiners].filter(({ isRunning }) => !isRunning))
-    await model.deleteAgain(0.9 * TOMBSTONE_MS)
   }
   const stop = async (...leavers: SimulatedNode[]) => {
     for (const node of leavers) model.browse(node)
@@ -169,7 +166,6 @@ export async function replaceProcesses(world: Simulation): Promise<void> {
       for (const node of newer) node.crash()
       await found(...others)
       model.restoredBlindly(stale)
-      lives.restoredBlindly(dataOf(stale))
       await clock.advance('45s')
       model.checkRights()
       await start(...newer)
@@ -193,7 +189,7 @@ export async function replaceProcesses(world: Simulation): Promise<void> {
     const data = DistributedData.start(system, {
       expireAfterMs: hasExpiry ? { 'session-*': EXPIRY_MS, 'cart-*': CART_EXPIRY_MS } : {},
       pruneAfterMs: 30_000,
-      tombstoneMs: TOMBSTONE_MS,
+      tombstoneMs: 150_000,
       ...(isDurable && { durable: { keys: ['*'], store: new MemoryStore(disk) } }),
     })
     processes.push(data.self)

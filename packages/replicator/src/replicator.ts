@@ -7,6 +7,7 @@ import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
 import type { Header } from './durable/durable-record.ts'
 import { Recovery } from './durable/recovery.ts'
+import { StaleDeletions } from './durable/stale-deletions.ts'
 import type { Counters, Environment } from './environment.ts'
 import { ReplicatorError } from './errors.ts'
 import { CatchUp } from './exchange/catch-up.ts'
@@ -62,6 +63,7 @@ export class Replicator {
   /** Values that may still hold removed elements. */
   readonly #uncompacted = new Set<Crdt>()
   readonly #recovery: Recovery | undefined
+  readonly #staleDeletions: StaleDeletions
   readonly #housekeeping: Housekeeping
   readonly #heapWatch: HeapWatch
   readonly #catchUp: CatchUp
@@ -106,7 +108,9 @@ export class Replicator {
     this.#removals = removals
     this.#dissemination = dissemination
     this.durable = durable
-    this.#recovery = durable && new Recovery(env, table, durable, dissemination)
+    const stale = new StaleDeletions(env, table, members, dissemination, durable)
+    this.#staleDeletions = stale
+    this.#recovery = durable && new Recovery(env, table, durable, dissemination, stale)
     this.#writes = new PendingWrites(env, dissemination)
     this.#reads = new PendingReads(env, table, members, (name, part) => this.#merge(name, part))
     this.#readReplies = new ReadReplies(env, table)
@@ -420,9 +424,10 @@ export class Replicator {
         this.#pieces.add(node, message.number, message.state)
         return
       case 'Deletion':
-        this.#taking(message.name, node, () =>
-          this.table.delete(message.name, this.#env.now(), message.deletedAt),
-        )
+        if (this.#staleDeletions.admit(message.name, message.deletedAt))
+          this.#taking(message.name, node, () =>
+            this.table.delete(message.name, this.#env.now(), message.deletedAt),
+          )
         this.#taken(from, message)
         return
       case 'Complete':
@@ -442,7 +447,7 @@ export class Replicator {
         this.#reads.partReceived(node, message)
         return
       case 'ReadAnswer':
-        this.#reads.answered(node, message)
+        this.#reads.answered(node, message, (name) => this.#staleDeletions.isRevoked(name))
         return
       case 'Step':
         this.#housekeeping.stepReceived(from, message)
@@ -622,6 +627,7 @@ export class Replicator {
       this.#forgottenBefore,
       outlivedMs,
       heard.map(({ uid }) => uid),
+      (replica) => this.#housekeeping.outlivedMs(replica),
     )
     this.members.hasRecovered = true
     this.subscriptions.endPreviews((name) => this.table.find(name) !== undefined)

@@ -12,7 +12,7 @@ import {
  * Whether a stored counter is from before its key expired and was written again. Such a counter has totals in place
  * of event numbers, so a merge would hide the new counts behind the old ones.
  *
- * `current` has all that `members` have counted. So a higher total of one of them is from an earlier life.
+ * `current` has all that `members` had counted when the copy was stored. So a higher total of one of them is from an earlier life.
  */
 export function isEarlierLife(
   stored: Crdt,

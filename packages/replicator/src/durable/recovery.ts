@@ -15,6 +15,7 @@ import {
   HEADER_ID,
 } from './durable-record.ts'
 import { isEarlierLife } from './earlier-life.ts'
+import type { StaleDeletions } from './stale-deletions.ts'
 
 /** What became of a store whose node was away for about as long as others remember removals. */
 export interface Return {
@@ -41,9 +42,12 @@ export class Recovery {
   readonly #table: ReplicaTable
   readonly #keys: DurableKeys
   readonly #dissemination: Pick<Dissemination, 'forget' | 'written'>
+  readonly #staleDeletions: StaleDeletions | undefined
   /** When the node that wrote the store was last known to run, on its wall clock; Infinity: nobody has. */
   #aliveAt = Infinity
   #isOld = false
+  /** See `Copy`. */
+  #survivors: readonly string[] = []
   #unsent: ReadonlySet<string> | undefined
   #expiryMsOf: (name: string) => number = () => Infinity
   /** Leaves out the settings that had ended before the copy was written. */
@@ -61,7 +65,9 @@ export class Recovery {
     table: ReplicaTable,
     keys: DurableKeys,
     dissemination: Pick<Dissemination, 'forget' | 'written'>,
+    staleDeletions?: StaleDeletions,
   ) {
+    this.#staleDeletions = staleDeletions
     this.#env = env
     this.#table = table
     this.#keys = keys
@@ -84,12 +90,18 @@ export class Recovery {
       }
       this.#aliveAt = written?.aliveAt ?? Infinity
       this.#isOld = this.#awayMs > this.#usableMs
+      if (written && this.#staleDeletions)
+        this.#staleDeletions.before = Math.min(this.#aliveAt, this.#env.wallMs()) - this.#usableMs
       this.#keys.opened(records.keys(), written?.aliveAt ?? this.#env.wallMs())
       const aside: SetAside[] = []
       const unused = new Map<string, SetAside[]>()
       this.#unsent = written?.unsent && new Set(written.unsent)
       const facts = written?.ages?.map((age) => factOf(age, 0)) ?? []
       this.#expiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, facts)
+      const writer = written?.writer ?? written?.replica
+      for (const fact of facts)
+        if (fact.kind === 'Copy' && fact.copy.writer === writer)
+          this.#survivors = fact.copy.survivors
       const ofWriter = facts.filter(({ at }) => at === 0)
       this.#laterExpiryMsOf = shortestExpiry(this.#env.settings.expireAfterMs, ofWriter)
       await this.#inTurns(records, ([id, bytes]) => {
@@ -144,12 +156,15 @@ export class Recovery {
     return table.take(name)
   }
 
-  *#undecided(members: readonly string[]): Generator<SetAside & { readonly isStale?: boolean }> {
+  *#undecided(
+    witnessesOf: (name: string) => readonly string[],
+  ): Generator<SetAside & { readonly isStale?: boolean }> {
     yield* this.#aside
     for (const [name, records] of this.#unused) {
       const current = this.#table.find(name)?.value
       const stored = current?.prune && this.storedEntry(name)?.value
-      const isStale = !!stored && isEarlierLife(stored, current, members, this.#env.replica)
+      const isStale =
+        !!stored && isEarlierLife(stored, current, witnessesOf(name), this.#env.replica)
       this.#unused.delete(name)
       for (const each of records) yield { ...each, isStale }
     }
@@ -208,19 +223,31 @@ export class Recovery {
    * The node has everything the others have, and they may have forgotten what was removed before
    * `forgottenBefore`: decides about what was set aside. Undefined when that was only deletions.
    * `outlivedMs`: for how long the cluster is known to have run on without the store's writer.
-   * `members`: the replicas that have sent all their data.
+   * `members`: the replicas that have sent all their data. `outlivedMsOf`: like `outlivedMs`, for any replica.
    */
   async decide(
     forgottenBefore: number,
     outlivedMs?: number,
     members: readonly string[] = [],
+    outlivedMsOf: (replica: string) => number | undefined = () => undefined,
   ): Promise<Return | undefined> {
     const awayMs = this.#awayMs
     const isTakenBack = forgottenBefore <= this.#aliveAt
     const names = new Set<string>()
     const restored = new Set<string>()
     const lost = new Set<string>()
-    await this.#inTurns(this.#undecided(members), ({ ids, record, isStale = false }) => {
+    // Only a cluster that has run on without the writer can have forgotten a deletion that the writer still had.
+    const reserveMs = outlivedMs === undefined ? 0 : this.#reserveMs
+    // A process that counted in two lives of a key has run on for its expiry time, and so has sent its old counts.
+    const survivals = this.#survivors.map((id) => ({
+      id,
+      ms: (outlivedMs ?? 0) - (outlivedMsOf(id) ?? 0),
+    }))
+    const witnessesOf = (name: string): readonly string[] => [
+      ...members,
+      ...survivals.filter(({ ms }) => ms >= this.#expiryMsOf(name)).map(({ id }) => id),
+    ]
+    await this.#inTurns(this.#undecided(witnessesOf), ({ ids, record, isStale = false }) => {
       names.add(record.name)
       if (isStale || (record.type === 'State' && this.#isObsolete(record.name, outlivedMs))) {
         this.#keys.drop(ids)
@@ -228,7 +255,7 @@ export class Recovery {
       }
       const isOfUse =
         record.type === 'Deletion'
-          ? forgottenBefore + this.#reserveMs <= record.deletedAt
+          ? forgottenBefore + reserveMs <= record.deletedAt
           : isTakenBack || !this.#isOld
       if (isOfUse && this.#isRestored(ids, record)) restored.add(record.name)
       else {
@@ -253,6 +280,7 @@ export class Recovery {
 
   /** False when the others have come to use the name for something else. */
   #isRestored(ids: readonly number[], record: DurableRecord): boolean {
+    if (record.type === 'State') this.#staleDeletions?.makeRoomFor(record.name)
     try {
       const from = this.#table.find(record.name)?.changes ?? 0
       this.#restore(ids, record)

@@ -217,9 +217,14 @@ export class Housekeeping {
 
   /** This node has the others' data. Returns for how long they have run on without the store's writer, if at all. */
   rejoined({ replica, writer = replica, ages = [] }: Header): number | undefined {
-    const outlivedAt = this.#history.timeOf('Outlived', writer)
+    const outlivedMs = this.outlivedMs(writer)
     const hasUses = ages.some(({ kind, name }) => kind === 'HandedOver' && name === this.#expiryId)
-    if (outlivedAt === undefined && !hasUses) this.#expiry.restartAll(this.#env.now())
+    if (outlivedMs === undefined && !hasUses) this.#expiry.restartAll(this.#env.now())
+    return outlivedMs
+  }
+
+  outlivedMs(replica: string): number | undefined {
+    const outlivedAt = this.#history.timeOf('Outlived', replica)
     return outlivedAt === undefined ? undefined : this.#env.now() - outlivedAt
   }
 

@@ -83,11 +83,16 @@ export class PendingReads {
     quorum.start()
   }
 
-  answered(node: string, { id, answer }: MessageOf<'ReadAnswer'>): void {
+  answered(
+    node: string,
+    { id, answer }: MessageOf<'ReadAnswer'>,
+    isRevoked?: (name: string) => boolean,
+  ): void {
     const question = this.#questions.get(id)
     if (question === undefined) return
     const { read, digest } = question
-    if (answer === 'Deleted') this.#table.delete(read.name, this.#env.now())
+    if (answer === 'Deleted' && !isRevoked?.(read.name))
+      this.#table.delete(read.name, this.#env.now())
     if (answer === 'Same') read.same.set(node, digest)
     count(read, node)
   }
@@ -140,6 +145,9 @@ export class ReadReplies {
   start(to: UniqueAddress, { id, name, digest }: MessageOf<'Read'>): void {
     const entry = this.#table.find(name)
     if (entry === undefined || entry.isDeleted || isSameDigest(entry.digest, digest)) {
+      // The answer does not say when the key was deleted, and the reader needs that to judge and store the deletion.
+      if (entry?.isDeleted)
+        this.#env.post(to, { type: 'Deletion', number: 0, name, deletedAt: entry.deletedAt })
       const answer = entry === undefined ? 'Nothing' : entry.isDeleted ? 'Deleted' : 'Same'
       this.#env.post(to, { type: 'ReadAnswer', id, answer })
       return
