@@ -47,8 +47,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a restart of all nodes leaves stored keys unused',
     file: replicator('housekeeping/housekeeping'),
-    search: 'if (outlivedAt === undefined && !hasUses)',
-    replacement: 'if (outlivedAt === undefined && hasUses)',
+    search: 'if (outlivedMs === undefined && !hasUses)',
+    replacement: 'if (outlivedMs === undefined && hasUses)',
     ...simulated,
   },
   {
@@ -82,8 +82,8 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'housekeeping: a new cluster discards stored keys that expire',
     file: replicator('housekeeping/housekeeping'),
-    search: "timeOf('Outlived', writer)",
-    replacement: "timeOf('Outlived', writer) ?? 0",
+    search: "timeOf('Outlived', replica)",
+    replacement: "timeOf('Outlived', replica) ?? 0",
     ...tested,
   },
   {

@@ -1,4 +1,4 @@
-import { type Crdt, encodeState, mergeState } from '@troupe/crdt'
+import { type Crdt, encodeState, mergeState, ORSet } from '@troupe/crdt'
 import {
   BoundedCounterKey,
   DisableWinsFlagKey,
@@ -6,6 +6,7 @@ import {
   GCounterKey,
   type Key,
   MVRegisterKey,
+  ORMapKey,
   ORMultiMapKey,
   ORSetKey,
   PNCounterKey,
@@ -30,6 +31,14 @@ function lives<T extends Crdt, View>(key: Key<T, View>, first: Write<T>[], secon
 }
 
 const TYPES = [
+  lives(
+    ORMapKey.create<string, ORSet<string>>('k', ORSet),
+    [
+      (map) => map.update('ann', (set) => [set.add('tea'), set.add('cup')]),
+      (map) => map.remove('ann'),
+    ],
+    (map) => map.update('ann', (set) => set.add('lamp')),
+  ),
   lives(
     ORSetKey.create<string>('k'),
     [(set) => set.add('tea'), (set) => set.remove('tea')],
