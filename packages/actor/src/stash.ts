@@ -62,8 +62,6 @@ export class CellStash implements StashBuffer<unknown> {
   readonly #drop: (message: unknown) => void
   readonly #entryOf: (message: unknown) => unknown
   #entries: unknown[] = []
-  /** Whether `forEach` was called since it was last empty. */
-  #isVisited = false
 
   /** `checkTurn` throws when the actor's turn is over. */
   constructor(
@@ -113,7 +111,7 @@ export class CellStash implements StashBuffer<unknown> {
         `the stash holds ${this.capacity} messages and is full; unstash earlier or give it more capacity`,
       )
     }
-    if (this.isEmpty) this.#isVisited = false
+    if (this.isEmpty) visited.delete(this)
     this.#entries.push(this.#entryOf(message))
   }
 
@@ -140,7 +138,7 @@ export class CellStash implements StashBuffer<unknown> {
   }
 
   forEach(visit: (message: never) => void): void {
-    this.#isVisited = true
+    visited.add(this)
     // Of a copy: `visit` may stash or unstash.
     for (const message of this.#messages()) visit(message as never)
   }
@@ -171,13 +169,16 @@ export class CellStash implements StashBuffer<unknown> {
 
   /** The same for another instance. It gets nothing after `forEach`, which may have handled or refused the messages. */
   drainUnvisited(): readonly unknown[] {
-    return this.#isVisited ? [] : this.drain()
+    return visited.has(this) ? [] : this.drain()
   }
 
   #messages(): unknown[] {
     return this.#entries.map(untold)
   }
 }
+
+/** The stashes whose `forEach` was called since they were last empty. A field would enlarge every idle one. */
+const visited = new WeakSet<CellStash>()
 
 function wrapped(entry: unknown, wrap: (message: never) => unknown): unknown {
   const message = wrap(untold(entry) as never)
