@@ -11,6 +11,7 @@ import { DurableState, Effect, memoryStore, Persistence } from '@troupe/persiste
 import { CapturedLogs } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import { describe, expect, it } from 'vitest'
+import { sleep as sleepOn } from '../actor/sleep.ts'
 
 interface Job {
   readonly n: number
@@ -47,7 +48,7 @@ async function start(first: (tools: Tools) => Behavior<Job>, options: Options = 
     logger: () => logs.logger,
     start: ({ name: node, system }) => {
       const done = ({ n }: Job) => (handled.push(n), hosts.add(node), Behaviors.same)
-      const sleep = (ms: number) => cluster.clock.advance(ms)
+      const sleep = (ms: number) => sleepOn(system, ms)
       const behavior = () =>
         Behaviors.setup<Job>((context) =>
           node === 'a' ? first({ context, done, sleep }) : Behaviors.receive(done),
