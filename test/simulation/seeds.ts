@@ -1,6 +1,6 @@
-/** All of these seeds, or the first quarter in the CI run of a commit that is not a release. */
-export function seeds(full: number): number {
-  return process.env['TROUPE_FEWER_SEEDS'] === '1' ? Math.ceil(full / 4) : full
+/** All of these seeds, or `fewer` of them in the CI run of a commit that is not a release. */
+export function seeds(full: number, fewer: number = Math.ceil(full / 4)): number {
+  return process.env['TROUPE_FEWER_SEEDS'] === '1' ? fewer : full
 }
 
 /** Half of the seeds run on the arbiter: 2, 3, 6, 7 and so on, so that odd and even seeds each meet both mechanisms. */

@@ -55,13 +55,13 @@ export class EntityRef<in M> implements Askable<M> {
     return entityPath(this.typeName, this.entityId)
   }
 
-  /**
-   * Equal for all refs to this actor, on any node. Publishers tell their subscribers apart by it.
-   *
-   * @internal
-   */
-  get identity(): string {
-    return this.path
+  static {
+    // Publishers tell their subscribers apart by this, on any node. It is not declared, because it is not API.
+    Object.defineProperty(this.prototype, 'identity', {
+      get(this: EntityRef<never>): string {
+        return this.path
+      },
+    })
   }
 
   /**
