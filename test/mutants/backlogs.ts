@@ -95,6 +95,6 @@ export const backlogMutants: readonly Mutant[] = [
     file: 'packages/cluster/src/singleton/singleton-proxy-actor.ts',
     search: ' && this.#relay()',
     replacement: ' && false',
-    ...simulated,
+    tests: ['test/cluster/singleton-handover'],
   },
 ]

@@ -309,7 +309,7 @@ it(
         ),
       )
     const { t, shards } = await start(behavior, { nodes: 2 })
-    t.network.limitBandwidth(5e6, 'a', 'b')
+    t.network.limitBandwidth(2e6, 'a', 'b')
     const padding = 'x'.repeat(500_000)
     for (const n of range(40)) shards[0]!.entityRef('x').tell({ n, padding } as Job)
     await t.nodes[0].stop()
