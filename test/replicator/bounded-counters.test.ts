@@ -77,25 +77,29 @@ describe('a counter that never goes below 0, on several nodes', () => {
     expect(await cluster.run(sale)).toBe(true)
   })
 
-  it('sells out before any timeout when all nodes compete for the last seats', async () => {
-    for (let seed = 1; seed <= 5; seed++) {
-      await using cluster = await replicatedCluster({ nodes: 4, seed })
-      for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
-      await cluster.run(dataOf(cluster.nodes[0]).update(Seats, (seats) => seats.increment(50)))
-      await cluster.clock.advance('1s')
-      const startedAt = cluster.clock.now
-      const buy = async (node: SimulatedNode): Promise<number> =>
-        (await decrementOnDemand(dataOf(node), Seats, 1, { timeoutMs: 10_000 }))
-          ? 1 + (await buy(node))
-          : 0
-      const sold = await cluster.run(
-        Promise.all(cluster.nodes.slice(1).flatMap((node) => [buy(node), buy(node)])),
-      )
+  it(
+    'sells out before any timeout when all nodes compete for the last seats',
+    { tags: 'long' },
+    async () => {
+      for (let seed = 1; seed <= 20; seed++) {
+        await using cluster = await replicatedCluster({ nodes: 4, seed })
+        for (const node of cluster.nodes) grantOnDemand(dataOf(node), Seats)
+        await cluster.run(dataOf(cluster.nodes[0]).update(Seats, (seats) => seats.increment(50)))
+        await cluster.clock.advance('1s')
+        const startedAt = cluster.clock.now
+        const buy = async (node: SimulatedNode): Promise<number> =>
+          (await decrementOnDemand(dataOf(node), Seats, 1, { timeoutMs: 10_000 }))
+            ? 1 + (await buy(node))
+            : 0
+        const sold = await cluster.run(
+          Promise.all(cluster.nodes.slice(1).flatMap((node) => [buy(node), buy(node)])),
+        )
 
-      expect(sold.reduce((sum, each) => sum + each)).toBe(50)
-      expect(cluster.clock.now - startedAt).toBeLessThan(10_000)
-    }
-  })
+        expect(sold.reduce((sum, each) => sum + each)).toBe(50)
+        expect(cluster.clock.now - startedAt).toBeLessThan(10_000)
+      }
+    },
+  )
 
   it('sells no seat twice when a seller is gone for good that waited for majorities', async () => {
     await using cluster = await replicatedCluster({ replicator: { pruneAfterMs: 30_000 } })
