@@ -264,6 +264,14 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.handled).toEqual(range(205))
   })
 
+  it('warns of a stash that has no successor', async () => {
+    await using t = await start(stashing, { nodes: 1 })
+    t.tell('a', range(3))
+    await t.leave(0)
+
+    expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([{ fields: { messages: 3 } }])
+  })
+
   it('drops only the messages that are not serializable', async () => {
     await using t = await start(stashing)
     for (const job of [{ n: 0 }, { n: 1, callback() {} }, { n: 2 }]) t.refs['a']?.tell(job)

@@ -66,8 +66,8 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: a stash moves after the stop message has handled it',
     file: at('singleton-manager-actor'),
-    search: '!hasObeyed && ',
-    replacement: '',
+    search: '(!hasObeyed && ',
+    replacement: '(',
     tests: handovers,
   },
   {

@@ -184,12 +184,16 @@ export class Backlog implements Gate, InletOwner {
     this.#lose(this.clear())
   }
 
-  #lose(messages: readonly Kept[]): void {
-    if (messages.length === 0) return
+  warnOfLoss(messages: number): void {
+    if (messages === 0) return
     this.#log.warn(
-      { singleton: this.#name, messages: messages.length },
+      { singleton: this.#name, messages },
       'singleton messages reached no successor and are dead letters. Keep a node of this release running while others stop',
     )
+  }
+
+  #lose(messages: readonly Kept[]): void {
+    this.warnOfLoss(messages.length)
     const recipient = new DeadRef(this.#system, proxyPath(this.#name))
     for (const { value, carried } of messages)
       withCarried(this.#system, carried, () =>

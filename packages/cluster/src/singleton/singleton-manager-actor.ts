@@ -343,6 +343,8 @@ class Driver<M> {
       this.#singleton.stopMessage !== undefined && failure === undefined && !this.#forced
     this.#announceGone()
     this.#backlog.collect(!this.#isStopping || (!hasObeyed && this.#manager.hasSuccessor))
+    if (this.#isStopping && !hasObeyed && !this.#manager.hasSuccessor)
+      this.#backlog.warnOfLoss(cell.extras?.stash?.size ?? 0)
   }
 
   /** New work ends the serving, because it could go on forever. It gets its own time for results. */
