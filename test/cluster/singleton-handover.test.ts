@@ -146,7 +146,8 @@ describe('a singleton that hands over', LONG, () => {
     const behavior = ({ context, done }: Tools) =>
       Behaviors.receive<Job>((job) => {
         if (job.n >= 0) return (context.stash(10).stash(job), Behaviors.same)
-        context.stash(10).forEach(done)
+        // Not forEach, which keeps a stash from moving by itself.
+        context.stash(10).forall((each: Job) => (done(each), true))
         return Behaviors.stopped
       })
     await using t = await start(behavior, { stopMessage: { n: -1 } })
