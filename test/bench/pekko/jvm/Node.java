@@ -158,15 +158,15 @@ public class Node {
 
   static Key<LWWMap<String, Order>> key(String name, long i) { return LWWMapKey.create(name + "-" + i); }
 
-  static Object write(String name, String level, long lanes, long ms) {
+  static Object write(String name, String level, long lanes, long ms, long entries, long most) {
     var data = DistributedData.get(system);
     Replicator.WriteConsistency consistency =
         level.equals("local") ? Replicator.writeLocal() : new Replicator.WriteMajority(Duration.ofSeconds(10));
-    return new Load(lanes, ms, Long.MAX_VALUE, ignored ->  {
-      long seq = next.getAndIncrement(), slot = seq % 1024;
+    return new Load(lanes, ms, most, ignored ->  {
+      long seq = next.getAndIncrement(), slot = seq % entries;
       var value = order(seq);
       return AskPattern.<Replicator.Command, Replicator.UpdateResponse<LWWMap<String, Order>>>ask(data.replicator(),
-          r -> new Replicator.Update<>(key(name, slot % 32), LWWMap.<String, Order>create(), consistency, r, map -> {
+          r -> new Replicator.Update<>(key(name, slot % (entries / 32)), LWWMap.<String, Order>create(), consistency, r, map -> {
             written.put("k" + slot, seq);
             return map.put(data.selfUniqueAddress(), "k" + slot, value);
           }), WAIT, system.scheduler())
@@ -174,9 +174,9 @@ public class Node {
     }).run();
   }
 
-  static Object held(String name) {
+  static Object held(String name, long entries) {
     long count = 0, sum = 0;
-    for (int i = 0; i < 32; i++) {
+    for (int i = 0; i < entries / 32; i++) {
       var key = key(name, i);
       var reply = await(AskPattern.<Replicator.Command, Replicator.GetResponse<LWWMap<String, Order>>>ask(
           DistributedData.get(system).replicator(), r -> new Replicator.Get<>(key, Replicator.readLocal(), r), WAIT, system.scheduler()));
@@ -227,13 +227,13 @@ public class Node {
       case "insist":
         for (var answer : picked.stream().map(Node::insist).toList()) check(await(answer).pid() != n.applyAsLong(1), "the dead answered");
         return true;
-      case "write": return write(word[1], word[2], n.applyAsLong(3), n.applyAsLong(4));
+      case "write": return write(word[1], word[2], n.applyAsLong(3), n.applyAsLong(4), n.applyAsLong(5), n.applyAsLong(6));
       case "written": {
         String digest = written.size() + ":" + written.values().stream().mapToLong(x -> x).sum();
         written.clear();
         return digest;
       }
-      case "held": return held(word[1]);
+      case "held": return held(word[1], n.applyAsLong(2));
       default: throw new IllegalArgumentException(word[0]);
     }
   }

@@ -138,13 +138,14 @@ await serve({
     for (const placed of await Promise.all(picked.map(insist)))
       check(placed.pid !== dead, 'the dead answered')
   },
-  write(name, level, lanes, ms) {
+  /** Writes `entries` entries in turn, 32 in each map. */
+  write(name, level, lanes, ms, entries, most) {
     const consistency = level === 'local' ? writeLocal : writeMajority({ timeoutMs: 10_000 })
-    return load(lanes, ms, Infinity, () => {
+    return load(lanes, ms, most, () => {
       const seq = next++
-      const slot = seq % 1024
+      const slot = seq % entries
       written.set(slot, seq)
-      return put(keyOf(name, slot % 32), `k${slot}`, seq, consistency)
+      return put(keyOf(name, slot % (entries / 32)), `k${slot}`, seq, consistency)
     })
   },
   written() {
@@ -152,9 +153,9 @@ await serve({
     written.clear()
     return digest
   },
-  held(name, maps = 32) {
+  held(name, entries) {
     let [count, sum] = [0, 0]
-    for (let i = 0; i < maps; i++)
+    for (let i = 0; i < entries / 32; i++)
       for (const { seq } of data.read(keyOf(name, i))?.values() ?? [])
         [count, sum] = [count + 1, sum + seq]
     return `${count}:${sum}`
