@@ -98,6 +98,9 @@ describe('the metrics of a system', () => {
     const first = await scraped(registry)
 
     expect(await scraped(registry)).toEqual(first)
+    expect(first['troupe_suppressed_dead_letters_total{system="shop",reason="ActorStopped"}']).toBe(
+      0,
+    )
     expect(first['troupe_dead_letters_total{system="shop",reason="NoSuchActor"}']).toBe(1)
     expect(first['troupe_suppressed_dead_letters_total{system="shop",reason="NoSuchActor"}']).toBe(
       1,

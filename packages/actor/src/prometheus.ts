@@ -227,6 +227,7 @@ const OF_SYSTEM: readonly Figure<ActorSystem>[] = [
     'Dead letters that are expected and not logged, by reason.',
     ({ deadLetters }) => deadLetters.suppressed,
     'reason',
+    DEAD_LETTER_REASONS,
   ],
 ]
 

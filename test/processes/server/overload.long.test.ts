@@ -131,19 +131,22 @@ it.each(['http', 'websocket'] as const)(
   },
 )
 
-it('exports a series of the failures panel before the first failure, so that rate() sees it rise', async () => {
-  const { url } = await serve()
-  const { panels } = JSON.parse(
-    readFileSync(join(root, 'packages/troupe/template/deploy/grafana.json'), 'utf8'),
+it('exports every error code at 0 before its first failure, so that rate() sees it rise', async () => {
+  const { node, url } = await serve()
+  const source = readFileSync(join(root, 'packages/troupe/src/errors.ts'), 'utf8')
+  const codes = Array.from(source.matchAll(/\| '(\w+)'/g), ([, code]) => code)
+  const counts = async () => {
+    const metrics = await (await fetch(`${url}/_troupe/metrics`)).text()
+    const series = metrics.matchAll(/^troupe_app_failures_total\{.*code="(\w+)".*\} (\d+)$/gm)
+    return Object.fromEntries(Array.from(series, ([, code, count]) => [code, Number(count)]))
+  }
+  const zeros = Object.fromEntries(
+    [...codes, 'ABORTED', 'OTHER', 'SEND_FAILED', 'USER_ERROR'].map((code) => [code, 0]),
   )
-  const panel = JSON.stringify(
-    panels.find(({ title }: { title: string }) => title.startsWith('Failures')),
-  )
-  const metrics = await (await fetch(`${url}/_troupe/metrics`)).text()
 
-  expect(metrics).toMatch(
-    new RegExp(`^(${panel.match(/troupe_\w+/g)!.join('|')})\\{.*"refuse".*\\} 0$`, 'm'),
-  )
+  expect(await counts()).toEqual(zeros)
+  await expect(node.client.counter('a').refuse()).rejects.toThrow(UserError)
+  expect(await counts()).toEqual({ ...zeros, USER_ERROR: 1 })
 })
 
 const hasHistory = spawnSync('git', ['cat-file', '-e', '26f12ded'], { cwd: root }).status === 0
@@ -254,7 +257,7 @@ it.skipIf(spawnSync('prometheus', ['--version']).error)(
     const jobsFound = () => api('label/job/values', { 'match[]': metric })
     await expect.poll(jobsFound, PATIENTLY).toEqual(['shop', 'toll'])
     const ofActors = queries.filter(
-      (expr) => !/troupe_(app_call|app_stored_work|persistence_write)/.test(expr),
+      (expr) => !/troupe_(app_call|app_failures|app_stored_work|persistence_write)/.test(expr),
     )
     expect(ofActors.length).toBeGreaterThan(10)
     await expect.poll(() => unanswered('shop', queries), PATIENTLY).toEqual([])

@@ -119,7 +119,26 @@ function histogramOf({ buckets, totalMs }: MethodMetrics): [string, number][] {
   return [...cumulative, ['sum', totalMs / 1e3]]
 }
 
+/** Starting every code at 0 for each method would triple a node's series, so only the node's totals do. */
+function failuresOf({ methods }: AppMetrics): Map<string, number> {
+  const totals = new Map<string, number>()
+  for (const ofType of methods.values())
+    for (const { failures } of ofType.values())
+      for (const [code, count] of failures) totals.set(code, (totals.get(code) ?? 0) + count)
+  return totals
+}
+
 const CODES_MAX = 32
+
+const FAILURE_CODES =
+  `ABORTED BAD_REQUEST CALL_CYCLE CALL_ENDED CALL_ENDS_NODE CALL_EXPIRED CALL_TIMED_OUT EXPORT_FAILED FORBIDDEN
+  IDEMPOTENCY_KEY_REUSED IMPORT_FAILED INDEX_INCOMPLETE INTERNAL INVALID_ARGUMENTS INVALID_CURSOR
+  INVALID_DEFINITION INVALID_ENTITY_ID INVALID_KEY INVALID_SETTING INVALID_VALUE MAILBOX_FULL METHOD_TIMED_OUT
+  NODE_STOPPED NOT_FOUND NO_CALLER OTHER OUTBOX_FULL OUTCOME_UNKNOWN OVERLOADED REPAIR_REFUSED SEND_FAILED
+  START_FAILED STATE_REFUSED STATE_TOO_NEW STATE_UNREADABLE STORE_UNAVAILABLE STREAM_RESET STREAM_TRIMMED
+  TASK_TIMED_OUT TOO_MANY_CALL_IDS TOO_MANY_REQUESTS TOO_MANY_SUBSCRIPTIONS UNAUTHENTICATED UNAUTHORIZED
+  UNKNOWN_COLLECTION UNKNOWN_ENTITY UNKNOWN_INDEX UNKNOWN_METHOD UNKNOWN_REMINDER UNKNOWN_STREAM UNKNOWN_TASK
+  UNREACHABLE USER_ERROR VALUE_TOO_LARGE`.split(/\s+/)
 
 const BUDGET_FIGURES: readonly Figure<Budget>[] = [
   [
@@ -186,6 +205,13 @@ const METHOD_FIGURES: readonly Figure<MethodMetrics>[] = [
 ]
 
 const NODE_FIGURES: readonly Figure<AppMetrics>[] = [
+  [
+    'app_failures_total',
+    'Calls to any method that failed, by error code.',
+    failuresOf,
+    'code',
+    FAILURE_CODES,
+  ],
   ['app_reminders_total', 'Reminder runs that succeeded.', (m) => m.reminders],
   [
     'app_reminder_failures_total',
