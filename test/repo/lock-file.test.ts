@@ -6,7 +6,10 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { root } from './repository.ts'
 
 interface LockFile {
-  readonly packages: Record<string, { version?: string; resolved?: string; optional?: boolean }>
+  readonly packages: Record<
+    string,
+    { version?: string; resolved?: string; optional?: boolean; engines?: { node?: string } }
+  >
 }
 
 describe('the lock file', () => {
@@ -36,6 +39,14 @@ describe('the lock file', () => {
 
   it('has the binaries of every platform and names no registry', () => {
     expect(fix(['--check'])).toEqual({ status: 0, stdout: '' })
+  })
+
+  it('has no package whose lowest Node.js is above 20, about which npm would warn', () => {
+    const tooNew = Object.entries(lock().packages).filter(([, { engines }]) =>
+      (engines?.node ?? '*').split('||').every((range) => Number(/\d+/.exec(range)?.[0]) > 20),
+    )
+
+    expect(tooNew.map(([at]) => at)).toEqual([])
   })
 
   it('is refused without the binary of another platform, and mended', () => {
