@@ -30,7 +30,9 @@ export type ProducerControllerCommand<A> =
 export const ProducerController: {
   /**
    * The sending end of reliable delivery to one consumer: see docs/delivery.md. `producerId` names
-   * the stream for the consumer; keep it over restarts, and use it nowhere else.
+   * the stream for the consumer; use it nowhere else. With a durable queue, keep it over restarts.
+   * Without one, use a new id for each controller: it numbers its messages from 1 again, and a consumer
+   * that deduplicates by `producerId` and `seqNr` would discard them.
    *
    * Do not have it restarted by supervision: let it stop, and start another one. When it stops without
    * a durable queue, every message that is not confirmed becomes a dead letter (Unconfirmed).

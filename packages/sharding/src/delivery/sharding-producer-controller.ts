@@ -45,9 +45,11 @@ export interface ShardingProducerOptions<in out A> {
 export const ShardingProducerController: {
   /**
    * The sending end of reliable delivery to the entities of one type: see docs/delivery.md. One on each node that
-   * sends is enough. `producerId` names the sender for entities; give each node its own, and keep it over restarts.
+   * sends is enough. `producerId` names the sender for entities; give each node its own. With a durable queue, keep it
+   * over restarts. Without one, use a new id for each controller: it numbers its messages from 1 again, and an
+   * entity that deduplicates by `producerId` and `seqNr` would discard them.
    *
-   * Do not have it restarted by supervision: let it stop, and start another one. When it stops without
+   * Do not have it restarted by supervision: watch it, and start another when it stops. When it stops without
    * a durable queue, every message that is not confirmed becomes a dead letter (Unconfirmed).
    */
   create<A>(
