@@ -73,7 +73,7 @@ export interface ClusterSettings extends LinkSettings, SecuritySettings {
   readonly seedTimeoutMs: number
   /** How long reachability must not have changed before nodes are downed, in milliseconds. */
   readonly stableAfterMs: number
-  /** Who goes when the net splits, the same on all nodes. Default: the smaller part. See docs/split-brain.md. */
+  /** Who goes when the net splits, the same on all nodes. Default: the smaller part. See docs/seeds-and-downing.md. */
   readonly downing: DowningSettings
   /** How long a node that leaves waits for the others to let it go, in milliseconds. */
   readonly leaveTimeoutMs: number

@@ -3,7 +3,7 @@ import { clusterError, ClusterError } from '../errors.ts'
 import type { Lease } from '../lease.ts'
 import type { UniqueAddress } from '../node-address.ts'
 
-/** Who stays when the net splits; see docs/split-brain.md for which one when. */
+/** Who stays when the net splits; see docs/seeds-and-downing.md for which one when. */
 export const DOWNING_STRATEGIES = [
   /** The side with more voting members; of equal halves the one with the lowest address. */
   'KeepMajority',
