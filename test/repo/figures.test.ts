@@ -11,10 +11,14 @@ function tableUnder(file: string, heading: string) {
 
 const published = tableUnder('docs/benchmarks.md', 'Beside the alternatives')
 
-it('quotes only rows of the benchmark table in the README', () => {
-  const quoted = tableUnder('README.md', 'Figures')
+it('quotes only figures of the manual in the README', () => {
+  const read = (file: string) => readFileSync(join(root, file), 'utf8')
+  const section = read('README.md').split('\n## Figures\n')[1]!.split('\n## ')[0]!
+  const quoted = section.match(/\d+\.\d+/g)!
+  const cells = read('docs/benchmarks.md') + read('docs/ad-server.md')
+
   expect(quoted.length).toBeGreaterThan(2)
-  expect(quoted.filter((row) => !published.includes(row))).toEqual([])
+  expect(quoted.filter((figure) => !cells.includes(`| ${figure} `))).toEqual([])
 })
 
 it('gives each ratio of that table with the range of its rounds', () => {

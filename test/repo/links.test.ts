@@ -29,6 +29,7 @@ const RELEASED_LINKS = [
   'docs/split-brain.md', // since 0.1.0
   'docs/reference/errors.md', // since 0.2.0
   'docs/recipes.md#a-large-fan-out', // since 0.4.0, in OUTBOX_FULL
+  'docs/seeds-and-downing.md', // since 0.6.0
 ]
 
 describe('the pages', () => {
