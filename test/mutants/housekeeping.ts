@@ -110,7 +110,7 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'heir: a member with its own policy counts as a reader',
     file: replicator('replicator'),
-    search: 'counter?.grantCalls !== grantCalls',
+    search: 'grantCallsOf(counter) !== grantCalls',
     replacement: 'false',
     ...tested,
   },

@@ -1,10 +1,15 @@
 import type { Crdt, Digest, RecordSample, Replica } from './crdt.ts'
 import { CrdtError } from './errors.ts'
 import { ChangeIndex, type Tracked } from './internal/change-index.ts'
+import type { IsOld } from './internal/slot-counter.ts'
 import { ReplicaNamesReader, ReplicaNamesWriter } from './internal/stamp-wire.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
 import { malformed } from './wire/wire-error.ts'
+
+/** How often `grant` was called on this replica. The replicator learns from it that the node passes rights on. */
+export let grantCallsOf: (counter: BoundedCounter) => number
+export let dropEarlierSums: (counter: BoundedCounter, isOld: IsOld) => boolean
 
 /** A counter as readers see it. */
 export interface ReadonlyBoundedCounter {
@@ -46,6 +51,11 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
   #left = 0
   #grantCalls = 0
 
+  static {
+    grantCallsOf = (counter) => counter.#grantCalls
+    dropEarlierSums = (counter, isOld) => counter.#dropEarlierLife(isOld)
+  }
+
   private constructor(replica: Replica) {
     this.#replica = replica.id
   }
@@ -74,11 +84,6 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
 
   get digest(): Digest {
     return this.#index.digest
-  }
-
-  /** How often `grant` was called on this replica. The replicator learns from it that the node passes rights on. */
-  get grantCalls(): number {
-    return this.#grantCalls
   }
 
   rightsOf(replica: string): number {
@@ -201,12 +206,7 @@ export class BoundedCounter implements Crdt, ReadonlyBoundedCounter {
     return this.changes > before
   }
 
-  /**
-   * Only for the replicator: removes the sums from before the key was created again. `isOld` gets the replica of each
-   * sum, and the one that it gave to or asked, or ''. True if anything was removed.
-   * It cannot reset or lower a counter, because the removal does not replicate.
-   */
-  dropEarlierLife(isOld: (writer: string, taker: string) => boolean): boolean {
+  #dropEarlierLife(isOld: IsOld): boolean {
     const old = [...this.#cells].filter(([, { replica, other }]) => isOld(replica, other))
     for (const [key, cell] of old) {
       this.#cells.delete(key)

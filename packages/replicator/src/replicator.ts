@@ -2,6 +2,7 @@ import { timerTask } from '@troupe/actor/spi'
 import type { Member, UniqueAddress } from '@troupe/cluster'
 import { nodeKey } from '@troupe/cluster/spi'
 import { BoundedCounter, type Crdt, type LWWRegister } from '@troupe/crdt'
+import { grantCallsOf } from '@troupe/crdt/spi'
 import { Derivations } from './dataflow/derivations.ts'
 import { type AnySource, isDerived } from './dataflow/derived.ts'
 import { DurableKeys } from './durable/durable-keys.ts'
@@ -222,7 +223,7 @@ export class Replicator {
     }
     const from = known?.changes ?? 0
     const counter = known?.value instanceof BoundedCounter ? known.value : undefined
-    const grantCalls = counter?.grantCalls
+    const grantCalls = counter && grantCallsOf(counter)
     let returned: unknown
     let thrown: { readonly cause: unknown } | undefined
     try {
@@ -239,7 +240,8 @@ export class Replicator {
     const entry = known ?? this.table.find(key.name)
     const hasChanged = entry !== undefined && entry.changes > from
     if (hasChanged) this.#written(entry, from)
-    if (counter?.grantCalls !== grantCalls && this.#housekeeping.granters.calledGrant(key.name))
+    const hasGranted = counter !== undefined && grantCallsOf(counter) !== grantCalls
+    if (hasGranted && this.#housekeeping.granters.calledGrant(key.name))
       this.#housekeeping.grantsChanged()
     if (returned instanceof Promise) throw asyncUpdate(key.name)
     if (thrown !== undefined) done({ type: 'Threw', cause: thrown.cause })

@@ -7,6 +7,11 @@ import { Indexed } from './indexed.ts'
 import { ChangeIndex, type Tracked } from './change-index.ts'
 import { readReplicaId } from './stamp-wire.ts'
 
+/** Gets the replica that wrote a total, and the one that it gave to, asked or was taken over by, or ''. */
+export type IsOld = (writer: string, taker: string) => boolean
+
+export let dropEarlierCounts: (counter: SlotCounter, isOld: IsOld) => boolean
+
 /** Which counts a slot has: only `up`, or `up` and `down`. */
 export type SlotKind = 'Grows' | 'GrowsAndShrinks'
 
@@ -37,6 +42,10 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   #sum = 0
   /** What transfers make count twice. */
   #doubled = 0
+
+  static {
+    dropEarlierCounts = (counter, isOld) => counter.#dropEarlierLife(isOld)
+  }
 
   protected constructor(replica: Replica, kind: SlotKind) {
     super()
@@ -169,12 +178,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
     return this.#transfers.length > 0 && this.#forget(gone, [])
   }
 
-  /**
-   * Only for the replicator: removes the counts from before the key was created again. `isOld` gets the replica that
-   * counted, and the one that took its counts over or ''. True if anything was removed.
-   * It cannot reset or lower a counter, because the removal does not replicate.
-   */
-  dropEarlierLife(isOld: (writer: string, taker: string) => boolean): boolean {
+  #dropEarlierLife(isOld: IsOld): boolean {
     const old = [...this.index.all()].filter(({ replica }) => isOld(replica, ''))
     const kept = this.#transfers.filter(({ from, to }) => !isOld(from, to) && !isOld(to, ''))
     if (old.length === 0 && kept.length === this.#transfers.length) return false

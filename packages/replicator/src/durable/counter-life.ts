@@ -7,6 +7,7 @@ import {
   PNCounter,
   type Replica,
 } from '@troupe/crdt'
+import { dropEarlierLife } from '@troupe/crdt/spi'
 import { type ByteReader, decode, encode, map, record, string, uint } from '@troupe/crdt/wire'
 
 type Counter = GCounter | PNCounter | BoundedCounter
@@ -112,8 +113,8 @@ export class CounterLife {
       (old: Set<string>, { marks }: Life) =>
       (writer: string, taker: string) =>
         old.has(marks.has(writer) ? writer : taker)
-    if (incoming.dropEarlierLife(among(oldThere, theirs))) this.hasRefused = true
-    counter.dropEarlierLife(among(oldHere, ours))
+    if (dropEarlierLife(incoming, among(oldThere, theirs))) this.hasRefused = true
+    dropEarlierLife(counter, among(oldHere, ours))
     mergeState(counter, encodeState(incoming))
     for (const id of oldHere) ours.marks.delete(id)
     for (const [id, mark] of theirs.marks)
