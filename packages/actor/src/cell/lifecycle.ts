@@ -230,6 +230,7 @@ export function fail(cell: ActorCell, error: unknown, message: unknown): void {
     case 'Restart':
       extras.layers = layers.filter((each, at) => at <= index || each.type === 'Resource')
       system.failedOnByActor.set(cell, message === undefined ? 'Start' : typeOf(messageIn(message)))
+      if (layer?.decision.isPatient === true) system.failedOnByActor.delete(cell)
       beginRestart(cell, layer as SupervisionLayer, decision)
       return
     default:

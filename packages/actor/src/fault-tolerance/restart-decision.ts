@@ -29,6 +29,11 @@ export class RestartDecision {
     return 'isDefault' in this.#strategy
   }
 
+  /** Whether it restarts after pauses, and never gives up. */
+  get isPatient(): boolean {
+    return this.#strategy.type === 'Backoff' && this.#strategy.limit === undefined
+  }
+
   /** The actor has handled a message since its restart, so its next failure is not one in a row. */
   recovered(): void {
     this.#restarts = 0

@@ -16,7 +16,7 @@ export interface InternalRef extends ActorRef<unknown> {
   readonly isQuestion?: boolean
   /** How often a local actor, or the owner of a local adapter, has restarted. */
   readonly restartCount?: number
-  /** The type of the message that caused a local actor's last restart. */
+  /** The type of the message that caused a local actor's last restart. Unset after a backoff without a limit. */
   readonly failedOn?: string | undefined
   /** For a local adapter: the adapters of its owner that are watched or published. */
   readonly watchedSiblings?: Iterable<InternalRef>

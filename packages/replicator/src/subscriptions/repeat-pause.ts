@@ -1,6 +1,7 @@
 /**
  * A restarted subscriber gets the current value again. If it keeps failing on that value, it gets it after growing
- * pauses: it outlasts a bad value, and still recovers from a passing failure.
+ * pauses: it outlasts a bad value, and still recovers from a passing failure. A backoff without a limit has pauses
+ * of its own and never stops the actor, so its failures do not count.
  */
 export class RepeatPause {
   #failures = 0
