@@ -1,5 +1,5 @@
 import type { BoundedCounter, ReadonlyBoundedCounter } from '@troupe/crdt'
-import { type DistributedData, replicatorOf } from './distributed-data.ts'
+import { type DistributedData, isWrapper, replicatorOf } from './distributed-data.ts'
 import { ReplicatorError } from './errors.ts'
 import type { Key } from './key.ts'
 
@@ -11,9 +11,9 @@ export function grantOnDemand(
   data: DistributedData,
   key: Key<BoundedCounter, ReadonlyBoundedCounter>,
 ): () => void {
-  const replicator = replicatorOf(data)
+  const replicator = isWrapper(data) ? undefined : replicatorOf(data)
   // Before the listener's first `grant()`, which would otherwise count as the program's own policy.
-  replicator.granting(key.name, 1)
+  replicator?.granting(key.name, 1)
   const unsubscribe = data.subscribe(key, () => {
     // Callers on this node come first. Otherwise two nodes could pass the last rights back and forth.
     demands.get(data)?.get(key.name)?.serve()
@@ -21,7 +21,7 @@ export function grantOnDemand(
   })
   let isGranting = true
   return () => {
-    if (isGranting) replicator.granting(key.name, -1)
+    if (isGranting) replicator?.granting(key.name, -1)
     isGranting = false
     unsubscribe()
   }

@@ -55,6 +55,8 @@ export interface UpdateOptions {
 
 /** The protocol behind the facade, for Troupe's own packages. */
 export let replicatorOf: (data: DistributedData) => Replicator
+/** True for an application's proxy or stand-in, which has no replicator of its own. */
+export let isWrapper: (data: DistributedData) => boolean
 
 /**
  * A node's replicator. Every node holds a replica of every key, reads it synchronously, and writes without a
@@ -84,6 +86,7 @@ export class DistributedData {
 
   static {
     replicatorOf = (data) => data.#replicator
+    isWrapper = (data) => !(#replicator in data)
   }
 
   get #replicator(): Replicator {
