@@ -192,13 +192,12 @@ export class Replicator {
   }
 
   /**
-   * For a node that is slow to become complete: shows listeners the stored keys that may have expired. A prefix
+   * For a node that is slow to become complete: shows listeners the stored keys that may have expired. A
    * listener gets only a preview, because a restored key returns on all nodes.
    */
   showStoredKeys(): void {
     for (const name of this.#recovery?.unusedNames ?? [])
-      if (this.subscriptions.hasKeyListener(name)) this.#recovery?.use(name)
-      else if (!this.table.find(name))
+      if (!this.table.find(name))
         this.subscriptions.preview(name, () => this.#recovery?.storedEntry(name))
   }
 

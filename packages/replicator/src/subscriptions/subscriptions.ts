@@ -26,7 +26,7 @@ export class Subscriptions {
   readonly #lengths = new Map<number, number>()
   readonly #onError: (error: unknown) => void
   #changed = new Map<Entry, number>()
-  /** Stored values that prefix listeners have heard, although the table does not have their keys. */
+  /** Stored values that listeners have heard, although the table does not have their keys. */
   readonly #previews = new Map<string, Entry>()
 
   /** `onError`: what a listener threw; the other listeners hear nothing of it. */
@@ -57,11 +57,7 @@ export class Subscriptions {
     return this.#previews.values()
   }
 
-  hasKeyListener(name: string): boolean {
-    return this.#byName.has(name)
-  }
-
-  /** Tells the prefix listeners of `name` its stored value, once. */
+  /** Tells the listeners of `name` its stored value, once. */
   preview(name: string, load: () => Entry | undefined): void {
     const listeners = this.#previews.has(name) ? [] : this.#listenersOf(name)
     const entry = listeners.length > 0 ? load() : undefined
