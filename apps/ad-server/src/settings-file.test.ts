@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest'
-import { readyWhenCutOff } from './settings-file.ts'
+import { readSettings, readyWhenCutOff } from './settings-file.ts'
 
 afterEach(() => void vi.unstubAllEnvs())
 
@@ -16,4 +16,9 @@ it.each([
 it('refuses another value of AD_READY_WHEN_CUT_OFF by name', () => {
   vi.stubEnv('AD_READY_WHEN_CUT_OFF', 'no')
   expect(readyWhenCutOff).toThrow('AD_READY_WHEN_CUT_OFF must be true or false, got no')
+})
+
+it('ignores the AD_SERVE_PORT that Kubernetes sets for a service named ad-serve', async () => {
+  vi.stubEnv('AD_SERVE_PORT', 'tcp://127.0.0.1:80')
+  expect((await readSettings()).serve).toBeUndefined()
 })

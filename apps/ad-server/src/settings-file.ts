@@ -53,7 +53,8 @@ export async function readSettings(): Promise<Settings> {
 /** The host and the keep-alive time are those of the node's own port, which `troupe-ad-server node` passes on. */
 function serveAddress(): ServeAddress | undefined {
   const { AD_SERVE_PORT: port, TROUPE_HOST: host, TROUPE_KEEP_ALIVE_MS: keepAlive } = process.env
-  if (!port) return undefined
+  // Kubernetes sets this variable to a URL if there is a service named `ad-serve`.
+  if (!port || port.startsWith('tcp://')) return undefined
   if (!/^\d+$/.test(port) || Number(port) > 65_535)
     throw new AdServerError(
       'NODE_FAILED',
