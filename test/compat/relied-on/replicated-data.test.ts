@@ -1,0 +1,166 @@
+// Programs of release 0.5.0. Each passes there too, and uses only what that release has.
+import { actor, defineApp } from 'troupe'
+import { Behaviors, type Logger, SupervisorStrategy } from 'troupe/actor'
+import { encodeState, HybridClock, mergeState, ORSet } from 'troupe/crdt'
+import {
+  BoundedCounterKey,
+  decrementOnDemand,
+  DistributedData,
+  type DurableStore,
+  GCounterKey,
+  grantOnDemand,
+  LWWRegisterKey,
+  ORSetKey,
+  Replicate,
+  type ReplicatorSettings,
+  writeAll,
+} from 'troupe/replicator'
+import { testApp } from 'troupe/test'
+import { TestCluster } from 'troupe/testkit/cluster'
+import { expect, it, onTestFinished } from 'vitest'
+
+const Stock = BoundedCounterKey.create('stock')
+const Rules = LWWRegisterKey.create<string>('rules')
+const logger: Logger = {
+  trace() {},
+  debug() {},
+  info() {},
+  warn() {},
+  error() {},
+  child: () => logger,
+}
+const all = { consistency: writeAll({ timeoutMs: 3_000 }) }
+
+const storeOn = (records: Map<number, Uint8Array>): DurableStore => ({
+  load: async () => new Map(records),
+  write: async (changes) =>
+    changes.forEach((bytes, id) => (bytes ? records.set(id, bytes) : records.delete(id))),
+  close: async () => {},
+})
+
+/** Two nodes whose keys are all durable. */
+async function cluster(
+  settings: Partial<ReplicatorSettings> = {},
+  started?: (data: DistributedData, name: string) => unknown,
+) {
+  const disks: Record<string, Map<number, Uint8Array>> = {}
+  const t = await TestCluster.start({
+    nodes: 2,
+    start({ name, system }) {
+      const durable = { keys: ['*'], store: storeOn((disks[name] ??= new Map())) }
+      const data = DistributedData.start(system, { ...settings, durable })
+      started?.(data, name)
+    },
+  })
+  onTestFinished(() => t.stop())
+  return { t, disks, data: (i: number) => DistributedData.get(t.nodes[i]!.system) }
+}
+
+it('a set that has expired is restored from its saved state, and keeps new elements', async () => {
+  const Cart = ORSetKey.create<string>('cart')
+  const { t, data } = await cluster({ expireAfterMs: { cart: 10_000 } })
+  let saved: Uint8Array = new Uint8Array()
+  await t.run(data(0).update(Cart, (cart) => (cart.add('tea'), (saved = encodeState(cart)))))
+  await t.clock.advance('40s')
+  expect([...data(1).keys()]).not.toContain('cart')
+
+  await t.run(data(0).update(Cart, (cart) => (mergeState(cart, saved), cart.add('milk')), all))
+  expect([...data(1).read(Cart)!.values()].toSorted()).toEqual(['milk', 'tea'])
+  await t.run(data(1).update(Cart, (cart) => cart.remove('tea'), all))
+  const copy = ORSet.create<string>(new HybridClock('archive', { wallMs: () => 0 }))
+  await t.run(data(0).update(Cart, (cart) => mergeState(copy, encodeState(cart))))
+  expect([...copy.values()]).toEqual(['milk'])
+})
+
+it('a durable counter that has expired counts from 0, and keeps that across restarts', async () => {
+  const Hits = GCounterKey.create('hits')
+  const { t, data } = await cluster({ expireAfterMs: { hits: 20_000 } })
+  await t.run(data(0).update(Hits, (hits) => hits.increment(50), all))
+  await t.clock.advance('50s')
+  const seen = []
+  for (const i of [0, 1, 0]) {
+    await t.run(data(i).update(Hits, (hits) => hits.increment(1), all))
+    await t.nodes[i]!.restart()
+    await t.run(data(i).whenComplete({ timeoutMs: 30_000 }))
+    seen.push(data(i).read(Hits)?.value)
+  }
+
+  expect(seen).toEqual([1, 2, 3])
+})
+
+it('a subscription from before the store has loaded does not bring an expired key back', async () => {
+  const { t, data } = await cluster({ expireAfterMs: { rules: 10_000 } }, (each) =>
+    each.subscribe(Rules, () => {}),
+  )
+  await t.run(data(0).update(Rules, (rules) => rules.set('old'), all))
+  await t.nodes[1]!.stop()
+  await t.clock.advance('40s')
+  expect([...data(0).keys()]).not.toContain('rules')
+
+  t.network.partition(['a'], ['b'])
+  await t.nodes[1]!.restart()
+  await t.clock.advance('12s')
+  t.network.heal()
+  await t.run(data(1).whenComplete({ timeoutMs: 30_000 }))
+  await t.clock.advance('2s')
+
+  expect([...data(0).keys()]).not.toContain('rules')
+})
+
+it('grantOnDemand works through a wrapper of the replicator', async () => {
+  const calls = new Set<string | symbol>()
+  const traced = (data: DistributedData) =>
+    new Proxy(data, {
+      get(target, name) {
+        calls.add(name)
+        const member = Reflect.get(target, name)
+        return typeof member === 'function' ? member.bind(target) : member
+      },
+    })
+  const { t, data } = await cluster()
+  const end = grantOnDemand(traced(data(0)), Stock)
+  await t.run(data(0).update(Stock, (stock) => stock.increment(10), all))
+
+  expect(await t.run(decrementOnDemand(data(1), Stock, 3, { timeoutMs: 3_000 }))).toBe(true)
+  expect(calls).toContain('update')
+  end()
+})
+
+it('the youngest node sells the rights of a leaving node, if all nodes grant', async () => {
+  const t = await TestCluster.start({
+    start: ({ system }) => void grantOnDemand(DistributedData.get(system), Stock),
+  })
+  onTestFinished(() => t.stop())
+  const [a, , c] = t.nodes.map(({ system }) => DistributedData.get(system))
+  await t.run(a!.update(Stock, (stock) => stock.increment(10), all))
+  await t.nodes[0]!.stop()
+
+  expect(c!.read(Stock)?.rights).toBe(10)
+})
+
+it.each([
+  ['the default supervision', undefined],
+  ['a backoff of its own', SupervisorStrategy.restartWithBackoff({ minMs: 50, maxMs: 500 })],
+])('with %s, a subscriber has its value soon after an outage', async (_, strategy) => {
+  let [isDown, applied] = [true, '']
+  const Pricer = actor<{ value: { value?: string } }>('pricer', ({ data }) => {
+    const pricer = Behaviors.setup<{ value: { value?: string } }>(({ self }) => {
+      data.replicator.tell(Replicate.subscribe(Rules, self as never))
+      return Behaviors.receive(({ value }) => {
+        if (isDown) throw new Error('the price service is down')
+        applied = value.value ?? ''
+        return Behaviors.same
+      })
+    })
+    return strategy ? Behaviors.supervise(pricer).onFailure(strategy) : pricer
+  })
+  const app = defineApp({ name: 'shop', entities: {}, actors: [Pricer] })
+  const t = await testApp(app, { nodes: 1, strict: false, logger })
+  onTestFinished(() => t.stop())
+  await t.run(t.nodes[0].data.update(Rules, (rules) => rules.set('sale')))
+  await t.clock.advance('25s')
+  isDown = false
+  await t.clock.advance(strategy ? '1s' : '7s')
+
+  expect(applied).toBe('sale')
+})
