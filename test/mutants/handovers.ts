@@ -44,8 +44,8 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: the stash stays behind',
     file: at('backlog'),
-    search: 'this, withStash)',
-    replacement: 'this, false)',
+    search: 'this.#awaitsStash = withStash && ',
+    replacement: 'this.#awaitsStash = false && ',
     tests: handovers,
   },
   {

@@ -355,6 +355,7 @@ export function beginStop(cell: ActorCell, failure: Failure | undefined): void {
 
 function finishStop(cell: ActorCell, extras: CellExtras): void {
   if (isStarted(cell)) signalQuietly(cell, { type: 'PostStop' })
+  extras.gatekeeper?.stopped?.(cell)
   const resource = lastResource(cell)
   if (resource !== undefined) {
     // This function runs again when the resource has closed, and must not repeat the signal.

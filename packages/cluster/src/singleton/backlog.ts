@@ -52,6 +52,8 @@ export class Backlog implements Gate, InletOwner {
   #current: unknown
   /** Earlier ones, for a pipelining actor, which stashes a command after it has taken further ones. */
   #earlier: unknown[] = []
+  /** The stash joins the backlog after the instance's `PostStop`, unless that deals with it. */
+  #awaitsStash = false
   #sending: PacedSender<Kept | undefined> | undefined
 
   /** `changed` is called when `state` may have changed. */
@@ -67,7 +69,7 @@ export class Backlog implements Gate, InletOwner {
 
   /** Seals the backlog if all senders have finished. */
   state(now: number): BacklogState {
-    if (this.#stage === 'Growing') {
+    if (this.#stage === 'Growing' && !this.#awaitsStash) {
       const members = this.#cluster.state.members.map(({ node }) => nodeKey(node))
       if (this.senders.haveFinished(members, now)) this.end('Sealed')
     }
@@ -126,6 +128,8 @@ export class Backlog implements Gate, InletOwner {
 
   /** Takes the messages away after the running handler, which may use the stash, so that the instance can stop. */
   cut(withStash: boolean): void {
+    // A child that is slow to stop must not hold up the backlog.
+    this.collectStash()
     const cell = this.#cell as ActorCell
     const keeps = (): boolean => {
       if (this.#stage !== 'Open') return true
@@ -139,8 +143,19 @@ export class Backlog implements Gate, InletOwner {
 
   /** Takes the messages from an instance that begins to stop, and collects those in flight. */
   collect(withStash: boolean): void {
-    this.#kept = [...takeGated(this.#cell as ActorCell, this, withStash), ...this.#kept]
+    const cell = this.#cell as ActorCell
+    this.#kept = [...takeGated(cell, this, false), ...this.#kept]
+    this.#awaitsStash = withStash && cell.extras?.stash?.isEmpty === false
     this.#stage = 'Growing'
+    this.#changed()
+  }
+
+  /** Called after the instance's `PostStop`. */
+  collectStash(): void {
+    if (!this.#awaitsStash) return
+    this.#awaitsStash = false
+    if (this.#stage !== 'Growing') return
+    this.#kept = [...takeGated(this.#cell as ActorCell, this, true), ...this.#kept]
     this.#changed()
   }
 

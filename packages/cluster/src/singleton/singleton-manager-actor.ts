@@ -115,6 +115,8 @@ class Driver<M> {
   #servingDeadline: number | undefined
   /** The instance has started a `pipeToSelf` or `context.ask` since it was told to stop. */
   #hasNewResults = false
+  /** The backlog's `consumed` when the instance was told to stop. */
+  #consumedAtStop = 0
   #isStopping = false
   #forced: 'TimedOut' | 'Killed' | undefined
   #waiting: ActorRef<'HandedOver'>[] = []
@@ -320,6 +322,7 @@ class Driver<M> {
     const behavior = gated(instance, {
       ...this.#held.gatekeeper,
       stopping: ({ self }) => this.#instanceStopping(self as ActorCell),
+      stopped: () => this.#backlog.collectStash(),
       stashing: (message) => this.#backlog.stashing(message),
       piping: () => this.#instancePiping(),
     })
@@ -347,14 +350,17 @@ class Driver<M> {
       this.#backlog.warnOfLoss(cell.extras?.stash?.size ?? 0)
   }
 
-  /** New work ends the serving, because it could go on forever. It gets its own time for results. */
+  /** New work ends the serving, because it could go on forever. Once a message was served, it gets its own time for results. */
   #instancePiping(): void {
-    if (!this.#isStopping || this.#hasNewResults) return
+    if (!this.#isStopping) return
+    const isFirst = !this.#hasNewResults
     this.#hasNewResults = true
     if (this.#servingDeadline === undefined) return
+    if (isFirst) this.#context.self.tell({ type: 'RetryStop' })
+    if (this.#backlog.consumed === this.#consumedAtStop) return
     const deadline = this.#now() + this.#singleton.stopTimeoutMs / 2
     this.#resultsDeadline = Math.min(deadline, this.#servingDeadline)
-    this.#context.self.tell({ type: 'RetryStop' })
+    this.#servingDeadline = undefined
   }
 
   // ---- the lease ----
@@ -404,6 +410,7 @@ class Driver<M> {
     }
     if (stopMessage !== undefined) this.#announceGone()
     this.#isStopping = true
+    this.#consumedAtStop = this.#backlog.consumed
     this.#resultsDeadline = this.#now() + stopTimeoutMs / 2
     this.#context.timers.startTimerWithFixedDelay('retry stop', { type: 'RetryStop' }, STOP_POLL_MS)
     if (stopMessage === undefined) this.#stopAfterMailbox()

@@ -136,6 +136,7 @@ export class EntityHost<M> {
     this.#tracker = tracker
     this.#gatekeeper = {
       stopping: ({ self }) => this.#stopping(self),
+      stopped: ({ self }) => this.#keepBacklog(this.#entities.ofActor(self)),
       letsPass: (entity) => !tracker.isOn && !permission.isFencedFor(entity),
       keep: (message, entity, receive) =>
         fence.letsPass(entity)
@@ -511,13 +512,19 @@ export class EntityHost<M> {
     ending.unhandled = [...timers, ...ending.unhandled]
   }
 
-  /** Keeps the backlog of an entity that stops because of a failure which no supervisor has handled. */
+  /** New messages wait for the successor of an entity that stops because of a failure which no supervisor has handled. */
   #failing(entity: Entity): void {
     const failure = entity.ref.extras?.failure as Failure | undefined
     if (failure === undefined || failure.isSupervised) return
     this.#end(entity, 'Idle')
+    if (entity.ending !== undefined) entity.ending.failure = failure
+  }
+
+  /** Waits for the `PostStop` of such an entity, which may refuse or complete the stashed messages. */
+  #keepBacklog(entity: Entity | undefined): void {
+    if (entity?.ending?.failure === undefined) return
     const restarts = this.#restarts.get(entity) ?? new Restarts()
-    const messages = entity.ending?.failed(failure, restarts, this.#now()) ?? 0
+    const messages = entity.ending.failed(entity.ending.failure, restarts, this.#now())
     if (messages === 0) return
     this.#log.warn(
       { entity: entity.id, messages },

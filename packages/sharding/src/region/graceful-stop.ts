@@ -30,6 +30,8 @@ export class GracefulStop implements Gate {
   isStopped = false
   /** Another node may run the entity already, so its work is not passed on. */
   isAbandoned = false
+  /** A failure that no supervisor has handled, until `failed` has taken the backlog. */
+  failure: Failure | undefined
   /** Mailbox entries for the next incarnation, oldest first. */
   unhandled: readonly unknown[] = []
   /** Set if the entity has failed, and `unhandled` waits for its restart. */
@@ -125,10 +127,11 @@ export class GracefulStop implements Gate {
   }
 
   /**
-   * Called when the entity begins to stop because of `failure`. Takes its backlog, except for messages that are
+   * Called after the `PostStop` of an entity that has failed. Takes its backlog, except for messages that are
    * given up: those stay in the mailbox, and become dead letters. Returns how many of them are tells.
    */
   failed({ message }: Failure, restarts: Restarts, now: number): number {
+    this.failure = undefined
     this.#takeBacklog(this.#cell.takeMailbox(), this.#cell.extras?.stash?.drainUnvisited())
     const backlog = this.unhandled
     const hasConsumed = backlog.length !== this.#cell.routed
