@@ -45,7 +45,8 @@ export interface SingletonOptions<M> {
   readonly lease?: (owner: UniqueAddress) => Lease
   /**
    * How many messages wait on each node while nobody takes them; with more, the oldest are dropped
-   * (dead letter, SingletonBufferFull). 0 to 1,000,000; default 50,000.
+   * (dead letter, SingletonBufferFull). 0 to 1,000,000; default 50,000, or 1,000 once the singleton has been
+   * away for 30 s and no member is leaving.
    */
   readonly bufferSize?: number
   /** It comes from `actor()`, and runs on the oldest member whose release has it. @internal */
@@ -130,8 +131,9 @@ export class ClusterSingleton {
       for (const { node } of cluster.state.members)
         if (!sameNode(node, cluster.self)) cluster.remoting.post(node, searchProtocol, name)
     }
+    const outageBufferSize = options.bufferSize ?? OUTAGE_BUFFER_SIZE
     const proxy = system.systemActorOf(
-      singletonProxyActor<M>(cluster, { name, role, location, bufferSize, say }),
+      singletonProxyActor<M>(cluster, { name, role, location, bufferSize, outageBufferSize, say }),
       `singleton-proxy-${name}`,
     )
     const isRunner = role === undefined || cluster.settings.roles.includes(role)
@@ -242,7 +244,7 @@ function refuseOthers(name: string, first: object, second: object): void {
 /** A program may name the former default of `bufferSize` in one call, and leave it out in another. */
 function comparable(options: object): object {
   const all = { ...DEFAULTS, ...options }
-  return all.bufferSize === 1_000 ? { ...all, bufferSize: DEFAULTS.bufferSize } : all
+  return all.bufferSize === OUTAGE_BUFFER_SIZE ? { ...all, bufferSize: DEFAULTS.bufferSize } : all
 }
 
 function check(name: string, value: number, max: number): void {
@@ -259,6 +261,8 @@ const singletonExtension: Extension<ClusterSingleton> = {
 }
 
 const BUFFER_MAX = 1_000_000
+/** The default of `bufferSize` in a long outage, and its only default in earlier releases. */
+const OUTAGE_BUFFER_SIZE = 1_000
 const STOP_TIMEOUT_MAX = 3_600_000
 /** What a hand-over takes beyond stopping the instance: a few tries. */
 const HAND_OVER_MS = 5_000

@@ -15,6 +15,8 @@ export interface ProxiedSingleton {
   /** Shared with the node's `ClusterSingleton`. */
   readonly location: SingletonLocation
   readonly bufferSize: number
+  /** The limit instead, once no instance has run for `OUTAGE_TICKS` and no member is leaving. */
+  readonly outageBufferSize: number
   say(to: UniqueAddress, message: SingletonMessage['message']): void
 }
 
@@ -86,6 +88,8 @@ class Proxy<M> {
   #flush: PacedSender<Buffered<M>> | undefined
   /** For how many seconds messages have waited while the same member, or none, was to run the singleton. */
   #ticksInVain = 0
+  /** For how many seconds there has been neither an instance nor a leaving member. */
+  #ticksAway = 0
   /** When this node, about to stop, no longer waits for an instance. */
   #relayAt: number | undefined
   /** The node that gets the buffer instead. Later messages follow it, so that they do not overtake. */
@@ -108,13 +112,19 @@ class Proxy<M> {
       return
     }
     const { system, self } = this.#context
-    const { bufferSize } = this.#singleton
     const buffered = { message, carried: captureCarried(system, self, message) }
     if (flush === undefined) {
-      if (this.#waiting.push(buffered) <= bufferSize) return
-      this.#drop(this.#waiting.shift()?.message as M, 'SingletonBufferFull')
-    } else if (flush.size < bufferSize) flush.send(buffered)
+      this.#waiting.push(buffered)
+      this.#dropOldest()
+    } else if (flush.size < this.#singleton.bufferSize) flush.send(buffered)
     else this.#drop(message, 'SingletonBufferFull')
+  }
+
+  #dropOldest(): void {
+    const { bufferSize, outageBufferSize } = this.#singleton
+    const limit = this.#ticksAway < OUTAGE_TICKS ? bufferSize : outageBufferSize
+    while (this.#waiting.length > limit)
+      this.#drop(this.#waiting.shift()?.message as M, 'SingletonBufferFull')
   }
 
   heard(from: UniqueAddress, message: LocationMessage): void {
@@ -126,6 +136,7 @@ class Proxy<M> {
       const ref = this.#refTo(from, message.path, message.uid)
       this.#forget()
       this.#instance = ref
+      this.#ticksAway = 0
       const { system, self } = this.#context
       // It stays until the next one is found: questions that this one has had may still come back.
       const whereabouts = { node: from, localPath: ref.path, actorPath: message.path }
@@ -167,6 +178,9 @@ class Proxy<M> {
   /** Once a second. */
   tick(): void {
     this.ask()
+    const isMoving = this.#cluster.state.members.some(({ status }) => LEAVING.includes(status))
+    this.#ticksAway = this.#flush !== undefined || isMoving ? 0 : this.#ticksAway + 1
+    if (this.#ticksAway === OUTAGE_TICKS) this.#dropOldest()
     this.#ticksInVain = this.#waitsInVain() ? this.#ticksInVain + 1 : 0
     if (this.#ticksInVain === 0) return
     const { oldest } = this.#location
@@ -285,3 +299,6 @@ const FLUSH_POLL_MS = 10
 const RELAY_AFTER_MS = 500
 /** As long as a node with the role may take to come. */
 const OWNERLESS_TICKS = 10
+/** Longer than a restart or a failover takes. */
+const OUTAGE_TICKS = 30
+const LEAVING: readonly string[] = ['Leaving', 'Exiting']
