@@ -1,0 +1,95 @@
+// Programs of release 0.5.0 whose sharded actor throws. Each test also passes on that release.
+import { defineApp, refOf } from 'troupe'
+import { type ActorRef, type Behavior, Behaviors, request, SupervisorStrategy } from 'troupe/actor'
+import { EntityType } from 'troupe/sharding'
+import { testApp } from 'troupe/test'
+import { expect, it } from 'vitest'
+import { batching } from './batching.ts'
+
+const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
+
+async function started<M>(behavior: () => Behavior<M>) {
+  const type = EntityType.create<M>('item', behavior)
+  const t = await testApp(defineApp({ name: 'shop', entities: { item: type } }), {
+    nodes: 1,
+    logger,
+  })
+  return { t, ref: refOf(t.nodes[0], type, 'x'), [Symbol.asyncDispose]: () => t.stop() }
+}
+
+it('PostStop refuses the requests that were stashed behind a failed load', async () => {
+  type Command = { type: 'Get'; replyTo: ActorRef<string> } | { type: 'LoadFailed' }
+  await using app = await started(() =>
+    Behaviors.setup<Command>((context) => {
+      const stash = context.stash(10)
+      context.timers.startSingleTimer('load', { type: 'LoadFailed' }, 100)
+      return Behaviors.receive(
+        (message) => {
+          if (message.type === 'LoadFailed') throw new Error('the database is down')
+          stash.stash(message)
+          return Behaviors.same
+        },
+        (signal) => {
+          if (signal.type === 'PostStop')
+            stash.forEach((each) => each.type === 'Get' && each.replyTo.tell('unavailable'))
+          return Behaviors.same
+        },
+      )
+    }),
+  )
+  const probe = app.t.createProbe<string>()
+  app.ref.tell({ type: 'Get', replyTo: probe.ref })
+  expect(await app.t.run(request(app.ref, { type: 'Get' }))).toBe('unavailable')
+  await probe.expectMessage('unavailable')
+  await probe.expectNoMessage('3s')
+})
+
+it('PostStop writes a batch from the stash, and no message of it is handled twice', async () => {
+  const [charged, written]: [number[], number[]] = [[], []]
+  await using app = await started(() =>
+    Behaviors.setup<number>((context) => {
+      return batching(context, charged, written)
+    }),
+  )
+  for (const cents of [1, 2, -1]) app.ref.tell(cents)
+  await app.t.clock.advance('3s')
+  expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
+})
+
+it('a supervisor that stops the actor drops the steps behind a failed one', async () => {
+  const done: string[] = []
+  const steps = Behaviors.receive<string>((step) => {
+    if (step === 'charge') throw new Error('declined')
+    done.push(step)
+    return Behaviors.same
+  })
+  await using app = await started(() =>
+    Behaviors.supervise(steps).onFailure(SupervisorStrategy.stop),
+  )
+  for (const step of ['reserve', 'charge', 'ship']) app.ref.tell(step)
+  await app.t.clock.advance('3s')
+  expect(done).toEqual(['reserve'])
+})
+
+it('a loop through context.self runs once after a throw', async () => {
+  let ticks = 0
+  await using app = await started(() =>
+    Behaviors.setup<'Tick' | 'Fail' | 'Start'>((context) => {
+      context.self.tell('Tick')
+      return Behaviors.receive((message) => {
+        if (message === 'Fail') throw new Error('failed')
+        if (message !== 'Tick') return Behaviors.same
+        ticks++
+        context.scheduleOnce(1_000, context.self, 'Tick')
+        return Behaviors.same
+      })
+    }),
+  )
+  app.ref.tell('Fail')
+  await app.t.clock.advance('1s')
+  app.ref.tell('Start')
+  await app.t.clock.advance(500)
+  ticks = 0
+  await app.t.clock.advance('5s')
+  expect(ticks).toBe(5)
+})

@@ -1,0 +1,107 @@
+// Programs of release 0.5.0 with a singleton. Each test also passes on that release.
+import { type ActorRef, type Behavior, Behaviors, request } from 'troupe/actor'
+import { ClusterSingleton, type SingletonOptions } from 'troupe/cluster'
+import { TestCluster } from 'troupe/testkit/cluster'
+import { expect, it } from 'vitest'
+import { batching } from './batching.ts'
+
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
+
+/** The singleton runs on the first of two nodes, and `ref` belongs to the second. */
+async function started<M>(behavior: () => Behavior<M>, more: Partial<SingletonOptions<M>> = {}) {
+  const options = { name: 'office', behavior, ...more }
+  const t = await TestCluster.start({
+    nodes: 2,
+    virtualGlobals: true,
+    start: ({ system }) => void ClusterSingleton.get(system).init(options),
+  })
+  await t.clock.advance('2s')
+  const ref = ClusterSingleton.get(t.nodes[1].system).init(options)
+  return { t, ref, [Symbol.asyncDispose]: () => t[Symbol.asyncDispose]() }
+}
+
+it.each(['a handover', 'a throw'])(
+  'at %s, PostStop writes a batch from the stash, and no message of it is handled twice',
+  async (event) => {
+    const [charged, written]: [number[], number[]] = [[], []]
+    await using office = await started(() =>
+      Behaviors.setup<number>((context) => {
+        // PostStop comes after this child has stopped.
+        context.spawn(
+          Behaviors.withResource({ open() {}, close: () => sleep(200) }, () => Behaviors.empty),
+          'connection',
+        )
+        return batching(context, charged, written)
+      }),
+    )
+    for (const cents of [1, 2]) office.ref.tell(cents)
+    await office.t.clock.advance(100)
+    if (event === 'a throw') office.ref.tell(-1)
+    else await office.t.nodes[0].stop()
+    await office.t.clock.advance('3s')
+    expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
+  },
+)
+
+it('an instance that only polls stops within half of stopTimeoutMs', async () => {
+  let hasStopped = false
+  await using office = await started(() =>
+    Behaviors.setup<'Batch'>((context) => {
+      const batch = () => 'Batch' as const
+      const poll = () => (context.pipeToSelf(sleep(8_000), batch, batch), Behaviors.same)
+      poll()
+      return Behaviors.receive(poll, () => ((hasStopped = true), Behaviors.same))
+    }),
+  )
+  const stopping = office.t.nodes[0].stop()
+  // The members take about 2 s to agree that the node leaves.
+  await office.t.clock.advance('8s')
+  const isInTime = hasStopped
+  await stopping
+  expect(isInTime).toBe(true)
+})
+
+it('a node keeps the newest 1,000 messages while no member has the role', async () => {
+  await using office = await started(() => Behaviors.empty as Behavior<number>, { role: 'clerk' })
+  const { counts } = office.t.nodes[1].system.deadLetters
+  for (let n = 0; n < 1_500; n++) {
+    office.ref.tell(n)
+    if (n % 30 === 0) await office.t.clock.advance('1s')
+  }
+  await office.t.clock.advance(10)
+  expect(counts.get('SingletonBufferFull')).toBe(500)
+})
+
+it('the ask that an instance throws on fails at once', async () => {
+  await using office = await started(() =>
+    Behaviors.receive<{ replyTo: ActorRef<number> }>(() => {
+      throw new Error('failed')
+    }),
+  )
+  const code = await office.t.run(request(office.ref, {}).catch((error) => error.code))
+  expect(code).toBe('TARGET_TERMINATED')
+})
+
+it('an instance with a stopMessage refuses its stash, and the successor gets none of it', async () => {
+  type Command = { type: 'Acquire'; replyTo: ActorRef<string> } | { type: 'Stop' }
+  let requests = 0
+  const lock = () =>
+    Behaviors.setup<Command>((context) => {
+      const waiting = context.stash(10)
+      return Behaviors.receive((message) => {
+        if (message.type === 'Acquire') {
+          requests++
+          waiting.stash(message)
+          return Behaviors.same
+        }
+        waiting.forEach((each) => each.type === 'Acquire' && each.replyTo.tell('moving'))
+        return Behaviors.stopped
+      })
+    })
+  await using office = await started(lock, { stopMessage: { type: 'Stop' } })
+  const reply = request(office.ref, { type: 'Acquire' })
+  await office.t.clock.advance(100)
+  await office.t.nodes[0].stop()
+  await office.t.clock.advance('3s')
+  expect([await reply, requests]).toEqual(['moving', 1])
+})

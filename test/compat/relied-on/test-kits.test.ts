@@ -1,0 +1,72 @@
+// Tests that were written for release 0.5.0. Each also passes on that release.
+import { actor, defineApp, refOf } from 'troupe'
+import { type ActorRef, Behaviors, request, Topic, type TopicCommand } from 'troupe/actor'
+import { EntityType } from 'troupe/sharding'
+import {
+  type AppHarness,
+  exploreApp,
+  type ExploreAppOptions,
+  type ExploredFault,
+  testApp,
+} from 'troupe/test'
+import { expect, it } from 'vitest'
+
+type Bid = { type: 'Bid' }
+const Campaign = EntityType.create<{ type: 'RequestBid'; replyTo: ActorRef<Bid> }>('campaign', () =>
+  Behaviors.receive(({ replyTo }) => (replyTo.tell({ type: 'Bid' }), Behaviors.same)),
+)
+const News = actor<TopicCommand<Bid>>('news', () => Topic.create('news'))
+const Reader = actor<Bid>('reader', () =>
+  Behaviors.setup((context) => {
+    refOf(context, News).tell({ type: 'Subscribe', subscriber: context.self })
+    return Behaviors.receive(() => Behaviors.same)
+  }),
+)
+const Auction = EntityType.create<{ type: 'Run'; replyTo: ActorRef<number> }>('auction', () =>
+  Behaviors.receive(async ({ replyTo }, context) => {
+    const replies = await Promise.allSettled(
+      ['coffee', 'tea'].map((id) =>
+        request(refOf(context, Campaign, id), { type: 'RequestBid' }, { timeoutMs: 1_000 }),
+      ),
+    )
+    replyTo.tell(replies.filter(({ status }) => status === 'fulfilled').length)
+    return Behaviors.same
+  }),
+)
+const app = defineApp({
+  name: 'ads',
+  entities: { campaign: Campaign, auction: Auction },
+  actors: [News, Reader],
+})
+
+it('a run id of exploreApp names the same fault, in an app with a topic', async () => {
+  const faults: Record<ExploredFault, boolean> = {
+    lose: true,
+    delay: true,
+    crash: true,
+    duplicate: false,
+  }
+  const options: ExploreAppOptions = {
+    faults: (Object.keys(faults) as ExploredFault[]).filter((fault) => faults[fault]),
+    only: 'lose-4',
+  }
+  const exploring = exploreApp(app, options, async (t) => {
+    expect(await request(t.client.auction('news'), { type: 'Run' })).toBe(2)
+  })
+  await expect(exploring).rejects.toMatchObject({
+    id: 'lose-4',
+    message: expect.stringContaining('lost RequestBid from auction/news to campaign/tea'),
+  })
+})
+
+it('a helper takes an AppHarness, and replaces its network and store', async () => {
+  await using t = await testApp(app, { nodes: 1 })
+  const calls: string[] = []
+  const recording: AppHarness = {
+    ...(t as AppHarness),
+    network: { partition: () => calls.push('partition'), heal: () => calls.push('heal') },
+    store: { fail: () => calls.push('fail'), heal: () => calls.push('heal') },
+  }
+  recording.store.fail()
+  expect(calls).toEqual(['fail'])
+})
