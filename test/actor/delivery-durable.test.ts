@@ -230,6 +230,15 @@ describe('a durable queue on a disk', () => {
     await expect(other.load()).rejects.toMatchObject({ code: 'QUEUE_DAMAGED' })
     expect(await disk.read(FILE)).toEqual(good)
   })
+
+  it('refuses a codec that returns text, instead of storing empty messages', async () => {
+    const codec = { encode: JSON.stringify, decode: JSON.parse } as never
+    const queue = new DiskProducerQueue<string>(new MemoryDisk(), FILE, codec)
+    await queue.load()
+
+    expect(() => queue.check('m1')).toThrow('returned a string')
+    await expect(queue.storeSent([entry(1)])).rejects.toThrow('returned a string')
+  })
 })
 
 // ---- with the controller ----

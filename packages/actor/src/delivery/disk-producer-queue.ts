@@ -1,4 +1,4 @@
-import { ActorError, reasonOf } from '../errors.ts'
+import { ActorError, reasonOf, wrongType } from '../errors.ts'
 import type { Disk } from '../platform.ts'
 import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
 import type { MessageCodec } from './message-codec.ts'
@@ -64,7 +64,16 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   }
 
   check(message: A): void {
-    this.#codec.encode(message)
+    this.#bytesOf(message)
+  }
+
+  #bytesOf(message: A): Uint8Array {
+    const bytes = this.#codec.encode(message)
+    // `new Uint8Array` would turn the text of the persistence package's codec into no bytes.
+    if (typeof bytes !== 'string') return bytes
+    throw wrongType(
+      'the codec returned a string, not bytes; use jsonCodec of troupe/actor/delivery',
+    )
   }
 
   async storeSent(messages: readonly Entry<A>[]): Promise<void> {
@@ -126,7 +135,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
         return {
           seqNr,
           chunk: undefined,
-          bytes: new Uint8Array(this.#codec.encode(payload.message)),
+          bytes: new Uint8Array(this.#bytesOf(payload.message)),
         }
       } catch (cause) {
         throw new ActorError(
