@@ -472,6 +472,13 @@ export const housekeepingMutants: readonly Mutant[] = [
     tests: ['test/replicator/clean-restart.test'],
   },
   {
+    name: 'second life: the backup of the last node sells alone',
+    file: replicator('housekeeping/succession'),
+    search: 'this.own.hasOutlived &&',
+    replacement: 'false &&',
+    tests: ['test/compat/relied-on/replicated-data.test'],
+  },
+  {
     name: 'second life: a copy does not wait for its peers',
     file: replicator('housekeeping/succession'),
     search: 'new Set(this.own.peers)',

@@ -13,6 +13,8 @@ export interface Copy extends Unpruned {
   readonly peers?: readonly string[]
   /** The writer has stopped gracefully, and has stored all its changes. */
   readonly isClosed?: true | undefined
+  /** A member left before the writer, so recently that it was not pruned. It may have run again since. */
+  readonly hasOutlived?: true | undefined
   /** Set by the process that has restored this copy, when it announces that; see `Succession`. */
   readonly successor?: string
 }

@@ -173,6 +173,7 @@ export class Housekeeping {
       if (isMember || status === 'Joining' || status === 'WeaklyUp') {
         this.#copy.survivors.delete(name)
         if (!isMember || (status === 'Up' && !this.#isLeaving)) this.#copy.peers.delete(name)
+        if (isMember) this.#copy.outlived = name
         if (this.#takeover.runningSince <= at) this.#history.learn({ kind: 'Outlived', name, at })
       }
     }

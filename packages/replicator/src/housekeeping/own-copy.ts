@@ -8,6 +8,8 @@ export class OwnCopy {
   readonly survivors: Set<string> = new Set()
   readonly peers: Set<string> = new Set()
   isClosed: true | undefined
+  /** The latest member that was removed while this process stayed. */
+  outlived: string = ''
   /** Once the remaining members have acknowledged all writes of this leaving node: the keys written since. */
   unsent: Set<string> | undefined
   /** Until recovery ends, the store holds the keys of an earlier process, and keeps its notes. */
@@ -46,6 +48,7 @@ export class OwnCopy {
       active,
       peers: [...this.peers],
       isClosed: this.isClosed,
+      hasOutlived: unpruned.departed.includes(this.outlived) || undefined,
     }
     const own = ageOf({ kind: 'Copy', copy, at: now }, now)
     if (this.#loaded) return { ...this.#loaded, ages: [...(this.#loaded.ages ?? []), own] }
