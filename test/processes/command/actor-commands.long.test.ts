@@ -53,6 +53,10 @@ it('holds a partition, slows a node, and heals both', { timeout: 120_000 }, asyn
   expect(await run('ask gauge 7 {}')).toMatch(
     /too many arguments.*\nFor example: troupe ask cart\/7/,
   )
+  expect(await dev.run('call', 'gauge', '7', 'Add')).toEqual({
+    code: 1,
+    output: expect.stringMatching(/^UNKNOWN_ENTITY: .*"gauge".*use troupe ask or troupe tell$/),
+  })
   const tellNested = (levels: number) =>
     api('actors/tell?target=nobody', {
       method: 'POST',

@@ -4,7 +4,7 @@ import type { CallOptions } from '../api/entity.ts'
 import type { Inspection, PendingTask, PendingWork } from '../entity/inspection.ts'
 import { watchedValues } from '../client/live-client.ts'
 import type { User } from '../api/live-types.ts'
-import { UserError } from '../errors.ts'
+import { TroupeError, UserError } from '../errors.ts'
 import { entityPath, GatewayClient } from '../client/http-client.ts'
 import { type AnyFault, type ClusterReport, hotEntities } from '../client/node-reports.ts'
 import { listIds, type Transport } from '../client/handles.ts'
@@ -43,7 +43,11 @@ export function call(
         options: { idempotencyKey, timeout, as },
       })) ?? null,
     ),
-  )
+  ).catch((error: TroupeError) => {
+    if (error.code !== 'UNKNOWN_ENTITY') throw error
+    const hint = 'To send a message to an actor, use troupe ask or troupe tell'
+    throw new TroupeError(error.code, `${error.message}. ${hint}`)
+  })
 }
 
 export function watch(
