@@ -166,39 +166,43 @@ it.each([
   expect(applied).toBe('sale')
 })
 
-it('a restored backup sells nothing twice if a newer copy starts within pruneAfterMs', async () => {
-  const { t, disks, data } = await cluster({ pruneAfterMs: 60_000 })
-  const [a, b] = t.nodes
-  let sold = 0
-  const sellAll = (i: number) =>
-    t.run(
-      data(i).update(Stock, (stock) => {
-        const { rights } = stock
-        if (rights > 0 && stock.decrement(rights)) sold += rights
-      }),
-    )
-  await t.run(data(0).update(Stock, (stock) => stock.increment(10), all))
-  await b.stop()
-  await t.clock.advance('5s')
-  await a.stop()
-  const backup = new Map(disks['a'])
-  await a.restart()
-  await b.restart()
-  await t.fastForward('3m')
-  for (const i of [0, 1]) await sellAll(i)
-  await t.clock.advance('5s')
-  await a.stop()
-  await b.stop()
-  expect(sold).toBe(10)
+it(
+  'a restored backup sells nothing twice if a newer copy starts within pruneAfterMs',
+  { tags: 'long' },
+  async () => {
+    const { t, disks, data } = await cluster()
+    const [a, b] = t.nodes
+    let sold = 0
+    const sellAll = (i: number) =>
+      t.run(
+        data(i).update(Stock, (stock) => {
+          const { rights } = stock
+          if (rights > 0 && stock.decrement(rights)) sold += rights
+        }),
+      )
+    await t.run(data(0).update(Stock, (stock) => stock.increment(10), all))
+    await b.stop()
+    await t.clock.advance('5s')
+    await a.stop()
+    const backup = new Map(disks['a'])
+    await a.restart()
+    await b.restart()
+    await t.fastForward('10m')
+    for (const i of [0, 1]) await sellAll(i)
+    await t.clock.advance('5s')
+    await a.stop()
+    await b.stop()
+    expect(sold).toBe(10)
 
-  disks['a'] = backup
-  await a.restart()
-  await t.clock.advance('15s')
-  expect([data(0).isComplete, data(0).read(Stock)?.value]).toEqual([true, 10])
-  await sellAll(0)
-  await b.restart()
-  await t.fastForward('3m')
-  for (const i of [0, 1]) await sellAll(i)
+    disks['a'] = backup
+    await a.restart()
+    await t.clock.advance('15s')
+    expect([data(0).isComplete, data(0).read(Stock)?.value]).toEqual([true, 10])
+    await sellAll(0)
+    await b.restart()
+    await t.fastForward('10m')
+    for (const i of [0, 1]) await sellAll(i)
 
-  expect(sold).toBe(10)
-})
+    expect(sold).toBe(10)
+  },
+)
