@@ -42,24 +42,28 @@ describe('a node that restarts with a catalog file', () => {
   }
   const cpm = (dollars: number) => ({ maxCpmMicros: dollars * 1e6 })
 
-  it('changes nothing if its copy is an older one', async () => {
+  it('changes nothing if its copy is an older one', { tags: 'long' }, async () => {
     const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
     await reload(0, fileOf('tea new', cpm(6)))
     await restart(1, fileOf('tea banned', cpm(5)))
     expect(await listed()).toEqual(['tea Active 6', 'new Active 6'])
   })
 
-  it('applies the edits of an unknown file, but undoes no removal or pause until a reload', async () => {
-    const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
-    await reload(0, fileOf('tea', { ...cpm(5), status: 'Paused' }))
-    const edited = fileOf('tea banned', cpm(7))
-    for (const i of [1, 1, 2]) await restart(i, edited)
-    expect(await listed()).toEqual(['tea Paused 7'])
-    await reload(1, edited)
-    expect(await listed()).toEqual(['tea Active 7', 'banned Active 7'])
-  })
+  it(
+    'applies the edits of an unknown file, but undoes no removal or pause until a reload',
+    { tags: 'long' },
+    async () => {
+      const { restart, reload, listed } = await start(fileOf('tea banned', cpm(5)))
+      await reload(0, fileOf('tea', { ...cpm(5), status: 'Paused' }))
+      const edited = fileOf('tea banned', cpm(7))
+      for (const i of [1, 1, 2]) await restart(i, edited)
+      expect(await listed()).toEqual(['tea Paused 7'])
+      await reload(1, edited)
+      expect(await listed()).toEqual(['tea Active 7', 'banned Active 7'])
+    },
+  )
 
-  it('keeps a slot removed that the file moves to another page', async () => {
+  it('keeps a slot removed that the file moves to another page', { tags: 'long' }, async () => {
     const file = fileOf('tea')
     const { admin, restart } = await start(file)
     await admin('DELETE /sites/site-1/slots/top')
@@ -75,20 +79,28 @@ describe('a node that restarts with a catalog file', () => {
 
   const paused = { status: 'Paused' }
 
-  it('undoes the pause and the removal of an earlier start, on any node', async () => {
-    const { admin, restart, listed } = await start(fileOf('tea back other'))
-    await admin('DELETE /campaigns/other')
-    await restart(0, fileOf('tea new', paused))
-    await restart(1, fileOf('tea new back other'))
-    expect(await listed()).toEqual(['tea Active 5', 'new Active 5', 'back Active 5'])
-  })
+  it(
+    'undoes the pause and the removal of an earlier start, on any node',
+    { tags: 'long' },
+    async () => {
+      const { admin, restart, listed } = await start(fileOf('tea back other'))
+      await admin('DELETE /campaigns/other')
+      await restart(0, fileOf('tea new', paused))
+      await restart(1, fileOf('tea new back other'))
+      expect(await listed()).toEqual(['tea Active 5', 'new Active 5', 'back Active 5'])
+    },
+  )
 
-  it('undoes the pause of its own reload, also if another node has started first', async () => {
-    const { restart, reload, listed } = await start(fileOf('tea'))
-    await reload(0, fileOf('tea', paused))
-    for (const i of [1, 0]) await restart(i, fileOf('tea', cpm(7)))
-    expect(await listed()).toEqual(['tea Active 7'])
-  })
+  it(
+    'undoes the pause of its own reload, also if another node has started first',
+    { tags: 'long' },
+    async () => {
+      const { restart, reload, listed } = await start(fileOf('tea'))
+      await reload(0, fileOf('tea', paused))
+      for (const i of [1, 0]) await restart(i, fileOf('tea', cpm(7)))
+      expect(await listed()).toEqual(['tea Active 7'])
+    },
+  )
 
   it.each(['before', 'after'])(
     'keeps a pause of the API made %s that of the file',
@@ -126,7 +138,7 @@ describe('a node that restarts with a catalog file', () => {
     },
   )
 
-  it('applies an edit that it has reverted', async () => {
+  it('applies an edit that it has reverted', { tags: 'long' }, async () => {
     const { restart, listed } = await start(fileOf('tea', cpm(5)))
     await restart(0, fileOf('tea', cpm(6)))
     await restart(0, fileOf('tea', cpm(5)))
@@ -179,7 +191,7 @@ it('loses none of many concurrent changes through all nodes', { tags: 'long' }, 
   )
 })
 
-it('accepts a landing path, and a budget below one impression', async () => {
+it('accepts a landing path, and a budget below one impression', { tags: 'long' }, async () => {
   const { admin } = await startAds(fileOf('tea'))
   for (const [route, body, status] of [
     ['POST /campaigns/tea/creatives', { ...creativeOf('x'), landingUrl: '/tea' }, 201],
@@ -191,20 +203,24 @@ it('accepts a landing path, and a budget below one impression', async () => {
     expect((await admin(route, body)).status, route).toBe(status)
 })
 
-it('accepts a budget of 0 from a file and the API, as release 0.2.0 did, and spends nothing', async () => {
-  const stopped = { dailyBudgetMicros: 0 }
-  const { admin, shown, wait } = await startAds(
-    scenarioOf(campaignOf('filed', stopped), campaignOf('tea')),
-  )
-  expect(shown()).toBe('tea-1,tea-1,tea-1')
-  expect((await admin('POST /campaigns', campaignOf('new', stopped))).status).toBe(201)
-  expect(await admin('PATCH /campaigns/tea', stopped)).toMatchObject({
-    status: 200,
-    body: { ...stopped, status: 'Active' },
-  })
-  await wait()
-  expect(shown()).toBe('-,-,-')
-})
+it(
+  'accepts a budget of 0 from a file and the API, as release 0.2.0 did, and spends nothing',
+  { tags: 'long' },
+  async () => {
+    const stopped = { dailyBudgetMicros: 0 }
+    const { admin, shown, wait } = await startAds(
+      scenarioOf(campaignOf('filed', stopped), campaignOf('tea')),
+    )
+    expect(shown()).toBe('tea-1,tea-1,tea-1')
+    expect((await admin('POST /campaigns', campaignOf('new', stopped))).status).toBe(201)
+    expect(await admin('PATCH /campaigns/tea', stopped)).toMatchObject({
+      status: 200,
+      body: { ...stopped, status: 'Active' },
+    })
+    await wait()
+    expect(shown()).toBe('-,-,-')
+  },
+)
 
 describe('a node that has missed a change during a partition', () => {
   async function start(route: string, body?: object) {

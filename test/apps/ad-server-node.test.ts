@@ -30,16 +30,24 @@ const PAUSED = campaignOf('shoes', { status: 'Paused' })
 const SECOND_ONLY = campaignOf('shoes', { creatives: [creativeOf('shoes-2')] })
 
 describe('three nodes', () => {
-  it('serve on every node what one auctioneer has put into the index', async () => {
-    await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
+  it(
+    'serve on every node what one auctioneer has put into the index',
+    { tags: 'long' },
+    async () => {
+      await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
 
-    await ads.isServed()
+      await ads.isServed()
 
-    expect(ALL.map((i) => shown(ads.decide(i, 'side')))).toEqual(['shoes-1', 'shoes-1', 'shoes-1'])
-    expect(ALL.map((i) => ads.at(i).flat.size)).toEqual([2, 2, 2])
-  })
+      expect(ALL.map((i) => shown(ads.decide(i, 'side')))).toEqual([
+        'shoes-1',
+        'shoes-1',
+        'shoes-1',
+      ])
+      expect(ALL.map((i) => ads.at(i).flat.size)).toEqual([2, 2, 2])
+    },
+  )
 
-  it('agree byte for byte once nothing happens any more', async () => {
+  it('agree byte for byte once nothing happens any more', { tags: 'long' }, async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes'), campaignOf('hats')))
     await ads.isServed()
     await ads.cluster.clock.advance('20s')
@@ -70,7 +78,7 @@ describe('three nodes', () => {
     expect(ads.at(2).countsOf('shoes-1')).toEqual({ impressions: before + 5, clicks: 1 })
   })
 
-  it('give a node that starts again what it needs to serve', async () => {
+  it('give a node that starts again what it needs to serve', { tags: 'long' }, async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes')))
     await ads.isServed()
     const [, , third] = ads.cluster.nodes
@@ -182,43 +190,47 @@ describe('a removed creative', () => {
     expect(holding.length).toBeLessThanOrEqual(1)
   })
 
-  it('does not take with it, when it is tried again, what was put again meanwhile', async () => {
-    await using ads = await AdCluster.start(scenarioOf(two))
-    await ads.isServed()
-    const [a, b, c] = ads.cluster.nodes
-    const holds = (i: number): boolean =>
-      ads
-        .at(i)
+  it(
+    'does not take with it, when it is tried again, what was put again meanwhile',
+    { tags: 'long' },
+    async () => {
+      await using ads = await AdCluster.start(scenarioOf(two))
+      await ads.isServed()
+      const [a, b, c] = ads.cluster.nodes
+      const holds = (i: number): boolean =>
+        ads
+          .at(i)
+          .flat.viewsOf('site-1|top')
+          .some((view) => view.creativeId === 'shoes-1')
+      const candidate = ads
+        .at(0)
         .flat.viewsOf('site-1|top')
-        .some((view) => view.creativeId === 'shoes-1')
-    const candidate = ads
-      .at(0)
-      .flat.viewsOf('site-1|top')
-      .find((view) => view.creativeId === 'shoes-1')
-    ads.cluster.network.partition([a.name], [b.name, c.name])
-    const [index, { catalog }] = [refOf(ads.at(0), ServeIndex), ads.at(0)]
-    vi.spyOn(catalog, 'allows').mockImplementation((_, __, view) => view.creativeId !== 'shoes-1')
-    const removed = index.ask<RemoveReply>(
-      (replyTo) => ({
-        type: 'Remove',
-        scope: {},
+        .find((view) => view.creativeId === 'shoes-1')
+      ads.cluster.network.partition([a.name], [b.name, c.name])
+      const [index, { catalog }] = [refOf(ads.at(0), ServeIndex), ads.at(0)]
+      vi.spyOn(catalog, 'allows').mockImplementation((_, __, view) => view.creativeId !== 'shoes-1')
+      const removed = index.ask<RemoveReply>(
+        (replyTo) => ({
+          type: 'Remove',
+          scope: {},
 
-        replyTo,
-      }),
-      { timeoutMs: 10_000 },
-    )
-    await ads.cluster.clock.advance('900ms')
-    expect(holds(0)).toBe(false)
-    if (candidate !== undefined)
-      index.tell({ type: 'Append', site: 'site-1', slot: 'top', candidate })
-    await ads.cluster.clock.advance('1s')
-    expect(holds(0)).toBe(true)
-    ads.cluster.network.heal()
+          replyTo,
+        }),
+        { timeoutMs: 10_000 },
+      )
+      await ads.cluster.clock.advance('900ms')
+      expect(holds(0)).toBe(false)
+      if (candidate !== undefined)
+        index.tell({ type: 'Append', site: 'site-1', slot: 'top', candidate })
+      await ads.cluster.clock.advance('1s')
+      expect(holds(0)).toBe(true)
+      ads.cluster.network.heal()
 
-    expect(await ads.cluster.run(removed)).toEqual({ type: 'Removed', entries: 2 })
-    await ads.cluster.clock.advance('2s')
-    expect(ALL.map(holds)).toEqual([true, true, true])
-  })
+      expect(await ads.cluster.run(removed)).toEqual({ type: 'Removed', entries: 2 })
+      await ads.cluster.clock.advance('2s')
+      expect(ALL.map(holds)).toEqual([true, true, true])
+    },
+  )
 
   it('is told to be unconfirmed when there is no majority, after six attempts in 5.8 seconds', async () => {
     await using ads = await AdCluster.start(scenarioOf(two))
@@ -277,7 +289,7 @@ describe('a paused campaign', () => {
     expect(ads.at(2).flat.viewsOf('site-1|top')[0]?.campaignEpoch).toBe(2)
   })
 
-  it('is ended by a scenario that no longer has it', async () => {
+  it('is ended by a scenario that no longer has it', { tags: 'long' }, async () => {
     await using ads = await AdCluster.start(scenarioOf(campaignOf('shoes'), campaignOf('hats')))
     await ads.isServed()
     for (const i of ALL) ads.at(i).load(scenarioOf(campaignOf('hats')))

@@ -300,6 +300,7 @@ it.each<[string, string, Path]>([
   ['a durable queue', 'NOT_ENCODABLE', queued],
 ])(
   'through %s, a value arrives as it was sent, or the sender is told',
+  { tags: 'long', timeout: 60_000 },
   async (_, code, send) => {
     await using nodes = await start()
     const isJson = code === 'NOT_ENCODABLE'
@@ -328,7 +329,6 @@ it.each<[string, string, Path]>([
     expect(accepted.filter(({ isWarned }) => !isWarned).length).toBeGreaterThan(sized(70, 10))
     expect(accepted.filter(({ isWarned }) => isWarned).length).toBeGreaterThan(2)
   },
-  60_000,
 )
 
 it('as the argument, state and result of entity(), a value arrives as it was sent, or is refused', async () => {

@@ -259,7 +259,7 @@ describe('a singleton at the start (ClusterSingletonManagerStartupSpec)', () => 
 })
 
 describe('a singleton in a cluster that loses its oldest (ClusterSingletonManagerChaosSpec)', () => {
-  it('moves on each time, one at a time', async () => {
+  it('moves on each time, one at a time', { tags: 'long' }, async () => {
     await using cluster = await singletons(6, { settings: { stableAfterMs: 3_000 } })
     const { clock, nodes, watch } = cluster
     const [a, b, c, d] = nodes
@@ -279,39 +279,47 @@ describe('a singleton in a cluster that loses its oldest (ClusterSingletonManage
 describe('the epoch of a singleton', () => {
   const workers = { settings: ({ name }: SimulatedNode) => ({ roles: name === 'a' ? [] : ['w'] }) }
 
-  it('rises though the clock of the next node is behind and nobody has told it of the last one', async () => {
-    const watch = new SingletonWatch()
-    const start = (node: SimulatedNode): void => watch.initOn(node, { role: 'w' })
-    await using cluster = new TestCluster({ ...workers, nodes: 3, start })
-    const { clock, nodes } = cluster
-    const [a, b, c] = nodes
-    await Promise.all([a.start(), b.start()])
-    await clock.until(() => watch.live === 'b')
-    b.crash()
-    await clock.until(() => a.cluster.state.members.length === 1)
-    c.jumpWall(-3_600_000)
-    await c.start()
-    await clock.until(() => watch.live === 'c')
+  it(
+    'rises though the clock of the next node is behind and nobody has told it of the last one',
+    { tags: 'long' },
+    async () => {
+      const watch = new SingletonWatch()
+      const start = (node: SimulatedNode): void => watch.initOn(node, { role: 'w' })
+      await using cluster = new TestCluster({ ...workers, nodes: 3, start })
+      const { clock, nodes } = cluster
+      const [a, b, c] = nodes
+      await Promise.all([a.start(), b.start()])
+      await clock.until(() => watch.live === 'b')
+      b.crash()
+      await clock.until(() => a.cluster.state.members.length === 1)
+      c.jumpWall(-3_600_000)
+      await c.start()
+      await clock.until(() => watch.live === 'c')
 
-    expect(watch.violations).toEqual([])
-  })
+      expect(watch.violations).toEqual([])
+    },
+  )
 
-  it('rises over the end of all nodes, though clocks were set back by less than these have run', async () => {
-    await using cluster = await singletons(2)
-    const { clock, nodes, watch } = cluster
-    await clock.advance('10m')
-    await nodes[0].stop()
-    await clock.until(() => watch.live === 'b')
-    for (const node of nodes) {
-      node.crash()
-      node.jumpWall(-5 * 60_000)
-    }
-    await cluster.form()
-    await clock.until(() => watch.live !== '')
+  it(
+    'rises over the end of all nodes, though clocks were set back by less than these have run',
+    { tags: 'long' },
+    async () => {
+      await using cluster = await singletons(2)
+      const { clock, nodes, watch } = cluster
+      await clock.advance('10m')
+      await nodes[0].stop()
+      await clock.until(() => watch.live === 'b')
+      for (const node of nodes) {
+        node.crash()
+        node.jumpWall(-5 * 60_000)
+      }
+      await cluster.form()
+      await clock.until(() => watch.live !== '')
 
-    expect(watch.started).toEqual(['a', 'b', 'a'])
-    expect(watch.violations).toEqual([])
-  })
+      expect(watch.started).toEqual(['a', 'b', 'a'])
+      expect(watch.violations).toEqual([])
+    },
+  )
 
   it('rises when the cluster is founded anew within a moment, after the instance has moved', async () => {
     await using cluster = await singletons(3)

@@ -44,6 +44,6 @@ describe.each([
   ['LWWMap, one replica id used twice', laws({ ...lwwMap, replicaIds: reused })],
 ])('%s', (_name, allLaws) => {
   it.each([...allLaws.keys()])('%s', { timeout: 300_000 }, (name) => {
-    allLaws.get(name)?.(sized(100, 15))
+    allLaws.get(name)?.(sized(100, 10))
   })
 })

@@ -49,20 +49,24 @@ describe('expiry', () => {
   it.each([
     ['two nodes', 2, expiring],
     ['one node with a store', 1, durable(expiring)],
-  ])('is on time on %s, deployed more often than keys expire', async (_, nodes, replicator) => {
-    await using cluster = await replicatedCluster({ nodes, replicator })
-    const { clock } = cluster
-    const [a] = cluster.nodes
-    await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
-    const writtenAt = clock.now
-    while (keysOf(a).length > 0 && clock.now < 200_000) {
-      await deploy(cluster)
-      await clock.advance('12s')
-    }
+  ])(
+    'is on time on %s, deployed more often than keys expire',
+    { tags: 'long' },
+    async (_, nodes, replicator) => {
+      await using cluster = await replicatedCluster({ nodes, replicator })
+      const { clock } = cluster
+      const [a] = cluster.nodes
+      await cluster.run(dataOf(a).update(Session, (hits) => hits.increment()))
+      const writtenAt = clock.now
+      while (keysOf(a).length > 0 && clock.now < 200_000) {
+        await deploy(cluster)
+        await clock.advance('12s')
+      }
 
-    expect(clock.now - writtenAt).toBeGreaterThan(60_000)
-    expect(clock.now - writtenAt).toBeLessThan(100_000)
-  })
+      expect(clock.now - writtenAt).toBeGreaterThan(60_000)
+      expect(clock.now - writtenAt).toBeLessThan(100_000)
+    },
+  )
 
   it('counts a read that a leaving node makes after its handover', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: expiring })
@@ -213,6 +217,7 @@ describe('expiry', () => {
 
   it.each(['before', 'after'])(
     'shows stored keys to a prefix listener from %s the load, and restores none that expired',
+    { tags: 'long' },
     async (when) => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
       const [a, b] = cluster.nodes
@@ -268,6 +273,7 @@ describe('expiry', () => {
 
   it.each(['key', 'prefix'])(
     'shows no expired key to a %s listener in a normal start',
+    { tags: 'long' },
     async (kind) => {
       await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
       const [a, b] = cluster.nodes
@@ -420,30 +426,36 @@ describe('the rights of a bounded counter', () => {
   it.each([
     ['its own', 0],
     ["another member's", 1],
-  ] as const)('are not taken from a stale copy that shows them as %s', async (_, holder) => {
-    await using cluster = await replicatedCluster({
-      seedNodes,
-      replicator: durable({ pruneAfterMs: 10_000 }),
-    })
-    const [a, b, c] = cluster.nodes
-    await cluster.run(dataOf(cluster.nodes[holder]).update(Stock, (stock) => stock.increment(100)))
-    await cluster.clock.advance('1s')
-    a.crash()
-    await cluster.clock.until(() => rightsOf(b)[0] === 100, '2m')
-    await cluster.run(dataOf(b).update(Stock, (stock) => stock.decrement(60)))
-    for (const node of [b, c]) node.crash()
-    // The second process must inherit the doubt.
-    for (let i = 0; i < 2; i++) {
+  ] as const)(
+    'are not taken from a stale copy that shows them as %s',
+    { tags: 'long' },
+    async (_, holder) => {
+      await using cluster = await replicatedCluster({
+        seedNodes,
+        replicator: durable({ pruneAfterMs: 10_000 }),
+      })
+      const [a, b, c] = cluster.nodes
+      await cluster.run(
+        dataOf(cluster.nodes[holder]).update(Stock, (stock) => stock.increment(100)),
+      )
+      await cluster.clock.advance('1s')
       a.crash()
-      await start(cluster, a)
+      await cluster.clock.until(() => rightsOf(b)[0] === 100, '2m')
+      await cluster.run(dataOf(b).update(Stock, (stock) => stock.decrement(60)))
+      for (const node of [b, c]) node.crash()
+      // The second process must inherit the doubt.
+      for (let i = 0; i < 2; i++) {
+        a.crash()
+        await start(cluster, a)
+        await cluster.clock.advance('45s')
+        expect(rightsOf(a)).toEqual([0])
+      }
+      await cluster.form()
       await cluster.clock.advance('45s')
-      expect(rightsOf(a)).toEqual([0])
-    }
-    await cluster.form()
-    await cluster.clock.advance('45s')
 
-    expect(rightsOf(a, b, c)).toEqual([40, 0, 0])
-  })
+      expect(rightsOf(a, b, c)).toEqual([40, 0, 0])
+    },
+  )
 
   it(
     'do not wait for the copy of a member that was removed while a node was joining',

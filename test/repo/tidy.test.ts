@@ -7,10 +7,10 @@ import { MAY_IMPORT, violations } from './tidy-rules.ts'
 describe('the repository', () => {
   const files = sourcesIn(['packages', 'apps', 'test', 'scripts'])
 
-  it('keeps the house rules', () => {
+  it('keeps the house rules', { tags: 'long', timeout: 60_000 }, () => {
     expect(files.length).toBeGreaterThan(100)
     expect(violations(files)).toEqual([])
-  }, 60_000)
+  })
 
   it('gives tests their PostgreSQL pools from one helper', () => {
     const creators = files.filter(

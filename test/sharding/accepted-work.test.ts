@@ -59,23 +59,27 @@ describe('a backlog longer than handOffTimeoutMs', () => {
       return Behaviors.same
     })
 
-  it.each(['idle check', 'entitiesMax', 'handoff', 'leave'])('survives: %s', async (cause) => {
-    const done: number[] = []
-    const settings = {
-      passivateAfterMs: 500,
-      entitiesMax: 1,
-      passivateFirst: 'LeastRecentlyUsed',
-    } as const
-    await using pair = await start(worker(done), { settings })
-    for (const n of range(75)) pair.near.entityRef('x').tell(n)
-    if (cause === 'entitiesMax') void pair.near.entityRef('y').start({ timeoutMs: 1_000 })
-    if (cause === 'handoff') void pair.near.stopShards([0], { timeoutMs: 20_000 })
-    if (cause === 'leave') void pair.a.stop()
-    await pair.clock.advance('10s')
+  it.each(['idle check', 'entitiesMax', 'handoff', 'leave'])(
+    'survives: %s',
+    { tags: 'long' },
+    async (cause) => {
+      const done: number[] = []
+      const settings = {
+        passivateAfterMs: 500,
+        entitiesMax: 1,
+        passivateFirst: 'LeastRecentlyUsed',
+      } as const
+      await using pair = await start(worker(done), { settings })
+      for (const n of range(75)) pair.near.entityRef('x').tell(n)
+      if (cause === 'entitiesMax') void pair.near.entityRef('y').start({ timeoutMs: 1_000 })
+      if (cause === 'handoff') void pair.near.stopShards([0], { timeoutMs: 20_000 })
+      if (cause === 'leave') void pair.a.stop()
+      await pair.clock.advance('10s')
 
-    expect(done).toEqual(range(75))
-    expect(pair.near.state.entities).toBe(0)
-  })
+      expect(done).toEqual(range(75))
+      expect(pair.near.state.entities).toBe(0)
+    },
+  )
 
   it.each([{}, { stopMessage: { n: -1 } }, { rememberEntities: true }])(
     'moves to the new owner, ahead of buffered messages (%j)',
@@ -114,6 +118,7 @@ describe('a backlog longer than handOffTimeoutMs', () => {
 
   it.each(['last node', 'whole cluster'])(
     'is worked off at the shutdown of the %s',
+    { tags: 'long' },
     async (what) => {
       const done: number[] = []
       await using pair = await start(worker(done))
@@ -125,7 +130,7 @@ describe('a backlog longer than handOffTimeoutMs', () => {
     },
   )
 
-  it('reaches the entities of another type on the last node', async () => {
+  it('reaches the entities of another type on the last node', { tags: 'long' }, async () => {
     const done: number[] = []
     await using pair = await start<number>((sleep) =>
       Behaviors.receive(async (n) => {
@@ -170,20 +175,24 @@ describe('a backlog longer than handOffTimeoutMs', () => {
     [2, 1],
     [1, 1],
     [2, 2],
-  ])('is worked off by a singleton (%i nodes, %i stop)', async (nodes, stopping) => {
-    const done: number[] = []
-    await using cluster = await TestCluster.start({ nodes, settings: localClusterSettings() })
-    const behavior = () => worker(done)((ms) => cluster.clock.advance(ms))
-    const [proxy] = cluster.nodes.map(({ system }) =>
-      ClusterSingleton.get(system).init({ name: 'worker', behavior }),
-    )
-    await cluster.clock.advance('2s')
-    for (const n of range(80)) proxy?.tell(n)
-    await cluster.clock.advance(10)
-    await cluster.run(Promise.all(cluster.nodes.slice(0, stopping).map((node) => node.stop())))
+  ])(
+    'is worked off by a singleton (%i nodes, %i stop)',
+    { tags: 'long' },
+    async (nodes, stopping) => {
+      const done: number[] = []
+      await using cluster = await TestCluster.start({ nodes, settings: localClusterSettings() })
+      const behavior = () => worker(done)((ms) => cluster.clock.advance(ms))
+      const [proxy] = cluster.nodes.map(({ system }) =>
+        ClusterSingleton.get(system).init({ name: 'worker', behavior }),
+      )
+      await cluster.clock.advance('2s')
+      for (const n of range(80)) proxy?.tell(n)
+      await cluster.clock.advance(10)
+      await cluster.run(Promise.all(cluster.nodes.slice(0, stopping).map((node) => node.stop())))
 
-    expect(done).toEqual(range(80))
-  })
+      expect(done).toEqual(range(80))
+    },
+  )
 })
 
 it.each([false, true])(
@@ -221,7 +230,7 @@ describe.each(['leave', 'eviction'])('after %s, the next incarnation gets', (cau
       cause === 'leave' ? pair.a.stop() : pair.near.entityRef('y').start({ timeoutMs: 1_000 }),
     )
 
-  it.each([false, true])('the stash (stopped by force: %s)', async (hangs) => {
+  it.each([false, true])('the stash (stopped by force: %s)', { tags: 'long' }, async (hangs) => {
     const done: number[] = []
     let starts = 0
     await using pair = await start<number>(
@@ -252,6 +261,7 @@ describe.each(['leave', 'eviction'])('after %s, the next incarnation gets', (cau
 
   it.each([{}, { stopMessage: 'Stop' }])(
     'a pending timer, once and on time (%j)',
+    { tags: 'long' },
     async (options) => {
       const fired: number[] = []
       await using pair = await start<string>(
@@ -276,6 +286,7 @@ describe.each(['leave', 'eviction'])('after %s, the next incarnation gets', (cau
 
   it.each(['same key', 'same message', 'after loading'])(
     'no duplicate of a timer that it starts itself: %s',
+    { tags: 'long' },
     async (how) => {
       const fired: string[] = []
       let starts = 0
@@ -547,7 +558,7 @@ describe('an entity that moves with a long backlog', () => {
     ['tell', 'Tick'],
     ['tell', { type: 'Tick' }],
     ['pipe', { type: 'Tick' }],
-  ])('does not pass on what it sent itself (%s %j)', async (how, tick) => {
+  ])('does not pass on what it sent itself (%s %j)', { tags: 'long' }, async (how, tick) => {
     const done: number[] = []
     const ticks: string[] = []
     await using pair = await start<unknown>((sleep, _, { name }) =>
@@ -573,6 +584,7 @@ describe('an entity that moves with a long backlog', () => {
 
   it.each([false, true])(
     'has its timers before the backlog (remembered: %s)',
+    { tags: 'long' },
     async (rememberEntities) => {
       const fired: string[] = []
       await using pair = await start<string>(
@@ -597,33 +609,37 @@ describe('an entity that moves with a long backlog', () => {
     },
   )
 
-  it.each([false, true])('gets each reliable delivery once (stashed: %s)', async (stashes) => {
-    const done: number[] = []
-    await using pair = await start((sleep, _, { name }) =>
-      ShardingConsumerController.create(
-        Behaviors.receive<Delivery<number>>(async (delivery, context) => {
-          const { message, confirmTo, seqNr } = delivery
-          await sleep(500)
-          if (stashes && name === 'a') context.stash(1).stash(delivery)
-          else {
-            done.push(message)
-            confirmTo.tell({ type: 'Confirmed', seqNr })
-          }
-          return Behaviors.same
-        }),
-      ),
-    )
-    const producer = pair.b.system.systemActorOf(
-      ShardingProducerController.create('p', pair.far),
-      'p',
-    )
-    for (const message of range(30)) producer.tell({ type: 'Deliver', entityId: 'x', message })
-    await pair.clock.advance('1s')
-    await pair.cluster.run(pair.a.stop())
-    await pair.clock.advance('40s')
+  it.each([false, true])(
+    'gets each reliable delivery once (stashed: %s)',
+    { tags: 'long' },
+    async (stashes) => {
+      const done: number[] = []
+      await using pair = await start((sleep, _, { name }) =>
+        ShardingConsumerController.create(
+          Behaviors.receive<Delivery<number>>(async (delivery, context) => {
+            const { message, confirmTo, seqNr } = delivery
+            await sleep(500)
+            if (stashes && name === 'a') context.stash(1).stash(delivery)
+            else {
+              done.push(message)
+              confirmTo.tell({ type: 'Confirmed', seqNr })
+            }
+            return Behaviors.same
+          }),
+        ),
+      )
+      const producer = pair.b.system.systemActorOf(
+        ShardingProducerController.create('p', pair.far),
+        'p',
+      )
+      for (const message of range(30)) producer.tell({ type: 'Deliver', entityId: 'x', message })
+      await pair.clock.advance('1s')
+      await pair.cluster.run(pair.a.stop())
+      await pair.clock.advance('40s')
 
-    expect(done).toEqual(range(30))
-  })
+      expect(done).toEqual(range(30))
+    },
+  )
 })
 
 it.each(['deadline', 'another key'])(
@@ -714,6 +730,7 @@ it('askAgain retries a request whose handler a leave has abandoned', async () =>
 
 it.each(['leave', 'handoff'])(
   'a stash larger than mailboxCapacity survives a %s',
+  { tags: 'long' },
   async (cause) => {
     const done: number[] = []
     let starts = 0

@@ -308,6 +308,7 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
 
   it.each(['0ms', '500ms', '2s'] as const)(
     'and the other two follow %s later, they do not wait for their time to be up',
+    { tags: 'long' },
     async (later) => {
       await using sharded = await ShardedCluster.start()
       for (const id of ids.slice(0, 60)) await sharded.where('a', id)
@@ -369,24 +370,28 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
 })
 
 describe('when the coordinator changes during a handoff', () => {
-  it.each([false, true])('messages stay in order (remembered: %s)', async (rememberEntities) => {
-    await using sharded = await ShardedCluster.start({ nodes: 4, rememberEntities })
-    const { clock } = sharded.cluster
-    const owners = await Promise.all(ids.map((id) => sharded.where('b', id)))
-    const id = ids[owners.findIndex(({ node }) => node === 'd')] ?? ''
-    expect(sharded.on('b').state.coordinator).toEqual(sharded.node('a').cluster.self)
-    sharded.ref('b', id).tell({ type: 'Nap', forMs: 4_000 })
-    await clock.advance(10)
+  it.each([false, true])(
+    'messages stay in order (remembered: %s)',
+    { tags: 'long' },
+    async (rememberEntities) => {
+      await using sharded = await ShardedCluster.start({ nodes: 4, rememberEntities })
+      const { clock } = sharded.cluster
+      const owners = await Promise.all(ids.map((id) => sharded.where('b', id)))
+      const id = ids[owners.findIndex(({ node }) => node === 'd')] ?? ''
+      expect(sharded.on('b').state.coordinator).toEqual(sharded.node('a').cluster.self)
+      sharded.ref('b', id).tell({ type: 'Nap', forMs: 4_000 })
+      await clock.advance(10)
 
-    const stopped = Promise.all([sharded.node('d').stop(), sharded.node('a').stop()])
-    const writers = new Writers(sharded, [id])
-    for (let i = 0; i < 60; i++) {
-      writers.write(['b'])
-      await clock.advance(100)
-    }
-    await sharded.cluster.run(stopped)
-    await clock.advance('2s')
+      const stopped = Promise.all([sharded.node('d').stop(), sharded.node('a').stop()])
+      const writers = new Writers(sharded, [id])
+      for (let i = 0; i < 60; i++) {
+        writers.write(['b'])
+        await clock.advance(100)
+      }
+      await sharded.cluster.run(stopped)
+      await clock.advance('2s')
 
-    expect(sharded.books.of(id, 'b')).toEqual(Array.from({ length: 60 }, (_, i) => i + 1))
-  })
+      expect(sharded.books.of(id, 'b')).toEqual(Array.from({ length: 60 }, (_, i) => i + 1))
+    },
+  )
 })

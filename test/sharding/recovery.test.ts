@@ -258,7 +258,7 @@ describe('after a crash', { timeout: 30_000 }, () => {
     },
   )
 
-  it('of all nodes, the next cluster starts clean', async () => {
+  it('of all nodes, the next cluster starts clean', { tags: 'long' }, async () => {
     await using sharded = await ShardedCluster.start()
     for (const id of ids) await sharded.where('a', id)
     for (const node of sharded.cluster.nodes) node.crash()
@@ -355,24 +355,28 @@ describe('in a split', { timeout: 30_000 }, () => {
     },
   )
 
-  it('that heals before anybody is removed, entities that had to end start again', async () => {
-    await using sharded = await ShardedCluster.start({ nodes: 5 })
-    const { clock, network } = sharded.cluster
-    for (const id of ids) await sharded.where('a', id)
-    const onB = ids.filter((id) => sharded.log.liveOf(id)[0]?.node === 'b')
-    // b sees nobody else for long enough, but nothing is ever stable enough for a decision.
-    network.partition(['b'], ['a', 'c', 'd', 'e'])
-    for (let i = 0; i < 4; i++) {
-      await clock.advance('2s')
-      network.partition(['b'], ['a', 'c', 'd'], ['e'])
-      await clock.advance('2s')
+  it(
+    'that heals before anybody is removed, entities that had to end start again',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await ShardedCluster.start({ nodes: 5 })
+      const { clock, network } = sharded.cluster
+      for (const id of ids) await sharded.where('a', id)
+      const onB = ids.filter((id) => sharded.log.liveOf(id)[0]?.node === 'b')
+      // b sees nobody else for long enough, but nothing is ever stable enough for a decision.
       network.partition(['b'], ['a', 'c', 'd', 'e'])
-    }
-    await clock.advance('500ms')
-    network.heal()
+      for (let i = 0; i < 4; i++) {
+        await clock.advance('2s')
+        network.partition(['b'], ['a', 'c', 'd'], ['e'])
+        await clock.advance('2s')
+        network.partition(['b'], ['a', 'c', 'd', 'e'])
+      }
+      await clock.advance('500ms')
+      network.heal()
 
-    expect(onB.length).toBeGreaterThan(0)
-    expect(await slowestAnswer(sharded, 'd')).toBeLessThan(20_000)
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(onB.length).toBeGreaterThan(0)
+      expect(await slowestAnswer(sharded, 'd')).toBeLessThan(20_000)
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 })

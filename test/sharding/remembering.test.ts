@@ -18,7 +18,7 @@ async function rememberingCluster(
 const live = ({ log }: ShardedCluster) => ids.filter((id) => log.liveOf(id).length === 1)
 
 describe('remembered entities come back without a message', { timeout: 60_000 }, () => {
-  it('after a crash of their node', async () => {
+  it('after a crash of their node', { tags: 'long' }, async () => {
     await using sharded = await rememberingCluster()
     sharded.node('b').crash()
     expect(live(sharded).length).toBeLessThan(ids.length)
@@ -96,27 +96,31 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
     },
   )
 
-  it('on other nodes while the disk of their own cannot be read, and later there again', async () => {
-    await using sharded = await rememberingCluster()
-    const { clock } = sharded.cluster
-    const b = sharded.node('b')
-    b.crash()
-    const mend = b.troubleDisk({ type: 'Failing', chance: 1 })
-    await b.start()
-    sharded.ref('b', 'account-1').tell({ type: 'Note', from: 'b', n: 1 })
-    await clock.until(() => live(sharded).length === ids.length, '20s')
-    await clock.advance('20s')
-    expect(sharded.on('b').state.shards).toEqual([])
-    expect(sharded.books.of('account-1', 'b')).toEqual([1])
+  it(
+    'on other nodes while the disk of their own cannot be read, and later there again',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await rememberingCluster()
+      const { clock } = sharded.cluster
+      const b = sharded.node('b')
+      b.crash()
+      const mend = b.troubleDisk({ type: 'Failing', chance: 1 })
+      await b.start()
+      sharded.ref('b', 'account-1').tell({ type: 'Note', from: 'b', n: 1 })
+      await clock.until(() => live(sharded).length === ids.length, '20s')
+      await clock.advance('20s')
+      expect(sharded.on('b').state.shards).toEqual([])
+      expect(sharded.books.of('account-1', 'b')).toEqual([1])
 
-    mend()
-    await clock.until(() => sharded.on('b').state.entities > 8, '40s')
-    await clock.until(() => live(sharded).length === ids.length, '10s')
-    expect(sharded.drops).toEqual([])
-    expect(sharded.log.violations).toEqual([])
-  })
+      mend()
+      await clock.until(() => sharded.on('b').state.entities > 8, '40s')
+      await clock.until(() => live(sharded).length === ids.length, '10s')
+      expect(sharded.drops).toEqual([])
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 
-  it('when only the disk of a node that starts later knows of them', async () => {
+  it('when only the disk of a node that starts later knows of them', { tags: 'long' }, async () => {
     await using sharded = await ShardedCluster.start({ rememberEntities: true, settings })
     const [a, b, c] = sharded.cluster.nodes
     c.crash()
@@ -154,18 +158,22 @@ describe('remembered entities come back without a message', { timeout: 60_000 },
 })
 
 describe('remembering', { timeout: 60_000 }, () => {
-  it('ends when an entity asks to end, and begins again with its next message', async () => {
-    await using sharded = await rememberingCluster()
-    sharded.ref('a', 'account-1').tell({ type: 'Rest' })
-    sharded.ref('a', 'account-2').tell({ type: 'Rest' })
-    await sharded.cluster.clock.advance('1s')
-    await sharded.where('b', 'account-2')
-    for (const node of sharded.cluster.nodes) node.crash()
-    await sharded.cluster.form()
-    await sharded.cluster.clock.advance('20s')
+  it(
+    'ends when an entity asks to end, and begins again with its next message',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await rememberingCluster()
+      sharded.ref('a', 'account-1').tell({ type: 'Rest' })
+      sharded.ref('a', 'account-2').tell({ type: 'Rest' })
+      await sharded.cluster.clock.advance('1s')
+      await sharded.where('b', 'account-2')
+      for (const node of sharded.cluster.nodes) node.crash()
+      await sharded.cluster.form()
+      await sharded.cluster.clock.advance('20s')
 
-    expect(live(sharded)).toEqual(ids.filter((id) => id !== 'account-1'))
-  })
+      expect(live(sharded)).toEqual(ids.filter((id) => id !== 'account-1'))
+    },
+  )
 
   it('ends also when the shard moves before the entity has ended', async () => {
     await using sharded = await rememberingCluster()
@@ -226,25 +234,29 @@ describe('remembering', { timeout: 60_000 }, () => {
     expect(live(sharded)).toEqual(ids)
   })
 
-  it('holds up no shard for ever that moves while the disks are full, and no message is lost', async () => {
-    await using sharded = await rememberingCluster()
-    const { clock, world, nodes } = sharded.cluster
-    const home = nodes.find(({ name }) =>
-      sharded.on(name).state.shards.includes(shardOf('new', 20)),
-    )
-    const sender = home?.name === 'a' ? 'b' : 'a'
-    const freed = nodes.map((node) => node.troubleDisk({ type: 'Full' }))
-    sharded.ref(sender, 'new').tell({ type: 'Note', from: sender, n: 1 })
-    await clock.advance('1s')
-    const startedAt = world.now
-    await sharded.cluster.run(home?.stop() ?? Promise.reject(new Error('it has no home')))
-    expect(world.now - startedAt).toBeLessThan(8_000)
+  it(
+    'holds up no shard for ever that moves while the disks are full, and no message is lost',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await rememberingCluster()
+      const { clock, world, nodes } = sharded.cluster
+      const home = nodes.find(({ name }) =>
+        sharded.on(name).state.shards.includes(shardOf('new', 20)),
+      )
+      const sender = home?.name === 'a' ? 'b' : 'a'
+      const freed = nodes.map((node) => node.troubleDisk({ type: 'Full' }))
+      sharded.ref(sender, 'new').tell({ type: 'Note', from: sender, n: 1 })
+      await clock.advance('1s')
+      const startedAt = world.now
+      await sharded.cluster.run(home?.stop() ?? Promise.reject(new Error('it has no home')))
+      expect(world.now - startedAt).toBeLessThan(8_000)
 
-    for (const free of freed) free()
-    await clock.advance('5s')
-    expect(sharded.books.of('new', sender)).toEqual([1])
-    expect(sharded.drops).toEqual([])
-  })
+      for (const free of freed) free()
+      await clock.advance('5s')
+      expect(sharded.books.of('new', sender)).toEqual([1])
+      expect(sharded.drops).toEqual([])
+    },
+  )
 
   it('waits for a disk that is full: who runs goes on, who is new starts later, no message is lost', async () => {
     const logs = new CapturedLogs()

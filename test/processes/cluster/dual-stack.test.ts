@@ -41,7 +41,7 @@ async function expectJoined(cluster: Cluster): Promise<void> {
   expect(cluster.state.members).toHaveLength(2)
 }
 
-it('a node that advertises IPv4 asks for no AAAA records', async () => {
+it('a node that advertises IPv4 asks for no AAAA records', { tags: 'long' }, async () => {
   const resolve6 = vi.fn(async () => ['::1'])
   const seeds = await (await runningAt('127.0.0.1', resolve6)).lookup()
 

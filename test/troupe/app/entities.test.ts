@@ -133,7 +133,7 @@ describe('a call', () => {
     },
   )
 
-  it("fails with the caller's stack", async () => {
+  it("fails with the caller's stack", { tags: 'long' }, async () => {
     await using t = await testApp(app)
     async function checkout() {
       await t.client.box('a').fail('bug')
@@ -181,7 +181,7 @@ describe('a call', () => {
     },
   )
 
-  it('does not reveal state before it is durable', async () => {
+  it('does not reveal state before it is durable', { tags: 'long' }, async () => {
     const { store } = ownStore(async ({ id }) => {
       if (id === 'box|a') await sleep(500).then(() => Promise.reject(new Error('disk on fire')))
     })
@@ -198,26 +198,30 @@ describe('a call', () => {
     expect(await all(t.client.box.list())).toEqual([])
   })
 
-  it('that was refused is not applied by a repeat that was already under way', async () => {
-    let failures = 1
-    const { store } = ownStore(
-      ({ after }) => after === 2 && failures-- > 0 && Promise.reject(new Error('lost')),
-    )
-    await using t = await testApp(app, { store })
-    const a = t.nodes[0].client.box('a')
-    await a.setBroken(true)
-    // The push waits long enough to be repeated. Before the repeat runs, the box is repaired and reloaded.
-    const [, pushed] = await Promise.allSettled([
-      a.wait(4_000),
-      a.push(1),
-      a.setBroken(false),
-      a.wait(100),
-      a.add(1),
-      a.wait(100),
-    ])
-    await t.clock.advance('20s')
-    expect((await a.get()).items).toEqual(pushed.status === 'fulfilled' ? [1] : [])
-  })
+  it(
+    'that was refused is not applied by a repeat that was already under way',
+    { tags: 'long' },
+    async () => {
+      let failures = 1
+      const { store } = ownStore(
+        ({ after }) => after === 2 && failures-- > 0 && Promise.reject(new Error('lost')),
+      )
+      await using t = await testApp(app, { store })
+      const a = t.nodes[0].client.box('a')
+      await a.setBroken(true)
+      // The push waits long enough to be repeated. Before the repeat runs, the box is repaired and reloaded.
+      const [, pushed] = await Promise.allSettled([
+        a.wait(4_000),
+        a.push(1),
+        a.setBroken(false),
+        a.wait(100),
+        a.add(1),
+        a.wait(100),
+      ])
+      await t.clock.advance('20s')
+      expect((await a.get()).items).toEqual(pushed.status === 'fulfilled' ? [1] : [])
+    },
+  )
 
   it('is validated by its schema', async () => {
     await using t = await testApp(app)
@@ -246,7 +250,7 @@ describe('a call', () => {
     await expect(t.client.box('a', { timeoutMs: 1 } as never).get()).rejects.toThrow('timeoutMs')
   })
 
-  it('may be slower than one attempt, but not than methodTimeout', async () => {
+  it('may be slower than one attempt, but not than methodTimeout', { tags: 'long' }, async () => {
     await using t = await testApp(app)
     const a = t.nodes[0].client.box('a')
     expect(await a.slow(12_000)).toBe(1)
@@ -367,7 +371,7 @@ describe('calls between entities', () => {
     for (const id of 'abc') expect(await t.client.box(id).add(0)).toBe(1)
   })
 
-  it('recover when two separate chains wait for each other', async () => {
+  it('recover when two separate chains wait for each other', { tags: 'long' }, async () => {
     await using t = await testApp(app)
     expect(
       await Promise.all([t.client.box('a').relay(['b']), t.client.box('b').relay(['a'])]),
@@ -478,7 +482,7 @@ describe('an app', () => {
     expect(await all(t.client.box.list({ tag: 'odd' }))).toHaveLength(600)
   })
 
-  it('migrates earlier state and refuses later state', async () => {
+  it('migrates earlier state and refuses later state', { tags: 'long' }, async () => {
     const store = memoryStore()
     const next = defineApp({
       name: 'boxes',

@@ -228,23 +228,27 @@ describe('a watch', () => {
     expect(await codeOf(values.next())).toBe('BAD')
   })
 
-  it('runs a query once for all watchers unless it reads the caller, and rests while nothing changes', async () => {
-    const { store, counts } = watchedStore()
-    await using t = await testApp(app, { store })
-    for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
-    const topics = range(60).map((i) =>
-      collect(t.nodes[i % 3]!.client.room.watch('r', { as: ann }).topic()),
-    )
-    const own = [ann, bob].map((as) => collect(t.client.room.watch('r', { as }).me()))
-    await t.clock.advance('1s')
-    evaluations = 0
-    await t.client.room('r').rename('tea')
-    const before = { ...counts }
-    await t.clock.advance('4m')
-    expect([evaluations, counts]).toEqual([1, before])
-    expect(topics).toEqual(topics.map(() => ['', 'tea']))
-    expect(own.map((seen) => seen.at(-1))).toEqual(['Ann in tea', 'Bob in tea'])
-  })
+  it(
+    'runs a query once for all watchers unless it reads the caller, and rests while nothing changes',
+    { tags: 'long' },
+    async () => {
+      const { store, counts } = watchedStore()
+      await using t = await testApp(app, { store })
+      for (const { id } of [ann, bob]) await t.client.room('r').invite(id)
+      const topics = range(60).map((i) =>
+        collect(t.nodes[i % 3]!.client.room.watch('r', { as: ann }).topic()),
+      )
+      const own = [ann, bob].map((as) => collect(t.client.room.watch('r', { as }).me()))
+      await t.clock.advance('1s')
+      evaluations = 0
+      await t.client.room('r').rename('tea')
+      const before = { ...counts }
+      await t.clock.advance('4m')
+      expect([evaluations, counts]).toEqual([1, before])
+      expect(topics).toEqual(topics.map(() => ['', 'tea']))
+      expect(own.map((seen) => seen.at(-1))).toEqual(['Ann in tea', 'Bob in tea'])
+    },
+  )
 })
 
 describe('a follower', () => {

@@ -139,16 +139,20 @@ describe('memory', () => {
     expect(await app.t.run(read)).toBe(0)
   })
 
-  it('counts receipts, and recognizes their keys after the passivation', async () => {
-    await using app = await start({ memoryBytesMax: 40_000 })
-    const reserve = (id: string, key: number) =>
-      app.t.client.stock(id, { idempotencyKey: `${key}` }).reserve(0)
-    for (const id of ['a', 'b', 'c']) for (const key of range(50)) await reserve(id, key)
-    await app.t.clock.advance(10)
+  it(
+    'counts receipts, and recognizes their keys after the passivation',
+    { tags: 'long' },
+    async () => {
+      await using app = await start({ memoryBytesMax: 40_000 })
+      const reserve = (id: string, key: number) =>
+        app.t.client.stock(id, { idempotencyKey: `${key}` }).reserve(0)
+      for (const id of ['a', 'b', 'c']) for (const key of range(50)) await reserve(id, key)
+      await app.t.clock.advance(10)
 
-    expect(app.active()).toBe(1)
-    expect(await reserve('a', 7)).toBe(8)
-  })
+      expect(app.active()).toBe(1)
+      expect(await reserve('a', 7)).toBe(8)
+    },
+  )
 
   it('keeps an entity that runs a method or has a watcher', async () => {
     const { store, counts } = watchedStore()
@@ -182,27 +186,31 @@ describe('memory', () => {
 })
 
 describe('waiting calls', () => {
-  it('refuses first the requests for the entity that holds most, and then all but those of the node', async () => {
-    await using app = await start({ waitingBytesMax: 200_000 })
-    const { t, request } = app
-    const hot = range(30).map(() => request('hot'))
-    await t.clock.advance(1)
-    const [cold, route] = [request('cold'), t.fetch('/')]
-    expect([await cold, (await route).status]).toEqual(['ok', 200])
+  it(
+    'refuses first the requests for the entity that holds most, and then all but those of the node',
+    { tags: 'long' },
+    async () => {
+      await using app = await start({ waitingBytesMax: 200_000 })
+      const { t, request } = app
+      const hot = range(30).map(() => request('hot'))
+      await t.clock.advance(1)
+      const [cold, route] = [request('cold'), t.fetch('/')]
+      expect([await cold, (await route).status]).toEqual(['ok', 200])
 
-    const own = range(100).map(() => outcomeOf(t.client.stock('hot').reserve(100)))
-    await t.clock.advance(1)
-    const refusal = await t.fetch('/')
-    expect([refusal.status, refusal.headers.get('retry-after')]).toEqual([429, '1'])
-    expect(await refusal.json()).toMatchObject({ error: { code: 'OVERLOADED' } })
-    expect(await request('cold')).toBe('OVERLOADED')
-    expect((await t.fetch('/_troupe/ready')).status).toBe(200)
+      const own = range(100).map(() => outcomeOf(t.client.stock('hot').reserve(100)))
+      await t.clock.advance(1)
+      const refusal = await t.fetch('/')
+      expect([refusal.status, refusal.headers.get('retry-after')]).toEqual([429, '1'])
+      expect(await refusal.json()).toMatchObject({ error: { code: 'OVERLOADED' } })
+      expect(await request('cold')).toBe('OVERLOADED')
+      expect((await t.fetch('/_troupe/ready')).status).toBe(200)
 
-    const outcomes = await Promise.all([...hot, ...own])
-    expect(countOf(outcomes, 'OVERLOADED')).toBe(10)
-    expect(await t.client.stock('hot').count()).toBe(120)
-    expect(app.node.budget.waiting).toEqual({ calls: 0, firsts: 0, bytes: 0 })
-  })
+      const outcomes = await Promise.all([...hot, ...own])
+      expect(countOf(outcomes, 'OVERLOADED')).toBe(10)
+      expect(await t.client.stock('hot').count()).toBe(120)
+      expect(app.node.budget.waiting).toEqual({ calls: 0, firsts: 0, bytes: 0 })
+    },
+  )
 
   it('finds the entity that holds most also when its oldest call is small', async () => {
     await using app = await start({ waitingBytesMax: 1_000_000 })
@@ -217,24 +225,28 @@ describe('waiting calls', () => {
     expect(await Promise.all(hot)).toContain('OVERLOADED')
   })
 
-  it('refuses the calls of other nodes while its own calls fill the budget', async () => {
-    await using app = await start({ waitingBytesMax: 200_000 }, { nodes: 2 })
-    const { t, nodes } = app
-    await t.client.stock('a').fill(1)
-    const { node: name } = await t.inspect('stock', 'a')
-    const [owner, other] = nodes.toSorted(
-      (a, b) => Number(b.name === name) - Number(a.name === name),
-    )
-    const call = { type: 'stock', id: 'a', method: 'reserve', args: [100] }
-    const own = range(100).map(() => t.run(owner!.call(call)))
+  it(
+    'refuses the calls of other nodes while its own calls fill the budget',
+    { tags: 'long' },
+    async () => {
+      await using app = await start({ waitingBytesMax: 200_000 }, { nodes: 2 })
+      const { t, nodes } = app
+      await t.client.stock('a').fill(1)
+      const { node: name } = await t.inspect('stock', 'a')
+      const [owner, other] = nodes.toSorted(
+        (a, b) => Number(b.name === name) - Number(a.name === name),
+      )
+      const call = { type: 'stock', id: 'a', method: 'reserve', args: [100] }
+      const own = range(100).map(() => t.run(owner!.call(call)))
 
-    expect(await outcomeOf(t.run(other!.callEncoded({ ...call, isRefusable: true })))).toBe(
-      'OVERLOADED',
-    )
-    expect(await t.run(other!.call(call))).toBeGreaterThan(1)
-    await Promise.all(own)
-    expect(await t.client.stock('a').count()).toBe(101)
-  })
+      expect(await outcomeOf(t.run(other!.callEncoded({ ...call, isRefusable: true })))).toBe(
+        'OVERLOADED',
+      )
+      expect(await t.run(other!.call(call))).toBeGreaterThan(1)
+      await Promise.all(own)
+      expect(await t.client.stock('a').count()).toBe(101)
+    },
+  )
 
   it(
     'lets sends beyond their share wait in the store, while those to other entities go on',
@@ -280,25 +292,33 @@ describe('time', () => {
     return await Promise.all(calls)
   }
 
-  it('answers at its capacity under a standing backlog, and applies no refused call', async () => {
-    await using app = await start()
-    const outcomes = await flood(app.t, () => app.request('a', 2_000))
-    const startedAt = app.t.clock.now()
+  it(
+    'answers at its capacity under a standing backlog, and applies no refused call',
+    { tags: 'long' },
+    async () => {
+      await using app = await start()
+      const outcomes = await flood(app.t, () => app.request('a', 2_000))
+      const startedAt = app.t.clock.now()
 
-    expect(countOf(outcomes, 'ok')).toBeGreaterThan(100)
-    expect(await app.t.client.stock('a').count()).toBe(300 - countOf(outcomes, 'OVERLOADED'))
-    expect(app.t.clock.now() - startedAt).toBeLessThan(200)
-  })
+      expect(countOf(outcomes, 'ok')).toBeGreaterThan(100)
+      expect(await app.t.client.stock('a').count()).toBe(300 - countOf(outcomes, 'OVERLOADED'))
+      expect(app.t.clock.now() - startedAt).toBeLessThan(200)
+    },
+  )
 
-  it('counts a refused attempt as shed, and not as a quick call that failed', async () => {
-    await using app = await start()
-    const outcomes = await flood(app.t, () => app.request('a', 2_000))
-    const { calls, failures } = app.node.metrics.methods.get('stock')!.get('reserve')!
-    const refused = countOf(outcomes, 'OVERLOADED')
+  it(
+    'counts a refused attempt as shed, and not as a quick call that failed',
+    { tags: 'long' },
+    async () => {
+      await using app = await start()
+      const outcomes = await flood(app.t, () => app.request('a', 2_000))
+      const { calls, failures } = app.node.metrics.methods.get('stock')!.get('reserve')!
+      const refused = countOf(outcomes, 'OVERLOADED')
 
-    expect([calls, failures.has('OVERLOADED')]).toEqual([300 - refused, false])
-    expect(app.node.budget.shed.deadline).toBeGreaterThanOrEqual(refused)
-  })
+      expect([calls, failures.has('OVERLOADED')]).toEqual([300 - refused, false])
+      expect(app.node.budget.shed.deadline).toBeGreaterThanOrEqual(refused)
+    },
+  )
 
   it('does not pass on the OVERLOADED that a method has thrown, because the method has started', async () => {
     await using app = await start()
@@ -308,7 +328,7 @@ describe('time', () => {
     )
   })
 
-  it('drops the calls of clients that have hung up', async () => {
+  it('drops the calls of clients that have hung up', { tags: 'long' }, async () => {
     await using app = await start()
     await flood(app.t, () => app.request('a', 60_000, () => true))
 
@@ -343,24 +363,28 @@ describe('time', () => {
       }),
     ).then((each) => new Set(each.flat()))
 
-  it('sheds nothing from a steady queue that meets its deadlines', async () => {
+  it('sheds nothing from a steady queue that meets its deadlines', { tags: 'long' }, async () => {
     await using app = await start()
 
     expect(await loop(18, 5, () => app.request('a', 2_000))).toEqual(new Set(['ok']))
   })
 
-  it('runs abandoned calls, also a burst of them, in a steady queue', async () => {
-    await using app = await start()
-    const workers = loop(10, 15, () => app.request('a'))
-    const abandoned = []
-    for (const count of [1, 1, 1, 1, 1, 1, 40, 1, 1, 1, 1, 1]) {
-      await app.t.clock.advance(700)
-      abandoned.push(...range(count).map(() => app.request('a', 60_000, () => true)))
-    }
-    await Promise.all([workers, ...abandoned])
+  it(
+    'runs abandoned calls, also a burst of them, in a steady queue',
+    { tags: 'long' },
+    async () => {
+      await using app = await start()
+      const workers = loop(10, 15, () => app.request('a'))
+      const abandoned = []
+      for (const count of [1, 1, 1, 1, 1, 1, 40, 1, 1, 1, 1, 1]) {
+        await app.t.clock.advance(700)
+        abandoned.push(...range(count).map(() => app.request('a', 60_000, () => true)))
+      }
+      await Promise.all([workers, ...abandoned])
 
-    expect(await app.t.client.stock('a').count()).toBe(150 + 51)
-  })
+      expect(await app.t.client.stock('a').count()).toBe(150 + 51)
+    },
+  )
 
   it('does not refuse the calls to other entities beside one that does not keep up', async () => {
     await using app = await start()
@@ -424,33 +448,37 @@ describe("a user's asynchronous schema", () => {
 })
 
 describe('what an operator sees', () => {
-  it('exports latency, failures by code and waiting calls, and names the hot entity', async () => {
-    await using app = await start()
-    const { t } = app
-    await outcomeOf(t.client.stock('cold').refuse())
-    await t.client.stock('cold').reserve(700)
-    const calls = range(30).map(() => t.client.stock('hot').quote(1_500))
-    await t.clock.advance(100)
-    const { busiest, longestQueues } = app.node.budget.loads()
-    const text = await (await t.fetch('/_troupe/metrics')).text()
-    const valueOf = (name: string, labels: string) =>
-      Number(new RegExp(`^troupe_app_${name}\\{.*${labels}.*\\} (.*)$`, 'm').exec(text)?.[1])
+  it(
+    'exports latency, failures by code and waiting calls, and names the hot entity',
+    { tags: 'long' },
+    async () => {
+      await using app = await start()
+      const { t } = app
+      await outcomeOf(t.client.stock('cold').refuse())
+      await t.client.stock('cold').reserve(700)
+      const calls = range(30).map(() => t.client.stock('hot').quote(1_500))
+      await t.clock.advance(100)
+      const { busiest, longestQueues } = app.node.budget.loads()
+      const text = await (await t.fetch('/_troupe/metrics')).text()
+      const valueOf = (name: string, labels: string) =>
+        Number(new RegExp(`^troupe_app_${name}\\{.*${labels}.*\\} (.*)$`, 'm').exec(text)?.[1])
 
-    expect(text).toContain('# TYPE troupe_app_call_duration_seconds histogram')
-    expect(
-      ['0.5', '1', '\\+Inf'].map((le) =>
-        valueOf('call_duration_seconds_bucket', `"reserve",le="${le}"`),
-      ),
-    ).toEqual([0, 1, 1])
-    expect(valueOf('call_duration_seconds_count', '"reserve"')).toBe(1)
-    expect(valueOf('call_duration_seconds_sum', '"reserve"')).toBeCloseTo(0.7, 1)
-    expect(valueOf('call_failures_total', 'code="USER_ERROR"')).toBe(1)
-    expect(valueOf('calls_waiting', '')).toBe(30)
-    expect(busiest.map(({ id }) => id)).toEqual(['hot', 'cold'])
-    expect(longestQueues).toMatchObject([{ type: 'stock', id: 'hot', waitingCalls: 29 }])
-    await Promise.all(calls)
-    expect(app.phrases.filter((phrase) => phrase.startsWith('slow call'))).toHaveLength(10)
-  })
+      expect(text).toContain('# TYPE troupe_app_call_duration_seconds histogram')
+      expect(
+        ['0.5', '1', '\\+Inf'].map((le) =>
+          valueOf('call_duration_seconds_bucket', `"reserve",le="${le}"`),
+        ),
+      ).toEqual([0, 1, 1])
+      expect(valueOf('call_duration_seconds_count', '"reserve"')).toBe(1)
+      expect(valueOf('call_duration_seconds_sum', '"reserve"')).toBeCloseTo(0.7, 1)
+      expect(valueOf('call_failures_total', 'code="USER_ERROR"')).toBe(1)
+      expect(valueOf('calls_waiting', '')).toBe(30)
+      expect(busiest.map(({ id }) => id)).toEqual(['hot', 'cold'])
+      expect(longestQueues).toMatchObject([{ type: 'stock', id: 'hot', waitingCalls: 29 }])
+      await Promise.all(calls)
+      expect(app.phrases.filter((phrase) => phrase.startsWith('slow call'))).toHaveLength(10)
+    },
+  )
 
   it('names the cause in the lastError of a reminder, a send and a task', async () => {
     await using app = await start()
@@ -517,18 +545,22 @@ describe('the store', () => {
     return { t, store, due, peek, [Symbol.asyncDispose]: () => t.stop() }
   }
 
-  it('is scraped with a few reads, which find the failing work among much other', async () => {
-    await using app = await spied()
-    const { t } = app
-    await Promise.all(range(15).map((i) => t.client.timer(`failing-${i}`).set('fail', 1)))
-    await t.clock.advance('20s')
-    await Promise.all(range(100).map((i) => t.client.timer(`${i}`).set('ring', 2_000)))
-    app.peek.mockClear()
-    const text = await (await t.fetch('/_troupe/metrics')).text()
+  it(
+    'is scraped with a few reads, which find the failing work among much other',
+    { tags: 'long' },
+    async () => {
+      await using app = await spied()
+      const { t } = app
+      await Promise.all(range(15).map((i) => t.client.timer(`failing-${i}`).set('fail', 1)))
+      await t.clock.advance('20s')
+      await Promise.all(range(100).map((i) => t.client.timer(`${i}`).set('ring', 2_000)))
+      app.peek.mockClear()
+      const text = await (await t.fetch('/_troupe/metrics')).text()
 
-    expect(text).toMatch(/^troupe_app_stored_work_failing\{.*\} 15$/m)
-    expect(app.peek.mock.calls.length).toBeLessThanOrEqual(24)
-  })
+      expect(text).toMatch(/^troupe_app_stored_work_failing\{.*\} 15$/m)
+      expect(app.peek.mock.calls.length).toBeLessThanOrEqual(24)
+    },
+  )
 
   it('is polled from where the last poll ended, and still yields an entry that was written into the past', async () => {
     await using app = await spied()
