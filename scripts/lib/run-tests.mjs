@@ -44,12 +44,15 @@ export function runSuite(suite) {
 
 /**
  * Tests on real time leave the cores idle while they wait, and more of them at once would disturb each other.
- * The simulations use that idle time. Their output follows that of the other tests.
+ * With fewer seeds, the simulations use that idle time, and their output follows that of the other tests.
+ * With all seeds, that time is too short for their timeouts, so they run afterwards.
  */
 export async function runLongSuite() {
   // Two runs of vitest must not compile at once.
   await build()
   const env = { TROUPE_SUITE: 'background' }
+  if (process.env.TROUPE_FEWER_SEEDS !== '1')
+    return [await runSuite('tagged'), await runSuite('long'), await runSuite('background')]
   const background = runTests([], { env, capture: true, isBackground: true })
   const runs = [await runSuite('tagged'), await runSuite('long')]
   console.log('The simulations, which ran in the background:')
