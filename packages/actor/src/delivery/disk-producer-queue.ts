@@ -1,7 +1,7 @@
-import { ActorError, reasonOf, wrongType } from '../errors.ts'
+import { ActorError, reasonOf } from '../errors.ts'
 import type { Disk } from '../platform.ts'
 import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
-import type { MessageCodec } from './message-codec.ts'
+import { type MessageCodec, refuseText } from './message-codec.ts'
 import type { Entry } from './producer-window.ts'
 import { encodeRecord, QueueState, readLog, type StoredEntry } from './queue-log.ts'
 
@@ -64,16 +64,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   }
 
   check(message: A): void {
-    this.#bytesOf(message)
-  }
-
-  #bytesOf(message: A): Uint8Array {
-    const bytes = this.#codec.encode(message)
-    // `new Uint8Array` would turn the text of the persistence package's codec into no bytes.
-    if (typeof bytes !== 'string') return bytes
-    throw wrongType(
-      'the codec returned a string, not bytes; use jsonCodec of troupe/actor/delivery',
-    )
+    refuseText(this.#codec.encode(message))
   }
 
   async storeSent(messages: readonly Entry<A>[]): Promise<void> {
@@ -135,7 +126,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
         return {
           seqNr,
           chunk: undefined,
-          bytes: new Uint8Array(this.#bytesOf(payload.message)),
+          bytes: new Uint8Array(refuseText(this.#codec.encode(payload.message))),
         }
       } catch (cause) {
         throw new ActorError(

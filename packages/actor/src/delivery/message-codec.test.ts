@@ -89,6 +89,13 @@ describe('a message', () => {
     }
   })
 
+  it('names the codec if it returns text for a message that needs parts', () => {
+    const text = { bytesMax: 4, codec: { encode: JSON.stringify, decode: JSON.parse } as never }
+
+    expect(payloadsOf('ab', text)).toEqual([{ type: 'Whole', message: 'ab' }])
+    expect(() => payloadsOf('abc', text)).toThrow('the codec returned a string')
+  })
+
   it('is not harmed by a codec that uses its buffer again', () => {
     const buffer = Buffer.of(1, 2, 3, 4, 5)
     const codec = { encode: () => buffer, decode: () => '' }

@@ -25,6 +25,12 @@ export function jsonCodec<A>(): MessageCodec<A> {
   }
 }
 
+/** The persistence package's `jsonCodec` returns text, which `new Uint8Array` would turn into no bytes. */
+export function refuseText(encoded: Uint8Array): Uint8Array {
+  if (typeof encoded !== 'string') return encoded
+  throw wrongType('the codec returned a string, not bytes; use jsonCodec of troupe/actor/delivery')
+}
+
 /** How a producer's controller cuts large messages. */
 export interface Chunking<in out A> {
   /** Most bytes in one part. A message that is no larger travels as it is. */
@@ -40,6 +46,7 @@ export function payloadsOf<A>(message: A, chunking: Chunking<A> | undefined): Pa
   const { bytesMax, codec } = chunking
   const bytes = codec.encode(message)
   if (bytes.length <= bytesMax) return whole
+  refuseText(bytes)
   const count = Math.ceil(bytes.length / bytesMax)
   return Array.from({ length: count }, (_, index) => ({
     type: 'Chunk',
