@@ -234,7 +234,7 @@ describe('a node that has missed a change during a partition', () => {
     return { ...ads, lonely, listed }
   }
 
-  it('shows it in the first admin read afterwards', async () => {
+  it('shows it in the first admin read afterwards', { tags: 'long' }, async () => {
     const { cluster, listed } = await start('PATCH /campaigns/tea', { maxCpmMicros: 7e6 })
     cluster.network.heal()
     expect(await listed()).toEqual(['tea Active 7'])
@@ -271,27 +271,38 @@ it('starts with a file that has a relative landing URL and a tiny budget, as 0.2
   })
 })
 
-it('opens the gzipped catalog of release 0.2.0, and keeps the values that it accepted', async () => {
-  const file = fileOf('tea banned', { dailyBudgetMicros: 100 })
-  Object.assign(file.campaigns[0]?.creatives[0] as object, { landingUrl: '/tea' })
-  const stored = { ...file, campaigns: file.campaigns.slice(0, 1) }
-  const [catalog, imported] = [stored, file].map(
-    (each) => new Uint8Array(gzipSync(JSON.stringify(each))),
-  )
-  const state = { current: { revision: 7, catalog, takedowns: [] }, imported }
-  const store = await storeWith(state)
+it(
+  'opens the gzipped catalog of release 0.2.0, and keeps the values that it accepted',
+  { tags: 'long' },
+  async () => {
+    const file = fileOf('tea banned', { dailyBudgetMicros: 100 })
+    Object.assign(file.campaigns[0]?.creatives[0] as object, { landingUrl: '/tea' })
+    const stored = { ...file, campaigns: file.campaigns.slice(0, 1) }
+    const [catalog, imported] = [stored, file].map(
+      (each) => new Uint8Array(gzipSync(JSON.stringify(each))),
+    )
+    const state = { current: { revision: 7, catalog, takedowns: [] }, imported }
+    const store = await storeWith(state)
 
-  await using t = await testApp(app, { store, deps: { settings: { origin: realTime } } })
-  const { sync, catalog: served } = t.nodes[0].deps.ads
-  await t.run(sync.open(file, true))
-  expect((await t.inspect('catalog', 'main')).state).toEqual(state)
-  await t.run(sync.change({ op: 'update', kind: 'campaign', id: 'tea', value: { name: 'Tea' } }))
-  await t.run(sync.import({ ...file, campaigns: [...file.campaigns, ...fileOf('new').campaigns] }))
-  expect(served.current.campaigns).toMatchObject([
-    { campaignId: 'tea', name: 'Tea', dailyBudgetMicros: 100, creatives: [{ landingUrl: '/tea' }] },
-    { campaignId: 'new' },
-  ])
-})
+    await using t = await testApp(app, { store, deps: { settings: { origin: realTime } } })
+    const { sync, catalog: served } = t.nodes[0].deps.ads
+    await t.run(sync.open(file, true))
+    expect((await t.inspect('catalog', 'main')).state).toEqual(state)
+    await t.run(sync.change({ op: 'update', kind: 'campaign', id: 'tea', value: { name: 'Tea' } }))
+    await t.run(
+      sync.import({ ...file, campaigns: [...file.campaigns, ...fileOf('new').campaigns] }),
+    )
+    expect(served.current.campaigns).toMatchObject([
+      {
+        campaignId: 'tea',
+        name: 'Tea',
+        dailyBudgetMicros: 100,
+        creatives: [{ landingUrl: '/tea' }],
+      },
+      { campaignId: 'new' },
+    ])
+  },
+)
 
 it(
   'fills a slot from an outbid campaign after a takedown while the store is away',

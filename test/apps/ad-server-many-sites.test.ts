@@ -127,7 +127,7 @@ it('repeats an auction less and less often while a campaign stays silent', async
   expect(t.node.flat.size).toBe(2)
 })
 
-it('removes a paused campaign from more slots than one batch holds', async () => {
+it('removes a paused campaign from more slots than one batch holds', { tags: 'long' }, async () => {
   await using t = await start([450])
   const reply = t.cluster.nodes[0].createProbe<RemoveReply>()
   t.node.load({

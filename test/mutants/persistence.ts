@@ -5,7 +5,7 @@ const actor = at('persistent-actor')
 const states = ['test/persistence/durable-state.test']
 const events = ['test/persistence/event-sourced.test']
 const memory = ['test/persistence/memory-store.test']
-const postgres = ['test/processes/stores/postgres-store.test']
+const postgres = ['test/processes/stores/postgres-store.long.test']
 const postgresRows = ['test/processes/stores/postgres-rows.long.test']
 const lmdb = ['test/processes/stores/persistence-lmdb-store.long.test']
 

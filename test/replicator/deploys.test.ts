@@ -164,25 +164,29 @@ describe('expiry', () => {
     },
   )
 
-  it('spares a key that only a crashed node has, written after the setting was removed', async () => {
-    let settings: Partial<ReplicatorSettings> = expiring
-    await using cluster = await replicatedCluster({
-      nodes: 2,
-      replicator: (node) => durable(settings)(node),
-    })
-    const [a, b] = cluster.nodes
-    settings = {}
-    await deploy(cluster)
-    cluster.network.partition([a], [b])
-    await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
-    b.crash()
-    await cluster.clock.advance('2m')
-    cluster.network.heal()
-    await start(cluster, b)
-    await cluster.clock.advance('5s')
+  it(
+    'spares a key that only a crashed node has, written after the setting was removed',
+    { tags: 'long' },
+    async () => {
+      let settings: Partial<ReplicatorSettings> = expiring
+      await using cluster = await replicatedCluster({
+        nodes: 2,
+        replicator: (node) => durable(settings)(node),
+      })
+      const [a, b] = cluster.nodes
+      settings = {}
+      await deploy(cluster)
+      cluster.network.partition([a], [b])
+      await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+      b.crash()
+      await cluster.clock.advance('2m')
+      cluster.network.heal()
+      await start(cluster, b)
+      await cluster.clock.advance('5s')
 
-    expect(keysOf(a)).toEqual([Session.name])
-  })
+      expect(keysOf(a)).toEqual([Session.name])
+    },
+  )
 
   it('spares a fresh key that only the store of a crashed node has', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
@@ -384,7 +388,7 @@ describe('the rights of a bounded counter', () => {
     expect(announced.map((name) => /k\d+/.exec(name)?.[0])).toEqual(['k0', 'k49'])
   })
 
-  it('are not doubled by a node that was stopped while cut off', async () => {
+  it('are not doubled by a node that was stopped while cut off', { tags: 'long' }, async () => {
     await using cluster = await replicatedCluster({ replicator: durable({ pruneAfterMs: 10_000 }) })
     const [a, b, c] = cluster.nodes
     await cluster.run(dataOf(b).update(Stock, (stock) => stock.increment(100)))

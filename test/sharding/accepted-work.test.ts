@@ -150,26 +150,30 @@ describe('a backlog longer than handOffTimeoutMs', () => {
     expect(done).toEqual(range(60))
   })
 
-  it('is counted and logged, and its asks fail, if the last node runs out of time', async () => {
-    await using pair = await start<object>((sleep) =>
-      Behaviors.receive(() => sleep(20_000).then(() => Behaviors.same)),
-    )
-    await pair.cluster.run(pair.b.stop())
-    const failures = range(2).map(() =>
-      pair.near
-        .entityRef('x')
-        .ask((replyTo) => ({ replyTo }), { timeoutMs: 60_000 })
-        .catch(String),
-    )
-    await pair.cluster.run(pair.a.stop())
+  it(
+    'is counted and logged, and its asks fail, if the last node runs out of time',
+    { tags: 'long' },
+    async () => {
+      await using pair = await start<object>((sleep) =>
+        Behaviors.receive(() => sleep(20_000).then(() => Behaviors.same)),
+      )
+      await pair.cluster.run(pair.b.stop())
+      const failures = range(2).map(() =>
+        pair.near
+          .entityRef('x')
+          .ask((replyTo) => ({ replyTo }), { timeoutMs: 60_000 })
+          .catch(String),
+      )
+      await pair.cluster.run(pair.a.stop())
 
-    expect(await pair.cluster.run(Promise.all(failures))).toEqual([
-      expect.stringContaining('stopped by force'),
-      expect.stringContaining('NodeLeftCluster'),
-    ])
-    expect(pair.near.state.dropped).toEqual(new Map([['NodeLeftCluster', 1]]))
-    expect(pair.logged('no other node took over')).toMatchObject([{ fields: { messages: 1 } }])
-  })
+      expect(await pair.cluster.run(Promise.all(failures))).toEqual([
+        expect.stringContaining('stopped by force'),
+        expect.stringContaining('NodeLeftCluster'),
+      ])
+      expect(pair.near.state.dropped).toEqual(new Map([['NodeLeftCluster', 1]]))
+      expect(pair.logged('no other node took over')).toMatchObject([{ fields: { messages: 1 } }])
+    },
+  )
 
   it.each([
     [2, 1],
@@ -474,6 +478,7 @@ describe('a pending single timer', () => {
     ['one key', ONE.settings],
   ])(
     'does not keep entities alive that start it again and again (%s, %j)',
+    { tags: 'long' },
     async (keys, settings) => {
       let ticks = 0
       await using pair = await start<string>(

@@ -60,22 +60,26 @@ describe('when a node joins', { timeout: 30_000 }, () => {
     expect(sharded.drops).toEqual([])
   })
 
-  it('nothing moves when the cluster is to be shut down as a whole; new shards still find a home', async () => {
-    const settings = { rebalanceMs: 10_000 }
-    await using sharded = await ShardedCluster.start({ settings }, ['a', 'b'])
-    for (const id of ids.slice(0, 20)) await sharded.where('a', id)
-    await sharded.node('c').start()
-    await sharded.formed()
-    const before = sharded.hosted
-    sharded.node('b').cluster.prepareForFullShutdown()
-    await sharded.cluster.clock.advance('15s')
-    expect(sharded.hosted).toEqual(before)
+  it(
+    'nothing moves when the cluster is to be shut down as a whole; new shards still find a home',
+    { tags: 'long' },
+    async () => {
+      const settings = { rebalanceMs: 10_000 }
+      await using sharded = await ShardedCluster.start({ settings }, ['a', 'b'])
+      for (const id of ids.slice(0, 20)) await sharded.where('a', id)
+      await sharded.node('c').start()
+      await sharded.formed()
+      const before = sharded.hosted
+      sharded.node('b').cluster.prepareForFullShutdown()
+      await sharded.cluster.clock.advance('15s')
+      expect(sharded.hosted).toEqual(before)
 
-    for (const id of ids.slice(20)) await sharded.where('a', id, 1_000)
+      for (const id of ids.slice(20)) await sharded.where('a', id, 1_000)
 
-    expect(sharded.hosted['c']).toBeGreaterThan(before['c'] ?? 0)
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(sharded.hosted['c']).toBeGreaterThan(before['c'] ?? 0)
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 
   it('nothing moves while a member cannot be reached', async () => {
     await using sharded = await ShardedCluster.start({ settings: { rebalanceMs: 500 } }, ['a', 'b'])
@@ -291,20 +295,24 @@ describe('when a node leaves', { timeout: 30_000 }, () => {
     expect(sharded.drops).toEqual([])
   })
 
-  it('two at once, the coordinator among them, leave in order too (akka #30362)', async () => {
-    await using sharded = await ShardedCluster.start()
-    const entities = ids.slice(0, 60)
-    for (const id of entities) await sharded.where('a', id)
-    const startedAt = sharded.cluster.world.now
+  it(
+    'two at once, the coordinator among them, leave in order too (akka #30362)',
+    { tags: 'long' },
+    async () => {
+      await using sharded = await ShardedCluster.start()
+      const entities = ids.slice(0, 60)
+      for (const id of entities) await sharded.where('a', id)
+      const startedAt = sharded.cluster.world.now
 
-    await sharded.cluster.run(Promise.all([sharded.node('a').stop(), sharded.node('b').stop()]))
-    const tookMs = sharded.cluster.world.now - startedAt
-    for (const id of entities) await sharded.where('c', id, 3_000)
+      await sharded.cluster.run(Promise.all([sharded.node('a').stop(), sharded.node('b').stop()]))
+      const tookMs = sharded.cluster.world.now - startedAt
+      for (const id of entities) await sharded.where('c', id, 3_000)
 
-    expect(tookMs).toBeLessThan(3_000)
-    expect(sharded.hosted).toEqual({ c: sharded.on('c').state.shards.length })
-    expect(sharded.log.violations).toEqual([])
-  })
+      expect(tookMs).toBeLessThan(3_000)
+      expect(sharded.hosted).toEqual({ c: sharded.on('c').state.shards.length })
+      expect(sharded.log.violations).toEqual([])
+    },
+  )
 
   it.each(['0ms', '500ms', '2s'] as const)(
     'and the other two follow %s later, they do not wait for their time to be up',

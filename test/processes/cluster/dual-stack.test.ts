@@ -65,13 +65,17 @@ describe.skipIf(!hasIpv6)('a node that advertises IPv6', () => {
     await expectJoined(await startNode(system, '::1', seeds))
   })
 
-  it('joins through the A records if the query for AAAA records fails', async () => {
-    const { system, logs } = newSystem()
-    const discovery = await runningAt('127.0.0.1', () => Promise.reject(new Error('SERVFAIL')))
+  it(
+    'joins through the A records if the query for AAAA records fails',
+    { tags: 'long' },
+    async () => {
+      const { system, logs } = newSystem()
+      const discovery = await runningAt('127.0.0.1', () => Promise.reject(new Error('SERVFAIL')))
 
-    await expectJoined(await startNode(system, '::1', await discovery.lookup()))
-    expect(logs.records.map(({ phrase }) => phrase)).toContain(
-      'seed discovery failed; continuing with the known seeds',
-    )
-  })
+      await expectJoined(await startNode(system, '::1', await discovery.lookup()))
+      expect(logs.records.map(({ phrase }) => phrase)).toContain(
+        'seed discovery failed; continuing with the known seeds',
+      )
+    },
+  )
 })

@@ -40,20 +40,24 @@ async function embed(server: Server, ofGateway?: UpgradeOptions, ofLive?: Upgrad
   return { node, phrases, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}` }
 }
 
-it('fails the liveness probe once the node is downed, until another one takes its place', async () => {
-  const server = new Server()
-  const { node, url } = await embed(server)
-  const alive = async () => (await fetch(`${url}/_troupe/alive`)).status
-  expect(await alive()).toBe(200)
+it(
+  'fails the liveness probe once the node is downed, until another one takes its place',
+  { tags: 'long' },
+  async () => {
+    const server = new Server()
+    const { node, url } = await embed(server)
+    const alive = async () => (await fetch(`${url}/_troupe/alive`)).status
+    expect(await alive()).toBe(200)
 
-  node.cluster.down(node.cluster.self.address)
-  await node.system.whenTerminated
-  expect(await alive()).toBe(503)
+    node.cluster.down(node.cluster.self.address)
+    await node.system.whenTerminated
+    expect(await alive()).toBe(503)
 
-  await embed(server)
-  expect(await alive()).toBe(200)
-  expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(1)
-})
+    await embed(server)
+    expect(await alive()).toBe(200)
+    expect(await connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()).toBe(1)
+  },
+)
 
 it('passes the liveness probe after a deliberate stop', async () => {
   const { node, url } = await embed(new Server())

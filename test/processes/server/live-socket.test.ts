@@ -176,7 +176,7 @@ describe('a connection', () => {
     }
   })
 
-  it('is closed when a frame arrives byte by byte', async () => {
+  it('is closed when a frame arrives byte by byte', { tags: 'long' }, async () => {
     const { socket, closed } = await raw('ann')
     const stream = (socket as unknown as { _socket: Socket })._socket
     // The header of a masked text frame of 65,535 bytes.
@@ -186,23 +186,31 @@ describe('a connection', () => {
     expect(await closed).toMatch(/^(1008 a frame arrives in too many small pieces|1006)/)
   })
 
-  it('refuses calls and subscriptions beyond its limits, and serves the others', async () => {
-    await service.room('limits').members(['ann'])
-    const { frames, send, socket } = await raw('ann')
-    const target = { type: 'room', id: 'limits' }
-    for (let ref = 0; ref < 101; ref++) send({ t: 'watch', ref, ...target, name: 'topic' }, '[]')
-    for (let ref = 200; ref < 265; ref++) {
-      const name = ref === 200 ? 'wait' : 'post'
-      const attempt = { callId: `${ref}`.repeat(6), timeout: 60_000, deadline: Date.now() + 60_000 }
-      send({ t: 'call', ref, ...target, name, ...attempt }, ref === 200 ? '[]' : '["hi"]')
-    }
-    await expect.poll(() => frames.length, { timeout: 30_000 }).toBe(167)
-    expect(frames.flatMap(({ code }) => code ?? [])).toEqual([
-      'TOO_MANY_SUBSCRIPTIONS',
-      'TOO_MANY_REQUESTS',
-    ])
-    socket.close()
-  })
+  it(
+    'refuses calls and subscriptions beyond its limits, and serves the others',
+    { tags: 'long' },
+    async () => {
+      await service.room('limits').members(['ann'])
+      const { frames, send, socket } = await raw('ann')
+      const target = { type: 'room', id: 'limits' }
+      for (let ref = 0; ref < 101; ref++) send({ t: 'watch', ref, ...target, name: 'topic' }, '[]')
+      for (let ref = 200; ref < 265; ref++) {
+        const name = ref === 200 ? 'wait' : 'post'
+        const attempt = {
+          callId: `${ref}`.repeat(6),
+          timeout: 60_000,
+          deadline: Date.now() + 60_000,
+        }
+        send({ t: 'call', ref, ...target, name, ...attempt }, ref === 200 ? '[]' : '["hi"]')
+      }
+      await expect.poll(() => frames.length, { timeout: 30_000 }).toBe(167)
+      expect(frames.flatMap(({ code }) => code ?? [])).toEqual([
+        'TOO_MANY_SUBSCRIPTIONS',
+        'TOO_MANY_REQUESTS',
+      ])
+      socket.close()
+    },
+  )
 
   it(
     'gets no more than a window of entries while it does not confirm them',

@@ -41,32 +41,36 @@ function loseZone(t: Harness) {
 }
 
 describe('a node that is cut off', () => {
-  it('times out majorities, confirms other levels, and restarts when it learns of its eviction', async () => {
-    const lines: string[] = []
-    const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
-    await using t = await testApp(app, { arbiter: true, logger })
-    loseZone(t)
-    await t.clock.advance('30s')
-    expect(membersOf(t)).toEqual([1, 3, 3])
-    expect(t.nodes.map(({ cluster }) => cluster.isCutOff)).toEqual([false, true, true])
-    expect(lines.filter((line) => line.includes('node is cut off'))).toHaveLength(2)
-    expect(await write(t, 0)).toBe('UpdateSuccess')
-    const startedAt = t.clock.now()
-    expect(await write(t, 1)).toBe('UpdateTimeout')
-    expect(t.clock.now() - startedAt).toBe(800)
-    expect(t.nodes[2].data.read(Orders)?.has('1')).toBe(true)
-    expect(await write(t, 1, writeTo(2, { timeoutMs: 800 }))).toBe('UpdateSuccess')
-    expect(await write(t, 1, writeLocal)).toBe('UpdateSuccess')
-    const read = t.nodes[1].data.get(Orders, { consistency: readMajority({ timeoutMs: 800 }) })
-    expect((await t.run(read)).type).toBe('GetFailure')
-    expect(await t.client.counter('x').add()).toBe(1)
+  it(
+    'times out majorities, confirms other levels, and restarts when it learns of its eviction',
+    { tags: 'long' },
+    async () => {
+      const lines: string[] = []
+      const logger = pino({ timestamp: false }, { write: (line) => lines.push(line) })
+      await using t = await testApp(app, { arbiter: true, logger })
+      loseZone(t)
+      await t.clock.advance('30s')
+      expect(membersOf(t)).toEqual([1, 3, 3])
+      expect(t.nodes.map(({ cluster }) => cluster.isCutOff)).toEqual([false, true, true])
+      expect(lines.filter((line) => line.includes('node is cut off'))).toHaveLength(2)
+      expect(await write(t, 0)).toBe('UpdateSuccess')
+      const startedAt = t.clock.now()
+      expect(await write(t, 1)).toBe('UpdateTimeout')
+      expect(t.clock.now() - startedAt).toBe(800)
+      expect(t.nodes[2].data.read(Orders)?.has('1')).toBe(true)
+      expect(await write(t, 1, writeTo(2, { timeoutMs: 800 }))).toBe('UpdateSuccess')
+      expect(await write(t, 1, writeLocal)).toBe('UpdateSuccess')
+      const read = t.nodes[1].data.get(Orders, { consistency: readMajority({ timeoutMs: 800 }) })
+      expect((await t.run(read)).type).toBe('GetFailure')
+      expect(await t.client.counter('x').add()).toBe(1)
 
-    t.network.heal()
-    t.store.heal()
-    await t.clock.advance('20s')
-    expect(membersOf(t)).toEqual([3, 3, 3])
-    expect([...t.nodes[1].data.read(Orders)!.values()]).toEqual(['0'])
-  })
+      t.network.heal()
+      t.store.heal()
+      await t.clock.advance('20s')
+      expect(membersOf(t)).toEqual([3, 3, 3])
+      expect([...t.nodes[1].data.read(Orders)!.values()]).toEqual(['0'])
+    },
+  )
 
   it('confirms a waiting write when its peer is back during a store outage', async () => {
     const lines: string[] = []

@@ -146,24 +146,28 @@ describe('a run', () => {
     },
   )
 
-  it('is logged and listed from its third crash, until an attempt lasts ten minutes', async () => {
-    const { logger, phrases } = complaints()
-    await using t = await running({ logger }, { attempts: 1 })
-    const warnings = () => phrases.filter((each) => each.includes('repeated node crashes'))
-    for (let crashes = 1; crashes <= 3; crashes++) {
-      await t.clock.advance('30s')
-      expect([await toolsOf(t).list(true), warnings()]).toEqual([[], []])
-      await t.nodes[0]!.restart()
-      await until(t, () => started.length > crashes)
-    }
-    await t.clock.advance('2m')
-    expect(warnings()).toHaveLength(1)
-    expect(await toolsOf(t).list(true)).toMatchObject([
-      { name: 'main', attempts: 3, lastError: 'it was running when its node ended' },
-    ])
-    await t.clock.advance('8m')
-    expect(await toolsOf(t).list(true)).toEqual([])
-  })
+  it(
+    'is logged and listed from its third crash, until an attempt lasts ten minutes',
+    { tags: 'long' },
+    async () => {
+      const { logger, phrases } = complaints()
+      await using t = await running({ logger }, { attempts: 1 })
+      const warnings = () => phrases.filter((each) => each.includes('repeated node crashes'))
+      for (let crashes = 1; crashes <= 3; crashes++) {
+        await t.clock.advance('30s')
+        expect([await toolsOf(t).list(true), warnings()]).toEqual([[], []])
+        await t.nodes[0]!.restart()
+        await until(t, () => started.length > crashes)
+      }
+      await t.clock.advance('2m')
+      expect(warnings()).toHaveLength(1)
+      expect(await toolsOf(t).list(true)).toMatchObject([
+        { name: 'main', attempts: 3, lastError: 'it was running when its node ended' },
+      ])
+      await t.clock.advance('8m')
+      expect(await toolsOf(t).list(true)).toEqual([])
+    },
+  )
 
   it(
     'finishes on a node that crashes every minute, if it commits its progress',
@@ -478,7 +482,7 @@ it(
 )
 
 describe('an operator', () => {
-  it('finds a run without attempts after hours, and retries it', async () => {
+  it('finds a run without attempts after hours, and retries it', { tags: 'long' }, async () => {
     const { logger, phrases } = complaints()
     const job = jobOf((task) => task.attempt <= 3 && Promise.reject(new UserError('DOWN')), {
       attempts: 2,
@@ -560,35 +564,39 @@ describe('bad input', () => {
   })
 })
 
-it.each(['run', 'failed'])('applies a call of %s once, also after days', async (place) => {
-  let isUp = false
-  const finish = () => (isUp ? undefined : Promise.reject(new UserError('AGAIN')))
-  const job: ReturnType<typeof jobOf> = jobOf(
-    async (task) => {
-      if (place === 'failed') throw new UserError('NEVER')
-      await task.call(job, 'b', { idempotencyKey: task.taskId }).push(1)
-      await finish()
-    },
-    {
-      attempts: place === 'failed' ? 1 : Infinity,
-      failed: (self) => self.call(job, 'b').push(1).then(finish),
-    },
-  )
-  const { store, contentOf } = watchedStore()
-  await using t = await start(job, { store })
-  await t.client.job('a').start()
-  await t.clock.advance('5s')
-  t.nodes[0]!.crash()
-  await t.clock.advance('72h')
-  await t.nodes[0]!.restart()
-  await t.clock.advance('20m')
-  expect((await contentOf('job|b')).text).toContain('job|a')
-  isUp = true
-  // A skip passes over expiry times, so each step of the release needs its own.
-  for (const time of ['2h', '1m', '20m', '1m'] as const) await t.clock.advance(time)
-  expect(await t.client.job('b').get()).toEqual([1])
-  expect((await contentOf('job|b')).text).not.toContain('job|a')
-})
+it.each(['run', 'failed'])(
+  'applies a call of %s once, also after days',
+  { tags: 'long' },
+  async (place) => {
+    let isUp = false
+    const finish = () => (isUp ? undefined : Promise.reject(new UserError('AGAIN')))
+    const job: ReturnType<typeof jobOf> = jobOf(
+      async (task) => {
+        if (place === 'failed') throw new UserError('NEVER')
+        await task.call(job, 'b', { idempotencyKey: task.taskId }).push(1)
+        await finish()
+      },
+      {
+        attempts: place === 'failed' ? 1 : Infinity,
+        failed: (self) => self.call(job, 'b').push(1).then(finish),
+      },
+    )
+    const { store, contentOf } = watchedStore()
+    await using t = await start(job, { store })
+    await t.client.job('a').start()
+    await t.clock.advance('5s')
+    t.nodes[0]!.crash()
+    await t.clock.advance('72h')
+    await t.nodes[0]!.restart()
+    await t.clock.advance('20m')
+    expect((await contentOf('job|b')).text).toContain('job|a')
+    isUp = true
+    // A skip passes over expiry times, so each step of the release needs its own.
+    for (const time of ['2h', '1m', '20m', '1m'] as const) await t.clock.advance(time)
+    expect(await t.client.job('b').get()).toEqual([1])
+    expect((await contentOf('job|b')).text).not.toContain('job|a')
+  },
+)
 
 it.each(['commit', 'call'])('slows down a loop that retries a refused %s', async (kind) => {
   let refusals = 0

@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { defineApp, entity, type EntriesOptions, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
-import { expect, it } from 'vitest'
+import { expect, it, type TestOptions } from 'vitest'
 import { range } from '../watched-store.ts'
 import { all, type Backend } from './backend.ts'
 
@@ -68,8 +68,8 @@ const shelf = entity('shelf', {
 const app = defineApp({ name: 'shelves', entities: { shelf } })
 const byBytes = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b))
 
-export function collections(backend: Backend) {
-  it('agree with a sorted map, also within a transaction and before a write', async () => {
+export function collections(backend: Backend, slow: TestOptions) {
+  it('agree with a sorted map, also within a transaction and before a write', slow, async () => {
     await using t = await testApp(app, await backend())
     const letters = ['a', 'b', '/', '0', '\0', '\ud7ff', '\ue000', '\uffff', '😀', '\u{10ffff}']
     const key = fc.string({ unit: fc.constantFrom(...letters), maxLength: 2 })
@@ -120,7 +120,7 @@ export function collections(backend: Backend) {
     expect(counts.sort(([a], [b]) => a! - b!)).toEqual(range(100).map((i) => [i + 1, i + 1]))
   })
 
-  it('are read in pages, and a loop does not see its own changes', async () => {
+  it('are read in pages, and a loop does not see its own changes', slow, async () => {
     await using t = await testApp(app, await backend())
     const keys = range(2_300).map((i) => String(i).padStart(5, '0'))
     await t.client.shelf('s').fill(2_300, 1)
@@ -148,7 +148,7 @@ export function collections(backend: Backend) {
     expect(await all(t.client.shelf.list())).toEqual(['s/k'])
   })
 
-  it('refuse bad input with a code, and change nothing', async () => {
+  it('refuse bad input with a code, and change nothing', slow, async () => {
     await using t = await testApp(app, await backend())
     const handle = t.client.shelf('s'.repeat(200))
     const longest = '€'.repeat(300)

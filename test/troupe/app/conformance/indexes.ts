@@ -1,6 +1,6 @@
 import { defineApp, entity, type FindOptions, type IndexPart, type Self, UserError } from 'troupe'
 import { testApp } from 'troupe/test'
-import { expect, it } from 'vitest'
+import { expect, it, type TestOptions } from 'vitest'
 import { range } from '../watched-store.ts'
 import { all, type Backend, until } from './backend.ts'
 
@@ -52,7 +52,7 @@ export async function ids(found: AsyncIterable<{ id: string }>) {
   return (await all(found)).map(({ id }) => id)
 }
 
-export function indexes(backend: Backend) {
+export function indexes(backend: Backend, slow: TestOptions) {
   it('find entities by prefix and range, in both directions, from the first call', async () => {
     await using t = await testApp(shop, await backend())
     const find = (prefix: [string?, string?], options?: FindOptions) =>
@@ -139,32 +139,40 @@ export function indexes(backend: Backend) {
     expect(await ids(t.client.tuple.find('byCustomer', [], { after: found?.cursor }))).toEqual([])
   })
 
-  it('page by count and by size, and continue after a cursor of the same query only', async () => {
-    await using t = await testApp(shop, await backend())
-    const names = range(300).map((i) => `o${1_000 + i}`)
-    const note = (i: number) => (i % 60 === 0 ? 'x'.repeat(600_000) : '')
-    await Promise.all(names.map((id, i) => t.client.order(id).set({ placedAt: i, note: note(i) })))
-    const find = (options: FindOptions) => t.client.order.find('byCustomer', [''], options)
-    const found = await all(find({}))
-    expect(found.map(({ id }) => id)).toEqual(names)
-    const back = await all(find({ reverse: true, limit: 260 }))
-    expect(back.map(({ id }) => id)).toEqual(names.toReversed().slice(0, 260))
+  it(
+    'page by count and by size, and continue after a cursor of the same query only',
+    slow,
+    async () => {
+      await using t = await testApp(shop, await backend())
+      const names = range(300).map((i) => `o${1_000 + i}`)
+      const note = (i: number) => (i % 60 === 0 ? 'x'.repeat(600_000) : '')
+      await Promise.all(
+        names.map((id, i) => t.client.order(id).set({ placedAt: i, note: note(i) })),
+      )
+      const find = (options: FindOptions) => t.client.order.find('byCustomer', [''], options)
+      const found = await all(find({}))
+      expect(found.map(({ id }) => id)).toEqual(names)
+      const back = await all(find({ reverse: true, limit: 260 }))
+      expect(back.map(({ id }) => id)).toEqual(names.toReversed().slice(0, 260))
 
-    const after = found[296]?.cursor as string
-    await t.client.order('o1296').remove()
-    expect(await ids(find({ after }))).toEqual(names.slice(297))
-    expect(await ids(find({ after, from: 'z' }))).toEqual([])
-    expect(await ids(find({ after: back[0]?.cursor, reverse: true, limit: 1 }))).toEqual(['o1298'])
-    const damaged = [after.slice(2), `${after}00`, `ff${after.slice(2)}`, '', '?', 7 as never]
-    for (const foreign of [
-      ...damaged.map((cursor) => find({ after: cursor })),
-      find({ after, reverse: true }),
-      t.client.order.find('byCustomer', ['x'], { after }),
-      t.client.order.find('open', ['' as never], { after }),
-      t.client.tuple.find('byCustomer', [''], { after }),
-    ])
-      await expect(ids(foreign)).rejects.toMatchObject({ code: 'INVALID_CURSOR' })
-  })
+      const after = found[296]?.cursor as string
+      await t.client.order('o1296').remove()
+      expect(await ids(find({ after }))).toEqual(names.slice(297))
+      expect(await ids(find({ after, from: 'z' }))).toEqual([])
+      expect(await ids(find({ after: back[0]?.cursor, reverse: true, limit: 1 }))).toEqual([
+        'o1298',
+      ])
+      const damaged = [after.slice(2), `${after}00`, `ff${after.slice(2)}`, '', '?', 7 as never]
+      for (const foreign of [
+        ...damaged.map((cursor) => find({ after: cursor })),
+        find({ after, reverse: true }),
+        t.client.order.find('byCustomer', ['x'], { after }),
+        t.client.order.find('open', ['' as never], { after }),
+        t.client.tuple.find('byCustomer', [''], { after }),
+      ])
+        await expect(ids(foreign)).rejects.toMatchObject({ code: 'INVALID_CURSOR' })
+    },
+  )
 
   it('are filled when they are new, and again after a release without them has written', async () => {
     const options = await backend()

@@ -3,7 +3,6 @@ import { postgresStore } from '@troupe/persistence/postgres'
 import pg from 'pg'
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { aPersistenceStore } from '../../persistence/store-conformance.ts'
-import { sized } from '../../repo/sized.ts'
 import { postgresPool } from '../support/postgres-pool.ts'
 import { postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 
@@ -42,21 +41,17 @@ const TABLES_OF_VERSION_1 = `
   insert into old.entities values ('show', 1, 0, true, '{sold,sold}', '1', 1, 1);
   insert into old.events values ('show', 1, 1, '1')`
 
-it.skipIf(server === undefined)(
-  'a process pause does not time a statement out',
-  { tags: 'long' },
-  async () => {
-    const store = postgresStore({ url, schema: 'paused' })
-    await store.open()
-    await store.open({ callTimeoutMs: 1_000 })
-    const loading = store.peek?.('a')
-    await new Promise((resolve) => setImmediate(resolve))
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300)
+it.skipIf(server === undefined)('a process pause does not time a statement out', async () => {
+  const store = postgresStore({ url, schema: 'paused' })
+  await store.open()
+  await store.open({ callTimeoutMs: 1_000 })
+  const loading = store.peek?.('a')
+  await new Promise((resolve) => setImmediate(resolve))
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_300)
 
-    await expect(loading).resolves.toMatchObject({ revision: 0 })
-    await store.close()
-  },
-)
+  await expect(loading).resolves.toMatchObject({ revision: 0 })
+  await store.close()
+})
 
 it('a database that hangs up while its tables are made ends no process', async () => {
   // Lets everybody in and is ready, and hangs up at the first question.
@@ -77,7 +72,7 @@ it('a database that hangs up while its tables are made ends no process', async (
 })
 
 describe.skipIf(server === undefined)('PostgreSQL', () => {
-  aPersistenceStore('as a store', () => postgresStore({ url }), sized([1, 2, 3, 4], []))
+  aPersistenceStore('as a store', () => postgresStore({ url }), [1, 2, 3, 4])
 
   it('makes its tables once, though many nodes start at the same time', async () => {
     const stores = Array.from({ length: 5 }, () => postgresStore({ url, schema: 'crowded' }))
@@ -201,7 +196,6 @@ describe.skipIf(server === undefined)('PostgreSQL', () => {
 
 it.skipIf(server === undefined)(
   'drops the unused index of a released schema once no transaction is in the way, and adds no version',
-  { tags: 'long' },
   async () => {
     const reopen = async () => {
       const store = postgresStore({ url, schema: 'tuned' })
