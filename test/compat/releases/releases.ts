@@ -4,12 +4,12 @@ import { join } from 'node:path'
 import { root } from '../../repo/repository.ts'
 
 /** Oldest first. */
-const COMMITS: Record<string, string> = {
+export const COMMITS: Record<string, string> = {
   '0.1.0': '81dea011aaee',
   '0.2.0': 'fb5a1f37c0c4',
   '0.3.0': '26f12dedd542',
-  '0.4.0': '78b5118ec25d',
-  '0.5.0': '4b56084c1b4a',
+  '0.4.0': 'a116679668f8',
+  '0.5.0': '40573c6677e6',
 }
 
 /** The latest release, or all of them with `TROUPE_ALL_RELEASES=1`. */
