@@ -120,13 +120,13 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.logs.matching({ pattern: /obeyed|by force/ })).toMatchObject([{ level: 'info' }])
   })
 
-  it('finishes the piped work that its stash waits for, and passes on the stash', async () => {
+  it.each([1, 100])('finishes piped work, and passes on the stash (unstash %i)', async (count) => {
     const behavior = ({ context, done, sleep }: Tools) => {
       const stash = context.stash(100)
       let isWorking = false
       return Behaviors.receive<Job>((job) => {
         if (job['isResult'])
-          return (done(job), (isWorking = false), stash.unstashAll(Behaviors.same))
+          return (done(job), (isWorking = false), stash.unstash(count, Behaviors.same))
         if (isWorking) return (stash.stash(job), Behaviors.same)
         const result = () => ({ n: job.n, isResult: true })
         context.pipeToSelf(sleep(130), result, result)
@@ -140,6 +140,39 @@ describe('a singleton that hands over', LONG, () => {
 
     expect(t.handled).toEqual(range(60))
     expect(t.logs.matching({ pattern: /by force/ })).toEqual([])
+  })
+
+  it('passes on its stash and mailbox after a forced stop, while a child is slow to stop', async () => {
+    const behavior = (tools: Tools) => {
+      tools.context.spawn(closing(tools), 'connection')
+      return Behaviors.receive<Job>((job) =>
+        job.n < 0
+          ? tools.sleep(20_000).then(() => Behaviors.same)
+          : (tools.context.stash(10).stash(job), Behaviors.same),
+      )
+    }
+    await using t = await start(behavior, { stopTimeoutMs: 2_000 })
+    t.tell('c', [0, 1, -1, 2, 3])
+    await t.leave(0)
+    await t.clock.advance('30s')
+
+    expect(t.handled).toEqual(range(4))
+  })
+
+  it('lets PostStop read the stash, also if the mailbox is cut short', async () => {
+    const behavior = ({ context, done, sleep }: Tools) => {
+      const batch = context.stash(100)
+      return Behaviors.receive<Job>(
+        (job) => (batch.stash(job), sleep(100).then(() => Behaviors.same)),
+        () => (batch.forEach(done), Behaviors.same),
+      )
+    }
+    await using t = await start(behavior, { stopTimeoutMs: 2_000 })
+    t.tell('c', range(100))
+    await t.leave(0)
+
+    expect(t.handled).toEqual(range(100))
+    expect([...t.hosts]).toEqual(['a', 'b'])
   })
 
   it('does not pass on a stash that its stop message has dealt with', async () => {

@@ -54,6 +54,8 @@ export class Backlog implements Gate, InletOwner {
   #earlier: unknown[] = []
   /** The stash joins the backlog after the instance's `PostStop`, unless that deals with it. */
   #awaitsStash = false
+  /** After the cut, the stash stays for `PostStop`, and joins the backlog only if the instance unstashes. */
+  #cutsStash = false
   #sending: PacedSender<Kept | undefined> | undefined
 
   /** `changed` is called when `state` may have changed. */
@@ -110,10 +112,17 @@ export class Backlog implements Gate, InletOwner {
     if (this.#stage === 'Growing') this.#changed()
   }
 
-  keeps({ value }: Special): boolean {
+  keeps(entry: Special): boolean {
+    if (this.#stage === 'Cut' && this.#cutsStash) {
+      const cell = this.#cell as ActorCell
+      // The unstashed messages are older than the rest of the stash.
+      const unstashed = [entry, ...takeGated(cell, this, false)]
+      this.#kept = [...unstashed, ...takeGated(cell, this, true), ...this.#kept]
+      return true
+    }
     if (isPipelining(this.#cell as ActorCell) && this.#earlier.push(this.#current) > EARLIER_MAX)
       this.#earlier.shift()
-    this.#current = value
+    this.#current = entry.value
     this.consumed++
     return false
   }
@@ -133,8 +142,9 @@ export class Backlog implements Gate, InletOwner {
     const cell = this.#cell as ActorCell
     const keeps = (): boolean => {
       if (this.#stage !== 'Open') return true
+      this.#kept = takeGated(cell, this, false)
       // A pipelining actor may yet stash commands that are newer than its stash.
-      this.#kept = takeGated(cell, this, withStash && !isPipelining(cell))
+      this.#cutsStash = withStash && !isPipelining(cell)
       this.#stage = 'Cut'
       return true
     }

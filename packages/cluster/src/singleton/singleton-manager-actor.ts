@@ -184,6 +184,7 @@ class Driver<M> {
           'singleton did not stop in time and is stopped by force; its queued messages go to its successor. Raise stopTimeoutMs if it needs longer',
         )
         this.#stopNow('TimedOut')
+        this.#context.timers.startSingleTimer('cut', { type: 'CutShort' }, POST_STOP_MS)
         break
       case 'Isolated':
         this.#isolation.timeIsUp()
@@ -508,5 +509,7 @@ const BACKLOG_RESTART_MS = 100
 const IN_FLIGHT_MS = 5_000
 /** How long the backlog may take after the forced stop. The node waits two seconds longer. */
 const BACKLOG_MS = 3_000
+/** How much of that the stash waits for `PostStop`, which comes after the children have stopped. */
+const POST_STOP_MS = 500
 /** Of `stopTimeoutMs`. The rest is for the running handler, so that neither a backlog nor a long poll forces the stop. */
 const WORK_SHARE = 0.9
