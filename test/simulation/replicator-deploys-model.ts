@@ -41,6 +41,7 @@ export class ShopModel {
   readonly #early: string[] = []
   #rounds = 0
   #views = 0
+  #deviceViews = 0
   #sold = 0
 
   /** `other`: a further model, which works and is checked together with this one. */
@@ -143,7 +144,7 @@ export class ShopModel {
       expect(keys.filter((name) => name.startsWith('item-'))).toEqual([item])
       expect(data.read(Tags)?.toJSON()).toEqual([item])
       expect(data.read(Prices)?.toJSON()).toEqual({ [item]: 1 })
-      expect(data.read(Views)?.value, 'views').toBe(this.#views + 1)
+      expect(data.read(Views)?.value, 'views').toBe(this.#views + this.#deviceViews)
       expect(data.read(Likes)?.get('ada'), 'likes').toBe(this.#views)
       expect(data.read(Stock)?.value, 'stock').toBe(STOCK - this.#sold)
     }
@@ -202,6 +203,7 @@ export class ShopModel {
   }
 
   #syncDevice(up: number): Promise<void> {
+    this.#deviceViews = up
     return this.#confirmed(
       this.#any.update(Views, (views) => views.mergeCounts(DEVICE, { up, down: 0 }), MAJORITY),
     )

@@ -201,6 +201,31 @@ export async function replaceProcesses(world: Simulation): Promise<void> {
       await start(node)
     },
   }
+  /** The nodes stop in turn, restart and sell. Then the backup of the last one starts before the newer copies. */
+  const restoreBackup = async () => {
+    const [last] = nodes
+    if (!last.isRunning) await graceful.switchFleet()
+    const [others, empty] = [running().slice(1), spare()]
+    for (const node of others) await stop(node)
+    await last.stop()
+    const backup = (await cluster.run(last.disk.read('durable-keys'))) as Uint8Array
+    await found(...others, ...empty)
+    await clock.advance('2s')
+    await model.work()
+    await stop(...empty)
+    const { rights } = model
+    await stop(last)
+    await Promise.all(others.map((node) => node.stop()))
+    await cluster.run(last.disk.replace('durable-keys', backup))
+    // The first seed forms a cluster only with a majority of the machines.
+    for (const { disk } of empty) await cluster.run(disk.remove('durable-keys'))
+    await found(...empty)
+    await clock.advance('5s')
+    model.checkRights()
+    await start(...others)
+    await clock.until(() => model.rights >= rights, '2m')
+    model.checkRights()
+  }
 
   await Promise.all(nodes.slice(3).map((node) => node.stop()))
   await world.onStart(({ system, disk }) => {
@@ -236,4 +261,5 @@ export async function replaceProcesses(world: Simulation): Promise<void> {
   await clock.advance('5m')
   const members = running().map((node) => dataOf(node).self)
   await model.checkAtRest(processes.filter((id) => !members.includes(id)))
+  if (isDurable) await restoreBackup()
 }
