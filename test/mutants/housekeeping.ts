@@ -474,9 +474,16 @@ export const housekeepingMutants: readonly Mutant[] = [
   {
     name: 'second life: the backup of the last node sells alone',
     file: replicator('housekeeping/succession'),
-    search: 'this.own.hasOutlived &&',
+    search: 'hasOutlived &&',
     replacement: 'false &&',
-    tests: ['test/compat/relied-on/replicated-data.test'],
+    ...simulated,
+  },
+  {
+    name: 'second life: a newer copy lets a backup sell',
+    file: replicator('housekeeping/succession'),
+    search: '!known.some((id) => this.#announced.has(id))',
+    replacement: 'this.#announced.size === 0',
+    tests: ['test/replicator/clean-restart.test'],
   },
   {
     name: 'second life: a copy does not wait for its peers',

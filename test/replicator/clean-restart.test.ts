@@ -135,3 +135,40 @@ it('two clones of one copy do not both take its rights', async () => {
   expect(dataOf(a).read(Stock)?.value).toBe(10)
   expect(most).toBeLessThanOrEqual(10)
 })
+
+it('a backup takes no rights while a newer copy restores a counter that can expire', async () => {
+  let most = 0
+  await using cluster = await TestCluster.start({
+    // With this seed, the announcement of the newer copy arrives before its counter.
+    seed: 2,
+    seedNodes: () => Promise.resolve(['a:2551']),
+    start({ system, disk }) {
+      const durable = { keys: ['stock'], store: new MemoryStore(disk) }
+      const data = DistributedData.start(system, { durable, expireAfterMs: { stock: 3_600_000 } })
+      data.subscribe(Stock, ({ value }) => (most = Math.max(most, value.rights)))
+    },
+  })
+  const [a] = cluster.nodes
+  const stopInTurn = async () => {
+    for (const node of cluster.nodes.toReversed()) {
+      await node.stop()
+      await cluster.clock.advance('2s')
+    }
+  }
+  const restart = async () => {
+    for (const node of cluster.nodes) await node.start()
+    await cluster.clock.advance('5s')
+  }
+  await cluster.run(dataOf(a).update(Stock, (stock) => stock.increment(10)))
+  await stopInTurn()
+  const backup = await cluster.run(a.disk.read('durable-keys'))
+  await restart()
+  await cluster.run(dataOf(a).update(Stock, (stock) => stock.decrement(10)))
+  await cluster.clock.advance('1s')
+  await stopInTurn()
+  await cluster.run(a.disk.replace('durable-keys', backup!))
+  most = 0
+  await restart()
+
+  expect([dataOf(a).read(Stock)?.value, most]).toEqual([0, 0])
+})

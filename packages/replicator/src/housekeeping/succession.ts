@@ -8,8 +8,8 @@ import type { Copy } from './copy.ts'
  * - Nobody took its rights before all nodes stopped. Each of its peers, and of theirs, still names it as a peer
  *   that is not pruned.
  * - Nobody has taken them since. Each of those copies is announced by the next process to run on it.
- * - The copy may be a backup. If it is the last of nodes that stopped in turn, another node has joined with its own
- *   copy, which shows any later sales.
+ * - The copy may be a backup. If it is the last of nodes that stopped in turn, a node that it outlived has joined
+ *   with the copy that it left with. A newer copy is no evidence, since its sales may arrive after its announcement.
  * - The store no longer shows the predecessor's header, which would let a later process decide the same.
  * - No member has announced a clone of the copy. The driver first has all members acknowledge its own announcement,
  *   so of two clones at least one hears of the other in time.
@@ -34,9 +34,10 @@ export class Succession {
   /** The replica whose rights this process may take. */
   get predecessor(): string | undefined {
     if (this.own === undefined || !this.hasPredecessorEnded || !this.isHeaderReplaced) return
-    const { writer } = this.own
+    const { writer, departed: known, hasOutlived } = this.own
     if (this.#announced.has(writer)) return undefined
-    if (this.own.hasOutlived && !this.isPredecessorGone && this.#announced.size === 0) return
+    if (hasOutlived && !this.isPredecessorGone && !known.some((id) => this.#announced.has(id)))
+      return undefined
     const needed = new Set(this.own.peers)
     for (const id of needed) {
       const { peers, departed } = this.#announced.get(id) ?? {}
