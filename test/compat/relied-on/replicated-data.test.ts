@@ -90,13 +90,16 @@ it('a durable counter that has expired counts from 0, and keeps that across rest
 })
 
 it('a subscription from before the store has loaded does not bring an expired key back', async () => {
-  const { t, data } = await cluster({ expireAfterMs: { rules: 10_000 } }, (each) =>
-    each.subscribe(Rules, () => {}),
-  )
+  const expireAfterMs = { rules: 10_000, stock: 10_000 }
+  const { t, data } = await cluster({ expireAfterMs }, (each) => {
+    each.subscribe(Rules, () => {})
+    grantOnDemand(each, Stock)
+  })
+  await t.run(data(0).update(Stock, (stock) => stock.increment(10), all))
   await t.run(data(0).update(Rules, (rules) => rules.set('old'), all))
   await t.nodes[1]!.stop()
   await t.clock.advance('40s')
-  expect([...data(0).keys()]).not.toContain('rules')
+  expect([...data(0).keys()]).toEqual([])
 
   t.network.partition(['a'], ['b'])
   await t.nodes[1]!.restart()
@@ -105,7 +108,7 @@ it('a subscription from before the store has loaded does not bring an expired ke
   await t.run(data(1).whenComplete({ timeoutMs: 30_000 }))
   await t.clock.advance('2s')
 
-  expect([...data(0).keys()]).not.toContain('rules')
+  expect([...data(0).keys()]).toEqual([])
 })
 
 it('grantOnDemand works through a wrapper of the replicator', async () => {
