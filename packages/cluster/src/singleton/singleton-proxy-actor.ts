@@ -123,8 +123,10 @@ class Proxy<M> {
   #dropOldest(): void {
     const { bufferSize, outageBufferSize } = this.#singleton
     const limit = this.#ticksAway < OUTAGE_TICKS ? bufferSize : outageBufferSize
-    while (this.#waiting.length > limit)
-      this.#drop(this.#waiting.shift()?.message as M, 'SingletonBufferFull')
+    const excess = this.#waiting.length - limit
+    if (excess <= 0) return
+    for (const { message } of this.#waiting.splice(0, excess))
+      this.#drop(message, 'SingletonBufferFull')
   }
 
   heard(from: UniqueAddress, message: LocationMessage): void {
