@@ -10,6 +10,7 @@ import {
   type ProducerControllerOptions,
   type RequestNext,
 } from '@troupe/actor/delivery'
+import { jsonCodec as storedJsonCodec } from '@troupe/persistence'
 import { ActorTestKit, KeyedRandom, MemoryDisk, type TestProbe } from '@troupe/testkit'
 import { describe, expect, it } from 'vitest'
 
@@ -231,13 +232,15 @@ describe('a durable queue on a disk', () => {
     expect(await disk.read(FILE)).toEqual(good)
   })
 
-  it('refuses a codec that returns text, instead of storing empty messages', async () => {
-    const codec = { encode: JSON.stringify, decode: JSON.parse } as never
-    const queue = new DiskProducerQueue<string>(new MemoryDisk(), FILE, codec)
+  it.each([
+    ['returns text', { encode: JSON.stringify, decode: JSON.parse }],
+    ['is from the persistence package', storedJsonCodec()],
+  ])('refuses a codec that %s, instead of storing empty messages', async (_, codec) => {
+    const queue = new DiskProducerQueue<string>(new MemoryDisk(), FILE, codec as never)
     await queue.load()
 
-    expect(() => queue.check('m1')).toThrow('returned a string')
-    await expect(queue.storeSent([entry(1)])).rejects.toThrow('returned a string')
+    expect(() => queue.check('m1')).toThrow('did not return bytes')
+    await expect(queue.storeSent([entry(1)])).rejects.toThrow('did not return bytes')
   })
 })
 

@@ -1,7 +1,7 @@
 import { ActorError, reasonOf } from '../errors.ts'
 import type { Disk } from '../platform.ts'
 import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
-import { type MessageCodec, refuseText } from './message-codec.ts'
+import { type MessageCodec, requireBytes } from './message-codec.ts'
 import type { Entry } from './producer-window.ts'
 import { encodeRecord, QueueState, readLog, type StoredEntry } from './queue-log.ts'
 
@@ -64,7 +64,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   }
 
   check(message: A): void {
-    refuseText(this.#codec.encode(message))
+    requireBytes(this.#codec.encode(message))
   }
 
   async storeSent(messages: readonly Entry<A>[]): Promise<void> {
@@ -126,7 +126,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
         return {
           seqNr,
           chunk: undefined,
-          bytes: new Uint8Array(refuseText(this.#codec.encode(payload.message))),
+          bytes: new Uint8Array(requireBytes(this.#codec.encode(payload.message))),
         }
       } catch (cause) {
         throw new ActorError(

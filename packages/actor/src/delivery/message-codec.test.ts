@@ -93,7 +93,17 @@ describe('a message', () => {
     const text = { bytesMax: 4, codec: { encode: JSON.stringify, decode: JSON.parse } as never }
 
     expect(payloadsOf('ab', text)).toEqual([{ type: 'Whole', message: 'ab' }])
-    expect(() => payloadsOf('abc', text)).toThrow('the codec returned a string')
+    expect(() => payloadsOf('abc', text)).toThrow('the codec did not return bytes')
+  })
+
+  it('is never cut into no parts, whatever the codec returns', () => {
+    const partsOf = (encoded: unknown) =>
+      payloadsOf('m', { bytesMax: 4, codec: { encode: () => encoded } as never })
+
+    expect(partsOf(new ArrayBuffer(0))).toEqual([{ type: 'Whole', message: 'm' }])
+    expect(partsOf(new ArrayBuffer(9))).toHaveLength(3)
+    for (const encoded of [{ bytes: Buffer.of(1), version: 1 }, new DataView(new ArrayBuffer(9))])
+      expect(() => partsOf(encoded)).toThrow('the codec did not return bytes')
   })
 
   it('is not harmed by a codec that uses its buffer again', () => {

@@ -25,10 +25,13 @@ export function jsonCodec<A>(): MessageCodec<A> {
   }
 }
 
-/** The persistence package's `jsonCodec` returns text, which `new Uint8Array` would turn into no bytes. */
-export function refuseText(encoded: Uint8Array): Uint8Array {
-  if (typeof encoded !== 'string') return encoded
-  throw wrongType('the codec returned a string, not bytes; use jsonCodec of troupe/actor/delivery')
+/** Refuses what `new Uint8Array` would turn into no bytes: text, or the `{ bytes, version }` of a persistence codec. */
+export function requireBytes(encoded: unknown): Uint8Array {
+  if (encoded instanceof Uint8Array) return encoded
+  const isObject = typeof encoded === 'object' && encoded !== null
+  if (isObject && ('length' in encoded || encoded instanceof ArrayBuffer))
+    return new Uint8Array(encoded as ArrayBuffer)
+  throw wrongType('the codec did not return bytes; use jsonCodec of troupe/actor/delivery')
 }
 
 /** How a producer's controller cuts large messages. */
@@ -44,9 +47,11 @@ export function payloadsOf<A>(message: A, chunking: Chunking<A> | undefined): Pa
   const whole: Payload<A>[] = [{ type: 'Whole', message }]
   if (chunking === undefined) return whole
   const { bytesMax, codec } = chunking
-  const bytes = codec.encode(message)
+  const encoded = codec.encode(message)
+  // A message that travels whole does not use the codec's result, so text is allowed here.
+  if (encoded.length <= bytesMax) return whole
+  const bytes = requireBytes(encoded)
   if (bytes.length <= bytesMax) return whole
-  refuseText(bytes)
   const count = Math.ceil(bytes.length / bytesMax)
   return Array.from({ length: count }, (_, index) => ({
     type: 'Chunk',
