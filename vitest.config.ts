@@ -21,6 +21,9 @@ const postgres = [
   'test/processes/support/example-database.ts',
 ]
 const releases = 'test/compat/releases/releases.ts'
+// This test uses all cores, and fails if a heartbeat is late, so no other test may run beside it.
+const fullLoad = 'test/processes/tools/full-load.long.test.ts'
+const processes = ['test/processes', 'test/compat/releases', 'examples']
 
 // Many tests of the long suite wait for real time. An additional worker uses the cores meanwhile, and no project
 // waits for the last file of another.
@@ -124,13 +127,25 @@ export default defineConfig({
         test: {
           name: 'processes',
           tags,
-          include: testsIn(['test/processes', 'test/compat/releases', 'examples']),
+          include: testsIn(processes).filter((file) => file !== fullLoad),
           globalSetup: suite === undefined ? [build] : suite === 'long' ? postgres : [],
           pool: 'forks',
           maxWorkers: isLong ? maxWorkers : 2,
           testTimeout: 120_000,
           hookTimeout: 60_000,
           sequence: group(2),
+        },
+      },
+      {
+        ...loading,
+        test: {
+          name: 'alone',
+          tags,
+          include: testsIn(['test/processes/tools']).filter((file) => file === fullLoad),
+          globalSetup: suite === undefined ? [build] : [],
+          pool: 'forks',
+          testTimeout: 240_000,
+          sequence: { groupOrder: 3 },
         },
       },
     ],

@@ -1,9 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { describe, expect, it } from 'vitest'
 import { root } from '../../repo/repository.ts'
-import type { Played } from '../../acceptance/acceptance-test.ts'
 import { acceptanceTests } from '../../acceptance/index.ts'
-import { overloadTests } from '../../acceptance/overload.ts'
 import { processTests } from '../../acceptance/processes.ts'
 
 describe('an acceptance test with real processes', () => {
@@ -12,18 +10,6 @@ describe('an acceptance test with real processes', () => {
   it.each(parts)('plays its first part: $name', { timeout: 240_000 }, async (test) => {
     expect(test.figure(await test.play(1))).toMatch(/\d/)
   })
-
-  // The run checks the stored counts itself. Its speed depends on the machine, so only `npm run acceptance` judges it.
-  it(
-    'answers calls under overload, and applies no refused call',
-    { timeout: 240_000 },
-    async () => {
-      const test = overloadTests.find(({ name }) => name === 'overload') as Played
-      const { shares } = await test.play(1)
-
-      expect((shares as number[])[0]).toBeGreaterThan(0)
-    },
-  )
 })
 
 describe('npm run acceptance', () => {

@@ -1,0 +1,11 @@
+import { expect, it } from 'vitest'
+import type { Played } from '../../acceptance/acceptance-test.ts'
+import { overloadTests } from '../../acceptance/overload.ts'
+
+// The run checks the stored counts itself. Its speed depends on the machine, so only `npm run acceptance` judges it.
+it('answers calls under overload, and applies no refused call', async () => {
+  const test = overloadTests.find(({ name }) => name === 'overload') as Played
+  const { shares } = await test.play(1)
+
+  expect((shares as number[])[0]).toBeGreaterThan(0)
+})
