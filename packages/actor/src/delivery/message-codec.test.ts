@@ -1,3 +1,4 @@
+import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
 import { joined, jsonCodec, payloadsOf } from './message-codec.ts'
 
@@ -101,7 +102,8 @@ describe('a message', () => {
       payloadsOf('m', { bytesMax: 4, codec: { encode: () => encoded } as never })
 
     expect(partsOf(new ArrayBuffer(0))).toEqual([{ type: 'Whole', message: 'm' }])
-    expect(partsOf(new ArrayBuffer(9))).toHaveLength(3)
+    for (const buffer of [new ArrayBuffer(9), runInNewContext('new ArrayBuffer(9)')])
+      expect(partsOf(buffer)).toHaveLength(3)
     for (const encoded of [{ bytes: Buffer.of(1), version: 1 }, new DataView(new ArrayBuffer(9))])
       expect(() => partsOf(encoded)).toThrow('the codec did not return bytes')
   })

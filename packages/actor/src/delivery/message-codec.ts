@@ -29,7 +29,10 @@ export function jsonCodec<A>(): MessageCodec<A> {
 export function requireBytes(encoded: unknown): Uint8Array {
   if (encoded instanceof Uint8Array) return encoded
   const isObject = typeof encoded === 'object' && encoded !== null
-  if (isObject && ('length' in encoded || encoded instanceof ArrayBuffer))
+  if (
+    isObject &&
+    ('length' in encoded || ('byteLength' in encoded && !ArrayBuffer.isView(encoded)))
+  )
     return new Uint8Array(encoded as ArrayBuffer)
   throw wrongType('the codec did not return bytes; use jsonCodec of troupe/actor/delivery')
 }
