@@ -43,6 +43,29 @@ it.each(['a handover', 'a throw'])(
   },
 )
 
+it.each([
+  ['just within stopTimeoutMs', 9_500, false],
+  ['a second after a forced stop', 1_000, true],
+])('PostStop writes its batch if a child stops %s', async (_, closeMs, hangs) => {
+  const [charged, written]: [number[], number[]] = [[], []]
+  await using office = await started(
+    () =>
+      Behaviors.setup<number>((context) => {
+        const connection = { open() {}, close: () => sleep(closeMs) }
+        context.spawn(Behaviors.withResource(connection, () => Behaviors.empty))
+        return batching(context, charged, written)
+      }),
+    // The instance does not obey it.
+    hangs ? { stopMessage: 0 } : {},
+  )
+  for (const cents of [1, 2]) office.ref.tell(cents)
+  await office.t.clock.advance(100)
+  await office.t.nodes[0].stop()
+  await office.t.clock.advance('3s')
+  const batch = hangs ? [1, 2, 0] : [1, 2]
+  expect({ charged, written }).toEqual({ charged: batch, written: batch })
+})
+
 it('an instance that only polls stops within half of stopTimeoutMs', async () => {
   let hasStopped = false
   await using office = await started(() =>

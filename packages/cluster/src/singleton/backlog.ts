@@ -137,8 +137,6 @@ export class Backlog implements Gate, InletOwner {
 
   /** Takes the messages away after the running handler, which may use the stash, so that the instance can stop. */
   cut(withStash: boolean): void {
-    // A child that is slow to stop must not hold up the backlog.
-    this.collectStash()
     const cell = this.#cell as ActorCell
     const keeps = (): boolean => {
       if (this.#stage !== 'Open') return true
@@ -160,7 +158,7 @@ export class Backlog implements Gate, InletOwner {
     this.#changed()
   }
 
-  /** Called after the instance's `PostStop`. */
+  /** Called after the instance's `PostStop`, or when that is overdue. */
   collectStash(): void {
     if (!this.#awaitsStash) return
     this.#awaitsStash = false
