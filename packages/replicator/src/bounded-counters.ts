@@ -15,8 +15,6 @@ export function grantOnDemand(
   // Before the listener's first `grant()`, which would otherwise count as the program's own policy.
   replicator?.granting(key.name, 1)
   const unsubscribe = data.subscribe(key, () => {
-    // A starting node previews a stored counter that may have expired. An update would restore it on all nodes.
-    if (replicator !== undefined && replicator.table.find(key.name) === undefined) return
     // Callers on this node come first. Otherwise two nodes could pass the last rights back and forth.
     demands.get(data)?.get(key.name)?.serve()
     void data.update(key, (counter) => counter.grant())

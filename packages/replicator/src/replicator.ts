@@ -193,12 +193,16 @@ export class Replicator {
 
   /**
    * For a node that is slow to become complete: shows listeners the stored keys that may have expired. A
-   * listener gets only a preview, because a restored key returns on all nodes.
+   * listener gets only a preview, because a restored key returns on all nodes. A `BoundedCounter` has no preview:
+   * its listeners grant rights, and that update would restore stock that was sold since.
    */
   showStoredKeys(): void {
     for (const name of this.#recovery?.unusedNames ?? [])
       if (!this.table.find(name))
-        this.subscriptions.preview(name, () => this.#recovery?.storedEntry(name))
+        this.subscriptions.preview(name, () => {
+          const entry = this.#recovery?.storedEntry(name)
+          return entry?.value instanceof BoundedCounter ? undefined : entry
+        })
   }
 
   // ---- updates, deletions and quorum reads ----

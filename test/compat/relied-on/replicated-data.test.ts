@@ -94,6 +94,8 @@ it('a subscription from before the store has loaded does not bring an expired ke
   const { t, data } = await cluster({ expireAfterMs }, (each) => {
     each.subscribe(Rules, () => {})
     grantOnDemand(each, Stock)
+    const grant = () => void each.update(Stock, (stock) => stock.grant())
+    each.subscribe(Stock, grant)
   })
   await t.run(data(0).update(Stock, (stock) => stock.increment(10), all))
   await t.run(data(0).update(Rules, (rules) => rules.set('old'), all))
