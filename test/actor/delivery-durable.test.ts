@@ -12,7 +12,7 @@ import {
 } from '@troupe/actor/delivery'
 import { jsonCodec as storedJsonCodec } from '@troupe/persistence'
 import { ActorTestKit, KeyedRandom, MemoryDisk, type TestProbe } from '@troupe/testkit'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 
 const FILE = 'delivery/p.log'
 const PATIENT = { timeout: 60_000 }
@@ -235,7 +235,28 @@ describe('a durable queue on a disk', () => {
   it.each([
     ['returns text', { encode: JSON.stringify, decode: JSON.parse }],
     ['is from the persistence package', storedJsonCodec()],
-  ])('refuses a codec that %s, instead of storing empty messages', async (_, codec) => {
+    [
+      'returns a DataView',
+      { encode: (m: string) => new DataView(new TextEncoder().encode(`x"${m}"`).buffer, 1) },
+    ],
+  ])('stores whole messages, and warns once, if its codec %s', async (_, codec) => {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    onTestFinished(() => warn.mockRestore())
+    const disk = new MemoryDisk()
+    const queue = new DiskProducerQueue<string>(disk, FILE, codec as never)
+    await queue.load()
+    await queue.storeSent([entry(1), entry(2)])
+
+    expect(warn.mock.calls).toEqual([
+      [expect.stringContaining(FILE), { code: 'TROUPE_QUEUE_CODEC' }],
+    ])
+    await expect(queue.load()).rejects.toMatchObject({ code: 'QUEUE_DAMAGED' })
+    const { unconfirmed } = await new DiskProducerQueue(disk, FILE, jsonCodec()).load()
+    expect(unconfirmed).toEqual([entry(1), entry(2)])
+  })
+
+  it('refuses a message for which its codec returns no content', async () => {
+    const codec = { encode: () => ({}) }
     const queue = new DiskProducerQueue<string>(new MemoryDisk(), FILE, codec as never)
     await queue.load()
 

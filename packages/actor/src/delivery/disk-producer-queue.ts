@@ -1,7 +1,7 @@
 import { ActorError, reasonOf } from '../errors.ts'
 import type { Disk } from '../platform.ts'
 import type { DurableProducerQueue, DurableState } from './durable-producer-queue.ts'
-import { type MessageCodec, requireBytes } from './message-codec.ts'
+import { contentOf, type MessageCodec, requireBytes } from './message-codec.ts'
 import type { Entry } from './producer-window.ts'
 import { encodeRecord, QueueState, readLog, type StoredEntry } from './queue-log.ts'
 
@@ -30,6 +30,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   #state = new QueueState()
   #logBytes = 0
   #isLoaded = false
+  #hasWarnedOfCodec = false
   /** A write has failed: what is at the end of the file is not known until the file is written anew. */
   #isTailUnknown = false
   #pending: Batch = emptyBatch()
@@ -64,7 +65,20 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
   }
 
   check(message: A): void {
-    requireBytes(this.#codec.encode(message))
+    this.#bytesOf(message)
+  }
+
+  #bytesOf(message: A): Uint8Array {
+    const encoded = this.#codec.encode(message)
+    const content = contentOf(encoded)
+    if (content !== undefined && !this.#hasWarnedOfCodec) {
+      this.#hasWarnedOfCodec = true
+      globalThis.process.emitWarning(
+        `the codec of ${this.#file} does not return a Uint8Array. Its messages are stored, but it may fail to decode them after a restart; use jsonCodec of troupe/actor/delivery`,
+        { code: 'TROUPE_QUEUE_CODEC' },
+      )
+    }
+    return content ?? requireBytes(encoded)
   }
 
   async storeSent(messages: readonly Entry<A>[]): Promise<void> {
@@ -126,7 +140,7 @@ export class DiskProducerQueue<in out A> implements DurableProducerQueue<A> {
         return {
           seqNr,
           chunk: undefined,
-          bytes: new Uint8Array(requireBytes(this.#codec.encode(payload.message))),
+          bytes: new Uint8Array(this.#bytesOf(payload.message)),
         }
       } catch (cause) {
         throw new ActorError(

@@ -25,6 +25,15 @@ export function jsonCodec<A>(): MessageCodec<A> {
   }
 }
 
+/** The bytes in text, in a `DataView` or in the `{ bytes, version }` of a persistence codec. Otherwise undefined. */
+export function contentOf(encoded: unknown): Uint8Array | undefined {
+  if (typeof encoded === 'string') return new TextEncoder().encode(encoded)
+  if (encoded instanceof DataView)
+    return new Uint8Array(encoded.buffer, encoded.byteOffset, encoded.byteLength)
+  const hasBytes = typeof encoded === 'object' && encoded !== null && 'bytes' in encoded
+  return hasBytes ? requireBytes(encoded.bytes) : undefined
+}
+
 /** Refuses what `new Uint8Array` would turn into no bytes: text, or the `{ bytes, version }` of a persistence codec. */
 export function requireBytes(encoded: unknown): Uint8Array {
   if (encoded instanceof Uint8Array) return encoded
