@@ -21,7 +21,7 @@ const postgres = [
   'test/processes/support/example-database.ts',
 ]
 const releases = 'test/compat/releases/releases.ts'
-// This test uses all cores, and fails if a heartbeat is late, so no other test may run beside it.
+// These tests use all cores, and fail if a heartbeat is late, so no other test may run beside them.
 const fullLoad = 'test/processes/tools/full-load.long.test.ts'
 const processes = ['test/processes', 'test/compat/releases', 'examples']
 

@@ -2,15 +2,6 @@ import { spawnSync } from 'node:child_process'
 import { describe, expect, it } from 'vitest'
 import { root } from '../../repo/repository.ts'
 import { acceptanceTests } from '../../acceptance/index.ts'
-import { processTests } from '../../acceptance/processes.ts'
-
-describe('an acceptance test with real processes', () => {
-  const parts = processTests.flatMap((test) => ('play' in test ? [test] : []))
-
-  it.each(parts)('plays its first part: $name', { timeout: 240_000 }, async (test) => {
-    expect(test.figure(await test.play(1))).toMatch(/\d/)
-  })
-})
 
 describe('npm run acceptance', () => {
   it('lists them, also in a clone in which nothing was built', () => {

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import type { Played } from '../../acceptance/acceptance-test.ts'
 import { overloadTests } from '../../acceptance/overload.ts'
+import { processTests } from '../../acceptance/processes.ts'
 
 // The run checks the stored counts itself. Its speed depends on the machine, so only `npm run acceptance` judges it.
 it('answers calls under overload, and applies no refused call', async () => {
@@ -8,4 +9,19 @@ it('answers calls under overload, and applies no refused call', async () => {
   const { shares } = await test.play(1)
 
   expect((shares as number[])[0]).toBeGreaterThan(0)
+})
+
+const runs = processTests.flatMap((test) => ('play' in test ? [test] : []))
+const restart = runs.find(({ name }) => name === 'rolling-restart')!
+
+// The run throws if a request fails. Only `npm run acceptance` judges its latency.
+it('replies to every request during a rolling restart', async () => {
+  const { asks, endedMs } = await restart.play(1)
+
+  expect(asks).toBeGreaterThan(0)
+  expect(endedMs).toHaveLength(1)
+})
+
+it.each(runs.filter((run) => run !== restart))('passes the first part of $name', async (run) => {
+  expect(run.figure(await run.play(1))).toMatch(/\d/)
 })
