@@ -10,6 +10,7 @@ export const COMMITS: Record<string, string> = {
   '0.3.0': '26f12dedd542',
   '0.4.0': 'a116679668f8',
   '0.5.0': '40573c6677e6',
+  '0.6.0': '241d7c46f1fe',
 }
 
 /** The latest release, or all of them with `TROUPE_ALL_RELEASES=1`. */
