@@ -12,16 +12,7 @@ it('answers calls under overload, and applies no refused call', async () => {
 })
 
 const runs = processTests.flatMap((test) => ('play' in test ? [test] : []))
-const restart = runs.find(({ name }) => name === 'rolling-restart')!
 
-// The run throws if a request fails. Only `npm run acceptance` judges its latency.
-it('replies to every request during a rolling restart', async () => {
-  const { asks, endedMs } = await restart.play(1)
-
-  expect(asks).toBeGreaterThan(0)
-  expect(endedMs).toHaveLength(1)
-})
-
-it.each(runs.filter((run) => run !== restart))('passes the first part of $name', async (run) => {
+it.each(runs)('passes the first part of $name', async (run) => {
   expect(run.figure(await run.play(1))).toMatch(/\d/)
 })
