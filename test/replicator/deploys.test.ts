@@ -298,6 +298,25 @@ describe('expiry', () => {
     },
   )
 
+  it('lets a listener read a stored key in a slow start, without restoring it', async () => {
+    await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
+    const [a, b] = cluster.nodes
+    await cluster.run(dataOf(b).update(Session, (hits) => hits.increment()))
+    await b.stop()
+    await cluster.clock.until(() => keysOf(a).length === 0, '2m')
+    cluster.network.partition(['a'], ['b'])
+    await b.start()
+    await cluster.clock.advance('1s')
+    const read: unknown[] = []
+    const listener = () => read.push(dataOf(b).read(Session)?.value)
+    dataOf(b).subscribePrefix('session-', listener, { onDeleted: listener })
+    await cluster.clock.advance('10s')
+    cluster.network.heal()
+    await cluster.clock.advance('20s')
+
+    expect([read, keysOf(a), keysOf(b)]).toEqual([[1, undefined], [], []])
+  })
+
   it('keeps a stored key that a new cluster lacks', async () => {
     await using cluster = await replicatedCluster({ nodes: 2, replicator: durable(expiring) })
     const [a, b] = cluster.nodes

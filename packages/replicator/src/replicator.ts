@@ -136,7 +136,14 @@ export class Replicator {
 
   /** What `source` is now: a key's entry, or what follows from several. */
   look(source: AnySource): Entry | undefined {
-    return isDerived(source) ? this.#derivations.find(source) : this.find(source)
+    if (isDerived(source)) return this.#derivations.find(source)
+    return (this.subscriptions.isPreviewing && this.#previewOf(source)) || this.find(source)
+  }
+
+  /** A listener that reads while it hears a preview gets the stored value, and does not restore the key. */
+  #previewOf({ name, type }: AnyKey): Entry | undefined {
+    const entry = this.table.find(name) ? undefined : this.#recovery?.storedEntry(name)
+    return entry?.type?.typeName === type.typeName ? entry : undefined
   }
 
   /**

@@ -93,6 +93,7 @@ it('a subscription from before the store has loaded does not bring an expired ke
   const expireAfterMs = { rules: 10_000, stock: 10_000 }
   const { t, data } = await cluster({ expireAfterMs }, (each) => {
     each.subscribe(Rules, () => {})
+    each.subscribe(Rules, () => void each.read(Rules))
     grantOnDemand(each, Stock)
     const grant = () => void each.update(Stock, (stock) => stock.grant())
     each.subscribe(Stock, grant)

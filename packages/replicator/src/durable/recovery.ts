@@ -53,6 +53,8 @@ export class Recovery {
   #unused = new Map<string, SetAside[]>()
   #aside: Iterable<SetAside> = []
   #scratch: ReplicaTable | undefined
+  /** The results of `storedEntry`, by their records in `#unused`. */
+  readonly #decoded = new WeakMap<SetAside[], Entry | undefined>()
   #resting: TimerTask | undefined
   #hasFailed = false
   #isOver = false
@@ -140,15 +142,20 @@ export class Recovery {
 
   /** The stored value of one of the `unusedNames`. It stays outside the table, so the key is not restored. */
   storedEntry(name: string): Entry | undefined {
+    const records = this.#unused.get(name)
+    if (records === undefined || this.#isOld) return undefined
+    if (this.#decoded.has(records)) return this.#decoded.get(records)
     const table = (this.#scratch ??= new ReplicaTable(
       this.#env.replica,
       this.#env.settings,
       () => {},
     ))
-    for (const { record } of this.#unused.get(name) ?? [])
+    for (const { record } of records)
       if (record.type === 'State')
         table.merge(name, record.valueType, record.state, 0, record.layout)
-    return table.take(name)
+    const entry = table.take(name)
+    this.#decoded.set(records, entry)
+    return entry
   }
 
   *#undecided(): Generator<SetAside> {

@@ -20,6 +20,8 @@ export type Hear = (heard: Heard) => unknown
  * of prefix in use, so their cost does not grow with the number of keys or of listeners.
  */
 export class Subscriptions {
+  /** True while a listener is called with a preview. */
+  isPreviewing = false
   readonly #byName = new Map<string, Set<Hear>>()
   readonly #byPrefix = new Map<string, Set<Hear>>()
   /** How many prefixes of each length are in use. */
@@ -114,11 +116,15 @@ export class Subscriptions {
   tell(hear: Hear, heard: Heard): void {
     const { entry } = heard
     entry.value?.nameRemovalsSince?.(this.#changed.get(entry) ?? entry.changes)
+    const wasPreviewing = this.isPreviewing
+    this.isPreviewing ||= this.#previews.size > 0 && this.#previews.get(entry.name) === entry
     try {
       const done = hear(heard)
       if (done instanceof Promise) done.catch(this.#onError)
     } catch (error) {
       this.#onError(error)
+    } finally {
+      this.isPreviewing = wasPreviewing
     }
   }
 
