@@ -290,9 +290,9 @@ describe('a probe that fishes', () => {
   })
 
   it.each([
-    ['2h', 9_999, 'found'],
+    ['2h', 7_199, 'found'],
     ['59m', 10_000, 'found'],
-    ['2h', 10_000, 'only others arrived for an hour or more, 10000 in all'],
+    ['2h', 7_200, 'only others arrived for an hour or more, 7200 in all'],
   ] as const)('after %s and %i other messages: %s', async (time, others, outcome) => {
     await using kit = ActorTestKit.create({ waitMs: 30_000 })
     const probe = kit.createProbe<number>()

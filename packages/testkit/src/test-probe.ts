@@ -207,7 +207,7 @@ export class TestProbe<in out M> {
   /**
    * Takes messages until `look` returns `Complete`, and returns all for which it did not return `Ignore`. `within`
    * limits the whole search. Without it, the search ends when no message arrives in the default time, or once it has
-   * taken both 10,000 messages and an hour.
+   * taken both 7,200 messages and an hour.
    */
   async fishForMessage(look: (message: M) => Fishing, within?: Duration): Promise<M[]> {
     const limit = this.#limit(within)
@@ -446,7 +446,8 @@ export class WatchRequest {
 const BY_HAND = 'A probe from the constructor does not run virtual time; use node.createProbe().'
 const WAIT_MS = 3_000
 const VIRTUAL_WAIT_MS = 60_000
-const FISHED_MESSAGES = 10_000
+/** Two hours at one message a second. */
+const FISHED_MESSAGES = 7_200
 const FISHING_MS = 3_600_000
 const NO_MESSAGE_MS = 100
 const POLL_MS = 100

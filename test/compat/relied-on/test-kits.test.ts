@@ -9,6 +9,7 @@ import {
   type ExploredFault,
   testApp,
 } from 'troupe/test'
+import { TestCluster } from 'troupe/testkit/cluster'
 import { expect, it } from 'vitest'
 
 type Bid = { type: 'Bid' }
@@ -39,7 +40,7 @@ const app = defineApp({
   actors: [News, Reader],
 })
 
-it('a run id of exploreApp names the same fault, in an app with a topic', async () => {
+it('the id of a lost request names the same run of exploreApp, beside an idle topic', async () => {
   const faults: Record<ExploredFault, boolean> = {
     lose: true,
     delay: true,
@@ -70,3 +71,19 @@ it('a helper takes an AppHarness, and replaces its network and store', async () 
   recording.store.fail()
   expect(calls).toEqual(['fail'])
 })
+
+it(
+  'a search among progress reports of every second fails within two hours',
+  { tags: ['long'] },
+  async () => {
+    await using t = await TestCluster.start({ nodes: 1 })
+    const probe = t.createProbe<'Progress'>()
+    const job = Behaviors.setup<'Tick'>(({ timers }) => {
+      timers.startTimerWithFixedDelay('tick', 'Tick', 1_000)
+      return Behaviors.receive(() => (probe.ref.tell('Progress'), Behaviors.same))
+    })
+    t.nodes[0].system.systemActorOf(job, 'job')
+    const fishing = probe.fishForMessage(() => (t.clock.now > 7_300_000 ? 'Complete' : 'Ignore'))
+    await expect(fishing).rejects.toMatchObject({ code: 'EXPECTATION_FAILED' })
+  },
+)
