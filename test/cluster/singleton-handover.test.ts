@@ -159,6 +159,55 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.handled).toEqual(range(4))
   })
 
+  it.each(
+    Object.entries({
+      'its own resource': (tools: Tools) =>
+        Behaviors.withResource({ open() {}, close: () => tools.sleep(20_000) }, () =>
+          stashing(tools),
+        ),
+      'the child of an instance with a receive timeout': (tools: Tools) => {
+        tools.context.spawn(closing(tools))
+        tools.context.setReceiveTimeout(60_000, { n: -1 })
+        return stashing(tools)
+      },
+      'the child of a stored instance': (tools: Tools) => {
+        tools.context.spawn(closing(tools))
+        Persistence.start(tools.context.system, { store: memoryStore() })
+        return DurableState.behavior({
+          id: 'jobs|all',
+          empty: 0,
+          onCommand: (_, _job: Job) => Effect.stash,
+        })
+      },
+    }),
+  )('passes on its stash while %s is slow to close', async (_, behavior) => {
+    await using t = await start(behavior, { stopTimeoutMs: 2_000 })
+    t.tell('c', range(3))
+    await t.leave(0)
+
+    expect(t.handled).toEqual(range(3))
+  })
+
+  it('passes on its mailbox, and reports a stash that an overdue PostStop has not read', async () => {
+    const behavior = (tools: Tools) => {
+      tools.context.spawn(closing(tools))
+      return Behaviors.receive<Job>(
+        (job) =>
+          job.n < 0
+            ? tools.sleep(20_000).then(() => Behaviors.same)
+            : (tools.context.stash(10).stash(job), Behaviors.same),
+        () => Behaviors.same,
+      )
+    }
+    await using t = await start(behavior, { stopTimeoutMs: 2_000 })
+    t.tell('c', [0, 1, -1, 2, 3])
+    await t.leave(0)
+    await t.clock.advance('30s')
+
+    expect(t.handled).toEqual([2, 3])
+    expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([{ fields: { messages: 2 } }])
+  })
+
   it('lets PostStop read the stash, also if the mailbox is cut short', async () => {
     const behavior = ({ context, done, sleep }: Tools) => {
       const batch = context.stash(100)

@@ -44,8 +44,22 @@ export const handoverMutants: readonly Mutant[] = [
   {
     name: 'handover: the stash stays behind',
     file: at('backlog'),
-    search: 'this.#awaitsStash = withStash && ',
-    replacement: 'this.#awaitsStash = false && ',
+    search: 'this.#stash = withStash && ',
+    replacement: 'this.#stash = false && ',
+    tests: handovers,
+  },
+  {
+    name: 'handover: a stash moves before an overdue PostStop',
+    file: at('backlog'),
+    search: 'if (hasPendingCleanup(this.#cell as ActorCell))',
+    replacement: 'if (false)',
+    tests: handovers,
+  },
+  {
+    name: 'handover: a stash stays for a cleanup that does not exist',
+    file: at('backlog'),
+    search: 'if (hasPendingCleanup(this.#cell as ActorCell))',
+    replacement: 'if (true)',
     tests: handovers,
   },
   {

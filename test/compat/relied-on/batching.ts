@@ -20,3 +20,25 @@ export function batching(
     },
   )
 }
+
+/** The same, but the `close` of a resource writes the batch, once `flushed` has resolved. */
+export function batchingUntilClose(
+  context: ActorContext<number>,
+  charged: number[],
+  written: number[],
+  flushed: () => unknown = () => {},
+): Behavior<number> {
+  const batch = context.stash(10)
+  const close = async () => {
+    await flushed()
+    batch.forEach((cents) => written.push(cents))
+  }
+  return Behaviors.withResource({ open() {}, close }, () =>
+    Behaviors.receive((cents) => {
+      if (cents < 0) throw new Error('a negative amount')
+      charged.push(cents)
+      batch.stash(cents)
+      return Behaviors.same
+    }),
+  )
+}

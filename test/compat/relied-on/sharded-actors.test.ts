@@ -4,7 +4,7 @@ import { type ActorRef, type Behavior, Behaviors, request, SupervisorStrategy } 
 import { EntityType } from 'troupe/sharding'
 import { testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
-import { batching } from './batching.ts'
+import { batching, batchingUntilClose } from './batching.ts'
 
 const logger = { trace() {}, debug() {}, info() {}, warn() {}, error() {}, child: () => logger }
 
@@ -50,6 +50,16 @@ it('PostStop writes a batch from the stash, and no message of it is handled twic
     Behaviors.setup<number>((context) => {
       return batching(context, charged, written)
     }),
+  )
+  for (const cents of [1, 2, -1]) app.ref.tell(cents)
+  await app.t.clock.advance('3s')
+  expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
+})
+
+it('a resource writes a batch from the stash when it closes, and no message is handled twice', async () => {
+  const [charged, written]: [number[], number[]] = [[], []]
+  await using app = await started(() =>
+    Behaviors.setup<number>((context) => batchingUntilClose(context, charged, written)),
   )
   for (const cents of [1, 2, -1]) app.ref.tell(cents)
   await app.t.clock.advance('3s')

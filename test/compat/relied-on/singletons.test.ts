@@ -3,7 +3,7 @@ import { type ActorRef, type Behavior, Behaviors, request } from 'troupe/actor'
 import { ClusterSingleton, type SingletonOptions } from 'troupe/cluster'
 import { TestCluster } from 'troupe/testkit/cluster'
 import { expect, it } from 'vitest'
-import { batching } from './batching.ts'
+import { batching, batchingUntilClose } from './batching.ts'
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms))
 
@@ -46,6 +46,8 @@ it.each(['a handover', 'a throw'])(
 it.each([
   ['just within stopTimeoutMs', 9_500, false],
   ['a second after a forced stop', 1_000, true],
+  ['two seconds after a forced stop', 2_000, true],
+  ['after its node has left', 20_000, false],
 ])('PostStop writes its batch if a child stops %s', async (_, closeMs, hangs) => {
   const [charged, written]: [number[], number[]] = [[], []]
   await using office = await started(
@@ -65,6 +67,30 @@ it.each([
   const batch = hangs ? [1, 2, 0] : [1, 2]
   expect({ charged, written }).toEqual({ charged: batch, written: batch })
 })
+
+it.each([
+  ['a handover', 0],
+  ['a handover', 12_000],
+  ['a throw', 0],
+])(
+  'at %s, a resource writes the batch when it closes, %i ms after the stop',
+  async (event, childMs) => {
+    const [charged, written]: [number[], number[]] = [[], []]
+    await using office = await started(() =>
+      Behaviors.setup<number>((context) => {
+        const connection = { open() {}, close: () => sleep(childMs) }
+        context.spawn(Behaviors.withResource(connection, () => Behaviors.empty))
+        return batchingUntilClose(context, charged, written, () => sleep(200))
+      }),
+    )
+    for (const cents of [1, 2]) office.ref.tell(cents)
+    await office.t.clock.advance(100)
+    if (event === 'a throw') office.ref.tell(-1)
+    else await office.t.nodes[0].stop()
+    await office.t.clock.advance('3s')
+    expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
+  },
+)
 
 it('an instance that only polls stops within half of stopTimeoutMs', async () => {
   let hasStopped = false

@@ -140,7 +140,7 @@ export interface Gatekeeper<M> {
   keep(message: M, context: ActorContext<M>, receive: (message: M) => Next<M>): Next<M>
   /** Called when the actor begins to stop, while it still has its mailbox, stash and timers. */
   stopping?(context: ActorContext<M>): void
-  /** Called after `PostStop`, which may have dealt with the stash, and again after each resource has closed. */
+  /** Called after `PostStop`, the resources' `close` and `stoppedWith`, each of which may deal with the stash. */
   stopped?(context: ActorContext<M>): void
   /** Called when the actor stashes a message. Returns the gate that the message keeps, if any. */
   stashing?(message: M): Gate | undefined

@@ -356,7 +356,6 @@ export function beginStop(cell: ActorCell, failure: Failure | undefined): void {
 
 function finishStop(cell: ActorCell, extras: CellExtras): void {
   if (isStarted(cell)) signalQuietly(cell, { type: 'PostStop' })
-  extras.gatekeeper?.stopped?.(cell)
   const resource = lastResource(cell)
   if (resource !== undefined) {
     // This function runs again when the resource has closed, and must not repeat the signal.
@@ -364,6 +363,7 @@ function finishStop(cell: ActorCell, extras: CellExtras): void {
     return resource.close()
   }
   if (extras.afterwards !== undefined) quietly(cell, 'stopped', extras.afterwards)
+  extras.gatekeeper?.stopped?.(cell)
   cell.status = DEAD
   // Those that the last signal started.
   endAllTimers(cell, extras)

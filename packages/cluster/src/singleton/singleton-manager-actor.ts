@@ -67,7 +67,7 @@ type Message =
   | { readonly type: 'RetryStop' }
   | { readonly type: 'CutShort' }
   | { readonly type: 'StopTimedOut' }
-  | { readonly type: 'PostStopOverdue' }
+  | { readonly type: 'CleanupOverdue' }
   | LeaseAnswered
 
 /** Runs the instance of a singleton while this node is the one to do so. */
@@ -185,11 +185,11 @@ class Driver<M> {
           'singleton did not stop in time and is stopped by force; its queued messages go to its successor. Raise stopTimeoutMs if it needs longer',
         )
         this.#stopNow('TimedOut')
-        this.#context.timers.startSingleTimer('cut', { type: 'PostStopOverdue' }, POST_STOP_MS)
+        this.#context.timers.startSingleTimer('cut', { type: 'CleanupOverdue' }, CLEANUP_MS)
         break
-      case 'PostStopOverdue':
-        // A child that is slow to stop must not hold up the backlog.
-        if (this.#manager.hasSuccessor) this.#backlog.collectStash()
+      case 'CleanupOverdue':
+        // A slow child or resource must not hold up the backlog.
+        if (this.#manager.hasSuccessor) this.#backlog.cleanupOverdue()
         break
       case 'Isolated':
         this.#isolation.timeIsUp()
@@ -514,7 +514,7 @@ const BACKLOG_RESTART_MS = 100
 const IN_FLIGHT_MS = 5_000
 /** How long the backlog may take after the forced stop. The node waits two seconds longer. */
 const BACKLOG_MS = 3_000
-/** How much of that the stash waits for `PostStop`, which comes after the children have stopped. */
-const POST_STOP_MS = 1_500
+/** How much of that the stash waits for the instance's children, `PostStop` and resources. */
+const CLEANUP_MS = 1_500
 /** Of `stopTimeoutMs`. The rest is for the running handler, so that neither a backlog nor a long poll forces the stop. */
 const WORK_SHARE = 0.9

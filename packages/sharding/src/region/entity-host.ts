@@ -520,7 +520,7 @@ export class EntityHost<M> {
     if (entity.ending !== undefined) entity.ending.failure = failure
   }
 
-  /** Waits for the `PostStop` of such an entity, which may refuse or complete the stashed messages. */
+  /** Waits for the `PostStop` and the resources of such an entity, which may refuse or complete the stashed messages. */
   #keepBacklog(entity: Entity | undefined): void {
     if (entity?.ending?.failure === undefined) return
     const restarts = this.#restarts.get(entity) ?? new Restarts()

@@ -127,7 +127,7 @@ export class GracefulStop implements Gate {
   }
 
   /**
-   * Called after the `PostStop` of an entity that has failed. Takes its backlog, except for messages that are
+   * Called after the cleanup of an entity that has failed. Takes its backlog, except for messages that are
    * given up: those stay in the mailbox, and become dead letters. Returns how many of them are tells.
    */
   failed({ message }: Failure, restarts: Restarts, now: number): number {
