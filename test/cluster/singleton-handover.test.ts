@@ -165,10 +165,11 @@ describe('a singleton that hands over', LONG, () => {
         Behaviors.withResource({ open() {}, close: () => tools.sleep(20_000) }, () =>
           stashing(tools),
         ),
-      'the child of an instance with a receive timeout': (tools: Tools) => {
-        tools.context.spawn(closing(tools))
-        tools.context.setReceiveTimeout(60_000, { n: -1 })
-        return stashing(tools)
+      'each of two resources': (tools: Tools) => {
+        const resource = { open() {}, close: () => tools.sleep(20_000) }
+        return Behaviors.withResource(resource, () =>
+          Behaviors.withResource(resource, () => stashing(tools)),
+        )
       },
       'the child of a stored instance': (tools: Tools) => {
         tools.context.spawn(closing(tools))
@@ -188,7 +189,7 @@ describe('a singleton that hands over', LONG, () => {
     expect(t.handled).toEqual(range(3))
   })
 
-  it('passes on its mailbox, and reports a stash that an overdue PostStop has not read', async () => {
+  it('passes on a stash that a late PostStop has not read, ahead of its mailbox', async () => {
     const behavior = (tools: Tools) => {
       tools.context.spawn(closing(tools))
       return Behaviors.receive<Job>(
@@ -204,8 +205,26 @@ describe('a singleton that hands over', LONG, () => {
     await t.leave(0)
     await t.clock.advance('30s')
 
-    expect(t.handled).toEqual([2, 3])
-    expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toMatchObject([{ fields: { messages: 2 } }])
+    expect(t.handled).toEqual(range(4))
+    expect(t.logs.matching({ pattern: NO_SUCCESSOR })).toEqual([])
+  })
+
+  it.each([
+    ['takes the stash', 0, 24_000],
+    ['crashes', 3, 30_000],
+  ])('exits soon after a slow cleanup, if the successor %s', async (event, lost, withinMs) => {
+    const behavior = (tools: Tools) => (tools.context.spawn(closing(tools)), stashing(tools))
+    await using t = await start(behavior, { stopTimeoutMs: 2_000, nodes: 2 })
+    t.tell('a', range(3))
+    let hasExited = false
+    const exiting = t.nodes[0].stop().then(() => (hasExited = true))
+    await t.clock.advance(10_000)
+    if (event === 'crashes') t.nodes[1].crash()
+    await t.clock.advance(withinMs - 10_000)
+
+    expect(hasExited).toBe(true)
+    expect([t.handled.length, t.deadLetters.get('ActorStopped') ?? 0]).toEqual([3 - lost, lost])
+    await exiting
   })
 
   it('lets PostStop read the stash, also if the mailbox is cut short', async () => {

@@ -189,10 +189,6 @@ class PersistentActor<Command, Persisted, State> {
     return this.#pipeline && DRAIN
   }
 
-  get handlesSignals(): boolean {
-    return this.#recipe.onSignal !== undefined
-  }
-
   get confirmed(): Recovered<State> | undefined {
     return this.#current
   }

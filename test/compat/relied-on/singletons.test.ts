@@ -47,7 +47,7 @@ it.each([
   ['just within stopTimeoutMs', 9_500, false],
   ['a second after a forced stop', 1_000, true],
   ['two seconds after a forced stop', 2_000, true],
-  ['after its node has left', 20_000, false],
+  ['after 20 s', 20_000, false],
 ])('PostStop writes its batch if a child stops %s', async (_, closeMs, hangs) => {
   const [charged, written]: [number[], number[]] = [[], []]
   await using office = await started(
@@ -69,18 +69,19 @@ it.each([
 })
 
 it.each([
-  ['a handover', 0],
-  ['a handover', 12_000],
-  ['a throw', 0],
+  ['a handover', 0, 200],
+  ['a handover', 0, 13_000],
+  ['a handover', 12_000, 200],
+  ['a throw', 0, 200],
 ])(
-  'at %s, a resource writes the batch when it closes, %i ms after the stop',
-  async (event, childMs) => {
+  'at %s, a resource writes the batch after a child of %i ms and a flush of %i ms',
+  async (event, childMs, flushMs) => {
     const [charged, written]: [number[], number[]] = [[], []]
     await using office = await started(() =>
       Behaviors.setup<number>((context) => {
         const connection = { open() {}, close: () => sleep(childMs) }
         context.spawn(Behaviors.withResource(connection, () => Behaviors.empty))
-        return batchingUntilClose(context, charged, written, () => sleep(200))
+        return batchingUntilClose(context, charged, written, () => sleep(flushMs))
       }),
     )
     for (const cents of [1, 2]) office.ref.tell(cents)

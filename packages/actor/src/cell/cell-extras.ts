@@ -53,8 +53,6 @@ export interface Persistent {
   readonly confirmed: { readonly state: unknown } | undefined
   /** Undefined while that is not known. */
   readonly isStored: boolean | undefined
-  /** Whether the application has given it an `onSignal`. */
-  readonly handlesSignals: boolean
 }
 
 /** A ref we watch, and the message that replaces the signal, if any. */

@@ -67,20 +67,3 @@ export function tellLast(ref: ActorRef<never>, message: unknown): Special {
   ;(internal(ref) as ActorCell).tellSpecial(last)
   return last
 }
-
-/** Whether a stopping actor has yet to call a signal handler, a resource's `close` or a `stoppedWith` function. */
-export function hasPendingCleanup({ extras }: ActorCell): boolean {
-  if (extras === null) return false
-  const { afterwards, bare, layers = [], onSignal, persistent } = extras
-  if (afterwards !== undefined || layers.some((each) => each.type === 'Resource' && each.isOpen))
-    return true
-  if (onSignal === undefined) return false
-  if (
-    layers.some(
-      (each) => each.type === 'Interceptor' && each.interceptor.aroundSignal !== undefined,
-    )
-  )
-    return true
-  // Receive timeouts and persistence install a signal handler of their own.
-  return persistent?.handlesSignals ?? (bare ?? extras).onSignal !== undefined
-}

@@ -26,10 +26,6 @@ export class ResourceLayer {
     this.#timeoutMs = cell.extras?.handlerTimeoutMs ?? cell.system.settings.handlerTimeoutMs
   }
 
-  get isOpen(): boolean {
-    return this.#state === 'Open'
-  }
-
   /** Opens the resource, and ends the cell's wait number `wait` with the behavior or the failure. */
   open(wait: number): void {
     const cell = this.#cell

@@ -2,7 +2,6 @@ import {
   type ActorCell,
   captureCarried,
   type Gate,
-  hasPendingCleanup,
   type InternalRef,
   SparingLog,
   Special,
@@ -53,11 +52,8 @@ export class Backlog implements Gate, InletOwner {
   #current: unknown
   /** Earlier ones, for a pipelining actor, which stashes a command after it has taken further ones. */
   #earlier: unknown[] = []
-  /**
-   * The stash of a stopping instance, whose cleanup (`PostStop`, resources) may deal with it. `Awaited`: it joins the
-   * backlog after the cleanup. `LeftBehind`: the backlog moves without it.
-   */
-  #stash: 'None' | 'Awaited' | 'LeftBehind' = 'None'
+  /** The stash joins the backlog after the instance's cleanup (`PostStop`, resources), unless that deals with it. */
+  #awaitsStash = false
   /** After the cut, the stash stays for `PostStop`, and joins the backlog only if the instance unstashes. */
   #cutsStash = false
   #sending: PacedSender<Kept | undefined> | undefined
@@ -75,12 +71,12 @@ export class Backlog implements Gate, InletOwner {
 
   /** Seals the backlog if all senders have finished. */
   state(now: number): BacklogState {
-    if (this.#stage === 'Growing' && this.#stash !== 'Awaited') {
+    if (this.#stage === 'Growing' && !this.#awaitsStash) {
       const members = this.#cluster.state.members.map(({ node }) => nodeKey(node))
       if (this.senders.haveFinished(members, now)) this.end('Sealed')
     }
     if (this.#stage === 'Open' || this.#stage === 'Cut') return 'Open'
-    if (this.#stage === 'Growing') return 'Growing'
+    if (this.#stage === 'Growing') return this.#awaitsStash ? 'AwaitingStash' : 'Growing'
     return this.#kept.length > 0 ? 'Complete' : 'None'
   }
 
@@ -157,26 +153,19 @@ export class Backlog implements Gate, InletOwner {
   collect(withStash: boolean): void {
     const cell = this.#cell as ActorCell
     this.#kept = [...takeGated(cell, this, false), ...this.#kept]
-    this.#stash = withStash && cell.extras?.stash?.isEmpty === false ? 'Awaited' : 'None'
+    this.#awaitsStash = withStash && cell.extras?.stash?.isEmpty === false
     this.#stage = 'Growing'
     this.#changed()
   }
 
   /** Called after the instance's cleanup. */
   collectStash(): void {
-    if (this.#stash === 'None') return
-    this.#stash = 'None'
+    if (!this.#awaitsStash) return
+    this.#awaitsStash = false
     const stashed = takeGated(this.#cell as ActorCell, this, true)
     if (this.#stage !== 'Growing') return this.#lose(stashed)
     this.#kept = [...stashed, ...this.#kept]
     this.#changed()
-  }
-
-  /** The backlog must move now. A stash that the cleanup can still complete stays, or it could be handled twice. */
-  cleanupOverdue(): void {
-    if (this.#stash !== 'Awaited') return
-    if (hasPendingCleanup(this.#cell as ActorCell)) this.#stash = 'LeftBehind'
-    else this.collectStash()
   }
 
   end(stage: 'Sealed' | 'Ended'): void {
@@ -223,7 +212,7 @@ export class Backlog implements Gate, InletOwner {
     if (messages === 0) return
     this.#log.warn(
       { singleton: this.#name, messages },
-      'singleton messages reached no successor and are dead letters. Keep a node of this release running while others stop, and raise stopTimeoutMs if the stop was forced',
+      'singleton messages reached no successor and are dead letters. Keep a node of this release running while others stop',
     )
   }
 

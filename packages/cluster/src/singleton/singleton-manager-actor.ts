@@ -1,6 +1,7 @@
 import { type ActorContext, type ActorRef, type Behavior, Behaviors } from '@troupe/actor'
 import {
   type ActorCell,
+  delayShutdown,
   failAsk,
   type Failure,
   gated,
@@ -67,7 +68,7 @@ type Message =
   | { readonly type: 'RetryStop' }
   | { readonly type: 'CutShort' }
   | { readonly type: 'StopTimedOut' }
-  | { readonly type: 'CleanupOverdue' }
+  | { readonly type: 'DelayTimedOut' }
   | LeaseAnswered
 
 /** Runs the instance of a singleton while this node is the one to do so. */
@@ -121,6 +122,8 @@ class Driver<M> {
   #isStopping = false
   #forced: 'TimedOut' | 'Killed' | undefined
   #waiting: ActorRef<'HandedOver'>[] = []
+  /** Lets the node exit. It waits for a backlog that can move only after the instance's cleanup. */
+  #endDelay: (() => void) | undefined
 
   constructor(context: ActorContext<Message>, cluster: Cluster, singleton: ManagedSingleton<M>) {
     const { removalMarginMs } = cluster
@@ -185,11 +188,9 @@ class Driver<M> {
           'singleton did not stop in time and is stopped by force; its queued messages go to its successor. Raise stopTimeoutMs if it needs longer',
         )
         this.#stopNow('TimedOut')
-        this.#context.timers.startSingleTimer('cut', { type: 'CleanupOverdue' }, CLEANUP_MS)
         break
-      case 'CleanupOverdue':
-        // A slow child or resource must not hold up the backlog.
-        if (this.#manager.hasSuccessor) this.#backlog.cleanupOverdue()
+      case 'DelayTimedOut':
+        this.#endDelay?.()
         break
       case 'Isolated':
         this.#isolation.timeIsUp()
@@ -210,6 +211,12 @@ class Driver<M> {
     timers.cancel('stop')
     timers.cancel('retry stop')
     timers.cancel('cut')
+    if (this.#endDelay !== undefined)
+      timers.startSingleTimer(
+        'delay',
+        { type: 'DelayTimedOut' },
+        this.#singleton.stopTimeoutMs + BACKLOG_MS,
+      )
     this.#held.allEnded()
     if (this.#isStopping) log.info({ epoch }, 'singleton stopped')
     else {
@@ -227,6 +234,7 @@ class Driver<M> {
 
   stopped(): void {
     this.#backlog.drop()
+    this.#endDelay?.()
   }
 
   #clusterChanged(event: ClusterEvent): void {
@@ -494,7 +502,12 @@ class Driver<M> {
       this.#perform(effects)
       isSettled = effects.length === 0
     }
-    if (this.#waiting.length === 0 || !this.#manager.isHandedOver) return
+    if (this.#waiting.length === 0) return
+    const backlog = this.#backlog.state(now)
+    if (backlog === 'AwaitingStash')
+      this.#endDelay ??= delayShutdown(this.#context.system.coordinatedShutdown)
+    else if (backlog === 'None') this.#endDelay?.()
+    if (!this.#manager.isHandedOver) return
     for (const replyTo of this.#waiting) replyTo.tell('HandedOver')
     this.#waiting = []
   }
@@ -514,7 +527,5 @@ const BACKLOG_RESTART_MS = 100
 const IN_FLIGHT_MS = 5_000
 /** How long the backlog may take after the forced stop. The node waits two seconds longer. */
 const BACKLOG_MS = 3_000
-/** How much of that the stash waits for the instance's children, `PostStop` and resources. */
-const CLEANUP_MS = 1_500
 /** Of `stopTimeoutMs`. The rest is for the running handler, so that neither a backlog nor a long poll forces the stop. */
 const WORK_SHARE = 0.9

@@ -13,7 +13,7 @@ export interface ManagerRules {
   readonly restartAfterMs: number
   /** How often another manager is asked in vain before that is reported. */
   readonly retriesMax: number
-  /** How long after the start of a handover its backlog is given up. */
+  /** How long after the start of a handover, or the end of `AwaitingStash`, its backlog is given up. */
   readonly backlogMs: number
 }
 
@@ -21,6 +21,8 @@ export interface ManagerRules {
 export type BacklogState =
   /** An instance takes them. */
   | 'Open'
+  /** The instance has a stash, which its cleanup may yet complete. Each resource has its own time limit. */
+  | 'AwaitingStash'
   /** The instance takes no more, and some may still be in flight. */
   | 'Growing'
   | 'Complete'
@@ -235,6 +237,10 @@ export class SingletonManager {
     this.#backlog = state
     if (this.#phase !== 'HandingOver' && this.#phase !== 'End') return []
     if (state === 'None') return wasHeld && !this.#hasInstance ? this.#end() : []
+    if (state === 'AwaitingStash' && this.hasSuccessor) {
+      this.#backlogDeadline = undefined
+      return []
+    }
     this.#backlogDeadline ??= now + this.#rules.backlogMs
     if (state === 'Open') return []
     if (!this.hasSuccessor || now >= this.#backlogDeadline) return [{ type: 'DropBacklog' }]
