@@ -12,6 +12,8 @@ interface Numbered {
 /** By sender: how many messages it has sent, and the numbers that were handled. */
 let senders: { sent: number; readonly handled: number[] }[] = []
 let isBusy = false
+/** Completes the stash of the instance that runs at the end. */
+let completeLast = () => {}
 let pick = <T>(...choices: T[]): T => choices[0] as T
 const sleep = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms))
 
@@ -30,7 +32,22 @@ function ledger() {
   )
 }
 
-const Ledger = actor('ledger', ledger, { singleton: true, stopTimeoutMs: 4_000 })
+/** Stashes its messages. Its slow `close` completes them, or leaves them to the successor. */
+function stashingLedger() {
+  const [closeMs, completes] = [pick(0, 6_000, 12_000), pick(false, false, true)]
+  return Behaviors.setup<Numbered>((context) => {
+    const batch = context.stash(100_000)
+    const complete = () => batch.forEach(({ sender, n }) => senders[sender]?.handled.push(n))
+    const close = () => sleep(closeMs).then(() => void (completes && complete()))
+    completeLast = complete
+    return Behaviors.withResource({ open() {}, close }, () =>
+      Behaviors.receive((message) => (batch.stash(message), Behaviors.same)),
+    )
+  })
+}
+
+let current = ledger
+const Ledger = actor('ledger', () => current(), { singleton: true, stopTimeoutMs: 4_000 })
 const Sender = actor<'Tick'>('sender', (node) =>
   Behaviors.setup(({ timers }) => {
     const own = { sent: 0, handled: [] }
@@ -44,8 +61,15 @@ const Sender = actor<'Tick'>('sender', (node) =>
 )
 const app = defineApp({ name: 'books', entities: {}, actors: [Ledger, Sender] })
 
-it('a singleton handles each message once and in order through deploys', async () => {
-  const options = { name: 'singleton deploys', nodes: 4, seeds: seeds(8) }
+it('a singleton handles each message once and in order through deploys', () =>
+  deploys('singleton deploys', ledger, 8))
+
+it('a stash is completed by a slow close or by a successor, once and in order', () =>
+  deploys('singleton deploys with a stash', stashingLedger, 3))
+
+async function deploys(name: string, behavior: typeof ledger, count: number) {
+  current = behavior
+  const options = { name, nodes: 4, seeds: seeds(count) }
   await simulateBoth(app, options, async (t) => {
     pick = (...choices) => choices[t.random.below(choices.length)]!
     try {
@@ -64,6 +88,7 @@ it('a singleton handles each message once and in order through deploys', async (
       }
       isBusy = false
       await t.clock.advance('20s')
+      completeLast()
 
       const outcomes = senders.map(({ sent, handled }) => ({
         lost: sent - handled.length,
@@ -73,7 +98,8 @@ it('a singleton handles each message once and in order through deploys', async (
     } finally {
       isBusy = false
       senders = []
+      completeLast = () => {}
       pick = (...choices) => choices[0]!
     }
   })
-})
+}
