@@ -177,7 +177,7 @@ describe('a singleton that hands over', LONG, () => {
         return DurableState.behavior({
           id: 'jobs|all',
           empty: 0,
-          onCommand: (_, _job: Job) => Effect.stash,
+          onCommand: (_count, _job: Job) => Effect.stash,
         })
       },
     }),

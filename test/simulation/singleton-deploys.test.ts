@@ -34,14 +34,21 @@ function ledger() {
 
 /** Stashes its messages. Its slow `close` completes them, or leaves them to the successor. */
 function stashingLedger() {
-  const [closeMs, completes] = [pick(0, 6_000, 12_000), pick(false, false, true)]
+  const [closeMs, completes] = [pick(12_000, 6_000, 0), pick(true, false, false)]
   return Behaviors.setup<Numbered>((context) => {
     const batch = context.stash(100_000)
-    const complete = () => batch.forEach(({ sender, n }) => senders[sender]?.handled.push(n))
+    const accepted: Numbered[] = []
+    // Records what this instance accepted, so a stash that has moved too early shows as duplicates.
+    const complete = () => {
+      batch.forEach(() => {})
+      for (const { sender, n } of accepted) senders[sender]?.handled.push(n)
+    }
     const close = () => sleep(closeMs).then(() => void (completes && complete()))
     completeLast = complete
     return Behaviors.withResource({ open() {}, close }, () =>
-      Behaviors.receive((message) => (batch.stash(message), Behaviors.same)),
+      Behaviors.receive(
+        (message) => (accepted.push(message), batch.stash(message), Behaviors.same),
+      ),
     )
   })
 }

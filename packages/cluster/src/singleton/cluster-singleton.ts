@@ -194,7 +194,7 @@ export class ClusterSingleton {
       } catch {
         log.warn(
           { singleton: name },
-          'singleton handover timed out; this node leaves anyway, and the singleton restarts after its removal',
+          'singleton handover timed out; this node leaves anyway, once its resources have closed, and the singleton then restarts on another node',
         )
       }
     })
