@@ -11,6 +11,7 @@ export const COMMITS: Record<string, string> = {
   '0.4.0': 'a116679668f8',
   '0.5.0': '40573c6677e6',
   '0.6.0': '241d7c46f1fe',
+  '0.6.1': '8ab378f8b64e',
 }
 
 /** The latest release, or all of them with `TROUPE_ALL_RELEASES=1`. */
