@@ -310,11 +310,16 @@ describe('expiry', () => {
     const read: unknown[] = []
     const listener = () => read.push(dataOf(b).read(Session)?.value)
     dataOf(b).subscribePrefix('session-', listener, { onDeleted: listener })
+    const copies = new Set()
+    dataOf(b).subscribePrefix('session-', () => {
+      copies.add(dataOf(b).read(Session)).add(dataOf(b).read(Session))
+    })
     await cluster.clock.advance('10s')
     cluster.network.heal()
     await cluster.clock.advance('20s')
 
     expect([read, keysOf(a), keysOf(b)]).toEqual([[1, undefined], [], []])
+    expect(copies.size, 'the stored value is decoded once').toBe(1)
   })
 
   it('keeps a stored key that a new cluster lacks', async () => {

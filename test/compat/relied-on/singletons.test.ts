@@ -93,6 +93,28 @@ it.each([
   },
 )
 
+it('stoppedWith writes the batch during a handover, and the successor gets none of it', async () => {
+  const [charged, written]: [number[], number[]] = [[], []]
+  await using office = await started(() =>
+    Behaviors.setup<number | 'Close'>((context) => {
+      const batch = context.stash(10)
+      const write = () => batch.forEach((cents) => written.push(cents as number))
+      return Behaviors.receive((message) => {
+        // The handover begins during this wait.
+        if (message === 'Close') return sleep(5_000).then(() => Behaviors.stoppedWith(write))
+        charged.push(message)
+        batch.stash(message)
+        return Behaviors.same
+      })
+    }),
+  )
+  for (const message of [1, 2, 'Close'] as const) office.ref.tell(message)
+  await office.t.clock.advance(100)
+  await office.t.nodes[0].stop()
+  await office.t.clock.advance('3s')
+  expect({ charged, written }).toEqual({ charged: [1, 2], written: [1, 2] })
+})
+
 it('an instance that only polls stops within half of stopTimeoutMs', async () => {
   let hasStopped = false
   await using office = await started(() =>
