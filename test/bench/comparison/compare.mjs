@@ -47,10 +47,10 @@ async function start(name, stage) {
 
 /** Runs cases on one side. After a failure the side restarts. */
 async function visit(name, names, round) {
-  const { only = names, not = [] } = sides[name]
+  const { only = names } = sides[name]
   let stage, side, group
   for (const each of names.filter(
-    (each) => (only.includes(each) || each === 'fsync') && !not.includes(each),
+    (each) => only.includes(each) || each === 'fsync',
   )) {
     const rounds = (results[each][name] ??= [])
     if (rounds.some(({ error, skipped }) => error || skipped)) continue

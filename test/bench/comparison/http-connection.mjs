@@ -1,22 +1,15 @@
 // An HTTP/1.1 client on a bare socket. It costs little CPU time, and sees exactly which calls were confirmed.
 import { once } from 'node:events'
 import { connect } from 'node:net'
-import { setTimeout as sleep } from 'node:timers/promises'
 
 /** The connection with this index to a side. `call` resolves only if the side confirmed the call. */
 export async function httpConnection(side, index) {
   const { post, close } = await open(side.ports[index % side.ports.length])
   async function call(type, id, method, argument, key) {
-    for (;;) {
-      const { status, body } = await post(
-        side.request(type, id, method, JSON.stringify(argument)),
-        key,
-      )
-      if (status === 200) return side.result(JSON.parse(body || 'null'))
-      if (!side.asksForRetry?.(body))
-        throw new Error(`${type}.${method} returned ${status}: ${body.slice(0, 200)}`)
-      await sleep(100)
-    }
+    const request = side.request(type, id, method, JSON.stringify(argument))
+    const { status, body } = await post(request, key)
+    if (status === 200) return side.result(JSON.parse(body || 'null'))
+    throw new Error(`${type}.${method} returned ${status}: ${body.slice(0, 200)}`)
   }
   return { call, close }
 }

@@ -1,6 +1,5 @@
 // Formats a summary as text or as Markdown. A table is a list of rows, of which the first is the header.
 import { cases } from './cases.mjs'
-import { sides } from './sides.mjs'
 import { REFERENCES } from './summary.mjs'
 
 /** The rows of the second Markdown table: label, case and field. */
@@ -50,7 +49,6 @@ function notes({ peers }, { lines }) {
   const all = lines.flatMap(({ case: name, side, error, skipped }) => [
     error && `${side} FAILED in ${name}: ${error}`,
     skipped && `${side} was skipped: ${skipped}`,
-    sides[side].note && `${side} is ${sides[side].note}`,
   ])
   return [...unique(all.filter(Boolean)), `Pinned versions: ${peers.join(', ')}`]
     .map((note) => `- ${note}`)

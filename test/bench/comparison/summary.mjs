@@ -11,7 +11,7 @@ const PAIRS = [
   ...['pg-transaction', 'pg-update'].flatMap((theirs) =>
     REFERENCES.map((ours) => ({ ours, theirs })),
   ),
-  ...['workerd', 'restate', 'rivet', 'rivet-unsaved'].map((theirs) => ({ ours: 'troupe', theirs })),
+  { ours: 'troupe', theirs: 'workerd' },
   { ours: 'troupe', theirs: 'troupe-route', about: 'gateway / own route' },
   { ours: 'troupe-pg', theirs: 'troupe-pg-route', about: 'gateway / own route, PostgreSQL' },
   { ours: 'troupe-websocket', theirs: 'troupe-fetch', about: 'websocket / fetch client' },

@@ -8,10 +8,6 @@ import { flags, refuse } from './flags.mjs'
 
 export const PEERS = [
   'workerd@1.20261211.1',
-  // From 1.4 on, the server asks GitHub for the latest release at each start, and no setting turns that off.
-  '@restatedev/restate-server@1.3.2',
-  '@restatedev/restate-sdk@1.6.0',
-  'rivetkit@3.0.0',
   'fastify@5.12.10',
   'pg@8.23.1',
 ]
