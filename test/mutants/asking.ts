@@ -62,7 +62,7 @@ export const askingMutants: readonly Mutant[] = [
     name: 'who is answered first goes on last',
     file: dispatcher,
     search: 'actor.run(1)',
-    replacement: 'actor.run(1), this.#run()',
+    replacement: 'actor.run(1), this.#run(this.#budgetMs)',
     tests: asking,
   },
   {

@@ -40,13 +40,13 @@ export const liveMutants: readonly Mutant[] = [
     'a query reads the state in memory',
     'entity/subscriptions/queries',
     'reader.evaluate(use, committed.state)',
-    'reader.evaluate(use, entity.state)',
+    'reader.evaluate(use, entity.record.state)',
   ),
   mutant(
     'a watch reads the state in memory',
     'entity/subscriptions/publisher',
     'reader.evaluate(member, committed.state)',
-    'reader.evaluate(member, this.#host.loaded?.state)',
+    'reader.evaluate(member, this.#host.loaded?.record.state)',
   ),
   mutant(
     'a query does not wait after a write of unknown outcome',
