@@ -1,19 +1,23 @@
-// npm run mutants [-- --only NAME] [--simulated] [--sample N [--sample-seed TEXT]] [--seeds N] [--list] [--keep]
+// npm run mutants [-- --only NAME] [--simulated] [--changed] [--sample N [--sample-seed TEXT]] [--seeds N] [--list] [--keep]
 // Plants one small bug after another in a copy of the work tree, and runs the tests that should find it.
 import './lib/node-version.mjs'
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { compileErrors } from './lib/compile-errors.mjs'
 import { copyTree } from './lib/copy-tree.mjs'
+import { root } from './lib/run.mjs'
 import './ts-hook.mjs'
 
 const { mutants } = await import('../test/mutants/index.ts')
+const { COMMITS } = await import('../test/compat/releases/releases.ts')
 
-const USAGE = `npm run mutants -- [--only NAME] [--simulated] [--sample N [--sample-seed TEXT]] [--seeds N] [--list] [--keep]
+const USAGE = `npm run mutants -- [--only NAME] [--simulated] [--changed] [--sample N [--sample-seed TEXT]] [--seeds N] [--list] [--keep]
   --only NAME   only mutants whose name contains NAME, or that 'akka #21906' is about; may be given several times
   --simulated   only those that a simulation has to find
+  --changed     only those whose file has changed since the latest release
   --sample N    only N of them, drawn by --sample-seed. Default seed 1
   --seeds N     the most seeds to try for each mutant. Default 1000
   --list        print their names and what should find them, and run nothing
@@ -25,20 +29,39 @@ const SIMULATION_TIMEOUT_MS = 1_200_000
 /** Here it is only shown that simulations run; the seed that finds a mutant is played without it as well. */
 const SOUND_SEEDS = 2
 
-const { only, simulated, sample, sampleSeed, seeds, list, keep } = optionsOf(process.argv.slice(2))
+const { only, simulated, changed, sample, sampleSeed, seeds, list, keep } = optionsOf(
+  process.argv.slice(2),
+)
 const matching = mutants.filter(
   ({ name, report, simulation }) =>
     (only.length === 0 || only.some((part) => `${report} ${name}`.includes(part))) &&
     (!simulated || simulation !== undefined),
 )
-const chosen = sample === undefined ? matching : shuffled(matching).slice(0, Number(sample))
-if (chosen.length === 0) misused(`no mutant has a name that contains ${only.join(' or ')}`)
+if (matching.length === 0) misused(`no mutant has a name that contains ${only.join(' or ')}`)
+const eligible = changed ? inChangedFiles(matching) : matching
+const chosen = sample === undefined ? eligible : shuffled(eligible).slice(0, Number(sample))
 
-if (list) {
+if (chosen.length === 0) {
+  console.log('No file of these mutants has changed since the latest release.')
+} else if (list) {
   for (const { name, file, tests, simulation } of chosen)
     console.log(`${name}\n    ${file}  ${simulation ?? tests.join(' ')}`)
 } else {
   process.exitCode = await runAll()
+}
+
+function inChangedFiles(all) {
+  const [release, commit] = Object.entries(COMMITS).at(-1)
+  const { status, stdout } = spawnSync('git', ['diff', '--name-only', '-z', commit, '--'], {
+    cwd: root,
+    encoding: 'utf8',
+  })
+  if (status !== 0)
+    misused(
+      `--changed needs commit ${commit} of release ${release}; in a shallow clone, run \`git fetch --unshallow\``,
+    )
+  const files = new Set(stdout.split('\0'))
+  return all.filter(({ file }) => files.has(file))
 }
 
 /** A mutant's place depends only on the seed and its name, so a new mutant hardly changes a sample. */
@@ -98,6 +121,8 @@ function report(results) {
     const { name, simulation } = mutant
     console.error(`\n${name}: seed ${seed} of ${simulation} fails without the bug as well`)
   }
+  for (const { mutant, errors } of having('BROKEN'))
+    console.error(`\n${mutant.name}: the mutant does not compile:\n${errors.join('\n')}`)
   for (const { mutant } of having('SURVIVED')) {
     const { name, file, tests, simulation } = mutant
     console.error(`\n${name}: a bug in ${file} that ${simulation ?? tests.join(' ')} did not find`)
@@ -110,12 +135,18 @@ function report(results) {
       `\n${needed.length} found by simulations: median seed ${median}, last ${needed.at(-1)}`,
     )
   }
-  const [survived, lost, late, unproven] = ['SURVIVED', 'LOST', 'TOO LONG', 'NO PROOF'].map(
-    (each) => having(each).length,
-  )
+  const [survived, lost, broken, late, unproven] = [
+    'SURVIVED',
+    'LOST',
+    'BROKEN',
+    'TOO LONG',
+    'NO PROOF',
+  ].map((each) => having(each).length)
   const inTime = late === 0 ? '' : ` (${late} by timeout)`
   const doubt = unproven === 0 ? '' : `, ${unproven} without proof`
-  console.log(`${found.length} killed${inTime}, ${survived} survived, ${lost} not found${doubt}`)
+  console.log(
+    `${found.length} killed${inTime}, ${survived} survived, ${lost} not found, ${broken} broken${doubt}`,
+  )
   return found.length < results.length ? 1 : 0
 }
 
@@ -131,6 +162,9 @@ async function plant(copy, mutant) {
     text.replace(search, () => replacement),
   )
   try {
+    // Such a mutant fails every test that reaches it, whatever the test checks.
+    const errors = await compileErrors(copy, file)
+    if (errors.length > 0) return { verdict: 'BROKEN', seconds: 0, errors }
     const { outcome, output } = await runTests(copy, mutant, seeds)
     const verdict = { passed: 'SURVIVED', failed: 'killed', late: 'TOO LONG' }[outcome]
     const found = /seed (\d+) fails/.exec(output)?.[1]
@@ -199,6 +233,7 @@ function optionsOf(args) {
       options: {
         only: { type: 'string', multiple: true, default: [] },
         simulated: { type: 'boolean', default: false },
+        changed: { type: 'boolean', default: false },
         sample: { type: 'string' },
         'sample-seed': { type: 'string', default: '1' },
         seeds: { type: 'string', default: '1000' },
