@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import { expect, it } from 'vitest'
 import { Decoder, Encoder } from '../../packages/troupe/src/store/transfer/format.ts'
-import { FIXTURES } from './fixture.ts'
+import { FIXTURES } from './sets.ts'
 
 it.each(['store.jsonl', 'large.jsonl.gz'])(
   'export format 1 is read and written as in %s',

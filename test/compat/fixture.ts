@@ -5,18 +5,8 @@ import { gunzipSync } from 'node:zlib'
 import { Client } from 'pg'
 import { expect, onTestFinished } from 'vitest'
 import { startPostgres } from '../processes/support/postgres-server.ts'
-import { root } from '../repo/repository.ts'
 import { contentAfter, type Format, NEXT_STEP } from './formats.ts'
-import { isAtLeast } from './releases/releases.ts'
-
-export const FIXTURES = join(root, 'test/compat/fixtures')
-export const RELEASES = readdirSync(FIXTURES).filter((name) => /^\d+\.\d+\.\d+$/.test(name))
-/** The releases that have the `troupe` package. */
-export const APP_RELEASES = releasesSince('0.2.0')
-
-export function releasesSince(first: string): string[] {
-  return RELEASES.filter((release) => isAtLeast(release, first))
-}
+import { FIXTURES } from './sets.ts'
 
 /** Unpacks a fixture into a folder that is removed after the test. */
 export function unpack(release: string, name: string) {

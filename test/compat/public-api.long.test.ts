@@ -1,15 +1,13 @@
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { root } from '../repo/repository.ts'
-import { FIXTURES, RELEASES } from './fixture.ts'
 import { publicApi } from './public-api.ts'
+import { FIXTURES } from './sets.ts'
 
 const current = publicApi(root)
 // Each release contains the API of those before it, so only the latest list is kept.
-const released = RELEASES.map((release) => join(FIXTURES, release, 'api.txt'))
-  .filter((file) => existsSync(file))
-  .flatMap((file) => readFileSync(file, 'utf8').trim().split('\n'))
+const released = readFileSync(join(FIXTURES, 'api.txt'), 'utf8').trim().split('\n')
 
 it('has all public API that was released', () => {
   const lines = new Set(current.lines)

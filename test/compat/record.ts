@@ -52,7 +52,6 @@ import {
   TO_CLIENT,
   TO_NODE,
 } from './messages.ts'
-import { publicApi } from './public-api.ts'
 import { withFaults } from './replayed.ts'
 import { fillShop } from './shop.ts'
 import { fillTill } from './till.ts'
@@ -198,5 +197,4 @@ const takedownFolder = newFolder()
 saveExpected('ad-takedowns', await takeDown(checkout, takedownFolder))
 save('ad-takedowns', takedownFolder)
 
-writeFileSync(join(output, 'api.txt'), `${publicApi(checkout).lines.join('\n')}\n`)
 rmSync(scratch, { recursive: true })

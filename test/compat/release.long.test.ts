@@ -22,7 +22,7 @@ import {
 import { CHARGES, JOURNAL, LATEST_MICROS, LEASE_ID, SPEND, startBooks, TOTALS } from './ad-books.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
 import { crashAgain } from './crashed-task.ts'
-import { APP_RELEASES, expectCompatible, RELEASES, releasesSince, unpack } from './fixture.ts'
+import { expectCompatible, unpack } from './fixture.ts'
 import {
   BEACON,
   LIVE_TO_CLIENT,
@@ -35,22 +35,22 @@ import {
   TO_NODE,
 } from './messages.ts'
 import { withFaults } from './replayed.ts'
+import { setsOf } from './sets.ts'
 
-describe.each(RELEASES)('release %s', (release) => {
-  it.each(['queue', 'crdts'] as const)(
-    'wrote %s files that open whole and accept writes',
-    (format) => expectCompatible(format, unpack(release, format)),
+describe.each(['queue', 'crdts'] as const)('%s files', (format) => {
+  it.each(setsOf(format))('of release %s open whole and accept writes', (release) =>
+    expectCompatible(format, unpack(release, format)),
   )
+})
 
-  it('wrote replay files that still run', async () => {
-    const { folder, expected } = unpack(release, 'replay')
-    const file = join(folder, 'replay.json')
-    const { seed, story } = readReplay(file)
-    const result = await runSimulation(seed, {}, withFaults(expected.kinds), false, story)
-    expect(result.error).toBeUndefined()
-    expect(result.operations).toEqual({ letters: ['a', 'c'] })
-    expect(result.story.plans).toEqual(JSON.parse(readFileSync(file, 'utf8')).story.plans)
-  })
+it.each(setsOf('replay'))('release %s wrote replay files that still run', async (release) => {
+  const { folder, expected } = unpack(release, 'replay')
+  const file = join(folder, 'replay.json')
+  const { seed, story } = readReplay(file)
+  const result = await runSimulation(seed, {}, withFaults(expected.kinds), false, story)
+  expect(result.error).toBeUndefined()
+  expect(result.operations).toEqual({ letters: ['a', 'c'] })
+  expect(result.story.plans).toEqual(JSON.parse(readFileSync(file, 'utf8')).story.plans)
 })
 
 function expectFrames<T>(codec: Codec<T>, messages: readonly T[], frames: string[]): void {
@@ -62,17 +62,20 @@ function expectFrames<T>(codec: Codec<T>, messages: readonly T[], frames: string
   )
 }
 
-describe.each(APP_RELEASES)('release %s', (release) => {
-  it('speaks the same edge protocol in both directions', () => {
+it.each(setsOf('edge-protocol'))(
+  'release %s speaks the same edge protocol in both directions',
+  (release) => {
     const { expected } = unpack(release, 'edge-protocol')
     expectFrames(toNode, TO_NODE, expected.toNode)
     expectFrames(toClient, TO_CLIENT, expected.toClient)
     expect(replicaIdOf('secret')).toBe(expected.replicaId)
-  })
+  },
+)
 
-  it('signed beacon tokens that are still accepted', () =>
-    expectAccepted(unpack(release, 'beacon-tokens').expected, BEACON.target))
-})
+it.each(setsOf('beacon-tokens'))(
+  'release %s signed beacon tokens that are still accepted',
+  (release) => expectAccepted(unpack(release, 'beacon-tokens').expected, BEACON.target),
+)
 
 function expectAccepted(signed: { impression: string; click: string }, target: object): void {
   const tokens = new BeaconTokens(BEACON.secret)
@@ -81,8 +84,9 @@ function expectAccepted(signed: { impression: string; click: string }, target: o
   expect(tokens.verify('click', signed.click, BEACON.issuedAt)).toEqual({ ...beacon, target })
 }
 
-describe.each(releasesSince('0.3.0'))('release %s', (release) => {
-  it('speaks the same live protocol in both directions', () => {
+it.each(setsOf('live-protocol'))(
+  'release %s speaks the same live protocol in both directions',
+  (release) => {
     const {
       constants,
       toNode: requests,
@@ -97,12 +101,17 @@ describe.each(releasesSince('0.3.0'))('release %s', (release) => {
         Object.values(messages).map(([head, ...values]) => frameOf(head, values)),
       ),
     ).toEqual([requests, replies])
-  })
+  },
+)
 
-  it('signed beacon tokens with a site that are still accepted', () =>
-    expectAccepted(unpack(release, 'beacon-tokens').expected.withSite, TARGET_WITH_SITE))
+it.each(setsOf('beacon-tokens', { since: '0.3.0' }))(
+  'release %s signed beacon tokens with a site that are still accepted',
+  (release) => expectAccepted(unpack(release, 'beacon-tokens').expected.withSite, TARGET_WITH_SITE),
+)
 
-  it('journaled spend that is still charged by creative and site', async () => {
+it.each(setsOf('ad-books'))(
+  'release %s journaled spend that is still charged by creative and site',
+  async (release) => {
     await using t = await startBooks()
     const { data } = t.nodes[0]
     const { journal } = unpack(release, 'ad-books').expected
@@ -112,9 +121,12 @@ describe.each(releasesSince('0.3.0'))('release %s', (release) => {
       }),
     )
     expect(new SpendJournal(data).spendOf(LEASE_ID, 0)).toEqual(SPEND)
-  })
+  },
+)
 
-  it('stored a ledger that still reaches the report once', async () => {
+it.each(setsOf('ad-books'))(
+  'release %s stored a ledger that still reaches the report once',
+  async (release) => {
     await using t = await startBooks()
     const report = t.client.report('tea')
     const source = { advertiserId: 'acme', incarnation: 'first', name: 'Tea' }
@@ -126,11 +138,12 @@ describe.each(releasesSince('0.3.0'))('release %s', (release) => {
     expect((await report.read(0, 99_999)).lines).toEqual(
       CHARGES.map((line) => ({ ...line, advertiserId: 'acme' })),
     )
-  })
-})
+  },
+)
 
-describe.each(releasesSince('0.4.0'))('release %s', (release) => {
-  it('speaks the same negotiated frames of the live protocol', () => {
+it.each(setsOf('live-protocol', { since: '0.4.0' }))(
+  'release %s speaks the same negotiated frames of the live protocol',
+  (release) => {
     const { negotiated } = unpack(release, 'live-protocol').expected
     expect(negotiated.toNode.map(parseRequest)).toEqual(
       NEGOTIATED_TO_NODE.map((head) => ({ head, value: '' })),
@@ -139,15 +152,21 @@ describe.each(releasesSince('0.4.0'))('release %s', (release) => {
       toNode: NEGOTIATED_TO_NODE.map((head) => frameOf(head)),
       toClient: NEGOTIATED_TO_CLIENT.map(([head, ...values]) => frameOf(head, values)),
     }).toEqual(negotiated)
-  })
+  },
+)
 
-  it('sent feature bits and senders that keep their meaning', () => {
+it.each(setsOf('links'))(
+  'release %s sent feature bits and senders that keep their meaning',
+  (release) => {
     const { features, sender } = unpack(release, 'links').expected
     expect(FEATURES).toMatchObject(features)
     expect(takeSender(decodeContext(Buffer.from(sender, 'hex')))).toMatchObject({ sender: SENDER })
-  })
+  },
+)
 
-  it('journaled a total that is charged only when its node is lost', async () => {
+it.each(setsOf('ad-books', { since: '0.4.0' }))(
+  'release %s journaled a total that is charged only when its node is lost',
+  async (release) => {
     await using t = await startBooks()
     const { data } = t.nodes[0]
     const { journal, totals } = unpack(release, 'ad-books').expected
@@ -163,19 +182,23 @@ describe.each(releasesSince('0.4.0'))('release %s', (release) => {
     const reader = new SpendJournal(data)
     expect(reader.spendOf(LEASE_ID, 0)).toEqual(SPEND)
     expect(reader.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, spentMicros: LATEST_MICROS })
-  })
-})
+  },
+)
 
-describe.each(releasesSince('0.5.0'))('release %s', (release) => {
-  it('sent and stored ages that keep their meaning', () => {
+it.each(setsOf('replica-ages'))(
+  'release %s sent and stored ages that keep their meaning',
+  (release) => {
     const { frames, header } = unpack(release, 'replica-ages').expected
     expectFrames(replicatorProtocol.codec(undefined as never), AGE_MESSAGES, frames)
     expect(decodeHeader(Buffer.from(header, 'hex'))).toEqual(HEADER)
-  })
+  },
+)
 
-  it('stored the three crashes of a task, which still count', () => {
+it.each(setsOf('crashed-task'))(
+  'release %s stored the three crashes of a task, which still count',
+  (release) => {
     const task = unpack(release, 'crashed-task').expected
     expect(keepsCrashing(task)).toBe(true)
     expect(crashAgain(task)).toMatchObject({ streak: 4, suspicion: 1 })
-  })
-})
+  },
+)

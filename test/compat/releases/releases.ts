@@ -14,8 +14,10 @@ export const COMMITS: Record<string, string> = {
   '0.6.1': '8ab378f8b64e',
 }
 
+export const RUNS_ALL_RELEASES = Boolean(process.env['TROUPE_ALL_RELEASES'])
+
 /** The latest release, or all of them with `TROUPE_ALL_RELEASES=1`. */
-export const COMPARED = Object.keys(COMMITS).slice(process.env['TROUPE_ALL_RELEASES'] ? 0 : -1)
+export const COMPARED = Object.keys(COMMITS).slice(RUNS_ALL_RELEASES ? 0 : -1)
 
 export function isAtLeast(release: string, first: string): boolean {
   return release.localeCompare(first, 'en', { numeric: true }) >= 0

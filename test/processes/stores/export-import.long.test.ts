@@ -16,8 +16,9 @@ import { renameApp } from '../../../packages/troupe/src/store/coordination/recor
 import { Encoder } from '../../../packages/troupe/src/store/transfer/format.ts'
 import type { Item } from '../../../packages/troupe/src/store/transfer/items.ts'
 import { exportStore } from '../../../packages/troupe/src/store/transfer/transfer.ts'
-import { FIXTURES, RELEASES, unpack } from '../../compat/fixture.ts'
+import { unpack } from '../../compat/fixture.ts'
 import { contentAfter } from '../../compat/formats.ts'
+import { FIXTURES, setsOf } from '../../compat/sets.ts'
 import { root } from '../../repo/repository.ts'
 import { pgBouncer } from '../support/postgres-server.ts'
 import {
@@ -231,34 +232,30 @@ describe.each(DIRECTIONS)('from %s to %s', (from, to) => {
     })
   })
 
-  it.each(RELEASES)(
-    'the data of release %s arrives, and its store is not changed',
-    async (release) => {
-      for (const format of ['persistence', 'durable-keys'] as const) {
-        const { folder, expected } = unpack(
-          release,
-          from === 'folder' ? format : `${format}-postgres`,
-        )
-        const source = from === 'folder' ? folder : await newStore(from)
-        if (from === 'postgres')
-          await sql(source, fs.readFileSync(join(folder, 'dump.sql'), 'utf8'))
-        else if (format === 'durable-keys')
-          fs.renameSync(join(folder, 'keys.mdb'), join(folder, 'keys-first.mdb'))
-        const before = snapshotOf(source)
-        const target = await imported(await newStore(to), await exported(source))
-        expect(snapshotOf(source)).toEqual(before)
-        if (to === 'folder' && format === 'durable-keys')
-          fs.renameSync(join(target, 'keys-first.mdb'), join(target, 'keys.mdb'))
-        const place = {
-          ...(to === 'folder' ? { folder: target } : { folder, url: target }),
-          ageMs: Date.now() - expected.recordedAt - 60_000,
-        }
-        const unfenced = format === 'persistence' && { olderEpoch: 'Loaded' }
-        expect(await contentAfter(format, place, [])).toEqual({ ...expected.stored, ...unfenced })
-        await claim(target, 'any')
+  describe.each(['persistence', 'durable-keys'] as const)('a %s store', (format) => {
+    it.each(setsOf(format))('of release %s arrives, and is not changed', async (release) => {
+      const { folder, expected } = unpack(
+        release,
+        from === 'folder' ? format : `${format}-postgres`,
+      )
+      const source = from === 'folder' ? folder : await newStore(from)
+      if (from === 'postgres') await sql(source, fs.readFileSync(join(folder, 'dump.sql'), 'utf8'))
+      else if (format === 'durable-keys')
+        fs.renameSync(join(folder, 'keys.mdb'), join(folder, 'keys-first.mdb'))
+      const before = snapshotOf(source)
+      const target = await imported(await newStore(to), await exported(source))
+      expect(snapshotOf(source)).toEqual(before)
+      if (to === 'folder' && format === 'durable-keys')
+        fs.renameSync(join(target, 'keys-first.mdb'), join(target, 'keys.mdb'))
+      const place = {
+        ...(to === 'folder' ? { folder: target } : { folder, url: target }),
+        ageMs: Date.now() - expected.recordedAt - 60_000,
       }
-    },
-  )
+      const unfenced = format === 'persistence' && { olderEpoch: 'Loaded' }
+      expect(await contentAfter(format, place, [])).toEqual({ ...expected.stored, ...unfenced })
+      await claim(target, 'any')
+    })
+  })
 })
 
 describe.each(KINDS)('%s', (kind) => {

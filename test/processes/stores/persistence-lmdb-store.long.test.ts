@@ -6,7 +6,8 @@ import { join } from 'node:path'
 import { lmdbStore } from '@troupe/persistence/lmdb'
 import { open } from 'lmdb'
 import { afterAll, expect, it, onTestFinished } from 'vitest'
-import { RELEASES, unpack } from '../../compat/fixture.ts'
+import { unpack } from '../../compat/fixture.ts'
+import { setsOf } from '../../compat/sets.ts'
 import { change, put } from '../../persistence/row-conformance.ts'
 import { aPersistenceStore } from '../../persistence/store-conformance.ts'
 import { root } from '../../repo/repository.ts'
@@ -157,24 +158,27 @@ it('leaves nothing of an id that was read or removed', async () => {
   await file.close()
 })
 
-it.each(RELEASES)('adds rows to a file of %s, whose writers leave them intact', async (release) => {
-  const path = join(unpack(release, 'persistence').folder, 'state.mdb')
-  const store = await opened(path)
-  const [first, second] = [0, 1].map((generation) => ({ fence: { group: 'g', generation } }))
-  await store.write(change('gone', 0, { ...first, state: null, removes: true }))
-  await store.write(change('a', 0, { ...second, rows: [put('k')], expiresAt: 5 }))
-  const file = open({ path, overlappingSync: false, maxDbs: 16 })
-  file.openDB({ name: 'heads' }).putSync('a', { revision: 2, epoch: 1, tags: [], isKept: true })
+it.each(setsOf('persistence'))(
+  'adds rows to a file of %s, whose writers leave them intact',
+  async (release) => {
+    const path = join(unpack(release, 'persistence').folder, 'state.mdb')
+    const store = await opened(path)
+    const [first, second] = [0, 1].map((generation) => ({ fence: { group: 'g', generation } }))
+    await store.write(change('gone', 0, { ...first, state: null, removes: true }))
+    await store.write(change('a', 0, { ...second, rows: [put('k')], expiresAt: 5 }))
+    const file = open({ path, overlappingSync: false, maxDbs: 16 })
+    file.openDB({ name: 'heads' }).putSync('a', { revision: 2, epoch: 1, tags: [], isKept: true })
 
-  expect(file.openDB({ name: 'meta', encoding: 'json' }).get('format')).toMatchObject({
-    version: 2,
-  })
-  expect(await store.write(change('a', 2, first))).toEqual({ type: 'Conflict', revision: 2 })
-  await store.write(change('a', 2, { ...second, expiresAt: 6 }))
-  expect(await store.rows?.get('a', ['k'])).toEqual([Buffer.from('k')])
-  expect(await store.rows?.expiring({ until: 9, limit: 9 })).toEqual([{ id: 'a', dueAt: 6 }])
-  await store.close()
-  await file.close()
-})
+    expect(file.openDB({ name: 'meta', encoding: 'json' }).get('format')).toMatchObject({
+      version: 2,
+    })
+    expect(await store.write(change('a', 2, first))).toEqual({ type: 'Conflict', revision: 2 })
+    await store.write(change('a', 2, { ...second, expiresAt: 6 }))
+    expect(await store.rows?.get('a', ['k'])).toEqual([Buffer.from('k')])
+    expect(await store.rows?.expiring({ until: 9, limit: 9 })).toEqual([{ id: 'a', dueAt: 6 }])
+    await store.close()
+    await file.close()
+  },
+)
 
 const WRITES = 500

@@ -2,7 +2,8 @@ import type { PersistenceStore, Write } from '@troupe/persistence'
 import { migrationSql, postgresStore } from '@troupe/persistence/postgres'
 import pg from 'pg'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
-import { RELEASES, restore } from '../../compat/fixture.ts'
+import { restore } from '../../compat/fixture.ts'
+import { setsOf } from '../../compat/sets.ts'
 import { change, put } from '../../persistence/row-conformance.ts'
 import { postgresPool } from '../support/postgres-pool.ts'
 import { pgBouncer, postgresPrograms, startPostgres } from '../support/postgres-server.ts'
@@ -332,7 +333,7 @@ describe.skipIf(server === undefined)('rows in PostgreSQL', () => {
 })
 
 describe.skipIf(programs === undefined)('the migration to schema 4', () => {
-  it.each(RELEASES)(
+  it.each(setsOf('persistence'))(
     'adds rows to a store of %s without rewriting its entities',
 
     async (release) => {

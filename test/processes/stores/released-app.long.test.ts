@@ -5,8 +5,10 @@ import { storeLeases } from 'troupe'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { startAdServer } from '../../compat/ad-server.ts'
 import { ALL_ACTIVE, RELOADING_NODE, startWithFile } from '../../compat/ad-takedowns.ts'
-import { APP_RELEASES, releasesSince, restore, unpack } from '../../compat/fixture.ts'
+import { restore, unpack } from '../../compat/fixture.ts'
 import type { Place } from '../../compat/formats.ts'
+import { isAtLeast } from '../../compat/releases/releases.ts'
+import { setsOf } from '../../compat/sets.ts'
 import {
   Ads,
   clientKey,
@@ -29,7 +31,7 @@ import { succeed } from '../support/troupe-command.ts'
 const programs = postgresPrograms()
 const POLL = { timeout: 50_000 }
 
-describe.each(APP_RELEASES)('release %s', (release) => {
+describe.each(setsOf('app'))('release %s', (release) => {
   it('left an app in a folder that continues after a crash', () =>
     expectAppContinues(unpack(release, 'app')))
 
@@ -48,14 +50,16 @@ describe.each(APP_RELEASES)('release %s', (release) => {
       await expectAppContinues(fixture, { hasLease: false })
     },
   )
+})
 
+describe.each(setsOf('ad-admin'))('release %s', (release) => {
   it('left an ad server folder whose catalog, spend and click links hold', async () => {
     const { folder, expected } = unpack(release, 'ad-admin')
     const server = await startAdServer(root, folder)
     onTestFinished(() => server.stop())
     expect(await server.catalog()).toMatchObject(expected.catalog)
     expect(await server.spent()).toBe(expected.spent)
-    if (releasesSince('0.3.0').includes(release))
+    if (isAtLeast(release, '0.3.0'))
       expect(await server.report(expected.report.date)).toEqual(expected.report.rows)
     expect((await server.request(expected.clickUrl)).headers.get('location')).toBe(
       'https://tea.example/',
@@ -64,7 +68,7 @@ describe.each(APP_RELEASES)('release %s', (release) => {
   })
 })
 
-describe.each(releasesSince('0.4.0'))('release %s', (release) => {
+describe.each(setsOf('ad-takedowns'))('release %s', (release) => {
   it.each([
     [RELOADING_NODE, { 'paused-at-start': 'Active', 'removed-by-reload': 'Active' }],
     ['other', { 'paused-at-start': 'Active' }],

@@ -1,12 +1,13 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { releasesSince, restore, unpack } from '../../compat/fixture.ts'
+import { restore, unpack } from '../../compat/fixture.ts'
+import { setsOf } from '../../compat/sets.ts'
 import { startTill } from '../../compat/till.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
 
 const programs = postgresPrograms()
 const POLL = { timeout: 50_000 }
 
-describe.each(releasesSince('0.4.0'))('release %s', (release) => {
+describe.each(setsOf('calls'))('release %s', (release) => {
   for (const store of ['a folder', 'PostgreSQL']) {
     const reopen = async (afterMs: number) => {
       const { expected, ...where } =

@@ -18,7 +18,8 @@ import {
   startDepot,
   withRecords,
 } from '../../compat/depot.ts'
-import { releasesSince, restore, unpack } from '../../compat/fixture.ts'
+import { restore, unpack } from '../../compat/fixture.ts'
+import { setsOf } from '../../compat/sets.ts'
 import { FAR_FUTURE, VALUE } from '../../compat/shop.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
 
@@ -36,7 +37,7 @@ it('continues from the rows that the current code would record', async () => {
   await expectDepotContinues({ folder, expected: { ...expected, recordedAt } })
 })
 
-describe.each(releasesSince('0.3.0'))('release %s', (release) => {
+describe.each(setsOf('rows'))('release %s', (release) => {
   it('left rows in a folder that continue after a crash', () =>
     expectDepotContinues(unpack(release, 'rows')))
 

@@ -1,13 +1,14 @@
 import { describe, expect, it } from 'vitest'
 import { runAdServer } from '../../compat/ad-server.ts'
-import { expectCompatible, RELEASES, restore, unpack } from '../../compat/fixture.ts'
+import { expectCompatible, restore, unpack } from '../../compat/fixture.ts'
+import { setsOf } from '../../compat/sets.ts'
 import { root } from '../../repo/repository.ts'
 import { postgresPrograms } from '../support/postgres-server.ts'
 
 const programs = postgresPrograms()
 
-describe.each(RELEASES)('release %s', (release) => {
-  describe.each(['persistence', 'durable-keys'] as const)('a %s store', (format) => {
+describe.each(['persistence', 'durable-keys'] as const)('a %s store', (format) => {
+  describe.each(setsOf(format))('of release %s', (release) => {
     it('opens whole and accepts writes in LMDB', () =>
       expectCompatible(format, unpack(release, format)))
 
@@ -15,7 +16,9 @@ describe.each(RELEASES)('release %s', (release) => {
       expectCompatible(format, await restore(release, format, programs as string)),
     )
   })
+})
 
+describe.each(setsOf('ad-server'))('release %s', (release) => {
   it('the ad server continues from a --data folder', async () => {
     const { folder, expected } = unpack(release, 'ad-server')
     const { spent, scenarioMs } = await runAdServer(root, folder, '--for 3s --rate 2 --speed 1')
