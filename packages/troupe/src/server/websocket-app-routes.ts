@@ -1,15 +1,16 @@
 /** Hands upgrade requests to the WebSocket library of the app, and keeps its failures to one connection. */
 import { createServer, type IncomingMessage, type Server, STATUS_CODES } from 'node:http'
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import type { TroupeErrorCode } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { isGatewayPath } from './gateway/http-gateway.ts'
+import { watchUpgrade } from './websocket-upgrades.ts'
 
 export class AppSockets {
   /** The app gets a server of its own, since libraries refuse every path that they do not know. It never listens. */
   readonly server: Server = createServer()
   readonly #node: RunningNode
-  readonly #open = new Set<Socket>()
+  readonly #open = new Set<Duplex>()
 
   constructor(node: RunningNode) {
     this.#node = node
@@ -47,13 +48,11 @@ export class AppSockets {
     return !isGatewayPath(request) && this.server.listenerCount('upgrade') > 0
   }
 
-  upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
+  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     this.#open.add(socket)
-    socket.on('error', () => socket.destroy())
-    // Earlier requests may have used this connection.
-    const { bytesWritten } = socket
+    const isAnswered = watchUpgrade(request, socket)
     const refuse = (status: number, code: TroupeErrorCode, message: string): boolean => {
-      if (socket.bytesWritten !== bytesWritten || !socket.writable) return false
+      if (isAnswered() || !socket.writable) return false
       socket.end(replyOf(status, code, message), () => socket.destroy())
       return true
     }
@@ -80,7 +79,7 @@ export class AppSockets {
 }
 
 /** Libraries call the app's `message` handlers from the socket's events, where a throw would end the process. */
-function catchListenerErrors(socket: Socket, onError: (error: unknown) => void): void {
+function catchListenerErrors(socket: Duplex, onError: (error: unknown) => void): void {
   const emit = socket.emit.bind(socket)
   socket.emit = (event: string, ...args: unknown[]): boolean => {
     try {

@@ -1,7 +1,7 @@
 /** Accepts WebSockets at Troupe's paths of an HTTP server, and leaves other requests to their owners. */
 import type { ActorSystem } from '@troupe/actor'
 import type { IncomingMessage, Server } from 'node:http'
-import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
 import { type ServerOptions, WebSocket, WebSocketServer } from 'ws'
 import { TroupeError } from '../errors.ts'
 import { Close } from '../sockets/platform.ts'
@@ -33,6 +33,8 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   routes.open.add(route.path)
   const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
   routes.upgrades.set(route.path, (request, socket, head) => {
+    // A session reads the connection itself, which Node.js 26 still parses while a body is to come.
+    if (socket !== request.socket) return void socket.destroy()
     const { headers } = request
     request.headers = { ...headers, [KEY]: request.headersDistinct[KEY]?.join() }
     sockets.handleUpgrade(request, socket, head, (accepted) => route.accept(accepted, request))
@@ -74,11 +76,12 @@ export function applyUpgradeOptions(server: Server, options: UpgradeOptions | un
   if (exclusive) exclusiveServers.add(server)
 }
 
-type Upgrade<Result = void> = (request: IncomingMessage, socket: Socket, head: Buffer) => Result
+/** In Node.js 26, `socket` is no `net.Socket` if the request has a body that is still to come. */
+type Upgrade<Result = void> = (request: IncomingMessage, socket: Duplex, head: Buffer) => Result
 
 interface OtherUpgrades {
   wants(request: IncomingMessage): boolean
-  upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void
+  upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void
 }
 
 interface Routes {
@@ -93,27 +96,35 @@ function routesOn(server: Server): Routes {
   const upgrades = new Map<string, Upgrade>()
   const open = new Set<string>()
   const pathOf = ({ url }: IncomingMessage): string => url?.split('?')[0] ?? ''
-  const others = (): OtherUpgrades => ownServers.get(server) ?? otherListeners
-  const otherListeners: OtherUpgrades = {
-    wants: () => server.listeners('upgrade').some((each) => each !== listener),
-    upgrade: (_request, socket) => closeIfUnanswered(socket),
-  }
-  const isWanted = (request: IncomingMessage): boolean =>
-    upgrades.has(pathOf(request)) || (request.headers.upgrade !== 'h2c' && others().wants(request))
+  const isForApp = (request: IncomingMessage): boolean =>
+    request.headers.upgrade !== 'h2c' &&
+    (ownServers.get(server)?.wants(request) ??
+      server.listeners('upgrade').some((each) => each !== listener))
   const listener: Upgrade = (request, socket, head) => {
     const upgrade = upgrades.get(pathOf(request))
+    const app = ownServers.get(server)
     if (upgrade !== undefined) upgrade(request, socket, head)
-    else if (isWanted(request)) others().upgrade(request, socket, head)
+    // On a server of the app, `claim` has dealt with all other requests.
+    else if (app === undefined) return
+    else if (isForApp(request)) app.upgrade(request, socket, head)
     else serveWithoutUpgrade(server, request, socket, head)
   }
-  declineUpgrades(server, isWanted)
+  declineUpgrades(server, (request) => upgrades.has(pathOf(request)) || isForApp(request))
+  /** Runs before the listeners of a server of the app. Returns true if they must not see the request. */
   const claim: Upgrade<boolean> = (request, socket, head) => {
     const path = pathOf(request)
-    const isShared = open.has(path) && !exclusiveServers.has(server)
-    if (isShared) hideHandshake(request, socket)
-    const isClaimed = !isShared && (upgrades.has(path) || request.headers.upgrade === 'h2c')
-    if (isClaimed) listener(request, socket, head)
-    return isClaimed
+    if (open.has(path) && !exclusiveServers.has(server)) {
+      hideHandshake(request, socket)
+      return false
+    }
+    const upgrade = upgrades.get(path)
+    if (upgrade !== undefined) upgrade(request, socket, head)
+    else if (!isForApp(request)) serveWithoutUpgrade(server, request, socket, head)
+    else {
+      if (open.size > 0) closeIfUnanswered(request, socket)
+      return false
+    }
+    return true
   }
   if (!ownServers.has(server)) intercept(server, 'upgrade', claim)
   const routes = { upgrades, open, listener }
@@ -125,12 +136,12 @@ function routesOn(server: Server): Routes {
  * Lets the app's listeners log or refuse an upgrade, but not accept it. A `ws` server answers every upgrade that it
  * sees. It checks the key before its path and its hooks, so without the key it only sends a 400, which is dropped.
  */
-function hideHandshake(request: IncomingMessage, socket: Socket): void {
+function hideHandshake(request: IncomingMessage, socket: Duplex): void {
   // An invalid key has to get that same reply.
   if (!/^[+/\dA-Za-z]{22}==$/.test(request.headers[KEY] ?? '')) return
   delete request.headers[KEY]
-  const end = socket.end.bind(socket) as (...args: unknown[]) => Socket
-  socket.end = (...args: unknown[]): Socket =>
+  const end = socket.end.bind(socket) as (...args: unknown[]) => Duplex
+  socket.end = (...args: unknown[]): Duplex =>
     String(args[0]).endsWith('invalid Sec-WebSocket-Key header') ? socket : end(...args)
 }
 
@@ -147,17 +158,27 @@ export function declineUpgrades(
   server.shouldUpgradeCallback = (request) => {
     if (!own(request)) return false
     if (isWanted(request)) return true
-    // Routes see the same headers as after `serveWithoutUpgrade`, and may pass them to `fetch`.
-    const { headers, headersDistinct } = request
-    delete headers.upgrade
-    delete headersDistinct['upgrade']
-    headers.connection = 'close'
-    headersDistinct['connection'] = ['close']
+    hideOffer(server, request)
+    return false
+  }
+}
+
+/** Gives routes the same headers as `serveWithoutUpgrade` does, so that they can pass them to `fetch`. */
+function hideOffer(server: Server, request: IncomingMessage): void {
+  const { headers, headersDistinct } = request
+  delete headers.upgrade
+  delete headersDistinct['upgrade']
+  headers.connection = 'close'
+  headersDistinct['connection'] = ['close']
+  // Until it emits the request, Node.js reads `rawHeaders` up to their original length, and throws if they are shorter.
+  const replaceRawHeaders = (emitted: IncomingMessage): void => {
+    if (emitted !== request) return
     request.rawHeaders = Object.entries(headersDistinct).flatMap(([name, values = []]) =>
       values.flatMap((value) => [name, value]),
     )
-    return false
   }
+  server.prependListener('request', replaceRawHeaders)
+  process.nextTick(() => server.off('request', replaceRawHeaders))
 }
 
 /**
@@ -167,7 +188,7 @@ export function declineUpgrades(
 export function serveWithoutUpgrade(
   server: Server,
   request: IncomingMessage,
-  socket: Socket,
+  socket: Duplex,
   head: Buffer,
 ): void {
   const lines = [
@@ -182,9 +203,26 @@ export function serveWithoutUpgrade(
   server.emit('encrypted' in socket ? 'secureConnection' : 'connection', socket)
 }
 
-function closeIfUnanswered(socket: Socket): void {
+function closeIfUnanswered(request: IncomingMessage, socket: Duplex): void {
+  const isAnswered = watchUpgrade(request, socket)
+  const timer = setTimeout(() => isAnswered() || socket.destroy(), 30_000).unref()
+  socket.once('close', () => clearTimeout(timer))
+}
+
+/** Call it before the app gets an upgrade. The result tells whether the connection has been written to since. */
+export function watchUpgrade(
+  { socket: connection }: IncomingMessage,
+  socket: Duplex,
+): () => boolean {
+  // Earlier requests may have used this connection.
+  const { bytesWritten, timeout } = connection
   socket.on('error', () => socket.destroy())
-  setTimeout(() => socket.bytesWritten === 0 && socket.destroy(), 30_000).unref()
+  // A late reply to a pipelined request looks like an answer. It starts the keep-alive timer, which Node.js now ignores.
+  connection.on('timeout', () => {
+    const isAppsTimer = connection.timeout === timeout || connection.listenerCount('timeout') > 1
+    if (!isAppsTimer && socket.readableFlowing === null) socket.destroy()
+  })
+  return () => connection.bytesWritten !== bytesWritten
 }
 
 function optionsOf(
