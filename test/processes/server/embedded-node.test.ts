@@ -5,6 +5,7 @@ import { once } from 'node:events'
 import { get, type IncomingMessage, Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { json } from 'node:stream/consumers'
 import { defineApp, entity, serveGateway, serveLive, type UpgradeOptions, start } from 'troupe'
 import { connect } from 'troupe/client'
 import { memoryStore } from 'troupe/persistence'
@@ -13,6 +14,7 @@ import { WebSocket, WebSocketServer } from 'ws'
 import type { RunningNode } from '../../../packages/troupe/src/node/running-node.ts'
 import { complaints } from '../../troupe/app/watched-store.ts'
 import { postOfferingH2c } from '../support/h2c.ts'
+import { Stranger, upgrade } from '../support/raw-stranger.ts'
 
 const token = 'the-token-of-this-test'
 const counter = entity('counter', {
@@ -152,29 +154,82 @@ it('answers a POST that offers h2c, also on a route of the server', async () => 
   )
 })
 
-it('declines unwanted upgrades through the callback of newer versions of Node.js', async () => {
-  const shouldUpgradeCallback = ({ url }: IncomingMessage) => url !== '/refused'
-  const server = Object.assign(new Server(), { shouldUpgradeCallback })
-  await embed(server)
-  let request!: IncomingMessage
-  const upgrades = (url: string, upgrade: string) => {
-    const headersDistinct = { upgrade: [upgrade], accept: ['a', 'b'] }
-    request = { url, headers: { upgrade }, headersDistinct } as unknown as IncomingMessage
-    return server.shouldUpgradeCallback(request)
-  }
+it('tells a client that gets a 404 for its WebSocket of exclusive', async () => {
+  const fastify = Fastify()
+  await fastify.register(websocket).ready()
+  const { url } = await embed(fastify.server)
 
-  expect([upgrades('/_troupe/live', 'websocket'), upgrades('/chat', 'websocket')]).toEqual([
-    true,
-    false,
-  ])
-  // Hono reads these.
-  expect(request.rawHeaders).toEqual(['accept', 'a', 'accept', 'b', 'connection', 'close'])
-  server.on('upgrade', () => {})
-  expect([
-    upgrades('/chat', 'websocket'),
-    upgrades('/chat', 'h2c'),
-    upgrades('/refused', 'websocket'),
-  ]).toEqual([true, false, false])
+  const call = connect<typeof app>(url, { userToken: 'ann' }).counter('a').add()
+
+  await expect(call).rejects.toThrow(/404.*pass \{ exclusive: true \} to serveGateway/)
+})
+
+it.each(['h2c', 'websocket'])('hides a declined offer of %s from the routes', async (offer) => {
+  const server = new Server(({ headers, headersDistinct, rawHeaders }, response) => {
+    // Hono reads the raw headers.
+    const raw = rawHeaders.filter((_, i) => i % 2 === 0)
+    const names = [Object.keys(headers), Object.keys(headersDistinct), raw]
+    response.end(JSON.stringify([...names.map((each) => each.sort().join()), headers.connection]))
+  })
+  const { url } = await embed(server)
+
+  const headers = { connection: 'upgrade', upgrade: offer, accept: ['a', 'b'] }
+  const [response] = await once(get(`${url}/chat`, { headers, agent: false }), 'response')
+
+  const names = 'accept,connection,host'
+  expect(await json(response)).toEqual([names, names, `accept,${names}`, 'close'])
+  expect(server.listenerCount('request')).toBe(1)
+})
+
+it('obeys the shouldUpgradeCallback of the server, where Node.js has that option', async () => {
+  const options: object = { shouldUpgradeCallback: ({ url }: IncomingMessage) => url !== '/plain' }
+  const server = new Server(options, (_, response) => response.end())
+  server.on('upgrade', (_, socket) => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'))
+  const { url } = await embed(server)
+
+  const refusal = (path: string) => once(new WebSocket(url + path), 'open').catch(String)
+  expect(await refusal('/chat')).toContain('403')
+  expect(await refusal('/plain')).toContain('shouldUpgradeCallback' in server ? '200' : '403')
+})
+
+it('leaves an upgrade to a listener that was added earlier with once', async () => {
+  const routes = vi.fn<() => void>()
+  const chat = new WebSocketServer({ noServer: true })
+  const server = new Server(routes).once('upgrade', (request, socket, head) =>
+    chat.handleUpgrade(request, socket, head, (accepted) => accepted.close(4_000)),
+  )
+  const { url } = await embed(server)
+
+  expect((await once(new WebSocket(`${url}/chat`), 'close'))[0]).toBe(4_000)
+  expect(routes).not.toHaveBeenCalled()
+})
+
+it('closes an upgrade that no listener answers within 30 s, also on a reused connection', async () => {
+  const server = new Server((_, response) => response.end()).on('upgrade', () => {})
+  const { url } = await embed(server)
+  const client = new Stranger(Number(new URL(url).port))
+  client.say('GET / HTTP/1.1\r\nHost: x\r\n\r\n')
+  expect(await client.status()).toBe(200)
+  using timers = vi.spyOn(globalThis, 'setTimeout')
+
+  client.say(upgrade({ path: '/chat' }))
+  await once(server, 'upgrade')
+  const [expire] = timers.mock.calls.find(([, delayMs]) => delayMs === 30_000)!
+  expire()
+
+  await client.closed
+})
+
+it('closes an unanswered upgrade that was pipelined behind a slow request', async () => {
+  const server = new Server({ keepAliveTimeout: 1 }, (_, response) => {
+    server.once('upgrade', () => response.end('late'))
+  })
+  const { url } = await embed(server)
+  const client = new Stranger(Number(new URL(url).port))
+
+  client.say(`GET / HTTP/1.1\r\nHost: x\r\n\r\n${upgrade({ path: '/chat' })}`)
+
+  expect(String(await client.closed)).toMatch(/late$/)
 })
 
 it('makes a call in the context that a tracing agent sets in emit', async () => {

@@ -50,10 +50,16 @@ function needsWs(isWeak: boolean): boolean {
   return host.WebSocket === undefined || (isWeak && host.process?.versions?.node !== undefined)
 }
 
+const SHARED =
+  '. If the server replies 404, as @fastify/websocket does, pass { exclusive: true } to serveGateway, serveLive or serveEdge'
+
 function connect(url: string, events: SocketEvents, hint: string, isWeak: boolean): ClientSocket {
   const usesWs = needsWs(isWeak)
-  const fail = ({ message }: { readonly message?: string }): void =>
-    events.close(1006, `${message || 'connection failed'}; ${hint}`)
+  const fail = ({ message }: { readonly message?: string }): void => {
+    // Only `ws` tells the status of a refusal.
+    const mayBeNotFound = !usesWs || message?.endsWith('response: 404') === true
+    events.close(1006, `${message || 'connection failed'}; ${hint}${mayBeNotFound ? SHARED : ''}`)
+  }
   const Socket = usesWs ? WsSocket : host.WebSocket
   if (Socket === undefined) {
     let [opened, isClosed]: [ClientSocket | undefined, boolean] = [undefined, false]
