@@ -74,6 +74,22 @@ describe('a request that opens no link', () => {
     expect(stranger.isClosed).toBe(true)
   })
 
+  it.each([
+    [
+      'behind other requests',
+      `${'GET / HTTP/1.1\r\nHost: x\r\nExpect: x\r\n\r\n'.repeat(5)}${reversal()}`,
+    ],
+    ['with a late body', reversal().replace('\r\n', '\r\nContent-Length: 2\r\n')],
+  ])('with the roles reversed %s ends only its connection', async (_, request) => {
+    const stranger = connected()
+    stranger.say(request)
+    await stranger.status()
+    stranger.say('body')
+
+    await stranger.closed
+    expect(remember(await Stranger.upgraded(port)).isClosed).toBe(false)
+  })
+
   it('with an offer to compress gets a link without compression', async () => {
     const stranger = connected()
     stranger.say(upgrade({ more: 'Sec-WebSocket-Extensions: permessage-deflate\r\n' }))

@@ -63,7 +63,7 @@ export const answerPlainly: RequestListener = (_request, response) => {
 
 /** Turns away a request that is not for a link, and tells whether it was one. */
 export function isRefused(request: IncomingMessage, socket: Duplex): boolean {
-  const refusal = refusalOf(request)
+  const refusal = refusalOf(request, socket)
   if (refusal === undefined) return false
   const [status, text] = refusal
   const length = Buffer.byteLength(text)
@@ -76,13 +76,17 @@ export function isRefused(request: IncomingMessage, socket: Duplex): boolean {
 }
 
 /** Why a request to open a link is turned away, as status and sentence. */
-function refusalOf({
-  url,
-  headers,
-}: IncomingMessage): readonly [status: string, text: string] | undefined {
+function refusalOf(
+  { url, headers, socket: connection }: IncomingMessage,
+  socket: Duplex,
+): readonly [status: string, text: string] | undefined {
   if (url !== PATH) return ['404 Not Found', `the cluster endpoint is ${PATH}`]
   if (headers.origin !== undefined)
     return ['403 Forbidden', 'requests with an Origin header are refused']
+  // The HTTP server of Node.js still uses the connection for an earlier reply, or in version 26 for the body.
+  // An assertion of Node.js would end the process if a link used it too.
+  if (connection.bytesWritten > 0 || socket !== connection)
+    return ['400 Bad Request', 'the upgrade must be the first request, and have no body']
   if (headers.upgrade === REVERSE_HTTP) return undefined
   if (headers['sec-websocket-version'] !== '13') {
     return ['400 Bad Request', 'version 13 of WebSocket expected']
