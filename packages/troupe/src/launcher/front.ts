@@ -1,7 +1,7 @@
 import { createProxyServer, proxyUpgrade } from 'httpxy'
 import { randomUUID } from 'node:crypto'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
-import type { Socket } from 'node:net'
+import { type Duplex, finished } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { TroupeError } from '../errors.ts'
 import { type Backend, gateway, isGatewayPath } from '../server/gateway/http-gateway.ts'
@@ -124,24 +124,39 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
   }
   const ownRoutes = gateway(backend, 'local')
   const proxy = createProxyServer({ xfwd: true })
-  const server: Server = createServer((request, response) => {
+  // The proxy passes on no trailers, and Node.js throws if a message that is not chunked announces some.
+  proxy.on('proxyRes', (reply) => delete reply.headers.trailer)
+  const server: Server = createServer({ requestTimeout: 60_000 }, (request, response) => {
     if (isGatewayPath(request)) return void ownRoutes(request, response)
+    delete request.headers.trailer
     pick()
-      .then(({ url }) => proxy.web(request, response, { target: url }))
+      // The proxy would not notice that the client has gone, and would keep a connection to the node.
+      .then(({ url }) =>
+        request.destroyed ? undefined : proxy.web(request, response, { target: url }),
+      )
       .catch((error: Error) => refuse(response, 502, 'NODE_STOPPED', error.message))
   })
   const isWebSocket = ({ method, headers }: IncomingMessage): boolean =>
     method === 'GET' && headers.upgrade?.toLowerCase() === 'websocket'
   declineUpgrades(server, isWebSocket)
-  server.on('upgrade', (request, socket: Socket, head) => {
+  server.on('upgrade', (request, socket, head) => {
     if (!isWebSocket(request)) return serveWithoutUpgrade(server, request, socket, head)
+    socket.on('error', () => socket.destroy())
     // A client that never closes its side must not keep a stopped launcher alive.
-    socket.on('error', () => socket.destroy()).unref()
-    // The node's last bytes may still be on their way to the client.
-    const closeSoon = (): void => void setTimeout(() => socket.destroy(), 1_000).unref()
+    request.socket.unref()
+    delete request.headers.trailer
     pick()
       .then(({ url }) => proxyUpgrade(url, request, socket, head))
-      .then((upstream) => upstream.once('close', closeSoon), closeSoon)
+      .then((upstream) => {
+        finished(upstream, () => closeSoon(socket))
+        finished(socket, () => closeSoon(upstream))
+      })
+      .catch(() => closeSoon(socket))
   })
   return server
+}
+
+/** The last bytes from the other side may still be on their way. */
+function closeSoon(socket: Duplex): void {
+  setTimeout(() => socket.destroy(), 1_000).unref()
 }

@@ -80,6 +80,8 @@ export class HttpPage {
           return c.req.header('accept')?.includes('text/html')
             ? c.html(STARTING_PAGE, 503)
             : c.json({ error: 'the nodes are starting; retry in a moment' }, 503)
+        // The proxy passes on no trailers, and Node.js throws if a request that is not chunked announces some.
+        delete c.env.incoming.headers.trailer
         await proxy
           .web(c.env.incoming, c.env.outgoing, { target })
           .catch(() => c.env.outgoing.destroy())
