@@ -112,9 +112,13 @@ export class AdminRouter {
 async function readBody(c: Context, bytesMax: number): Promise<string> {
   const chunks: Uint8Array[] = []
   let bytes = 0
-  for await (const chunk of (c.req.method !== 'GET' && c.req.raw.body) || []) {
-    bytes += chunk.length
-    if (bytes <= bytesMax) chunks.push(chunk)
+  try {
+    for await (const chunk of (c.req.method !== 'GET' && c.req.raw.body) || []) {
+      bytes += chunk.length
+      if (bytes <= bytesMax) chunks.push(chunk)
+    }
+  } catch (error) {
+    throw new UserError('INVALID', `the body was cut off: ${(error as Error).message}`)
   }
   if (bytes > bytesMax)
     throw new UserError('TOO_LARGE', `the body is too large; the limit is ${bytesMax} bytes`)
