@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { AdInAnswer } from '../../../apps/ad-server/src/serving/routes/ad-answer.ts'
 import { campaignOf, scenarioOf } from '../../apps/ad-server-cluster.ts'
-import { Command, root } from '../support/start-command.ts'
+import { Command, root, startBuilt } from '../support/start-command.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'troupe-ads-'))
 const TIGHT_MICROS = 50_000
@@ -230,6 +230,25 @@ describe('the serving thread', () => {
     await node.says(/serving thread hangs[^]*serving thread is listening/)
 
     await vi.waitFor(async () => expect((await get('serving', SERVE)).ads).toHaveLength(1), WAIT)
+  })
+
+  it('starts without a preloaded agent whose port the main thread holds', async () => {
+    const agent = join(folder, 'agent.mjs')
+    writeFileSync(
+      agent,
+      `import { createServer } from 'node:net'
+      const server = createServer().unref().listen(Number(process.env.AGENT_PORT ?? 0), '127.0.0.1')
+      server.on('listening', () => (process.env.AGENT_PORT = server.address().port))`,
+    )
+    const flags = 'node --host 127.0.0.1 --port 0 --serve-port 0 --admin-token t --store'.split(' ')
+    const other = startBuilt([...flags, join(folder, 'agent')], {
+      NODE_OPTIONS: `--import ${agent}`,
+    })
+    onTestFinished(async () => void (other.process.kill('SIGKILL'), await other.ended))
+
+    const [, port] = await other.says(/without preloaded files[^]*"servePort":(\d+)/)
+
+    expect((await fetch(`http://127.0.0.1:${port}/healthz`)).status).toBe(200)
   })
 
   it('fails the start when its port is taken or invalid', async () => {

@@ -470,3 +470,19 @@ describe('troupe dev', () => {
     await serves('4,2,3,3')
   })
 })
+
+it.each(['--import', '--require'])(
+  'compiles a computed import under its conditions, although %s preloads a file that only one thread can run',
+  async (flag) => {
+    const folder = write(join(scratch, `preload with ${flag}`), {
+      'package.json': { imports: { '#mode': { sandbox: './sandbox.ts', default: './live.ts' } } },
+      'sandbox.ts': `export default 'sandbox'`,
+      'live.ts': `export default 'live'`,
+      'plugin.ts': `export { default } from '#mode'`,
+      'agent.cjs': `process.chdir('.')`,
+      'app.ts': `const { default: mode } = await import(['./plugin.ts'][0]); ${report('{ mode }')}`,
+    })
+    const flags = `--conditions sandbox ${flag} ./agent.cjs`
+    expect(await seenIn(folder, 'app.ts', flags)).toEqual({ mode: 'sandbox' })
+  },
+)

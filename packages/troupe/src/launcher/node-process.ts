@@ -135,7 +135,7 @@ process.on('SIGINT', () => {})
 // In its own thread, so that even a node in an endless loop ends with the launcher.
 new Worker(
   `const parent = ${process.ppid}; setInterval(() => process.ppid === parent || process.kill(process.pid, 'SIGKILL'), 500)`,
-  { eval: true, execArgv: [] },
+  { eval: true, execArgv: [], env: {} },
 ).unref()
 if (!process.connected) process.exit(1)
 followAwaits(false)

@@ -3,6 +3,7 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from '
 import { TroupeError } from '../errors.ts'
 import type { CompileRequest } from './compile.ts'
 import type { CompileReply } from './compiler-thread.ts'
+import { conditions } from './conditions.ts'
 
 let thread: { port: MessagePort; signal: Int32Array; idle: NodeJS.Timeout } | undefined
 
@@ -25,7 +26,14 @@ export function compileNow(request: CompileRequest): CompileReply {
 function startThread(): NonNullable<typeof thread> {
   const { port1, port2: port } = new MessageChannel()
   const signal = new Int32Array(new SharedArrayBuffer(4))
-  new Worker(new URL(`compiler-thread${extname(import.meta.url)}`, import.meta.url), {
+  const extension = extname(import.meta.url)
+  // A preloaded agent would start again in the thread, and fail if it opens a port. Yarn's hooks and ours must stay.
+  const needsHooks = extension === '.ts' || process.versions['pnp'] !== undefined
+  new Worker(new URL(`compiler-thread${extension}`, import.meta.url), {
+    ...(!needsHooks && {
+      execArgv: conditions().map((name) => `--conditions=${name}`),
+      env: { ...process.env, NODE_OPTIONS: '' },
+    }),
     workerData: { port, signal },
     transferList: [port],
   })

@@ -11,7 +11,8 @@ import { readFileSync } from 'node:fs'
 import { isBuiltin } from 'node:module'
 import { dirname, extname } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
-import { conditions, LOADERS, type Scanned } from './scan.ts'
+import { conditions } from './conditions.ts'
+import { LOADERS, type Scanned } from './scan.ts'
 import {
   isInstalled,
   isTypeScript,

@@ -3,6 +3,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { createRequire, isBuiltin } from 'node:module'
 import { basename, dirname, extname, join, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { conditions } from './conditions.ts'
 import { withDecoratorMetadata } from './decorator-metadata.ts'
 import {
   isInstalled,
@@ -133,12 +134,6 @@ function requiresAtTopLevel(code: string, specifier: string): boolean {
       return at >= 0 && !/(=>|\bfunction\b)[^;]*$/.test(line.slice(0, at))
     }),
   )
-}
-
-export function conditions(): string[] {
-  const flags = `${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS'] ?? ''}`
-  const given = flags.matchAll(/(?:^| )(?:--conditions[= ]|-C )(\S+)/g)
-  return ['module-sync', 'node-addons', ...Array.from(given, ([, name]) => name as string)]
 }
 
 /** Neither a path nor `node:`. Each match costs a round trip, and esbuild's filters have no lookahead. */

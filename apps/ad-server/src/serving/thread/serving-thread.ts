@@ -61,6 +61,8 @@ export class ServingThread {
   #restartAt = 0
   #lastStep = 0
   #silentSeconds = 0
+  /** Node.js runs preloaded files again in each thread. A tracing agent needs that, but one that opens a port fails. */
+  #skipsPreloads = false
 
   constructor(node: ThreadNode, options: ThreadOptions) {
     this.#node = node
@@ -78,7 +80,10 @@ export class ServingThread {
     })
     // The leases are returned in the next phase, with every ad booked.
     shutdown.addTask('service-requests-done', 'stop the serving thread', () => this.#stop())
-    await this.#spawn()
+    await this.#spawn().catch((error: unknown) => {
+      if (!this.#skipsPreloads || this.#stage !== 'Starting') throw error
+      return this.#spawn()
+    })
     if (this.#stage === 'Starting') this.#stage = 'Serving'
   }
 
@@ -121,17 +126,20 @@ export class ServingThread {
       name: 'ad-serving',
       workerData,
       transferList: [updates],
+      ...(this.#skipsPreloads && { execArgv: [], env: { ...process.env, NODE_OPTIONS: '' } }),
     })
     const feed = new ThreadFeed(serving, (update, transfer) => port1.postMessage(update, transfer))
     this.#running = { worker, feed, ended: new Promise((ended) => worker.once('exit', ended)) }
     this.#silentSeconds = 0
     this.#tell('Listen')
     return new Promise((resolve, reject) => {
-      let err: NodeJS.ErrnoException | undefined
+      let err: (NodeJS.ErrnoException & { port?: number }) | undefined
+      let hasListened = false
       worker.on('error', (error: Error) => (err = error))
       worker.on('message', (message: FromThread) => {
         this.#receive(message)
-        if (message.type === 'Listening') resolve()
+        hasListened ||= message.type === 'Listening'
+        if (hasListened) resolve()
       })
       worker.on('exit', (exitCode) => {
         this.#running = undefined
@@ -139,10 +147,21 @@ export class ServingThread {
         port1.close()
         if (this.#stage === 'Serving')
           system.log.error({ err, exitCode }, 'the serving thread has ended; restarting it')
-        const isPort = err?.syscall === 'listen' || err?.syscall === 'getaddrinfo'
+        const isListen = err?.syscall === 'listen'
+        const isPort = isListen ? (err?.port ?? 0) === this.port : err?.syscall === 'getaddrinfo'
+        if (err !== undefined && !isPort && (isListen || !hasListened)) this.#skipPreloads(err)
         reject(isPort ? portError(this.port, '--serve-port', err) : (err ?? new Error(NOT_STARTED)))
       })
     })
+  }
+
+  #skipPreloads(err: Error): void {
+    if (this.#skipsPreloads) return
+    this.#skipsPreloads = true
+    this.#node.system.log.warn(
+      { err },
+      'the serving thread failed to start; starting it without preloaded files, so monitoring agents do not see its requests',
+    )
   }
 
   #receive(message: FromThread): void {

@@ -1,0 +1,6 @@
+/** The conditions under which this process resolves the `exports` and `imports` of packages, beyond the standard ones. */
+export function conditions(): string[] {
+  const flags = `${process.execArgv.join(' ')} ${process.env['NODE_OPTIONS'] ?? ''}`
+  const given = flags.matchAll(/(?:^| )(?:--conditions[= ]|-C )(\S+)/g)
+  return ['module-sync', 'node-addons', ...Array.from(given, ([, name]) => name as string)]
+}
