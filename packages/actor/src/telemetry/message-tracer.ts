@@ -47,6 +47,8 @@ export class MessageTracer {
   isSimulated = false
   /** A pool router watches its routees, but does not handle their failures. */
   readonly pools: WeakSet<Ref> = new WeakSet()
+  /** For a sharded actor that replaces a failed one: whether it only has the messages of a failed start. */
+  readonly retries: WeakMap<Ref, () => boolean> = new WeakMap()
   readonly #host: TracerHost
   /** By reply address or message adapter: the actor that receives its messages. */
   readonly #owners = new WeakMap<
@@ -168,7 +170,8 @@ export class MessageTracer {
     const name = this.#behaviorName(actor)
     const isHandled =
       watchingParent && !this.pools.has(watchingParent) && this.#behaviorName(watchingParent)
-    if (name !== undefined && !isHandled) this.listener.failed?.(name, error)
+    if (name !== undefined && !isHandled)
+      this.listener.failed?.(name, error, this.retries.get(actor)?.() === true)
   }
 
   passivated(actor: Ref, reason: string): void {

@@ -59,8 +59,11 @@ export interface TraceListener {
   routed?(to: string, message: unknown, isSharded: boolean): void
   /** A message is being told to `recipient`. It can be called more than once for a message. */
   sent?(recipient: ActorRef<never>, sender: Sender | undefined): void
-  /** An actor has thrown, and neither a supervisor of the app nor its parent handles that. */
-  failed?(actor: string, error: unknown): void
+  /**
+   * An actor has thrown, and neither a supervisor of the app nor its parent handles that. With `isRetry`, the runtime
+   * has repeated a failed start, and the actor has got no further message.
+   */
+  failed?(actor: string, error: unknown, isRetry: boolean): void
   /** A sharded behavior is being passivated, which erases its memory. `reason` completes "because". */
   passivated?(actor: string, reason: string): void
   /** True if the runtime's messages from the node with this uid are to be lost. */

@@ -32,6 +32,11 @@ export class EntityCell extends ActorCell {
     return sentInSetup.get(this)?.has(index) === true
   }
 
+  /** How many routed messages did not come from the entity's own setup. */
+  routedFromOutside(): number {
+    return this.routed - (sentInSetup.get(this)?.size ?? 0)
+  }
+
   override overflowed(entry: unknown): void {
     if (isRouted(entry)) this.routed--
   }

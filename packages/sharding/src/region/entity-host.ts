@@ -261,6 +261,8 @@ export class EntityHost<M> {
     if (restarts === undefined) return entity
     restarts.inherited = ref.routed
     this.#restarts.set(entity, restarts)
+    const { retried } = restarts
+    ref.dispatcher.tap?.tracer?.retries.set(ref, () => ref.routedFromOutside() === retried)
     return entity
   }
 

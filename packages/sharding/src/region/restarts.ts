@@ -15,12 +15,15 @@ export class Restarts {
   #failedStarts: FailedStart[] = []
   /** How many messages the last incarnation was started with. */
   inherited: number = Infinity
+  /** How many tells the last incarnation left, if it failed to start. */
+  retried: number | undefined
   /** Incarnations in a row that left as many messages as they had inherited. */
   #loops = 0
 
   /** The entity failed after it had consumed a message. `backlog` messages are left. */
   failed(backlog: number): void {
     this.#failedStarts = []
+    this.retried = undefined
     // An entity that sends itself the message that it fails on must not restart in a busy loop.
     this.#loops = backlog < this.inherited ? 0 : this.#loops + 1
     const loopMs = Math.min(Math.max(this.#loops - FREE_LOOPS, 0) * LOOP_STEP_MS, PAUSE_MS)
@@ -37,7 +40,8 @@ export class Restarts {
     let givenUp = 0
     while (starts.length >= STARTS && now - starts[0]!.at >= (STARTS - 1) * PAUSE_MS)
       givenUp += starts.shift()!.tells
-    return Math.min(givenUp, tells)
+    this.retried = Math.max(tells - givenUp, 0)
+    return tells - this.retried
   }
 }
 

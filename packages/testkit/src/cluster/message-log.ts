@@ -44,7 +44,7 @@ export class MessageLog {
   /** The test's clock. */
   now: () => number
   /** Gets the exceptions that no supervisor handles, and the messages that could not cross a link. */
-  onMistake: ((actor: string, error: unknown) => void) | undefined
+  onMistake: ((actor: string, error: unknown, isRetry?: boolean) => void) | undefined
   /** Called after each handler of the app, and after each change of a replica. */
   onStep: ((step: string) => void) | undefined
   /** Set by `exploreApp`, like the next two. */
@@ -128,7 +128,7 @@ export class MessageLog {
       began: (actor, work) => this.faults?.began(actor, node, work),
       routed,
       sent: (recipient, sender) => this.faults?.sent(recipient, sender?.name),
-      failed: (actor, error) => isRunning() && this.onMistake?.(actor, error),
+      failed: (...failure) => isRunning() && this.onMistake?.(...failure),
       passivated: (actor, reason) => {
         const all = this.#passivations
         if (!all.delete(actor) && all.size >= ENTRIES_MAX) all.delete(all.keys().next().value!)

@@ -63,7 +63,7 @@ export class TestRecord implements TimelineSink {
 
   /** Prints the mistakes of actors. Under `strict: 'all'` it also lists them, once for each actor and text. */
   watch(messages: MessageLog): void {
-    messages.onMistake = (actor, thrown) => {
+    messages.onMistake = (actor, thrown, isRetry) => {
       if (this.#isClosed) return
       const error = isError(thrown) ? thrown : new Error(textOf(thrown), { cause: thrown })
       const stack = stackOf(error)
@@ -74,6 +74,11 @@ export class TestRecord implements TimelineSink {
         this.#reports.get(each)?.startsWith(`actor ${actor}: `) === true
       if (this.#strict !== 'all' || this.errors.length >= ERRORS_MAX || this.errors.some(isListed))
         return
+      // The test may have removed the error of a failed start, which the runtime then tries again.
+      const key = [actor, error.message].join('\0')
+      if (isRetry === true && this.#seen.has(key)) return
+      if (this.#seen.size >= 10 * ERRORS_MAX) this.#seen.clear()
+      this.#seen.add(key)
       this.errors.push(error)
       this.#reports.set(error, report)
     }
