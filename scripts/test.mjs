@@ -1,5 +1,6 @@
 // npm test                         the quick suite
 // npm run test:long                the long suite
+// npm run test:host                the quick tests that depend most on the version of Node.js
 // npm run test:compat              the comparison with the latest release, which it builds from git
 // npm run test:tools               the tests of the benchmarks and acceptance runs
 // npm test -- VITEST ARGUMENTS     the tests of any suite that the arguments select
@@ -16,7 +17,7 @@ process.on('exit', (code) => {
 })
 let tally
 await setUp()
-const SUITES = { '--long': 'long', '--compat': 'compat', '--tools': 'tools' }
+const SUITES = { '--long': 'long', '--host': 'host', '--compat': 'compat', '--tools': 'tools' }
 const flag = process.argv.find((arg) => Object.hasOwn(SUITES, arg))
 const args = process.argv.slice(2).filter((arg) => arg !== flag && arg !== '--no-skips')
 const runs = []

@@ -38,7 +38,7 @@ export async function runTests(args, options = {}) {
 export function runSuite(suite) {
   if (suite === 'quick')
     console.log('Tests with the tag `long` are skipped: `npm run test:long` runs them.')
-  const filter = { quick: '!long', tagged: 'long' }[suite]
+  const filter = { quick: '!long', host: '!long', tagged: 'long' }[suite]
   return runTests(filter ? ['--tags-filter', filter] : [], { env: { TROUPE_SUITE: suite } })
 }
 

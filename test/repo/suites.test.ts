@@ -12,6 +12,8 @@ it.each([
     ['quick', 'long'],
   ],
   ['test/actor/a.long.test.ts', "it('a', { tags: 'long' }, run)", ['long']],
+  ['test/actor/a.test.ts', "import { Worker } from 'node:worker_threads'", ['quick', 'host']],
+  ['test/processes/server/a.test.ts', "it('a', { tags: 'long' })", ['quick', 'host', 'tagged']],
   ['test/simulation/a.test.ts', '', ['background']],
   ['test/simulation/a.long.test.ts', '', ['long']],
   ['test/processes/tools/a.long.test.ts', '', ['tools']],

@@ -2,8 +2,9 @@
  * `npm test` runs `quick`, `npm run test:compat` runs `compat`, and `npm run test:tools` runs `tools`.
  * `npm run test:long` runs `long`, and `tagged`: the tests with the tag `long` in the files of the quick suite.
  * Beside these two it runs `background` at a low priority: simulations, which never wait for real time.
+ * `npm run test:host` runs `host`: the files of the quick suite that depend most on the version of Node.js.
  */
-export type Suite = 'quick' | 'long' | 'tagged' | 'background' | 'compat' | 'tools'
+export type Suite = 'quick' | 'host' | 'long' | 'tagged' | 'background' | 'compat' | 'tools'
 
 /** The suites that run the test file with this path and text. */
 export function suitesOf(file: string, text: string): readonly Suite[] {
@@ -11,9 +12,14 @@ export function suitesOf(file: string, text: string): readonly Suite[] {
   if (/^test\/(processes\/tools|acceptance)\/.*\.long\.test\.ts$/.test(file)) return ['tools']
   if (file.endsWith('.long.test.ts') || file.startsWith('examples/')) return ['long']
   if (file.startsWith('test/simulation/')) return ['background']
-  if (SIZED.test(text)) return ['quick', 'long']
-  return TAGGED.test(text) ? ['quick', 'tagged'] : ['quick']
+  const usesHost = /^test\/processes\/|\/crash-guard\//.test(file) || USES_HOST.test(text)
+  const quick: Suite[] = usesHost ? ['quick', 'host'] : ['quick']
+  if (SIZED.test(text)) return [...quick, 'long']
+  return TAGGED.test(text) ? [...quick, 'tagged'] : quick
 }
+
+const USES_HOST =
+  /'(ws|node:(async_hooks|child_process|http|https|module|net|tls|worker_threads))'|\b(real: true|virtualGlobals|HostGuard|SuppressedError)\b/
 
 export const SIZED = /\/sized\.ts'|\bmatchesTags\(/
 export const TAGGED = /\btags:\s*\[?\s*'long'|@module-tag\b/
