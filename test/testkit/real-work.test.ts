@@ -44,6 +44,7 @@ const signed = promisify(sign)
 const { privateKey } = generateKeyPairSync('ec', { namedCurve: 'P-521' })
 const file = new URL(import.meta.url)
 const noise = randomBytes(300_000)
+const EMPTY_MODULE = Buffer.from('\0asm\x01\0\0\0')
 
 it.each<[string, () => Promise<unknown>]>([
   ['scrypt', () => hash('secret', 'salt', 32)],
@@ -70,6 +71,7 @@ it.each<[string, () => Promise<unknown>]>([
   ['Brotli', () => promisify(brotliCompress)(noise.subarray(0, 30_000))],
   ['a file stream through gzip', () => buffer(createReadStream(file).pipe(createGzip()))],
   ['a large gzip stream', () => buffer(createGzip().end(noise))],
+  ['WebAssembly', () => Reflect.get(globalThis, 'WebAssembly').compile(EMPTY_MODULE)],
   ['readFile', () => Promise.all([readFile(file), promisify(readFileCallback)(file)])],
   ['a missing file', () => readFile('/no/such/file').catch(() => 'missing')],
   ['import() of a source file', () => import('../processes/support/test-certificates.ts')],

@@ -49,9 +49,7 @@ async function start(name, stage) {
 async function visit(name, names, round) {
   const { only = names } = sides[name]
   let stage, side, group
-  for (const each of names.filter(
-    (each) => only.includes(each) || each === 'fsync',
-  )) {
+  for (const each of names.filter((each) => only.includes(each) || each === 'fsync')) {
     const rounds = (results[each][name] ??= [])
     if (rounds.some(({ error, skipped }) => error || skipped)) continue
     try {

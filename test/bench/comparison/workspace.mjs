@@ -6,11 +6,7 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { flags, refuse } from './flags.mjs'
 
-export const PEERS = [
-  'workerd@1.20261211.1',
-  'fastify@5.12.10',
-  'pg@8.23.1',
-]
+export const PEERS = ['workerd@1.20261211.1', 'fastify@5.12.10', 'pg@8.23.1']
 
 /** This machine cannot run a side or a case. It is skipped with a note, and does not fail. */
 export class Missing extends Error {}

@@ -1,11 +1,14 @@
+import { execFile } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { defineApp, start } from 'troupe'
 import { request } from 'troupe/actor'
 import { connect } from 'troupe/client'
 import { EntityType } from 'troupe/sharding'
 import { describe, expect, it } from 'vitest'
 import { account } from '../../persistence/account.ts'
+import { root } from '../../repo/repository.ts'
 import { contentOf, KINDS, useStores } from '../support/transfers.ts'
 import { troupe, troupeStart } from '../support/troupe-command.ts'
 
@@ -224,3 +227,15 @@ it.each([
     expect(output).not.toContain('hunter2')
   },
 )
+
+it('check keeps what the app prints out of its JSON', async () => {
+  const store = newPath()
+  await (await start(defineApp({ name: 'shop', entities: {} }), { store })).stop()
+  const command = [join(root, 'packages/troupe/bin/troupe.js'), 'check', '--json', '--store', store]
+  const cwd = project(`...console.log('printed by the app')`)
+
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, command, { cwd })
+
+  expect(JSON.parse(stdout)).toEqual([])
+  expect(stderr).toContain('printed by the app')
+})
