@@ -18,7 +18,7 @@ import * as timers from 'node:timers'
 import { scheduler, setInterval as every } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { Worker } from 'node:worker_threads'
-import { brotliCompress, createGzip, gunzip, gzip } from 'node:zlib'
+import { brotliCompress, createGzip, gunzip, gzip, gzipSync } from 'node:zlib'
 import { Behaviors } from '@troupe/actor'
 import { TestCluster } from '@troupe/testkit/cluster'
 import { expect, it, onTestFinished, vi } from 'vitest'
@@ -68,6 +68,10 @@ it.each<[string, () => Promise<unknown>]>([
     () => crypto.subtle.generateKey({ name: 'ECDSA', namedCurve: 'P-521' }, true, ['sign']),
   ],
   ['gzip and gunzip', async () => promisify(gunzip)(await promisify(gzip)(noise))],
+  ['gunzip of damaged input', () => promisify(gunzip)(noise).catch(() => 'damaged')],
+  ['gzip of no buffer', () => promisify(gzip)(1 as never).catch(() => 'invalid')],
+  ['gzipSync', async () => gzipSync(noise)],
+  ['a gzip stream without a reader', async () => createGzip().end(noise).writableEnded],
   ['Brotli', () => promisify(brotliCompress)(noise.subarray(0, 30_000))],
   ['a file stream through gzip', () => buffer(createReadStream(file).pipe(createGzip()))],
   ['a large gzip stream', () => buffer(createGzip().end(noise))],

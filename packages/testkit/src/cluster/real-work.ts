@@ -63,9 +63,7 @@ export class RealWork {
     const undo = [
       // A zlib stream has one async resource for all of its chunks.
       wrap(zlibPrototype(), '_transform', (stream: Gzip, [chunk, encoding, done], call) => {
-        const isOver = (): boolean =>
-          stream.destroyed || stream.readableLength >= stream.readableHighWaterMark
-        this.#jobs.set(stream, { name: 'node:zlib', isFinite: true, isOver })
+        this.#jobs.set(stream, { name: ZLIB, isFinite: true, isOver: () => isAtRest(stream) })
         const finish = (...result: unknown[]): void => {
           this.#ended(stream)
           Reflect.apply(done as () => void, stream, result)
@@ -134,7 +132,11 @@ export class RealWork {
 
   #created(type: string, resource: object): void {
     if (REQUESTS.has(type)) this.#add(resource, { name: type, isFinite: true })
-    else if (!(type in asyncWrapProviders)) {
+    else if (type === 'ZLIB') {
+      // In Node.js 26, functions such as `gzip` bypass `_transform`. Their first callback need not be their last.
+      const isOver = (): boolean => !isCompressing(resource)
+      this.#add(isOver, { name: ZLIB, isFinite: true, isOver })
+    } else if (!(type in asyncWrapProviders)) {
       if (SCHEDULING.has(type) || resource instanceof AsyncResource) return
       // In Node.js 24, the callback of an addon has lost the context of its node.
       if (!this.#isOnNode() && !this.#addons.has(executionAsyncResource())) return
@@ -190,6 +192,21 @@ function zlibPrototype(): object {
   return prototype
 }
 
+/** True if a zlib stream has ended, or waits for its reader. */
+function isAtRest(stream: Gzip): boolean {
+  return stream.destroyed || stream.readableLength >= stream.readableHighWaterMark
+}
+
+/** The native handle of a zlib stream holds its input until the last callback. */
+function isCompressing(handle: { buffer?: unknown }): boolean {
+  const owner = Object.getOwnPropertySymbols(handle).find(
+    (key) => key.description === 'owner_symbol',
+  )
+  return (
+    Boolean(handle.buffer) && owner !== undefined && !isAtRest(Reflect.get(handle, owner) as Gzip)
+  )
+}
+
 /** Has `onCall` make each call of a method, until the result is called. */
 function wrap<Self>(
   owner: object,
@@ -212,6 +229,7 @@ const wrappers = new WeakSet<object>()
 /** Ports that have left a message without a reply. Later tests and seeds do not wait for them again. */
 const silentPorts = new WeakSet<object>()
 
+const ZLIB = 'node:zlib'
 const WORKER = 'a worker thread'
 const SUBTLE: object = Object.getPrototypeOf(subtle)
 /** Resource types that call back exactly once. */
