@@ -11,7 +11,14 @@ import type { AdNode } from '../ad-node.ts'
 import { nodeStats } from './node-stats.ts'
 import { DAY_MS } from '../scenario-clock.ts'
 import type { ReportClient } from '../report/report-entity.ts'
-import { dateOf, readReport, reportSchema, toCsv } from '../report/report.ts'
+import {
+  ALL_GROUPS,
+  dateOf,
+  type Group,
+  readReport,
+  reportSchema,
+  toCsv,
+} from '../report/report.ts'
 import { meanRate } from '../serving/sampling/thompson-sampling.ts'
 import type { CampaignData, PageData } from '../catalog/catalog-data.ts'
 import { readSettings } from '../settings-file.ts'
@@ -189,7 +196,7 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
       returns: reportSchema,
       alsoAs: 'text/csv',
     },
-    async (_params, _body, { from, to, campaignId, format }) => {
+    async (_params, _body, { from, to, campaignId, groupBy, format }) => {
       const last = to === undefined ? todayOf(node) : Date.parse(to) / DAY_MS
       const first = from === undefined ? last : Date.parse(from) / DAY_MS
       if (first > last)
@@ -197,13 +204,14 @@ export function adminApi(node: AdNode, reports: ReportClient, token: string): Ho
           'INVALID',
           `from: ${from} is after ${dateOf(last)}; expected the first day of the range`,
         )
-      const report = await readReport(reports, Math.max(first, 0), last, campaignId)
+      const groups = groupBy?.split(',').map((name) => name.trim() as Group)
+      const report = await readReport(reports, Math.max(first, 0), last, campaignId, groups)
       if (format !== 'csv') return report
       const headers = {
         'content-type': 'text/csv; charset=utf-8',
         'content-disposition': `attachment; filename="report-${report.from}-${report.to}.csv"`,
       }
-      return new Response(toCsv(report), { headers })
+      return new Response(toCsv(report, groups), { headers })
     },
   )
 
@@ -297,6 +305,7 @@ function todayOf(node: AdNode): number {
 }
 
 const isoDate = z.iso.date('expected a date such as 2026-03-31')
+const GROUP_LIST = `one or more of ${ALL_GROUPS.join(', ')}, separated by commas`
 const reportQuery = z.strictObject({
   from: isoDate.optional().describe('the first day; default: the last one'),
   to: isoDate.optional().describe('the last day, in UTC; default: today'),
@@ -304,6 +313,14 @@ const reportQuery = z.strictObject({
     .string()
     .refine((text) => !identifierFault(text), 'expected the id of a campaign')
     .optional(),
+  groupBy: z
+    .string()
+    .refine(
+      (list) => list.split(',').every((name) => ALL_GROUPS.includes(name.trim() as Group)),
+      `expected ${GROUP_LIST}`,
+    )
+    .optional()
+    .describe(`${GROUP_LIST}; default: all. The other names of a row are empty`),
   format: z.enum(['json', 'csv']).default('json'),
 })
 const ASK = { timeoutMs: 5_000 }

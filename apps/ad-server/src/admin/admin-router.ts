@@ -63,8 +63,10 @@ export class AdminRouter {
       const text = await readBody(c, 512 * 1024)
       const body = operation.body && parse(operation.body, () => JSON.parse(text))
       const format = c.req.header('accept')?.startsWith('text/csv') ? { format: 'csv' } : {}
-      const query =
-        operation.query && parse<Query>(operation.query, () => ({ ...format, ...c.req.query() }))
+      // Clients also write a list as a repeated parameter.
+      const groupBy = c.req.queries('groupBy')?.join()
+      const given = { ...format, ...c.req.query(), ...(groupBy && { groupBy }) }
+      const query = operation.query && parse<Query>(operation.query, () => given)
       const result = await handle(c.req.param(), body as Body, query as Query)
       return result instanceof Response
         ? c.newResponse(result.body, result)

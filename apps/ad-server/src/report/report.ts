@@ -3,12 +3,12 @@ import { stringify } from 'csv-stringify/sync'
 import { UserError } from 'troupe'
 import * as z from 'zod'
 import { DAY_MS } from '../scenario-clock.ts'
-import type { ReportClient } from './report-entity.ts'
+import type { ReportClient, StoredLine } from './report-entity.ts'
 
 const counts = { impressions: z.int(), clicks: z.int(), spentMicros: z.int() }
 const row = z
   .object({
-    date: z.iso.date(),
+    date: z.iso.date().describe('the first day of the report, if groupBy leaves out day'),
     advertiserId: z.string(),
     campaignId: z.string(),
     campaignName: z.string(),
@@ -25,33 +25,65 @@ export const reportSchema = z
 export type Report = z.output<typeof reportSchema>
 export type ReportRow = z.output<typeof row>
 
+const CAMPAIGN = ['advertiserId', 'campaignId', 'campaignName'] as const
+/** The columns that each choice of `groupBy` keeps. */
+const GROUPS = {
+  day: ['date'],
+  campaign: CAMPAIGN,
+  creative: [...CAMPAIGN, 'creativeId'],
+  site: ['siteId'],
+} as const
+
+export type Group = keyof typeof GROUPS
+export const ALL_GROUPS: readonly Group[] = Object.keys(GROUPS) as Group[]
+
+function columnsOf(groups: readonly Group[]): string[] {
+  const kept = new Set<string>(groups.flatMap((group) => GROUPS[group]))
+  return Object.keys(row.shape).filter((column) => kept.has(column) || column in counts)
+}
+
 /** Both days are included. Without `campaignId`, all campaigns that were ever charged. */
 export async function readReport(
   client: ReportClient,
   from: number,
   to: number,
   campaignId?: string,
+  groups: readonly Group[] = ALL_GROUPS,
 ): Promise<Report> {
-  const rows: ReportRow[] = []
+  const kept = new Set(columnsOf(groups))
+  const keep = (column: keyof ReportRow, text: string): string => (kept.has(column) ? text : '')
+  /** By a key that sorts them. */
+  const rows = new Map<string, ReportRow>()
+  const add = (id: string, name: string, line: StoredLine): void => {
+    const names = {
+      date: dateOf(kept.has('date') ? line.day : from),
+      advertiserId: keep('advertiserId', line.advertiserId),
+      campaignId: keep('campaignId', id),
+      campaignName: keep('campaignName', name || id),
+      creativeId: keep('creativeId', line.creativeId),
+      siteId: keep('siteId', line.siteId),
+    }
+    const key = [
+      names.date,
+      names.campaignId,
+      names.creativeId,
+      names.siteId,
+      names.advertiserId,
+    ].join('\n')
+    const sum = rows.get(key) ?? { ...names, impressions: 0, clicks: 0, spentMicros: 0 }
+    sum.impressions += line.impressions
+    sum.clicks += line.clicks
+    sum.spentMicros += line.spentMicros
+    rows.set(key, sum)
+  }
   const read = async (id: string): Promise<void> => {
     for (let after: string | undefined, hasMore = true; hasMore; hasMore = after !== undefined) {
       const { name, lines, next } = await client(id, { timeout: '10s' }).read(from, to, after)
-      for (const {
-        day,
-        advertiserId,
-        creativeId,
-        siteId,
-        impressions,
-        clicks,
-        spentMicros,
-      } of lines) {
-        const names = { advertiserId, campaignId: id, campaignName: name || id, creativeId, siteId }
-        rows.push({ date: dateOf(day), ...names, impressions, clicks, spentMicros })
-      }
-      if (rows.length > ROWS_MAX)
+      for (const line of lines) add(id, name, line)
+      if (rows.size > ROWS_MAX)
         throw new UserError(
           'TOO_LARGE',
-          `the report would have over ${ROWS_MAX} rows; ask for fewer days, or for one campaign`,
+          `the report would have over ${ROWS_MAX} rows; ask for fewer days, for one campaign, or for sums with groupBy=campaign`,
         )
       after = next
     }
@@ -63,19 +95,15 @@ export async function readReport(
     group = []
   }
   await Promise.all(group.map(read))
-  const keyOf = (each: ReportRow): string =>
-    [each.date, each.campaignId, each.creativeId, each.siteId].join('\n')
-  const sorted = rows
-    .map((each) => [keyOf(each), each] as const)
-    .sort(([a], [b]) => (a < b ? -1 : Number(a > b)))
+  const sorted = [...rows].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, each]) => each)
   const sum = (field: keyof typeof counts): number =>
-    rows.reduce((all, each) => all + each[field], 0)
+    sorted.reduce((all, each) => all + each[field], 0)
   const totals = {
     impressions: sum('impressions'),
     clicks: sum('clicks'),
     spentMicros: sum('spentMicros'),
   }
-  return { from: dateOf(from), to: dateOf(to), rows: sorted.map(([, each]) => each), totals }
+  return { from: dateOf(from), to: dateOf(to), rows: sorted, totals }
 }
 
 /** A listing rejects with the store's own error. */
@@ -88,11 +116,11 @@ async function* campaignIdsOf(client: ReportClient): AsyncGenerator<string> {
 }
 
 /** A name that a spreadsheet would take for a formula, a number or a date starts with an apostrophe. */
-export function toCsv({ rows }: Report): string {
+export function toCsv({ rows }: Report, groups: readonly Group[] = ALL_GROUPS): string {
   const asText = (text: string, { column }: { readonly column?: unknown }): string =>
     column !== 'date' && isConverted(text) ? `'${text}` : text
   return stringify(rows, {
-    columns: Object.keys(row.shape),
+    columns: columnsOf(groups),
     header: true,
     bom: true,
     record_delimiter: 'windows',
