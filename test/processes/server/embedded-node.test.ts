@@ -133,6 +133,31 @@ it.each([
   await expect(once(new WebSocket(`${url}/unknown`), 'open')).rejects.toThrow('404')
 })
 
+it("lets Fastify's injectWS reach a route of the app", async () => {
+  const fastify = Fastify()
+  await fastify.register(websocket)
+  await fastify
+    .get('/chat', { websocket: true }, (socket) => socket.on('message', () => socket.send('hi')))
+    .ready()
+  await embed(fastify.server, { exclusive: true })
+
+  const socket = await fastify.injectWS('/chat')
+  onTestFinished(() => socket.terminate())
+  socket.send('')
+
+  expect(String((await once(socket, 'message'))[0])).toBe('hi')
+})
+
+it('leaves the socket timeout of an upgrade to the app', async () => {
+  const server = new Server().on('upgrade', ({ socket }) => {
+    socket.setTimeout(1)
+    setTimeout(() => socket.end('HTTP/1.1 403 Forbidden\r\n\r\n'), 50)
+  })
+  const { url } = await embed(server)
+
+  await expect(once(new WebSocket(`${url}/chat`), 'open')).rejects.toThrow('403')
+})
+
 it('checks exclusive, and ignores any other third argument', async () => {
   const { node } = await embed(new Server())
   const serve = (options: object) => () => serveLive(node, new Server(), options)
@@ -220,17 +245,21 @@ it('closes an upgrade that no listener answers within 30 s, also on a reused con
   await client.closed
 })
 
-it('closes an unanswered upgrade that was pipelined behind a slow request', async () => {
-  const server = new Server({ keepAliveTimeout: 1 }, (_, response) => {
-    server.once('upgrade', () => response.end('late'))
-  })
-  const { url } = await embed(server)
-  const client = new Stranger(Number(new URL(url).port))
+it(
+  'closes an unanswered upgrade that was pipelined behind a slow request',
+  { tags: 'long' },
+  async () => {
+    const server = new Server({ keepAliveTimeout: 0 }, (_, response) => {
+      server.once('upgrade', () => response.end('late'))
+    })
+    const { url } = await embed(server)
+    const client = new Stranger(Number(new URL(url).port))
 
-  client.say(`GET / HTTP/1.1\r\nHost: x\r\n\r\n${upgrade({ path: '/chat' })}`)
+    client.say(`GET / HTTP/1.1\r\nHost: x\r\n\r\n${upgrade({ path: '/chat' })}`)
 
-  expect(String(await client.closed)).toMatch(/late$/)
-})
+    expect(String(await client.closed)).toMatch(/late$/)
+  },
+)
 
 it('makes a call in the context that a tracing agent sets in emit', async () => {
   const context = new AsyncLocalStorage<unknown>()

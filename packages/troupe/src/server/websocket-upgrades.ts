@@ -6,6 +6,7 @@ import { type ServerOptions, WebSocket, WebSocketServer } from 'ws'
 import { TroupeError } from '../errors.ts'
 import { Close } from '../sockets/platform.ts'
 import { intercept } from './intercept.ts'
+import { closeIfUnanswered } from './unanswered-upgrades.ts'
 
 /** Options of `serveLive`, `serveEdge` and `serveGateway`. */
 export interface UpgradeOptions {
@@ -201,28 +202,6 @@ export function serveWithoutUpgrade(
   }
   socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]))
   server.emit('encrypted' in socket ? 'secureConnection' : 'connection', socket)
-}
-
-function closeIfUnanswered(request: IncomingMessage, socket: Duplex): void {
-  const isAnswered = watchUpgrade(request, socket)
-  const timer = setTimeout(() => isAnswered() || socket.destroy(), 30_000).unref()
-  socket.once('close', () => clearTimeout(timer))
-}
-
-/** Call it before the app gets an upgrade. The result tells whether the connection has been written to since. */
-export function watchUpgrade(
-  { socket: connection }: IncomingMessage,
-  socket: Duplex,
-): () => boolean {
-  // Earlier requests may have used this connection.
-  const { bytesWritten, timeout } = connection
-  socket.on('error', () => socket.destroy())
-  // A late reply to a pipelined request looks like an answer. It starts the keep-alive timer, which Node.js now ignores.
-  connection.on('timeout', () => {
-    const isAppsTimer = connection.timeout === timeout || connection.listenerCount('timeout') > 1
-    if (!isAppsTimer && socket.readableFlowing === null) socket.destroy()
-  })
-  return () => connection.bytesWritten !== bytesWritten
 }
 
 function optionsOf(
