@@ -174,3 +174,26 @@ describe('a test app', () => {
     expect((await t.run(read)).type).toBe('NotFound')
   })
 })
+
+it('lists the exception of a handler after a failed start with the same text', async () => {
+  let starts = 0
+  const fail = (): never => {
+    throw new Error('the database is down')
+  }
+  const mailer = EntityType.create<string>('mailer', () =>
+    Behaviors.setup(() => (starts++ === 0 ? fail() : Behaviors.receive(fail))),
+  )
+  const shop = defineApp({ name: 'shop', entities: { mailer } })
+  await using t = await testApp(shop, {
+    nodes: 1,
+    strict: 'all',
+    logger: pino({ level: 'silent' }),
+  })
+  t.client.mailer('1').tell('send')
+  await t.clock.until(() => t.errors.length > 0)
+  t.errors.splice(0)
+
+  await t.clock.advance('5s')
+
+  expect(t.errors.splice(0)).toHaveLength(1)
+})

@@ -32,9 +32,10 @@ export class EntityCell extends ActorCell {
     return sentInSetup.get(this)?.has(index) === true
   }
 
-  /** How many routed messages did not come from the entity's own setup. */
-  routedFromOutside(): number {
-    return this.routed - (sentInSetup.get(this)?.size ?? 0)
+  /** Whether the entity has got just this many routed messages, besides those of its setup, and has consumed none. */
+  holdsOnly(count: number | undefined): boolean {
+    const waiting = mailboxSize(this) + (this.extras?.stash?.size ?? 0)
+    return waiting >= this.routed && this.routed - (sentInSetup.get(this)?.size ?? 0) === count
   }
 
   override overflowed(entry: unknown): void {

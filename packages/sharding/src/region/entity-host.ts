@@ -262,7 +262,7 @@ export class EntityHost<M> {
     restarts.inherited = ref.routed
     this.#restarts.set(entity, restarts)
     const { retried } = restarts
-    ref.dispatcher.tap?.tracer?.retries.set(ref, () => ref.routedFromOutside() === retried)
+    ref.dispatcher.tap?.tracer?.retries.set(ref, () => ref.holdsOnly(retried))
     return entity
   }
 
