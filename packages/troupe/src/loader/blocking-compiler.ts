@@ -27,10 +27,9 @@ function startThread(): NonNullable<typeof thread> {
   const { port1, port2: port } = new MessageChannel()
   const signal = new Int32Array(new SharedArrayBuffer(4))
   const extension = extname(import.meta.url)
-  // A preloaded agent would start again in the thread, and fail if it opens a port. Yarn's hooks and ours must stay.
-  const needsHooks = extension === '.ts' || process.versions['pnp'] !== undefined
+  // A preloaded agent would start again in the thread, and fail if it opens a port. The sources need their hook.
   new Worker(new URL(`compiler-thread${extension}`, import.meta.url), {
-    ...(!needsHooks && {
+    ...(extension !== '.ts' && {
       execArgv: conditions().map((name) => `--conditions=${name}`),
       env: { ...process.env, NODE_OPTIONS: '' },
     }),

@@ -149,14 +149,14 @@ export class ServingThread {
           system.log.error({ err, exitCode }, 'the serving thread has ended; restarting it')
         const isListen = err?.syscall === 'listen'
         const isPort = isListen ? (err?.port ?? 0) === this.port : err?.syscall === 'getaddrinfo'
-        if (err !== undefined && !isPort && (isListen || !hasListened)) this.#skipPreloads(err)
+        if (!isPort && (isListen || !hasListened)) this.#skipPreloads(err)
         reject(isPort ? portError(this.port, '--serve-port', err) : (err ?? new Error(NOT_STARTED)))
       })
     })
   }
 
-  #skipPreloads(err: Error): void {
-    if (this.#skipsPreloads) return
+  #skipPreloads(err: Error | undefined): void {
+    if (this.#skipsPreloads || this.#stage === 'Stopping') return
     this.#skipsPreloads = true
     this.#node.system.log.warn(
       { err },
