@@ -40,10 +40,12 @@ export async function installRuntime(folder: string) {
   await succeed(folder, ['sh', '-c', `${command} ${INSTALL.slice(2).join(' ')}`])
 }
 
-/** Whether the links of the installed `troupe` load the native addon of `bufferutil`. */
+/** Whether the `ws` of the installed `troupe` can load the native addon of `bufferutil`. It does not where Node.js masks frames itself. */
 export async function expectBufferutil(folder: string, isLoaded: boolean) {
   const script = `import { createRequire } from 'node:module'
-    createRequire(import.meta.resolve('troupe/cluster'))('ws')
+    try {
+      createRequire(createRequire(import.meta.resolve('troupe/cluster')).resolve('ws'))('bufferutil')
+    } catch {}
     console.log(Object.keys(createRequire(import.meta.url).cache).some((file) => /bufferutil.*\\.node$/.test(file)))`
   writeFileSync(join(folder, 'addon.mjs'), script)
   expect(await succeed(folder, ['node', 'addon.mjs'])).toBe(String(isLoaded))
