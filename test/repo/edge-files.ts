@@ -56,7 +56,7 @@ const EDGE_FILES: readonly string[] = [
   'packages/troupe/src/server/gateway/node-backend.ts',
   'packages/troupe/src/server/gateway/own-server.ts',
   'packages/troupe/src/server/http-node.ts',
-  'packages/troupe/src/server/unanswered-upgrades.ts',
+  'packages/troupe/src/server/websocket-unanswered.ts',
   'packages/troupe/src/server/websocket-app-routes.ts',
   'packages/troupe/src/server/websocket-upgrades.ts',
   'packages/troupe/src/server/fast-ticks.ts',

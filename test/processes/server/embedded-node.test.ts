@@ -137,7 +137,11 @@ it("lets Fastify's injectWS reach a route of the app", async () => {
   const fastify = Fastify()
   await fastify.register(websocket)
   await fastify
-    .get('/chat', { websocket: true }, (socket) => socket.on('message', () => socket.send('hi')))
+    .get(
+      '/chat',
+      { websocket: true },
+      (socket) => void socket.on('message', () => socket.send('hi')),
+    )
     .ready()
   await embed(fastify.server, { exclusive: true })
 

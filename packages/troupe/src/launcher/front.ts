@@ -1,5 +1,6 @@
 import { createProxyServer, proxyUpgrade } from 'httpxy'
 import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import { type Duplex, finished } from 'node:stream'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -129,7 +130,9 @@ export function frontServer(fleet: Fleet, fault: LaunchedCluster['fault']): Serv
   const server: Server = createServer({ requestTimeout: 60_000 }, (request, response) => {
     if (isGatewayPath(request)) return void ownRoutes(request, response)
     delete request.headers.trailer
-    pick()
+    // Node.js 20 does not close a pipelined response whose client goes before its turn.
+    const picked = response.socket === null ? once(response, 'socket').then(() => pick()) : pick()
+    picked
       // The proxy would not notice that the client has gone, and would keep a connection to the node.
       .then(({ url }) =>
         request.destroyed ? undefined : proxy.web(request, response, { target: url }),

@@ -4,7 +4,7 @@ import type { Duplex } from 'node:stream'
 import type { TroupeErrorCode } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { isGatewayPath } from './gateway/http-gateway.ts'
-import { watchUpgrade } from './unanswered-upgrades.ts'
+import { watchUpgrade } from './websocket-unanswered.ts'
 
 export class AppSockets {
   /** The app gets a server of its own, since libraries refuse every path that they do not know. It never listens. */

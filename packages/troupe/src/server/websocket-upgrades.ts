@@ -6,7 +6,7 @@ import { type ServerOptions, WebSocket, WebSocketServer } from 'ws'
 import { TroupeError } from '../errors.ts'
 import { Close } from '../sockets/platform.ts'
 import { intercept } from './intercept.ts'
-import { closeIfUnanswered } from './unanswered-upgrades.ts'
+import { closeIfUnanswered } from './websocket-unanswered.ts'
 
 /** Options of `serveLive`, `serveEdge` and `serveGateway`. */
 export interface UpgradeOptions {
