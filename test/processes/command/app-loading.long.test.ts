@@ -7,6 +7,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
+import Module from 'node:module'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -471,7 +472,8 @@ describe('troupe dev', () => {
   })
 })
 
-it.each(['--import', '--require'])(
+// Module hooks without `registerHooks` have a thread, in which Node.js itself runs the files of `--require` again.
+it.each('registerHooks' in Module ? ['--import', '--require'] : ['--import'])(
   'compiles a computed import under its conditions, although %s preloads a file that only one thread can run',
   async (flag) => {
     const folder = write(join(scratch, `preload with ${flag}`), {
