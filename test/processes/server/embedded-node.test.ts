@@ -4,7 +4,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import { get, type IncomingMessage, Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { Duplex } from 'node:stream'
+import { Duplex } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import { defineApp, entity, serveGateway, serveLive, type UpgradeOptions, start } from 'troupe'
 import { connect } from 'troupe/client'
@@ -162,6 +162,33 @@ it('leaves the socket timeout of an upgrade to the app', async () => {
   await expect(once(new WebSocket(`${url}/chat`), 'open')).rejects.toThrow('403')
 })
 
+it('accepts an upgrade that the app passes on with a stream of its own', async () => {
+  const inner = new Server()
+  await embed(inner)
+  const outer = new Server().on('upgrade', (request, socket, head) =>
+    inner.emit('upgrade', request, Duplex.from({ readable: socket, writable: socket }), head),
+  )
+  onTestFinished(() => void outer.close())
+  await once(outer.listen(0, '127.0.0.1'), 'listening')
+  const client = new Stranger((outer.address() as AddressInfo).port)
+  onTestFinished(() => void client.socket.destroy())
+
+  client.say(upgrade({ path: '/_troupe/live' }))
+
+  expect(await client.status()).toBe(101)
+})
+
+it('closes a WebSocket request whose body Node.js still parses', async () => {
+  const { url } = await embed(new Server())
+  const client = new Stranger(Number(new URL(url).port))
+  onTestFinished(() => void client.socket.destroy())
+
+  client.say(upgrade({ path: '/_troupe/live', more: 'Content-Length: 2\r\n' }))
+
+  // Earlier versions ignore the body of an upgrade request.
+  expect(await client.status()).toBe(parseInt(process.versions.node) >= 26 ? 0 : 101)
+})
+
 it('checks exclusive, and ignores any other third argument', async () => {
   const { node } = await embed(new Server())
   const serve = (options: object) => () => serveLive(node, new Server(), options)
@@ -225,11 +252,15 @@ it('leaves an upgrade to a listener that was added earlier with once', async () 
   const routes = vi.fn<() => void>()
   const chat = new WebSocketServer({ noServer: true })
   const server = new Server(routes).once('upgrade', (request, socket, head) =>
-    chat.handleUpgrade(request, socket, head, (accepted) => accepted.close(4_000)),
+    chat.handleUpgrade(request, socket, head, (accepted) =>
+      accepted.on('error', () => {}).on('message', () => accepted.close(4_000)),
+    ),
   )
   const { url } = await embed(server)
 
-  expect((await once(new WebSocket(`${url}/chat`), 'close'))[0]).toBe(4_000)
+  const client: WebSocket = new WebSocket(`${url}/chat`).on('open', () => client.send('bye'))
+
+  expect((await once(client, 'close'))[0]).toBe(4_000)
   expect(routes).not.toHaveBeenCalled()
 })
 

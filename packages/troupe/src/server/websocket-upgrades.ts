@@ -35,7 +35,7 @@ export function addSocketRoute(system: ActorSystem, server: Server, route: Socke
   const sockets = new WebSocketServer(optionsOf(route.frameBytesMax))
   routes.upgrades.set(route.path, (request, socket, head) => {
     // A session reads the connection itself, which Node.js 26 still parses while a body is to come.
-    if (socket !== request.socket) return void socket.destroy()
+    if (socket !== request.socket && !request.complete) return void socket.destroy()
     const { headers } = request
     request.headers = { ...headers, [KEY]: request.headersDistinct[KEY]?.join() }
     sockets.handleUpgrade(request, socket, head, (accepted) => route.accept(accepted, request))

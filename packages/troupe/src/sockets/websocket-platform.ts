@@ -50,15 +50,15 @@ function needsWs(isWeak: boolean): boolean {
   return host.WebSocket === undefined || (isWeak && host.process?.versions?.node !== undefined)
 }
 
-const SHARED =
-  '. If the server replies 404, as @fastify/websocket does, pass { exclusive: true } to serveGateway, serveLive or serveEdge'
-
 function connect(url: string, events: SocketEvents, hint: string, isWeak: boolean): ClientSocket {
   const usesWs = needsWs(isWeak)
   const fail = ({ message }: { readonly message?: string }): void => {
     // Only `ws` tells the status of a refusal.
     const mayBeNotFound = !usesWs || message?.endsWith('response: 404') === true
-    events.close(1006, `${message || 'connection failed'}; ${hint}${mayBeNotFound ? SHARED : ''}`)
+    events.close(
+      1006,
+      `${message || 'connection failed'}; ${hint}${mayBeNotFound ? EXCLUSIVE_HINT : ''}`,
+    )
   }
   const Socket = usesWs ? WsSocket : host.WebSocket
   if (Socket === undefined) {
@@ -104,3 +104,6 @@ function connect(url: string, events: SocketEvents, hint: string, isWeak: boolea
     },
   }
 }
+
+const EXCLUSIVE_HINT =
+  '. If the server replies 404, as @fastify/websocket does, pass { exclusive: true } to serveGateway, serveLive or serveEdge'
