@@ -1,3 +1,4 @@
+import type { LWWMap } from '@troupe/crdt'
 import {
   DistributedData,
   GCounterKey,
@@ -41,6 +42,29 @@ describe('a durable key', () => {
       expect(dataOf(node).read(Prices)?.toJSON()).toEqual({ apple: 3, pear: 2 })
       expect(dataOf(node).read(Views)).toBeUndefined()
     }
+  })
+
+  it('is stored again in full when an update has forgotten most of its tombstones', async () => {
+    await using cluster = await replicatedCluster({ nodes: 1, replicator: (node) => durable(node) })
+    const update = (modify: (map: LWWMap<string, number>) => unknown) =>
+      cluster.run(dataOf(cluster.nodes[0]).update(Prices, modify))
+    const tombstones = async () => {
+      await restartAll(cluster)
+      return (dataOf(cluster.nodes[0]).read(Prices) as LWWMap<string, number>).tombstones
+    }
+    await update((map) => {
+      for (let i = 0; i < 3_000; i++) map.remove(`an-old-product-${i}`)
+    })
+    await update((map) => map.put('apple', 1))
+    expect(await tombstones()).toBe(3_000)
+
+    const digest = dataOf(cluster.nodes[0]).digest()
+    await update((map) => map.forgetTombstones(Infinity))
+    expect(dataOf(cluster.nodes[0]).digest()).not.toEqual(digest)
+    await update((map) => map.put('pear', 2))
+
+    expect(await tombstones()).toBe(0)
+    expect(dataOf(cluster.nodes[0]).read(Prices)?.toJSON()).toEqual({ apple: 1, pear: 2 })
   })
 
   it('leaves no record behind of a write that was stored but reported as failed', async () => {

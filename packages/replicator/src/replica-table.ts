@@ -249,6 +249,9 @@ export class ReplicaTable {
         if (isNew) this.#add(entry)
         entry.life?.written()
         this.#changed(entry, from, now)
+      } else if (!isNew) {
+        // `forgetTombstones` changes the digest, and counts as no change.
+        this.#unhashed.add(entry)
       }
     }
     return true

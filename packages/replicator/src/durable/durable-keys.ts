@@ -1,5 +1,6 @@
 import type { TimerTask } from '@troupe/actor'
 import { timerTask } from '@troupe/actor/spi'
+import { LWWMap } from '@troupe/crdt'
 import { type Environment, notEncodable } from '../environment.ts'
 import type { Entry, ReplicaTable } from '../replica-table.ts'
 import { KeyPatterns } from '../settings.ts'
@@ -112,7 +113,9 @@ export class DurableKeys {
 
   /** All of the key came from the store. */
   isOnDisk(name: string): void {
-    this.#keptOf(name).upTo = this.#table.find(name)?.changes ?? 0
+    const [kept, entry] = [this.#keptOf(name), this.#table.find(name)]
+    kept.upTo = entry?.changes ?? 0
+    kept.wholeCount = kept.wholeBytes > SLACK_BYTES ? countOf(entry) : 0
     this.#dirty.delete(name)
   }
 
@@ -292,7 +295,9 @@ export class DurableKeys {
     const { name, isDeleted } = entry
     const kept = this.#keptOf(name)
     const hasGrown = kept.bytes > 2 * kept.wholeBytes + SLACK_BYTES
-    const isWhole = isDeleted || hasGrown || kept.isOutdated
+    const hasShrunk = kept.wholeBytes > SLACK_BYTES && 2 * countOf(entry) < kept.wholeCount
+    const isWhole = isDeleted || hasGrown || hasShrunk || kept.isOutdated
+    if (isWhole) kept.wholeCount = countOf(entry)
     kept.isOutdated = false
     const page: Page = {
       entry,
@@ -387,11 +392,16 @@ export class DurableKeys {
   #keptOf(name: string): Kept {
     let kept = this.#kept.get(name)
     if (kept === undefined) {
-      kept = { ids: [], upTo: 0, bytes: 0, wholeBytes: 0, isOutdated: false }
+      kept = { ids: [], upTo: 0, bytes: 0, wholeBytes: 0, wholeCount: 0, isOutdated: false }
       this.#kept.set(name, kept)
     }
     return kept
   }
+}
+
+/** Only an `LWWMap` shrinks without a change, when it forgets tombstones. */
+function countOf(entry: Entry | undefined): number {
+  return entry?.value instanceof LWWMap ? entry.value.size + entry.value.tombstones : 0
 }
 
 /** `hasAllChanges`: once this write is stored, no change is left to write. */
@@ -405,6 +415,8 @@ interface Kept {
   /** Of all its records, and of those that last said all of it. */
   bytes: number
   wholeBytes: number
+  /** The value's entries and tombstones when it was last loaded or written whole. */
+  wholeCount: number
   /** They say something that the value has forgotten. */
   isOutdated: boolean
 }
