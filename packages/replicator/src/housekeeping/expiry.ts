@@ -15,12 +15,15 @@ export class Expiry {
   readonly #find: (name: string) => Entry | undefined
   /** By name, because a time can arrive before its key. */
   readonly #usedAt = new Map<string, number>()
+  readonly #shortestMs: number
+  #unswept: Iterator<string> | undefined
   #allUsedAt = -Infinity
   readonly isEnabled: boolean
 
   constructor(afterMs: AfterMs, find: (name: string) => Entry | undefined) {
     this.#afterMs = new KeyPatterns(Object.entries(afterMs))
     this.#find = find
+    this.#shortestMs = Math.min(...Object.values(afterMs))
     this.isEnabled = Object.keys(afterMs).length > 0
   }
 
@@ -49,10 +52,14 @@ export class Expiry {
     this.#usedAt.delete(name)
   }
 
-  /** Drops the times of keys that were deleted, or never arrived. */
+  /** Drops the times of keys that were deleted, or never arrived. With many keys, each call checks the next part. */
   sweep(now: number): void {
-    for (const name of this.#usedAt.keys())
+    this.#unswept ??= this.#usedAt.keys()
+    for (let left = Math.max(SWEEP_KEYS, this.#usedAt.size / 10); left > 0; left--) {
+      const { done, value: name } = this.#unswept.next()
+      if (done) return (this.#unswept = undefined)
       if (this.#find(name)?.isDeleted ?? this.#isDue(name, now)) this.#usedAt.delete(name)
+    }
   }
 
   isIdle(entry: Entry, now: number): boolean {
@@ -60,7 +67,8 @@ export class Expiry {
   }
 
   *idle(now: number): Generator<string> {
-    for (const name of this.#usedAt.keys()) if (this.#isDue(name, now)) yield name
+    for (const [name, usedAt] of this.#usedAt)
+      if (now - usedAt >= this.#shortestMs && this.#isDue(name, now)) yield name
   }
 
   /** The uses that still keep these keys. Default: all keys. */
@@ -85,3 +93,5 @@ export function shortestExpiry(current: AfterMs, facts: readonly Fact[]): (name:
   // JSON has null for Infinity.
   return (name) => Math.min(...all.map((expiry) => expiry.afterMs(name) ?? Infinity))
 }
+
+const SWEEP_KEYS = 20_000
