@@ -2,12 +2,12 @@ import { LWWMapKey } from '@troupe/replicator'
 import { expect, it } from 'vitest'
 import type { Line } from '../../apps/ad-server/src/shared/budget-protocol.ts'
 import { SpendJournal } from '../../apps/ad-server/src/shared/spend-journal.ts'
-import { LEASE_ID, SPEND, startBooks } from '../compat/ad-books.ts'
+import { JOURNAL, LEASE_ID, MIXED, SPEND, startBooks } from '../compat/ad-books.ts'
 
 it('journals the lines of a lease at once while a member cannot read bare totals', async () => {
   await using t = await startBooks()
-  let allReadTotals = true
-  const journal = new SpendJournal(t.nodes[0].data, () => allReadTotals)
+  const members = { ...MIXED }
+  const journal = new SpendJournal(t.nodes[0].data, members)
   const write = async () => {
     journal.write('memory', new Map([[LEASE_ID, SPEND]]))
     await t.clock.advance(50)
@@ -16,14 +16,14 @@ it('journals the lines of a lease at once while a member cannot read bare totals
   }
 
   expect(await write()).toBeUndefined()
-  allReadTotals = false
+  members.allReadClientSessions = false
   expect(await write()).toEqual(SPEND)
 })
 
 it('follows a lease of several groups of lines, and leaves no entry when it is settled', async () => {
   await using t = await startBooks()
   const { data } = t.nodes[0]
-  const journal = new SpendJournal(data)
+  const journal = new SpendJournal(data, MIXED)
   const maps = ['lease-spend', 'lease-spend-durable'].map((name) => LWWMapKey.create(name))
   const lines: Line[] = []
   const write = async (spends: Parameters<SpendJournal['write']>[1]) => {
@@ -49,4 +49,35 @@ it('follows a lease of several groups of lines, and leaves no entry when it is s
   expect(await serve(0, 64)).toBe(4)
   await write(new Map())
   expect(maps.map((key) => data.read(key)?.size)).toEqual([0, 0])
+})
+
+it.each([
+  ['a member is on an earlier release', { allForgetEarly: false }, undefined],
+  ['a member is unreachable', { state: { unreachable: ['b'] } }, undefined],
+  ['its campaign does not reply', {}, new Set([LEASE_ID])],
+])('journals only the total of a lease until %s', async (_, trouble, unanswered) => {
+  await using t = await startBooks()
+  const { data } = t.nodes[0]
+  const members = { ...MIXED, allForgetEarly: true }
+  const journal = new SpendJournal(data, members)
+  const write = async (spend: typeof SPEND, leaseIds?: Set<string>) => {
+    journal.write('durable', new Map([[LEASE_ID, spend]]), leaseIds)
+    await t.clock.advance('1s')
+  }
+
+  await write(SPEND)
+  expect(data.read(JOURNAL)?.toJSON()).toEqual({ [LEASE_ID]: SPEND.spentMicros })
+  // The reports of a live node have the creatives and sites.
+  expect(journal.spendOf(LEASE_ID, 0)).toBeUndefined()
+  expect(journal.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, lines: [] })
+
+  Object.assign(members, trouble)
+  await write(SPEND, unanswered)
+  expect(journal.spendOf(LEASE_ID, 0)).toEqual(SPEND)
+
+  // Lines that are journaled stay complete.
+  Object.assign(members, MIXED, { allForgetEarly: true })
+  const more = { spentMicros: 100_000, lines: [...SPEND.lines, ['box', 'news', 1, 1_000] as Line] }
+  await write(more)
+  expect(journal.spendOf(LEASE_ID, 0)).toEqual(more)
 })

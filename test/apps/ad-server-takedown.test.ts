@@ -53,7 +53,7 @@ it('what earlier owners have said of a campaign is forgotten', async () => {
   for (const owner of [1, 2, 3]) replica.publish(recordOf({ owner }))
   await cluster.clock.advance('1s')
 
-  replica.forgetOutdated()
+  replica.forgetOutdated(() => false)
 
   const [key = ''] = dataOf(cluster.nodes[0]).keys()
   const records = dataOf(cluster.nodes[0]).read(LWWMapKey.create(key))

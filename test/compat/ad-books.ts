@@ -26,6 +26,13 @@ export const CHARGES = ['sent', 'waiting'].map((creativeId, i): ReportLine => ({
   spentMicros: 9_000,
 }))
 
+/** A cluster with a member of release 0.4 to 0.6. */
+export const MIXED = {
+  allReadClientSessions: true,
+  allForgetEarly: false,
+  state: { unreachable: [] },
+}
+
 export function startBooks() {
   return testApp(defineApp({ name: 'books', entities: { report: reportEntity } }), { nodes: 1 })
 }
@@ -34,7 +41,7 @@ export function startBooks() {
 export async function writeBooks() {
   await using t = await startBooks()
   const { data } = t.nodes[0]
-  const journal = new SpendJournal(data)
+  const journal = new SpendJournal(data, MIXED)
   journal.write('durable', new Map([[LEASE_ID, SPEND]]))
   journal.write('memory', new Map([[LEASE_ID, { ...SPEND, spentMicros: LATEST_MICROS }]]))
   await t.clock.advance('1s')

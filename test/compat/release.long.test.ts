@@ -19,7 +19,16 @@ import {
   LIVE_VERSION,
   SERVICE_PATH,
 } from '../../packages/troupe/src/client/live-protocol.ts'
-import { CHARGES, JOURNAL, LATEST_MICROS, LEASE_ID, SPEND, startBooks, TOTALS } from './ad-books.ts'
+import {
+  CHARGES,
+  JOURNAL,
+  LATEST_MICROS,
+  LEASE_ID,
+  MIXED,
+  SPEND,
+  startBooks,
+  TOTALS,
+} from './ad-books.ts'
 import { AGE_MESSAGES, HEADER } from './ages.ts'
 import { crashAgain } from './crashed-task.ts'
 import { expectCompatible, unpack } from './fixture.ts'
@@ -120,7 +129,7 @@ it.each(setsOf('ad-books'))(
         for (const [key, entry] of journal) map.put(key, entry)
       }),
     )
-    expect(new SpendJournal(data).spendOf(LEASE_ID, 0)).toEqual(SPEND)
+    expect(new SpendJournal(data, MIXED).spendOf(LEASE_ID, 0)).toEqual(SPEND)
   },
 )
 
@@ -179,7 +188,7 @@ it.each(setsOf('ad-books', { since: '0.4.0' }))(
           for (const [key, entry] of entries) map.put(key, entry)
         }),
       )
-    const reader = new SpendJournal(data)
+    const reader = new SpendJournal(data, MIXED)
     expect(reader.spendOf(LEASE_ID, 0)).toEqual(SPEND)
     expect(reader.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, spentMicros: LATEST_MICROS })
   },

@@ -1,6 +1,6 @@
 import { it } from 'vitest'
 import { seedsOf } from '../../packages/testkit/src/simulation/seeds.ts'
-import { adsOutlastOutage, reportEqualsCharges } from './ad-outage.ts'
+import { adsOutlastOutage, journalChargesLostNodes, reportEqualsCharges } from './ad-outage.ts'
 import { seeds as countOf } from './seeds.ts'
 
 const seeds = (count: number) => [...seedsOf(process.env, count).seeds]
@@ -10,7 +10,12 @@ it.each(seeds(countOf(2)))(
   adsOutlastOutage,
 )
 
-it.each(seeds(6))(
+it.each(seeds(countOf(6)))(
   'the report equals the charges under store faults and crashes, seed %i',
   reportEqualsCharges,
+)
+
+it.each(seeds(countOf(8)))(
+  'the journal charges every ad of crashed and evicted nodes, seed %i',
+  journalChargesLostNodes,
 )

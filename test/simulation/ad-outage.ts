@@ -1,3 +1,4 @@
+import { LWWMapKey } from 'troupe/replicator'
 import { expect } from 'vitest'
 import { SeededRandom } from '../../apps/ad-server/src/serving/sampling/random.ts'
 import { startAds } from '../apps/ad-server-app.ts'
@@ -49,7 +50,7 @@ async function traffic(seed: number, dailyBudgetMicros: number, hasArbiter = arb
     expect(spentMicros).toBeLessThanOrEqual(dailyBudgetMicros)
     return spentMicros as number
   }
-  return { ...ads, run, check }
+  return { ...ads, paid, run, check }
 }
 
 /** The rate is 7 times what the smallest reserve pays for. Odd seeds run on the arbiter. */
@@ -75,4 +76,54 @@ export async function reportEqualsCharges(seed: number) {
     await wait(random.below(8))
   }
   expect(await check()).toBeGreaterThan(0)
+}
+
+/**
+ * On the arbiter: one node crashes, all crash, one is partitioned until it is evicted, or one crashes during an outage
+ * of the store. The traffic pauses for the journal's last write, so every ad must be charged. Only a crash may lose
+ * creatives and sites, and those of at most five seconds.
+ */
+export async function journalChargesLostNodes(seed: number) {
+  const random = new SeededRandom(seed)
+  const { cluster, paid, run, wait, admin, node } = await traffic(seed, 1e9, true)
+  const sum = (amounts: Iterable<number>) => [...amounts].reduce((all, each) => all + each, 0)
+  const running = () => [0, 1, 2].filter((i) => cluster.nodes[i]?.isRunning)
+  cluster.always('no node knows of more spend than was served', () =>
+    running().every(
+      (i) => (node(i).directory.recordOf('adv|shoes')?.spentMicros ?? 0) <= sum(paid.values()),
+    ),
+  )
+  const secondMicros = 3 * 10 * 1_000
+  let unknownMicros = 0
+  for (let round = 0; round < 4; round++) {
+    const fault = (seed + round) % 4
+    const victim = cluster.nodes[random.below(3) as 0]
+    await run(3 + random.below(25), 10)
+    if (fault === 2) cluster.store.fail()
+    if (fault === 3) cluster.network.partition([victim.name])
+    if (fault >= 2) await run(fault === 2 ? 10 + random.below(20) : 1, 10)
+    await wait(1)
+    if (fault === 3) await cluster.clock.until(() => running().length < 3, '60s')
+    else for (const each of fault === 1 ? cluster.nodes : [victim]) each.crash()
+    await wait(random.below(4))
+    cluster.store.heal()
+    cluster.network.heal()
+    await Promise.all(cluster.nodes.filter((each) => !each.isRunning).map((each) => each.restart()))
+    await wait(30)
+
+    const { rows, totals } = (await admin('GET /reports')).body
+    const { spentMicros } = (await admin('GET /campaigns/shoes/spend')).body
+    expect([spentMicros, totals.spentMicros]).toEqual(Array(2).fill(sum(paid.values())))
+    const before = unknownMicros
+    for (const { creativeId, spentMicros: micros } of rows)
+      if (creativeId === '') unknownMicros = micros
+      else expect(micros).toBeLessThanOrEqual(paid.get(creativeId) ?? 0)
+    expect(unknownMicros - before).toBeLessThanOrEqual(fault === 2 ? 0 : 5 * secondMicros)
+  }
+  // Whatever the stored copies have brought back is forgotten again.
+  await wait(190)
+  for (const { data } of cluster.nodes) {
+    const map = data.read(LWWMapKey.create('lease-spend-durable')) as unknown
+    expect(map).toMatchObject({ tombstones: 0 })
+  }
 }

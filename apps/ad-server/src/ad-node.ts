@@ -28,7 +28,7 @@ import { Catalog } from './catalog/catalog.ts'
 import { NodeCopies } from './catalog/node-copies.ts'
 import { Takedowns } from './catalog/takedowns.ts'
 import { Pacing } from './serving/pacing.ts'
-import { ScenarioClock } from './scenario-clock.ts'
+import { DAY_MS, ScenarioClock } from './scenario-clock.ts'
 import type { Batch } from './shared/ledger.ts'
 import { reportEntity, type Source } from './report/report-entity.ts'
 import { CreativeStats } from './serving/sampling/creative-stats.ts'
@@ -98,8 +98,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
     this.candidatesMax = settings.candidatesMax ?? CANDIDATES_MAX
     this.pacing = new Pacing(settings.pacing)
     const { directory, catalog, flat } = this
-    // The release that reads client sessions, 0.4.0, is also the first that reads totals without lines.
-    this.journal = new SpendJournal(data, () => cluster.allReadClientSessions)
+    this.journal = new SpendJournal(data, cluster)
     this.#records = new CampaignReplica(data, directory)
     this.#records.follow()
     this.#statsReplica = new StatsReplica(data, this.#stats, cluster.self.uid)
@@ -222,7 +221,12 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
 
   forgetDeparted(): void {
     this.#statsReplica.forgetGone((uid) => this.isMember(uid), this.moment().wallMs)
-    this.#records.forgetOutdated()
+    const today = Math.floor(this.moment().clockMs / DAY_MS)
+    // The record of a removed campaign stays for its last day, so that the metrics of that day's spend are complete.
+    this.#records.forgetOutdated(
+      ({ campaignId, status, day }) =>
+        status === 'Ended' && day < today && this.catalog.campaign(campaignId) === undefined,
+    )
   }
 
   #wakeServing(): void {

@@ -5,27 +5,28 @@ import type { Line, Spend } from './budget-protocol.ts'
  * How much of each open lease is spent, replicated to all nodes. A campaign charges from it, so spend
  * survives even when the serving node and the campaign's node crash together.
  *
- * The durable key gets totals with their lines once a second. It covers a crash of all nodes, and a node that is downed
- * during a partition. The in-memory key gets only the latest totals, every 50 ms. Those are charged when their node is
- * lost, without a creative or site. Release 0.3.0 reads only totals with lines, so both keys get those while such a
- * node is a member.
+ * The in-memory key gets totals every 50 ms. The durable key gets them once a second: it covers a crash of all nodes,
+ * and a node that is downed during a partition. A bare total is charged when its node is lost, without a creative or
+ * site. Those travel in the lease's reports, so the durable key gets a lease's lines only if reports may not arrive.
  *
  * | Key | Value |
  * |---|---|
- * | `LEASE` | The total of its lines |
+ * | `LEASE` | Its total. If it has lines, they add up to it |
  * | `LEASE|` | Its latest total, which may exceed its lines |
  * | `LEASE|N` | `CREATIVE|SITE` of line N, written once |
  * | `LEASE|counts|N` | The impressions and micros of 32 lines from N on. One entry for many lines keeps a write small |
  */
 export class SpendJournal {
   readonly #data: DistributedData
-  readonly #allReadTotals: () => boolean
+  readonly #members: JournalMembers
   /** By lease. */
   readonly #written = { memory: new Map<string, Written>(), durable: new Map<string, Written>() }
   #seenAtLastSweep = new Set<string>()
+  /** Whether the store has confirmed the last write of the durable key. */
+  #isStored = true
 
-  constructor(data: DistributedData, allReadTotals: () => boolean = () => true) {
-    this.#allReadTotals = allReadTotals
+  constructor(data: DistributedData, members: JournalMembers) {
+    this.#members = members
     this.#data = data
   }
 
@@ -48,40 +49,66 @@ export class SpendJournal {
           lines.push([creativeId, siteId, impressions, micros])
         }
       }
-      spend = { spentMicros, lines }
+      if (isLost || lines.length > 0) spend = { spentMicros, lines }
     }
     const latest = (isLost ? (this.#data.read(KEYS.memory)?.get(`${leaseId}|`) ?? 0) : 0) as number
     return latest > (spend?.spentMicros ?? knownMicros) ? { ...spend, spentMicros: latest } : spend
   }
 
-  /** Replaces this node's entries. A lease has one holder, so writes never conflict. */
-  write(to: keyof typeof KEYS, spends: ReadonlyMap<string, Required<Spend>>): void {
+  /**
+   * Replaces this node's entries. A lease has one holder, so writes never conflict. `unanswered`: the leases whose
+   * campaigns do not reply.
+   */
+  write(
+    to: keyof typeof KEYS,
+    spends: ReadonlyMap<string, Required<Spend>>,
+    unanswered?: ReadonlySet<string>,
+  ): void {
     const written = this.#written[to]
-    const omitsLines = to === 'memory' && this.#allReadTotals()
+    const omitsLines = this.#omitsLines(to)
     const changed: [string, Entry][] = []
     const settled: string[] = []
     for (const [leaseId, spend] of spends) {
       let lease = written.get(leaseId)
       if (lease === undefined) written.set(leaseId, (lease = { lineCount: 0, groups: [] }))
-      const total = omitsLines ? 'latestMicros' : 'linesMicros'
-      if (lease[total] === spend.spentMicros) continue
+      const hasLines = !omitsLines || lease.lineCount > 0 || unanswered?.has(leaseId) === true
+      const total = to === 'memory' && !hasLines ? 'latestMicros' : 'totalMicros'
+      if (lease[total] === spend.spentMicros && hasLines === lease.lineCount > 0) continue
       lease[total] = spend.spentMicros
-      changed.push([omitsLines ? `${leaseId}|` : leaseId, spend.spentMicros])
-      if (!omitsLines) addChangedLines(changed, leaseId, lease, spend.lines)
+      changed.push([total === 'latestMicros' ? `${leaseId}|` : leaseId, spend.spentMicros])
+      if (hasLines) addChangedLines(changed, leaseId, lease, spend.lines)
     }
     for (const [leaseId, lease] of written) {
       if (spends.has(leaseId)) continue
       if (lease.latestMicros !== undefined) settled.push(`${leaseId}|`)
-      if (lease.linesMicros !== undefined) settled.push(leaseId)
+      if (lease.totalMicros !== undefined) settled.push(leaseId)
       for (let i = 0; i < lease.lineCount; i++) settled.push(`${leaseId}|${i}`)
       for (let i = 0; i < lease.lineCount; i += GROUP) settled.push(`${leaseId}|counts|${i}`)
       written.delete(leaseId)
     }
     if (changed.length + settled.length === 0) return
-    void this.#data.update(KEYS[to], (map) => {
+    const updated = this.#data.update(KEYS[to], (map) => {
       for (const [key, entry] of changed) map.put(key, entry)
       for (const key of settled) map.remove(key)
     })
+    if (to === 'memory') return
+    this.#isStored = false
+    void updated.then(({ type }) => (this.#isStored = type === 'UpdateSuccess'))
+  }
+
+  /**
+   * Forgets the tombstones of settled leases after two to three minutes. An entry that returns is harmless, because a
+   * closed lease stays closed. Call it every second on every node.
+   */
+  forgetSettled(wallMs: number): void {
+    if (!this.#members.allForgetEarly) return
+    const minuteAt = wallMs - (wallMs % MINUTE_MS)
+    for (const key of ALL_KEYS)
+      void this.#data.update(key, (map) => {
+        // A tombstone leaves the digests first. Otherwise a node that forgets it later would send it back.
+        map.compareRemovalsSince(minuteAt - MINUTE_MS)
+        map.forgetTombstones(minuteAt - 2 * MINUTE_MS)
+      })
   }
 
   /** Removes the entries that the previous sweep saw too: their holders crashed. Call it hourly. */
@@ -93,6 +120,23 @@ export class SpendJournal {
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => old.forEach((leaseId) => map.remove(leaseId)))
   }
+
+  #omitsLines(to: keyof typeof KEYS): boolean {
+    const members = this.#members
+    // Release 0.3.0 ignores the bare totals of the in-memory key.
+    if (to === 'memory') return members.allReadClientSessions
+    // Releases up to 0.6 charge a bare total of the durable key at once, and its creatives and sites would be lost.
+    return members.allForgetEarly && members.state.unreachable.length === 0 && this.#isStored
+  }
+}
+
+/** What the journal needs of the cluster. */
+export interface JournalMembers {
+  /** True when all members run release 0.4 or later. */
+  readonly allReadClientSessions: boolean
+  /** True when all members run release 0.7 or later. */
+  readonly allForgetEarly: boolean
+  readonly state: { readonly unreachable: readonly unknown[] }
 }
 
 type Entry = number | string
@@ -100,7 +144,7 @@ type Entry = number | string
 /** What one key holds of a lease. */
 interface Written {
   latestMicros?: number
-  linesMicros?: number
+  totalMicros?: number
   lineCount: number
   /** The impressions of each group of lines. They only rise, so an equal sum means an unchanged group. */
   readonly groups: number[]
@@ -126,6 +170,7 @@ function addChangedLines(
 }
 
 const GROUP = 32
+const MINUTE_MS = 60_000
 const KEYS = {
   memory: LWWMapKey.create<string, Entry>('lease-spend'),
   durable: LWWMapKey.create<string, Entry>('lease-spend-durable'),

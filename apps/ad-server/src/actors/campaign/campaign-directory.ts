@@ -29,6 +29,11 @@ export class CampaignDirectory {
       for (const listener of this.#listeners) listener(change)
   }
 
+  /** Drops a record that has been removed from the replica. The listeners are not told. */
+  forget(campaignId: string): void {
+    this.#entries.delete(campaignId)
+  }
+
   /** Calls `listener` for each change that auctions care about, until the returned function is called. */
   onChange(listener: (change: CampaignChange) => void): () => void {
     this.#listeners.add(listener)

@@ -25,27 +25,36 @@ export class CampaignReplica {
       for (const place of changed) {
         const record = value.get(place)
         if (record !== undefined) this.#directory.observe(record)
+        else this.#forget(place)
       }
     })
   }
 
   publish(record: CampaignRecord): void {
-    void this.#data.update(CampaignsKey, (records) =>
-      records.put(`${record.campaignId}|${record.owner}`, record),
-    )
+    void this.#data.update(CampaignsKey, (records) => records.put(placeOf(record), record))
   }
 
-  /** Removes what earlier owners have written. For one node to call. */
-  forgetOutdated(): void {
+  /** Removes what earlier owners have written, and the records of campaigns that are gone. For one node to call. */
+  forgetOutdated(isGone: (record: CampaignRecord) => boolean): void {
     const records = this.#data.read(CampaignsKey)?.entries() ?? []
-    const outdated = Array.from(records).filter(([, { campaignId, owner }]) => {
-      return (this.#directory.recordOf(campaignId)?.owner ?? owner) > owner
+    const outdated = Array.from(records).filter(([, record]) => {
+      const latest = this.#directory.recordOf(record.campaignId) ?? record
+      return latest.owner > record.owner || isGone(latest)
     })
     if (outdated.length === 0) return
     void this.#data.update(CampaignsKey, (map) => {
       for (const [place] of outdated) map.remove(place)
     })
   }
+
+  #forget(place: string): void {
+    const record = this.#directory.recordOf(place.slice(0, place.lastIndexOf('|')))
+    if (record !== undefined && placeOf(record) === place) this.#directory.forget(record.campaignId)
+  }
+}
+
+function placeOf({ campaignId, owner }: CampaignRecord): string {
+  return `${campaignId}|${owner}`
 }
 
 type CampaignRecords = LWWMap<string, CampaignRecord>

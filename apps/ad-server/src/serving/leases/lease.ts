@@ -89,6 +89,15 @@ export class Leases {
     return spent
   }
 
+  /** The leases of the campaigns that have left a request unanswered for two seconds. */
+  unanswered(now: number): Set<string> {
+    const leaseIds = new Set<string>()
+    for (const { request, reserveRequest, known } of this.#purses.values())
+      if ([request, reserveRequest].some((each) => each && now - each.firstSentAt >= UNANSWERED_MS))
+        for (const leaseId of known) leaseIds.add(leaseId)
+    return leaseIds
+  }
+
   /** To be called every 50 ms while ads are served, and once a second otherwise. */
   tick(now: number): LeaseEffect[] {
     const effects: LeaseEffect[] = []
@@ -497,6 +506,7 @@ function isForgotten(purse: Purse, now: number, settings: LeaseSettings): boolea
 }
 
 const LINE_BYTES_MAX = 300_000
+const UNANSWERED_MS = 2_000
 const LASTS_LEAST_MS = 5_000
 const LASTS_MOST_MS = 20_000
 /** One in use and one waiting. */

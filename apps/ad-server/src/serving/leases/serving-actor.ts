@@ -86,7 +86,9 @@ class ServingDriver {
       case 'Refresh':
         for (const { campaignId } of this.#parts.directory.records()) this.#prepare(campaignId)
         this.#perform(leases.tick(this.#now()))
-        for (const to of ['memory', 'durable'] as const) journal.write(to, leases.spentByLease())
+        journal.write('memory', leases.spentByLease())
+        journal.write('durable', leases.spentByLease(), leases.unanswered(this.#now()))
+        journal.forgetSettled(this.#context.system.platform.clock.wallMs())
         this.#parts.refresh()
         break
       case 'LeaseAnswer':
