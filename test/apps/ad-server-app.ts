@@ -1,4 +1,4 @@
-import { localClusterSettings } from '@troupe/cluster'
+import { type FeatureName, localClusterSettings } from '@troupe/cluster'
 import { testApp } from 'troupe/test'
 import { onTestFinished } from 'vitest'
 import app from '../../apps/ad-server/src/app.ts'
@@ -22,19 +22,29 @@ export async function startAds(
     stableAfterMs = 3_000,
     arbiter = false,
     readyWhenCutOff = true,
+    startMs = START_MS,
+    disabledFeatures = [] as FeatureName[],
   } = {},
 ) {
   const settings = {
     candidatesMax,
     readyWhenCutOff,
-    origin: { realStartMs: START_MS, scenarioStartMs: START_MS, speed },
+    origin: { realStartMs: START_MS, scenarioStartMs: startMs, speed },
     ...(!isPaced && { pacing: { lead: 0.02, fixedThrottle: 0 } }),
   }
-  const cluster = await testApp(app, {
+  // Keys expire in real time, so a faster calendar needs shorter times.
+  const expireAfterMs = Object.fromEntries(
+    Object.entries(app.settings?.replicator?.expireAfterMs ?? {}).map(([keys, ms]) => [
+      keys,
+      ms / speed,
+    ]),
+  )
+  const scaled = { ...app, settings: { ...app.settings, replicator: { expireAfterMs } } }
+  const cluster = await testApp(scaled, {
     seed,
     deps: { settings },
     arbiter,
-    cluster: arbiter ? {} : { ...localClusterSettings(), stableAfterMs },
+    cluster: { disabledFeatures, ...(!arbiter && { ...localClusterSettings(), stableAfterMs }) },
   })
   onTestFinished(() => cluster.stop())
   const node = (i = 0) => cluster.nodes[i as 0].deps.ads

@@ -2,6 +2,7 @@ import { defineApp, depsOf, entity, type NodeContext } from 'troupe'
 import { AuctioneerEntity } from './actors/auctioneer/auctioneer-entity.ts'
 import { CampaignEntity } from './actors/campaign/campaign-entity.ts'
 import { ServeIndex } from './actors/serve-index/serve-index-actor.ts'
+import { CANDIDATE_TTL_MS } from './actors/serve-index/serve-index.ts'
 import { catalogEntity } from './catalog/catalog-entity.ts'
 import { httpService, newSecret } from './http-service.ts'
 import { AdNode } from './ad-node.ts'
@@ -28,7 +29,21 @@ export default defineApp({
   actors: [ServeIndex],
   // The ServeIndex is not durable: auctions rebuild it.
   durableKeys: ['shard-*', 'takedowns', 'lease-spend-durable'],
-  settings: { readyWhenCutOff: readyWhenCutOff() },
+  settings: {
+    readyWhenCutOff: readyWhenCutOff(),
+    replicator: {
+      expireAfterMs: {
+        // The buckets of the index, whose names have no common prefix. A key outlasts the candidates in it by an hour.
+        '*': CANDIDATE_TTL_MS + 3_600_000,
+        campaigns: Infinity,
+        takedowns: Infinity,
+        'node-copies': Infinity,
+        'lease-spend': Infinity,
+        'lease-spend-durable': Infinity,
+        'creative-stats|*': Infinity,
+      },
+    },
+  },
   deps: {
     settings: readSettings,
     ads: (node: NodeContext) =>

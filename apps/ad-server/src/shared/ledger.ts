@@ -46,9 +46,12 @@ export class Ledger {
     this.#lines.set(key, sumOf(line, this.#lines.get(key)))
   }
 
-  /** Makes the next batch, if the last one was confirmed. It must be stored before it is sent. `number` only rises. */
-  state(number: number): LedgerState {
-    if (this.batch === undefined && this.#lines.size > 0) {
+  /**
+   * Makes the next batch if it is due or full, and the last one was confirmed. It must be stored before it is sent.
+   * `number` only rises.
+   */
+  state(number: number, isDue: boolean = true): LedgerState {
+    if (this.batch === undefined && this.#lines.size >= (isDue ? 1 : BATCH_LINES_MAX)) {
       const lines = [...this.#lines.values()]
       this.#lines.clear()
       for (const line of lines.splice(BATCH_LINES_MAX)) this.add(line)

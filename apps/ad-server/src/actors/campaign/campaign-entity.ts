@@ -252,7 +252,10 @@ class CampaignOwner {
     const { maxCpmMicros } = this.#published ?? {}
     const isRepriced = (maxCpmMicros ?? 0) !== campaign.cpmMicrosAt(scenarioNow)
     if (this.#writes.isDue(this.#now()) || isStale || isRepriced) return this.#store(campaign)
-    if (budget.spentMicros !== this.#published?.spentMicros)
+    // If a campaign is created again just as its old record is removed, the removal can hit the new record.
+    const isMissing =
+      this.#published?.status !== 'Ended' && this.#parts.directory.recordOf(this.#id) === undefined
+    if (budget.spentMicros !== this.#published?.spentMicros || isMissing)
       this.#publish(campaign.record(scenarioNow, this.#entity.epoch, ++this.#revision))
     return Effect.none
   }
@@ -275,8 +278,9 @@ class CampaignOwner {
 
   #store(campaign: Campaign): Next {
     const record = campaign.record(this.#scenarioNow(), this.#entity.epoch, ++this.#revision)
+    const state = campaign.state(record.revision, this.#writes.isReportDue(this.#now()))
     const waiting = this.#writes.start(this.#now())
-    const state = campaign.state(record.revision)
+    if (state.ledger?.lines.length) this.#writes.later()
     return Effect.persist<Stored, Stored>(state, () => {
       this.#publish(record)
       this.#storedBatch = state.ledger?.batch

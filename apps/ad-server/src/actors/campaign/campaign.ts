@@ -51,7 +51,7 @@ export class Campaign {
     for (const id of state.clicked ?? []) this.clicked.add(id, now)
   }
 
-  state(revision: number): CampaignState {
+  state(revision: number, isReportDue: boolean = true): CampaignState {
     const [budget, clicked] = [this.budget.state(), this.clicked.list()]
     return {
       status: this.#status,
@@ -59,7 +59,7 @@ export class Campaign {
       budget,
       revision,
       clicked,
-      ledger: this.ledger.state(revision),
+      ledger: this.ledger.state(revision, isReportDue),
     }
   }
 

@@ -8,7 +8,7 @@ export class WriteSchedule {
 
   /** Campaigns with different values of `phase` write at different times, so that no request waits for all of them. */
   constructor(phase: number) {
-    this.#phaseMs = phase % LATER_MS
+    this.#phaseMs = phase % REPORT_MS
   }
 
   /** The next tick writes, and then calls `then`. */
@@ -27,6 +27,12 @@ export class WriteSchedule {
     return now >= this.#dueAt
   }
 
+  /** Whether a write at this time is the first of its ten seconds. Only that one sends charges to the report. */
+  isReportDue(now: number): boolean {
+    const periodOf = (at: number): number => Math.floor((at + this.#phaseMs) / REPORT_MS)
+    return periodOf(now) !== periodOf(this.#startedAt)
+  }
+
   /** Notes that a write begins. Returns what has to be called after it. */
   start(now: number): (() => void)[] {
     this.#dueAt = Infinity
@@ -36,3 +42,5 @@ export class WriteSchedule {
 }
 
 const LATER_MS = 5_000
+/** A batch updates each of its rows once, so larger batches cost the store less. */
+const REPORT_MS = 2 * LATER_MS

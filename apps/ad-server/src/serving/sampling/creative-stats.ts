@@ -58,12 +58,15 @@ export class CreativeStats {
     return changes
   }
 
-  /** Drops creatives nobody has shown for an hour. */
-  purge(now: number): void {
+  /** Drops creatives nobody has shown for an hour, and returns their ids. */
+  purge(now: number): string[] {
+    const dropped: string[] = []
     for (const [creativeId, window] of this.#windows) {
       window.advance(minuteOf(now))
-      if (window.impressions === 0 && window.clicks === 0) this.#windows.delete(creativeId)
+      if (window.impressions === 0 && window.clicks === 0) dropped.push(creativeId)
     }
+    for (const creativeId of dropped) this.#windows.delete(creativeId)
+    return dropped
   }
 
   #own(creativeId: string, minute: number, what: number): void {

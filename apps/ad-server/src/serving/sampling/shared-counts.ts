@@ -30,10 +30,12 @@ export class SharedCounts {
     return this.#places.size
   }
 
-  /** A node is gone, and nothing it counted counts any more. */
-  forget(node: string): void {
-    for (const [place, reports] of this.#places)
-      if (reports.delete(node) && reports.size === 0) this.#places.delete(place)
+  /** Drops a node's reports for these places. Default: all places. */
+  forget(node: string, places: Iterable<string> = this.#places.keys()): void {
+    for (const place of places) {
+      const reports = this.#places.get(place)
+      if (reports?.delete(node) && reports.size === 0) this.#places.delete(place)
+    }
   }
 }
 
@@ -45,6 +47,10 @@ export interface MinuteCounts extends CreativeCounts {
 /** The place of a minute in a creative's ring. */
 export function placeOf(creativeId: string, minute: number): string {
   return `${creativeId}|${minute % 60}`
+}
+
+export function placesOf(creativeId: string): string[] {
+  return Array.from({ length: 60 }, (_, minute) => placeOf(creativeId, minute))
 }
 
 function creativeIdOf(place: string): string {

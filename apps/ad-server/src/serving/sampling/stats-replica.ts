@@ -1,12 +1,12 @@
 import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
 import { LWWMapKey, type DistributedData, type Key } from 'troupe/replicator'
 import { minuteOf, type CreativeStats } from './creative-stats.ts'
-import { placeOf, SharedCounts, type MinuteCounts } from './shared-counts.ts'
+import { placeOf, placesOf, SharedCounts, type MinuteCounts } from './shared-counts.ts'
 
 /**
  * Shares how often creatives were shown and clicked: each node writes a map of its own, and reads
- * everybody else's. An entry is replaced an hour later by the same place of the ring, so the maps do not
- * grow, and nothing has to be removed.
+ * everybody else's. An entry is replaced an hour later by the same place of the ring. The places of a creative
+ * that no node has shown for an hour are removed.
  */
 export class StatsReplica {
   readonly #data: DistributedData
@@ -29,12 +29,13 @@ export class StatsReplica {
   /** Writes what this node has counted since the last call. Once a minute forgets creatives nobody shows. */
   share(wallMs: number): void {
     const changes = this.#stats.takeChanges()
-    if (minuteOf(wallMs) !== this.#purgedAt) this.#stats.purge(wallMs)
+    const unshown = minuteOf(wallMs) === this.#purgedAt ? [] : this.#stats.purge(wallMs)
     this.#purgedAt = minuteOf(wallMs)
-    if (changes.length === 0) return
+    if (changes.length + unshown.length === 0) return
     void this.#data.update(this.#key, (map) => {
       for (const { creativeId, minute, impressions, clicks } of changes)
         map.put(placeOf(creativeId, minute), { minute, impressions, clicks })
+      for (const place of unshown.flatMap(placesOf)) if (map.has(place)) map.remove(place)
     })
   }
 
@@ -48,7 +49,10 @@ export class StatsReplica {
         const now = wallMs()
         for (const place of changed) {
           const counts = value.get(place)
-          if (counts === undefined) continue
+          if (counts === undefined) {
+            this.#shared.forget(name, [place])
+            continue
+          }
           const sum = this.#shared.report(name, place, counts)
           this.#stats.replaceOthers(sum.creativeId, sum.minute, sum, now)
         }
