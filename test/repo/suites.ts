@@ -10,6 +10,8 @@ export type Suite = 'quick' | 'host' | 'long' | 'tagged' | 'background' | 'compa
 export function suitesOf(file: string, text: string): readonly Suite[] {
   if (file.startsWith('test/compat/releases/')) return ['compat']
   if (/^test\/(processes\/tools|acceptance)\/.*\.long\.test\.ts$/.test(file)) return ['tools']
+  // A whole day of the ad server takes minutes of CPU.
+  if (file === 'test/simulation/ad-day.long.test.ts') return ['tools']
   if (file.endsWith('.long.test.ts') || file.startsWith('examples/')) return ['long']
   if (file.startsWith('test/simulation/')) return ['background']
   const usesHost = /^test\/processes\/|\/crash-guard\//.test(file) || USES_HOST.test(text)

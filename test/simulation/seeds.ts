@@ -3,9 +3,9 @@ export function seeds(full: number, fewer: number = shareOf(full)): number {
   return process.env['TROUPE_FEWER_SEEDS'] === '1' ? fewer : full
 }
 
-/** An eighth of many seeds, and a quarter of few. */
+/** A sixteenth of many seeds, and an eighth of few. */
 function shareOf(full: number): number {
-  return Math.ceil(Math.max(full / 8, Math.min(full / 4, 4)))
+  return Math.ceil(Math.max(full / 16, Math.min(full / 8, 3)))
 }
 
 /** Half of the seeds run on the arbiter: 2, 3, 6, 7 and so on, so that odd and even seeds each meet both mechanisms. */

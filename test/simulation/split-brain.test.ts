@@ -65,13 +65,13 @@ simulation(
 
 simulation(
   'of two parts one stays, also when a link between them was often silent before',
-  { nodes: 3, seeds: 10, settings: localClusterSettings() },
+  { nodes: 3, seeds: seeds(10, 4), settings: localClusterSettings() },
   splitAfterSilences(2_000, larger),
 )
 
 simulation(
   'when the cut moves just before the decision, the part that is the larger one then stays, with all its members',
-  { nodes: 5, seeds: 10 },
+  { nodes: 5, seeds: seeds(10, 4) },
   movingCut,
 )
 
