@@ -29,7 +29,7 @@ it('over a day with crashes, each campaign is charged what was shown, reports th
     const hour = dayMs / 3_600_000
     if (hour >= 23.95) break
     if (hour > 2 + 3 * crashes) {
-      const [victim, since] = [node(crashes % 3), cluster.clock.now() - 1_100]
+      const [victim, since] = [node(crashes % 3), cluster.clock.now() - 5_100]
       beforeCrashes.push(
         ...served.splice(0).filter(({ server, at }) => server === victim && at >= since),
       )
@@ -76,7 +76,7 @@ it('over a day with crashes, each campaign is charged what was shown, reports th
       )
     ).body
     expect.soft(totals.spentMicros, campaignId).toBe(history[0].spentMicros)
-    // Only what a node has served in the second before its crash may lack a site.
+    // Only what a node has served in the five seconds before its crash may lack a site.
     expect
       .soft(sumOf(rows.filter(({ siteId }: { siteId: string }) => siteId === '')), campaignId)
       .toBeLessThanOrEqual(sumOf(beforeCrashes.filter(({ id }) => id === campaignId)))

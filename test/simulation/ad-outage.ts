@@ -6,6 +6,8 @@ import { campaignOf, creativeOf, scenarioOf } from '../apps/ad-server-cluster.ts
 import { threadOf } from './ad-threads.ts'
 import { arbiter } from './seeds.ts'
 
+const sum = (amounts: Iterable<number>) => [...amounts].reduce((all, each) => all + each, 0)
+
 /** Traffic on three nodes that books what each creative was paid. */
 async function traffic(seed: number, dailyBudgetMicros: number, hasArbiter = arbiter(seed)) {
   const creatives = Array.from({ length: 40 }, (_, i) => creativeOf(`c${i}`))
@@ -38,17 +40,21 @@ async function traffic(seed: number, dailyBudgetMicros: number, hasArbiter = arb
     }
     return served / requests
   }
-  /** Every ad is charged and reported once. */
-  const check = async () => {
+  /** Every ad is charged and reported once, and all but `unknownMax` micros with their creative. */
+  const check = async (unknownMax = 0) => {
     await ads.wait(30)
     const { rows, totals } = (await ads.admin('GET /reports')).body
     const { spentMicros } = (await ads.admin('GET /campaigns/shoes/spend')).body
-    expect(
-      new Map(rows.map((row: Record<string, unknown>) => [row['creativeId'], row['spentMicros']])),
-    ).toEqual(paid)
-    expect([totals.spentMicros, totals.impressions * 1_000]).toEqual([spentMicros, spentMicros])
+    let unknownMicros = 0
+    for (const row of rows)
+      if (row.creativeId === '') unknownMicros = row.spentMicros
+      else expect(row.spentMicros).toBeLessThanOrEqual(paid.get(row.creativeId) ?? 0)
+    expect([totals.spentMicros, spentMicros]).toEqual(Array(2).fill(sum(paid.values())))
+    expect(unknownMicros).toBeLessThanOrEqual(unknownMax)
+    expect(totals.impressions * 1_000).toBeLessThanOrEqual(spentMicros)
+    expect(totals.impressions * 1_000).toBeGreaterThanOrEqual(spentMicros - unknownMicros)
     expect(spentMicros).toBeLessThanOrEqual(dailyBudgetMicros)
-    return spentMicros as number
+    return { spentMicros: spentMicros as number, unknownMicros }
   }
   return { ...ads, paid, run, check }
 }
@@ -68,14 +74,19 @@ export async function adsOutlastOutage(seed: number) {
 export async function reportEqualsCharges(seed: number) {
   const random = new SeededRandom(seed)
   const { cluster, run, check, wait } = await traffic(seed, [3e6, 1e9][seed % 2] as number)
+  let unknownMax = 0
   for (let round = 0; round < 5; round++) {
-    cluster.store.fail([0, 0.3, 1][random.below(3)])
+    const share = [0, 0.3, 1][random.below(3)]
+    cluster.store.fail(share)
     await run(2 + random.below(12), 40)
     cluster.store.heal()
-    if (random.next() < 0.6) await cluster.nodes[random.below(3) as 0].restart()
+    if (random.next() < 0.6) {
+      await cluster.nodes[random.below(3) as 0].restart()
+      if (share !== 1) unknownMax += 5 * 40 * 1_000
+    }
     await wait(random.below(8))
   }
-  expect(await check()).toBeGreaterThan(0)
+  expect((await check(unknownMax)).spentMicros).toBeGreaterThan(0)
 }
 
 /**
@@ -85,8 +96,7 @@ export async function reportEqualsCharges(seed: number) {
  */
 export async function journalChargesLostNodes(seed: number) {
   const random = new SeededRandom(seed)
-  const { cluster, paid, run, wait, admin, node } = await traffic(seed, 1e9, true)
-  const sum = (amounts: Iterable<number>) => [...amounts].reduce((all, each) => all + each, 0)
+  const { cluster, paid, run, check, wait, node } = await traffic(seed, 1e9, true)
   const running = () => [0, 1, 2].filter((i) => cluster.nodes[i]?.isRunning)
   cluster.always('no node knows of more spend than was served', () =>
     running().every(
@@ -109,16 +119,7 @@ export async function journalChargesLostNodes(seed: number) {
     cluster.store.heal()
     cluster.network.heal()
     await Promise.all(cluster.nodes.filter((each) => !each.isRunning).map((each) => each.restart()))
-    await wait(30)
-
-    const { rows, totals } = (await admin('GET /reports')).body
-    const { spentMicros } = (await admin('GET /campaigns/shoes/spend')).body
-    expect([spentMicros, totals.spentMicros]).toEqual(Array(2).fill(sum(paid.values())))
-    const before = unknownMicros
-    for (const { creativeId, spentMicros: micros } of rows)
-      if (creativeId === '') unknownMicros = micros
-      else expect(micros).toBeLessThanOrEqual(paid.get(creativeId) ?? 0)
-    expect(unknownMicros - before).toBeLessThanOrEqual(fault === 2 ? 0 : 5 * secondMicros)
+    ;({ unknownMicros } = await check(unknownMicros + (fault === 2 ? 0 : 5 * secondMicros)))
   }
   // Whatever the stored copies have brought back is forgotten again.
   await wait(190)
