@@ -1,13 +1,13 @@
 // Production nodes of the ad server on PostgreSQL, and a lean load for them.
 import { once } from 'node:events'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { CatalogData } from '../../apps/ad-server/src/catalog/catalog-data.ts'
 import type { NodeStats } from '../../apps/ad-server/src/admin/node-stats.ts'
 import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
-import { Command, root } from '../processes/support/start-command.ts'
+import { Command, type Ended, root } from '../processes/support/start-command.ts'
 import { verify } from './harness/measure.ts'
 
 export const cleanUps: (() => unknown)[] = []
@@ -50,12 +50,28 @@ export class AdProcess {
     })
   }
 
-  get(path: string, method = 'GET'): Promise<Response> {
+  get(path: string, method = 'GET', body?: object): Promise<Response> {
     return fetch(`http://127.0.0.1:${this.port}${path}`, {
       method,
-      headers: { authorization: 'Bearer bench' },
+      headers: { authorization: 'Bearer bench', 'content-type': 'application/json' },
+      ...(body && { body: JSON.stringify(body) }),
       signal: AbortSignal.timeout(60_000),
     })
+  }
+
+  /** The first sample of a metric; `series` is a regular expression. NaN if there is none. */
+  async metric(series: string): Promise<number> {
+    const page = await (await this.get('/_troupe/metrics')).text()
+    return Number(new RegExp(`^${series}(?:\\{.*\\})? (.*)`, 'm').exec(page)?.[1])
+  }
+
+  get ended(): Promise<Ended> {
+    return this.#command.ended
+  }
+
+  stop(signal: NodeJS.Signals): Promise<Ended> {
+    this.#command.process.kill(signal)
+    return this.ended
   }
 
   async stats(): Promise<NodeStats> {
@@ -80,28 +96,54 @@ export class AdProcess {
   }
 }
 
-/** Starts nodes on default settings. The store is PostgreSQL, or a folder on a machine without it. */
+/** Starts nodes on default settings. */
 export async function startNodes(catalog: CatalogData, count = 1, checkout = root, env = {}) {
+  const { start } = await openStore(catalog)
+  return Promise.all(Array.from({ length: count }, (_, i) => start(`node-${i + 1}`, checkout, env)))
+}
+
+/** An empty store for nodes with this catalog: PostgreSQL, or a folder on a machine without it. */
+export async function openStore(catalog: CatalogData, logFile?: string) {
   const folder = scratch()
   const programs = postgresPrograms()
   const server = programs === undefined ? undefined : await startPostgres(programs, 'on')
   cleanUps.push(() => server?.stop())
   writeFileSync(join(folder, 'catalog.json'), JSON.stringify(catalog))
-  const program = join(checkout, 'apps/ad-server/bin/troupe-ad-server.js')
   const flags = '--host 127.0.0.1 --advertised-host 127.0.0.1 --port 0 --cluster-port 0'.split(' ')
-  const args = ['--expose-gc', '--import', HEAP_PROBE, program, 'node', ...flags]
-  args.push('--admin-token', 'bench', '--store', server?.url ?? folder)
-  args.push('--catalog', join(folder, 'catalog.json'))
-  return Promise.all(
-    Array.from({ length: count }, async (_, i) => {
-      const node = owned(
-        new Command([...args, '--name', `node-${i + 1}`], { TROUPE_SECRET: folder, ...env }),
-      )
-      const ads = new AdProcess(node, Number((await node.says(/"port":(\d+).*node is ready/))[1]))
-      ads.adPort = (await ads.stats()).servePort ?? ads.port
-      return ads
-    }),
-  )
+  flags.push('--admin-token', 'bench', '--store', server?.url ?? folder)
+  flags.push('--catalog', join(folder, 'catalog.json'))
+
+  async function start(name: string, checkout = root, env = {}): Promise<AdProcess> {
+    const program = join(checkout, 'apps/ad-server/bin/troupe-ad-server.js')
+    const args = ['--expose-gc', '--import', HEAP_PROBE, program, 'node', ...flags, '--name', name]
+    const node = owned(new Command(args, { TROUPE_SECRET: folder, ...env }))
+    if (logFile !== undefined)
+      for (const output of [node.process.stdout, node.process.stderr])
+        output?.on('data', (text: string) => appendFileSync(logFile, text))
+    const ads = new AdProcess(node, Number((await node.says(/"port":(\d+).*node is ready/))[1]))
+    ads.adPort = (await ads.stats()).servePort ?? ads.port
+    return ads
+  }
+  return { url: server?.url, start }
+}
+
+/** `count` copies of each site and campaign. */
+export function times(count: number, { sites, campaigns, ...rest }: CatalogData): CatalogData {
+  const copies = Array.from({ length: count }, (_, i) => i)
+  return {
+    ...rest,
+    sites: copies.flatMap((i) => sites.map((site) => ({ ...site, siteId: `${site.siteId}-${i}` }))),
+    campaigns: copies.flatMap((i) =>
+      campaigns.map((campaign) => ({
+        ...campaign,
+        campaignId: `${campaign.campaignId}-${i}`,
+        creatives: campaign.creatives.map((each) => ({
+          ...each,
+          creativeId: `${each.creativeId}-${i}`,
+        })),
+      })),
+    ),
+  }
 }
 
 /** One request for each page, with all its slots. */

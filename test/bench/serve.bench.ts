@@ -4,7 +4,6 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Client } from 'pg'
-import type { CatalogData } from '../../apps/ad-server/src/catalog/catalog-data.ts'
 import { builtInDrive } from '../../apps/ad-server/src/demo/scenario/built-in.ts'
 import { AdCluster } from '../apps/ad-server-cluster.ts'
 import { postgresPrograms, startPostgres } from '../processes/support/postgres-server.ts'
@@ -20,6 +19,7 @@ import {
   pathsOf,
   scratch,
   startNodes,
+  times,
 } from './ad-nodes.ts'
 import type { BenchCase, Contender, Suite } from './harness/bench-case.ts'
 import { ratioAtLeast, ratioAtMost } from './harness/goals.ts'
@@ -55,25 +55,6 @@ const { scenario } = builtInDrive({ slotsPerDay: 1e11 })
 const pages = scenario.sites.flatMap((site) =>
   site.pages.map(({ slots }) => ({ site: site.siteId, slots: slots.map((slot) => slot.slotId) })),
 )
-
-/** `count` copies of each site and campaign. */
-function times(count: number, { sites, campaigns, ...rest }: CatalogData): CatalogData {
-  const copies = Array.from({ length: count }, (_, i) => i)
-  return {
-    ...rest,
-    sites: copies.flatMap((i) => sites.map((site) => ({ ...site, siteId: `${site.siteId}-${i}` }))),
-    campaigns: copies.flatMap((i) =>
-      campaigns.map((campaign) => ({
-        ...campaign,
-        campaignId: `${campaign.campaignId}-${i}`,
-        creatives: campaign.creatives.map((each) => ({
-          ...each,
-          creativeId: `${each.creativeId}-${i}`,
-        })),
-      })),
-    ),
-  }
-}
 
 const LATENCY_CASES = [
   ['one node', 1, 1],
