@@ -1,4 +1,5 @@
 // npm run bench [-- SUITE... [--json | --markdown] [--list] [--quick] [--cpu-time] [--case NAME] [--against DIR]]
+// npm run bench -- ad-soak [FLAGS]
 // Without names: all suites, each in a process of its own. See test/bench/README.md.
 import './lib/node-version.mjs'
 import { readdirSync } from 'node:fs'
@@ -15,8 +16,15 @@ const known = readdirSync(folder)
   .map((file) => file.slice(0, -ENDING.length))
   .sort()
 
-const { names, flags, problem } = parse(process.argv.slice(2))
-if (problem !== undefined) {
+// The soak run takes an hour and has its own flags, so it is not a suite.
+const isSoak = process.argv[2] === 'ad-soak'
+const { names, flags, problem } = isSoak ? {} : parse(process.argv.slice(2))
+if (isSoak) {
+  await setUp()
+  await build()
+  const soak = [join(folder, 'ad-soak.ts'), ...process.argv.slice(3)]
+  process.exitCode = (await runNode([...fromSources, ...soak])).code
+} else if (problem !== undefined) {
   console.error(`bench: ${problem}`)
   process.exitCode = 2
 } else if (flags.list) {
