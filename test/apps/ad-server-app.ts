@@ -1,4 +1,4 @@
-import { type FeatureName, localClusterSettings } from '@troupe/cluster'
+import { localClusterSettings } from '@troupe/cluster'
 import { testApp } from 'troupe/test'
 import { onTestFinished } from 'vitest'
 import app from '../../apps/ad-server/src/app.ts'
@@ -23,7 +23,6 @@ export async function startAds(
     arbiter = false,
     readyWhenCutOff = true,
     startMs = START_MS,
-    disabledFeatures = [] as FeatureName[],
   } = {},
 ) {
   const settings = {
@@ -44,7 +43,7 @@ export async function startAds(
     seed,
     deps: { settings },
     arbiter,
-    cluster: { disabledFeatures, ...(!arbiter && { ...localClusterSettings(), stableAfterMs }) },
+    cluster: arbiter ? {} : { ...localClusterSettings(), stableAfterMs },
   })
   onTestFinished(() => cluster.stop())
   const node = (i = 0) => cluster.nodes[i as 0].deps.ads

@@ -51,15 +51,18 @@ it('follows a lease of several groups of lines, and leaves no entry when it is s
   expect(maps.map((key) => data.read(key)?.size)).toEqual([0, 0])
 })
 
+const HEALTHY = { members: [{ node: MIXED.self }], unreachable: [] }
+
 it.each([
-  ['a member is on an earlier release', { allForgetEarly: false }, undefined],
-  ['a member is unreachable', { state: { unreachable: ['b'] } }, undefined],
-  ['its campaign does not reply', {}, new Set([LEASE_ID])],
-])('journals only the total of a lease until %s', async (_, trouble, unanswered) => {
+  ['a member is on an earlier release', MIXED.state, undefined],
+  ['a member is unreachable', { ...HEALTHY, unreachable: ['new'] }, undefined],
+  ['its campaign does not reply', HEALTHY, new Set([LEASE_ID])],
+])('journals only the total of a lease until %s', async (_, state, unanswered) => {
   await using t = await startBooks()
   const { data } = t.nodes[0]
-  const members = { ...MIXED, allForgetEarly: true }
+  const members = { ...MIXED, state: HEALTHY }
   const journal = new SpendJournal(data, members)
+  journal.forgetSettled(t.clock.now())
   const write = async (spend: typeof SPEND, leaseIds?: Set<string>) => {
     journal.write('durable', new Map([[LEASE_ID, spend]]), leaseIds)
     await t.clock.advance('1s')
@@ -71,12 +74,12 @@ it.each([
   expect(journal.spendOf(LEASE_ID, 0)).toBeUndefined()
   expect(journal.spendOf(LEASE_ID, 0, true)).toEqual({ ...SPEND, lines: [] })
 
-  Object.assign(members, trouble)
+  Object.assign(members, { state })
   await write(SPEND, unanswered)
   expect(journal.spendOf(LEASE_ID, 0)).toEqual(SPEND)
 
   // Lines that are journaled stay complete.
-  Object.assign(members, MIXED, { allForgetEarly: true })
+  members.state = HEALTHY
   const more = { spentMicros: 100_000, lines: [...SPEND.lines, ['box', 'news', 1, 1_000] as Line] }
   await write(more)
   expect(journal.spendOf(LEASE_ID, 0)).toEqual(more)

@@ -33,6 +33,14 @@ it('forgets settled leases, and no repair sends them back', { tags: 'long' }, as
   expect(Math.min(...tombstonesOf(ads))).toBeGreaterThan(2)
   const before = repairs()
 
+  // The hourly sweep spares the marks of the members.
+  for (const _ of [1, 2]) ads.node().journal.sweep()
+  expect(
+    ads
+      .node()
+      .data.read(TOTALS)
+      ?.has(`node|${ads.node(1).cluster.self.uid}`),
+  ).toBe(true)
   await ads.wait(180)
 
   expect(tombstonesOf(ads)).toEqual(Array(6).fill(0))
@@ -44,7 +52,11 @@ it('forgets settled leases, and no repair sends them back', { tags: 'long' }, as
 })
 
 it('keeps settled leases while a member would send them back', { tags: 'long' }, async () => {
-  const ads = await startAds(SHOES, { disabledFeatures: ['EarlyForgetting'] })
+  const ads = await startAds(SHOES)
+  // As on release 0.6, this node neither marks itself nor forgets.
+  const { journal, data, cluster } = ads.node(2)
+  journal.forgetSettled = () => {}
+  void data.update(TOTALS, (map) => map.remove(`node|${cluster.self.uid}`))
   await serveFor(ads, 2)
   await ads.wait(220)
 

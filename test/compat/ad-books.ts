@@ -29,8 +29,8 @@ export const CHARGES = ['sent', 'waiting'].map((creativeId, i): ReportLine => ({
 /** A cluster with a member of release 0.4 to 0.6. */
 export const MIXED = {
   allReadClientSessions: true,
-  allForgetEarly: false,
-  state: { unreachable: [] },
+  self: { uid: 'new' },
+  state: { members: [{ node: { uid: 'new' } }, { node: { uid: 'old' } }], unreachable: [] },
 }
 
 export function startBooks() {

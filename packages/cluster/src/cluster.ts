@@ -173,15 +173,6 @@ export class Cluster {
     return this.#allHave(FEATURES.ClientSessions)
   }
 
-  /**
-   * Like `allReadRows`, for tombstones that an app forgets early. A member that keeps them sends them back.
-   *
-   * @internal
-   */
-  get allForgetEarly(): boolean {
-    return this.#allHave(FEATURES.EarlyForgetting)
-  }
-
   #allHave(feature: number): boolean {
     const { features, isShutDown } = this.#node
     if (!features.isWanted) {

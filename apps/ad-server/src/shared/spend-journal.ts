@@ -15,6 +15,7 @@ import type { Line, Spend } from './budget-protocol.ts'
  * | `LEASE|` | Its latest total, which may exceed its lines |
  * | `LEASE|N` | `CREATIVE|SITE` of line N, written once |
  * | `LEASE|counts|N` | The impressions and micros of 32 lines from N on. One entry for many lines keeps a write small |
+ * | `node|UID` | In memory: marks a node on release 0.7 or later |
  */
 export class SpendJournal {
   readonly #data: DistributedData
@@ -101,7 +102,11 @@ export class SpendJournal {
    * closed lease stays closed. Call it every second on every node.
    */
   forgetSettled(wallMs: number): void {
-    if (!this.#members.allForgetEarly) return
+    const mark = markOf(this.#members.self)
+    if (!this.#data.read(KEYS.memory)?.has(mark))
+      void this.#data.update(KEYS.memory, (map) => map.put(mark, 1))
+    // A node on an earlier release would send the tombstones back.
+    if (!this.#areAllMarked) return
     const minuteAt = wallMs - (wallMs % MINUTE_MS)
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => {
@@ -117,8 +122,14 @@ export class SpendJournal {
     this.#seenAtLastSweep = new Set(
       ALL_KEYS.flatMap((key) => [...(this.#data.read(key)?.keys() ?? [])]),
     )
+    for (const { node } of this.#members.state.members) old.delete(markOf(node))
     for (const key of ALL_KEYS)
       void this.#data.update(key, (map) => old.forEach((leaseId) => map.remove(leaseId)))
+  }
+
+  get #areAllMarked(): boolean {
+    const map = this.#data.read(KEYS.memory)
+    return this.#members.state.members.every(({ node }) => map?.has(markOf(node)))
   }
 
   #omitsLines(to: keyof typeof KEYS): boolean {
@@ -126,7 +137,7 @@ export class SpendJournal {
     // Release 0.3.0 ignores the bare totals of the in-memory key.
     if (to === 'memory') return members.allReadClientSessions
     // Releases up to 0.6 charge a bare total of the durable key at once, and its creatives and sites would be lost.
-    return members.allForgetEarly && members.state.unreachable.length === 0 && this.#isStored
+    return this.#areAllMarked && members.state.unreachable.length === 0 && this.#isStored
   }
 }
 
@@ -134,9 +145,15 @@ export class SpendJournal {
 export interface JournalMembers {
   /** True when all members run release 0.4 or later. */
   readonly allReadClientSessions: boolean
-  /** True when all members run release 0.7 or later. */
-  readonly allForgetEarly: boolean
-  readonly state: { readonly unreachable: readonly unknown[] }
+  readonly self: { readonly uid: string }
+  readonly state: {
+    readonly members: readonly { readonly node: JournalMembers['self'] }[]
+    readonly unreachable: readonly unknown[]
+  }
+}
+
+function markOf({ uid }: JournalMembers['self']): string {
+  return `node|${uid}`
 }
 
 type Entry = number | string

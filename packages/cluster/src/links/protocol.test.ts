@@ -13,7 +13,6 @@ describe('what nodes must agree on', () => {
       ClientSessions: 32,
       ReplicaAges: 64,
       SingletonBacklog: 128,
-      EarlyForgetting: 256,
     })
   })
 

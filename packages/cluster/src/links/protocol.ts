@@ -55,7 +55,6 @@ export type FeatureName =
   | 'ClientSessions'
   | 'ReplicaAges'
   | 'SingletonBacklog'
-  | 'EarlyForgetting'
 export const FEATURES: Readonly<Record<FeatureName, number>> = {
   /** Frames may carry context (of tracing) beside a message. */
   MessageContext: 0b1,
@@ -73,8 +72,6 @@ export const FEATURES: Readonly<Record<FeatureName, number>> = {
   ReplicaAges: 0b100_0000,
   /** The node passes on the unhandled messages of a singleton, and accepts them. */
   SingletonBacklog: 0b1000_0000,
-  /** The replicator follows a `forgetTombstones` in an update, in its digests and its store. Changes nothing on the link. */
-  EarlyForgetting: 0b1_0000_0000,
 }
 
 /** All that this version can do, but those. */
