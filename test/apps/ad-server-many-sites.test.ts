@@ -19,14 +19,9 @@ async function start(pages: readonly number[]) {
   const node = ads.at(0)
   await ads.cluster.clock.until(() => node.flat.size === 2 * pages.reduce((a, b) => a + b), '60s')
   await ads.cluster.clock.advance('5s')
-  const requests = () =>
-    ads.cluster.messages({ to: 'campaign/adv|hats', type: 'CampaignBidRequest' })
-  const before = requests().length
-  /** The sites that have asked for bids since the start, in order. */
-  const auctioned = () =>
-    requests()
-      .slice(before)
-      .map(({ message }) => message.site)
+  const collect = vi.spyOn(node.offers, 'collect')
+  /** The sites that have collected bids since the start, in order. */
+  const auctioned = () => collect.mock.calls.map(([site]) => site.siteId)
   const rebid = (maxCpmMicros: number) =>
     node.load({
       ...catalog,
@@ -47,15 +42,13 @@ const EIGHT_SITES = [1, 1, 1, 1, 1, 1, 1, 1]
 
 it('runs two auctions at a time after a change of a campaign, and all in the end', async () => {
   await using t = await start(EIGHT_SITES)
-  const bids = [1, 2].map(() =>
-    t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' }),
-  )
+  const bid = t.cluster.intercept({ type: 'CampaignBidResponse', from: 'campaign/adv|shoes' })
   t.rebid(6e6)
-  const held = await Promise.all(bids)
+  const held = await bid
   await t.cluster.clock.advance('400ms')
   expect(t.auctioned()).toHaveLength(2)
 
-  for (const bid of held) bid.deliver()
+  held.deliver()
   await t.cluster.clock.advance('100ms')
   expect(new Set(t.auctioned()).size).toBe(8)
 })
@@ -91,7 +84,7 @@ it('frees the turn of an auctioneer that fails', async () => {
   await t.cluster.clock.advance('30s')
 
   expect(failure.mock.results[0]?.type).toBe('throw')
-  expect(t.auctioned()).toEqual(['site-0']) // after its restart
+  expect(t.auctioned()).toEqual(['site-0', 'site-0']) // again after its restart
   expect(t.node.auctions.size).toBe(0)
 })
 
@@ -120,7 +113,10 @@ it('repeats an auction less and less often while a campaign stays silent', async
       (bid) => bid.drop(),
       () => {},
     )
-  t.node.load({ ...t.catalog, sites: [{ ...t.catalog.sites[0]!, floorCpmMicros: 1 }] })
+  refOf(t.node, AuctioneerEntity, 'site-0').tell({
+    type: 'RunAuction',
+    replyTo: t.node.system.ignoreRef,
+  })
   await t.cluster.clock.advance('40s')
 
   expect(t.auctioned()).toHaveLength(5) // at once, and after pauses of 2, 4, 8 and 16 s
@@ -159,7 +155,7 @@ it("restores ads that another node removed for a pause that the auctioneer's nod
   const sizes = () => [0, 1, 2].map((i) => ads.at(i).flat.size)
   await ads.cluster.clock.until(() => sizes().join() === '3,3,3', '60s')
   await ads.cluster.clock.advance('5s')
-  const owner = ads.cluster.messages({ to: 'auctioneer/site-0', type: 'BidsCollected' }).at(-1)!
+  const owner = ads.cluster.messages({ to: 'auctioneer/site-0', type: 'TurnStarted' }).at(-1)!
   const i = ads.cluster.nodes.findIndex(({ name }) => name !== owner.node)
   const reply = ads.cluster.nodes[i]!.createProbe<RemoveReply>()
 

@@ -45,7 +45,7 @@ export const auctionMutants: readonly Mutant[] = [
   simulated(
     'an auction with a late bid is not repeated',
     AUCTIONEER,
-    'if (silent.size > 0) this.#reauctionIn(this.#retryMs)',
+    'if (!isFinal) this.#reauctionIn(this.#retryMs)',
     '',
   ),
   tested(

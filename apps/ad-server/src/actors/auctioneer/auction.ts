@@ -3,15 +3,13 @@ import type { PageData, SiteData, SlotData } from '../../catalog/catalog-data.ts
 import { fnv1a32 } from '../../fnv-1a.ts'
 import type { Candidate, CreativeCounts } from '../../shared/serve-view.ts'
 
-/** What an auctioneer asks campaigns to bid on. */
-export function bidRequestFor(site: SiteData): BidRequest {
+/** The categories of a site's pages, and the lowest floor of its slots. */
+export function termsOf(site: SiteData): Pick<BidRequest, 'categories' | 'floorMicros'> {
   const slots = site.pages.flatMap((page) => page.slots)
   return {
-    site: site.siteId,
     categories: [
       ...new Set(site.pages.flatMap((page) => topCategories(page).map(([name]) => name))),
     ],
-    sizes: [...new Set(slots.map(({ width, height }) => `${width}x${height}`))],
     floorMicros: slots.reduce(
       (least, slot) => Math.min(least, slot.floorCpmMicros ?? least),
       site.floorCpmMicros,

@@ -1,22 +1,21 @@
 import { depsOf, refOf } from 'troupe'
-import { type ActorContext, type ActorRef, Behaviors, request } from 'troupe/actor'
+import { type ActorContext, type ActorRef, Behaviors } from 'troupe/actor'
 import { type EntityContext, EntityType } from 'troupe/sharding'
 import type { PageData, SiteData } from '../../catalog/catalog-data.ts'
 import type { Catalog, CatalogHashes } from '../../catalog/catalog.ts'
 import type { ScenarioClock } from '../../scenario-clock.ts'
 import type { CampaignChange, CampaignDirectory } from '../campaign/campaign-directory.ts'
-import { CampaignEntity } from '../campaign/campaign-entity.ts'
-import type { CampaignBidResponse } from '../campaign/campaign-protocol.ts'
 import { targets } from '../../shared/campaign-record.ts'
 import type { IndexReplica } from '../serve-index/index-replica.ts'
 import { ServeIndex } from '../serve-index/serve-index-actor.ts'
 import type { Candidate, CreativeCounts } from '../../shared/serve-view.ts'
 import type { AuctionQueue } from './auction-queue.ts'
-import { bidRequestFor, REAUCTION_MS, runAuction, turnAt } from './auction.ts'
+import { REAUCTION_MS, runAuction, turnAt } from './auction.ts'
+import type { Bids, CampaignOffers } from './campaign-offers.ts'
 import { staggerMs } from './stagger.ts'
 
 export type AuctioneerCommand =
-  /** Auctions all slots of the site next. Replies with the number of campaigns that bid. */
+  /** Auctions all slots of the site next, with new bids. Replies with the number of campaigns that bid. */
   | { readonly type: 'RunAuction'; readonly replyTo: ActorRef<number> }
   /** Starts the entity if it is not running. */
   | { readonly type: 'Wake' }
@@ -28,19 +27,15 @@ type Message =
   | { readonly type: 'CampaignChanged'; readonly change: CampaignChange }
   // The steps of an auction. `SettleNext` writes the next page.
   | { readonly type: 'TurnStarted' }
-  | { readonly type: 'BidsCollected'; readonly bids: Bids }
+  // `BidsReused` ends an auction that sent no ask, so that the timeline can list the others.
+  | { readonly type: 'BidsCollected' | 'BidsReused'; readonly bids: Bids }
   | { readonly type: 'SettleNext' }
-
-interface Bids {
-  readonly responses: readonly CampaignBidResponse[]
-  /** Campaigns that did not reply in time. They keep the candidates that they have. */
-  readonly silent: ReadonlySet<string>
-}
 
 export interface AuctioneerParts {
   readonly catalog: Catalog
   readonly directory: CampaignDirectory
   readonly auctions: AuctionQueue
+  readonly offers: CampaignOffers
   readonly replica: IndexReplica
   readonly clock: ScenarioClock
   readonly candidatesMax: number
@@ -142,7 +137,8 @@ class Auctioneer {
       case 'TurnStarted':
         return this.#due === undefined ? this.#writePage() : this.#collectBids(this.#due.callers)
       case 'BidsCollected':
-        this.#retryIfSilent(message.bids)
+      case 'BidsReused':
+        this.#retryUnlessFinal(message.bids)
         this.#writing = { bids: message.bids, pagesLeft: catalog.site(siteId)?.pages.length ?? 0 }
         return this.#writePage()
       case 'SettleNext':
@@ -161,29 +157,19 @@ class Auctioneer {
   }
 
   #collectBids(callers: readonly ActorRef<number>[]): void {
-    const { catalog, directory } = this.#parts
+    const { catalog, offers } = this.#parts
     this.#due = this.#writing = undefined
     if (catalog.data !== undefined) this.#removeDisallowed()
     const site = catalog.site(this.#entity.id)
     if (site === undefined) return this.#endTurn()
-    const ask = { type: 'CampaignBidRequest', ...bidRequestFor(site) } as const
-    const bids = { responses: [] as CampaignBidResponse[], silent: new Set<string>() }
-    const replies = [...directory.records()]
-      .filter(
-        (record) => record.status === 'Active' && targets(record, site.siteId, ask.categories),
-      )
-      .map(({ campaignId }) =>
-        request(refOf(this.#context, CampaignEntity, campaignId), ask, BID_TIMEOUT).then(
-          (response) => bids.responses.push(response),
-          () => bids.silent.add(campaignId),
-        ),
-      )
-    const collected = (): Message => {
-      const bidders = bids.responses.filter((each) => each.bids.length > 0).length
-      for (const caller of callers) caller.tell(bidders)
-      return { type: 'BidsCollected', bids }
+    const { hasAsked, bids: collected } = offers.collect(site, callers.length > 0)
+    const settle = (bids: Bids): Message => {
+      for (const caller of callers) caller.tell(bids.responses.length)
+      return { type: hasAsked ? 'BidsCollected' : 'BidsReused', bids }
     }
-    this.#context.pipeToSelf(Promise.all(replies), collected, collected)
+    this.#context.pipeToSelf(collected, settle, (error) => {
+      throw error
+    })
   }
 
   /** Writes one page at a time, so that ad requests are served in between. A large site takes several turns. */
@@ -242,9 +228,9 @@ class Auctioneer {
   }
 
   /** While a campaign stays silent, the pauses grow, so that it does not keep all sites busy. */
-  #retryIfSilent({ silent }: Bids): void {
-    if (silent.size > 0) this.#reauctionIn(this.#retryMs)
-    this.#retryMs = silent.size > 0 ? Math.min(2 * this.#retryMs, RETRY_MAX_MS) : RETRY_MS
+  #retryUnlessFinal({ isFinal }: Bids): void {
+    if (!isFinal) this.#reauctionIn(this.#retryMs)
+    this.#retryMs = isFinal ? RETRY_MS : Math.min(2 * this.#retryMs, RETRY_MAX_MS)
   }
 
   #reauctionIn(delayMs: number): void {
@@ -257,6 +243,5 @@ class Auctioneer {
 const DEBOUNCE_MS = 200
 const RETRY_MS = 2_000
 const RETRY_MAX_MS = 32_000
-const BID_TIMEOUT = { timeoutMs: 550 }
 const PAGE_GAP_MS = 10
 const TURN_PAGES = 50

@@ -1,0 +1,195 @@
+/** The auctions of a node share what the campaigns offer, and ask again only after a change. */
+import { refOf } from 'troupe'
+import { expect, it, vi } from 'vitest'
+import { AuctioneerEntity } from '../../apps/ad-server/src/actors/auctioneer/auctioneer-entity.ts'
+import { Campaign } from '../../apps/ad-server/src/actors/campaign/campaign.ts'
+import type { CampaignData, CatalogData } from '../../apps/ad-server/src/catalog/catalog-data.ts'
+import { AdCluster, campaignOf, creativeOf, manySites, SHOES } from './ad-server-cluster.ts'
+
+const PAGES = [1, 1, 1, 1, 1, 1, 1, 1]
+const catalogWith = (shoes: Partial<CampaignData> = {}) =>
+  manySites(PAGES, campaignOf('shoes', shoes), campaignOf('hats'))
+
+async function start(catalog = catalogWith(), nodes = 1) {
+  const ads = await AdCluster.start(catalog, { nodes })
+  const { cluster } = ads
+  const node = ads.at(0)
+  await cluster.clock.advance('10s')
+  const requests = (to: string) => cluster.messages({ to, type: 'CampaignBidRequest' })
+  const startedWith = new Set(requests('campaign').map(({ message }) => message))
+  let floor = 0
+  return {
+    cluster,
+    node,
+    /** The number of asks since the start. */
+    asks: (to = 'campaign') =>
+      requests(to).filter(({ message }) => !startedWith.has(message)).length,
+    async load(data: CatalogData) {
+      for (const i of cluster.nodes.keys()) ads.at(i).load(data)
+      await cluster.clock.advance('1s')
+    },
+    /** Causes an auction of one site, which may reuse offers. */
+    async editSite() {
+      const { sites, ...rest } = node.catalog.current
+      await this.load({ ...rest, sites: sites.with(0, { ...sites[0]!, floorCpmMicros: ++floor }) })
+    },
+    request() {
+      const bidders = cluster.nodes[0].createProbe<number>()
+      refOf(node, AuctioneerEntity, 'site-0').tell({ type: 'RunAuction', replyTo: bidders.ref })
+      return bidders
+    },
+    shoes: (site = 'site-0') =>
+      node.flat.read(site, 'slot-0').filter((view) => view.campaignId === SHOES),
+    [Symbol.asyncDispose]: () => ads[Symbol.asyncDispose](),
+  }
+}
+
+it('asks an edited campaign once on each node, and no other campaign', async () => {
+  await using t = await start(catalogWith(), 3)
+  await t.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
+  await t.cluster.clock.advance('10s')
+
+  const auctions = t.cluster.messages({ to: 'auctioneer', type: 'TurnStarted' })
+  expect(t.asks()).toBe(new Set(auctions.map(({ node }) => node)).size)
+  expect(t.asks('campaign/adv|hats')).toBe(0)
+  for (const i of PAGES.keys())
+    expect(t.shoes(`site-${i}`)).toMatchObject([{ creativeId: 'shoes-2' }])
+})
+
+it('asks no campaign for an edited site, and all for a requested auction', async () => {
+  await using t = await start()
+  await t.editSite()
+  expect(t.shoes()).toMatchObject([{ floorMicros: 1 }])
+  expect(t.asks()).toBe(0)
+
+  await t.request().expectMessage(2)
+  expect(t.asks()).toBe(2)
+})
+
+it("applies each site's allowlist, categories, sizes and floor to one offer", async () => {
+  const catalog = catalogWith({
+    siteAllowlist: [0, 1, 2, 3, 4].map((i) => `site-${i}`),
+    categories: ['sport', 'travel'],
+    creatives: [creativeOf('shoes-1'), { ...creativeOf('shoes-wide'), width: 728 }],
+  })
+  const [page] = catalog.sites[0]!.pages
+  const changes = [
+    { pages: [{ ...page!, categoryScores: { news: 1, travel: 0.5 } }] },
+    { pages: [{ ...page!, categoryScores: { news: 1 } }] },
+    { pages: [{ ...page!, slots: [{ ...page!.slots[0]!, width: 728 }] }] },
+    { floorCpmMicros: 6e6 },
+  ]
+  const sites = catalog.sites.slice(0, 6).map((site, i) => ({ ...site, ...changes[i] }))
+  await using t = await start({ ...catalog, sites })
+
+  expect(
+    sites.map(({ siteId }) => t.shoes(siteId).map((ad) => `${ad.creativeId} ${ad.category}`)),
+  ).toEqual([['shoes-1 travel'], [], ['shoes-wide sport'], [], ['shoes-1 sport'], []])
+})
+
+it.each([
+  { epoch: 2 },
+  { configHash: 1 },
+  { maxCpmMicros: 1 },
+  { isExhausted: true },
+  { status: 'Paused' },
+] as const)('asks again after the record had %o, although it has changed back', async (change) => {
+  await using t = await start()
+  const record = t.node.directory.recordOf(SHOES)!
+  t.node.directory.observe({ ...record, ...change, revision: record.revision + 1 })
+  t.node.directory.observe({ ...record, revision: record.revision + 2 })
+  await t.cluster.clock.advance('1s')
+
+  expect(t.asks(`campaign/${SHOES}`)).toBeGreaterThan(0)
+  expect(t.asks('campaign/adv|hats')).toBe(0)
+})
+
+it("asks again when this node's catalog changes before the record", async () => {
+  await using t = await start()
+  vi.spyOn(t.node.directory, 'observe').mockReturnValue()
+  await t.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
+
+  expect(t.shoes()).toMatchObject([{ creativeId: 'shoes-2' }])
+  expect(t.asks()).toBe(1)
+})
+
+it.each([
+  { epoch: 7 },
+  { bids: [] },
+  { bids: [{ category: 'sport', cpmMicros: 2e6 }] },
+  { creatives: [creativeOf('shoes-2')] },
+])('repeats an auction after a reply of an owner with another catalog, case %#', async (other) => {
+  await using t = await start()
+  const before = t.shoes()
+  const bid = Reflect.get(Campaign.prototype, 'bid')
+  using _ = vi.spyOn(Campaign.prototype, 'bid').mockImplementation(function (
+    this: Campaign,
+    ...ask
+  ) {
+    const reply = bid.apply(this, ask)
+    return reply.campaignId === SHOES && t.asks(`campaign/${SHOES}`) <= 1
+      ? { ...reply, ...other }
+      : reply
+  })
+  t.request()
+  await t.cluster.clock.advance('10s')
+
+  expect([t.asks(`campaign/${SHOES}`), t.asks('campaign/adv|hats')]).toEqual([2, 1])
+  expect(t.shoes()).toMatchObject([{ creativeId: 'shoes-1', cpmMicros: before[0]!.cpmMicros }])
+})
+
+it('does not keep a reply that was in flight during a change', async () => {
+  await using t = await start()
+  const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
+  t.request()
+  const held = await reply
+  t.node.load(catalogWith({ maxCpmMicros: 8e6 }))
+  await t.cluster.clock.advance('500ms')
+  held.deliver()
+  await t.cluster.clock.advance('1s')
+  await t.editSite()
+
+  expect(t.shoes()).toMatchObject([{ cpmMicros: 8e6 }])
+  expect(t.asks('campaign/adv|hats')).toBe(1)
+})
+
+it('renews an offer once in five minutes', async () => {
+  await using t = await start()
+  await t.cluster.clock.advance('280s')
+  expect(t.asks()).toBe(0)
+  await t.cluster.clock.advance('20s')
+  await t.editSite()
+  expect(t.asks()).toBe(2)
+})
+
+it('drops the offer of a campaign whose record is removed', async () => {
+  await using t = await start()
+  const hats = t.node.directory.recordOf('adv|hats')!
+  vi.spyOn(t.node.directory, 'records').mockReturnValue([hats])
+  vi.spyOn(t.node.directory, 'recordOf').mockImplementation((id) =>
+    id === SHOES ? undefined : hats,
+  )
+  await t.editSite()
+
+  expect(t.node.offers.size).toBe(1)
+})
+
+it('has 64 asks in flight, and ends an auction after a second while all campaigns are silent', async () => {
+  await using t = await start(
+    manySites([1], ...Array.from({ length: 200 }, (_, i) => campaignOf(`c${i}`))),
+  )
+  for (let i = 0; i < 200; i++)
+    t.cluster.intercept({ type: 'CampaignBidResponse' }).then(
+      (reply) => reply.drop(),
+      () => {},
+    )
+  const bidders = t.request()
+  await t.cluster.clock.advance('500ms')
+  expect(t.asks()).toBe(64)
+  await bidders.expectMessage(0, '600ms')
+  expect(t.asks()).toBe(128)
+  expect(t.node.flat.size).toBe(50)
+
+  await t.cluster.clock.advance('10s')
+  expect(t.asks()).toBe(400)
+})
