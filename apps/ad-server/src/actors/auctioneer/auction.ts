@@ -33,37 +33,36 @@ export function runAuction(
   const floorMicros = slot.floorCpmMicros ?? site.floorCpmMicros
   const categories = topCategories(page)
   const offers: Offer[] = []
-  // The highest bids so far of `candidatesMax` campaigns, lowest first. A bid below all of them gets no place.
+  // The highest bids so far of `candidatesMax` campaigns, highest first. A bid below all of them gets no place.
   const highest: number[] = []
   for (const response of responses) {
     const best = bestBid(response, categories)
     if (best === undefined) continue
     const { cpmMicros } = best
-    if (cpmMicros < (highest.length < candidatesMax ? floorMicros : (highest[0] as number)))
-      continue
+    if (cpmMicros < (highest[candidatesMax - 1] ?? floorMicros)) continue
     const categoryScore = page.categoryScores[best.category] as number
     let rank = 0
     for (const creative of response.creatives)
       if (creative.width === slot.width && creative.height === slot.height)
         offers.push({ response, creative, bid: best, categoryScore, rank: rank++, tie: undefined })
     if (rank === 0) continue
-    highest.splice(highest.findLastIndex((each) => each < cpmMicros) + 1, 0, cpmMicros)
-    if (highest.length > candidatesMax) highest.shift()
+    highest.splice(highest.findLastIndex((each) => each >= cpmMicros) + 1, 0, cpmMicros)
+    if (highest.length > candidatesMax) highest.pop()
   }
   const slotTurn = tieBreak(slot.slotId, turn)
   const tieOf = (offer: Offer): number =>
     (offer.tie ??= tieBreak(offer.response.campaignId, slotTurn))
-  const isFull = highest.length === candidatesMax
+  const lowest = highest[candidatesMax - 1]
   // Each campaign gets one place before any gets a second.
   return offers
-    .filter(({ rank, bid }) => !isFull || (rank === 0 && bid.cpmMicros >= (highest[0] as number)))
+    .filter(({ rank, bid }) => lowest === undefined || (rank === 0 && bid.cpmMicros >= lowest))
     .sort((a, b) => a.rank - b.rank || b.bid.cpmMicros - a.bid.cpmMicros || tieOf(a) - tieOf(b))
     .slice(0, candidatesMax)
     .map(({ response, creative, bid, categoryScore }) =>
       candidateOf(
         response,
         creative,
-        { categoryScore, floorMicros, ...bid },
+        { categoryScore, floorMicros, category: bid.category, cpmMicros: bid.cpmMicros },
         countsOf(creative.creativeId),
       ),
     )
@@ -117,7 +116,7 @@ export function candidateOf(
   bid: Pick<Candidate, 'category' | 'categoryScore' | 'cpmMicros' | 'floorMicros'>,
   ctrStats: CreativeCounts,
 ): Candidate {
-  // V8 is slow to add properties after a spread, and every auction makes thousands of these.
+  // A spread is slow in V8, and every auction makes thousands of these.
   return {
     creativeId,
     assetUrl,
@@ -129,7 +128,10 @@ export function candidateOf(
     advertiserId,
     campaignEpoch: epoch,
     ctrStats,
-    ...bid,
+    categoryScore: bid.categoryScore,
+    floorMicros: bid.floorMicros,
+    category: bid.category,
+    cpmMicros: bid.cpmMicros,
   }
 }
 

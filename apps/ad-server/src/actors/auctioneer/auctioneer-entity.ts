@@ -202,9 +202,9 @@ class Auctioneer {
         .filter((candidate) => catalog.allows(place.site, place.slot, candidate))
       const held = replica.flat.read(place.site, place.slot)
       // A newcomer is appended to its own bucket. Put then writes only what else has changed.
+      const heldIds = new Set(held.map((view) => view.creativeId))
       for (const candidate of held.length > 0 ? candidates : []) {
-        if (!held.some((view) => view.creativeId === candidate.creativeId))
-          index.tell({ type: 'Append', ...place, candidate })
+        if (!heldIds.has(candidate.creativeId)) index.tell({ type: 'Append', ...place, candidate })
       }
       const kept = held.filter((view) => silent.has(view.campaignId)).map((view) => view.creativeId)
       index.tell({ type: 'Put', ...place, candidates, keepCreativeIds: new Set(kept) })

@@ -10,6 +10,7 @@ import type { BidCreative, CampaignBidResponse } from '../campaign/campaign-prot
 import { REAUCTION_MS, termsOf } from './auction.ts'
 
 export interface Bids {
+  /** Highest first, so that a slot's auction can pass over most of them. */
   readonly responses: readonly CampaignBidResponse[]
   /** Campaigns that did not reply in time. They keep the candidates that they have. */
   readonly silent: ReadonlySet<string>
@@ -88,6 +89,7 @@ export class CampaignOffers {
           })
         }
       }
+      result.responses.sort((a, b) => (b.bids[0]?.cpmMicros ?? 0) - (a.bids[0]?.cpmMicros ?? 0))
       return { ...result, isFinal: [...offers.values()].every((offer) => offer.expiresAt) }
     })
     return { hasAsked, bids }

@@ -100,7 +100,8 @@ export function planPut(
     if (bucket !== (options.bucket ?? bucket)) continue
     if (put.has(candidate.creativeId)) continue
     put.add(candidate.creativeId)
-    if (isOutdated(current, candidate) || isConfirmed(current, candidate, options)) continue
+    const entry = current.get(bucket)?.get(candidate.creativeId)
+    if (isOutdated(entry, candidate) || isConfirmed(entry, candidate, options)) continue
     plan.upsert(viewOf(candidate, options))
   }
   for (const [bucket, entries] of current) {
@@ -120,7 +121,8 @@ export function planAppend(
   options: PutOptions,
 ): BucketEdit[] {
   const plan = new Plan()
-  if (!isOutdated(current, candidate)) plan.upsert(viewOf(candidate, options))
+  const entry = current.get(bucketOf(candidate.creativeId))?.get(candidate.creativeId)
+  if (!isOutdated(entry, candidate)) plan.upsert(viewOf(candidate, options))
   return plan.edits()
 }
 
@@ -220,32 +222,32 @@ function viewOf(candidate: Candidate, options: PutOptions): ServeView {
 }
 
 /** True when the entry says the same already, and will for a while. */
-function isConfirmed(current: Buckets, candidate: Candidate, options: PutOptions): boolean {
-  const entry = current.get(bucketOf(candidate.creativeId))?.get(candidate.creativeId)
+function isConfirmed(
+  entry: ServeView | undefined,
+  candidate: Candidate,
+  options: PutOptions,
+): boolean {
   if (entry === undefined || entry.expiresAtMs - options.now <= options.ttlMs / 2) return false
   // The first counts are worth a write. Later ones are refreshed with the entry's lifetime.
   if (entry.ctrStats.impressions === 0 && candidate.ctrStats.impressions > 0) return false
-  return COMPARED.every((field) => entry[field] === candidate[field])
+  // A loop over the names is several times slower.
+  return (
+    entry.campaignId === candidate.campaignId &&
+    entry.advertiserId === candidate.advertiserId &&
+    entry.campaignEpoch === candidate.campaignEpoch &&
+    entry.assetUrl === candidate.assetUrl &&
+    entry.mime === candidate.mime &&
+    entry.width === candidate.width &&
+    entry.height === candidate.height &&
+    entry.category === candidate.category &&
+    entry.cpmMicros === candidate.cpmMicros &&
+    entry.floorMicros === candidate.floorMicros &&
+    entry.categoryScore === candidate.categoryScore &&
+    entry.landingUrl === candidate.landingUrl
+  )
 }
 
-const COMPARED = [
-  'campaignId',
-  'advertiserId',
-  'campaignEpoch',
-  'assetUrl',
-  'mime',
-  'width',
-  'height',
-  'category',
-  'cpmMicros',
-  'floorMicros',
-  'categoryScore',
-
-  'landingUrl',
-] as const satisfies readonly (keyof Candidate)[]
-
-function isOutdated(current: Buckets, candidate: Candidate): boolean {
-  const entry = current.get(bucketOf(candidate.creativeId))?.get(candidate.creativeId)
+function isOutdated(entry: ServeView | undefined, candidate: Candidate): boolean {
   return entry !== undefined && entry.campaignEpoch > candidate.campaignEpoch
 }
 
