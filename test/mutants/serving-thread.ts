@@ -61,8 +61,8 @@ export const servingThreadMutants: readonly Mutant[] = [
   simulated(
     'a resumed campaign does not return',
     FEED,
-    'update.campaigns.length > 0 ? table.sites.values() : update.sites',
-    'update.sites',
+    'edited.has(view.campaignId)',
+    'edited.has(view.creativeId)',
   ),
   tested(
     'a new campaign inherits a lease',

@@ -46,10 +46,15 @@ export class ThreadFeed {
   #sendCatalog(update: CatalogUpdate): void {
     this.#send(update, [])
     // The new catalog may allow views that the last one did not.
-    const { table } = this.#serving
-    for (const { data } of update.campaigns.length > 0 ? table.sites.values() : update.sites)
+    const { table, parts } = this.#serving
+    for (const { data } of update.sites)
       for (const slotId of table.slotsOf(data.siteId)?.keys() ?? [])
         this.#changed.add(namespaceOf(data.siteId, slotId))
+    const edited = new Set(update.campaigns.map(({ campaignId }) => campaignId))
+    if (![...edited].some((campaignId) => parts.index.campaigns.has(campaignId))) return
+    for (const namespace of parts.index.namespaces())
+      if (parts.index.viewsOf(namespace).some((view) => edited.has(view.campaignId)))
+        this.#changed.add(namespace)
   }
 
   #sendSlots(): void {
