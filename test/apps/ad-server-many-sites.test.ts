@@ -242,3 +242,29 @@ it('deletes the statistics of a departed node once they are an hour old', async 
   const kept = [...data.keys()].filter((name) => name.startsWith('creative-stats|'))
   expect(kept).toEqual(['creative-stats|recent'])
 })
+
+it('holds equal counts of views once on each node', async () => {
+  await using ads = await AdCluster.start(manySites([3], campaignOf('shoes')))
+  await ads.cluster.clock.until(() => [0, 1, 2].every((i) => ads.at(i).flat.size === 3), '60s')
+  const [view] = ads.at(0).flat.read('site-0', 'slot-0')
+  // The last two have the same hash.
+  const counts = [
+    [70, 0],
+    [70, 0],
+    [9, 1],
+  ].map(([impressions, clicks]) => ({ impressions: impressions!, clicks: clicks! }))
+  for (const [i, ctrStats] of counts.entries())
+    refOf(ads.at(0), ServeIndex).tell({
+      type: 'Put',
+      site: 'site-0',
+      slot: `slot-${i}`,
+      candidates: [{ ...view!, ctrStats }],
+    })
+  await ads.cluster.clock.advance('100ms')
+
+  for (const { flat } of [0, 1, 2].map((i) => ads.at(i))) {
+    const held = [0, 1, 2].map((i) => flat.read('site-0', `slot-${i}`)[0]!.ctrStats)
+    expect(held).toEqual(counts)
+    expect(held[0]).toBe(held[1])
+  }
+})

@@ -15,7 +15,7 @@ import {
   placeOf,
   VersionClock,
 } from './serve-index.ts'
-import type { ServeView } from '../../shared/serve-view.ts'
+import type { CreativeCounts, ServeView } from '../../shared/serve-view.ts'
 
 /** Decides the edits of one slot from its current buckets. With `bucket`, `current` holds only that one. */
 export type Plan = (current: Buckets, bucket?: number) => readonly BucketEdit[]
@@ -30,6 +30,8 @@ export class IndexReplica {
   readonly versions: VersionClock = new VersionClock()
   readonly #data: DistributedData
   readonly #listeners = new Map<string, (slot: string, view: ServeView) => void>()
+  /** Recent counts, by a hash of their numbers. */
+  readonly #counts = new Map<number, CreativeCounts>()
 
   constructor(data: DistributedData) {
     this.#data = data
@@ -91,9 +93,19 @@ export class IndexReplica {
       const view = bucket.get(creativeId)
       // This node's own removals have left the flat index before their notification.
       if (isNotified && view === undefined) this.#reportRemoval(key.namespace, creativeId)
+      if (view !== undefined) this.#shareCounts(view)
       this.flat.set(key.namespace, creativeId, view)
       this.versions.observe(view?.version ?? 0)
     }
+  }
+
+  /** Each put and each decoding copies a view's counts. Replacing them with an equal object changes no replicated content. */
+  #shareCounts(view: { ctrStats: CreativeCounts }): void {
+    const { impressions, clicks } = view.ctrStats
+    const hash = (impressions + 61 * clicks) % SHARED_COUNTS_MAX
+    const known = this.#counts.get(hash)
+    if (known?.impressions === impressions && known.clicks === clicks) view.ctrStats = known
+    else this.#counts.set(hash, view.ctrStats)
   }
 
   #reportRemoval(namespace: string, creativeId: string): void {
@@ -109,3 +121,5 @@ export class IndexReplica {
       if (bucketOf(creativeId) === key.bucket) this.flat.set(key.namespace, creativeId, undefined)
   }
 }
+
+const SHARED_COUNTS_MAX = 4_096
