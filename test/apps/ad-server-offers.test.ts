@@ -193,3 +193,17 @@ it('has 64 asks in flight, and ends an auction after a second while all campaign
   await t.cluster.clock.advance('10s')
   expect(t.asks()).toBe(400)
 })
+
+it('lets only the first auctions of a change wait for a silent campaign', async () => {
+  await using t = await start()
+  const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
+  t.node.load(catalogWith({ maxCpmMicros: 8e6 }))
+  const held = await reply
+  held.drop()
+  await t.cluster.clock.advance('700ms')
+  expect([t.asks(), t.node.auctions.size]).toEqual([1, 0])
+
+  await t.cluster.clock.advance('3s')
+  expect(t.asks()).toBe(2)
+  for (const i of PAGES.keys()) expect(t.shoes(`site-${i}`)).toMatchObject([{ cpmMicros: 8e6 }])
+})

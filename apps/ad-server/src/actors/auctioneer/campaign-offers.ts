@@ -32,15 +32,18 @@ interface Offer {
   /** Resolves when the ask has ended. */
   readonly asked: Promise<void>
   reply?: CampaignBidResponse
-  /** Monotonic. Undefined until the ask has ended, and 0 if its result must not be reused. */
+  /** Whether the reply agreed with the record and the catalog. */
+  isFinal?: boolean
+  /** Monotonic. Undefined until the ask has ended. */
   expiresAt?: number
 }
 
 /**
  * What each campaign offers to any site, shared by the auctions of a node.
  *
- * Invariant: a reply is reused only if it agreed with the campaign's record and this node's catalog, and neither has
- * changed since the ask. The campaign's owner has its own catalog, which can be ahead of both or behind them.
+ * Invariant: an offer is reused only while the campaign's record and this node's catalog entry are unchanged since the
+ * ask. The campaign's owner has its own catalog, which can be ahead of both or behind them. So a reply that disagrees
+ * with them is kept only briefly, as is silence.
  */
 export class CampaignOffers {
   readonly #parts: OfferParts
@@ -90,7 +93,7 @@ export class CampaignOffers {
         }
       }
       result.responses.sort((a, b) => (b.bids[0]?.cpmMicros ?? 0) - (a.bids[0]?.cpmMicros ?? 0))
-      return { ...result, isFinal: [...offers.values()].every((offer) => offer.expiresAt) }
+      return { ...result, isFinal: [...offers.values()].every((offer) => offer.isFinal) }
     })
     return { hasAsked, bids }
   }
@@ -106,8 +109,8 @@ export class CampaignOffers {
       const reply = await request(owner, ask, BID_TIMEOUT).catch(() => undefined)
       if (reply) offer.reply = reply
       const now = system.platform.clock.monotonicMs()
-      const isKept = reply && agrees(reply, record, campaign.creatives)
-      offer.expiresAt = isKept ? now + clock.realDurationOf(REAUCTION_MS) : 0
+      offer.isFinal = reply !== undefined && agrees(reply, record, campaign.creatives)
+      offer.expiresAt = now + (offer.isFinal ? clock.realDurationOf(REAUCTION_MS) : PAUSE_MS)
     }
     const offer: Offer = { hash, asked: this.#inTurn(send) }
     this.#offers.set(record.campaignId, offer)
@@ -157,3 +160,5 @@ const IN_FLIGHT_MAX = 64
 /** In real time. */
 const BID_TIMEOUT = { timeoutMs: 550 }
 const WAIT_MS = 1_000
+/** Between two asks of a silent campaign. It ends before the auction is repeated. */
+const PAUSE_MS = 1_500
