@@ -13,6 +13,7 @@ import type { EntityRef } from 'troupe/sharding'
 import { AuctionQueue } from './actors/auctioneer/auction-queue.ts'
 import { CANDIDATES_MAX } from './actors/auctioneer/auction.ts'
 import type { AuctioneerParts } from './actors/auctioneer/auctioneer-entity.ts'
+import { CampaignOffers } from './actors/auctioneer/campaign-offers.ts'
 import { defaultLeaseSettings } from './serving/leases/lease.ts'
 import { SpendJournal } from './shared/spend-journal.ts'
 import { CampaignDirectory } from './actors/campaign/campaign-directory.ts'
@@ -67,6 +68,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
   readonly copies: NodeCopies = new NodeCopies(this)
   readonly directory = new CampaignDirectory()
   readonly auctions = new AuctionQueue()
+  readonly offers: CampaignOffers = new CampaignOffers(this)
   readonly replica: IndexReplica
   readonly flat: FlatIndex
   readonly pacing: Pacing
