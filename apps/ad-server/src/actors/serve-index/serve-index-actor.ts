@@ -210,7 +210,8 @@ class IndexWriter {
     const { clock, replica } = this.#parts
     const now = this.#now()
     // At a high simulated speed, candidates must still outlive the real time between auctions.
-    const ttlMs = Math.max(CANDIDATE_TTL_MS, 60_000 * clock.speed)
+    // At a low one, they must still end before their keys expire.
+    const ttlMs = Math.max(CANDIDATE_TTL_MS * Math.min(1, clock.speed), 60_000 * clock.speed)
     return { now, ttlMs, version: replica.versions.next(now) }
   }
 
