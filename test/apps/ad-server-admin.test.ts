@@ -327,3 +327,14 @@ it('escapes ids and URLs that are not ASCII', async () => {
   expect(serve().creativeId).toBe('茶"🍵')
   expect(get(serve().clickUrl).headers['location']).toBe('https://t.example/%C3%BC')
 })
+
+it('auctions a site as soon as it is created, and counts only the campaigns that bid', async () => {
+  const { admin } = await startAds(scenarioOf(campaignOf('shoes', { categories: [] })))
+  for (const siteId of ['a', 'b', 'c', 'd']) {
+    await admin('POST /sites', { siteId })
+    expect(await admin(`POST /sites/${siteId}/auction`)).toEqual({
+      status: 200,
+      body: { bidders: 0 },
+    })
+  }
+})

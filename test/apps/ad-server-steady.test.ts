@@ -78,6 +78,26 @@ it('charges the ads of a short outage across midnight to the day on which it beg
   ])
 })
 
+it.each([0, 1, 2])(
+  'charges the right day if the store fails just after the last ad of node %i',
+  { tags: 'long' },
+  async (i) => {
+    const ads = await startAds(SHOES, { arbiter: true, startMs: MIDNIGHT_MS - 30_000 })
+    const leftMs = () => MIDNIGHT_MS - ads.node().moment().clockMs
+    await ads.cluster.clock.until(() => leftMs() <= 16_000)
+    let impressions = 0
+    for (; leftMs() > 9_000; await ads.wait(0.5)) if (ads.serve(i)) impressions++
+    await ads.wait(1.2)
+    ads.cluster.store.fail()
+    await ads.wait(4)
+    ads.cluster.store.heal()
+    await ads.wait(40)
+
+    const { rows } = (await ads.admin('GET /reports?from=2026-01-01')).body
+    expect(rows).toMatchObject([{ date: '2026-01-01', impressions }])
+  },
+)
+
 it('sends the report a batch every ten seconds', async () => {
   const ads = await startAds(SHOES)
   let [batches, impressions] = [0, 0]

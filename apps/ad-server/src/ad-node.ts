@@ -245,6 +245,7 @@ export class AdNode implements AdHost, AuctioneerParts, CampaignEntityParts, Ser
       nodeId: cluster.self.uid,
       leases: serving.leases,
       journal,
+      clock: this.clock,
       directory,
       servingNodes,
       campaign: (id) => this.campaign(id),

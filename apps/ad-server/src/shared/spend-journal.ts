@@ -57,13 +57,13 @@ export class SpendJournal {
   }
 
   /**
-   * Replaces this node's entries. A lease has one holder, so writes never conflict. `unanswered`: the leases whose
-   * campaigns do not reply.
+   * Replaces this node's entries. A lease has one holder, so writes never conflict. `withLines`: the leases whose
+   * lines are needed even in a healthy cluster.
    */
   write(
     to: keyof typeof KEYS,
     spends: ReadonlyMap<string, Required<Spend>>,
-    unanswered?: ReadonlySet<string>,
+    withLines?: { has(leaseId: string): boolean },
   ): void {
     const written = this.#written[to]
     const omitsLines = this.#omitsLines(to)
@@ -72,7 +72,7 @@ export class SpendJournal {
     for (const [leaseId, spend] of spends) {
       let lease = written.get(leaseId)
       if (lease === undefined) written.set(leaseId, (lease = { lineCount: 0, groups: [] }))
-      const hasLines = !omitsLines || lease.lineCount > 0 || unanswered?.has(leaseId) === true
+      const hasLines = !omitsLines || lease.lineCount > 0 || withLines?.has(leaseId) === true
       const total = to === 'memory' && !hasLines ? 'latestMicros' : 'totalMicros'
       if (lease[total] === spend.spentMicros && hasLines === lease.lineCount > 0) continue
       lease[total] = spend.spentMicros

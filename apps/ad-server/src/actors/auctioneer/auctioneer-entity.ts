@@ -80,8 +80,10 @@ class Auctioneer {
   readonly #entity: EntityContext
   readonly #parts: AuctioneerParts
   readonly #context: ActorContext<Message>
-  /** The next auction, with those who wait for its number of bidders. Further reasons join it. */
-  #due: { isUrgent: boolean; readonly callers: ActorRef<number>[] } | undefined
+  /** The next auction. Further reasons join it. */
+  #due: { isUrgent: boolean } | undefined
+  /** Those who wait for the next auction's number of bidders. */
+  readonly #callers: ActorRef<number>[] = []
   /** The auction whose pages are being written. */
   #writing: { readonly bids: Bids; pagesLeft: number } | undefined
   /** Pages are written in a ring, so that frequent auctions cannot starve the last ones. */
@@ -135,7 +137,7 @@ class Auctioneer {
         return this.#reauctionIn(DEBOUNCE_MS)
       }
       case 'TurnStarted':
-        return this.#due === undefined ? this.#writePage() : this.#collectBids(this.#due.callers)
+        return this.#due === undefined ? this.#writePage() : this.#collectBids()
       case 'BidsCollected':
       case 'BidsReused':
         this.#retryUnlessFinal(message.bids)
@@ -150,21 +152,24 @@ class Auctioneer {
   }
 
   #queueAuction(isUrgent = false, caller?: ActorRef<number>): void {
-    this.#due ??= { isUrgent, callers: [] }
+    this.#due ??= { isUrgent }
     this.#due.isUrgent ||= isUrgent
-    if (caller !== undefined) this.#due.callers.push(caller)
+    if (caller !== undefined) this.#callers.push(caller)
     this.#parts.auctions.join(this.#context.self, isUrgent)
   }
 
-  #collectBids(callers: readonly ActorRef<number>[]): void {
+  #collectBids(): void {
     const { catalog, offers } = this.#parts
     this.#due = this.#writing = undefined
     if (catalog.data !== undefined) this.#removeDisallowed()
     const site = catalog.site(this.#entity.id)
+    // This node's catalog may be behind the caller's. The callers then wait for the auction that follows its load.
     if (site === undefined) return this.#endTurn()
+    const callers = this.#callers.splice(0)
     const { hasAsked, bids: collected } = offers.collect(site, callers.length > 0)
     const settle = (bids: Bids): Message => {
-      for (const caller of callers) caller.tell(bids.responses.length)
+      const bidders = bids.responses.filter((each) => each.bids.length > 0).length
+      for (const caller of callers) caller.tell(bidders)
       return { type: hasAsked ? 'BidsCollected' : 'BidsReused', bids }
     }
     this.#context.pipeToSelf(collected, settle, (error) => {

@@ -5,6 +5,7 @@ import type { CampaignChange, CampaignDirectory } from '../../actors/campaign/ca
 import type { CampaignCommand } from '../../actors/campaign/campaign-entity.ts'
 import type { LeaseAnswer } from '../../actors/campaign/campaign-protocol.ts'
 import { impressionMicros } from '../../money.ts'
+import { DAY_MS, type ScenarioClock } from '../../scenario-clock.ts'
 
 /** What the purse of this node needs from outside. */
 export interface ServingParts {
@@ -12,6 +13,7 @@ export interface ServingParts {
   readonly nodeId: string
   readonly leases: Leases
   readonly journal: SpendJournal
+  readonly clock: ScenarioClock
   readonly directory: CampaignDirectory
   campaign(campaignId: string): { tell(command: CampaignCommand): void }
   /** Live nodes that serve, this one included. */
@@ -86,9 +88,7 @@ class ServingDriver {
       case 'Refresh':
         for (const { campaignId } of this.#parts.directory.records()) this.#prepare(campaignId)
         this.#perform(leases.tick(this.#now()))
-        journal.write('memory', leases.spentByLease())
-        journal.write('durable', leases.spentByLease(), leases.unanswered(this.#now()))
-        journal.forgetSettled(this.#context.system.platform.clock.wallMs())
+        this.#journalAll()
         this.#parts.refresh()
         break
       case 'LeaseAnswer':
@@ -109,6 +109,17 @@ class ServingDriver {
     if (this.#leaving === undefined || leases.abroad > 0) return
     this.#leaving.tell('Returned')
     this.#leaving = undefined
+  }
+
+  #journalAll(): void {
+    const { leases, journal, clock } = this.#parts
+    const spends = leases.spentByLease()
+    const wallMs = this.#context.system.platform.clock.wallMs()
+    // A campaign that restarts just before midnight cannot wait for the next reports, or it would charge the next day.
+    const isDayEnding = clock.realDurationOf(DAY_MS - (clock.at(wallMs) % DAY_MS)) <= DAY_END_MS
+    journal.write('memory', spends)
+    journal.write('durable', spends, isDayEnding ? spends : leases.unanswered(this.#now()))
+    journal.forgetSettled(wallMs)
   }
 
   #answered({ campaignId, answer }: LeaseAnswer): void {
@@ -179,3 +190,5 @@ class ServingDriver {
 
 const TICK_MS = 50
 const REFRESH_MS = 1_000
+/** As long as a lease lasts. */
+const DAY_END_MS = 30_000
