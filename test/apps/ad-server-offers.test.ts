@@ -207,3 +207,17 @@ it('lets only the first auctions of a change wait for a silent campaign', async 
   expect(t.asks()).toBe(2)
   for (const i of PAGES.keys()) expect(t.shoes(`site-${i}`)).toMatchObject([{ cpmMicros: 8e6 }])
 })
+
+it('uses a late bid in the repeated auction, without another ask', async () => {
+  await using t = await start()
+  const reply = t.cluster.intercept({ type: 'CampaignBidResponse', from: `campaign/${SHOES}` })
+  t.node.load(catalogWith({ creatives: [creativeOf('shoes-2')] }))
+  const held = await reply
+  await t.cluster.clock.advance('1500ms')
+  expect(t.shoes()).toEqual([])
+  held.deliver()
+  await t.cluster.clock.advance('3s')
+
+  expect(t.asks()).toBe(1)
+  expect(t.shoes()).toMatchObject([{ creativeId: 'shoes-2' }])
+})

@@ -29,12 +29,12 @@ interface OfferParts {
 interface Offer {
   /** Of the campaign in this node's catalog, at the time of the ask. */
   readonly hash: number
-  /** Resolves when the ask has ended. */
+  /** Resolves when the campaign has replied, or counts as silent. */
   readonly asked: Promise<void>
   reply?: CampaignBidResponse
   /** Whether the reply agreed with the record and the catalog. */
   isFinal?: boolean
-  /** Monotonic. Undefined until the ask has ended. */
+  /** Monotonic. Undefined until `asked` resolves. */
   expiresAt?: number
 }
 
@@ -104,13 +104,18 @@ export class CampaignOffers {
     const sizes = [...new Set(campaign.creatives.map(({ width, height }) => `${width}x${height}`))]
     const categories = [record.categories[0] ?? 'any']
     const ask = { type: 'CampaignBidRequest', site, categories, sizes, floorMicros: 0 } as const
-    const send = async (): Promise<void> => {
-      const owner = this.#parts.campaign(record.campaignId)
-      const reply = await request(owner, ask, BID_TIMEOUT).catch(() => undefined)
+    const settle = (reply?: CampaignBidResponse): void => {
       if (reply) offer.reply = reply
       const now = system.platform.clock.monotonicMs()
       offer.isFinal = reply !== undefined && agrees(reply, record, campaign.creatives)
       offer.expiresAt = now + (offer.isFinal ? clock.realDurationOf(REAUCTION_MS) : PAUSE_MS)
+    }
+    const send = async (): Promise<void> => {
+      const owner = this.#parts.campaign(record.campaignId)
+      // A bid that comes during the pause is too late for this auction, but serves its repetition.
+      const replied = request(owner, ask, { timeoutMs: BID_MS + PAUSE_MS }).then(settle, () => {})
+      await this.#within(BID_MS, replied)
+      if (offer.reply === undefined) settle()
     }
     const offer: Offer = { hash, asked: this.#inTurn(send) }
     this.#offers.set(record.campaignId, offer)
@@ -131,14 +136,16 @@ export class CampaignOffers {
   /** Many silent campaigns take seconds to time out. Their asks continue, and serve a later auction. */
   async #waitFor(offers: readonly Offer[]): Promise<void> {
     const open = offers.filter((offer) => offer.expiresAt === undefined)
-    if (open.length === 0) return
+    if (open.length > 0) await this.#within(WAIT_MS, Promise.all(open.map((offer) => offer.asked)))
+  }
+
+  /** Resolves when `work` has ended, or after `limitMs`. */
+  #within(limitMs: number, work: Promise<unknown>): Promise<void> {
     const { timers } = this.#parts.system.platform
-    await new Promise<void>((fire, fail) => {
+    return new Promise<void>((fire, fail) => {
       const deadline = { deadlineMs: 0, previous: null, next: null, slot: -1, fire: () => fire() }
-      timers.start(deadline, WAIT_MS)
-      Promise.all(open.map((offer) => offer.asked))
-        .finally(() => timers.cancel(deadline))
-        .then(() => fire(), fail)
+      timers.start(deadline, limitMs)
+      work.finally(() => timers.cancel(deadline)).then(() => fire(), fail)
     })
   }
 }
@@ -158,7 +165,7 @@ function agrees(
 const CREATIVE_FIELDS = ['creativeId', 'assetUrl', 'mime', 'width', 'height', 'landingUrl']
 const IN_FLIGHT_MAX = 64
 /** In real time. */
-const BID_TIMEOUT = { timeoutMs: 550 }
+const BID_MS = 550
 const WAIT_MS = 1_000
 /** Between two asks of a silent campaign. It ends before the auction is repeated. */
 const PAUSE_MS = 1_500
