@@ -44,6 +44,18 @@ describe('a durable key', () => {
     }
   })
 
+  it('keeps few records of a small value, also across restarts', async () => {
+    await using cluster = await replicatedCluster({ nodes: 1, replicator: (node) => durable(node) })
+    const [a] = cluster.nodes
+    for (let price = 1; price <= 100; price++) {
+      await cluster.run(dataOf(a).update(Prices, (map) => map.put('apple', price)))
+      if (price % 10 === 0) await restartAll(cluster)
+    }
+
+    expect(dataOf(a).read(Prices)?.toJSON()).toEqual({ apple: 100 })
+    expect((await cluster.run(new MemoryStore(a.disk).load())).size).toBeLessThanOrEqual(20)
+  })
+
   it('is stored again in full when an update has forgotten most of its tombstones', async () => {
     await using cluster = await replicatedCluster({ nodes: 1, replicator: (node) => durable(node) })
     const update = (modify: (map: LWWMap<string, number>) => unknown) =>

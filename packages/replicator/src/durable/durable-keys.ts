@@ -294,7 +294,9 @@ export class DurableKeys {
   #encoded(entry: Entry, lastId: number): Page {
     const { name, isDeleted } = entry
     const kept = this.#keptOf(name)
-    const hasGrown = kept.bytes > 2 * kept.wholeBytes + SLACK_BYTES
+    const hasGrown =
+      kept.bytes > 2 * kept.wholeBytes + SLACK_BYTES ||
+      kept.ids.length >= SLACK_RECORDS + kept.wholeBytes / RECORD_BYTES
     const hasShrunk = kept.wholeBytes > SLACK_BYTES && 2 * countOf(entry) < kept.wholeCount
     const isWhole = isDeleted || hasGrown || hasShrunk || kept.isOutdated
     if (isWhole) kept.wholeCount = countOf(entry)
@@ -440,5 +442,9 @@ interface Waiting {
 
 const BATCH_BYTES = 4 * 1_024 * 1_024
 const SLACK_BYTES = 16 * 1_024
+/** A start loads every record, so a small key may have only a few. */
+const SLACK_RECORDS = 16
+/** A larger key may have one more record for so many of its bytes, so that rewriting it stays cheap. */
+const RECORD_BYTES = 24
 const RETRY_MS = 250
 const STORE_TIMEOUT_MS = 10_000
