@@ -4,6 +4,7 @@ import { CapturedLogs } from '@troupe/testkit'
 import { expect, it } from 'vitest'
 import type { Environment } from '../../packages/replicator/src/environment.ts'
 import { heapUsageOf, HeapWatch } from '../../packages/replicator/src/heap-usage.ts'
+import { metricsOf } from '../../packages/replicator/src/metrics.ts'
 import { Node } from './machines.ts'
 
 const recorded: number[] = []
@@ -62,4 +63,23 @@ it.each<[string, unknown]>([
 
   expect(heapUsageOf(node.replicator.table).bytes).toBeGreaterThan(500)
   expect(recorded).toEqual([])
+})
+
+it('names tombstones as the cause, with their remedies', () => {
+  const node = new Node('a')
+  const logs = new CapturedLogs()
+  const watch = new HeapWatch({ log: logs.logger } as Environment, node.replicator.table, 4_000_000)
+  node.update(LWWMapKey.create<string, number>('carts'), (map) => {
+    for (let i = 0; i < 10_000; i++) map.remove(`cart-${i}`)
+    map.put('open', 1)
+  })
+  watch.changed()
+  watch.check()
+
+  expect(metricsOf(node.replicator)).toMatchObject({ entries: 1, tombstones: 10_000 })
+  expect(
+    logs.withPhrase(
+      'replicated data takes much of the heap on every node. Most of it is tombstones of removed LWWMap entries: reuse the names of entries, use an ORMap or keys that expire, or lower tombstoneMs',
+    ),
+  ).toMatchObject([{ fields: { largest: { carts: expect.any(Number) } } }])
 })

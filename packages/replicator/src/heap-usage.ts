@@ -1,10 +1,12 @@
 import { oldGenerationLimit } from '@troupe/actor/spi'
-import type { Crdt } from '@troupe/crdt'
+import { type Crdt, LWWMap } from '@troupe/crdt'
 import type { Environment } from './environment.ts'
 import type { ReplicaTable } from './replica-table.ts'
 
 export interface HeapUsage {
   readonly bytes: number
+  /** The part of `bytes` that tombstones take. */
+  readonly tombstoneBytes: number
   /** By group of keys, such as `session-*`. */
   readonly groups: ReadonlyMap<string, number>
 }
@@ -13,6 +15,7 @@ export interface HeapUsage {
 export function heapUsageOf(table: ReplicaTable): HeapUsage {
   const groups = new Map<string, number>()
   let bytes = 0
+  let tombstoneBytes = 0
   let weights = 0
   let draw = 0
   for (const { weight } of table.entries) weights += weight
@@ -26,8 +29,13 @@ export function heapUsageOf(table: ReplicaTable): HeapUsage {
     const group = name.replace(/(?<=[-:/|_.]).+|\d.*/s, '*')
     groups.set(group, (groups.get(group) ?? 0) + share)
     bytes += share
+    tombstoneBytes += Math.min(share, Math.round((tombstonesOf(value) * TOMBSTONE_BYTES) / chance))
   }
-  return { bytes, groups }
+  return { bytes, tombstoneBytes, groups }
+}
+
+export function tombstonesOf(value: Crdt | undefined): number {
+  return value instanceof LWWMap ? value.tombstones : 0
 }
 
 /** Warns when replicated data takes a quarter of the heap, and again as it grows. */
@@ -56,17 +64,24 @@ export class HeapWatch {
     if (this.#changes === this.#checkedChanges) return
     this.#checkedChanges = this.#changes
     const keys = this.#table.size
-    const { bytes, groups } = heapUsageOf(this.#table)
+    const { bytes, tombstoneBytes, groups } = heapUsageOf(this.#table)
     const warnsAt = Math.max(this.#limitBytes / 4, this.#warnedBytes * GROWTH)
     this.#dueKeys = Math.max(KEYS_MIN, keys * Math.max(GROWTH, Math.min(4, warnsAt / (2 * bytes))))
     if (bytes < this.#limitBytes / 5) this.#warnedBytes = 0
     if (bytes < warnsAt) return
     this.#warnedBytes = bytes
     const largest = Object.fromEntries([...groups].toSorted((a, b) => b[1] - a[1]).slice(0, 5))
-    this.#env.log.warn(
-      { keys, heapBytes: bytes, heapLimitBytes: this.#limitBytes, largest },
-      'replicated data takes much of the heap on every node. Delete keys, set expireAfterMs or keysMax, or raise the heap limit',
-    )
+    const fields = { keys, heapBytes: bytes, heapLimitBytes: this.#limitBytes, largest }
+    if (tombstoneBytes > bytes / 2)
+      this.#env.log.warn(
+        { ...fields, tombstoneBytes },
+        'replicated data takes much of the heap on every node. Most of it is tombstones of removed LWWMap entries: reuse the names of entries, use an ORMap or keys that expire, or lower tombstoneMs',
+      )
+    else
+      this.#env.log.warn(
+        fields,
+        'replicated data takes much of the heap on every node. Delete keys, set expireAfterMs or keysMax, or raise the heap limit',
+      )
   }
 }
 
@@ -107,6 +122,7 @@ function scaled(sample: readonly unknown[], count: number, depth: number): numbe
 const SAMPLED_KEYS = 128
 const GOLDEN = (Math.sqrt(5) - 1) / 2
 const KEY_BYTES = 250
+const TOMBSTONE_BYTES = 230
 const LIFE_BYTES = 330
 const REGISTER_BYTES = 320
 const DEPTH_MAX = 8

@@ -1,7 +1,7 @@
 import { type Figure, oldGenerationLimit } from '@troupe/actor/spi'
 import { REFUSED_REASONS } from './environment.ts'
 import type { PeerMetrics } from './exchange/peer.ts'
-import { heapUsageOf } from './heap-usage.ts'
+import { heapUsageOf, tombstonesOf } from './heap-usage.ts'
 import { Replicator } from './replicator.ts'
 
 /** What a replicator holds and has counted since it started. */
@@ -10,6 +10,8 @@ export interface ReplicatorMetrics {
   readonly keys: number
   /** Entries of maps, elements of sets; a counter or a register is one. */
   readonly entries: number
+  /** Removed entries that `LWWMap`s remember. Always set by `DistributedData`. */
+  readonly tombstones?: number
   /** How many bytes all values take when they are written down, estimated from a hundred of them. */
   readonly bytes: number
   /** The memory of all keys on this node, estimated from a sample. Always set by `DistributedData`. */
@@ -46,6 +48,7 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
   const { table } = replicator
   let keys = 0
   let entries = 0
+  let tombstones = 0
   const sample = { bytes: 0, entries: 0 }
   const every = Math.max(1, Math.floor(table.size / SAMPLE_KEYS))
   for (const entry of table.entries) {
@@ -58,12 +61,14 @@ export function metricsOf(replicator: Replicator): ReplicatorMetrics {
       sample.bytes += table.changesOf(entry, since).state.length
     }
     entries += size
+    tombstones += tombstonesOf(value)
   }
   const bytes = Math.round((sample.bytes / Math.max(1, sample.entries)) * entries)
   const { counters } = replicator
   return {
     keys,
     entries,
+    tombstones,
     bytes,
     heapBytes: heapUsageOf(table).bytes,
     updates: counters.updates,
@@ -103,6 +108,11 @@ export const REPLICATOR_FIGURES: readonly Figure<ReplicatorMetrics & ReplicatorH
   ],
   ['replicator_keys', 'Keys that are not deleted.', ({ keys }) => keys],
   ['replicator_entries', 'Entries of all values.', ({ entries }) => entries],
+  [
+    'replicator_tombstones',
+    'Removed entries that LWWMaps remember.',
+    ({ tombstones }) => tombstones,
+  ],
   ['replicator_value_bytes', 'Bytes of all values, estimated.', ({ bytes }) => bytes],
   ['replicator_heap_bytes', 'Memory of all keys, estimated.', ({ heapBytes }) => heapBytes],
   [

@@ -151,3 +151,51 @@ tests:
         eval_time: 5m
         exp_samples:
           - { labels: '{alertname="TroupeNodeCutOff",system="lost"}', value: 1 }
+  - name: a heap that grows fast or is nearly full, but not a large, a sawtooth or a slowly growing one
+    interval: 1m
+    input_series:
+      - { series: 'nodejs_heap_size_used_bytes{instance="fast"}', values: '100+8x360' }
+      - {
+          series: 'troupe_replicator_heap_limit_bytes{instance="fast",system="shop"}',
+          values: '4000x600',
+        }
+      - { series: 'process_start_time_seconds{instance="fast"}', values: '0x600' }
+      - { series: 'nodejs_heap_size_used_bytes{instance="nearly-full"}', values: '3000+1x360' }
+      - {
+          series: 'troupe_replicator_heap_limit_bytes{instance="nearly-full",system="shop"}',
+          values: '4000x600',
+        }
+      - { series: 'process_start_time_seconds{instance="nearly-full"}', values: '0x600' }
+      - { series: 'nodejs_heap_size_used_bytes{instance="large"}', values: '100+100x20 2100x340' }
+      - {
+          series: 'troupe_replicator_heap_limit_bytes{instance="large",system="shop"}',
+          values: '4000x600',
+        }
+      - { series: 'process_start_time_seconds{instance="large"}', values: '0x600' }
+      - {
+          series: 'nodejs_heap_size_used_bytes{instance="sawtooth"}',
+          values: '1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14 1200+100x14',
+        }
+      - {
+          series: 'troupe_replicator_heap_limit_bytes{instance="sawtooth",system="shop"}',
+          values: '4000x600',
+        }
+      - { series: 'process_start_time_seconds{instance="sawtooth"}', values: '0x600' }
+      - { series: 'nodejs_heap_size_used_bytes{instance="slow"}', values: '1200+1x360' }
+      - {
+          series: 'troupe_replicator_heap_limit_bytes{instance="slow",system="shop"}',
+          values: '4000x600',
+        }
+      - { series: 'process_start_time_seconds{instance="slow"}', values: '0x600' }
+      - { series: 'nodejs_heap_size_used_bytes{instance="small"}', values: '100+2x360' }
+      - {
+          series: 'troupe_replicator_heap_limit_bytes{instance="small",system="shop"}',
+          values: '4000x600',
+        }
+      - { series: 'process_start_time_seconds{instance="small"}', values: '0x600' }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (count_over_time(ALERTS{alertstate="firing"}[4h]))
+        eval_time: 4h
+        exp_samples:
+          - { labels: '{alertname="TroupeHeapFilling",instance="fast"}', value: 1 }
+          - { labels: '{alertname="TroupeHeapFilling",instance="nearly-full"}', value: 1 }

@@ -95,6 +95,20 @@ groups:
         annotations:
           summary: Replicated data takes over a quarter of the heap. More nodes do not help.
           description: The log line "replicated data takes much of the heap" names the keys. Expire them, or raise the heap limit.
+      # The lowest reading of 20 minutes stands for the heap after a collection. A new process has no trend yet.
+      - alert: TroupeHeapFilling
+        expr: |
+          predict_linear(min_over_time(nodejs_heap_size_used_bytes[20m])[2h:5m], 86400)
+            > on (job, instance) max by (job, instance) (troupe_replicator_heap_limit_bytes)
+          and on (job, instance) min_over_time(nodejs_heap_size_used_bytes[20m])
+            > on (job, instance) max by (job, instance) (troupe_replicator_heap_limit_bytes) / 4
+          and on (job, instance) time() - process_start_time_seconds > 9000
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: A node's heap is over a quarter full, and at its present growth will be full within a day.
+          description: Check whether troupe_replicator_tombstones, troupe_replicator_keys or the number of actors grows with it.
       - alert: TroupeReplicatorRefusing
         expr: sum by (job, system, reason) (rate(troupe_replicator_refused_total{reason!~"UnknownNode|FunctionFailed"}[2m])) > 0
         for: 5m
