@@ -109,7 +109,7 @@ export async function openStore(catalog: CatalogData, logFile?: string) {
   const server = programs === undefined ? undefined : await startPostgres(programs, 'on')
   cleanUps.push(() => server?.stop())
   writeFileSync(join(folder, 'catalog.json'), JSON.stringify(catalog))
-  const flags = '--host 127.0.0.1 --advertised-host 127.0.0.1 --port 0 --cluster-port 0'.split(' ')
+  const flags = '--host 127.0.0.1 --cluster-host 127.0.0.1 --port 0 --cluster-port 0'.split(' ')
   flags.push('--admin-token', 'bench', '--store', server?.url ?? folder)
   flags.push('--catalog', join(folder, 'catalog.json'))
 
