@@ -1,7 +1,7 @@
 import type { LWWMap, ReadonlyLWWMap } from 'troupe/crdt'
 import { LWWMapKey, type DistributedData, type Key } from 'troupe/replicator'
 import { minuteOf, type CreativeStats } from './creative-stats.ts'
-import { placeOf, placesOf, SharedCounts, type MinuteCounts } from './shared-counts.ts'
+import { placeOf, placesOf, sumAt, type MinuteCounts } from './shared-counts.ts'
 
 /**
  * Shares how often creatives were shown and clicked: each node writes a map of its own, and reads
@@ -13,9 +13,8 @@ export class StatsReplica {
   readonly #stats: CreativeStats
   readonly #self: string
   readonly #key: Key<LWWMap<string, MinuteCounts>, ReadonlyLWWMap<string, MinuteCounts>>
-  readonly #shared = new SharedCounts()
-  /** The keys of the other nodes. Searching all keys of a large index would delay requests. */
-  readonly #others = new Set<string>()
+  /** The maps of the other nodes, by key. Searching all keys of a large index would delay requests. */
+  readonly #others = new Map<string, ReadonlyLWWMap<string, MinuteCounts>>()
   #purgedAt = -1
 
   /** `self`: this incarnation of the node. A node that starts again counts from nothing, in a new map. */
@@ -45,31 +44,23 @@ export class StatsReplica {
       PREFIX,
       ({ name, value, changed }) => {
         if (name === this.#self) return
-        this.#others.add(name)
+        this.#others.set(name, value)
         const now = wallMs()
         for (const place of changed) {
           const counts = value.get(place)
-          if (counts === undefined) {
-            this.#shared.forget(name, [place])
-            continue
-          }
-          const sum = this.#shared.report(name, place, counts)
+          if (counts === undefined) continue
+          const sum = sumAt(place, counts.minute, this.#others.values())
           this.#stats.replaceOthers(sum.creativeId, sum.minute, sum, now)
         }
       },
-      {
-        onDeleted: (name) => {
-          this.#others.delete(name)
-          this.#shared.forget(name)
-        },
-      },
+      { onDeleted: (name) => void this.#others.delete(name) },
     )
   }
 
   /** Forgets maps of nodes that are gone once nothing in them counts any more. For one node to call. */
   forgetGone(isMember: (nodeId: string) => boolean, wallMs: number): void {
     const oldest = Math.floor(wallMs / 60_000) - 60
-    for (const name of this.#others) {
+    for (const name of this.#others.keys()) {
       if (isMember(name.slice(PREFIX.length))) continue
       const key = LWWMapKey.create<string, MinuteCounts>(name)
       const counts = this.#data.read(key)?.values() ?? []
