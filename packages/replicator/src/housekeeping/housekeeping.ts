@@ -303,7 +303,9 @@ export class Housekeeping {
   close(isLast: boolean): void {
     if (!this.#members.isComplete) return
     this.#isClosing = true
-    this.#store(this.#expiry.isEnabled && isLast ? this.#uses(this.#env.now()) : [])
+    const uses = this.#expiry.isEnabled && isLast ? this.#uses(this.#env.now()) : []
+    // The other keys end with the last member.
+    this.#store(uses.filter((fact) => fact.kind !== 'Used' || this.#durable?.isDurable(fact.name)))
   }
 
   #store(uses: readonly Fact[] = []): void {
