@@ -14,9 +14,15 @@ const AT_ONCE = 10
 const STREAMS = [0, 1, 2] as const
 /**
  * What a batch of 30 frames, with all they set off, may cost in CPU time. A long run has the process to
- * itself; in a short one the threads of other tests count as well.
+ * itself; in a short one the threads of other tests count as well, unless Node.js can measure one thread.
  */
 const STALL_MS_MAX = FRAMES > 100_000 ? 50 : 250
+const cpuUsage = (since?: NodeJS.CpuUsage): NodeJS.CpuUsage =>
+  Reflect.apply(
+    Reflect.get(process, 'threadCpuUsage') ?? Reflect.get(process, 'cpuUsage'),
+    process,
+    [since],
+  )
 
 interface Question {
   readonly n: number
@@ -143,9 +149,9 @@ describe('frames that are nearly good', () => {
           }
         }
         if (asked * 1_000 < sent) ask(asked++)
-        const usage = process.cpuUsage()
+        const usage = cpuUsage()
         await cluster.clock.advance('20ms')
-        const { user, system } = process.cpuUsage(usage)
+        const { user, system } = cpuUsage(usage)
         longestMs = Math.max(longestMs, (user + system) / 1_000)
       }
       await cluster.clock.advance('5s')
