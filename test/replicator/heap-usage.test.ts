@@ -79,7 +79,14 @@ it('names tombstones as the cause, with their remedies', () => {
   expect(metricsOf(node.replicator)).toMatchObject({ entries: 1, tombstones: 10_000 })
   expect(
     logs.withPhrase(
-      'replicated data takes much of the heap on every node. Most of it is tombstones of removed LWWMap entries: reuse the names of entries, use an ORMap or keys that expire, or lower tombstoneMs',
+      'replicated data takes much of the heap on every node. Delete keys, set expireAfterMs or keysMax, or raise the heap limit',
     ),
-  ).toMatchObject([{ fields: { largest: { carts: expect.any(Number) } } }])
+  ).toMatchObject([
+    {
+      fields: {
+        largest: { carts: expect.any(Number) },
+        cause: expect.stringMatching(/tombstones.*ORMap.*tombstoneMs/),
+      },
+    },
+  ])
 })

@@ -71,17 +71,11 @@ export class HeapWatch {
     if (bytes < warnsAt) return
     this.#warnedBytes = bytes
     const largest = Object.fromEntries([...groups].toSorted((a, b) => b[1] - a[1]).slice(0, 5))
-    const fields = { keys, heapBytes: bytes, heapLimitBytes: this.#limitBytes, largest }
-    if (tombstoneBytes > bytes / 2)
-      this.#env.log.warn(
-        { ...fields, tombstoneBytes },
-        'replicated data takes much of the heap on every node. Most of it is tombstones of removed LWWMap entries: reuse the names of entries, use an ORMap or keys that expire, or lower tombstoneMs',
-      )
-    else
-      this.#env.log.warn(
-        fields,
-        'replicated data takes much of the heap on every node. Delete keys, set expireAfterMs or keysMax, or raise the heap limit',
-      )
+    const cause = tombstoneBytes > bytes / 2 ? { tombstoneBytes, cause: TOMBSTONE_CAUSE } : {}
+    this.#env.log.warn(
+      { keys, heapBytes: bytes, heapLimitBytes: this.#limitBytes, largest, ...cause },
+      'replicated data takes much of the heap on every node. Delete keys, set expireAfterMs or keysMax, or raise the heap limit',
+    )
   }
 }
 
@@ -119,6 +113,8 @@ function scaled(sample: readonly unknown[], count: number, depth: number): numbe
   return (bytes * count) / Math.max(1, sample.length)
 }
 
+const TOMBSTONE_CAUSE =
+  'most of it is tombstones of removed LWWMap entries. Reuse the names of entries, use an ORMap or keys that expire, or lower tombstoneMs'
 const SAMPLED_KEYS = 128
 const GOLDEN = (Math.sqrt(5) - 1) / 2
 const KEY_BYTES = 250
