@@ -84,3 +84,16 @@ it.each([
   await write(more)
   expect(journal.spendOf(LEASE_ID, 0)).toEqual(more)
 })
+
+it('journals the lines of a lease while the store has not confirmed the last write', async () => {
+  await using t = await startBooks()
+  const journal = new SpendJournal(t.nodes[0].data, { ...MIXED, state: HEALTHY })
+  journal.forgetSettled(t.clock.now())
+  await t.clock.advance('1s')
+
+  // No time passes between the two, so the first is not confirmed yet.
+  for (const _ of [1, 2]) journal.write('durable', new Map([[LEASE_ID, SPEND]]))
+  await t.clock.advance('1s')
+
+  expect(journal.spendOf(LEASE_ID, 0)).toEqual(SPEND)
+})

@@ -1,0 +1,13 @@
+import { expect, it } from 'vitest'
+import { Expiry } from './expiry.ts'
+
+it('drops the times of many absent keys in parts, until none is left', () => {
+  const expiry = new Expiry({ 'visit-*': 1_000 }, () => undefined)
+  for (let i = 0; i < 50_000; i++) expiry.used(`visit-${i}`, 0)
+  const leftAfterSweep = (): number => (expiry.sweep(1_000), [...expiry.idle(1_000)].length)
+
+  expect([...expiry.idle(999)]).toEqual([])
+  expect([leftAfterSweep(), leftAfterSweep(), leftAfterSweep()]).toEqual([30_000, 10_000, 0])
+  expiry.used('visit-again', 0)
+  expect(leftAfterSweep()).toBe(0)
+})
