@@ -6,6 +6,8 @@ import type { Path } from './internal/dot-wire.ts'
 import type { ByteReader } from './wire/byte-reader.ts'
 import type { ByteWriter } from './wire/byte-writer.ts'
 
+export let spentIn: (value: Dotted) => readonly string[]
+
 /**
  * A value in which a removal undoes what it has seen, and nothing that is written at the same time: a
  * way to read a store of dots. So it can also be a part of a map: then it shares the store with the map,
@@ -17,6 +19,10 @@ export abstract class Dotted implements Crdt {
   /** The keys under which it stands; none for a value of its own. */
   protected readonly path: Path
   readonly #place: Place | undefined
+
+  static {
+    spentIn = (value) => value.store.spentReplicas()
+  }
 
   protected constructor(replica: Replica) {
     if (replica instanceof Place) {

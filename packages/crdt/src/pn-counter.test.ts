@@ -97,7 +97,7 @@ describe('a replica that is gone for good', () => {
     a.forget('gone')
     b.increment(1)
     const writer = new ByteWriter()
-    b.writeChanges(writer, b.changes - 1, 1_000)
+    b.writeChanges(writer, b.changes - 2, 1_000)
     mergeState(a, writer.finish())
     expect(a.forget('gone')).toBe(true)
     expect([a.value, Buffer.from(encodeState(a)).includes('gone')]).toEqual([9, false])

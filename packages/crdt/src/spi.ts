@@ -1,6 +1,13 @@
 // For Troupe's own packages. It may change in any release.
 import { BoundedCounter, dropEarlierSums } from './bounded-counter.ts'
-import { dropEarlierCounts, type IsOld, type SlotCounter } from './internal/slot-counter.ts'
+import type { Crdt } from './crdt.ts'
+import { Dotted, spentIn } from './dotted.ts'
+import {
+  dropEarlierCounts,
+  type IsOld,
+  SlotCounter,
+  takeOverCounts,
+} from './internal/slot-counter.ts'
 
 export { grantCallsOf } from './bounded-counter.ts'
 
@@ -12,4 +19,16 @@ export function dropEarlierLife(counter: SlotCounter | BoundedCounter, isOld: Is
   return counter instanceof BoundedCounter
     ? dropEarlierSums(counter, isOld)
     : dropEarlierCounts(counter, isOld)
+}
+
+/** Like `value.prune(gone, self)`, but a counter's later increments do not grow with the number of takeovers. */
+export function takeOver(value: Crdt, gone: string, self: string): boolean {
+  return value instanceof SlotCounter
+    ? takeOverCounts(value, gone)
+    : value.prune?.(gone, self) === true
+}
+
+/** The replicas whose ids an `OR` type keeps, although everything that they added was removed. */
+export function spentReplicas(value: Crdt | undefined): readonly string[] {
+  return value instanceof Dotted ? spentIn(value) : []
 }

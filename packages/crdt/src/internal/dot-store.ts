@@ -165,6 +165,11 @@ export class DotStore {
     return [...this.#authors.values()].flatMap(({ hasLive, replica }) => (hasLive ? replica : []))
   }
 
+  /** The known replicas that have no live dot. */
+  spentReplicas(): readonly string[] {
+    return [...this.#authors.values()].flatMap(({ hasLive, replica }) => (hasLive ? [] : replica))
+  }
+
   /** Whether the dot is of this replica. */
   isOwn(dot: Dot): boolean {
     return dot.author === this.#me

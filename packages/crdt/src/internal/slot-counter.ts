@@ -6,11 +6,13 @@ import { malformed } from '../wire/wire-error.ts'
 import { Indexed } from './indexed.ts'
 import { ChangeIndex, type Tracked } from './change-index.ts'
 import { readReplicaId } from './stamp-wire.ts'
+import { type Transfer, Transfers } from './transfers.ts'
 
 /** Gets the replica that wrote a total, and the one that it gave to, asked or was taken over by, or ''. */
 export type IsOld = (writer: string, taker: string) => boolean
 
 export let dropEarlierCounts: (counter: SlotCounter, isOld: IsOld) => boolean
+export let takeOverCounts: (counter: SlotCounter, gone: string) => boolean
 
 /** Which counts a slot has: only `up`, or `up` and `down`. */
 export type SlotKind = 'Grows' | 'GrowsAndShrinks'
@@ -21,8 +23,11 @@ export type SlotKind = 'Grows' | 'GrowsAndShrinks'
  *
  * A replica that is gone for good can be forgotten in two steps. One of the others takes over its
  * counts: it raises its own slot, and a `Transfer` says what it took from whom, so that nothing counts
- * twice. Transfers travel with every delta, so that whoever sees their effect knows of them. Once
+ * twice. A transfer travels with both its slots, so that whoever sees its effect knows of it. Once
  * everybody has it, slot and transfer say nothing more, and can be dropped.
+ *
+ * A node that takes over many replicas keeps their counts in a second slot, its *estate*. Otherwise each of its own
+ * increments would carry all those transfers. To earlier releases, an estate is a replica like any other.
  */
 export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   abstract readonly typeName: string
@@ -34,17 +39,20 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   protected readonly index: ChangeIndex<Slot> = new ChangeIndex<Slot>((slot, hash) => {
     const left = this.#left(slot)
     // What has been taken over completely is as good as forgotten.
-    if (left.up === 0 && left.down === 0 && this.#hasTransfersFrom(slot.replica)) return false
+    if (left.up === 0 && left.down === 0 && this.#transfers?.from(slot.replica).length) return false
     hash.text(slot.replica).number(slot.up).number(slot.down)
     return true
   }, replicaOf)
-  #transfers: Transfer[] = []
+  #transfers: Transfers | undefined
+  /** Of the shares of all slots. */
   #sum = 0
-  /** What transfers make count twice. */
-  #doubled = 0
 
   static {
     dropEarlierCounts = (counter, isOld) => counter.#dropEarlierLife(isOld)
+    takeOverCounts = (counter, gone) => {
+      const hasMany = (counter.#transfers?.sources ?? 0) >= OWN_TRANSFERS_MAX
+      return counter.#takeOver(gone, counter.#replica + (hasMany ? ESTATE : ''))
+    }
   }
 
   protected constructor(replica: Replica, kind: SlotKind) {
@@ -55,13 +63,16 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** What all replicas have counted; exact up to 2^53 - 1. */
   get value(): number {
-    return this.#sum - this.#doubled
+    return this.#sum
   }
 
   /** Raises this replica's slot. Throws `INVALID_INCREMENT` unless `up` and `down` are whole and at least 0. */
   protected add(up: number, down: number): void {
-    const mine = (this.#mine ??= this.#slot(this.#replica))
-    const [sumUp, sumDown] = [(mine?.up ?? 0) + up, (mine?.down ?? 0) + down]
+    this.#add((this.#mine ??= this.#slot(this.#replica)), this.#replica, up, down)
+  }
+
+  #add(slot: Slot | undefined, name: string, up: number, down: number): void {
+    const [sumUp, sumDown] = [(slot?.up ?? 0) + up, (slot?.down ?? 0) + down]
     if (!(up >= 0 && down >= 0 && Number.isSafeInteger(sumUp) && Number.isSafeInteger(sumDown))) {
       throw new CrdtError(
         'INVALID_INCREMENT',
@@ -69,7 +80,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
       )
     }
     if (up + down === 0) return
-    this.#raise(mine ?? this.#slotOf(this.#replica), sumUp, sumDown)
+    this.#raise(slot ?? this.#slotOf(name), sumUp, sumDown)
   }
 
   /** The slot of one replica; zeros if it has none. */
@@ -90,17 +101,19 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 
   writeChanges(writer: ByteWriter, since: number, bytesMax: number): number {
-    const reached = this.index.writeAfter(writer, since, bytesMax, (slot) =>
-      this.#write(writer, slot),
-    )
-    this.#writeTransfers(writer)
+    const written: string[] | undefined = this.#transfers && []
+    const reached = this.index.writeAfter(writer, since, bytesMax, (slot) => {
+      this.#write(writer, slot)
+      written?.push(slot.replica)
+    })
+    this.#writeTransfers(writer, written && this.#transfers?.neededBy(written))
     return reached
   }
 
   writeState(writer: ByteWriter): void {
     const slots = [...this.index.all()].sort((a, b) => (a.replica < b.replica ? -1 : 1))
     for (const slot of slots) this.#write(writer, slot)
-    this.#writeTransfers(writer)
+    this.#writeTransfers(writer, this.#transfers?.all)
   }
 
   merge(reader: ByteReader): boolean {
@@ -131,7 +144,7 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   *changedSince(since: number): Iterable<string> {
     for (let slot = this.index.firstAfter(since); slot !== undefined; slot = slot.newer) {
-      yield slot.replica
+      yield writerOf(slot.replica)
     }
   }
 
@@ -140,8 +153,8 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
       const mine = this.#slot(replica) ?? NOTHING
       if (up > mine.up || down > mine.down) return false
     }
-    return other.#transfers.every((theirs) => {
-      const mine = this.#find(theirs) ?? NOTHING
+    return (other.#transfers?.all ?? []).every((theirs) => {
+      const mine = this.#transfers?.find(theirs.from, theirs.to) ?? NOTHING
       return theirs.up <= mine.up && theirs.down <= mine.down
     })
   }
@@ -153,67 +166,83 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
 
   /** See `Crdt.activeReplicas`. */
   activeReplicas(): readonly string[] {
-    const active: string[] = []
+    const active = new Set<string>()
     for (const slot of this.index.all()) {
       const { up, down } = this.#left(slot)
-      if (up + down > 0) active.push(slot.replica)
+      if (up + down > 0) active.add(writerOf(slot.replica))
     }
-    return active
+    return [...active]
   }
 
   /** See `Crdt.prune`. */
   prune(gone: string, into: string): boolean {
-    const slot = this.#slot(gone)
-    if (into !== this.#replica || gone === into || slot === undefined) return false
-    const { up, down } = this.#left(slot)
-    if (up === 0 && down === 0) return false
-    const taken = this.#find({ from: gone, to: into }) ?? NOTHING
-    this.#learn({ from: gone, to: into, up: taken.up + up, down: taken.down + down })
-    this.add(up, down)
-    return true
+    return into === this.#replica && this.#takeOver(gone, into)
+  }
+
+  #takeOver(gone: string, to: string): boolean {
+    const before = this.changes
+    for (const from of gone === this.#replica ? [] : slotsOf(gone)) {
+      const slot = this.#slot(from)
+      const { up, down } = slot === undefined ? NOTHING : this.#left(slot)
+      if (up === 0 && down === 0) continue
+      const taken = this.#transfers?.find(from, to) ?? NOTHING
+      this.#learn({ from, to, up: taken.up + up, down: taken.down + down })
+      this.#add(this.#slot(to), to, up, down)
+    }
+    return this.changes > before
   }
 
   /** See `Crdt.forget`. */
   forget(gone: string): boolean {
-    return this.#transfers.length > 0 && this.#forget(gone, [])
+    if (this.#transfers === undefined || gone === this.#replica) return false
+    return slotsOf(gone).filter((slot) => this.#forget(slot, [])).length > 0
   }
 
   #dropEarlierLife(isOld: IsOld): boolean {
-    const old = [...this.index.all()].filter(({ replica }) => isOld(replica, ''))
-    const kept = this.#transfers.filter(({ from, to }) => !isOld(from, to) && !isOld(to, ''))
-    if (old.length === 0 && kept.length === this.#transfers.length) return false
+    const isOldSlot = (slot: string): boolean => isOld(writerOf(slot), '')
+    const old = [...this.index.all()].filter(({ replica }) => isOldSlot(replica))
+    const ended = (this.#transfers?.all ?? []).filter(
+      ({ from, to }) => isOld(writerOf(from), writerOf(to)) || isOldSlot(to),
+    )
+    if (old.length + ended.length === 0) return false
+    for (const transfer of ended) this.#dropTransfer(transfer)
     for (const slot of old) this.#drop(slot)
-    this.#transfers = kept
     for (const slot of this.index.all()) this.index.recount(slot)
     this.#mine = undefined
-    this.#recount()
     this.index.skip()
     return true
   }
 
   #drop(slot: Slot): void {
+    this.#sum -= this.#shareOf(slot.replica)
     this.#slots?.delete(slot.replica)
     this.index.drop(slot)
-    this.#sum -= slot.up - slot.down
+    this.#sum += this.#shareOf(slot.replica)
+  }
+
+  #dropTransfer(transfer: Transfer): void {
+    this.#sum -= this.#shareOf(transfer.from)
+    this.#transfers?.delete(transfer)
+    if (this.#transfers?.isEmpty === true) this.#transfers = undefined
+    this.#sum += this.#shareOf(transfer.from)
   }
 
   #forget(gone: string, after: readonly string[]): boolean {
     // Those whom it had taken over go first: what names it has to go with it.
-    for (const { from, to } of this.#transfers) {
-      if (to === gone && !after.includes(from)) this.#forget(from, [...after, gone])
+    for (const { from } of this.#transfers?.to(gone) ?? []) {
+      if (!after.includes(from)) this.#forget(from, [...after, gone])
     }
-    if (this.#transfers.some(({ to }) => to === gone)) return false
+    if (this.#transfers === undefined || this.#transfers.to(gone).length > 0) return false
     const slot = this.#slot(gone)
-    const taken = this.#transfers.filter(({ from }) => from === gone)
+    const taken = this.#transfers.from(gone)
     const [only] = taken
-    if (gone === this.#replica || only === undefined || taken.length > 1) return false
+    if (writerOf(gone) === this.#replica || only === undefined || taken.length > 1) return false
     // Somebody who forgets later may have told of the transfer once more: then there is no slot.
     const { up, down } = slot ?? only
     // A slot that is behind the transfer is not in the digest, so no repair would bring it up to date.
     if (only.up < up || only.down < down) return false
-    this.#transfers = this.#transfers.filter((transfer) => transfer !== only)
+    this.#dropTransfer(only)
     if (slot !== undefined) this.#drop(slot)
-    this.#recount()
     return true
   }
 
@@ -224,69 +253,45 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 
   #raise(slot: Slot, up: number, down: number): void {
-    this.#sum += up - slot.up - (down - slot.down)
+    const before = this.#share(slot.replica, slot)
     slot.up = up
     slot.down = down
     this.index.touch(slot)
-    if (this.#transfers.length > 0) this.#recount()
+    this.#sum += this.#share(slot.replica, slot) - before
   }
 
   #learn(transfer: Transfer): void {
-    const known = this.#find(transfer)
-    if (known !== undefined) {
-      const { up, down } = larger(known, transfer)
-      if (up === known.up && down === known.down) return
-      known.up = up
-      known.down = down
-    } else {
-      this.#transfers.push({ ...transfer })
-      this.#transfers.sort((a, b) => (a.from + a.to < b.from + b.to ? -1 : 1))
-    }
+    const known = this.#transfers?.find(transfer.from, transfer.to)
+    if (known !== undefined && transfer.up <= known.up && transfer.down <= known.down) return
+    const before = this.#shareOf(transfer.from)
+    if (known === undefined) (this.#transfers ??= new Transfers()).add({ ...transfer })
+    else Object.assign(known, larger(known, transfer))
+    this.#sum += this.#shareOf(transfer.from) - before
     const from = this.#slot(transfer.from)
     if (from !== undefined) this.index.touch(from)
     this.index.touch(this.#slotOf(transfer.to))
-    this.#recount()
+  }
+
+  #shareOf(replica: string): number {
+    return this.#share(replica, this.#slot(replica) ?? NOTHING)
   }
 
   /**
-   * Each replica counts once: as much as its slot says, or as much as was taken from it, should that
-   * have arrived first. Two that took the same at the same time are noticed here too.
+   * What a slot adds to the value, beyond what its takers have added. It counts once: as much as it says, or as
+   * much as was taken from it, should that have arrived first. If two took the same counts, the share is negative.
    */
-  #recount(): void {
-    // In one pass: hundreds may have gone at once, and each of them is told of alone.
-    const all = new Map<string, Taken>()
-    for (const transfer of this.#transfers) {
-      all.set(transfer.from, takenMore(all.get(transfer.from) ?? NONE_TAKEN, transfer))
-    }
-    this.#doubled = 0
-    for (const [from, { once, taken }] of all) {
-      const slot = this.#slot(from) ?? NOTHING
-      const truly = larger(slot, once)
-      this.#doubled += slot.up + taken.up - truly.up - (slot.down + taken.down - truly.down)
-    }
-  }
-
-  #takenFrom(from: string): Taken {
-    let all = NONE_TAKEN
-    for (const transfer of this.#transfers) {
-      if (transfer.from === from) all = takenMore(all, transfer)
-    }
-    return all
+  #share(replica: string, slot: Counts): number {
+    if (this.#transfers === undefined) return slot.up - slot.down
+    const taken = this.#transfers.from(replica)
+    const { up, down } = taken.reduce(larger, slot)
+    return taken.reduce((share, each) => share - (each.up - each.down), up - down)
   }
 
   /** What nobody has taken over yet. */
   #left(slot: Slot): Counts {
-    if (this.#transfers.length === 0) return slot
-    const { once } = this.#takenFrom(slot.replica)
+    if (this.#transfers === undefined) return slot
+    const once = this.#transfers.from(slot.replica).reduce(larger, NOTHING)
     return { up: Math.max(0, slot.up - once.up), down: Math.max(0, slot.down - once.down) }
-  }
-
-  #hasTransfersFrom(replica: string): boolean {
-    return this.#transfers.some(({ from }) => from === replica)
-  }
-
-  #find({ from, to }: { readonly from: string; readonly to: string }): Transfer | undefined {
-    return this.#transfers.find((each) => each.from === from && each.to === to)
   }
 
   protected get slots(): Map<string, Slot> {
@@ -316,8 +321,8 @@ export abstract class SlotCounter extends Indexed<Slot> implements Crdt {
   }
 
   /** Each with what its taker has counted altogether: neither makes sense without the other. */
-  #writeTransfers(writer: ByteWriter): void {
-    for (const transfer of this.#transfers) {
+  #writeTransfers(writer: ByteWriter, transfers: readonly Transfer[] = NO_TRANSFERS): void {
+    for (const transfer of transfers) {
       writer.byte(TRANSFER)
       writer.string(transfer.from)
       writer.string(transfer.to)
@@ -347,27 +352,6 @@ export interface Counts {
   readonly down: number
 }
 
-/** What others took over from one replica: as it counts, and added up. */
-interface Taken {
-  readonly once: Counts
-  readonly taken: Counts
-}
-
-function takenMore({ once, taken }: Taken, transfer: Transfer): Taken {
-  return {
-    once: larger(once, transfer),
-    taken: { up: taken.up + transfer.up, down: taken.down + transfer.down },
-  }
-}
-
-/** Of what `from` has counted, `to` has added this much to its own. Only `to` raises it. */
-interface Transfer {
-  readonly from: string
-  readonly to: string
-  up: number
-  down: number
-}
-
 class Slot implements Tracked<Slot> {
   change = 0
   older: Slot | undefined
@@ -387,12 +371,24 @@ function replicaOf({ replica }: Pick<Slot, 'replica'>): string {
   return replica
 }
 
+function slotsOf(replica: string): readonly string[] {
+  return [replica, replica + ESTATE]
+}
+
+function writerOf(slot: string): string {
+  return slot.endsWith(ESTATE) ? slot.slice(0, -ESTATE.length) : slot
+}
+
 function larger(a: Counts, b: Counts): Counts {
   return { up: Math.max(a.up, b.up), down: Math.max(a.down, b.down) }
 }
 
 const NOTHING: Counts = { up: 0, down: 0 }
-const NONE_TAKEN: Taken = { once: NOTHING, taken: NOTHING }
+const NO_TRANSFERS: readonly Transfer[] = []
+/** Follows a node's id in the name of its second slot. */
+const ESTATE = '+estate'
+/** Enough for the deploy of a small cluster, whose counters then need no second slot. */
+const OWN_TRANSFERS_MAX = 3
 const END = 0
 const SLOT = 1
 const TRANSFER = 2

@@ -1,5 +1,6 @@
 import type { UniqueAddress } from '@troupe/cluster'
 import { BoundedCounter } from '@troupe/crdt'
+import { takeOver } from '@troupe/crdt/spi'
 import type { DurableKeys } from '../durable/durable-keys.ts'
 import type { Environment } from '../environment.ts'
 import type { Dissemination } from '../exchange/dissemination.ts'
@@ -46,7 +47,7 @@ export class PrunedValues {
       for (const gone of value.activeReplicas?.() ?? replicas) {
         if (!replicas.has(gone)) continue
         const [heir, before] = [heirs.get(gone), rightsIn(entry)]
-        this.#write(entry, () => value.prune?.(gone, this.#env.self.uid))
+        this.#write(entry, () => takeOver(value, gone, this.#env.self.uid))
         if (heir !== undefined) this.#transfer(entry, heir, rightsIn(entry) - before)
       }
     }
