@@ -59,6 +59,7 @@ export class Node implements TimerService {
       post: (to, message) => void this.sent.push({ to, message }),
       hasRoom: () => true,
       sharesAges: () => this.sharesAges,
+      dropsSpentIds: () => true,
       isCutOff: () => false,
       soon: () => void (this.wantsFlush = true),
       next: (act) => void this.#next.push(act),

@@ -29,6 +29,8 @@ export interface Environment {
   hasRoom(to: UniqueAddress): boolean
   /** Whether this node and that one both have the feature `ReplicaAges`. False before their first handshake. */
   sharesAges(node: UniqueAddress): boolean
+  /** The same for the feature `SpentIds`. */
+  dropsSpentIds(node: UniqueAddress): boolean
   /** See `Cluster.isCutOff`. */
   readonly isCutOff: () => boolean
   /** Requests one `Replicator.flush` at the end of the turn, however often it is called until then. */

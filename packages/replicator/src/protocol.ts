@@ -24,7 +24,7 @@ import { MESSAGE_BYTES_LIMIT } from './settings.ts'
 /** `NotStored`: it is taken, but its key is durable and the disk refused. It will be asked for again. */
 export type NotTakenReason = RefusalReason | 'NotStored'
 
-/** See `Housekeeping`. The last three need the feature `ReplicaAges`. */
+/** See `Housekeeping`. `Inactive` to `Forgotten` need the feature `ReplicaAges`, and the rest `SpentIds`. */
 export type HousekeepingStep = (typeof STEPS)[number]
 const STEPS = [
   'Ask',
@@ -35,6 +35,8 @@ const STEPS = [
   'Inactive',
   'Forget',
   'Forgotten',
+  'Spent',
+  'Drop',
 ] as const
 
 /** What replicators say to each other. The sender is known from the link. */

@@ -111,6 +111,7 @@ export class ReplicatorActor {
       below: (bound) => random.below(bound),
       post: (to, message) => cluster.remoting.post(to, replicatorProtocol, message),
       hasRoom: (to) => cluster.remoting.hasRoom(to.address, replicatorProtocol.stream),
+      dropsSpentIds: (node) => ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.SpentIds) !== 0,
       sharesAges: (node) => ((cluster.remoting.featuresOf(node) ?? 0) & FEATURES.ReplicaAges) !== 0,
       isCutOff: () => cluster.isCutOff,
       soon: () => {

@@ -13,6 +13,7 @@ describe('what nodes must agree on', () => {
       ClientSessions: 32,
       ReplicaAges: 64,
       SingletonBacklog: 128,
+      SpentIds: 256,
     })
   })
 

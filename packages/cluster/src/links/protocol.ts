@@ -55,6 +55,7 @@ export type FeatureName =
   | 'ClientSessions'
   | 'ReplicaAges'
   | 'SingletonBacklog'
+  | 'SpentIds'
 export const FEATURES: Readonly<Record<FeatureName, number>> = {
   /** Frames may carry context (of tracing) beside a message. */
   MessageContext: 0b1,
@@ -72,6 +73,8 @@ export const FEATURES: Readonly<Record<FeatureName, number>> = {
   ReplicaAges: 0b100_0000,
   /** The node passes on the unhandled messages of a singleton, and accepts them. */
   SingletonBacklog: 0b1000_0000,
+  /** The replicator drops the ids of departed replicas from single values. */
+  SpentIds: 0b1_0000_0000,
 }
 
 /** All that this version can do, but those. */

@@ -82,6 +82,11 @@ export class DurableKeys {
     return this.#keys.find(name) === true || this.#prefixes.some((each) => name.startsWith(each))
   }
 
+  /** Also true for a key that was durable under earlier settings: each start restores its old records. */
+  isStored(name: string): boolean {
+    return this.#kept.has(name) || this.isDurable(name)
+  }
+
   /** Stores the keys with this prefix too, including those that exist already. */
   addPrefix(prefix: string): void {
     if (this.#prefixes.includes(prefix)) return

@@ -18,6 +18,7 @@ import { OwnCopy } from './own-copy.ts'
 import { PrunedValues } from './pruned-values.ts'
 import { isSettled, Pruning, replicasByType, replicasIn, RIGHTS } from './pruning.ts'
 import type { RemovalMemory } from './removal-memory.ts'
+import { SpentIds } from './spent-ids.ts'
 import { Succession } from './succession.ts'
 import { SETTLE_MS, Takeover } from './takeover.ts'
 import { type JudgedStep, verdictOn } from './verdict.ts'
@@ -40,6 +41,8 @@ type Step = Pick<MessageOf<'Step'>, 'round' | 'step' | 'names'>
  * - A key expires when no member has used it (`Idle`), nor has since (`Expire`).
  * - A departed replica is forgotten when no value depends on it (`Inactive`). That is done twice (`Forget`,
  *   `Forgotten`), because a delta in flight can bring its name back.
+ * - While some values do depend on it, its id is dropped from each other one in which it is `Spent` on all members.
+ *   They are asked three times, over `SETTLE_MS`, so that no addition is in flight any more.
  *
  * The facts behind these decisions outlive the process: it passes them to joiners, to the remaining members
  * when it leaves, and to its successor through the durable store.
@@ -65,6 +68,8 @@ export class Housekeeping {
   readonly #retirement: Agreement<HousekeepingStep>
   readonly #expiration: Agreement<HousekeepingStep>
   readonly #forgetting: Agreement<HousekeepingStep>
+  readonly #dropping: Agreement<HousekeepingStep>
+  readonly #spent: SpentIds
   /** A node with other expiry settings has tracked other keys, so its handover is incomplete. */
   readonly #expiryId: string
   readonly #handedOver = new Set<string>()
@@ -104,6 +109,8 @@ export class Housekeeping {
     this.#retirement = new Agreement(['Ask', 'Retire', 'Release'], next, 'AtNextTick')
     this.#expiration = new Agreement(['Idle', 'Expire'], next, 'AtOnce')
     this.#forgetting = new Agreement(['Inactive', 'Forget', 'Forgotten'], next, 'AtNextTick')
+    this.#dropping = new Agreement(['Spent', 'Spent', 'Spent', 'Drop', 'Drop'], next, 'AtNextTick')
+    this.#spent = new SpentIds(table, durable)
   }
 
   // ---- uses of keys ----
@@ -398,12 +405,13 @@ export class Housekeeping {
     this.#reviewCopies(now)
     if (leads && isQuiet) this.#takeover.leading(now)
     else this.#stopLeading()
-    const inactive = this.#prune(now)
+    const hasPruned = this.#prune(now)
     if (!leads || !isQuiet) return
     const others = this.#members.others.map(nodeKey)
     this.#retirement.tick(others, this.#retirable(now))
     this.#expiration.tick(others, this.#expiry.idle(now))
-    this.#forgetting.tick(others, inactive)
+    this.#forgetting.tick(others, hasPruned ? this.#inactive(now) : [])
+    this.#dropping.tick(others, hasPruned ? this.#spentIds() : [])
     this.#lead()
   }
 
@@ -420,24 +428,34 @@ export class Housekeeping {
     if (replicas.length > 0) this.#env.log.warn({ replicas }, RIGHTS_STRANDED)
   }
 
-  /** Returns the remnants that the leader can propose to forget. */
-  #prune(now: number): readonly string[] {
+  /** Returns whether this node has scanned the values as the leader. */
+  #prune(now: number): boolean {
     const { pruneAfterMs } = this.#env.settings
     const pruning = this.#pruning
-    if (!pruning.hasWork || now - this.#scannedAt < pruneAfterMs / SCANS) return []
+    if (!pruning.hasWork || now - this.#scannedAt < pruneAfterMs / SCANS) return false
     this.#scannedAt = now
     if (pruning.scanned(this.values.activeReplicas(), now)) this.#store()
-    if (!this.#takeover.isDue(now, pruneAfterMs)) return []
+    if (!this.#takeover.isDue(now, pruneAfterMs)) return false
     const round = ++this.#rounds
     this.#takeover.callRoll(round, this.#caughtUp.keys())
     for (const to of this.#caughtUp.values())
       this.#env.post(to, { type: 'Step', round, step: 'Idle', names: [] })
     if (this.#takeover.replied(nodeKey(this.#env.self), round)) this.#takeOver()
+    return true
+  }
+
+  /** The remnants that the leader can propose to forget. */
+  #inactive(now: number): readonly string[] {
     if (!this.#members.others.every((node) => this.#env.sharesAges(node))) return []
     // A copy that an earlier release has stored would bring the ids back, without the facts to drop them again.
     if (this.#durable !== undefined && this.#history.timeOf('OutlivedEarlierRelease') !== undefined)
       return []
-    return pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
+    return this.#pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
+  }
+
+  #spentIds(): Iterable<string> {
+    if (!this.#members.others.every((node) => this.#env.dropsSpentIds(node))) return []
+    return this.#spent.names(replicasByType(this.#pruning.unpruned.active))
   }
 
   #takeOver(): void {
@@ -446,7 +464,7 @@ export class Housekeeping {
   }
 
   get #agreements(): readonly Agreement<HousekeepingStep>[] {
-    return [this.#retirement, this.#expiration, this.#forgetting]
+    return [this.#retirement, this.#expiration, this.#forgetting, this.#dropping]
   }
 
   #stopLeading(): void {
@@ -503,6 +521,12 @@ export class Housekeeping {
       }
       this.#store()
       return { round, refused: [], leftOver: [] }
+    }
+    if (step === 'Spent' || step === 'Drop') {
+      const isSpent = (name: string): boolean =>
+        this.#members.isComplete && this.#spent.isSpent(name)
+      if (step === 'Drop') for (const name of names.filter(isSpent)) this.#spent.drop(name)
+      return { round, refused: names.filter((name) => !isSpent(name)), leftOver: [] }
     }
     const refused = names.filter((name) => !this.#goesAlong(step, name, now))
     // A store that lacks these keys must have the ages that explain it.

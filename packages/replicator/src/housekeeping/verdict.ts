@@ -1,7 +1,7 @@
 import type { HousekeepingStep } from '../protocol.ts'
 
-/** The steps that a member can refuse. */
-export type JudgedStep = Exclude<HousekeepingStep, 'Forget' | 'Forgotten'>
+/** The steps that a member judges by the age of a key or remnant. */
+export type JudgedStep = Exclude<HousekeepingStep, 'Forget' | 'Forgotten' | 'Spent' | 'Drop'>
 
 /** What a member does with one name of a step. `isIdle`: the key or remnant has been unused for long enough. */
 export function verdictOn(

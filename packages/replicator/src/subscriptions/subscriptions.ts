@@ -55,6 +55,12 @@ export class Subscriptions {
     }
   }
 
+  /** The name or prefix of each subscription. */
+  *names(): Generator<string> {
+    for (const [name, listeners] of [...this.#byName, ...this.#byPrefix])
+      yield* Array.from(listeners, () => name)
+  }
+
   get previews(): Iterable<Entry> {
     return this.#previews.values()
   }

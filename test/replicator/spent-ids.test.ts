@@ -1,0 +1,83 @@
+import { encodeState, type ORSet } from '@troupe/crdt'
+import { ORSetKey } from '@troupe/replicator'
+import { MemoryStore } from '@troupe/testkit'
+import type { SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
+import { expect, it } from 'vitest'
+import { areEqual, dataOf, replicatedCluster } from './fixture.ts'
+
+const [Room, Banned] = [ORSetKey.create<string>('room'), ORSetKey.create<string>('banned')]
+const PRUNING = { pruneAfterMs: 30_000 }
+
+const hasId = (node: SimulatedNode, id: string) =>
+  new TextDecoder().decode(encodeState(dataOf(node).read(Room) as ORSet<string>)).includes(id)
+
+async function restart(cluster: TestCluster, node: SimulatedNode): Promise<void> {
+  await node.stop()
+  await node.start()
+  await cluster.clock.until(() => dataOf(node).isComplete)
+}
+
+/** Node c adds a guest and a lasting ban, and is replaced. Returns its former id. */
+async function writeAndLeave(cluster: TestCluster): Promise<string> {
+  const data = dataOf(cluster.nodes[2])
+  await cluster.run(data.update(Room, (room) => room.add('ann')))
+  await cluster.run(data.update(Banned, (banned) => banned.add('bob')))
+  await restart(cluster, cluster.nodes[2])
+  return data.self
+}
+
+const removeGuest = (cluster: TestCluster) =>
+  cluster.run(dataOf(cluster.nodes[1]).update(Room, (room) => room.remove('ann')))
+
+it('drops a departed id from the set without its elements, and keeps the other set', async () => {
+  await using cluster = await replicatedCluster({ replicator: PRUNING })
+  const id = await writeAndLeave(cluster)
+  await cluster.clock.advance('2m')
+  expect(cluster.nodes.map((node) => hasId(node, id))).toEqual([true, true, true])
+
+  await removeGuest(cluster)
+  await cluster.clock.advance('29s')
+  expect(cluster.nodes.map((node) => hasId(node, id))).toEqual([true, true, true])
+  await cluster.clock.advance('31s')
+
+  expect(cluster.nodes.map((node) => hasId(node, id))).toEqual([false, false, false])
+  expect(dataOf(cluster.nodes[2]).read(Banned)?.toJSON()).toEqual(['bob'])
+  expect(areEqual(cluster)).toBe(true)
+})
+
+it('keeps the id while a member is of an earlier release', { tags: 'long' }, async () => {
+  await using cluster = await replicatedCluster({
+    replicator: PRUNING,
+    settings: ({ name }) => ({ disabledFeatures: name === 'b' ? ['SpentIds'] : [] }),
+  })
+  const id = await writeAndLeave(cluster)
+  await removeGuest(cluster)
+
+  await cluster.clock.advance('3m')
+
+  expect(cluster.nodes.map((node) => hasId(node, id))).toEqual([true, true, true])
+})
+
+it.each(['is durable', 'was durable'])(
+  'does not let a stored copy bring back a removed element of a key that %s',
+  { tags: 'long' },
+  async (kind) => {
+    let keys = ['room']
+    await using cluster = await replicatedCluster({
+      nodes: 4,
+      replicator: ({ disk }) => ({ ...PRUNING, durable: { keys, store: new MemoryStore(disk) } }),
+    })
+    const [a, b, c, d] = cluster.nodes as unknown as SimulatedNode[]
+    await writeAndLeave(cluster)
+    await d!.stop()
+    if (kind === 'was durable') keys = ['another']
+    for (const node of [a!, b!, c!]) await restart(cluster, node)
+    await removeGuest(cluster)
+    await cluster.clock.advance('3m')
+
+    await d!.start()
+    await cluster.clock.advance('20s')
+
+    expect(cluster.nodes.map((node) => dataOf(node).read(Room)?.size)).toEqual([0, 0, 0, 0])
+  },
+)
