@@ -1,8 +1,11 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { migrationSql, postgresStore } from '@troupe/persistence/postgres'
 import { migrationSql as keysSql, postgresStore as keyStore } from '@troupe/replicator/postgres'
 import type pg from 'pg'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
 import { persistentKit } from '../../persistence/account.ts'
+import { root } from '../../repo/repository.ts'
 import { postgresPool } from '../support/postgres-pool.ts'
 import { pgBouncer, postgresPrograms, startPostgres } from '../support/postgres-server.ts'
 
@@ -143,6 +146,29 @@ describe.skipIf(server === undefined)('both PostgreSQL stores', () => {
     await failBatch()
     await failBatch()
     await expect(f.persistence.load('a', 0)).rejects.toMatchObject({ code: 'CIRCUIT_OPEN' })
+  })
+
+  it("lose only the empty records of one type to the manual's SQL", async () => {
+    const manual = readFileSync(join(root, 'docs/persistence.md'), 'utf8')
+    const [sql] = /^delete from troupe\.entities.*/m.exec(manual)!
+    const store = await opened({ url, schema: 'purged' })
+    for (const id of ['account|kept', 'account|deleted', 'basket|deleted'])
+      await store.write({ ...write, id })
+    await store.write({ ...write, id: 'account|events', state: undefined, forgetUpTo: 0 })
+    for (const id of ['account|deleted', 'basket|deleted'])
+      await store.write({ ...write, id, after: 1, events: [], state: null, tags: [] })
+    await store.load('account|read', 5)
+
+    expect((await admin.query(sql.replace('troupe.', 'purged.'))).rowCount).toBe(2)
+
+    const { rows } = await admin.query('select id from purged.entities order by id')
+    expect(rows.map(({ id }) => id)).toEqual(['account|events', 'account|kept', 'basket|deleted'])
+    expect(await store.write({ ...write, id: 'account|deleted' })).toEqual(WRITTEN)
+    expect(await store.ids({ tag: 't', limit: 9 })).toEqual([
+      'account|deleted',
+      'account|events',
+      'account|kept',
+    ])
   })
 
   it('work for a role that owns only its schema', async () => {
