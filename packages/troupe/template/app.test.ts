@@ -1,4 +1,4 @@
-import { testApp } from 'troupe/test'
+import { expectSteady, testApp } from 'troupe/test'
 import { expect, it } from 'vitest'
 import app from './app.ts'
 
@@ -10,4 +10,12 @@ it('cancels an unpaid order after a deploy and a crash of every node', async () 
   await shop.clock.advance('31m')
   expect(await shop.client.order('1').get()).toMatchObject({ status: 'cancelled' })
   await expect(shop.client.order('1').pay()).rejects.toMatchObject({ code: 'NOT_OPEN' })
+})
+
+it('holds nothing but its orders after days of traffic', { timeout: 120_000 }, async () => {
+  const allow = ['stored records order', 'stored state bytes order'] // orders are never deleted
+  await expectSteady(app, { allow, nodes: 1 }, async (shop, round) => {
+    await shop.client.order(`${round}`).place(500)
+    if (round % 2 === 0) await shop.client.order(`${round}`).pay()
+  })
 })

@@ -11,12 +11,15 @@ import { type App, checkApp } from '../api/app.ts'
 import { type Duration, durationMs } from '../duration.ts'
 import { TroupeError } from '../errors.ts'
 import { openStore } from '../store/open-store.ts'
+import type { Backend } from './backend.ts'
 import type { ExploreOptions } from './explore-options.ts'
 import { explore } from './explore.ts'
+import { Footprint } from './footprint.ts'
 import { harness, startOrStop, whenAllReady } from './harness.ts'
 import { injectFaults } from './inject-faults.ts'
 import { type Coverage, Invariants, neverHeld } from './invariants.ts'
 import { RealBackend } from './real-time.ts'
+import { SteadyCheck, type SteadyOptions } from './steady.ts'
 import { TestRecord } from './test-record.ts'
 import type { ClusterHarness, SimulatedApp, TestAppOptions, TestDeps } from './types.ts'
 import { clusterOptions, virtualBackend } from './virtual-backend.ts'
@@ -31,6 +34,7 @@ export type {
   ExploredFault,
   ExploreOptions,
 } from './explore-options.ts'
+export type { SteadyOptions } from './steady.ts'
 export type {
   AppFaultOptions,
   AppHarness,
@@ -65,6 +69,14 @@ export async function testApp<E, Deps>(
   given: TestAppOptions<NoInfer<TestDeps<E, Deps>>> = {},
 ): Promise<ClusterHarness<E, Deps>> {
   const definition = checked(app, given, { seed: true, real: true, store: true })
+  return harness(definition, await start(definition, given)) as ClusterHarness<E, Deps>
+}
+
+async function start(
+  definition: App,
+  given: TestAppOptions,
+  footprint?: Footprint,
+): Promise<Backend> {
   const options = withLogger(definition, given)
   const { real = false, store = memoryStore() } = options
   if (typeof store === 'string' && !real) {
@@ -77,12 +89,12 @@ export async function testApp<E, Deps>(
     : await virtualBackend(
         definition,
         await clusterOn(definition, store as PersistenceStore, options),
-        opened,
+        footprint?.watch(opened) ?? opened,
         options,
         record,
       )
   await startOrStop(backend, () => real && backend.store.readDueTimes())
-  return harness(definition, backend) as ClusterHarness<E, Deps>
+  return backend
 }
 
 /** A second test app on one store continues the clock of the first, and must not repeat its call ids. */
@@ -220,6 +232,45 @@ export async function exploreApp<E, Deps>(
     throw new TroupeError('INVALID_SETTING', message)
   }
   return await explore(definition, withLogger(definition, given), scenario as never)
+}
+
+/**
+ * Plays `round` again and again over simulated days, on the arbiter, and rejects if what the nodes or the store hold
+ * keeps growing. A round must leave no more live data than it found. Resolves with the figures of the last day.
+ *
+ * @example
+ * ```ts
+ * await expectSteady(app, { deploy: true }, async (t, round) => {
+ *   await t.client.visit(`v${round}`).start()
+ *   await t.client.visit(`v${round}`).end()
+ * })
+ * ```
+ */
+export async function expectSteady<E, Deps>(
+  app: App<E, Deps>,
+  given: SteadyOptions<NoInfer<TestDeps<E, Deps>>>,
+  round: (t: ClusterHarness<E, Deps>, round: number) => unknown,
+): Promise<Readonly<Record<string, number>>> {
+  const check = new SteadyCheck(given ?? {}, round as never)
+  const names = { roundsPerDay: true, warmUpDays: true, deploy: true, allow: true }
+  const definition = checked(app, given, { ...names, seed: true, real: true, store: true })
+  const { real, store } = given as TestAppOptions
+  if (real === true || typeof store === 'string') {
+    const message =
+      'expectSteady plays days on virtual time; leave out real, and pass store only as an object'
+    throw new TroupeError('INVALID_SETTING', message)
+  }
+  const footprint = new Footprint()
+  const backend = await start(definition, { ...given, arbiter: given.arbiter ?? true }, footprint)
+  const t = harness(definition, backend)
+  const figures = await check
+    .run(t, definition, () => footprint.measure(backend.machines.flatMap(({ node }) => node ?? [])))
+    .catch(async (error: unknown) => {
+      await t.stop().catch(() => {})
+      throw error
+    })
+  await t.stop()
+  return Object.fromEntries(figures)
 }
 
 /** Puts the lines in front of the runtime's trace. */

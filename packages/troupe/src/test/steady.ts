@@ -1,0 +1,154 @@
+/** Plays traffic over simulated days, and compares what the app holds at the end of each. */
+import { inspect } from 'node:util'
+import { TestKitError } from '@troupe/testkit'
+import type { App } from '../api/app.ts'
+import { TroupeError } from '../errors.ts'
+import { printable } from '../terminal.ts'
+import type { Figures } from './footprint.ts'
+import { HEAP_FIGURE, heapFigures } from './heap-figures.ts'
+import type { ClusterHarness, TestAppOptions } from './types.ts'
+
+/** Options of `expectSteady`. */
+export interface SteadyOptions<Deps = unknown> extends Omit<TestAppOptions<Deps>, 'real'> {
+  /** The rounds of one simulated day, at equal intervals. Default 12. */
+  readonly roundsPerDay?: number
+  /** The days before the comparison begins. Choose more than the app keeps its data for. Default 1. */
+  readonly warmUpDays?: number
+  /** Begins each day with a rolling deploy, except for the days over which the heap is compared. Default false. */
+  readonly deploy?: boolean
+  /** The figures that may grow. A string matches the start of a name. `'heap'` skips the comparison of the heap. */
+  readonly allow?: readonly (string | RegExp)[]
+}
+
+interface Growth {
+  readonly name: string
+  readonly values: readonly number[]
+}
+
+/** One run of `expectSteady`. */
+export class SteadyCheck {
+  readonly #roundsPerDay: number
+  readonly #warmUpDays: number
+  readonly #deploys: boolean
+  readonly #allow: readonly (string | RegExp)[]
+  readonly #play: (t: ClusterHarness, round: number) => unknown
+  #day = 0
+
+  /** Throws INVALID_SETTING. */
+  constructor(options: SteadyOptions, play: (t: ClusterHarness, round: number) => unknown) {
+    const { roundsPerDay = 12, warmUpDays = 1, deploy = false, allow = [] } = options
+    const isPattern = (each: unknown): boolean =>
+      (typeof each === 'string' && each !== '') || typeof (each as RegExp)?.source === 'string'
+    const isCount = (count: number, min: number): boolean => Number.isInteger(count) && count >= min
+    check(isCount(roundsPerDay, 1), 'roundsPerDay', 'a whole number from 1', roundsPerDay)
+    check(isCount(warmUpDays, 0), 'warmUpDays', 'a whole number from 0', warmUpDays)
+    check(typeof deploy === 'boolean', 'deploy', 'true or false', deploy)
+    const isList = Array.isArray(allow) && allow.every(isPattern)
+    check(isList, 'allow', 'an array of names or regular expressions', allow)
+    check(typeof play === 'function', 'the third argument', 'a function that plays one round', play)
+    this.#roundsPerDay = roundsPerDay
+    this.#warmUpDays = warmUpDays
+    this.#deploys = deploy
+    this.#allow = allow
+    this.#play = play
+  }
+
+  /** Resolves with the last result of `measure`. */
+  async run(t: ClusterHarness, app: App, measure: () => Promise<Figures>): Promise<Figures> {
+    const origin = t.clock.now()
+    const live = (days: number, deployed?: App): Promise<void> =>
+      this.#live(t, origin, days, deployed)
+    const deployed = this.#deploys ? app : undefined
+    await live(this.#warmUpDays, deployed)
+    // Noise, a short history and a week's retention rise for some days too, so a suspect gets time to level off.
+    const readings: Figures[] = []
+    let growing: readonly Growth[] = []
+    do {
+      await live(1, deployed)
+      readings.push(await measure())
+      growing = this.#reported(readings).filter(risesEachDay)
+    } while (readings.length < DAYS_MIN || (growing.length > 0 && readings.length < DAYS_MAX))
+    this.#rejectFor(growing, [this.#day - 2, this.#day - 1, this.#day])
+    if (!this.#isAllowed(HEAP_FIGURE)) await this.#compareHeap(live)
+    return readings.at(-1) as Figures
+  }
+
+  /** A snapshot takes seconds, so there are few. The long intervals span the steps in which arrays grow. */
+  async #compareHeap(live: (days: number) => Promise<void>): Promise<void> {
+    const [readings, days]: [Figures[], number[]] = [[], []]
+    let growing: readonly Growth[] = []
+    for (const interval of [0, 4, 8]) {
+      await live(interval)
+      readings.push(await heapFigures())
+      days.push(this.#day)
+      growing = this.#reported(readings).filter(keepsItsPace)
+      if (interval > 0 && growing.length === 0) return
+    }
+    this.#rejectFor(growing, days)
+  }
+
+  async #live(t: ClusterHarness, origin: number, days: number, deployed?: App): Promise<void> {
+    const shareMs = DAY_MS / this.#roundsPerDay
+    for (const end = this.#day + days; this.#day < end; this.#day++) {
+      if (deployed !== undefined) await t.deploy(deployed)
+      for (let i = 0; i < this.#roundsPerDay; i++) {
+        const [round, startedAt] = [this.#day * this.#roundsPerDay + i, t.clock.now()]
+        await this.#play(t, round)
+        const tookMs = t.clock.now() - startedAt
+        if (tookMs > shareMs) {
+          const message = `round ${round} took ${tookMs} ms of virtual time, and ${this.#roundsPerDay} rounds a day leave each ${Math.floor(shareMs)} ms; shorten the round, or lower roundsPerDay`
+          throw new TroupeError('INVALID_SETTING', message)
+        }
+        await t.clock.advance(
+          Math.max(0, Math.round(origin + (round + 1) * shareMs) - t.clock.now()),
+        )
+      }
+    }
+  }
+
+  #reported(readings: readonly Figures[]): readonly Growth[] {
+    return [...(readings.at(-1)?.keys() ?? [])]
+      .filter((name) => !this.#isAllowed(name))
+      .map((name) => ({ name, values: readings.map((reading) => reading.get(name) ?? 0) }))
+  }
+
+  #isAllowed(name: string): boolean {
+    return this.#allow.some((each) =>
+      typeof each === 'string' ? name.startsWith(each) : name.search(each) >= 0,
+    )
+  }
+
+  #rejectFor(growing: readonly Growth[], days: readonly number[]): void {
+    if (growing.length === 0) return
+    const names = growing.map(({ name }) => inspect(name)).join(', ')
+    const lines = [
+      'the footprint grows from day to day:',
+      ...growing.map(({ name, values }) => `  ${printable(name)}: ${values.slice(-3).join(', ')}`),
+      `These are the values after the days ${days.join(', ')}. If they level off later, raise warmUpDays or roundsPerDay.`,
+      `If they are meant to grow, add to the options: allow: [${names}]`,
+    ]
+    throw new TestKitError('EXPECTATION_FAILED', lines.join('\n'))
+  }
+}
+
+function risesEachDay({ name, values }: Growth): boolean {
+  const least = name.includes(' bytes ') ? DAILY_BYTES_MIN : 1
+  return values.slice(1).every((value, i) => value - (values[i] as number) >= least)
+}
+
+/** The second interval is twice as long as the first, and a cache that fills up in it falls behind. */
+function keepsItsPace({ values: [a = 0, b = 0, c = Infinity] }: Growth): boolean {
+  return b - a >= HEAP_BYTES_MIN && c - b >= 1.4 * (b - a)
+}
+
+function check(isValid: boolean, name: string, expected: string, got: unknown): void {
+  if (!isValid)
+    throw new TroupeError('INVALID_SETTING', `${name} must be ${expected}, got ${inspect(got)}`)
+}
+
+const DAY_MS = 86_400_000
+/** The days that are compared. */
+const [DAYS_MIN, DAYS_MAX] = [3, 12]
+/** Numbers get longer, which is no leak. */
+const DAILY_BYTES_MIN = 10
+const HEAP_BYTES_MIN = 200

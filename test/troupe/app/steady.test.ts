@@ -1,0 +1,150 @@
+import { EventEmitter } from 'node:events'
+import { type ActorContext, Behaviors } from '@troupe/actor'
+import { GCounterKey, LWWMapKey } from '@troupe/replicator'
+import { actor, defineApp, entity, refOf } from 'troupe'
+import { expectSteady } from 'troupe/test'
+import { describe, expect, it, vi } from 'vitest'
+
+const QUICK = { nodes: 1, roundsPerDay: 2, allow: ['heap'] }
+const empty = defineApp({ name: 'steady', entities: {} })
+const visit = entity('visit', {
+  state: [] as number[],
+  methods: {
+    start: (self, round: number, kept = Infinity) =>
+      void (self.state = [...self.state, 1e9 + round].slice(-kept)),
+    end: (self) => self.delete(),
+  },
+})
+const visits = defineApp({ name: 'steady', entities: { visit } })
+
+const failureOf = (check: Promise<unknown>) =>
+  check.then(
+    () => 'passed',
+    (error: Error) => error.message,
+  )
+const growingIn = async (check: Promise<unknown>) =>
+  (await failureOf(check)).match(/(?<=^ {2}).*(?=: \d)/gm) ?? [await failureOf(check)]
+
+/** An app whose one actor does this for each round. */
+function withActor(setUp: (context: ActorContext<number>) => (round: number) => unknown) {
+  const Desk = actor<number>('desk', () =>
+    Behaviors.setup((context) => {
+      const handle = setUp(context)
+      return Behaviors.receive((round) => (void handle(round), Behaviors.same))
+    }),
+  )
+  return (options: object) =>
+    expectSteady(defineApp({ name: 'steady', entities: {}, actors: [Desk] }), options, (t, round) =>
+      refOf(t.nodes[0], Desk).tell(round),
+    )
+}
+
+describe('expectSteady', () => {
+  it('names a growing figure, its values and how to allow it', async () => {
+    const check = expectSteady(empty, { ...QUICK, allow: [/bytes/g] }, (t, round) =>
+      t.run(t.nodes[0].data.update(GCounterKey.create(`rate:${round}`), (n) => n.increment())),
+    )
+
+    expect((await failureOf(check)).split('\n')).toEqual([
+      'the footprint grows from day to day:',
+      '  replicated keys rate:*: 22, 24, 26',
+      'These are the values after the days 11, 12, 13. If they level off later, raise warmUpDays or roundsPerDay.',
+      "If they are meant to grow, add to the options: allow: ['replicated keys rate:*']",
+    ])
+  })
+
+  it('resolves with the figures of an app whose tombstones and deleted entities are level', async () => {
+    const Online = LWWMapKey.create<string, boolean>('online')
+    const figures = await expectSteady(visits, QUICK, async (t, round) => {
+      await t.client.visit(`v${round}`).start(round)
+      await t.client.visit(`v${round}`).end()
+      await t.run(
+        t.nodes[0].data.update(Online, (map) => [
+          map.put(`${round}`, true),
+          map.remove(`${round - 1}`),
+        ]),
+      )
+    })
+
+    expect(figures).toMatchObject({ 'replicated keys online': 1, 'replicated entries online': 1 })
+    expect(figures['replicated tombstones online']).toBeLessThanOrEqual(3)
+    expect(figures['stored records visit|*']).toBeUndefined()
+  })
+
+  it.each([
+    [{ roundsPerDay: 0.5 }, 'roundsPerDay must be a whole number from 1, got 0.5'],
+    [{ warmUpDays: '2d' }, "warmUpDays must be a whole number from 0, got '2d'"],
+    [{ deploy: 'daily' }, 'deploy must be true or false'],
+    [{ allow: 'heap' }, 'allow must be an array'],
+    [{ real: true }, 'leave out real'],
+    [{ warmupDay: 2 }, 'did you mean warmUpDays?'],
+    [{ nodes: 1, roundsPerDay: 2_000 }, 'shorten the round, or lower roundsPerDay'],
+  ])('refuses %j', async (options, text) => {
+    await expect(
+      expectSteady(empty, options as never, (t) => t.clock.advance('50s')),
+    ).rejects.toMatchObject({
+      code: 'INVALID_SETTING',
+      message: expect.stringContaining(text),
+    })
+  })
+})
+
+describe('expectSteady over many days', { tags: 'long' }, () => {
+  it('finds entities that stay, and a state that grows', async () => {
+    const play = (id: (round: number) => string) =>
+      growingIn(expectSteady(visits, QUICK, (t, round) => t.client.visit(id(round)).start(round)))
+
+    expect(await play(String)).toContain('stored records visit|*')
+    expect(await play(() => 'one')).toEqual(['stored state bytes visit|*'])
+  })
+
+  it('passes a history that is full after nine days', async () => {
+    const check = expectSteady(visits, QUICK, (t, round) => t.client.visit('one').start(round, 18))
+
+    expect(await failureOf(check)).toBe('passed')
+  })
+
+  it('finds children, timers and subscriptions that never end', async () => {
+    const check = withActor((context) => (round) => {
+      if (round < 0) return
+      context.watch(context.spawn(Behaviors.empty, `child-${round}`))
+      context.timers.startSingleTimer(`t${round}`, -1, 2e9)
+    })
+
+    expect(await growingIn(check(QUICK))).toEqual(
+      expect.arrayContaining(['running actors desk/*', 'timers of desk', 'watches of desk']),
+    )
+  })
+
+  it('names the variables and fields that grow in the heap, and no bounded cache or mock', async () => {
+    class Audit {
+      readonly #lines: string[] = []
+      note = (round: number) => this.#lines.push(`round ${round}`)
+    }
+    const notify = vi.fn()
+    const check = withActor(() => {
+      const [seen, recent, audit, bus] = [
+        new Set<string>(),
+        new Map<number, object>(),
+        new Audit(),
+        new EventEmitter(),
+      ]
+      const state = { times: [] as number[], name: 'desk' }
+      bus.setMaxListeners(0)
+      return (round) => {
+        seen.add(`request-${round}`)
+        recent.set(round, { round }).delete(round - 100)
+        audit.note(round)
+        state.times.push(Date.now())
+        bus.on('change', () => round)
+        notify({ round })
+      }
+    })
+
+    expect((await growingIn(check({ nodes: 1, deploy: true }))).toSorted()).toEqual(
+      ['Audit.#lines', 'variable bus', 'variable seen', 'variable state.times'].map(
+        (name) => `heap bytes in ${name} (steady.test.ts)`,
+      ),
+    )
+  })
+})
