@@ -137,7 +137,10 @@ async function heapOf({ name, ads, heaps }: Node): Promise<string> {
   const mb = (await ads!.heapBytes()) / 1e6
   heaps.push({ atMs: elapsedMs(), mb })
   const replicatedMb = (await ads!.metric('troupe_replicator_heap_bytes')) / 1e6
-  return `${mb.toFixed(1)} ${replicatedMb.toFixed(1)} ${await ads!.metric('troupe_replicator_keys')}`
+  const counts = ['keys', 'entries', 'tombstones'].map((of) =>
+    ads!.metric(`troupe_replicator_${of}`),
+  )
+  return [mb.toFixed(1), replicatedMb.toFixed(1), ...(await Promise.all(counts))].join(' ')
 }
 
 async function counters() {
@@ -222,7 +225,7 @@ try {
   await Promise.race([interrupted, Promise.all(nodes.map(start))])
   startedAt = performance.now()
   say(`${catalog.sites.length} sites, ${campaignIds.length} campaigns; the nodes log to ${logFile}`)
-  say('minute, then for each node: heap MB, replicated MB, keys')
+  say('minute, then for each node: heap MB, replicated MB, keys, entries, tombstones')
   const cause = await Promise.race([interrupted, Promise.all([run(), deployAndCrash()])]).then(
     () => '',
     String,
