@@ -4,6 +4,7 @@
 // npm run test:compat              the comparison with the latest release, which it builds from git
 // npm run test:tools               the tests of the benchmarks and acceptance runs
 // npm test -- VITEST ARGUMENTS     the tests of any suite that the arguments select
+// npm test -- --simulations        the simulations of the long suite, on the last build; `--without-simulations`: the rest
 // --no-skips                       a skipped test fails, unless this host cannot run it
 // The last line says `N passed, N failed`; the exit code is 1 when anything failed or nothing ran.
 import './lib/node-version.mjs'
@@ -17,12 +18,21 @@ process.on('exit', (code) => {
 })
 let tally
 await setUp()
-const SUITES = { '--long': 'long', '--host': 'host', '--compat': 'compat', '--tools': 'tools' }
+const SUITES = {
+  '--long': 'long',
+  '--simulations': 'background',
+  '--host': 'host',
+  '--compat': 'compat',
+  '--tools': 'tools',
+}
 const flag = process.argv.find((arg) => Object.hasOwn(SUITES, arg))
-const args = process.argv.slice(2).filter((arg) => arg !== flag && arg !== '--no-skips')
+const args = process.argv
+  .slice(2)
+  .filter((arg) => ![flag, '--no-skips', '--without-simulations'].includes(arg))
 const runs = []
 if (args.length > 0) runs.push(await runTests(args))
-else if (flag === '--long') runs.push(...(await runLongSuite()))
+else if (flag === '--long')
+  runs.push(...(await runLongSuite(!process.argv.includes('--without-simulations'))))
 else runs.push(await runSuite(SUITES[flag] ?? 'quick'))
 const sum = (name) => runs.reduce((total, run) => total + run[name], 0)
 const missed = process.argv.includes('--no-skips')

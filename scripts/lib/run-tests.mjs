@@ -1,7 +1,6 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { build } from './build.mjs'
 import { root, runNode, tools } from './run.mjs'
 
 /** Simulations allocate many short-lived objects, and take less CPU time with fewer collections. */
@@ -42,23 +41,10 @@ export function runSuite(suite) {
   return runTests(filter ? ['--tags-filter', filter] : [], { env: { TROUPE_SUITE: suite } })
 }
 
-/**
- * Tests on real time leave the cores idle while they wait, and more of them at once would disturb each other.
- * With fewer seeds, the simulations use that idle time, and their output follows that of the other tests.
- * With all seeds, that time is too short for their timeouts, so they run afterwards.
- */
-export async function runLongSuite() {
-  // Two runs of vitest must not compile at once.
-  await build()
-  const env = { TROUPE_SUITE: 'background' }
-  if (process.env.TROUPE_FEWER_SEEDS !== '1')
-    return [await runSuite('tagged'), await runSuite('long'), await runSuite('background')]
-  const background = runTests([], { env, capture: true, isBackground: true })
+/** `.ci/run` leaves out the simulations here, and runs them in the time that its other steps leave a core idle. */
+export async function runLongSuite(hasSimulations) {
   const runs = [await runSuite('tagged'), await runSuite('long')]
-  console.log('The simulations, which ran in the background:')
-  const simulations = await background
-  process.stdout.write(simulations.output)
-  return [...runs, simulations]
+  return hasSimulations ? [...runs, await runSuite('background')] : runs
 }
 
 export function closingLine({ passed, failed, skipped }) {

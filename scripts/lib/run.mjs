@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process'
-import { constants, getPriority, setPriority } from 'node:os'
+import { constants } from 'node:os'
 import { dirname, join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { onParentsGone } from './parents.mjs'
@@ -30,14 +30,11 @@ export const tools = {
  * Runs node with `args` and resolves with its exit code; 128 + n when signal n ended it. Signals that
  * reach us are passed on, and when npm or whoever started us is gone the child is told to stop.
  * `capture`: collects what the child writes and resolves with it, instead of showing it.
- * `isBackground`: lowers the child's priority, so that it runs mostly while a core is idle.
  */
-export function runNode(args, { capture = false, isBackground = false, ...options } = {}) {
+export function runNode(args, { capture = false, ...options } = {}) {
   return new Promise((resolve) => {
     const stdio = capture ? ['ignore', 'pipe', 'pipe'] : 'inherit'
     const child = spawn(process.execPath, args, { stdio, ...options })
-    if (isBackground && child.pid !== undefined)
-      setPriority(child.pid, Math.max(getPriority(), constants.priority.PRIORITY_BELOW_NORMAL))
     let output = ''
     for (const stream of [child.stdout, child.stderr]) {
       stream?.setEncoding('utf8').on('data', (text) => (output += text))

@@ -1,7 +1,7 @@
 /**
  * `npm test` runs `quick`, `npm run test:compat` runs `compat`, and `npm run test:tools` runs `tools`.
  * `npm run test:long` runs `long`, and `tagged`: the tests with the tag `long` in the files of the quick suite.
- * Beside these two it runs `background` at a low priority: simulations, which never wait for real time.
+ * It also runs `background`: simulations, which never wait for real time, so CI runs them beside its other steps.
  * `npm run test:host` runs `host`: the files of the quick suite that depend most on the version of Node.js.
  */
 export type Suite = 'quick' | 'host' | 'long' | 'tagged' | 'background' | 'compat' | 'tools'

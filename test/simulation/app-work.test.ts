@@ -8,6 +8,7 @@ import { Attempts } from '../../packages/troupe/src/record/work/attempts.ts'
 import { WorkDriver } from '../../packages/troupe/src/entity/work/work-driver.ts'
 import { Caller } from '../../packages/troupe/src/entity/caller.ts'
 import { simulateWork } from './app-work.ts'
+import { mutants } from './seeds.ts'
 
 afterEach(() => {
   vi.restoreAllMocks()
@@ -76,7 +77,7 @@ const WITHOUT: Record<string, readonly [failure: RegExp, disable: () => void]> =
   ],
 }
 
-it.each(Object.entries(WITHOUT))('fails without %s', async (_, [failure, disable]) => {
+it.each(mutants(Object.entries(WITHOUT)))('fails without %s', async (_, [failure, disable]) => {
   // Always the same seeds, and no second run for a trace.
   vi.stubEnv('TROUPE_SEED', undefined)
   vi.stubEnv('TROUPE_SEEDS', undefined)

@@ -12,3 +12,8 @@ function shareOf(full: number): number {
 export function arbiter(seed: number): boolean {
   return seed % 4 >= 2
 }
+
+/** The mutants that a simulation must find. They test the test, so CI runs only the first unless it checks a release. */
+export function mutants<T>(all: readonly T[]): readonly T[] {
+  return process.env['TROUPE_FEWER_SEEDS'] === '1' ? all.slice(0, 1) : all
+}

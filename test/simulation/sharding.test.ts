@@ -11,7 +11,7 @@ import { minorityWithoutDecider } from './minority-faults.ts'
 import { nothingIsLost } from './nothing-lost.ts'
 import { oneInstanceEach } from './one-instance.ts'
 import { saysDrainedTooEarly, saysStoppedTooEarly, trustsRemoval } from './planted-sharding.ts'
-import { seeds } from './seeds.ts'
+import { mutants, seeds } from './seeds.ts'
 
 const WORLD = { nodes: 5, settings: localClusterSettings() }
 
@@ -70,10 +70,12 @@ simulation(
 /** Only splits remove nodes that live on. */
 const SPLITS: readonly FaultKind[] = ['Partition']
 
-it.each([
-  ['says that a shard has stopped before it has', { plant: saysStoppedTooEarly }],
-  ['takes every removed node for a stopped one', { plant: trustsRemoval, kinds: SPLITS }],
-])('finds a node that %s', async (_bug, options) => {
+it.each(
+  mutants([
+    ['says that a shard has stopped before it has', { plant: saysStoppedTooEarly }],
+    ['takes every removed node for a stopped one', { plant: trustsRemoval, kinds: SPLITS }],
+  ] as const),
+)('finds a node that %s', async (_bug, options) => {
   let found = false
   for (let seed = 1; seed <= 100 && !found; seed++) {
     const { error } = await runSimulation(seed, WORLD, async (world) => {

@@ -17,7 +17,6 @@ import {
   expectToWork,
   INSTALL,
   installCommand,
-  installRuntime,
 } from '../support/installed-project.ts'
 import { succeed } from '../support/troupe-command.ts'
 
@@ -35,7 +34,7 @@ beforeAll(async () => {
 afterAll(() => rmSync(scratch, { recursive: true, force: true }))
 
 it('creates a project whose test and type check pass, and overwrites nothing', async () => {
-  expect(await succeed(shop, ['npm', 'test'])).toContain('1 passed')
+  expect(await succeed(shop, ['npm', 'test'])).toContain('2 passed')
   await succeed(shop, ['npm', 'run', 'types'])
   writeFileSync(join(shop, '.gitignore'), 'mine')
   expect(await succeed(shop, ['node_modules/.bin/troupe', 'init'])).not.toContain('created')
@@ -86,19 +85,4 @@ it.each(['tool', 'shop'])(
 it('gives a new project bufferutil, and adds it to no other', async () => {
   await expectBufferutil(shop, true)
   await expectBufferutil(join(scratch, 'tool'), false)
-})
-
-it('warns once if a program loads both troupe and the runtime packages', async () => {
-  await installRuntime(shop)
-  async function warningsOf(...entries: string[]) {
-    const imports = entries.map((entry) => `import '${entry}'`).join('\n')
-    const output = await succeed(shop, ['node', '--input-type=module', '--eval', imports])
-    return output.match(/TROUPE_MIXED_INSTALLS.*/g) ?? []
-  }
-  const warning = expect.stringContaining("Import 'troupe/actor'")
-
-  expect(await warningsOf('troupe', '@troupe/sharding', '@troupe/actor')).toEqual([warning])
-  expect(await warningsOf('@troupe/testkit', 'troupe/test')).toEqual([warning])
-  expect(await warningsOf('troupe', 'troupe/sharding')).toEqual([])
-  expect(await warningsOf('@troupe/sharding', '@troupe/testkit')).toEqual([])
 })

@@ -18,6 +18,7 @@ import type { Item } from '../../../packages/troupe/src/store/transfer/items.ts'
 import { exportStore } from '../../../packages/troupe/src/store/transfer/transfer.ts'
 import { unpack } from '../../compat/fixture.ts'
 import { contentAfter } from '../../compat/formats.ts'
+import { RUNS_ALL_RELEASES } from '../../compat/releases/releases.ts'
 import { FIXTURES, setsOf } from '../../compat/sets.ts'
 import { root } from '../../repo/repository.ts'
 import { pgBouncer } from '../support/postgres-server.ts'
@@ -233,28 +234,33 @@ describe.each(DIRECTIONS)('from %s to %s', (from, to) => {
   })
 
   describe.each(['persistence', 'durable-keys'] as const)('a %s store', (format) => {
-    it.each(setsOf(format))('of release %s arrives, and is not changed', async (release) => {
-      const { folder, expected } = unpack(
-        release,
-        from === 'folder' ? format : `${format}-postgres`,
-      )
-      const source = from === 'folder' ? folder : await newStore(from)
-      if (from === 'postgres') await sql(source, fs.readFileSync(join(folder, 'dump.sql'), 'utf8'))
-      else if (format === 'durable-keys')
-        fs.renameSync(join(folder, 'keys.mdb'), join(folder, 'keys-first.mdb'))
-      const before = snapshotOf(source)
-      const target = await imported(await newStore(to), await exported(source))
-      expect(snapshotOf(source)).toEqual(before)
-      if (to === 'folder' && format === 'durable-keys')
-        fs.renameSync(join(target, 'keys-first.mdb'), join(target, 'keys.mdb'))
-      const place = {
-        ...(to === 'folder' ? { folder: target } : { folder, url: target }),
-        ageMs: Date.now() - expected.recordedAt - 60_000,
-      }
-      const unfenced = format === 'persistence' && { olderEpoch: 'Loaded' }
-      expect(await contentAfter(format, place, [])).toEqual({ ...expected.stored, ...unfenced })
-      await claim(target, 'any')
-    })
+    // The directions between different stores already read each old format, and write to each store.
+    it.each(setsOf(format).slice(from === to && !RUNS_ALL_RELEASES ? -1 : 0))(
+      'of release %s arrives, and is not changed',
+      async (release) => {
+        const { folder, expected } = unpack(
+          release,
+          from === 'folder' ? format : `${format}-postgres`,
+        )
+        const source = from === 'folder' ? folder : await newStore(from)
+        if (from === 'postgres')
+          await sql(source, fs.readFileSync(join(folder, 'dump.sql'), 'utf8'))
+        else if (format === 'durable-keys')
+          fs.renameSync(join(folder, 'keys.mdb'), join(folder, 'keys-first.mdb'))
+        const before = snapshotOf(source)
+        const target = await imported(await newStore(to), await exported(source))
+        expect(snapshotOf(source)).toEqual(before)
+        if (to === 'folder' && format === 'durable-keys')
+          fs.renameSync(join(target, 'keys-first.mdb'), join(target, 'keys.mdb'))
+        const place = {
+          ...(to === 'folder' ? { folder: target } : { folder, url: target }),
+          ageMs: Date.now() - expected.recordedAt - 60_000,
+        }
+        const unfenced = format === 'persistence' && { olderEpoch: 'Loaded' }
+        expect(await contentAfter(format, place, [])).toEqual({ ...expected.stored, ...unfenced })
+        await claim(target, 'any')
+      },
+    )
   })
 })
 

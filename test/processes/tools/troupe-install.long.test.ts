@@ -17,6 +17,7 @@ import {
   expectToWork,
   INSTALL,
   installCommand,
+  installRuntime,
   project,
   TEST,
 } from '../support/installed-project.ts'
@@ -126,4 +127,19 @@ it('installs with the pnpm settings that release 0.4.0 wrote', async () => {
   )
   await succeed(folder, [...PNPM, 'add', tarball])
   await expectToWork(folder)
+})
+
+it('warns once if a program loads both troupe and the runtime packages', async () => {
+  await installRuntime(shop)
+  async function warningsOf(...entries: string[]) {
+    const imports = entries.map((entry) => `import '${entry}'`).join('\n')
+    const output = await succeed(shop, ['node', '--input-type=module', '--eval', imports])
+    return output.match(/TROUPE_MIXED_INSTALLS.*/g) ?? []
+  }
+  const warning = expect.stringContaining("Import 'troupe/actor'")
+
+  expect(await warningsOf('troupe', '@troupe/sharding', '@troupe/actor')).toEqual([warning])
+  expect(await warningsOf('@troupe/testkit', 'troupe/test')).toEqual([warning])
+  expect(await warningsOf('troupe', 'troupe/sharding')).toEqual([])
+  expect(await warningsOf('@troupe/sharding', '@troupe/testkit')).toEqual([])
 })
