@@ -387,8 +387,8 @@ const NOTHING: Counts = { up: 0, down: 0 }
 const NO_TRANSFERS: readonly Transfer[] = []
 /** Follows a node's id in the name of its second slot. */
 const ESTATE = '+estate'
-/** Enough for the deploy of a small cluster, whose counters then need no second slot. */
-const OWN_TRANSFERS_MAX = 3
+/** Enough for two deploys of three nodes, whose counters then need no second slot. */
+const OWN_TRANSFERS_MAX = 6
 const END = 0
 const SLOT = 1
 const TRANSFER = 2
