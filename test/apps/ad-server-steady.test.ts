@@ -189,5 +189,5 @@ it('removes the shared counts of a creative that no node has shown for an hour',
   await t.clock.advance('1s')
 
   const places = [...data.read(LWWMapKey.create('creative-stats|a'))!.keys()]
-  expect(places.map((place) => place.split('|')[0])).toEqual(Array(60).fill('live'))
+  expect(places.map((place) => place.split('|')[0])).toEqual(Array(12).fill('live'))
 })

@@ -63,6 +63,19 @@ describe('CreativeStats', () => {
     expect(stats.takeChanges()).toEqual([])
   })
 
+  it('shares one sum for five minutes', () => {
+    const stats = new CreativeStats()
+    for (const minute of [64, 65, 66]) stats.impression('a', minute * MINUTE)
+    stats.takeChanges()
+    stats.click('a', 69 * MINUTE)
+    stats.impression('a', 70 * MINUTE)
+
+    expect(stats.takeChanges()).toEqual([
+      { creativeId: 'a', minute: 65, impressions: 2, clicks: 1 },
+      { creativeId: 'a', minute: 70, impressions: 1, clicks: 0 },
+    ])
+  })
+
   it('drops creatives nobody has shown for an hour', () => {
     const stats = new CreativeStats()
     stats.impression('a', 0)

@@ -50,7 +50,7 @@ export class CreativeStats {
     return window
   }
 
-  /** This node's counts of every minute that changed since the last call, for the others to learn. */
+  /** This node's counts of every five minutes that changed since the last call, for the others to learn. */
   takeChanges(): OwnMinute[] {
     const changes: OwnMinute[] = []
     for (const window of this.#changed) window.takeChanges(changes)
@@ -88,7 +88,7 @@ export class CreativeStats {
   }
 }
 
-/** What this node counted for a creative in one minute, in all: a later report replaces an earlier one. */
+/** What this node counted for a creative in the five minutes from `minute` on, in all: a later report replaces an earlier one. */
 export interface OwnMinute extends CreativeCounts {
   readonly creativeId: string
   /** Minutes since 1970. */
@@ -141,19 +141,18 @@ class Window implements CreativeCounts {
   }
 
   markChanged(minute: number): void {
-    this.#changed.add(minute)
+    this.#changed.add(minute - (minute % SHARED_MINUTES))
   }
 
   takeChanges(into: OwnMinute[]): void {
     for (const minute of this.#changed) {
-      const place = this.placeOf(minute)
-      if (place < 0) continue
-      into.push({
-        creativeId: this.#creativeId,
-        minute,
-        impressions: this.#cells[place + IMPRESSIONS] ?? 0,
-        clicks: this.#cells[place + CLICKS] ?? 0,
-      })
+      if (this.placeOf(minute) < 0) continue
+      const sum = { creativeId: this.#creativeId, minute, impressions: 0, clicks: 0 }
+      for (let each = minute; each < minute + SHARED_MINUTES && each <= this.#newest; each++) {
+        sum.impressions += this.#cells[this.placeOf(each) + IMPRESSIONS] ?? 0
+        sum.clicks += this.#cells[this.placeOf(each) + CLICKS] ?? 0
+      }
+      into.push(sum)
     }
     this.#changed.clear()
   }
@@ -172,6 +171,8 @@ class Window implements CreativeCounts {
 }
 
 const MINUTES = 60
+/** Shared counts are summed over this time, because each sum is a replicated entry on every node. */
+const SHARED_MINUTES = 5
 /** Minutes another node's clock may be ahead. */
 const AHEAD_MAX = 2
 /** Cells of one minute: own impressions, own clicks, then the same of all others. */
