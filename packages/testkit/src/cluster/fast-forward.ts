@@ -7,11 +7,14 @@ import type { World } from './world.ts'
 export class FastForward {
   readonly #world: World
   readonly #nodes: readonly SimulatedNode[]
+  readonly #isEager: boolean
   /** The processes and fault count of the cluster when it was last seen, if it was healthy. */
   #healthy: string | undefined
   #healthySince = 0
 
-  constructor(world: World, nodes: readonly SimulatedNode[]) {
+  /** With `isEager`, it waits for no recovery until a node or link has failed. */
+  constructor(world: World, nodes: readonly SimulatedNode[], isEager: boolean = false) {
+    this.#isEager = isEager
     this.#world = world
     this.#nodes = nodes
   }
@@ -42,6 +45,10 @@ export class FastForward {
     if (healthy !== this.#healthy) this.#healthySince = now
     this.#healthy = healthy
     if (!isHealthy) return false
+    const isFresh = this.#nodes.every(
+      ({ isRunning, incarnation }) => isRunning && incarnation === 1,
+    )
+    if (this.#isEager && isFresh && network.faultCount === 0) return true
     // Shards and singletons of a removed node move only after the removal margin.
     const margins = running.map(({ cluster }) => 2 * cluster.settings.stableAfterMs)
     return now - this.#healthySince >= Math.max(RECOVERY_MS, ...margins)

@@ -18,6 +18,7 @@ import { FailedActors } from '../failed-actors.ts'
 import { showShort } from '../matching.ts'
 import { isDoneWithin } from '../real-time.ts'
 import { TestProbe, WatchRequest } from '../test-probe.ts'
+import type { Excerpt } from './excerpt.ts'
 import { ago, type Entry, lastLines, nameOf, oneLine, sequenceDiagram } from './message-text.ts'
 import type {
   HeldMessage,
@@ -47,8 +48,9 @@ export class MessageLog {
   onMistake: ((actor: string, error: unknown, isRetry?: boolean) => void) | undefined
   /** Called after each handler of the app, and after each change of a replica. */
   onStep: ((step: string) => void) | undefined
-  /** Set by `exploreApp`, like the next two. */
+  /** Set by `exploreApp`, like the next three. */
   faults: SingleFaults | undefined
+  excerpt: Excerpt | undefined
   /** The uid of a crashing node whose replicated writes and calls are lost. */
   mutedNode: string | undefined
   afterWait: <T>(wait: Promise<T>) => Promise<T> = (wait) => wait
@@ -242,6 +244,7 @@ export class MessageLog {
 
   #add(traced: TracedMessage): void {
     if (traced.message instanceof WatchRequest) return
+    this.excerpt?.received(traced)
     // One huge message must not displace the whole record.
     const bytes = Math.min(messageBytes(traced.message), BYTES_MAX / 4)
     const entries = this.#entries

@@ -22,16 +22,17 @@ export function lastLines(entries: readonly Entry[], now: number): string[] {
     recent.length <= LINES_MAX
       ? recent
       : recent.reverse().filter(isRare).slice(0, LINES_MAX).reverse()
-  const lines = shown.map(({ at, traced }) => {
-    // A timer of the runtime sends the retry of a call, so its caller is often not known.
-    const from = traced.sender?.name ?? (traced.call?.isRetry ? '(retry)' : OUTSIDE)
-    const route = `${from} → ${traced.to} on ${traced.node}`
-    return oneLine(`${ago(at, now)}  ${route}: ${labelOf(traced, 300)}`)
-  })
+  const lines = shown.map(({ at, traced }) => oneLine(`${ago(at, now)}  ${lineOf(traced)}`))
   const omitted = entries.length - shown.length
   return omitted === 0
     ? lines
     : [`(${omitted} older or repeated ones are left out; messages() has them)`, ...lines]
+}
+
+export function lineOf(traced: TracedMessage): string {
+  // A timer of the runtime sends the retry of a call, so its caller is often not known.
+  const from = traced.sender?.name ?? (traced.call?.isRetry ? '(retry)' : OUTSIDE)
+  return `${from} → ${traced.to} on ${traced.node}: ${labelOf(traced, 300)}`
 }
 
 /** Such as `Charged from bank/b`. */

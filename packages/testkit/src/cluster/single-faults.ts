@@ -79,7 +79,7 @@ export class SingleFaults {
     const route = JSON.stringify([sender?.name, sender?.node, to, node])
     if (this.#held.get(route)?.push(deliver) !== undefined) return true
     const point = this.#point('Arriving', traced, this.#crosses(traced, arrival))
-    const { fault, passes = 1 } = this.#choose(point) ?? {}
+    const { fault, passes = 1, holdMs } = this.#choose(point) ?? {}
     if (fault === 'duplicate') this.#host.after(0, deliver)
     if (fault === 'lose' || this.#crashesCaller(traced)) held.drop()
     else if (fault === 'delay') this.#hold(route, [deliver])
@@ -88,7 +88,7 @@ export class SingleFaults {
         point,
         passes,
         senders: [],
-        release: this.#hold(route, [() => this.#overtaken.delete(overtaken), deliver]),
+        release: this.#hold(route, [() => this.#overtaken.delete(overtaken), deliver], holdMs),
       }
       this.#overtaken.add(overtaken)
     } else {
@@ -226,6 +226,8 @@ export interface Injection {
   readonly hasReply: boolean
   /** For `overtake`: how many messages may pass. Default 1. */
   readonly passes?: number
+  /** For `overtake`: the longest that the message is held. Default: the host's `delayMs`. */
+  readonly holdMs?: number
   /** For `lag-one`: the node that lags. */
   readonly node?: string
 }

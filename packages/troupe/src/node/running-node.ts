@@ -106,6 +106,8 @@ export interface NodeOptions {
   readonly keyStore: DurableStore | undefined
   /** Used in place of the app's factories. */
   readonly deps?: object | undefined
+  /** Returns what the app gets in place of a dependency. */
+  readonly viewOfDep?: ((node: RunningNode, name: string, dep: unknown) => unknown) | undefined
   readonly sharding?: Partial<ShardingSettings> | undefined
   /** Default: the heap of this process, and 10 connections. */
   readonly resources?: Partial<Resources> | undefined
@@ -169,7 +171,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     checkStore(app, options.store, options.mismatchLog ?? cluster.system.log)
     const node = new RunningNode(app, cluster, options)
     appSetups.set(node.system, 'Running')
-    await node.#createDeps(options.deps ?? {})
+    await node.#createDeps(options.deps ?? {}, options.viewOfDep)
     node.#startEntities({ ...app.settings?.sharding, ...options.sharding }, options.allocation)
     node.actors = startActors(node, app.actors ?? [], node.timers)
     const directory = directoryOf(node, app.entities, node.actors)
@@ -378,7 +380,7 @@ export class RunningNode implements AppNode, Environment, Transport {
     return this.stop()
   }
 
-  async #createDeps(replaced: object): Promise<void> {
+  async #createDeps(replaced: object, viewOf: NodeOptions['viewOfDep']): Promise<void> {
     const factories = (this.app.deps ?? {}) as Record<string, (node: NodeContext) => unknown>
     checkNames(replaced, factories, TroupeError)
     depsBySystem.set(this.system, Object.assign(this.deps, replaced))
@@ -394,6 +396,9 @@ export class RunningNode implements AppNode, Environment, Transport {
         else await dep[Symbol.asyncDispose]?.()
       })
     }
+    // The factories have got the originals, so a dependency that uses another is delayed only once.
+    if (viewOf !== undefined)
+      for (const [name, dep] of Object.entries(this.deps)) this.deps[name] = viewOf(this, name, dep)
   }
 
   /** After SIGTERM the shards stay until the running tasks have finished, or for `drainMs`. No further task starts. */

@@ -1,3 +1,4 @@
+import { inspect } from 'node:util'
 import type { MessageFilter, SentMessage } from '@troupe/testkit/cluster'
 import { TroupeError } from '../errors.ts'
 import { printable } from '../terminal.ts'
@@ -47,6 +48,11 @@ export interface ExploreOptions<Deps = unknown> extends Omit<ExploreAppOptions<D
   readonly faults?: 'all' | readonly AnyExploredFault[]
   /** With 2, pairs of faults follow the single ones. They are sampled by the seed, up to `runsMax` runs in all. Default 1. */
   readonly depth?: 1 | 2
+  /**
+   * Further runs, outside `runsMax`. Each has its own seed, and holds random messages and the promises of `deps` for up
+   * to 50 ms. Default 0.
+   */
+  readonly randomRuns?: number
 }
 
 /** Throws INVALID_SETTING for a wrong option. Returns the faults to try. */
@@ -57,6 +63,7 @@ export function checkedFaults(options: ExploreOptions): readonly AnyExploredFaul
     only = '',
     runsMax = 500,
     delayMs = 1,
+    randomRuns = 0,
   } = options
   const isList =
     Array.isArray(faults) && faults.length > 0 && faults.every((each) => FAULTS.includes(each))
@@ -67,6 +74,8 @@ export function checkedFaults(options: ExploreOptions): readonly AnyExploredFaul
   for (const [name, value] of Object.entries({ runsMax, delayMs }))
     if (typeof value !== 'number' || !(value >= 1) || (name === 'delayMs' && value === Infinity))
       throw invalid(`${name} must be a number of at least 1, got ${value}`)
+  if (!Number.isSafeInteger(randomRuns) || randomRuns < 0)
+    throw invalid(`randomRuns must be a whole number from 0, got ${inspect(randomRuns)}`)
   if (depth !== 1 && depth !== 2)
     throw invalid(`depth must be 1 or 2, got ${JSON.stringify(depth)}`)
   if (typeof (only ?? '') !== 'string')

@@ -21,6 +21,7 @@ import {
   STAGES,
   wasLate,
 } from './planned-faults.ts'
+import { randomRun } from './random-runs.ts'
 import { searchProgress } from './search-progress.ts'
 import { TestRecord } from './test-record.ts'
 import type { TestHarness } from './types.ts'
@@ -37,7 +38,7 @@ interface Outcome {
   readonly later: readonly PlannedFault[]
 }
 
-/** Runs the scenario without a fault, then once for each point and fault, and then for pairs. */
+/** Runs the scenario without a fault, then once for each point and fault, then at random, and then for pairs. */
 export async function explore(
   app: App,
   options: ExploreOptions,
@@ -48,12 +49,13 @@ export async function explore(
   const { only, depth } = options
   const untried =
     typeof only === 'string' ? await search.repeat(only, singles) : await search.tryAll(singles)
-  return { runs: search.runs, ...(depth !== undefined && { untried }) }
+  return { runs: search.runs + search.randomRuns, ...(depth !== undefined && { untried }) }
 }
 
 class Search {
-  /** The runs with a fault so far. */
+  /** The runs with a planned fault so far. */
   runs = 0
+  randomRuns = 0
   readonly #app: App
   readonly #options: ExploreOptions
   readonly #scenario: (t: TestHarness) => unknown
@@ -82,7 +84,8 @@ class Search {
   async plan(): Promise<readonly PlannedFault[]> {
     const { error, later } = await this.#run([], true)
     if (error !== undefined) throw error
-    if (later.length === 0)
+    const { randomRuns = 0, only } = this.#options
+    if (later.length === 0 && randomRuns === 0 && !RANDOM_ID.test(only ?? ''))
       throw invalid(
         `no message matched, so no fault was tried. Check \`messages\` and \`faults\`, and await a reply or t.clock.advance after a tell. The actors received: ${mostFrequent(this.#received) || 'nothing'}`,
       )
@@ -92,6 +95,8 @@ class Search {
 
   /** Makes the run with this id. The second fault of a pair is known only from the run of the first. */
   async repeat(id: string, singles: readonly PlannedFault[]): Promise<0> {
+    const [, number] = RANDOM_ID.exec(id) ?? []
+    if (number !== undefined) return await this.#tryRandom(Number(number)).then(() => 0)
     const parts = id.split('+')
     let run: Run = []
     let possible = singles
@@ -114,7 +119,7 @@ class Search {
 
   /** Returns the number of pairs that were not tried. */
   async tryAll(singles: readonly PlannedFault[]): Promise<number> {
-    const { depth, seed = 1 } = this.#options
+    const { depth, seed = 1, randomRuns = 0 } = this.#options
     const tooMany = (count: string): Error =>
       invalid(
         `the scenario needs ${count} runs, and runsMax is ${this.#runsMax}. Narrow it, as with messages: ({ isDefault, message }) => isDefault && message.type !== 'Tick'. Or list fewer faults, shorten the scenario, or raise runsMax. Runs by message type: ${mostFrequent(singles.map(({ type }) => type))}`,
@@ -126,11 +131,34 @@ class Search {
       sample,
     )
     if (left > 0) throw tooMany(`at least ${this.runs + left}`)
+    for (let number = 1; number <= randomRuns; number++) await this.#tryRandom(number)
     const pairs = sample?.take() ?? []
     const untried = (sample?.count ?? 0) - pairs.length + (await this.#tryEach(pairs))
     const unreached = neverHeld(this.#coverage, 'any run')
     if (unreached !== undefined) throw unreached
     return untried
+  }
+
+  async #tryRandom(number: number): Promise<void> {
+    const options = this.#options
+    const { delayMs = 15_000, seed: firstSeed = 1, randomRuns = number } = options
+    const isSelected = (point: FaultPoint): boolean => this.#isSelected(point)
+    const found = await randomRun(firstSeed, number, isSelected, (seed, plan) =>
+      runScenario(this.#app, { ...options, seed }, this.#scenario, {
+        ...plan,
+        record: new TestRecord(options, undefined),
+        coverage: this.#coverage,
+        delayMs,
+        limitMs: this.#tookMs + STUCK_MS,
+        isSpread: options.faults === 'all',
+      }),
+    )
+    this.randomRuns++
+    this.#showProgress(`exploreApp(${this.#app.name}): random run ${number} of ${randomRuns}`)
+    if (found === undefined) return
+    const id = `random-${number}`
+    const head = `${found.event}, and the scenario failed (random run ${number})`
+    throw failed(`${head}. Repeat it with { only: '${id}' }. ${found.advice}`, found.failure, id)
   }
 
   /** Makes the runs, and the further ones of each `overtake`. Returns how many `runsMax` has left out. */
@@ -278,4 +306,5 @@ const PHASES: Partial<Record<AnyExploredFault, number>> = {
   'early-crash': 1,
   'late-crash': 1,
 }
+const RANDOM_ID = /^random-([1-9]\d*)$/
 const STUCK_MS = 600_000

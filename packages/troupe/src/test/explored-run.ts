@@ -3,6 +3,8 @@ import { type AllocationStrategy, leastShards } from '@troupe/sharding'
 import { TestKitError } from '@troupe/testkit'
 import { type SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
 import {
+  Excerpt,
+  FastForward,
   type FaultPoint,
   type Injection,
   SingleFaults,
@@ -13,6 +15,7 @@ import type { RunningNode } from '../node/running-node.ts'
 import { type Backend, machineNamed, waitFor } from './backend.ts'
 import { harness, startOrStop } from './harness.ts'
 import { type Coverage, Invariants } from './invariants.ts'
+import { LateDeps } from './late-deps.ts'
 import type { TestRecord } from './test-record.ts'
 import type { TestAppOptions, TestHarness } from './types.ts'
 import {
@@ -32,6 +35,20 @@ export interface RunPlan {
   readonly isSpread: boolean
   /** Sees every point, and returns the fault for it, if any. */
   choose(point: FaultPoint): Injection | undefined
+  /** Sees each promise that a dependency returns to a node, and returns the one that the node gets. */
+  readonly onCall?: (call: DepCall) => Promise<unknown>
+  /** Whether `clock.advance` also skips idle time within a minute. */
+  readonly skipsIdleTime?: boolean
+}
+
+export interface DepCall {
+  readonly node: RunningNode
+  /** Such as `database.isFree`. */
+  readonly path: string
+  readonly args: readonly unknown[]
+  readonly result: Promise<unknown>
+  /** Adds a line to the report of a failure. */
+  readonly note: (text: string, isFault: boolean) => void
 }
 
 export interface RunResult {
@@ -47,13 +64,26 @@ export async function runScenario(
   scenario: (t: TestHarness) => unknown,
   plan: RunPlan,
 ): Promise<RunResult> {
-  const { record, delayMs, limitMs } = plan
+  const { record, delayMs, limitMs, onCall } = plan
   const cluster = new TestCluster({ ...clusterOptions(options, app), seed: options.seed ?? 1 })
   const { world } = cluster
   const { messages } = world
   const outside = await startOutsideSystem(cluster)
   try {
-    const placed = { ...options, allocation: plan.isSpread ? spreadTypes() : undefined }
+    const excerpt = new Excerpt(() => messages.now())
+    const note: DepCall['note'] = (text, isFault) => excerpt.note(text, isFault)
+    // While no one runs virtual time, the test itself is calling, and would wait for a late promise forever.
+    const viewOfDep = (node: RunningNode, name: string, dep: unknown): unknown =>
+      new LateDeps((path, args, result) =>
+        onCall && messages.faults && world.isRunning
+          ? onCall({ node, path, args, result, note })
+          : result,
+      ).viewOf(name, dep)
+    const placed = {
+      ...options,
+      allocation: plan.isSpread ? spreadTypes() : undefined,
+      ...(onCall && { viewOfDep }),
+    }
     const backend = await virtualBackend(app, cluster, memoryStore(), placed, record)
     await startOrStop(backend, () => {})
     // A scenario catches the errors of its waits, so a failed restart or the time limit ends it from outside.
@@ -69,6 +99,7 @@ export async function runScenario(
       }
     }
     messages.afterWait = afterRestart
+    messages.excerpt = excerpt
     messages.faults = new SingleFaults(
       {
         delayMs,
@@ -83,20 +114,29 @@ export async function runScenario(
         },
       },
       // One node is down at a time.
-      (point) =>
-        restart === undefined || point.stage === 'Arriving' || point.stage === 'Replicating'
-          ? plan.choose(point)
-          : undefined,
+      (point) => {
+        const { stage, traced } = point
+        const isAllowed = restart === undefined || stage === 'Arriving' || stage === 'Replicating'
+        const injection = isAllowed ? plan.choose(point) : undefined
+        if (injection !== undefined) excerpt.disturbed(traced, stage === 'Arriving')
+        return injection
+      },
     )
     backend.store.onWrite = (node, id) => {
       const writer = machineNamed(backend, node).node?.tracer?.sender?.name
       messages.faults?.storing(writer ?? id.replace('|', '/'), node, STORE_TRAVEL_MS)
     }
+    const eager = new FastForward(world, cluster.nodes, true)
+    const skip = (ms: number): Promise<void> =>
+      plan.skipsIdleTime === true && ms >= SKIPPED_MS_MIN
+        ? cluster.run(Promise.resolve().then(() => eager.advance(ms)))
+        : backend.skip(ms)
     const invariants = new Invariants(messages, plan.coverage)
     const t = harness(
       app,
       {
         ...backend,
+        skip,
         outside: outside.system,
         run: (promise) => afterRestart(backend.run(promise)),
       },
@@ -110,7 +150,8 @@ export async function runScenario(
       record.check()
       return { tookMs: world.now - startedAt }
     } catch (cause) {
-      return { tookMs: world.now - startedAt, failure: { cause, text: messages.reportOf(cause) } }
+      const text = [messages.reportOf(cause), ...excerpt.lines].join('\n')
+      return { tookMs: world.now - startedAt, failure: { cause, text } }
     } finally {
       messages.faults = undefined
       // The errors that `stop` would throw have been reported, or would hide the scenario's own.
@@ -168,6 +209,7 @@ async function crashAndRestart(
   await waitFor(backend, isBack, REJOIN_MS)
 }
 
+const SKIPPED_MS_MIN = 1_000
 const IN_FLIGHT_MS = 20
 /** A node cannot join during a partition that the scenario has made. */
 const REJOIN_MS = 60_000

@@ -198,7 +198,7 @@ export async function simulateApp<E, Deps>(
 /**
  * Runs `scenario` without a fault, and then again for each of its messages and each fault: the message is lost or
  * delayed, or its recipient's node crashes. `faults: 'all'` adds races, stale replicas and crashes around store writes,
- * and `depth: 2` adds pairs. Resolves with the number of runs with a fault, and with `depth` also of `untried` pairs.
+ * `depth: 2` adds pairs, and `randomRuns` races on dependencies. Resolves with the number of runs with a fault, and with `depth` also of `untried` pairs.
  * Rejects at the first failing run, with its `id` on the error. Assert only what must hold even when a request fails.
  *
  * @example
@@ -223,6 +223,7 @@ export async function exploreApp<E, Deps>(
     depth: true,
     only: true,
     runsMax: true,
+    randomRuns: true,
   }
   const definition = checked(app, given, { ...names, real: true, store: true })
   const { real, store } = given as TestAppOptions

@@ -42,7 +42,12 @@ export async function virtualBackend(
   app: App,
   cluster: TestCluster,
   opened: PersistenceStore,
-  { deps, sharding, allocation }: TestAppOptions & Pick<NodeOptions, 'allocation'>,
+  {
+    deps,
+    sharding,
+    allocation,
+    viewOfDep,
+  }: TestAppOptions & Pick<NodeOptions, 'allocation' | 'viewOfDep'>,
   record?: TestRecord,
 ): Promise<Backend> {
   const { world, network } = cluster
@@ -88,6 +93,7 @@ export async function virtualBackend(
       name,
       sharding,
       allocation,
+      viewOfDep,
       store: store.viewOf(travel, name),
       keyStore: store.keysOf(keys, travel, name),
       timeline: record,

@@ -1,0 +1,64 @@
+import type { TracedMessage } from '@troupe/actor/spi'
+import { section } from '../expectation-text.ts'
+import { ago, lineOf, oneLine } from './message-text.ts'
+
+/** The messages around the faults of one run. The list of the last messages loses them if the scenario goes on. */
+export class Excerpt {
+  readonly #now: () => number
+  readonly #kept: Line[] = []
+  /** The latest lines that are not kept. */
+  #before: Line[] = []
+  /** The disturbed messages that have not been received, each with the number of overtakers that are still shown. */
+  readonly #awaited = new Map<TracedMessage, number>()
+  /** The number of lines that are kept from now on. */
+  #following = 0
+
+  constructor(now: () => number) {
+    this.#now = now
+  }
+
+  /** A fault begins at this message or write. `isHeld`: the message will be received or dropped later. */
+  disturbed(traced: TracedMessage, isHeld: boolean): void {
+    this.#add(() => `${isHeld ? 'fault on the way of' : 'fault at'} ${lineOf(traced)}`, true)
+    if (isHeld) this.#awaited.set(traced, OVERTAKERS_MAX)
+  }
+
+  received(traced: TracedMessage): void {
+    let isDisturbed = false
+    for (const [held, left] of this.#awaited) {
+      if (held.to !== traced.to) continue
+      if (held.id === traced.id && held.type === traced.type)
+        isDisturbed = this.#awaited.delete(held)
+      else if (left > 0) {
+        this.#awaited.set(held, left - 1)
+        this.#following ||= 1
+      }
+    }
+    this.#add(() => lineOf(traced), isDisturbed)
+  }
+
+  /** Something other than a message has happened. */
+  note(text: string, isFault: boolean): void {
+    this.#add(() => text, isFault)
+  }
+
+  get lines(): readonly string[] {
+    const lines = this.#kept.map(({ at, text }) => oneLine(`${ago(at, this.#now())}  ${text()}`))
+    return section('around the faults, oldest first:', lines)
+  }
+
+  #add(text: () => string, isFault: boolean): void {
+    if (this.#kept.length >= LINES_MAX) return
+    const line = { at: this.#now(), text }
+    if (!isFault && this.#following === 0) this.#before = [...this.#before, line].slice(-BEFORE)
+    else this.#kept.push(...this.#before.splice(0), line)
+    this.#following = isFault ? FOLLOWING : Math.max(0, this.#following - 1)
+  }
+}
+
+interface Line {
+  readonly at: number
+  readonly text: () => string
+}
+
+const [BEFORE, OVERTAKERS_MAX, FOLLOWING, LINES_MAX] = [3, 6, 10, 80]

@@ -1,0 +1,97 @@
+/** The short delays of one random run of `exploreApp`. */
+import { messageText, timerTask } from '@troupe/actor/spi'
+import { type FaultPoint, KeyedRandom, nameOf } from '@troupe/testkit/spi'
+import type { RunningNode } from '../node/running-node.ts'
+import type { DepCall, RunPlan } from './explored-run.ts'
+
+interface Hold {
+  /** The same in a rerun with fewer holds. */
+  readonly key: string
+  /** What it has done. Known when the run has ended. */
+  event(): string
+}
+
+export class RandomHolds {
+  /** In the order in which they began. */
+  readonly holds: Hold[] = []
+  readonly #seed: number
+  readonly #kept: ReadonlySet<string> | undefined
+  readonly #chance: number
+  readonly #counts = new Map<string, number>()
+  /** The calls of dependencies so far. */
+  readonly #calls: { readonly path: string; readonly caller: string }[] = []
+
+  /** With `kept`, only the holds with these keys happen. */
+  constructor(seed: number, kept?: ReadonlySet<string>) {
+    this.#seed = seed
+    this.#kept = kept
+    // Some races need one message to be late and the others on time. Others need many late ones.
+    this.#chance = CHANCES[new KeyedRandom(seed).below(CHANCES.length)] as number
+  }
+
+  /** A message arrives. */
+  message(point: FaultPoint): ReturnType<RunPlan['choose']> {
+    const { traced, overtakers } = point
+    const holdMs = this.#hold(`${nameOf(traced)} to ${traced.to}`, (ms) =>
+      overtakers.length === 0
+        ? `${nameOf(traced)} reached ${traced.to} ${ms} ms late`
+        : `at ${traced.to}, ${[...new Set(overtakers.map(nameOf))].join(' and ')} overtook ${nameOf(traced)}`,
+    )
+    return holdMs === 0
+      ? undefined
+      : { fault: 'overtake', hasReply: false, passes: Infinity, holdMs }
+  }
+
+  /** A dependency has returned a promise to `node`. `note` adds a line to the report. */
+  call({ path, args, result, node, note }: DepCall): Promise<unknown> {
+    const caller = `${node.tracer?.sender?.name ?? 'the app'} on ${node.name}`
+    const index = this.#calls.push({ path, caller })
+    const text = `${path}(${args.map(textOf).join(', ')})`
+    let during: readonly { readonly path: string; readonly caller: string }[] = []
+    const holdMs = this.#hold(`${path} to ${caller}`, (ms) => {
+      const last = during.findLast((each) => each.caller !== caller) ?? during.at(-1)
+      const when =
+        last === undefined ? `${ms} ms late` : `after \`${last.path}\` from ${last.caller}`
+      return `\`${path}\` returned to ${caller} ${when}`
+    })
+    note(`${caller} calls ${text}`, holdMs > 0)
+    const settle = async (outcome: string): Promise<void> => {
+      if (holdMs > 0) await sleepOn(node, holdMs)
+      during = this.#calls.slice(index, index + CALLS_MAX)
+      note(
+        `${caller} gets ${outcome} from ${text}${holdMs > 0 ? `, ${holdMs} ms late` : ''}`,
+        holdMs > 0,
+      )
+    }
+    return result.then(
+      (value) => settle(textOf(value)).then(() => value),
+      (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
+    )
+  }
+
+  /** Returns the milliseconds for which the next of these messages or promises is held, or 0. */
+  #hold(name: string, event: (ms: number) => string): number {
+    const count = (this.#counts.get(name) ?? 0) + 1
+    this.#counts.set(name, count)
+    const key = `${count} ${name}`
+    const random = new KeyedRandom(`${this.#seed} ${key}`)
+    if (random.next() >= this.#chance || this.#kept?.has(key) === false) return 0
+    const ms = 1 + random.below(HOLD_MS_MAX)
+    this.holds.push({ key, event: () => event(ms) })
+    return ms
+  }
+}
+
+/** Never ends if the node crashes first. */
+function sleepOn({ system }: RunningNode, ms: number): Promise<void> {
+  return new Promise((resolve) => system.platform.timers.start(timerTask(resolve), ms))
+}
+
+function textOf(value: unknown): string {
+  return messageText([value], 200).replace(/^\[ | \]$/g, '')
+}
+
+const CHANCES = [0.2, 0.5, 0.5, 1]
+/** Longer holds add up along a chain of actors, and fail apps that are correct. */
+const HOLD_MS_MAX = 50
+const CALLS_MAX = 100

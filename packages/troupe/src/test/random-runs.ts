@@ -1,0 +1,65 @@
+/** The random runs of `exploreApp`. */
+import { type FaultPoint, KeyedRandom, kindOfFailure, shrink } from '@troupe/testkit/spi'
+import type { RunPlan, RunResult } from './explored-run.ts'
+import { RandomHolds } from './random-holds.ts'
+
+export interface RandomFailure {
+  /** What went wrong, as the start of a sentence. */
+  readonly event: string
+  readonly advice: string
+  readonly failure: RunResult['failure']
+}
+
+type Play = (
+  seed: number,
+  plan: Pick<RunPlan, 'choose' | 'onCall' | 'skipsIdleTime'>,
+) => Promise<RunResult>
+
+/** Makes the random run with this number. If it fails, finds the holds that the failure needs. */
+export async function randomRun(
+  firstSeed: number,
+  number: number,
+  isSelected: (point: FaultPoint) => boolean,
+  play: Play,
+): Promise<RandomFailure | undefined> {
+  const seed = new KeyedRandom(`${firstSeed} random run ${number}`).below(2 ** 31)
+  const run = async (skipsIdleTime: boolean, kept?: ReadonlySet<string>) => {
+    const random = new RandomHolds(seed, kept)
+    const { failure } = await play(seed, {
+      skipsIdleTime,
+      choose: (point) =>
+        point.stage === 'Arriving' && isSelected(point) ? random.message(point) : undefined,
+      onCall: (call) => random.call(call),
+    })
+    return { failure, holds: random.holds }
+  }
+  if ((await run(true)).failure === undefined) return undefined
+  // Skipping postpones the runtime's periodic work, which production does not do. So only a full run proves a bug.
+  let failed = await run(false)
+  if (failed.failure === undefined) return undefined
+  const [keys, kind] = [failed.holds.map(({ key }) => key), kindOfFailure(failed.failure.cause)]
+  await shrink(
+    { plans: [], workloads: { holds: keys.map((_, i) => i) } },
+    async ({ workloads }) => {
+      const smaller = await run(false, new Set(workloads['holds']?.map((i) => keys[i] as string)))
+      const fails = smaller.failure !== undefined && kindOfFailure(smaller.failure.cause) === kind
+      if (fails) failed = smaller
+      return fails
+    },
+    SHRINK_RUNS_MAX,
+  )
+  const { failure, holds } = failed
+  if (holds.length === 0)
+    return { event: `the run had the seed ${seed} and no fault`, advice: CHANCE, failure }
+  const more = holds.length > EVENTS_MAX ? [`${holds.length - EVENTS_MAX} more were late`] : []
+  const event = [...holds.slice(0, EVENTS_MAX).map((hold) => hold.event()), ...more].join('; then ')
+  return { event, advice: event.includes('` returned to ') ? DEPENDENCY : RACE, failure }
+}
+
+const SHRINK_RUNS_MAX = 60
+const EVENTS_MAX = 6
+const CHANCE =
+  'The failure depends on a random choice, such as `Math.random()`, or on the latency of a link'
+const RACE = 'This is a race: only the messages of one sender keep their order'
+const DEPENDENCY =
+  'This is a race on a dependency: its result was out of date when it arrived. Check and write in one statement or transaction, or send all such requests through one entity'
