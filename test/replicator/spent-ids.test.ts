@@ -1,4 +1,4 @@
-import { encodeState, type ORSet } from '@troupe/crdt'
+import { encodeState, mergeState, type ORSet } from '@troupe/crdt'
 import { ORSetKey } from '@troupe/replicator'
 import { MemoryStore } from '@troupe/testkit'
 import type { SimulatedNode, TestCluster } from '@troupe/testkit/cluster'
@@ -79,5 +79,55 @@ it.each(['is durable', 'was durable'])(
     await cluster.clock.advance('20s')
 
     expect(cluster.nodes.map((node) => dataOf(node).read(Room)?.size)).toEqual([0, 0, 0, 0])
+  },
+)
+
+it(
+  'keeps the id while the copy of a former member with other durable keys is valid',
+  { tags: 'long' },
+  async () => {
+    await using cluster = await replicatedCluster({
+      nodes: 4,
+      replicator: ({ disk, name }) => ({
+        ...PRUNING,
+        tombstoneMs: 300_000,
+        durable: { keys: [name === 'd' ? 'room' : 'another'], store: new MemoryStore(disk) },
+      }),
+    })
+    const [a, b, c, d] = cluster.nodes as unknown as SimulatedNode[]
+    const id = await writeAndLeave(cluster)
+    await d!.stop()
+    for (const node of [a!, b!, c!]) await restart(cluster, node)
+    await removeGuest(cluster)
+
+    await cluster.clock.advance('3m')
+    expect(hasId(a!, id)).toBe(true)
+    await cluster.clock.advance('3m')
+    expect(hasId(a!, id)).toBe(false)
+  },
+)
+
+it.each(['source', 'target'])(
+  'keeps a removal in the %s of a merge between keys, after a deploy',
+  { tags: 'long' },
+  async (where) => {
+    await using cluster = await replicatedCluster({ replicator: PRUNING })
+    const Copy = ORSetKey.create<string>('copy')
+    const data = () => dataOf(cluster.nodes[0])
+    const bind = () =>
+      cluster.run(
+        data().update(Copy, (copy) =>
+          mergeState(copy, encodeState(data().read(Room) as ORSet<string>)),
+        ),
+      )
+    await writeAndLeave(cluster)
+    await bind()
+    for (const node of cluster.nodes) await restart(cluster, node)
+    await cluster.run(data().update(where === 'source' ? Room : Copy, (set) => set.remove('ann')))
+    await cluster.clock.advance('3m')
+
+    await bind()
+
+    expect(data().read(Copy)?.size).toBe(0)
   },
 )

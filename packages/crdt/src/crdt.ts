@@ -37,6 +37,8 @@ export interface Replica {
   observe(stamp: Stamp): boolean
   /** Called with each object that the application writes, before it is copied. */
   written?(value: object): void
+  /** Called when a value of an `OR` type merges a state. @internal */
+  merging?(): void
   /** Objects are kept without a copy: for values that are never replicated. @internal */
   readonly sharesValues?: boolean
 }

@@ -140,13 +140,15 @@ export class ReplicaTable {
   mergedAt: number = -Infinity
   readonly #audit: ValueAudit | undefined
   readonly #auditBudget = new AuditBudget()
-  /** The key and the time of the latest update. */
+  /** The key and the time of the running update. */
   #updating: Entry | undefined
   #updatingAt = 0
   #refusedStamps = 0
   #comparedSinceWallMs = 0
   /** Whether this node stores a key. */
   isDurable: (name: string) => boolean = () => false
+  /** Called when an update merges a state into a value of an `OR` type. */
+  onProgramMerge: () => void = () => {}
   /** Of the counters that recovery has set aside and not decided on. */
   readonly livesAside: Map<string, CounterLife> = new Map()
 
@@ -167,6 +169,7 @@ export class ReplicaTable {
         if (entry !== undefined && this.#auditBudget.admits(entry, this.#updatingAt))
           audit?.check('replicated', entry.name, value)
       },
+      merging: () => this.#updating && this.onProgramMerge(),
       stamp: () => replica.stamp(),
       observe: (stamp) => {
         const isFine = replica.observe(stamp)
@@ -240,11 +243,13 @@ export class ReplicaTable {
     entry ??= this.#newEntry(key.name, key.type)
     const { value } = entry
     const from = entry.changes
+    const outer = this.#updating
     this.#updating = entry
     this.#updatingAt = now
     try {
       modify(value as never)
     } finally {
+      this.#updating = outer
       if (entry.changes > from) {
         if (isNew) this.#add(entry)
         entry.life?.written()

@@ -227,6 +227,7 @@ export class DotStore {
 
   merge(reader: ByteReader): boolean {
     const { additions, removals } = readDots(reader)
+    this.replica.merging?.()
     for (const { path, value } of additions) {
       if (!this.#reader.accepts(path, value))
         throw malformed('an addition that is invalid for this CRDT')

@@ -15,6 +15,7 @@ export type Fact = { readonly at: number } & (
   | { readonly kind: 'Expires'; readonly afterMs: Readonly<Record<string, number>> } // A member's setting.
   | { readonly kind: 'Copy'; readonly copy: Copy } // A stored copy has returned; see `History`.
   | { readonly kind: 'Grants'; readonly names: Granted } // Of the sender; never stored or passed on.
+  | { readonly kind: 'Ids'; readonly name: string } // See `SpentIds`; never stored.
 )
 
 /** The order is part of the protocol. */
@@ -34,7 +35,8 @@ export interface Age {
 export function ageOf(fact: Fact, now: number): Age {
   const ageMs = Math.max(0, Math.floor(now - fact.at))
   if (fact.kind === 'AllUsed') return { kind: 'Used', name: '', ageMs }
-  if (fact.kind === 'Grants') return { kind: 'Used', name: nameOf(fact), ageMs }
+  if (fact.kind === 'Grants' || fact.kind === 'Ids')
+    return { kind: 'Used', name: nameOf(fact), ageMs }
   if (fact.kind === 'OutlivedEarlierRelease') return { kind: 'Outlived', name: '', ageMs }
   return { kind: fact.kind, name: nameOf(fact), ageMs }
 }
@@ -44,6 +46,7 @@ export function nameOf(fact: Fact): string {
   if (fact.kind === 'Expires') return JSON.stringify(fact.afterMs)
   if (fact.kind === 'Copy') return JSON.stringify(fact.copy)
   if (fact.kind === 'Grants') return GRANTS + JSON.stringify(fact.names)
+  if (fact.kind === 'Ids') return IDS + fact.name
   return 'name' in fact ? fact.name : ''
 }
 
@@ -53,6 +56,8 @@ export function factOf({ kind, name, ageMs }: Age, now: number): Fact {
   if (kind === 'Used' && name === '') return { kind: 'AllUsed', at }
   if (kind === 'Used' && name.startsWith(GRANTS))
     return { kind: 'Grants', names: JSON.parse(name.slice(GRANTS.length)) as Granted, at }
+  if (kind === 'Used' && name.startsWith(IDS))
+    return { kind: 'Ids', name: name.slice(IDS.length), at }
   if (kind === 'Outlived' && name === '') return { kind: 'OutlivedEarlierRelease', at }
   if (kind === 'Expires') return { kind, afterMs: JSON.parse(name) as Record<string, number>, at }
   if (kind === 'Copy') return { kind, copy: JSON.parse(name) as Copy, at }
@@ -78,4 +83,6 @@ export function* pagesOf<T>(items: Iterable<T>, textOf: (item: T) => string): Ge
 
 /** `Grants` is sent as the use of a runtime key. Such a key never expires, so release 0.5 ignores its uses. */
 const GRANTS = 'sharding||grants|'
+/** The same for `Ids`, and releases up to 0.6. */
+const IDS = 'sharding||ids|'
 const PAGE_LENGTH = 48_000

@@ -110,7 +110,11 @@ export class Housekeeping {
     this.#expiration = new Agreement(['Idle', 'Expire'], next, 'AtOnce')
     this.#forgetting = new Agreement(['Inactive', 'Forget', 'Forgotten'], next, 'AtNextTick')
     this.#dropping = new Agreement(['Spent', 'Spent', 'Spent', 'Drop', 'Drop'], next, 'AtNextTick')
-    this.#spent = new SpentIds(table, durable)
+    this.#spent = new SpentIds(settings, table, durable)
+    table.onProgramMerge = () => {
+      if (!this.#spent.programMerged()) return
+      for (const to of members.others) this.inheritance.send(to, [...this.#spent.facts(env.now())])
+    }
   }
 
   // ---- uses of keys ----
@@ -170,6 +174,7 @@ export class Housekeeping {
     } else {
       const { node, uid: name } = change
       this.#pruning.departed(name)
+      this.#spent.departed(name, at)
       this.inheritance.nodeRemoved(node)
       this.#caughtUp.delete(node)
       this.granters.announced.delete(name)
@@ -207,10 +212,12 @@ export class Housekeeping {
       for (const fact of this.#history.facts())
         if (fact.kind === 'Forgotten') this.#pruning.inherit(fact.name, Infinity)
     }
+    if (!this.#env.dropsSpentIds(node)) this.#spent.mayStore(node.uid)
     if (this.#caughtUp.has(nodeKey(node))) return
     this.#caughtUp.set(nodeKey(node), node)
     if (this.#members.isComplete) this.#takeover.running(now)
     const facts = [...this.#running(now), ...this.#past(now), ...this.#replicas(now)]
+    facts.push(...this.#spent.facts(now))
     for (const { name, changedAt } of this.#table.deleted)
       facts.push({ kind: 'Deleted', name, at: changedAt })
     this.inheritance.send(node, [...facts, this.#grants(now), ...this.#announcement(now)])
@@ -363,6 +370,8 @@ export class Housekeeping {
         return
       case 'Grants':
         return void (from && this.granters.announced.set(from.uid, fact.names))
+      case 'Ids':
+        return from && this.#spent.learn(fact.name, fact.at, from.uid)
       case 'Outlived':
         return this.isMember(fact.name) ? undefined : this.#history.learn(fact)
       case 'OutlivedEarlierRelease':
@@ -411,7 +420,7 @@ export class Housekeeping {
     this.#retirement.tick(others, this.#retirable(now))
     this.#expiration.tick(others, this.#expiry.idle(now))
     this.#forgetting.tick(others, hasPruned ? this.#inactive(now) : [])
-    this.#dropping.tick(others, hasPruned ? this.#spentIds() : [])
+    this.#dropping.tick(others, hasPruned ? this.#spentIds(now) : [])
     this.#lead()
   }
 
@@ -453,14 +462,20 @@ export class Housekeeping {
     return this.#pruning.remnants.filter((remnant) => this.#goesAlong('Inactive', remnant, now))
   }
 
-  #spentIds(): Iterable<string> {
-    if (!this.#members.others.every((node) => this.#env.dropsSpentIds(node))) return []
-    return this.#spent.names(replicasByType(this.#pruning.unpruned.active))
+  #spentIds(now: number): Iterable<string> {
+    return this.#areAllCurrent
+      ? this.#spent.names(replicasByType(this.#pruning.unpruned.active), now)
+      : []
+  }
+
+  /** Whether all members have the feature `SpentIds`. Only then do they know a counter's second slots too. */
+  get #areAllCurrent(): boolean {
+    return this.#members.others.every((node) => this.#env.dropsSpentIds(node))
   }
 
   #takeOver(): void {
     const heirs = new Map([...this.#pruning.heirs].filter(([, heir]) => this.isMember(heir)))
-    this.values.takeOver(replicasByType(this.#pruning.remnants), heirs)
+    this.values.takeOver(replicasByType(this.#pruning.remnants), heirs, this.#areAllCurrent)
   }
 
   get #agreements(): readonly Agreement<HousekeepingStep>[] {
@@ -524,7 +539,7 @@ export class Housekeeping {
     }
     if (step === 'Spent' || step === 'Drop') {
       const isSpent = (name: string): boolean =>
-        this.#members.isComplete && this.#spent.isSpent(name)
+        this.#members.isComplete && this.#spent.isSpent(name, now)
       if (step === 'Drop') for (const name of names.filter(isSpent)) this.#spent.drop(name)
       return { round, refused: names.filter((name) => !isSpent(name)), leftOver: [] }
     }

@@ -38,8 +38,9 @@ export class PrunedValues {
     return byType
   }
 
-  /** Moves the counts and rights of departed replicas to this node, and the rights on to their heirs. */
-  takeOver(departed: ActiveReplicas, heirs: ReadonlyMap<string, string>): void {
+  /** Moves the counts and rights of departed replicas to this node, and the rights on to their heirs. `isCompact`: see `takeOver` of the CRDTs. */
+  takeOver(departed: ActiveReplicas, heirs: ReadonlyMap<string, string>, isCompact: boolean): void {
+    const { uid } = this.#env.self
     for (const entry of this.#table.entries) {
       const { value } = entry
       const replicas = value && departed.get(value.typeName)
@@ -47,7 +48,9 @@ export class PrunedValues {
       for (const gone of value.activeReplicas?.() ?? replicas) {
         if (!replicas.has(gone)) continue
         const [heir, before] = [heirs.get(gone), rightsIn(entry)]
-        this.#write(entry, () => takeOver(value, gone, this.#env.self.uid))
+        this.#write(entry, () =>
+          isCompact ? takeOver(value, gone, uid) : value.prune?.(gone, uid),
+        )
         if (heir !== undefined) this.#transfer(entry, heir, rightsIn(entry) - before)
       }
     }

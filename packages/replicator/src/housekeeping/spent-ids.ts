@@ -1,26 +1,74 @@
+import { formatDigest } from '@troupe/crdt'
 import { spentReplicas } from '@troupe/crdt/spi'
 import type { DurableKeys } from '../durable/durable-keys.ts'
-import type { ReplicaTable } from '../replica-table.ts'
+import { hashName, type ReplicaTable } from '../replica-table.ts'
+import type { ReplicatorSettings } from '../settings.ts'
+import type { Fact } from './ages.ts'
 import type { ActiveReplicas } from './pruning.ts'
 
 /**
  * The id of a departed replica is *spent* in a value of an `OR` type when all that it added there was removed.
  * The id only keeps those additions from returning, so it can go once no copy of the value has one of them.
  *
- * A stored copy is no member, and cannot be asked. So a stored key keeps the id until `Pruning` forgets it in
- * all values of the type.
+ * Only the members can be asked. So in these cases, the id stays until `Pruning` forgets it in all values of the type:
+ *
+ * - A member stores the key.
+ * - A member that may have stored it has departed, and its copy is still valid.
+ * - The program has merged a state into a key, so an addition can be in two keys.
  */
 export class SpentIds {
   readonly #table: ReplicaTable
   readonly #durable: DurableKeys | undefined
+  readonly #tombstoneMs: number
+  /** Equal on nodes with the same durable keys. */
+  readonly #stores: string
+  /** The members that have announced other durable keys, or are of an earlier release. */
+  readonly #others = new Set<string>()
+  /** When the last of them departed. */
+  #otherLeftAt = -Infinity
+  #hasMerged = false
 
-  constructor(table: ReplicaTable, durable: DurableKeys | undefined) {
+  constructor(settings: ReplicatorSettings, table: ReplicaTable, durable: DurableKeys | undefined) {
     this.#table = table
     this.#durable = durable
+    this.#tombstoneMs = settings.tombstoneMs
+    this.#stores = `stores ${formatDigest(hashName(settings.durable?.keys.toSorted().join('\n') ?? ''))}`
+  }
+
+  /** What the other members must know. */
+  *facts(now: number): Generator<Fact> {
+    yield { kind: 'Ids', name: this.#stores, at: now }
+    if (this.#hasMerged) yield { kind: 'Ids', name: 'merged', at: now }
+    if (this.#mayHaveCopy(now)) yield { kind: 'Ids', name: 'other left', at: this.#otherLeftAt }
+  }
+
+  learn(name: string, at: number, from: string): void {
+    if (name.startsWith('stores ') && name !== this.#stores) this.mayStore(from)
+    if (name === 'merged') this.#hasMerged = true
+    if (name === 'other left') this.#otherLeftAt = Math.max(this.#otherLeftAt, at)
+  }
+
+  /** Returns whether that is new. */
+  programMerged(): boolean {
+    return !this.#hasMerged && (this.#hasMerged = true)
+  }
+
+  /** This member may store any key. */
+  mayStore(member: string): void {
+    this.#others.add(member)
+  }
+
+  departed(member: string, at: number): void {
+    if (this.#others.delete(member)) this.#otherLeftAt = at
+  }
+
+  #mayHaveCopy(now: number): boolean {
+    return now - this.#otherLeftAt < this.#tombstoneMs
   }
 
   /** One name for each key in which one of the `departed` is spent. */
-  *names(departed: ActiveReplicas): Generator<string> {
+  *names(departed: ActiveReplicas, now: number): Generator<string> {
+    if (this.#hasMerged || this.#mayHaveCopy(now)) return
     for (const { name, value } of this.#table.entries) {
       const replicas = value && departed.get(value.typeName)
       if (replicas === undefined || this.#durable?.isStored(name) === true) continue
@@ -30,7 +78,8 @@ export class SpentIds {
   }
 
   /** Whether this node holds nothing that could bring back an addition of that replica to that key. */
-  isSpent(name: string): boolean {
+  isSpent(name: string, now: number): boolean {
+    if (this.#hasMerged || this.#mayHaveCopy(now)) return false
     const [id, key] = partsOf(name)
     const active = this.#table.find(key)?.value?.activeReplicas?.() ?? []
     return !active.includes(id) && this.#durable?.isStored(key) !== true
