@@ -83,3 +83,4 @@ export {
 } from './telemetry/traced.ts'
 export { oldGenerationLimit, oldGenerationUsed } from './node/old-generation.ts'
 export { addShutdownStep, delayShutdown } from './coordinated-shutdown.ts'
+export { topicSubscribers } from './patterns/topic.ts'

@@ -1,10 +1,12 @@
 import { EventEmitter } from 'node:events'
-import { type ActorContext, Behaviors } from '@troupe/actor'
+import { type ActorContext, Behaviors, Topic } from '@troupe/actor'
+import { EntityType } from '@troupe/sharding'
 import { GCounterKey, LWWMapKey } from '@troupe/replicator'
 import { actor, defineApp, entity, refOf } from 'troupe'
 import { expectSteady } from 'troupe/test'
 import { describe, expect, it, vi } from 'vitest'
 
+const logins = new Map<string, number>()
 const QUICK = { nodes: 1, roundsPerDay: 2, allow: ['heap'] }
 const empty = defineApp({ name: 'steady', entities: {} })
 const visit = entity('visit', {
@@ -48,7 +50,7 @@ describe('expectSteady', () => {
     expect((await failureOf(check)).split('\n')).toEqual([
       'the footprint grows from day to day:',
       '  replicated keys rate:*: 22, 24, 26',
-      'These are the values after the days 11, 12, 13. If they level off later, raise warmUpDays or roundsPerDay.',
+      'These are the values after the days 11, 12, 13. For remedies, see docs/leaks.md. If they level off later, raise warmUpDays or roundsPerDay.',
       "If they are meant to grow, add to the options: allow: ['replicated keys rate:*']",
     ])
   })
@@ -74,6 +76,7 @@ describe('expectSteady', () => {
   it.each([
     [{ roundsPerDay: 0.5 }, 'roundsPerDay must be a whole number from 1, got 0.5'],
     [{ warmUpDays: '2d' }, "warmUpDays must be a whole number from 0, got '2d'"],
+    [null, 'the second argument must be the options'],
     [{ deploy: 'daily' }, 'deploy must be true or false'],
     [{ allow: 'heap' }, 'allow must be an array'],
     [{ real: true }, 'leave out real'],
@@ -116,6 +119,21 @@ describe('expectSteady over many days', { tags: 'long' }, () => {
     )
   })
 
+  it('finds sharded subscribers that a topic keeps', async () => {
+    const Notices = actor('notices', () => Topic.create<string>('notices'))
+    const Session = EntityType.create<string>('session', () => Behaviors.ignore)
+    const app = defineApp({ name: 'steady', entities: { session: Session }, actors: [Notices] })
+
+    const check = expectSteady(app, QUICK, ({ nodes: [node] }, round) =>
+      refOf(node, Notices).tell({
+        type: 'Subscribe',
+        subscriber: refOf(node, Session, `${round}`),
+      }),
+    )
+
+    expect(await growingIn(check)).toEqual(['subscriptions to the topic notices'])
+  })
+
   it('names the variables and fields that grow in the heap, and no bounded cache or mock', async () => {
     class Audit {
       readonly #lines: string[] = []
@@ -135,6 +153,7 @@ describe('expectSteady over many days', { tags: 'long' }, () => {
         seen.add(`request-${round}`)
         recent.set(round, { round }).delete(round - 100)
         audit.note(round)
+        logins.set(`user-${round}`, round)
         state.times.push(Date.now())
         bus.on('change', () => round)
         notify({ round })
@@ -142,9 +161,13 @@ describe('expectSteady over many days', { tags: 'long' }, () => {
     })
 
     expect((await growingIn(check({ nodes: 1, deploy: true }))).toSorted()).toEqual(
-      ['Audit.#lines', 'variable bus', 'variable seen', 'variable state.times'].map(
-        (name) => `heap bytes in ${name} (steady.test.ts)`,
-      ),
+      [
+        'Audit.#lines',
+        'variable bus',
+        'variable logins',
+        'variable seen',
+        'variable state.times',
+      ].map((name) => `heap bytes in ${name} (steady.test.ts)`),
     )
   })
 })

@@ -107,6 +107,7 @@ class TopicInstance<M> {
   constructor(context: ActorContext<InstanceCommand<M>>, key: ServiceKey<MessagePublished<M>>) {
     this.#context = context
     this.#key = key
+    topicSubscribers.set(context.self, () => this.#count)
     this.#restarts = internal(context.self).restartCount ?? 0
     this.#receptionist = Receptionist.get(context.system)
     this.#listings = context.messageAdapter((listing) => ({
@@ -262,3 +263,6 @@ const STASHED_MAX = 10_000
 /** Keeps a reply far below the largest message, also with the longest ids. */
 const REPLY_SUBSCRIBERS_MAX = 100
 const SWEEP_MS = 60_000
+
+/** By the actor of a topic instance: the number of its subscribers. */
+export const topicSubscribers: WeakMap<object, () => number> = new WeakMap()

@@ -6,10 +6,12 @@ import {
   familyOf,
   mailboxSize,
   type SystemCore,
+  topicSubscribers,
 } from '@troupe/actor/spi'
 import { encodeState, LWWMap } from '@troupe/crdt'
 import type { PersistenceStore } from '@troupe/persistence'
 import { isRuntimeKey, replicatorOf } from '@troupe/replicator/spi'
+import { TroupeError } from '../errors.ts'
 import type { RunningNode } from '../node/running-node.ts'
 import { withMethods } from '../store/open-store.ts'
 
@@ -48,7 +50,12 @@ export class Footprint {
     const add: Add = (name, amount = 1) => {
       if (amount > 0) figures.set(name, (figures.get(name) ?? 0) + amount)
     }
-    if (nodes[0] !== undefined) countReplicated(nodes[0], add)
+    if (nodes[0] === undefined)
+      throw new TroupeError(
+        'NODE_STOPPED',
+        'all nodes are down at the end of a day; restart them in the round that stops them',
+      )
+    countReplicated(nodes[0], add)
     for (const node of nodes) countRunning(node, add)
     for (const id of this.#ids) await this.#countStored(this.#store as PersistenceStore, id, add)
     return new Map([...figures].toSorted(([a], [b]) => (a < b ? -1 : 1)))
@@ -97,6 +104,7 @@ function countRunning({ system, hub, data }: RunningNode, add: Add): void {
     if (group === undefined) continue
     add(`running actors ${group}`)
     add(`waiting messages of ${group}`, mailboxSize(cell) + (cell.extras?.stash?.size ?? 0))
+    add(`subscriptions to the topic ${group}`, topicSubscribers.get(cell)?.() ?? 0)
     add(`watches of ${group}`, cell.extras?.watching?.size ?? 0)
     add(`watchers of ${group}`, cell.extras?.watchers?.size ?? 0)
     add(`message adapters of ${group}`, cell.extras?.adapters?.size ?? 0)

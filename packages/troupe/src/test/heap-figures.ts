@@ -23,9 +23,11 @@ export async function heapFigures(): Promise<Figures> {
   const holdersIn = (node: number): readonly Holder[] => {
     const [script, name] = [heap.scriptOf(node), heap.nameOf(node)]
     if (scopes.has(node))
-      return [...fieldsOf(heap, node, 'context', String), ...exportsOf(heap, node)].map(
-        ([each, value]) => [`variable ${each} (${scopes.get(node)})`, value],
-      )
+      return [
+        ...fieldsOf(heap, node, 'context', String),
+        ...exportsOf(heap, node),
+        ...blockVariablesOf(heap, node),
+      ].map(([each, value]) => [`variable ${each} (${scopes.get(node)})`, value])
     if (name === 'RunningNode' && !isApp(script))
       return fieldsOf(heap, node, 'property', String)
         .filter(([each]) => each === 'deps')
@@ -104,6 +106,24 @@ function fieldsOf(
     if (type === kind && name !== '__proto__') holders.push([labelOf(name), to])
   })
   return holders
+}
+
+/**
+ * V8 does not name the variables of a block, and Vitest runs each module in one. It numbers their values, but skips
+ * small integers. So in a block that has some, a value gets all the names that it may have.
+ */
+function blockVariablesOf(heap: HeapSnapshot, scope: number): readonly Holder[] {
+  const values: (readonly [index: number, node: number])[] = []
+  const names: string[] = []
+  heap.forEachEdge(scope, (to, type, _, index) => type === 'hidden' && values.push([index, to]))
+  const info = values.length > 0 ? heap.child(scope, 'scope_info') : undefined
+  if (info === undefined) return []
+  heap.forEachEdge(info, (to) => heap.typeOf(to) === 'string' && names.push(heap.nameOf(to)))
+  const skipped = Math.max(0, names.length - 1 - values.at(-1)![0])
+  return values.map(([index, node]) => [
+    names.slice(index, index + skipped + 1).join(' or ') || `number ${index + 1}`,
+    node,
+  ])
 }
 
 /** A module keeps its exported variables outside its scope, in a table of names and cells. */

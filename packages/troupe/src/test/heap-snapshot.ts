@@ -67,13 +67,16 @@ export class HeapSnapshot {
     return this.#field(node, EDGE_COUNT)
   }
 
-  /** `name` is empty for an index. */
-  forEachEdge(node: number, visit: (to: number, type: string, name: string) => void): void {
+  /** An edge has either a `name` or an `index`. */
+  forEachEdge(
+    node: number,
+    visit: (to: number, type: string, name: string, index: number) => void,
+  ): void {
     const { edges, strings, snapshot } = this.#data
     for (let at = 3 * this.#firstEdge[node]!; at < 3 * this.#firstEdge[node + 1]!; at += 3) {
       const type = snapshot.meta.edge_types[0][edges[at]!]!
       const name = type === 'element' || type === 'hidden' ? '' : strings[edges[at + 1]!]!
-      visit(edges[at + 2]! / this.#width, type, name)
+      visit(edges[at + 2]! / this.#width, type, name, edges[at + 1]!)
     }
   }
 

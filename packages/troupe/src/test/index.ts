@@ -252,7 +252,7 @@ export async function expectSteady<E, Deps>(
   given: SteadyOptions<NoInfer<TestDeps<E, Deps>>>,
   round: (t: ClusterHarness<E, Deps>, round: number) => unknown,
 ): Promise<Readonly<Record<string, number>>> {
-  const check = new SteadyCheck(given ?? {}, round as never)
+  const check = new SteadyCheck(given, round as never)
   const names = { roundsPerDay: true, warmUpDays: true, deploy: true, allow: true }
   const definition = checked(app, given, { ...names, seed: true, real: true, store: true })
   const { real, store } = given as TestAppOptions

@@ -36,6 +36,12 @@ export class SteadyCheck {
 
   /** Throws INVALID_SETTING. */
   constructor(options: SteadyOptions, play: (t: ClusterHarness, round: number) => unknown) {
+    check(
+      typeof options === 'object' && options !== null,
+      'the second argument',
+      'the options, such as {}',
+      options,
+    )
     const { roundsPerDay = 12, warmUpDays = 1, deploy = false, allow = [] } = options
     const isPattern = (each: unknown): boolean =>
       (typeof each === 'string' && each !== '') || typeof (each as RegExp)?.source === 'string'
@@ -124,7 +130,7 @@ export class SteadyCheck {
     const lines = [
       'the footprint grows from day to day:',
       ...growing.map(({ name, values }) => `  ${printable(name)}: ${values.slice(-3).join(', ')}`),
-      `These are the values after the days ${days.join(', ')}. If they level off later, raise warmUpDays or roundsPerDay.`,
+      `These are the values after the days ${days.join(', ')}. For remedies, see docs/leaks.md. If they level off later, raise warmUpDays or roundsPerDay.`,
       `If they are meant to grow, add to the options: allow: [${names}]`,
     ]
     throw new TestKitError('EXPECTATION_FAILED', lines.join('\n'))
