@@ -100,6 +100,24 @@ describe('random runs', () => {
     )
   })
 
+  it('say so if only the proxy of a dependency fails the app', async () => {
+    const sell = (seats: Seats, buyer: string) =>
+      Seats.prototype.takeIfFree.call(seats, buyer).catch(() => {})
+
+    const { message } = await failureOf(exploreDesks(sell, { faults: [], randomRuns: 1 }))
+
+    expect(message).toContain('It passes without the proxies')
+  })
+
+  it('refuse the id of a run beyond randomRuns', async () => {
+    const search = exploreDesks((seats, buyer) => seats.takeIfFree(buyer), {
+      randomRuns: 5,
+      only: 'random-6',
+    })
+
+    await expect(search).rejects.toThrow('random-1 to random-5')
+  })
+
   it.each([1.5, -1, '10', Infinity])('refuse randomRuns: %j', async (randomRuns) => {
     await expect(exploreDesks(async () => {}, { randomRuns } as never)).rejects.toThrow(
       'randomRuns must be a whole number',
@@ -167,7 +185,7 @@ describe('the view of a dependency', () => {
       'dep.two.isFree',
       'dep',
     ])
-    expect([view.one instanceof Seats, view.one === view.one, view.one.sold]).toEqual([
+    expect([view.one instanceof Seats, view.a.b.get === view.a.b.get, view.one.sold]).toEqual([
       true,
       true,
       0,

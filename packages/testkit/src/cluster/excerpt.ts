@@ -8,6 +8,8 @@ export class Excerpt {
   readonly #kept: Line[] = []
   /** The latest lines that are not kept. */
   #before: Line[] = []
+  /** The latest notes, for a run without a fault. */
+  #notes: Line[] = []
   /** The disturbed messages that have not been received, each with the number of overtakers that are still shown. */
   readonly #awaited = new Map<TracedMessage, number>()
   /** The number of lines that are kept from now on. */
@@ -39,12 +41,19 @@ export class Excerpt {
 
   /** Something other than a message has happened. */
   note(text: string, isFault: boolean): void {
+    this.#notes = [...this.#notes, { at: this.#now(), text: () => text }].slice(-NOTES_MAX)
     this.#add(() => text, isFault)
   }
 
   get lines(): readonly string[] {
-    const lines = this.#kept.map(({ at, text }) => oneLine(`${ago(at, this.#now())}  ${text()}`))
-    return section('around the faults, oldest first:', lines)
+    const hasFault = this.#kept.length > 0
+    const lines = (hasFault ? this.#kept : this.#notes).map(({ at, text }) =>
+      oneLine(`${ago(at, this.#now())}  ${text()}`),
+    )
+    return section(
+      `${hasFault ? 'around the faults' : 'last calls of dependencies'}, oldest first:`,
+      lines,
+    )
   }
 
   #add(text: () => string, isFault: boolean): void {
@@ -61,4 +70,5 @@ interface Line {
   readonly text: () => string
 }
 
+const NOTES_MAX = 20
 const [BEFORE, OVERTAKERS_MAX, FOLLOWING, LINES_MAX] = [3, 6, 10, 80]

@@ -66,7 +66,9 @@ export function checkedFaults(options: ExploreOptions): readonly AnyExploredFaul
     randomRuns = 0,
   } = options
   const isList =
-    Array.isArray(faults) && faults.length > 0 && faults.every((each) => FAULTS.includes(each))
+    Array.isArray(faults) &&
+    (faults.length > 0 || randomRuns > 0) &&
+    faults.every((each) => FAULTS.includes(each))
   if (faults !== 'all' && !isList)
     throw invalid(
       `faults must be 'all' or a list of ${FAULTS.join(', ')}; got ${JSON.stringify(faults)}`,

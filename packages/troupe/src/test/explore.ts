@@ -96,7 +96,8 @@ class Search {
   /** Makes the run with this id. The second fault of a pair is known only from the run of the first. */
   async repeat(id: string, singles: readonly PlannedFault[]): Promise<0> {
     const [, number] = RANDOM_ID.exec(id) ?? []
-    if (number !== undefined) return await this.#tryRandom(Number(number)).then(() => 0)
+    const { randomRuns = Number.MAX_SAFE_INTEGER } = this.#options
+    if (Number(number) <= randomRuns) return await this.#tryRandom(Number(number)).then(() => 0)
     const parts = id.split('+')
     let run: Run = []
     let possible = singles
@@ -105,6 +106,7 @@ class Search {
       const next = possible.flatMap(withFurther).find((each) => each.id === part)
       if (next === undefined || parts.length > 2) {
         const ids = possible.slice(0, 12).map((each) => idOf([...run, each]))
+        if (this.#options.randomRuns) ids.push(`random-1 to random-${randomRuns}`)
         throw invalid(
           `there is no run ${JSON.stringify(id)}; an id is valid only for the same app, scenario and options. The ids begin with: ${ids.join(', ')}`,
         )

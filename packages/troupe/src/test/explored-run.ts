@@ -15,7 +15,7 @@ import type { RunningNode } from '../node/running-node.ts'
 import { type Backend, machineNamed, waitFor } from './backend.ts'
 import { harness, startOrStop } from './harness.ts'
 import { type Coverage, Invariants } from './invariants.ts'
-import { LateDeps } from './late-deps.ts'
+import { LateDeps, type OnCall } from './late-deps.ts'
 import type { TestRecord } from './test-record.ts'
 import type { TestAppOptions, TestHarness } from './types.ts'
 import {
@@ -36,7 +36,7 @@ export interface RunPlan {
   /** Sees every point, and returns the fault for it, if any. */
   choose(point: FaultPoint): Injection | undefined
   /** Sees each promise that a dependency returns to a node, and returns the one that the node gets. */
-  readonly onCall?: (call: DepCall) => Promise<unknown>
+  readonly onCall?: ((call: DepCall) => Promise<unknown>) | undefined
   /** Whether `clock.advance` also skips idle time within a minute. */
   readonly skipsIdleTime?: boolean
 }
@@ -72,13 +72,16 @@ export async function runScenario(
   try {
     const excerpt = new Excerpt(() => messages.now())
     const note: DepCall['note'] = (text, isFault) => excerpt.note(text, isFault)
-    // While no one runs virtual time, the test itself is calling, and would wait for a late promise forever.
-    const viewOfDep = (node: RunningNode, name: string, dep: unknown): unknown =>
-      new LateDeps((path, args, result) =>
+    const views = new WeakMap<RunningNode, LateDeps>()
+    const viewOfDep = (node: RunningNode, name: string, dep: unknown): unknown => {
+      // While no one runs virtual time, the test itself is calling, and would wait for a late promise forever.
+      const call: OnCall = (path, args, result) =>
         onCall && messages.faults && world.isRunning
           ? onCall({ node, path, args, result, note })
-          : result,
-      ).viewOf(name, dep)
+          : result
+      if (!views.has(node)) views.set(node, new LateDeps(call))
+      return views.get(node)?.viewOf(name, dep)
+    }
     const placed = {
       ...options,
       allocation: plan.isSpread ? spreadTypes() : undefined,

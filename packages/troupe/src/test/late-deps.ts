@@ -11,7 +11,7 @@ export type OnCall = (
 /** Views of dependencies. Each method runs on the original object, so private fields and built-in classes work. */
 export class LateDeps {
   readonly #onCall: OnCall
-  readonly #views = new WeakMap<object, object>()
+  readonly #views = new WeakMap<object, Map<string, object>>()
   readonly #originals = new WeakMap<object, object>()
 
   constructor(onCall: OnCall) {
@@ -21,7 +21,9 @@ export class LateDeps {
   /** Plain data stays as it is, because a proxy cannot be cloned or stored. */
   viewOf(path: string, value: unknown): unknown {
     if (!hasMethods(value, DEPTH_MAX) || this.#originals.has(value)) return value
-    const known = this.#views.get(value)
+    // One method of a class serves all its instances, and has a view for each path.
+    const key = typeof value === 'function' ? path : ''
+    const known = this.#views.get(value)?.get(key)
     if (known !== undefined) return known
     const originalOf = (each: unknown): unknown => this.#originals.get(each as object) ?? each
     // A proxy must return the very properties of a frozen target.
@@ -30,14 +32,14 @@ export class LateDeps {
       ? Object.setPrototypeOf({ ...value }, Object.getPrototypeOf(value))
       : value
     const view = new Proxy(target as object, {
-      get: (_, key) => {
-        const member: unknown = Reflect.get(value, key)
-        const own = Object.getOwnPropertyDescriptor(target, key)
+      get: (_, name) => {
+        const member: unknown = Reflect.get(value, name)
+        const own = Object.getOwnPropertyDescriptor(target, name)
         const isFixed = own?.configurable === false && own.writable !== true
-        if (isFixed || key === 'prototype' || key === 'constructor') return member
-        return this.viewOf(`${path}.${String(key)}`, member)
+        if (isFixed || name === 'prototype' || name === 'constructor') return member
+        return this.viewOf(`${path}.${String(name)}`, member)
       },
-      set: (_, key, member) => Reflect.set(value, key, originalOf(member)),
+      set: (_, name, member) => Reflect.set(value, name, originalOf(member)),
       construct: (_, args, type) =>
         Reflect.construct(value as Callable, args, originalOf(type) as Callable),
       apply: (_, self, args: unknown[]) => {
@@ -46,11 +48,11 @@ export class LateDeps {
           originalOf(self),
           args.map(originalOf),
         )
-        return isNativePromise(result) ? this.#onCall(path, args, result) : result
+        if (isNativePromise(result)) return this.#onCall(path, args, result)
+        return result === originalOf(self) ? self : result
       },
     })
-    // One method of a class serves all its instances, and each has another path.
-    if (typeof value !== 'function' || !path.includes('.')) this.#views.set(value, view)
+    this.#views.set(value, (this.#views.get(value) ?? new Map<string, object>()).set(key, view))
     this.#originals.set(view, value)
     return view
   }
@@ -79,7 +81,7 @@ function isBuiltIn(value: object): boolean {
   return (
     [...checks, types.isSet, types.isRegExp, types.isPromise, types.isKeyObject].some((is) =>
       is(value),
-    ) || value instanceof URL
+    ) || [URL, AbortController, AbortSignal].some((type) => value instanceof type)
   )
 }
 

@@ -11,6 +11,13 @@ interface Hold {
   event(): string
 }
 
+interface Call {
+  readonly path: string
+  /** With the arguments. */
+  readonly text: string
+  readonly caller: string
+}
+
 export class RandomHolds {
   /** In the order in which they began. */
   readonly holds: Hold[] = []
@@ -19,7 +26,7 @@ export class RandomHolds {
   readonly #chance: number
   readonly #counts = new Map<string, number>()
   /** The calls of dependencies so far. */
-  readonly #calls: { readonly path: string; readonly caller: string }[] = []
+  readonly #calls: Call[] = []
 
   /** With `kept`, only the holds with these keys happen. */
   constructor(seed: number, kept?: ReadonlySet<string>) {
@@ -45,14 +52,14 @@ export class RandomHolds {
   /** A dependency has returned a promise to `node`. `note` adds a line to the report. */
   call({ path, args, result, node, note }: DepCall): Promise<unknown> {
     const caller = `${node.tracer?.sender?.name ?? 'the app'} on ${node.name}`
-    const index = this.#calls.push({ path, caller })
     const text = `${path}(${args.map(textOf).join(', ')})`
-    let during: readonly { readonly path: string; readonly caller: string }[] = []
+    const index = this.#calls.push({ path, text, caller })
+    let during: readonly Call[] = []
     const holdMs = this.#hold(`${path} to ${caller}`, (ms) => {
       const last = during.findLast((each) => each.caller !== caller) ?? during.at(-1)
-      const when =
-        last === undefined ? `${ms} ms late` : `after \`${last.path}\` from ${last.caller}`
-      return `\`${path}\` returned to ${caller} ${when}`
+      if (last === undefined) return `\`${path}\` returned to ${caller} ${ms} ms late`
+      const [held, other] = last.path === path ? [text, last.text] : [path, last.path]
+      return `\`${held}\` returned to ${caller} after \`${other}\` from ${last.caller}`
     })
     note(`${caller} calls ${text}`, holdMs > 0)
     const settle = async (outcome: string): Promise<void> => {
@@ -63,10 +70,13 @@ export class RandomHolds {
         holdMs > 0,
       )
     }
-    return result.then(
+    const late = result.then(
       (value) => settle(textOf(value)).then(() => value),
       (error: unknown) => settle('an error').then(() => Promise.reject(error as Error)),
     )
+    // The dependency may have handled its own rejection. One that no code handles shows in the other runs.
+    late.catch(() => {})
+    return late
   }
 
   /** Returns the milliseconds for which the next of these messages or promises is held, or 0. */

@@ -23,13 +23,13 @@ export async function randomRun(
   play: Play,
 ): Promise<RandomFailure | undefined> {
   const seed = new KeyedRandom(`${firstSeed} random run ${number}`).below(2 ** 31)
-  const run = async (skipsIdleTime: boolean, kept?: ReadonlySet<string>) => {
+  const run = async (skipsIdleTime: boolean, kept?: ReadonlySet<string>, hasProxies = true) => {
     const random = new RandomHolds(seed, kept)
     const { failure } = await play(seed, {
       skipsIdleTime,
       choose: (point) =>
         point.stage === 'Arriving' && isSelected(point) ? random.message(point) : undefined,
-      onCall: (call) => random.call(call),
+      onCall: hasProxies ? (call) => random.call(call) : undefined,
     })
     return { failure, holds: random.holds }
   }
@@ -49,6 +49,12 @@ export async function randomRun(
     SHRINK_RUNS_MAX,
   )
   const { failure, holds } = failed
+  if (holds.length === 0 && (await run(false, new Set(), false)).failure === undefined)
+    return {
+      event: 'the app got proxies of its dependencies, and no fault',
+      advice: PROXY,
+      failure,
+    }
   if (holds.length === 0)
     return { event: `the run had the seed ${seed} and no fault`, advice: CHANCE, failure }
   const more = holds.length > EVENTS_MAX ? [`${holds.length - EVENTS_MAX} more were late`] : []
@@ -60,6 +66,8 @@ const SHRINK_RUNS_MAX = 60
 const EVENTS_MAX = 6
 const CHANCE =
   'The failure depends on a random choice, such as `Math.random()`, or on the latency of a link'
+const PROXY =
+  'It passes without the proxies, so the app may be correct. Pass a dependency whose async functions call the real one'
 const RACE = 'This is a race: only the messages of one sender keep their order'
 const DEPENDENCY =
-  'This is a race on a dependency: its result was out of date when it arrived. Check and write in one statement or transaction, or send all such requests through one entity'
+  'This is a race on a dependency: other code runs while a call is awaited, and results arrive in any order. Make the steps one statement or transaction, or check again after the `await`'
