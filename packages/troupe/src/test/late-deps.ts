@@ -73,7 +73,7 @@ function hasMethods(value: unknown, depth: number): value is object {
 function isBuiltIn(value: object): boolean {
   const checks = [
     Array.isArray,
-    ArrayBuffer.isView,
+    types.isArrayBufferView,
     types.isAnyArrayBuffer,
     types.isDate,
     types.isMap,
