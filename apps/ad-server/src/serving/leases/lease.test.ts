@@ -262,3 +262,32 @@ it('asks for nothing more once it has returned everything', () => {
 
   expect(asked(leases.tick(22))).toBe('')
 })
+
+describe('a campaign that is behind', () => {
+  const reportTimes = (leases: OneCampaign, untilMs: number, each: (now: number) => unknown) => {
+    const times: number[] = []
+    for (let now = 500; now <= untilMs; now += 500) {
+      each(now)
+      if (leases.tick(now).some(({ type }) => type === 'ReportLease')) times.push(now / 1_000)
+    }
+    return times
+  }
+
+  it('gets no interim reports while a request is unanswered, and the journal gets the lines', () => {
+    const leases = purseWith(100)
+    leases.spend(60 * PRICE, 100)
+
+    expect(reportTimes(leases, 10_000, (now) => leases.spend(PRICE, now))).toEqual([1, 1.5, 2])
+    expect([...leases.unanswered(10_000)]).toEqual(['L1'])
+  })
+
+  it('gets a final report again after growing pauses', () => {
+    const leases = purseWith(100)
+    leases.recall('c', 0)
+
+    expect(reportTimes(leases, 70_000, () => {})).toEqual([1, 2, 4, 8, 16, 32, 48, 64])
+    expect([...leases.unanswered(70_000)]).toEqual(['L1'])
+    leases.settled('c', 'L1')
+    expect(leases.unanswered(70_000).size).toBe(0)
+  })
+})

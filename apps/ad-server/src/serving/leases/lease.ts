@@ -89,12 +89,11 @@ export class Leases {
     return spent
   }
 
-  /** The leases of the campaigns that have left a request unanswered for two seconds. */
+  /** The leases of the campaigns that have left a request or final report unanswered for two seconds. */
   unanswered(now: number): Set<string> {
     const leaseIds = new Set<string>()
-    for (const { request, reserveRequest, known } of this.#purses.values())
-      if ([request, reserveRequest].some((each) => each && now - each.firstSentAt >= UNANSWERED_MS))
-        for (const leaseId of known) leaseIds.add(leaseId)
+    for (const purse of this.#purses.values())
+      if (isUnanswered(purse, now)) for (const leaseId of purse.known) leaseIds.add(leaseId)
     return leaseIds
   }
 
@@ -221,10 +220,13 @@ export class Leases {
   }
 
   #report(purse: Purse, now: number, effects: LeaseEffect[]): void {
-    for (const block of purse.blocks) this.#reportOpen(block, now, effects)
-    if (purse.reserveBlock !== undefined) this.#reportOpen(purse.reserveBlock, now, effects)
+    // Reports are large, and would pile up at a campaign that is behind. The journal has their lines meanwhile.
+    if (!isUnanswered(purse, now))
+      for (const block of openOf(purse)) this.#reportOpen(block, now, effects)
     for (const block of purse.closing) {
-      if (this.#cells.withdraw(block) && now - block.reportedAt >= this.#settings.repeatAfterMs)
+      const waitedMs = Math.min(now - (block.returnedAt ?? now), 2 * REPEAT_MS_MAX)
+      const pauseMs = Math.max(this.#settings.repeatAfterMs, waitedMs / 2)
+      if (this.#cells.withdraw(block) && now - block.reportedAt >= pauseMs)
         effects.push(reportOf(purse, block, true, now))
     }
   }
@@ -371,6 +373,8 @@ export interface Block {
   expiresAt: number
   reportedMicros: number
   reportedAt: number
+  /** When its first final report was sent. */
+  returnedAt?: number
 }
 
 interface Request {
@@ -477,6 +481,7 @@ function leftOf(blocks: readonly Block[]): number {
 function reportOf(purse: Purse, block: Block, isFinal: boolean, now: number): LeaseEffect {
   block.reportedMicros = spentOf(block)
   block.reportedAt = now
+  if (isFinal) block.returnedAt ??= now
   const { campaignId } = purse
   return {
     type: 'ReportLease',
@@ -497,6 +502,15 @@ function closeAll(purse: Purse): readonly Block[] {
   return purse.closing
 }
 
+function isUnanswered({ request, reserveRequest, closing }: Purse, now: number): boolean {
+  const sentAt = Math.min(
+    request?.firstSentAt ?? now,
+    reserveRequest?.firstSentAt ?? now,
+    closing[0]?.returnedAt ?? now,
+  )
+  return now - sentAt >= UNANSWERED_MS
+}
+
 function isForgotten(purse: Purse, now: number, settings: LeaseSettings): boolean {
   return (
     now - purse.lastUsedAt >= settings.idleMs &&
@@ -507,6 +521,8 @@ function isForgotten(purse: Purse, now: number, settings: LeaseSettings): boolea
 
 const LINE_BYTES_MAX = 300_000
 const UNANSWERED_MS = 2_000
+/** The pauses between the repeats of a final report double, up to this time. */
+const REPEAT_MS_MAX = 16_000
 const LASTS_LEAST_MS = 5_000
 const LASTS_MOST_MS = 20_000
 /** One in use and one waiting. */
