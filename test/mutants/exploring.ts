@@ -119,8 +119,8 @@ export const exploringMutants: readonly Mutant[] = [
   {
     name: 'exploring: default faults get the new placement',
     file: search,
-    search: "isSpread: options.faults === 'all'",
-    replacement: 'isSpread: true',
+    search: "this.#isSpread = options.faults === 'all'",
+    replacement: 'this.#isSpread = true',
     tests: allFaults,
   },
   {

@@ -60,6 +60,7 @@ class Search {
   readonly #options: ExploreOptions
   readonly #scenario: (t: TestHarness) => unknown
   readonly #faults: readonly AnyExploredFault[]
+  readonly #isSpread: boolean
   readonly #runsMax: number
   readonly #coverage: Coverage = new Map()
   readonly #showProgress = searchProgress()
@@ -77,6 +78,7 @@ class Search {
     this.#app = app
     this.#options = options
     this.#scenario = scenario
+    this.#isSpread = options.faults === 'all'
     this.#runsMax = options.runsMax ?? 500
   }
 
@@ -152,7 +154,7 @@ class Search {
         coverage: this.#coverage,
         delayMs,
         limitMs: this.#tookMs + STUCK_MS,
-        isSpread: options.faults === 'all',
+        isSpread: this.#isSpread,
       }),
     )
     this.randomRuns++
@@ -205,7 +207,7 @@ class Search {
       coverage: this.#coverage,
       delayMs,
       limitMs: this.#tookMs + run.length * delayMs + STUCK_MS,
-      isSpread: options.faults === 'all',
+      isSpread: this.#isSpread,
       choose: (point) => {
         const name = (): string => `${point.traced.type} to ${point.traced.to}`
         const next = run[reached.length]
