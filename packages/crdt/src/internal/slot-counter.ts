@@ -23,7 +23,7 @@ export type SlotKind = 'Grows' | 'GrowsAndShrinks'
  *
  * A replica that is gone for good can be forgotten in two steps. One of the others takes over its
  * counts: it raises its own slot, and a `Transfer` says what it took from whom, so that nothing counts
- * twice. A transfer travels with both its slots, so that whoever sees its effect knows of it. Once
+ * twice. A transfer travels with both its slots, so that a replica that sees its effect knows of it. Once
  * everybody has it, slot and transfer say nothing more, and can be dropped.
  *
  * A node that takes over many replicas keeps their counts in a second slot, its *estate*. Otherwise each of its own
